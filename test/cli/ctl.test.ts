@@ -5,6 +5,7 @@ import type { ExecutionContext } from 'ava';
 import { JobQueue } from '../../lib/adapters/jobs.ts';
 import { parseCommand } from '../../lib/cli/repl/repl.ts';
 import { Cluster, string } from '../../lib/index.ts';
+import { hostOf } from '../../workers/internal.ts';
 import { runBriefly, runCommand } from '../helpers/command/command.ts';
 import { askUntil } from '../helpers/runner/ask-until.ts';
 import test from '../helpers/runner/serial.ts';
@@ -128,6 +129,7 @@ test('wait in a later process returns only when the old replicas are gone', asyn
   await ctl('join', 'g');
   await askUntil(() => cluster.ring().pending.length === 0);
   await ctl('wait');
+  t.true(hostOf(cluster).isRingAtRest);
   t.is((await cluster.verify()).strayCount, 0);
 });
 

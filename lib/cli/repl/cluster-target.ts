@@ -1,5 +1,5 @@
 /** Adapts a running cluster to the interface that the REPL commands use. */
-import { inspectKey, type KeyReport } from '../../../workers/internal.ts';
+import { hostOf, inspectKey, isHandingOver, type KeyReport } from '../../../workers/internal.ts';
 import { bytes, string } from '../../core/base/codecs.ts';
 import type { Cluster } from '../../index.ts';
 import type { ClientSettings, CollectionRef, ReplTarget } from './command.ts';
@@ -51,6 +51,7 @@ export function replTargetOf(
     plan: () => cluster.plan(),
     ring: () => cluster.ring(),
     transition: () => cluster.transition(),
+    isHandingOver: () => isHandingOver(hostOf(cluster)),
     stats: () => cluster.stats(),
     verify: (options) => cluster.verify(options),
     repair: (options) => cluster.repair(options),

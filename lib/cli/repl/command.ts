@@ -115,6 +115,8 @@ export interface ReplTarget {
   plan(): RingPlan;
   ring(): ClusterRing;
   transition(): RingTransition | null;
+  /** True while nodes hand over the replicas that a completed ring change has taken from them. */
+  isHandingOver?(): Promise<boolean>;
   stats(): Promise<readonly { readonly nodes: readonly NodeSummary[] }[]>;
   verify(options?: VerifyOptions): Promise<VerifyReport>;
   repair(options?: RepairOptions): Promise<RepairResult>;

@@ -66,7 +66,8 @@ export async function resolveCollection(
   };
 }
 
-async function hasFaults(target: ReplTarget): Promise<boolean> {
+/** True if a node is not running, or the network has an injected fault. */
+export async function hasFaults(target: ReplTarget): Promise<boolean> {
   const [{ nodes }, faults] = await Promise.all([readNodes(target), target.network.faults()]);
   return faults.length > 0 || nodes.some(({ state }) => state !== 'running');
 }

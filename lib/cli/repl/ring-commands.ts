@@ -1,4 +1,5 @@
 /** The REPL commands that show the ring and control its latest change. */
+import { setTimeout } from 'node:timers/promises';
 import type { ClusterRing, RingTransfer, RingTransition } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { formatTable, plural } from '../../terminal/output.ts';
@@ -12,6 +13,7 @@ import {
 } from './command.ts';
 import { freezeCommands } from './fault-commands.ts';
 import { topologyOf } from './node-selection.ts';
+import { hasFaults } from './resolve-collection.ts';
 
 const NOTHING_CHANGED = 'No ring change is in progress, and this session has not started one.';
 
@@ -25,6 +27,8 @@ type Outcome = keyof typeof changeResults;
 
 /** The maximum number of transfers that `transfers` lists. The rest are only counted. */
 const TRANSFER_COUNT_MAX = 16;
+
+const HANDOVER_POLL_MS = 50;
 
 /**
  * Creates the commands `pause`, `resume`, `cancel`, `ring`, `transfers` and `wait`.
@@ -142,7 +146,13 @@ export function changeCommands(
       about: 'wait until the latest ring change has finished',
       async run() {
         const change = lastChange();
-        if (change === null) return done(NOTHING_CHANGED, NOTHING_CHANGED_RESULT);
+        if (change === null) {
+          // The change of an earlier session has no handle once it has taken effect, although nodes
+          // may still be handing over their old replicas. A fault could block that forever.
+          while ((await target.isHandingOver?.()) && !(await hasFaults(target)))
+            await setTimeout(HANDOVER_POLL_MS);
+          return done(NOTHING_CHANGED, NOTHING_CHANGED_RESULT);
+        }
         let hasFailed = false;
         change.done.catch(() => {
           hasFailed = true;

@@ -150,3 +150,10 @@ function statusOf(
   if (!ring.members.some((member) => member.address === address)) return 'joining';
   return weight === 0 && !types.includes('adjust') ? 'leaving' : 'member';
 }
+
+/** True if a ring change has taken effect, and its cleanup is neither finished, paused nor blocked. */
+export async function isHandingOver(host: RingHost): Promise<boolean> {
+  if (host.isRingAtRest || host.areTransfersPaused || host.membership.history.length === 0)
+    return false;
+  return (await host.ringReports()).every(({ blocked }) => blocked.length === 0);
+}
