@@ -11,7 +11,7 @@ import { replTargetOf } from './repl/cluster-target.ts';
 import type { CollectionRef } from './repl/command.ts';
 import { parseCommand } from './repl/repl.ts';
 import { lineOfArguments } from './repl/shell-arguments.ts';
-import { runSession } from './repl-session.ts';
+import { runLiveCommand, runSession } from './repl-session.ts';
 import { connectToHost } from './running-host.ts';
 import { scriptOf } from './text/script.ts';
 
@@ -49,12 +49,11 @@ export async function ctl(
     return await withCluster(
       { dataDir: data, shared: true, host: false, create: false, location: given.location },
       terminal,
-      (cluster) =>
-        runSession(
-          replTargetOf(cluster, collection, location),
-          line === null ? null : scriptOf(line),
-          terminal,
-        ),
+      (cluster) => {
+        const target = replTargetOf(cluster, collection, location);
+        if (line !== null && isLive(line, output)) return runLiveCommand(target, line, terminal);
+        return runSession(target, line === null ? null : scriptOf(line), terminal);
+      },
     );
   } finally {
     host.close();
@@ -73,6 +72,13 @@ function checkCommand(line: string, output: Output): void {
   const advice = SESSION_ADVICE.get(name);
   if (advice === undefined || words.length === 0) return;
   output.remark(`Warning: \`${name}\` does not affect later calls of \`ringlet ctl\`. ${advice}`);
+}
+
+/** True for `watch` and `ring watch` in a terminal. Other commands behave as they do in a script. */
+function isLive(line: string, output: Output): boolean {
+  if (output.isJson || !process.stdin.isTTY || !process.stdout.isTTY) return false;
+  const { name, words } = parseCommand(line);
+  return name === 'watch' || (name === 'ring' && words.length > 0);
 }
 
 function hostExitError(dataDir: string): RingletError {

@@ -46,6 +46,20 @@ export async function runSession(
   return hasFailed && !isInteractive ? ExitStatus.Failed : ExitStatus.Ok;
 }
 
+/** Runs one command with a live view in the terminal, until the user presses Enter. */
+export async function runLiveCommand(
+  target: ReplTarget,
+  line: string,
+  terminal: Terminal,
+): Promise<ExitStatus> {
+  const { signal } = terminal;
+  const lines = createInterface({ input: process.stdin, signal });
+  const repl = createRepl(target, new LineScreen(lines, signal), signal);
+  const { error } = await runCommand(repl, line, terminal, true);
+  lines.close();
+  return error === undefined ? ExitStatus.Ok : ExitStatus.Failed;
+}
+
 async function runScript(
   target: ReplTarget,
   lines: Script,
