@@ -19,9 +19,10 @@ const ID_COUNT = 2 ** 32;
 
 /**
  * Derives the trace ID of a client's request. Trace IDs are reused, but not by concurrent requests.
+ * The request IDs of two clients differ only in their random upper bits, so those are included.
  */
 export function traceIdOfRequest(requestId: RequestId): number {
-  return requestId % TRACE_ID_COUNT;
+  return (requestId + Math.floor(requestId / ID_COUNT)) % TRACE_ID_COUNT;
 }
 
 /** Embeds a trace ID in a request ID that has none. */

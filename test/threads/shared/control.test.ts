@@ -112,6 +112,21 @@ for (const zoneLatencyMs of [0, 5]) {
   });
 }
 
+test('one trace tells the requests of a client and of the sequencer apart', async (t) => {
+  const cluster = await (await start(t)).connect();
+  const items = cluster.map('items');
+  await items.set('first', 0);
+  const { spans } = await cluster.trace(async () => {
+    // The client sends the scans itself, so they use many of its first request IDs.
+    for await (const key of items.keys()) t.is(key, 'first');
+    await items.set('tea', 1);
+  });
+  t.like(
+    spans.find(({ type }) => type === 'put'),
+    { parent: null, about: 'map items/tea' },
+  );
+});
+
 test('the observers of client processes are limited, and end with their connection', async (t) => {
   const { connect } = await start(t);
   const [one, other] = [await connect(), await connect()];
