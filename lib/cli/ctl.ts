@@ -35,7 +35,7 @@ export async function ctl(
   given: CtlArguments,
   { output, signal }: Terminal,
 ): Promise<ExitStatus> {
-  const { data, map, bucket = 'entries', location = null } = given;
+  const { data, map, bucket = 'entries', location } = given;
   const line = args.length === 0 ? null : lineOfArguments(args);
   if (line !== null) checkCommand(line, output);
   // The default does not depend on the stored data, because a listing fails during many faults.
@@ -47,16 +47,18 @@ export async function ctl(
   const terminal = { output, signal: AbortSignal.any([signal, hostExit.signal]) };
   try {
     return await withCluster(
-      { dataDir: data, shared: true, host: false, create: false, location: given.location },
+      { dataDir: data, shared: true, host: false, create: false, location },
       terminal,
       (cluster) => {
-        const target = replTargetOf(cluster, collection, location);
+        const target = replTargetOf(cluster, collection);
         if (line !== null && isLive(line, output)) return runLiveCommand(target, line, terminal);
         return runSession(target, line === null ? null : scriptOf(line), terminal);
       },
     );
   } finally {
     host.close();
+    // A pipe that has not delivered its first command would keep this process alive.
+    if (line === null) process.stdin.destroy();
   }
 }
 
@@ -83,6 +85,6 @@ function isLive(line: string, output: Output): boolean {
 
 function hostExitError(dataDir: string): RingletError {
   const problem = `The process that ran the cluster in ${quote(dataDir)} has stopped`;
-  const advice = 'Start the cluster again, and check whether the last command took effect.';
+  const advice = 'Start the cluster again.';
   return new RingletError('RINGLET_NODE_STOPPED', problem, { advice });
 }

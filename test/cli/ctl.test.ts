@@ -44,6 +44,7 @@ const STEPS: readonly (readonly [commands: string, output: RegExp])[] = [
   ['replicas tea', /white/],
   ['trace get tea', /get entries.tea.* read /s],
   ['use map users\nfind city Ulm\ntrace delete ann', /^ann$.* put .*ann/ms],
+  ['use map users\ntrace set bob 1', /^(?!.*scan).*\nclient[^\n]* put map users.bob/s],
   ['delete tea', /deleted/],
   ['assert missing tea', /ok/],
   ['buckets', /carts/],

@@ -31,6 +31,8 @@ export interface Entries {
   ): Promise<{ readonly context: string | undefined }>;
   delete(key: string): Promise<void>;
   keys(options: { readonly prefix: string; readonly limit: number }): AsyncIterable<Key>;
+  /** Sends the requests that would otherwise precede the first write. Only maps have this method. */
+  prepareWrites?(): Promise<unknown>;
   /** Lists keys by a secondary index. Only maps have this method. */
   find?(index: string, value: string | undefined, limit: number): AsyncIterable<Key>;
   /** Yields each later change to the keys with a prefix. Only maps have this method. */

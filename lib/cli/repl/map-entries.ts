@@ -16,11 +16,13 @@ const SAMPLE_COUNT = 8;
  */
 export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
   let isPlain: Promise<boolean> | null = null;
-  const encode = async (text: string) => {
+  const detectPlainText = (): Promise<boolean> => {
     isPlain ??= hasPlainText(map);
-    return bytesOfTyped(text, await isPlain);
+    return isPlain;
   };
+  const encode = async (text: string) => bytesOfTyped(text, await detectPlainText());
   return {
+    prepareWrites: detectPlainText,
     async get(name) {
       const { value, version } = await map.entry(itemOfName(name));
       return { siblings: value === undefined ? [] : [shownValue(value)], context: version };

@@ -77,6 +77,9 @@ export function createRepl(
     usage: 'COMMAND',
     about: 'run set, get, put or delete, and show the requests that it sends between nodes',
     async run(line) {
+      // The scan that detects a map's codec is not part of the write, and would fill its trace.
+      if (['set', 'put'].includes(repl.parse(line!).name))
+        await selection.entries.prepareWrites?.();
       const trace = await target.trace(() => repl.execute(line!));
       // If the command sent no request, there is no trace to show, so its own output or error is
       // passed on.
