@@ -39,6 +39,7 @@ function invoices(cartCount: number, linesPerCart: number): string[] {
 
 const commands = [
   ...'tour start bench page serve try backup export import move inspect recover sim'.split(' '),
+  ...['ctl', 'stop'],
   ...['replay', 'replay carts', 'paper', ...experiments.map(({ name }) => `paper ${name}`)],
 ];
 

@@ -201,4 +201,17 @@ export const ringMutants: readonly Mutant[] = [
     },
     seedCountMax: 0,
   },
+  {
+    id: 'processes-commit-concurrently',
+    bug: 'two processes commit plans concurrently, and give their new nodes the same address',
+    checkers: ['test'],
+    changes: [
+      { file: 'workers/host/thread-host.ts', replace: 'this.commits.run(commit)', by: 'commit()' },
+    ],
+    test: {
+      file: 'test/threads/shared/control.test.ts',
+      title: 'nodes that several processes add',
+    },
+    seedCountMax: 0,
+  },
 ];
