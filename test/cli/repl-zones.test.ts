@@ -152,6 +152,7 @@ test.serial('a local quorum defaults to a majority of one zone', async (t) => {
   const { run, rejects } = await openReplCluster(t, ZONED);
   await run('location zone-1', 'kill zone-2,zone-3', 'quorum strict=true', 'assert fails get k');
   t.deepEqual(await run('quorum local=true'), ['n=3 r=1 w=1 strict=true local=true']);
-  await rejects('quorum w=2', /zone-1 has 1/);
+  await rejects('quorum w=2', /zone-1 has 1.*turn `local` off/);
   await run('put k v', 'assert value k v');
+  t.deepEqual(await run('quorum w=2 local=false'), ['n=3 r=2 w=2 strict=true']);
 });

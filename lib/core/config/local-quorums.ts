@@ -57,6 +57,6 @@ export function checkLocalQuorum(
   const problem = `The local ${name === 'r' ? 'read' : 'write'} quorum ${name}=${quorum} is greater than the number of replicas in a zone: with n=${n}, ${zones}`;
   const lower = Array.from({ length: min - 1 }, (_, index) => index + 1).join(', ');
   const choices = min === 1 ? '1' : `${lower} or ${min}`;
-  const advice = `Set \`${name}\` to ${choices}, or omit \`local\`. A larger quorum needs more replicas in each zone.`;
+  const advice = `Set \`${name}\` to ${choices}, or turn \`local\` off. A larger quorum needs more replicas in each zone.`;
   throw new RingletError('RINGLET_QUORUM_IMPOSSIBLE', problem, { advice });
 }
