@@ -42,10 +42,13 @@ export async function readIntactReplicas(
   const ownerCount = Math.min(replication.n, ring.members.length);
   // Smaller read quorums are tried in descending order, so the first success includes all intact
   // replicas. The last attempt requires every replica node, and fails if one is down.
-  const fewer = Array.from({ length: replication.r - 1 }, (_, index) => replication.r - 1 - index);
+  const below = (count: number) =>
+    Array.from({ length: count - 1 }, (_, index) => count - 1 - index);
+  // If a zone has no intact replica, the other zones may still have the versions to replace.
+  const acrossZones = replication.local === true ? below(ownerCount) : [];
   const quorums = [
-    ...fewer.map((r) => ({ r, pr: Math.min(r, replication.pr) })),
-    { r: ownerCount, pr: ownerCount, strict: true, local: false },
+    ...below(replication.r).map((r) => ({ r, pr: Math.min(r, replication.pr) })),
+    ...[...acrossZones, ownerCount].map((r) => ({ r, pr: r, strict: true, local: false })),
   ];
   for (const quorum of quorums) {
     const timeoutMs = Math.max(1, endMs - time.nowMs);
