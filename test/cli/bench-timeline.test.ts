@@ -1,4 +1,5 @@
 /** `ringlet bench --at` on real clusters: lost writes, coordinated omission and invalid timelines. */
+import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import type { PhaseReport } from '../../lib/cli/bench/phase.ts';
@@ -156,4 +157,17 @@ test.serial('a `quorum` event changes the quorums of the running workload', asyn
   const local = await bench([...options, '--zones', '3'], ['0s quorum local=true', '0s kill b']);
   t.is(local.errors, 0);
   t.true((await bench(options, ['0s quorum r=3', '0s kill b'])).errors > 0);
+});
+
+test.serial("a `quorum` event can turn the cluster's local quorums off", async (t) => {
+  const cluster = ['--nodes', '3', '--zones', '3', '--replication', '3,1,1,local'];
+  const options = [...cluster, '--duration', '1', '-P', 'workloadc'];
+  t.like(await bench(options, ['0s quorum local=false']), { status: 0, errors: 0 });
+});
+
+test.serial("a report's command repeats the run with its local quorums", async (t) => {
+  const file = path.join(temporaryFolder(t), 'report.html');
+  const cluster = ['--nodes', '3', '--zones', '3', '--replication', '3,1,1,local'];
+  await bench([...cluster, '--duration', '1', '-P', 'workloadc', '--out', file], ['0s heal']);
+  t.true(fs.readFileSync(file, 'utf8').includes('3,1,1,local'));
 });

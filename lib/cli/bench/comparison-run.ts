@@ -19,7 +19,7 @@ import { ROUND_COUNT_MIN } from './figures.ts';
 import { type Notice, noticesOf } from './notices.ts';
 import { type BenchArguments, type BenchPlan, describeLength, settingsOf } from './plan.ts';
 import { drawReport } from './report.ts';
-import { replicationOption, reproducingCommand } from './report-command.ts';
+import { reproducingCommand } from './report-command.ts';
 import { writeReportFile } from './report-file.ts';
 import { openDynamoDb } from './stores/dynamodb.ts';
 import { openRedis } from './stores/redis.ts';
@@ -216,7 +216,7 @@ function commandOf({ plan, given, targets, config }: Setup): string[] {
   ];
   // If the settings have their own clusters, the first cluster's values do not apply to the others.
   return reproducingCommand(plan, config, modeOptions, {
-    ...(replication !== undefined && { '--replication': replicationOption(replication) }),
+    ...(replication !== undefined && { '--replication': settingText({ replication }) }),
     ...(variesCluster(given) && {
       '--nodes': nodes,
       '--threads': threads,

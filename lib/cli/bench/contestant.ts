@@ -15,7 +15,7 @@ export interface Side {
   /** True if the store runs in the benchmark's process, so that its CPU time can be measured. */
   readonly isInProcess: boolean;
   /** The N, R and W of a Ringlet side. */
-  readonly replication?: Pick<Replication, 'n' | 'r' | 'w'>;
+  readonly replication?: Pick<Replication, 'n' | 'r' | 'w' | 'local'>;
   /** The cluster of a Ringlet side. */
   readonly cluster?: {
     readonly nodes: number;

@@ -1,6 +1,7 @@
 /** Builds the command line that repeats a benchmark on any machine. */
-import type { ClusterConfig, Replication } from '../../index.ts';
+import type { ClusterConfig } from '../../index.ts';
 import { zoneFlags } from '../../terminal/zones.ts';
+import { settingText } from './compared-settings.ts';
 import type { BenchPlan } from './plan.ts';
 
 /**
@@ -17,7 +18,7 @@ export function reproducingCommand(
 ): string[] {
   const options = {
     ...(!modeOptions.includes('--compare') && {
-      '--replication': replicationOption(config.replication),
+      '--replication': settingText({ replication: config.replication }),
     }),
     '--nodes': config.nodes.length,
     '--threads': config.threads,
@@ -36,11 +37,6 @@ export function reproducingCommand(
     ...(plan.isVersioned ? ['--versioned'] : []),
     ...['--out', 'report.html'],
   ].map((word) => quoteWord(String(word)));
-}
-
-/** Formats a replication setting as `--replication` accepts it. */
-export function replicationOption({ n, r, w }: Pick<Replication, 'n' | 'r' | 'w'>): string {
-  return `${n},${r},${w}`;
 }
 
 /**

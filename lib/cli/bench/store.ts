@@ -94,7 +94,9 @@ export function storeOf(
   replication?: Replication,
 ): BenchStore {
   if (plan.api === 'bucket') {
-    const options = { lastWriterWins: !plan.isVersioned, ...(replication && { replication }) };
+    // A resolved setting omits `local` if it is false, and the bucket would then inherit the cluster's.
+    const quorums = replication && { replication: { local: false, ...replication } };
+    const options = { lastWriterWins: !plan.isVersioned, ...quorums };
     return bucketStore(cluster.bucket<Uint8Array>(name, options), plan.isVersioned);
   }
   const own = cluster.config.replication;

@@ -35,14 +35,15 @@ export function ringletContestant(
   const { replication } = setting;
   const { nodes, threads, durability } = cluster.config;
   const zones = zonesText(cluster.config);
-  const { n, r, w } = quorumsOf(plan, replication ?? cluster.config.replication);
+  const { n, r, w, local } = quorumsOf(plan, replication ?? cluster.config.replication);
+  const quorums = { n, r, w, ...(local && { local }) };
   return {
     label,
     durability: durabilityTexts[durability],
     replicas: n === 1 ? '1' : `${n}; a write waits for ${w}`,
-    method: `a ${plan.api} with ${replicationText({ n, r, w })}; ${plural(nodes.length, 'node')} on ${plural(threads, 'thread')}${zones === null ? '' : `, ${zones}`}`,
+    method: `a ${plan.api} with ${replicationText(quorums)}; ${plural(nodes.length, 'node')} on ${plural(threads, 'thread')}${zones === null ? '' : `, ${zones}`}`,
     isInProcess: true,
-    replication: { n, r, w },
+    replication: quorums,
     cluster: { nodes: nodes.length, threads, durability },
     store: storeOf(cluster, plan, collectionName(plan, setting), replication),
     close: async () => {},
