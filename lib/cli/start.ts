@@ -3,6 +3,7 @@
  * one per line. With `--json`, their results are printed together at the end.
  */
 import { fstatSync } from 'node:fs';
+import { listingQuorum } from '../core/config/replication.ts';
 import { messageOf } from '../core/errors.ts';
 import type { ExitStatus } from '../terminal/exit.ts';
 import { type ClusterArguments, clusterLine, clusterOptionsOf } from '../terminal/options.ts';
@@ -43,7 +44,7 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
   return withCluster(options, terminal, async (cluster) => {
     const { output } = terminal;
     // A quorum of R is used for the lists, because reading all replicas fails while a node is down.
-    const { r } = cluster.config.replication;
+    const r = listingQuorum(cluster.config);
     const isInteractive = process.stdin.isTTY === true;
     const [maps, buckets] =
       given.data === undefined

@@ -7,6 +7,7 @@
  */
 import { bytes } from '../core/base/codecs.ts';
 import { textOf } from '../core/base/json-form.ts';
+import { listingQuorum } from '../core/config/replication.ts';
 import type { Cluster } from '../index.ts';
 import { LEGACY_INDEX } from './dispatch/lanes.ts';
 import type { DoneJob, Job } from './job.ts';
@@ -27,7 +28,7 @@ const SAMPLE_COUNT = 4;
  */
 export async function findQueues(source: QueueSource): Promise<string[]> {
   // A read quorum is used because reading from all replica nodes would fail while one is down.
-  const maps = await source.maps({ r: source.config.replication.r });
+  const maps = await source.maps({ r: listingQuorum(source.config) });
   const names = new Set(maps);
   for (const suffix of [DEAD_SUFFIX, DONE_SUFFIX, HELD_SUFFIX]) {
     for (const map of maps) if (map.endsWith(suffix)) names.add(map.slice(0, -suffix.length));

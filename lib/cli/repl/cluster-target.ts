@@ -1,6 +1,7 @@
 /** Adapts a running cluster to the interface that the REPL commands use. */
 import { hostOf, inspectKey, isHandingOver, type KeyReport } from '../../../workers/internal.ts';
 import { bytes, string } from '../../core/base/codecs.ts';
+import { listingQuorum } from '../../core/config/replication.ts';
 import type { Cluster } from '../../index.ts';
 import type { ClientSettings, CollectionRef, ReplTarget } from './command.ts';
 import { itemOfName, mapEntries } from './map-entries.ts';
@@ -18,7 +19,7 @@ export function replTargetOf(
 ): ReplTarget {
   // Listing with a quorum of R is enough to see the REPL's own writes. Reading all replicas would
   // fail while a node is down.
-  const { r } = cluster.config.replication;
+  const r = listingQuorum(cluster.config);
   const open = ({ kind, name }: CollectionRef, settings: ClientSettings) =>
     kind === 'bucket'
       ? cluster.bucket(name, {

@@ -149,6 +149,20 @@ export function resolveReplication(
 }
 
 /**
+ * Returns the read quorum with which to list a cluster's maps or buckets while nodes may be down. Such
+ * a listing counts the replicas of all zones, so it uses a majority instead of a local R.
+ */
+export function listingQuorum({
+  replication,
+  nodes,
+}: {
+  readonly replication: Replication;
+  readonly nodes: readonly PlacedNode[];
+}): number {
+  return resolveReplication({ local: false }, replication, nodes).r;
+}
+
+/**
  * Validates the durable write quorum (DW), or applies its default. If `defaults` has DW = W, an
  * omitted DW equals `w`. If `defaults` has a lower DW, that value is used, capped at `w`.
  */

@@ -10,6 +10,7 @@ import {
   isServed,
   listWithoutSystemEntries,
 } from '../../../workers/internal.ts';
+import { listingQuorum } from '../../core/config/replication.ts';
 import { codeOf, isRingletError, problemOf, quote } from '../../core/errors.ts';
 import { Cluster, type MapStore } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
@@ -182,7 +183,7 @@ async function openDirectory(dataDir: string, opening: Opening): Promise<OpenedS
  */
 async function describeBuckets(cluster: Cluster): Promise<string[]> {
   try {
-    const buckets = await cluster.buckets({ r: cluster.config.replication.r });
+    const buckets = await cluster.buckets({ r: listingQuorum(cluster.config) });
     const line = `These buckets were not migrated, because only maps are: ${buckets.join(', ')}. The Keyv adapter uses a bucket unless it has \`inMap: true\`.`;
     return buckets.length === 0 ? [] : [line];
   } catch (error) {

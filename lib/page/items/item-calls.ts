@@ -4,6 +4,7 @@ import { invalidOption } from '../../core/base/check.ts';
 import { bytes } from '../../core/base/codecs.ts';
 import type { Clocks } from '../../core/base/time.ts';
 import { checkTtl } from '../../core/config/durations.ts';
+import { listingQuorum } from '../../core/config/replication.ts';
 import type {
   Bucket,
   BucketOptions,
@@ -44,7 +45,7 @@ export interface ItemCalls {
 
 /** The subset of a real or simulated cluster that the Keys panel's calls use. */
 export interface ItemTarget {
-  readonly config: Pick<ClusterConfig, 'replication' | 'zoneLatencyMs'>;
+  readonly config: Pick<ClusterConfig, 'nodes' | 'replication' | 'zoneLatencyMs'>;
   /** The current Unix time on the clock that decides expiry. Defaults to the machine's clock. */
   readonly wallMs?: number;
   buckets(options: BucketsOptions): Promise<readonly string[]>;
@@ -117,7 +118,7 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
       // Buckets are first listed from all replica nodes, because a smaller quorum could miss a
       // bucket that has fewer replicas than the cluster's default. That listing fails while a node
       // is down, so it falls back to a quorum of `r`.
-      const r = copy === undefined ? replication.r : 1;
+      const r = copy === undefined ? listingQuorum(cluster.config) : 1;
       const buckets = await cluster
         .buckets({ timeoutMs: allOwnersTimeoutMs })
         .catch(() => cluster.buckets({ r }));

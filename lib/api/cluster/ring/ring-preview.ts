@@ -3,7 +3,9 @@
  * be, and why a plan is invalid. These are pure functions of two rings and the nodes' sizes.
  */
 import type { ActorAddress, PartitionId } from '../../../core/base/address.ts';
+import { zoneShares } from '../../../core/config/local-quorums.ts';
 import type { Replication } from '../../../core/config/replication.ts';
+import { zonesOf } from '../../../core/config/zones.ts';
 import { PreferenceLists } from '../../../core/ring/preference-lists.ts';
 import { type Ring, ringBalance } from '../../../core/ring/ring.ts';
 
@@ -116,7 +118,7 @@ export function previewOf(scope: PreviewScope): RingPreview {
     balance: { before: ringBalance(before).maxToMean, after: ringBalance(after).maxToMean },
     rackSpread: { before: spreadOf(before, old.lists), after: spreadOf(after, next.lists) },
     waitsFor: scope.waitsFor,
-    problems: [...scope.problems, ...shortages(scope), ...losses(scope)],
+    problems: [...scope.problems, ...shortages(scope), ...zoneShortages(scope), ...losses(scope)],
   };
 }
 
@@ -187,6 +189,20 @@ function shortages({ before, after, replication: { n, r, w } }: PreviewScope): s
   const left = count === 1 ? 'only 1 node would remain' : `only ${count} nodes would remain`;
   const needs = Object.entries({ N: n, R: r, W: w }).filter(([, needed]) => needed > count);
   return needs.map(([name, needed]) => `${left}, which is too few for ${name}=${needed}`);
+}
+
+/** Reports the zones that could no longer meet the cluster's local quorums. */
+function zoneShortages({ after, replication: { n, r, w, local } }: PreviewScope): string[] {
+  if (local !== true) return [];
+  if (zonesOf(after.members).size === 0) {
+    return ["the cluster's local quorums require every node to be in a zone"];
+  }
+  return [...zoneShares(n, after.members).counts]
+    .filter(([, count]) => count < Math.max(r, w))
+    .map(
+      ([zone, count]) =>
+        `${zone} would have only ${count} of a key's ${n} replicas, which is too few for the local R=${r} and W=${w}`,
+    );
 }
 
 /**

@@ -1,0 +1,44 @@
+/** Ring changes and listings in a cluster whose buckets use local quorums by default. */
+import test from 'ava';
+import { replTargetOf } from '../../lib/cli/repl/cluster-target.ts';
+import { Cluster } from '../../lib/index.ts';
+
+test("a plan is rejected if a zone could no longer meet the cluster's local quorums", async (t) => {
+  await using cluster = await Cluster.open({
+    nodes: 7,
+    zones: 3,
+    threads: 1,
+    durability: 'memory',
+    replication: { n: 6, local: true },
+  });
+  for (const [plan, problem] of [
+    [cluster.plan().leave('b'), /zone-2 would have only 1 .* local R=2 and W=2/],
+    [cluster.plan().join('h', { rack: 'zone-4' }), /zone-4 would have only 1 /],
+    [cluster.plan().setRack('a', null), /every node to be in a zone/],
+  ] as const) {
+    await t.throwsAsync(plan.commit(), { code: 'RINGLET_RING_CHANGE', message: problem });
+  }
+  for (const plan of [
+    cluster.plan().leave('a'),
+    cluster.plan().join('h'),
+    cluster.plan().replace('b', 'h'),
+  ]) {
+    t.deepEqual((await plan.preview()).problems, []);
+  }
+});
+
+test('the REPL lists the maps that an isolated zone has missed', async (t) => {
+  await using cluster = await Cluster.open({
+    nodes: 3,
+    zones: 3,
+    threads: 1,
+    partitions: 16,
+    durability: 'memory',
+    requestTimeoutMs: 60_000,
+    replication: { local: true },
+  });
+  await cluster.network.partition([['a']]);
+  const names = [...'abcdefghijklmnop'];
+  for (const name of names) await cluster.map(name, { location: 'zone-2' }).set('key', 1);
+  t.deepEqual(await replTargetOf(cluster, { kind: 'map', name: 'a' }).maps(), names);
+});
