@@ -45,6 +45,20 @@ test.serial(
   },
 );
 
+test.serial('metrics count the map operations that fail on the minority side', async (t) => {
+  await using cluster = await Cluster.open({ ...shape, location: 'zone-1' });
+  const map = cluster.map('m');
+  await map.set('k', 1);
+  await cluster.network.partition([ZONE_1]);
+  await t.throwsAsync(map.get('k'), cutOff);
+  await t.throwsAsync(map.set('k', 2), cutOff);
+  await t.throwsAsync(
+    map.update('k', () => 3),
+    cutOff,
+  );
+  t.like(cluster.latencies(), { get: { failedCount: 1 }, put: { failedCount: 2 } });
+});
+
 test.serial('each client of a shared directory has its own location', async (t) => {
   const options = { ...shape, dataDir: newDirectory(t), shared: true };
   const host = await SharedProcess.start(t, { ...options, location: 'zone-2' });

@@ -3,7 +3,7 @@
  * without the timeouts, the figures would look better than what applications experience.
  */
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
-import type { ClientOperation } from '../../lib/api/client/client-link.ts';
+import { type ClientOperation, kindOfMapCall } from '../../lib/api/client/client-link.ts';
 
 /** The measured kinds of requests. A delete counts as a put. */
 export const measuredOperations = ['get', 'put'] as const;
@@ -138,11 +138,7 @@ export class RequestLatencies {
 
   /** Records a call to the sequencer of another thread or process, given the name of its operation. */
   recordMapCall(operation: string, latencyMs: number, hasFailed: boolean): void {
-    this.record(
-      operation === 'get' || operation === 'scan' ? operation : 'put',
-      latencyMs,
-      hasFailed,
-    );
+    this.record(kindOfMapCall(operation), latencyMs, hasFailed);
   }
 
   /** Discards everything that has been recorded so far. */

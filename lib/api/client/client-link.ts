@@ -42,6 +42,11 @@ export interface ClientLink {
   inNextRound(callback: () => void): void;
 }
 
+/** Returns the kind of request as which metrics count the map operation with this name. */
+export function kindOfMapCall(name: string): ClientOperation {
+  return name === 'get' || name === 'scan' ? name : 'put';
+}
+
 /**
  * Called when a request finishes.
  *

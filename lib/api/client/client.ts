@@ -28,7 +28,12 @@ import type { MembershipState } from '../../core/ring/membership.ts';
 import { decodeMembershipState, decodeRing } from '../../core/ring/membership-codec.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 import type { Probe } from '../../core/runtime/actor.ts';
-import type { ClientLink, ClientTracer, EndListener } from './client-link.ts';
+import {
+  type ClientLink,
+  type ClientTracer,
+  type EndListener,
+  kindOfMapCall,
+} from './client-link.ts';
 import type { DirectReads } from './direct-reads.ts';
 import { NodeSelector, type NodeStatus } from './node-selector.ts';
 import {
@@ -522,14 +527,19 @@ export class Client {
     this.requests.onLinksChanged(nowMs);
   }
 
-  /** Returns the error for a map operation whose location is down or cut off, or else `null`. */
+  /**
+   * Returns the error for a map operation whose location is down or cut off, or else `null`. Such an
+   * operation sends no request, so its failure is counted here.
+   */
   minorityError(
     caller: string,
     partition: PartitionId | null,
     { location, replication }: RequestSettings,
   ): RingletError | null {
     if (location === undefined || this.isClosed) return null;
-    return this.nodes.locations.minorityError(caller, location, partition, replication.n);
+    const error = this.nodes.locations.minorityError(caller, location, partition, replication.n);
+    if (error !== null) this.options.onEnded?.(kindOfMapCall(caller), 0, true, NOT_SENT, error);
+    return error;
   }
 
   onMemberStatus(member: ActorAddress, status: NodeStatus): void {
