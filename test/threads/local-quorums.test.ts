@@ -1,7 +1,8 @@
-/** Ring changes and listings in a cluster whose buckets use local quorums by default. */
+/** Real clusters whose buckets use local quorums by default. */
 import test from 'ava';
 import { replTargetOf } from '../../lib/cli/repl/cluster-target.ts';
 import { Cluster } from '../../lib/index.ts';
+import { temporaryFolder } from '../helpers/store/store-fixture.ts';
 
 test("a plan is rejected if a zone could no longer meet the cluster's local quorums", async (t) => {
   await using cluster = await Cluster.open({
@@ -41,4 +42,13 @@ test('the REPL lists the maps that an isolated zone has missed', async (t) => {
   const names = [...'abcdefghijklmnop'];
   for (const name of names) await cluster.map(name, { location: 'zone-2' }).set('key', 1);
   t.deepEqual(await replTargetOf(cluster, { kind: 'map', name: 'a' }).maps(), names);
+});
+
+test('an impossible local quorum creates no cluster, so a retry can add nodes', async (t) => {
+  const replication = { n: 6, r: 2, w: 2, local: true };
+  const options = { dataDir: temporaryFolder(t), zones: 3, threads: 1, replication };
+  await t.throwsAsync(Cluster.open(options), { code: 'RINGLET_QUORUM_IMPOSSIBLE' });
+  await (await Cluster.open({ ...options, nodes: 6 })).close();
+  await using reopened = await Cluster.open(options);
+  t.is(reopened.nodeIds.length, 6);
 });

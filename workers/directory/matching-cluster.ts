@@ -5,6 +5,12 @@
 import path from 'node:path';
 import { resolveLocation } from '../../lib/core/config/location.ts';
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
+import type { Given } from '../../lib/core/config/option-group.ts';
+import {
+  defaultReplication,
+  type Replication,
+  resolveReplication,
+} from '../../lib/core/config/replication.ts';
 import { checkStoredZones } from '../../lib/core/config/zones.ts';
 import { quote } from '../../lib/core/errors.ts';
 import { diskOf } from '../../lib/core/ring/disks.ts';
@@ -31,6 +37,8 @@ export interface ShapeOptions {
   readonly zones?: number | undefined;
   /** The client's location, which must be a zone or a node of the cluster. */
   readonly location?: string | null;
+  /** The user's replication options, whose local quorums the zones of a new cluster must meet. */
+  readonly replication?: Given<Replication> | undefined;
   /** Whether to create a cluster if the directory has none. @default true */
   readonly create?: boolean;
   /** The ID of the cluster that the directory must contain, or `null` to accept any cluster. */
@@ -63,6 +71,9 @@ export function findMatchingCluster(name: string, options: ShapeOptions): FoundC
   if (found !== null) {
     checkShape(found, options);
     for (const node of options.shape.nodes) checkNodeDirectory(found, node);
+  } else if (options.replication?.local === true) {
+    const { nodes } = options.shape;
+    resolveReplication(options.replication, defaultReplication(nodes.length), nodes);
   }
   // A failover must succeed even if the location's nodes have left the cluster since it was opened.
   if (clusterId === null) {

@@ -199,6 +199,7 @@ export function shapeOptionsOf(options: ClusterOptions): ShapeOptions {
     create,
     zones: options.zones,
     location: config.location,
+    replication: options.replication,
     shape: { seed, partitions, nodes, replicationFactor: replication.n },
     asked: (['seed', 'partitions', 'nodes'] as const).filter((name) => options[name] !== undefined),
   };
