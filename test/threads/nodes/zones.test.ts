@@ -27,7 +27,7 @@ async function delayBetween(cluster: Cluster, from: string, to: string): Promise
   return Math.round(delayMs);
 }
 
-test('with five nodes in three zones, every key has a replica in each zone', async (t) => {
+test.serial('with five nodes in three zones, every key has a replica in each zone', async (t) => {
   await using cluster = await Cluster.open({ zones: 3, durability: 'memory', threads: 0 });
   const racks = await racksOf(cluster);
   t.deepEqual(racks, { a: 'zone-1', b: 'zone-2', c: 'zone-3', d: 'zone-1', e: 'zone-2' });
@@ -37,7 +37,7 @@ test('with five nodes in three zones, every key has a replica in each zone', asy
   t.is(members.find(({ id }) => id === 'c')?.before, cluster.config.partitions);
 });
 
-test('the latency between zones survives healing, link faults, restarts and joins [slow]', async (t) => {
+test.serial('the latency between zones survives healing, link faults, restarts and joins [slow]', async (t) => {
   await using cluster = await Cluster.open(zoned);
   t.is(await delayBetween(cluster, 'a', 'd'), 0);
   t.is(await delayBetween(cluster, 'a', 'b'), LATENCY_MS);
@@ -54,7 +54,7 @@ test('the latency between zones survives healing, link faults, restarts and join
   t.is(await delayBetween(cluster, 'a', 'f'), LATENCY_MS);
 });
 
-test('caches do not hide the round trip between zones from quorum reads [slow]', async (t) => {
+test.serial('caches do not hide the round trip between zones from quorum reads [slow]', async (t) => {
   await using cluster = await Cluster.open({ ...zoned, nodes: 3 });
   const bucket = cluster.bucket('bucket', { codec: string });
   const map = cluster.map('map', { codec: string });
@@ -68,7 +68,7 @@ test('caches do not hide the round trip between zones from quorum reads [slow]',
   }
 });
 
-test('a data directory keeps its zones, and rejects other zones [slow]', async (t) => {
+test.serial('a data directory keeps its zones, and rejects other zones [slow]', async (t) => {
   const open = async (name: string, options: ClusterOptions) => {
     const dataDir = path.join(directory, name);
     await using cluster = await Cluster.open({ dataDir, durability: 'normal', ...options });
@@ -82,7 +82,7 @@ test('a data directory keeps its zones, and rejects other zones [slow]', async (
   await t.throwsAsync(open('plain', { zones: 3 }), { message: /nodes that are not in a zone/ });
 });
 
-test('the original zone options still open a data directory after ring changes [slow]', async (t) => {
+test.serial('the original zone options still open a data directory after ring changes [slow]', async (t) => {
   const dataDir = path.join(directory, 'changed');
   const options = { dataDir, durability: 'normal', nodes: 4, zones: 4, zoneLatencyMs: 1 } as const;
   {
@@ -94,7 +94,7 @@ test('the original zone options still open a data directory after ring changes [
   t.is(cluster.config.zoneLatencyMs, 1);
 });
 
-test('a shared directory rejects zones with which a failover could not open it [slow]', async (t) => {
+test.serial('a shared directory rejects zones with which a failover could not open it [slow]', async (t) => {
   const dataDir = path.join(directory, 'shared');
   const options = { dataDir, durability: 'normal', shared: true } as const;
   await using _host = await Cluster.open({ ...options, nodes: 3 });
@@ -102,7 +102,7 @@ test('a shared directory rejects zones with which a failover could not open it [
   await t.throwsAsync(opening, { code: 'RINGLET_DATADIR_FOREIGN' });
 });
 
-test('impossible zone options are rejected', async (t) => {
+test.serial('impossible zone options are rejected', async (t) => {
   const cases: [ClusterOptions, RegExp][] = [
     [{ nodes: 2, zones: 3 }, /each zone needs a node/],
     [{ zones: 1, zoneLatencyMs: 40 }, /at least two zones/],
@@ -114,7 +114,7 @@ test('impossible zone options are rejected', async (t) => {
   }
 });
 
-test('a local quorum is checked against the stored nodes of a data directory', async (t) => {
+test.serial('a local quorum is checked against the stored nodes of a data directory', async (t) => {
   const replication = { n: 6, w: 2, local: true };
   const options = {
     dataDir: path.join(directory, 'local'),
