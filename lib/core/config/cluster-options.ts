@@ -126,7 +126,7 @@ export interface ClusterOptions {
   readonly lockTimeoutMs?: number | undefined;
   /**
    * The longest time in milliseconds that `Cluster.open()` spends on a warm-up, in which it reads up
-   * to 256 records. The first requests then have almost their usual latency. A program that makes
+   * to 256 records. The first requests then have a much lower latency. A program that makes
    * only a few requests finishes sooner with 0, which disables the warm-up.
    *
    * A cluster warms up only if a node's store is larger than `limits.bufferBytesMax`, and not with
