@@ -22,7 +22,7 @@ interface WatchedPeers {
   readonly peers: readonly NamedPeerStats[];
 }
 
-/** What is known about the links without measuring them. */
+/** The configured state of the links: their faults, partitions and zone latency. */
 interface LinkConditions {
   readonly faults: readonly NetworkFault[];
   readonly sides: Sides;

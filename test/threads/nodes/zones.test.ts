@@ -37,36 +37,42 @@ test.serial('with five nodes in three zones, every key has a replica in each zon
   t.is(members.find(({ id }) => id === 'c')?.before, cluster.config.partitions);
 });
 
-test.serial('the latency between zones survives healing, link faults, restarts and joins [slow]', async (t) => {
-  await using cluster = await Cluster.open(zoned);
-  t.is(await delayBetween(cluster, 'a', 'd'), 0);
-  t.is(await delayBetween(cluster, 'a', 'b'), LATENCY_MS);
-  await cluster.network.link('b', 'c').set({ latencyMs: 5 });
-  t.is(await delayBetween(cluster, 'b', 'c'), LATENCY_MS + 5);
-  await cluster.network.heal();
-  await cluster.node('b').kill();
-  await cluster.node('b').restart();
-  t.is(await delayBetween(cluster, 'b', 'a'), LATENCY_MS);
-  t.is(await delayBetween(cluster, 'b', 'e'), 0);
-  await (await cluster.plan().join('f').commit()).done;
-  t.is((await racksOf(cluster)).f, 'zone-3');
-  t.is(await delayBetween(cluster, 'f', 'c'), 0);
-  t.is(await delayBetween(cluster, 'a', 'f'), LATENCY_MS);
-});
+test.serial(
+  'the latency between zones survives healing, link faults, restarts and joins [slow]',
+  async (t) => {
+    await using cluster = await Cluster.open(zoned);
+    t.is(await delayBetween(cluster, 'a', 'd'), 0);
+    t.is(await delayBetween(cluster, 'a', 'b'), LATENCY_MS);
+    await cluster.network.link('b', 'c').set({ latencyMs: 5 });
+    t.is(await delayBetween(cluster, 'b', 'c'), LATENCY_MS + 5);
+    await cluster.network.heal();
+    await cluster.node('b').kill();
+    await cluster.node('b').restart();
+    t.is(await delayBetween(cluster, 'b', 'a'), LATENCY_MS);
+    t.is(await delayBetween(cluster, 'b', 'e'), 0);
+    await (await cluster.plan().join('f').commit()).done;
+    t.is((await racksOf(cluster)).f, 'zone-3');
+    t.is(await delayBetween(cluster, 'f', 'c'), 0);
+    t.is(await delayBetween(cluster, 'a', 'f'), LATENCY_MS);
+  },
+);
 
-test.serial('caches do not hide the round trip between zones from quorum reads [slow]', async (t) => {
-  await using cluster = await Cluster.open({ ...zoned, nodes: 3 });
-  const bucket = cluster.bucket('bucket', { codec: string });
-  const map = cluster.map('map', { codec: string });
-  await Promise.all([bucket.put('tea', 'green'), map.set('tea', 'green')]);
-  for (const read of [() => bucket.get('tea'), () => map.get('tea')]) {
-    for (let attempt = 0; attempt < 3; attempt++) {
-      const startMs = performance.now();
-      await read();
-      t.true(performance.now() - startMs >= 2 * LATENCY_MS - 1);
+test.serial(
+  'caches do not hide the round trip between zones from quorum reads [slow]',
+  async (t) => {
+    await using cluster = await Cluster.open({ ...zoned, nodes: 3 });
+    const bucket = cluster.bucket('bucket', { codec: string });
+    const map = cluster.map('map', { codec: string });
+    await Promise.all([bucket.put('tea', 'green'), map.set('tea', 'green')]);
+    for (const read of [() => bucket.get('tea'), () => map.get('tea')]) {
+      for (let attempt = 0; attempt < 3; attempt++) {
+        const startMs = performance.now();
+        await read();
+        t.true(performance.now() - startMs >= 2 * LATENCY_MS - 1);
+      }
     }
-  }
-});
+  },
+);
 
 test.serial('a data directory keeps its zones, and rejects other zones [slow]', async (t) => {
   const open = async (name: string, options: ClusterOptions) => {
@@ -82,25 +88,37 @@ test.serial('a data directory keeps its zones, and rejects other zones [slow]', 
   await t.throwsAsync(open('plain', { zones: 3 }), { message: /nodes that are not in a zone/ });
 });
 
-test.serial('the original zone options still open a data directory after ring changes [slow]', async (t) => {
-  const dataDir = path.join(directory, 'changed');
-  const options = { dataDir, durability: 'normal', nodes: 4, zones: 4, zoneLatencyMs: 1 } as const;
-  {
+test.serial(
+  'the original zone options still open a data directory after ring changes [slow]',
+  async (t) => {
+    const dataDir = path.join(directory, 'changed');
+    const options = {
+      dataDir,
+      durability: 'normal',
+      nodes: 4,
+      zones: 4,
+      zoneLatencyMs: 1,
+    } as const;
+    {
+      await using cluster = await Cluster.open(options);
+      await (await cluster.plan().leave('d').commit()).done;
+    }
     await using cluster = await Cluster.open(options);
-    await (await cluster.plan().leave('d').commit()).done;
-  }
-  await using cluster = await Cluster.open(options);
-  t.deepEqual(await racksOf(cluster), { a: 'zone-1', b: 'zone-2', c: 'zone-3' });
-  t.is(cluster.config.zoneLatencyMs, 1);
-});
+    t.deepEqual(await racksOf(cluster), { a: 'zone-1', b: 'zone-2', c: 'zone-3' });
+    t.is(cluster.config.zoneLatencyMs, 1);
+  },
+);
 
-test.serial('a shared directory rejects zones with which a failover could not open it [slow]', async (t) => {
-  const dataDir = path.join(directory, 'shared');
-  const options = { dataDir, durability: 'normal', shared: true } as const;
-  await using _host = await Cluster.open({ ...options, nodes: 3 });
-  const opening = Cluster.open({ ...options, zones: 3 }).then((cluster) => cluster.close());
-  await t.throwsAsync(opening, { code: 'RINGLET_DATADIR_FOREIGN' });
-});
+test.serial(
+  'a shared directory rejects zones with which a failover could not open it [slow]',
+  async (t) => {
+    const dataDir = path.join(directory, 'shared');
+    const options = { dataDir, durability: 'normal', shared: true } as const;
+    await using _host = await Cluster.open({ ...options, nodes: 3 });
+    const opening = Cluster.open({ ...options, zones: 3 }).then((cluster) => cluster.close());
+    await t.throwsAsync(opening, { code: 'RINGLET_DATADIR_FOREIGN' });
+  },
+);
 
 test.serial('impossible zone options are rejected', async (t) => {
   const cases: [ClusterOptions, RegExp][] = [
