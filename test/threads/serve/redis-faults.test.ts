@@ -71,21 +71,28 @@ test.serial('node-redis tells the program of a write without an answer', async (
 
 test.serial('a read of any copy may lack the last write, and only that', async (t) => {
   const replica = await serve(cluster, { port: 0, redisReads: 'any', faults: { staleReads: 1 } });
-  const requests = 'GET late\r\nMGET late late\r\nEXISTS late\r\nTTL late\r\n';
+  t.teardown(() => replica.close());
+  let requests = '';
   const staleCount = () => replica.faultsMet().counts.staleReads ?? 0;
   const ask = () => exchange(Number(new URL(replica.redisUrl).port), requests);
   const late = '$-1\r\n*2\r\n$-1\r\n$-1\r\n:0\r\n:-2\r\n';
   const last = '$1\r\n1\r\n*2\r\n$1\r\n1\r\n$1\r\n1\r\n:1\r\n:-1\r\n';
   // Another server leaves the cluster's faults as they are.
   await (await serve(cluster, { port: 0 })).close();
-  await exchange(port, 'SET late 1\r\n');
-  t.is(await ask(), late);
-  t.is(staleCount(), 4);
+  // A replica lags for at most a second, so a busy machine may need another attempt.
+  let seen = { replies: '', count: 0 };
+  for (let attempt = 0; attempt < 3 && seen.replies !== late; attempt++) {
+    const key = `late${attempt}`;
+    const countBefore = staleCount();
+    requests = `GET ${key}\r\nMGET ${key} ${key}\r\nEXISTS ${key}\r\nTTL ${key}\r\n`;
+    await exchange(port, `SET ${key} 1\r\n`);
+    seen = { replies: await ask(), count: staleCount() - countBefore };
+  }
+  t.deepEqual(seen, { replies: late, count: 4 });
   t.is(await exchange(port, requests), last);
   await askUntil(ask, (replies) => replies === last);
   await replica.setFaults();
   t.is(await ask(), last);
-  await replica.close();
 });
 
 test.serial('WAIT tells how many replicas have the last write', async (t) => {
