@@ -26,7 +26,7 @@ export const deleteMutants: readonly Mutant[] = [
   {
     id: 'collected-by-time',
     bug: 'a tombstone is garbage collected because of its age, although some replicas have not received it',
-    checkers: ['I2', 'I1', 'I5'],
+    checkers: ['I2', 'I1', 'I5', 'I19'],
     changes: [
       {
         file: collector,
