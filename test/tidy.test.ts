@@ -57,7 +57,7 @@ const fileRules: readonly FileRule[] = [
       ['lib/core/errors.ts', "import { resolveConfig } from './config/resolve-config.ts';"],
       ['lib/core/clock/dot.ts', "import { createRing } from '../ring/ring.ts';"],
       ['lib/core/network/network.ts', "import { Turn } from '../runtime/turn.ts';"],
-      ['lib/cli/workload/write-ledger.ts', "import type { Turn } from '../runtime/turn.ts';"],
+      ['lib/core/ring/ring.ts', "import type { Turn } from '../runtime/turn.ts';"],
       ['lib/sim/world/world.ts', "import { simulate } from '../simulate.ts';"],
       ['workers/store/store-file.ts', "import { lock } from '../directory/directory-lock.ts';"],
       ['actors/node.ts', "import { Network } from '../lib/core/network/network.ts';"],

@@ -4,10 +4,10 @@
  * no context and the client keeps no state per key.
  */
 
-import { CoreWorkload, type Operation } from '../../lib/cli/workload/core-workload.ts';
-import type { Properties } from '../../lib/cli/workload/properties.ts';
-import { resolveWorkload } from '../../lib/cli/workload/settings.ts';
-import { standardWorkloads } from '../../lib/cli/workload/standard-workloads.ts';
+import { CoreWorkload, type Operation } from '../../lib/bench/workload/core-workload.ts';
+import type { Properties } from '../../lib/bench/workload/properties.ts';
+import { resolveWorkload } from '../../lib/bench/workload/settings.ts';
+import { standardWorkloads } from '../../lib/bench/workload/standard-workloads.ts';
 import type { Bucket, Cluster, Durability } from '../../lib/index.ts';
 import { round } from '../../lib/terminal/output.ts';
 import type { Point } from '../harness/matrix.ts';

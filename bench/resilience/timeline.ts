@@ -1,5 +1,5 @@
 /** Draws the latency of one continuous run through a slow disk, a kill, a restart and a join. */
-import { Series } from '../../lib/cli/bench/timeline/series.ts';
+import { Series } from '../../lib/bench/timeline/series.ts';
 import { formatCount } from '../../lib/terminal/output.ts';
 import { type ChartEvent, drawTimeline } from '../ycsb/chart.ts';
 import { observeFlush, prepareFlush } from './flushes.ts';

@@ -2,10 +2,10 @@
  * Draws a timeline of `ringlet bench` as a self-contained SVG file for the documentation. The upper
  * panel shows latency and the lower panel shows throughput. Events are marked in both.
  */
-import type { SeriesPoint } from '../../lib/cli/bench/timeline/series.ts';
-import { colorOf } from '../../lib/cli/charts/line-chart.ts';
-import { type Markup, markup } from '../../lib/cli/charts/markup.ts';
-import { createScale, drawTicks, type Scale } from '../../lib/cli/charts/scale.ts';
+import type { SeriesPoint } from '../../lib/bench/timeline/series.ts';
+import { colorOf } from '../../lib/charts/line-chart.ts';
+import { type Markup, markup } from '../../lib/charts/markup.ts';
+import { createScale, drawTicks, type Scale } from '../../lib/charts/scale.ts';
 
 export interface ChartEvent {
   readonly atSeconds: number;

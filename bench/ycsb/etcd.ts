@@ -4,8 +4,8 @@
  */
 import os from 'node:os';
 import path from 'node:path';
-import type { Contestant } from '../../lib/cli/bench/contestant.ts';
-import { type BenchStore, StoreError } from '../../lib/cli/bench/store.ts';
+import { type BenchStore, StoreError } from '../../lib/bench/targets/store.ts';
+import type { Target } from '../../lib/bench/targets/target.ts';
 import { messageOf } from '../../lib/core/errors.ts';
 import { importClient } from '../peers/client.ts';
 import { freePorts, retryUntilSuccess, startServer } from '../peers/servers.ts';
@@ -88,7 +88,7 @@ function unsupported(): never {
 }
 
 /** Starts the cluster, which runs until this process exits, and connects to it. */
-export async function startEtcd(): Promise<Contestant> {
+export async function startEtcd(): Promise<Target> {
   const module = await importClient<EtcdModule>('etcd3');
   const members = await createMembers();
   await startMembers(members);

@@ -2,8 +2,8 @@
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import type { PhaseReport } from '../../lib/cli/bench/phase.ts';
-import type { TimelineResults } from '../../lib/cli/bench/timeline/results.ts';
+import type { PhaseReport } from '../../lib/bench/run/phase.ts';
+import type { TimelineResults } from '../../lib/bench/timeline/results.ts';
 import { messageOf } from '../../lib/core/errors.ts';
 import type { Size } from './catalog.ts';
 

@@ -2,15 +2,16 @@
  * Starts a Redis primary with two replicas for the YCSB comparison. Each server fsyncs its
  * append-only file on every write, which is the closest match to Ringlet's durability `full`.
  */
-import type { Contestant } from '../../lib/cli/bench/contestant.ts';
-import { openRedis } from '../../lib/cli/bench/stores/redis.ts';
-import { RedisConnection } from '../../lib/cli/bench/stores/redis-connection.ts';
+
+import { openRedis } from '../../lib/bench/targets/redis.ts';
+import { RedisConnection } from '../../lib/bench/targets/redis-connection.ts';
+import type { Target } from '../../lib/bench/targets/target.ts';
 import { freePorts, retryUntilSuccess, startRedis } from '../peers/servers.ts';
 
 const REPLICA_COUNT = 2;
 
 /** Starts the servers, which run until this process exits, and connects to the primary. */
-export async function startReplicatedRedis(signal: AbortSignal): Promise<Contestant> {
+export async function startReplicatedRedis(signal: AbortSignal): Promise<Target> {
   const ports = await freePorts(1 + REPLICA_COUNT);
   await startRedis(ports, 'always');
   const defaults = { isTls: false, username: '', password: '', database: 0 };

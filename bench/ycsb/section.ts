@@ -1,6 +1,6 @@
 /** Formats the results of `npm run bench -- ycsb` as a Markdown section of the benchmark page. */
 import os from 'node:os';
-import { ROUND_COUNT } from '../../lib/cli/bench/comparison.ts';
+import { ROUND_COUNT } from '../../lib/bench/comparison/comparison.ts';
 import { formatCount, formatMs, plural } from '../../lib/terminal/output.ts';
 import { gatherRows, type Measurement, median, type Row } from '../harness/measurement.ts';
 import type { Environment } from '../harness/results.ts';

@@ -6,11 +6,11 @@
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import Database from 'better-sqlite3';
-import { compareContestants } from '../../lib/cli/bench/comparison.ts';
-import type { Contestant } from '../../lib/cli/bench/contestant.ts';
-import { type BenchPlan, createPlan } from '../../lib/cli/bench/plan.ts';
-import { ringletContestant } from '../../lib/cli/bench/stores/ringlet.ts';
-import { openSqlite } from '../../lib/cli/bench/stores/sqlite.ts';
+import { compareTargets } from '../../lib/bench/comparison/comparison.ts';
+import { type BenchPlan, createPlan } from '../../lib/bench/plan.ts';
+import { ringletTarget } from '../../lib/bench/targets/ringlet.ts';
+import { openSqlite } from '../../lib/bench/targets/sqlite.ts';
+import type { Target } from '../../lib/bench/targets/target.ts';
 import type { Cluster } from '../../lib/index.ts';
 import { createOutput } from '../../lib/terminal/output.ts';
 import { withCluster } from '../../lib/terminal/with-cluster.ts';
@@ -28,7 +28,7 @@ interface TrialOptions {
 }
 
 interface Driver {
-  open(cluster: Cluster, plan: BenchPlan): Contestant | Promise<Contestant>;
+  open(cluster: Cluster, plan: BenchPlan): Target | Promise<Target>;
   version(): string;
 }
 
@@ -50,9 +50,9 @@ const drivers: Readonly<Record<StoreName, Driver>> = {
 };
 
 /** Opens a bucket or a map. They share one cluster, so each is named after its kind. */
-function openRinglet(cluster: Cluster, plan: BenchPlan, api: BenchPlan['api']): Contestant {
+function openRinglet(cluster: Cluster, plan: BenchPlan, api: BenchPlan['api']): Target {
   const workload = { ...plan.workload, table: api };
-  return ringletContestant(cluster, { ...plan, api, workload }, `Ringlet ${api}`);
+  return ringletTarget(cluster, { ...plan, api, workload }, `Ringlet ${api}`);
 }
 
 function ringletVersion(): string {
@@ -87,21 +87,16 @@ async function measure(
 ): Promise<Measurement[]> {
   const plans = await Promise.all(workloads.map((workload) => planOf(workload, size)));
   const versions = names.map((name) => drivers[name].version());
-  const opened: Contestant[] = [];
+  const opened: Target[] = [];
   // The servers start one store at a time, so that two stores cannot pick the same free port.
   for (const name of names) opened.push(await drivers[name].open(cluster, plans[0]!));
   const { seed } = cluster.config;
   const measurements: Measurement[] = [];
   for (const [position, workload] of workloads.entries()) {
-    const contestants = opened.map((contestant) => ({ ...contestant, isLoaded: position > 0 }));
-    const { settings, failure } = await compareContestants(
-      plans[position]!,
-      contestants,
-      seed,
-      terminal,
-    );
+    const targets = opened.map((target) => ({ ...target, isLoaded: position > 0 }));
+    const { settings, failure } = await compareTargets(plans[position]!, targets, seed, terminal);
     if (failure !== null) throw new Error(failure);
-    for (const [index, { label, replicas, durability, method = '' }] of contestants.entries()) {
+    for (const [index, { label, replicas, durability, method = '' }] of targets.entries()) {
       const { opsPerSecond, p50, p99, errors, notFound } = settings[index]!;
       if (notFound > 0) throw new Error(`${label} did not find records that it had loaded`);
       measurements.push({
@@ -116,7 +111,7 @@ async function measure(
       });
     }
   }
-  for (const contestant of opened) await contestant.close();
+  for (const target of opened) await target.close();
   return measurements;
 }
 

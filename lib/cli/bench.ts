@@ -1,18 +1,18 @@
 /**
  * `ringlet bench`: runs a YCSB core workload and measures throughput and latency. This file
- * validates the options and selects the mode. The modes are implemented in `lib/cli/bench/`.
+ * validates the options and selects the mode. The modes are implemented in `lib/bench/`.
  */
 
+import { runComparison } from '../bench/comparison/comparison-run.ts';
+import { type BenchArguments, createPlan } from '../bench/plan.ts';
+import { checkReportFile } from '../bench/report/file.ts';
+import { runOnce } from '../bench/single-run.ts';
+import { runSlo } from '../bench/slo/run-slo.ts';
+import { defaultDurationOf, readTimeline } from '../bench/timeline/events.ts';
+import { runTimeline } from '../bench/timeline/timeline.ts';
 import { type ExitStatus, InputError } from '../terminal/exit.ts';
 import { clusterOptionsOf } from '../terminal/options.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
-import { runComparison } from './bench/comparison-run.ts';
-import { type BenchArguments, createPlan } from './bench/plan.ts';
-import { checkReportFile } from './bench/report-file.ts';
-import { runOnce } from './bench/single-run.ts';
-import { runSlo } from './bench/slo/run-slo.ts';
-import { defaultDurationOf, readTimeline } from './bench/timeline/events.ts';
-import { runTimeline } from './bench/timeline/timeline.ts';
 
 /** The time that a benchmark has after Ctrl-C to print its partial results and write its report. */
 const INTERRUPT_GRACE_MS = 5000;

@@ -11,10 +11,10 @@ import { type ClusterArguments, clusterOptionsOf } from '../terminal/options.ts'
 import { formatCount, plural } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
+import { BadLines } from '../text/bad-lines.ts';
+import { openText, type TextFormat, type TextInput } from '../text/text-input.ts';
 import { contentOf } from './tables/exported-items.ts';
 import { importTables } from './tables/table-import.ts';
-import { BadLines } from './text/bad-lines.ts';
-import { openText, type TextFormat, type TextInput } from './text/text-input.ts';
 
 /** The options of `ringlet import`, as parsed by Commander. */
 export interface ImportArguments extends ClusterArguments {

@@ -5,14 +5,14 @@
 import { createInterface } from 'node:readline';
 import { shorten } from '../core/base/check.ts';
 import { adviceOf, isRingletError, messageOf } from '../core/errors.ts';
+import type { ReplTarget } from '../repl/command.ts';
+import { LineScreen } from '../repl/line-screen.ts';
+import { withoutComment } from '../repl/parse.ts';
+import { createRepl, type Repl } from '../repl/repl.ts';
+import { shownLine } from '../repl/shell-arguments.ts';
 import { ExitStatus } from '../terminal/exit.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
-import type { ReplTarget } from './repl/command.ts';
-import { LineScreen } from './repl/line-screen.ts';
-import { withoutComment } from './repl/parse.ts';
-import { createRepl, type Repl } from './repl/repl.ts';
-import { shownLine } from './repl/shell-arguments.ts';
-import { openScript, type Script } from './text/script.ts';
+import { openScript, type Script } from '../text/script.ts';
 
 /** Replaces the library's advice after a timeout, which names calls that the REPL does not have. */
 const TIMEOUT_ADVICE = 'Type `status` to see the nodes that are down and the network faults.';

@@ -5,15 +5,15 @@
 import { fstatSync } from 'node:fs';
 import { listingQuorum } from '../core/config/replication.ts';
 import { messageOf } from '../core/errors.ts';
+import { replTargetOf } from '../repl/cluster-target.ts';
+import type { CollectionRef } from '../repl/command.ts';
 import type { ExitStatus } from '../terminal/exit.ts';
 import { type ClusterArguments, clusterLine, clusterOptionsOf } from '../terminal/options.ts';
 import { openPage } from '../terminal/page.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
-import { replTargetOf } from './repl/cluster-target.ts';
-import type { CollectionRef } from './repl/command.ts';
+import { openScript } from '../text/script.ts';
 import { runSession } from './repl-session.ts';
 import { openServers, type ServerArguments, serverOptionsOf } from './start-servers.ts';
-import { openScript } from './text/script.ts';
 
 /** The options of `ringlet start`, as parsed by Commander. */
 export interface StartArguments extends ClusterArguments, ServerArguments {

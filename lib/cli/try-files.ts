@@ -4,8 +4,8 @@ import path from 'node:path';
 import { renameFile } from '../../workers/system/rename-file.ts';
 import { quote } from '../core/errors.ts';
 import { asInput, InputError } from '../terminal/exit.ts';
+import { readText } from '../text/text-input.ts';
 import { type BaselineEntry, parseBaseline } from '../try/findings/baseline.ts';
-import { readText } from './text/text-input.ts';
 
 const BASELINE_BYTES_MAX = 16 * 1024 * 1024;
 const BASELINE_FORMAT = {

@@ -7,8 +7,8 @@ import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { ListTablesCommand } from '@aws-sdk/client-dynamodb';
 import test, { type ExecutionContext } from 'ava';
-import type { SettingFigures } from '../../lib/cli/bench/figures.ts';
-import { openDynamoDb } from '../../lib/cli/bench/stores/dynamodb.ts';
+import type { SettingFigures } from '../../lib/bench/comparison/figures.ts';
+import { openDynamoDb } from '../../lib/bench/targets/dynamodb.ts';
 import { commandLine, runBriefly, runCommand } from '../helpers/command/command.ts';
 import { askUntil } from '../helpers/runner/ask-until.ts';
 import { needing } from '../helpers/runner/wanting.ts';
@@ -142,13 +142,13 @@ test.serial(
   'DynamoDB: a stopped server fails without retries, and its table is named',
   async (t) => {
     const server = await startDynalite();
-    const contestant = await openDynamoDb(server.url, 'dynalite', new AbortController().signal);
-    await contestant.store.insert('a', Uint8Array.of(1));
-    t.deepEqual(await contestant.store.read('a'), Buffer.of(1));
+    const target = await openDynamoDb(server.url, 'dynalite', new AbortController().signal);
+    await target.store.insert('a', Uint8Array.of(1));
+    t.deepEqual(await target.store.read('a'), Buffer.of(1));
     await server[Symbol.asyncDispose]();
-    await t.throwsAsync(contestant.store.read('a'), { name: 'StoreError' });
-    t.true(contestant.failed!.aborted);
-    await t.throwsAsync(contestant.close(), { message: /Delete the table ringlet-bench-\w+ / });
+    await t.throwsAsync(target.store.read('a'), { name: 'StoreError' });
+    t.true(target.failed!.aborted);
+    await t.throwsAsync(target.close(), { message: /Delete the table ringlet-bench-\w+ / });
   },
 );
 

@@ -4,11 +4,11 @@ import os from 'node:os';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
-import { parseSlo } from '../../lib/cli/bench/slo/objective.ts';
-import { runStep, type StepSetup, settle } from '../../lib/cli/bench/slo/step.ts';
-import { StoreError } from '../../lib/cli/bench/store.ts';
-import { CoreWorkload } from '../../lib/cli/workload/core-workload.ts';
-import { resolveWorkload } from '../../lib/cli/workload/settings.ts';
+import { parseSlo } from '../../lib/bench/slo/objective.ts';
+import { runStep, type StepSetup, settle } from '../../lib/bench/slo/step.ts';
+import { StoreError } from '../../lib/bench/targets/store.ts';
+import { CoreWorkload } from '../../lib/bench/workload/core-workload.ts';
+import { resolveWorkload } from '../../lib/bench/workload/settings.ts';
 import { runBriefly, runCommand } from '../helpers/command/command.ts';
 
 const SMALL = [

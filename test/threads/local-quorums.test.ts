@@ -1,7 +1,7 @@
 /** Real clusters whose buckets use local quorums by default. */
 import test from 'ava';
-import { replTargetOf } from '../../lib/cli/repl/cluster-target.ts';
 import { Cluster } from '../../lib/index.ts';
+import { replTargetOf } from '../../lib/repl/cluster-target.ts';
 import { temporaryFolder } from '../helpers/store/store-fixture.ts';
 
 test("a plan is rejected if a zone could no longer meet the cluster's local quorums", async (t) => {

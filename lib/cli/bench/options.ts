@@ -3,16 +3,11 @@
  * benchmark's implementation.
  */
 import { type Command, Option } from 'commander';
+import { parseComparison } from '../../bench/comparison/compared-settings.ts';
+import { benchDefaults, parseSeconds } from '../../bench/defaults.ts';
+import { parseSlo } from '../../bench/slo/objective.ts';
 import { durationSeconds } from '../../terminal/duration.ts';
 import { addValue, integer } from '../../terminal/options.ts';
-import { parseComparison } from './compared-settings.ts';
-import { parseSlo } from './slo/objective.ts';
-
-/** The size of a benchmark for which the user sets no counts. */
-export const benchDefaults = { durationSeconds: 10, warmupSeconds: 5, records: 10_000 } as const;
-
-/** Parses a warm-up period or the time of an event into seconds. */
-export const parseSeconds: (text: string) => number = durationSeconds('0s', '1000h');
 
 const NOT_WITH_TIMELINE = ['loadOnly', 'compare', 'against', 'slo'];
 

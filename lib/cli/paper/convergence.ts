@@ -10,6 +10,7 @@
 import type { ThreadHost } from '../../../workers/internal.ts';
 import { openHost } from '../../../workers/internal.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
+import type { Series } from '../../charts/line-chart.ts';
 import type { ActorAddress } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import { defaultBackground } from '../../core/config/background.ts';
@@ -17,7 +18,6 @@ import type { Steward } from '../../core/config/cluster-options.ts';
 import type { ClusterOptions } from '../../index.ts';
 import type { ProposedChange } from '../../sim/internal.ts';
 import { resolveCommand, World } from '../../sim/internal.ts';
-import type { Series } from '../charts/line-chart.ts';
 import { type ExperimentOptions, type ExperimentReport, reportProgress } from './experiment.ts';
 
 /** The delay of a message between any two nodes. */

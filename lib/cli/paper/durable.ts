@@ -7,11 +7,12 @@
  * exactly one of them fsyncs. A different replica node coordinates the write and waits for any W
  * acknowledgments.
  */
+
+import type { Series } from '../../charts/line-chart.ts';
 import { type ActorAddress, nodeAddress } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import { Prng } from '../../core/base/prng.ts';
 import type { NodeOptions } from '../../index.ts';
-import type { Series } from '../charts/line-chart.ts';
 import { type ExperimentOptions, type ExperimentReport, reportProgress } from './experiment.ts';
 import {
   cellsOf,

@@ -1,6 +1,6 @@
 /** The interface between `ringlet paper` and the experiments. */
 import { setImmediate } from 'node:timers/promises';
-import type { Chart } from '../charts/line-chart.ts';
+import type { Chart } from '../../charts/line-chart.ts';
 
 export interface ExperimentOptions {
   /** The seed of all random choices. */

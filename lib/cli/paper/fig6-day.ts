@@ -8,6 +8,8 @@
  *
  * Invariant: the requests do not depend on the policy.
  */
+
+import { ZipfianGenerator } from '../../bench/workload/generators.ts';
 import { type ActorAddress, nodeAddress, type PartitionId } from '../../core/base/address.ts';
 import { createHashSeed } from '../../core/base/hash.ts';
 import { Prng } from '../../core/base/prng.ts';
@@ -24,7 +26,6 @@ import {
   type Ring,
   type RingChange,
 } from '../../sim/internal.ts';
-import { ZipfianGenerator } from '../workload/generators.ts';
 import { PLAN_MS, planExchange, sumByOwner } from './fig6-balancer.ts';
 import { loadFractionAt } from './measure/day.ts';
 

@@ -5,9 +5,10 @@
  * All keys are assumed to be equally popular, so the load of a node is the fraction of the hash
  * space that it stores.
  */
+
+import type { Point, Series } from '../../charts/line-chart.ts';
 import { Prng } from '../../core/base/prng.ts';
 import { placePartitions } from '../../sim/internal.ts';
-import type { Point, Series } from '../charts/line-chart.ts';
 import { type ExperimentOptions, type ExperimentReport, reportProgress } from './experiment.ts';
 import {
   drawOwners,

@@ -8,12 +8,13 @@
  * crosses one link. A server-driven request crosses one link to the load balancer, one to a random
  * node, and a third if that node forwards it.
  */
+
+import type { Series } from '../../charts/line-chart.ts';
 import { clientAddress, type RequestId } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import { Prng } from '../../core/base/prng.ts';
 import type { ObservedEnvelope } from '../../sim/internal.ts';
 import { clientGet, MessageKind } from '../../sim/internal.ts';
-import type { Series } from '../charts/line-chart.ts';
 import { type ExperimentOptions, type ExperimentReport, reportProgress } from './experiment.ts';
 import {
   cellsOf,

@@ -7,7 +7,7 @@
 import { findJsonLoss } from '../../core/base/json-loss.ts';
 import type { Item } from '../../move/items.ts';
 import type { Write } from '../../move/table-access.ts';
-import { openText, type TextFormat, textOf, textProblemOf } from '../text/text-input.ts';
+import { openText, type TextFormat, textOf, textProblemOf } from '../../text/text-input.ts';
 
 const FORM: TextFormat = {
   what: 'the file',

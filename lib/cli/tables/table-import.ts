@@ -25,7 +25,7 @@ import { remarkOnMigration } from '../../terminal/migration-progress.ts';
 import { plural } from '../../terminal/output.ts';
 import { showProgress } from '../../terminal/progress.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
-import { BadLines } from '../text/bad-lines.ts';
+import { BadLines } from '../../text/bad-lines.ts';
 import type { ExportedTable } from './exported-files.ts';
 import { findTables, verifyChecksums } from './exported-files.ts';
 import { areIncremental, type ExportedLine, readItems } from './exported-items.ts';

@@ -1,6 +1,8 @@
 /** The clients of `ringlet tour`, their shopping baskets, and the final check for lost writes. */
 
 import { hostTime } from '../../../workers/system/host-time.ts';
+import { CountedStore, type WorkloadStore } from '../../bench/workload/store.ts';
+import { WriteLedger } from '../../bench/workload/write-ledger.ts';
 import { ByteReader, ByteWriter } from '../../core/base/bytes.ts';
 import type { Codec } from '../../core/base/codec.ts';
 import { inParallel } from '../../core/base/parallel.ts';
@@ -8,8 +10,6 @@ import { Prng } from '../../core/base/prng.ts';
 import { runOperations } from '../../core/base/runner.ts';
 import { isRingletError } from '../../core/errors.ts';
 import { Latencies } from '../../terminal/latencies.ts';
-import { CountedStore, type WorkloadStore } from '../workload/store.ts';
-import { WriteLedger } from '../workload/write-ledger.ts';
 
 /** A shopping cart, modeled as a set of numbers. Siblings are merged by set union. */
 export type Basket = ReadonlySet<number>;

@@ -1,10 +1,10 @@
 /** A REPL on a real cluster. */
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { replTargetOf } from '../../../lib/cli/repl/cluster-target.ts';
-import type { CollectionRef } from '../../../lib/cli/repl/command.ts';
-import { createRepl } from '../../../lib/cli/repl/repl.ts';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
+import { replTargetOf } from '../../../lib/repl/cluster-target.ts';
+import type { CollectionRef } from '../../../lib/repl/command.ts';
+import { createRepl } from '../../../lib/repl/repl.ts';
 import { quickFolder } from '../store/quick-folder.ts';
 
 export async function openReplCluster(

@@ -5,10 +5,10 @@
 
 import type { RingTransition } from '../../../lib/api/cluster/ring/ring-transition.ts';
 import { Trace } from '../../../lib/api/cluster/trace.ts';
-import type { ReplTarget, Screen } from '../../../lib/cli/repl/command.ts';
-import { createRepl } from '../../../lib/cli/repl/repl.ts';
 import { defaultReplication } from '../../../lib/core/config/replication.ts';
 import type { QueueSource } from '../../../lib/jobs/find-queues.ts';
+import type { ReplTarget, Screen } from '../../../lib/repl/command.ts';
+import { createRepl } from '../../../lib/repl/repl.ts';
 import { SiblingStore } from '../cluster/sibling-store.ts';
 import { planFor } from '../protocol/ring-plan-fixture.ts';
 import { faultTarget } from './fault-target.ts';

@@ -79,8 +79,7 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
     ['workers/internal.ts', 'An internal entry point for commands and experiments'],
   ],
   [
-    ['lib/cli/charts/', 'SVG charts'],
-    ['lib/cli/workload/', 'YCSB workloads'],
+    ['lib/charts/', 'SVG charts'],
     ['lib/jobs/', 'The job queue'],
     ['lib/serve/', 'The DynamoDB and Redis servers'],
     ['lib/table/', 'The entry point `ringlet/dynamodb`: maps on a DynamoDB table'],
@@ -101,13 +100,13 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
   [['lib/testing/', 'The entry point `ringlet/testing`, which starts the servers for a test run']],
   [
     ['lib/cli/chaos/', 'Random fault injection for a cluster on threads'],
-    ['lib/cli/repl/', 'The REPL'],
+    ['lib/repl/', 'The REPL'],
     ['lib/cli/sim/', 'Seed sweeps and replays'],
-    ['lib/cli/text/', 'Readers for text and CSV files'],
+    ['lib/text/', 'Readers for text and CSV files'],
     ['lib/page/browser/', 'The front end of the web UI'],
   ],
+  [['lib/bench/', 'The benchmark engine: workloads, targets, runs and reports']],
   [
-    ['lib/cli/bench/', 'The measurements and report of `ringlet bench`'],
     ['lib/cli/paper/', "The paper's experiments"],
     ['lib/cli/carts/', 'The clients of `ringlet replay carts`'],
     ['lib/move/command/', 'The sources, targets and report of `ringlet move`'],
@@ -227,6 +226,10 @@ const guests = [
   'lib/terminal/',
   'lib/try/',
   'lib/testing/',
+  'lib/charts/',
+  'lib/text/',
+  'lib/repl/',
+  'lib/bench/',
   'lib/cli/',
 ];
 

@@ -1,7 +1,7 @@
 /** Distributions of the workload generators against theory, and laws of their arithmetic. Seeds are fixed: the bounds hold for them. */
 import test from 'ava';
 import fc from 'fast-check';
-import { fnv64, fnvDecimal, fnvModulo } from '../../../lib/cli/workload/fnv-hash.ts';
+import { fnv64, fnvDecimal, fnvModulo } from '../../../lib/bench/workload/fnv-hash.ts';
 import {
   exponential,
   hotspot,
@@ -13,8 +13,8 @@ import {
   ZIPFIAN_CONSTANT,
   ZipfianGenerator,
   zeta,
-} from '../../../lib/cli/workload/generators.ts';
-import { parseProperties } from '../../../lib/cli/workload/properties.ts';
+} from '../../../lib/bench/workload/generators.ts';
+import { parseProperties } from '../../../lib/bench/workload/properties.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import '../../helpers/runner/same-cases.ts';
 

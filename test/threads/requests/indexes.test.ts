@@ -1,7 +1,7 @@
 /** Indexes of maps on disks, from other threads, and after writes that nobody here can read. */
 import { structured } from '../../../lib/adapters/structured.ts';
-import { mapEntries } from '../../../lib/cli/repl/map-entries.ts';
 import { bytes, Cluster, type ClusterMap, connect } from '../../../lib/index.ts';
+import { mapEntries } from '../../../lib/repl/map-entries.ts';
 import test from '../../helpers/runner/serial.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 

@@ -1,13 +1,13 @@
 /** The comparison driver of `ringlet bench`, and the parts of `--against` that need no server. */
 import test from 'ava';
-import { compareContestants, ROUND_COUNT } from '../../../lib/cli/bench/comparison.ts';
-import type { Contestant } from '../../../lib/cli/bench/contestant.ts';
-import { createPlan } from '../../../lib/cli/bench/plan.ts';
-import { StoreError } from '../../../lib/cli/bench/store.ts';
-import { parseReply } from '../../../lib/cli/bench/stores/redis-connection.ts';
-import { openSqlite } from '../../../lib/cli/bench/stores/sqlite.ts';
-import { parseTargets } from '../../../lib/cli/bench/stores/targets.ts';
-import { WriteBatcher } from '../../../lib/cli/bench/stores/write-batcher.ts';
+import { compareTargets, ROUND_COUNT } from '../../../lib/bench/comparison/comparison.ts';
+import { createPlan } from '../../../lib/bench/plan.ts';
+import { parseTargets } from '../../../lib/bench/targets/addresses.ts';
+import { parseReply } from '../../../lib/bench/targets/redis-connection.ts';
+import { openSqlite } from '../../../lib/bench/targets/sqlite.ts';
+import { StoreError } from '../../../lib/bench/targets/store.ts';
+import type { Target } from '../../../lib/bench/targets/target.ts';
+import { WriteBatcher } from '../../../lib/bench/targets/write-batcher.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 
 const never = { signal: new AbortController().signal };
@@ -21,15 +21,15 @@ function planOf(workload: string) {
   );
 }
 
-/** Returns a contestant that calls `stop` during its eighth read, which is in the third measured round. */
-function stopping(stop: () => void): Contestant {
-  const contestant = openSqlite('memory');
+/** Returns a target that calls `stop` during its eighth read, which is in the third measured round. */
+function stopping(stop: () => void): Target {
+  const target = openSqlite('memory');
   let readCount = 0;
   const read = (key: string) => {
     if (++readCount === 8) stop();
-    return contestant.store.read(key);
+    return target.store.read(key);
   };
-  return { ...contestant, label: 'B', isInProcess: false, store: { ...contestant.store, read } };
+  return { ...target, label: 'B', isInProcess: false, store: { ...target.store, read } };
 }
 
 test('comparison: a failure or an interrupt keeps the rounds that all sides completed', async (t) => {
@@ -38,11 +38,8 @@ test('comparison: a failure or an interrupt keeps the rounds that all sides comp
     const controller = new AbortController();
     const { signal } = controller;
     const second = stopping(() => controller.abort(new Error('it is gone')));
-    const contestants = [
-      openSqlite('memory'),
-      isInterrupt ? second : { ...second, failed: signal },
-    ];
-    const result = await compareContestants(plan, contestants, 1, isInterrupt ? { signal } : never);
+    const targets = [openSqlite('memory'), isInterrupt ? second : { ...second, failed: signal }];
+    const result = await compareTargets(plan, targets, 1, isInterrupt ? { signal } : never);
     t.like(result, {
       roundCount: 2,
       failure: isInterrupt ? null : 'B failed: it is gone.',
@@ -58,8 +55,8 @@ test('comparison: a failure or an interrupt keeps the rounds that all sides comp
 test('comparison: a side that cannot load its records is not measured', async (t) => {
   const sqlite = openSqlite('memory');
   const insert = () => Promise.reject(new StoreError('OOM', 'out of memory'));
-  const contestants = [{ ...sqlite, store: { ...sqlite.store, insert } }];
-  const result = await compareContestants(await planOf('workloadc'), contestants, 1, never);
+  const targets = [{ ...sqlite, store: { ...sqlite.store, insert } }];
+  const result = await compareTargets(await planOf('workloadc'), targets, 1, never);
   t.deepEqual(result.settings, []);
   t.regex(result.failure!, /^SQLite failed to load 5 records \(OOM\)/);
 });

@@ -3,11 +3,11 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import test from 'ava';
-import { noticesOf } from '../../../lib/cli/bench/notices.ts';
-import { runTransactions, runWarmup } from '../../../lib/cli/bench/phase.ts';
-import { type BenchArguments, createPlan } from '../../../lib/cli/bench/plan.ts';
-import { type BenchStore, StoreError } from '../../../lib/cli/bench/store.ts';
-import { CoreWorkload } from '../../../lib/cli/workload/core-workload.ts';
+import { type BenchArguments, createPlan } from '../../../lib/bench/plan.ts';
+import { noticesOf } from '../../../lib/bench/report/notices.ts';
+import { runTransactions, runWarmup } from '../../../lib/bench/run/phase.ts';
+import { type BenchStore, StoreError } from '../../../lib/bench/targets/store.ts';
+import { CoreWorkload } from '../../../lib/bench/workload/core-workload.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 import { withCluster } from '../../../lib/terminal/with-cluster.ts';
 

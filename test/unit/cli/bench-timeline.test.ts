@@ -4,16 +4,16 @@ import os from 'node:os';
 import path from 'node:path';
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import type { BenchStore } from '../../../lib/cli/bench/store.ts';
-import { drawTimelineChart } from '../../../lib/cli/bench/timeline/chart.ts';
-import { defaultDurationOf, readTimeline } from '../../../lib/cli/bench/timeline/events.ts';
-import { LossCheck, type StoredRecord } from '../../../lib/cli/bench/timeline/loss-check.ts';
-import { delayOf, Player } from '../../../lib/cli/bench/timeline/player.ts';
-import { Series } from '../../../lib/cli/bench/timeline/series.ts';
 import {
   FAILED_RANGE_COUNT_MAX,
   WriteHistory,
-} from '../../../lib/cli/bench/timeline/write-history.ts';
+} from '../../../lib/bench/consistency/write-history.ts';
+import { LossCheck, type StoredRecord } from '../../../lib/bench/consistency/write-tracker.ts';
+import type { BenchStore } from '../../../lib/bench/targets/store.ts';
+import { drawTimelineChart } from '../../../lib/bench/timeline/chart.ts';
+import { defaultDurationOf, readTimeline } from '../../../lib/bench/timeline/events.ts';
+import { delayOf, Player } from '../../../lib/bench/timeline/player.ts';
+import { Series } from '../../../lib/bench/timeline/series.ts';
 import '../../helpers/runner/same-cases.ts';
 
 interface Write {

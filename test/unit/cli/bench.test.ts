@@ -1,11 +1,11 @@
 /** `ringlet bench`, on a store in memory. */
 import test from 'ava';
-import { parseComparison, settingText } from '../../../lib/cli/bench/compared-settings.ts';
-import { compare, describeDifference } from '../../../lib/cli/bench/figures.ts';
-import { runPhase } from '../../../lib/cli/bench/phase.ts';
-import { bucketStore } from '../../../lib/cli/bench/store.ts';
-import { CoreWorkload } from '../../../lib/cli/workload/core-workload.ts';
-import { resolveWorkload } from '../../../lib/cli/workload/settings.ts';
+import { parseComparison, settingText } from '../../../lib/bench/comparison/compared-settings.ts';
+import { compare, describeDifference } from '../../../lib/bench/comparison/figures.ts';
+import { runPhase } from '../../../lib/bench/run/phase.ts';
+import { bucketStore } from '../../../lib/bench/targets/store.ts';
+import { CoreWorkload } from '../../../lib/bench/workload/core-workload.ts';
+import { resolveWorkload } from '../../../lib/bench/workload/settings.ts';
 import { SiblingStore } from '../../helpers/cluster/sibling-store.ts';
 
 const never = new AbortController().signal;

@@ -1,7 +1,7 @@
 /** The CSV parser: valid records, and broken lines that cost only themselves. */
 import test from 'ava';
 import fc from 'fast-check';
-import { type CsvItem, CsvParser, formatCsv } from '../../../lib/cli/text/csv.ts';
+import { type CsvItem, CsvParser, formatCsv } from '../../../lib/text/csv.ts';
 import '../../helpers/runner/same-cases.ts';
 
 function parse(text: string, columnCount: number, separator = ','): CsvItem[] {

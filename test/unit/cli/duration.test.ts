@@ -1,8 +1,8 @@
 /** Options, the REPL and timelines accept the same forms of a duration. */
 import test from 'ava';
-import { parseSlo } from '../../../lib/cli/bench/slo/objective.ts';
-import { readTimeline } from '../../../lib/cli/bench/timeline/events.ts';
-import { parseSettings } from '../../../lib/cli/repl/settings.ts';
+import { parseSlo } from '../../../lib/bench/slo/objective.ts';
+import { readTimeline } from '../../../lib/bench/timeline/events.ts';
+import { parseSettings } from '../../../lib/repl/settings.ts';
 import { durationMs, durationSeconds, parseDurationMs } from '../../../lib/terminal/duration.ts';
 
 test('every form of a duration has the same meaning everywhere', async (t) => {

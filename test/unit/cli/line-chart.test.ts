@@ -1,6 +1,6 @@
 /** Charts: well-formed, complete, and with every point in its place. */
 import test from 'ava';
-import { type Chart, drawChart, type Point } from '../../../lib/cli/charts/line-chart.ts';
+import { type Chart, drawChart, type Point } from '../../../lib/charts/line-chart.ts';
 
 const chart: Chart = {
   title: 'Latency <p99.9> & "mean"',

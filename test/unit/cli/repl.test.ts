@@ -4,12 +4,12 @@ import type { ClusterEnvironment } from '../../../lib/api/cluster/cluster.ts';
 import { Trace } from '../../../lib/api/cluster/trace.ts';
 import { ClusterMap } from '../../../lib/api/map/cluster-map.ts';
 import { openItems } from '../../../lib/api/map/open-items.ts';
-import type { Screen } from '../../../lib/cli/repl/command.ts';
-import { mapEntries } from '../../../lib/cli/repl/map-entries.ts';
-import { createRepl } from '../../../lib/cli/repl/repl.ts';
 import type { Codec } from '../../../lib/core/base/codec.ts';
 import { bytes, string } from '../../../lib/core/base/codecs.ts';
 import { json } from '../../../lib/core/base/json.ts';
+import type { Screen } from '../../../lib/repl/command.ts';
+import { mapEntries } from '../../../lib/repl/map-entries.ts';
+import { createRepl } from '../../../lib/repl/repl.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 import { createTarget, openEntries, openRepl } from '../../helpers/command/repl-target.ts';
 

@@ -1,6 +1,6 @@
 /** The line charts of the benchmark report. */
 import test from 'ava';
-import { drawLineChart, type LineChart } from '../../../lib/cli/bench/report-line-chart.ts';
+import { drawLineChart, type LineChart } from '../../../lib/bench/report/line-chart.ts';
 
 const chart: LineChart = {
   title: 'Latency',

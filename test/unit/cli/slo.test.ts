@@ -2,14 +2,14 @@
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import { InvalidArgumentError } from 'commander';
-import { describeSlo, parseSlo } from '../../../lib/cli/bench/slo/objective.ts';
-import { notesOf } from '../../../lib/cli/bench/slo/outcome.ts';
-import { PRECISION, STEPS_MAX, searchRate } from '../../../lib/cli/bench/slo/search.ts';
+import { describeSlo, parseSlo } from '../../../lib/bench/slo/objective.ts';
+import { notesOf } from '../../../lib/bench/slo/outcome.ts';
+import { PRECISION, STEPS_MAX, searchRate } from '../../../lib/bench/slo/search.ts';
 import {
   type Failure,
   operationsNeeded,
   StepRecorder,
-} from '../../../lib/cli/bench/slo/step-recorder.ts';
+} from '../../../lib/bench/slo/step-recorder.ts';
 import '../../helpers/runner/same-cases.ts';
 
 test('an SLO accepts several percentiles, units and operators', (t) => {

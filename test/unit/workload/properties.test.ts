@@ -3,9 +3,9 @@ import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
-import { parseOverride, parseProperties } from '../../../lib/cli/workload/properties.ts';
-import { resolveWorkload, separateForeign } from '../../../lib/cli/workload/settings.ts';
-import { standardWorkloads } from '../../../lib/cli/workload/standard-workloads.ts';
+import { parseOverride, parseProperties } from '../../../lib/bench/workload/properties.ts';
+import { resolveWorkload, separateForeign } from '../../../lib/bench/workload/settings.ts';
+import { standardWorkloads } from '../../../lib/bench/workload/standard-workloads.ts';
 import { needing } from '../../helpers/runner/wanting.ts';
 
 const texts: [title: string, text: string, expected: [string, string][]][] = [

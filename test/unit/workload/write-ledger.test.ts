@@ -1,6 +1,6 @@
 /** The ledger that finds lost writes. */
 import test from 'ava';
-import { WriteLedger } from '../../../lib/cli/workload/write-ledger.ts';
+import { WriteLedger } from '../../../lib/bench/workload/write-ledger.ts';
 
 test('a write is lost if neither it nor one that replaced it is found', (t) => {
   const ledger = new WriteLedger();

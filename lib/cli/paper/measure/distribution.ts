@@ -2,7 +2,7 @@
  * Summarizes the latencies of an experiment as the mean and p99.9, which the paper reports, and as
  * a full distribution.
  */
-import type { Axis, Point } from '../../charts/line-chart.ts';
+import type { Axis, Point } from '../../../charts/line-chart.ts';
 
 export interface Latency {
   readonly meanMs: number;

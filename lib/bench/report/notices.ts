@@ -1,0 +1,53 @@
+/** Warnings about a benchmark run whose figures could be misread. */
+import { formatCount, plural, round } from '../../terminal/output.ts';
+import type { PhaseReport } from '../run/phase.ts';
+
+export interface Notice {
+  readonly code: 'interrupted' | 'too-short' | 'behind-schedule';
+  readonly message: string;
+}
+
+/** The shortest meaningful run after a warm-up. */
+export const WARM_SECONDS_MIN = 5;
+
+/** The shortest meaningful run without a warm-up, whose first seconds are slower than the rest. */
+const COLD_SECONDS_MIN = 20;
+
+/** With fewer operations than this, p99.9 is only the maximum. */
+const OPERATIONS_MIN = 1000;
+
+/**
+ * Returns the notices for a run.
+ * @param run The results of the run phase, or `null` if it did not start.
+ */
+export function noticesOf(
+  run: Pick<PhaseReport, 'seconds' | 'operations' | 'notStarted'> | null,
+  warmupSeconds: number,
+  isInterrupted: boolean,
+): Notice[] {
+  const notices: Notice[] = [];
+  if (isInterrupted) {
+    const message =
+      run === null
+        ? 'The benchmark was interrupted before the measured run started.'
+        : 'The run was interrupted, so these results are partial.';
+    notices.push({ code: 'interrupted', message });
+  }
+  if (run === null) return notices;
+  const { seconds, operations, notStarted } = run;
+  const isWarm = warmupSeconds > 0;
+  if (seconds < (isWarm ? WARM_SECONDS_MIN : COLD_SECONDS_MIN) || operations < OPERATIONS_MIN) {
+    const measured = `${plural(operations, 'operation')} in ${round(seconds, 2)} s${isWarm ? '' : ' without a warm-up'}`;
+    notices.push({
+      code: 'too-short',
+      message: `This run is too short to be meaningful: it measured ${measured}. Measure at least ${WARM_SECONDS_MIN} s and ${formatCount(OPERATIONS_MIN)} operations after a warm-up, for example with --warmup 5s --duration 30s.`,
+    });
+  }
+  if (notStarted > 0) {
+    notices.push({
+      code: 'behind-schedule',
+      message: `The run fell behind the target rate and ended with ${plural(notStarted, 'operation')} due but not started. The latencies exclude these operations, so they are too low. Lower --target or raise --clients.`,
+    });
+  }
+  return notices;
+}

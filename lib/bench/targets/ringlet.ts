@@ -1,0 +1,162 @@
+/**
+ * The Ringlet targets of a comparison. Settings that differ only in N, R and W are buckets of one
+ * cluster. Every other setting has a cluster of its own, and all clusters stay open for the whole run.
+ */
+import { existsSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { quote } from '../../core/errors.ts';
+import type { Cluster, Durability } from '../../index.ts';
+import { InputError } from '../../terminal/exit.ts';
+import { clusterOptionsOf, replicationText } from '../../terminal/options.ts';
+import { plural } from '../../terminal/output.ts';
+import { type Terminal, withCluster } from '../../terminal/with-cluster.ts';
+import { zonesText } from '../../terminal/zones.ts';
+import {
+  type ComparedSetting,
+  clusterPartsOf,
+  settingText,
+} from '../comparison/compared-settings.ts';
+import { type BenchArguments, type BenchPlan, quorumsOf } from '../plan.ts';
+import { storeOf } from './store.ts';
+import type { Target } from './target.ts';
+
+const durabilityTexts: Readonly<Record<Durability, string>> = {
+  full: 'fsync before each acknowledgment (full)',
+  normal: 'no fsync before an acknowledgment (normal)',
+  memory: 'none (memory)',
+};
+
+/**
+ * Returns the target for a bucket or map of an open cluster. Closing it leaves the cluster open.
+ * @param setting Its N, R and W apply to the bucket.
+ */
+export function ringletTarget(
+  cluster: Cluster,
+  plan: BenchPlan,
+  label = 'Ringlet',
+  setting: ComparedSetting = {},
+): Target {
+  const { replication } = setting;
+  const { nodes, threads, durability } = cluster.config;
+  const zones = zonesText(cluster.config);
+  const { n, r, w, local } = quorumsOf(plan, replication ?? cluster.config.replication);
+  const quorums = { n, r, w, ...(local && { local }) };
+  return {
+    label,
+    durability: durabilityTexts[durability],
+    replicas: n === 1 ? '1' : `${n}; a write waits for ${w}`,
+    method: `a ${plan.api} with ${replicationText(quorums)}; ${plural(nodes.length, 'node')} on ${plural(threads, 'thread')}${zones === null ? '' : `, ${zones}`}`,
+    isInProcess: true,
+    replication: quorums,
+    cluster: { nodes: nodes.length, threads, durability },
+    store: storeOf(cluster, plan, collectionName(plan, setting), replication),
+    close: async () => {},
+  };
+}
+
+function collectionName({ workload }: BenchPlan, { replication }: ComparedSetting): string {
+  if (replication === undefined) return workload.table;
+  return `${workload.table} ${settingText({ replication })}`;
+}
+
+/** Returns the part of a setting that applies to its cluster. A map takes its N from the cluster. */
+function clusterSettingOf(setting: ComparedSetting, plan: BenchPlan): ComparedSetting {
+  const { replication: _, ...rest } = setting;
+  return plan.api === 'map' ? setting : rest;
+}
+
+/** @throws {InputError} if the settings of `--compare` contradict the other options */
+export function checkSettings(plan: BenchPlan, given: BenchArguments): void {
+  const { compare = [], data } = given;
+  for (const { replication } of compare) {
+    if (replication === undefined) continue;
+    if (given.replication !== undefined) {
+      throw new InputError(
+        '--replication cannot be used with a --compare setting that has its own N, R and W. Remove one of them.',
+      );
+    }
+    const { n, r, w } = replication;
+    const used = quorumsOf(plan, replication);
+    if (r !== used.r || w !== used.w || replication.local !== used.local) {
+      throw new InputError(
+        `A map always reads and writes a majority of its replicas, so it cannot use ${settingText({ replication })}. Compare ${n},${used.r},${used.w} instead, or use --api bucket.`,
+      );
+    }
+  }
+  const hasOwnClusters = compare.some((one) => settingText(clusterSettingOf(one, plan)) !== '');
+  if (hasOwnClusters && data !== undefined && existsSync(join(data, 'cluster.json'))) {
+    throw new InputError(
+      `These settings need separate clusters, but ${quote(data)} is the data directory of one cluster. Pass a new directory to --data.`,
+    );
+  }
+}
+
+/**
+ * Opens the clusters for the settings of `--compare`, or the one cluster that the options describe,
+ * runs `work` with one target for each setting, and closes the clusters.
+ * @param work Also receives the cluster of the first setting.
+ */
+export function withRingletTargets<T>(
+  plan: BenchPlan,
+  given: BenchArguments,
+  terminal: Terminal,
+  work: (targets: readonly Target[], first: Cluster) => Promise<T>,
+): Promise<T> {
+  const settings = given.compare ?? [{}];
+  const clusters = new Map<string, Cluster>();
+  const targets: Target[] = [];
+  const openRest = async (): Promise<T> => {
+    const [first] = clusters.values();
+    const setting = settings[targets.length];
+    if (setting === undefined) return work(targets, first!);
+    const own = clusterSettingOf(setting, plan);
+    const key = settingText(own);
+    const cluster = clusters.get(key);
+    if (cluster !== undefined) {
+      targets.push(await targetOf(setting, cluster, plan, given));
+      return openRest();
+    }
+    const options = clusterOptionsOf({
+      ...given,
+      ...own,
+      ...(first !== undefined && { seed: first.config.seed }),
+      ...(given.data !== undefined && { data: dataDirOf(given.data, key) }),
+    });
+    return withCluster(options, terminal, (opened) => {
+      clusters.set(key, opened);
+      return openRest();
+    });
+  };
+  const dataDirOf = (data: string, key: string) => {
+    const isShared = settings.every((one) => settingText(clusterSettingOf(one, plan)) === '');
+    return isShared ? data : resolve(data, key.replace(/\W/g, '-') || 'default');
+  };
+  return openRest();
+}
+
+async function targetOf(
+  setting: ComparedSetting,
+  cluster: Cluster,
+  plan: BenchPlan,
+  given: BenchArguments,
+): Promise<Target> {
+  const { replication } = setting;
+  const nodeCount = cluster.config.nodes.length;
+  if (replication !== undefined && replication.n > nodeCount) {
+    throw new InputError(
+      `--compare has a setting with N=${replication.n}, but the cluster has only ${plural(nodeCount, 'node')}. Lower N or raise --nodes.`,
+    );
+  }
+  const label = [
+    ...(given.against === undefined ? [] : ['Ringlet']),
+    ...(replication === undefined ? [] : [replicationText(replication)]),
+    ...clusterPartsOf(setting),
+  ].join(' ');
+  const target = ringletTarget(cluster, plan, label, setting);
+  if (!given.load && (await target.store.scan('user', 1)) === 0) {
+    throw new InputError(
+      `--no-load needs records in the ${plan.api} ${quote(collectionName(plan, setting))}, but it is empty. Run the same comparison once without --no-load.`,
+    );
+  }
+  return { ...target, isLoaded: !given.load };
+}
