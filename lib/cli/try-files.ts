@@ -1,9 +1,8 @@
-/** Reads and writes the files that the options of `ringlet try` name. */
+/** Reads the baseline file of `ringlet try`. */
 import fs from 'node:fs';
-import path from 'node:path';
-import { renameFile } from '../../workers/system/rename-file.ts';
 import { quote } from '../core/errors.ts';
-import { asInput, InputError } from '../terminal/exit.ts';
+import { InputError } from '../terminal/exit.ts';
+import { checkOutputFile } from '../terminal/output-file.ts';
 import { readText } from '../text/text-input.ts';
 import { type BaselineEntry, parseBaseline } from '../try/findings/baseline.ts';
 
@@ -35,36 +34,4 @@ export async function readBaseline(
   throw new InputError(
     `The baseline ${quote(file)} does not exist. Create it with --update-baseline.`,
   );
-}
-
-/**
- * Creates the directory of an output file before the tests run, so that a bad path wastes no time.
- * @throws {InputError} if the file cannot be written
- */
-export function checkOutputFile(file: string): void {
-  asInput(`Cannot write to ${quote(file)}`, () => {
-    const directory = path.dirname(path.resolve(file));
-    fs.mkdirSync(directory, { recursive: true });
-    fs.accessSync(directory, fs.constants.W_OK);
-    if (file === '' || fs.statSync(file, { throwIfNoEntry: false })?.isDirectory()) {
-      throw new Error('it is a directory');
-    }
-  });
-}
-
-/** Replaces a file atomically, so that a full disk cannot destroy a baseline. */
-export function writeOutputFile(file: string, text: string): void {
-  asInput(`Cannot write to ${quote(file)}`, () => {
-    const stats = fs.statSync(file, { throwIfNoEntry: false });
-    // A device such as /dev/stdout must not be replaced, and a link must keep pointing to its file.
-    if (stats?.isFile() === false) return fs.writeFileSync(file, text);
-    const target = stats === undefined ? file : fs.realpathSync(file);
-    const temporary = `${target}.${process.pid}.tmp`;
-    try {
-      fs.writeFileSync(temporary, text);
-      renameFile(temporary, target);
-    } finally {
-      fs.rmSync(temporary, { force: true });
-    }
-  });
 }

@@ -9,6 +9,7 @@ import { suggestion } from '../core/base/suggestion.ts';
 import { quote } from '../core/errors.ts';
 import { asInput, ExitStatus, InputError } from '../terminal/exit.ts';
 import { type Output, plural } from '../terminal/output.ts';
+import { checkOutputFile, writeOutputFile } from '../terminal/output-file.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 import {
   type BaselineEntry,
@@ -31,7 +32,7 @@ import { sarifOf } from '../try/reports/sarif.ts';
 import { commandForFinding, type Invocation } from '../try/reproduction.ts';
 import { RunClusters } from '../try/run-clusters.ts';
 import { WHOLE_RUN } from '../try/test-names.ts';
-import { checkOutputFile, readBaseline, writeOutputFile } from './try-files.ts';
+import { readBaseline } from './try-files.ts';
 
 /** The command's options, as commander parses them. */
 export interface TryArguments extends Omit<Invocation, 'command'> {
