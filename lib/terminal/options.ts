@@ -60,8 +60,8 @@ export function addClusterOptionsWithoutData(
     )
     .option(
       '--threads <count>',
-      `number of worker threads that run the nodes (default: ${threadsDefault})`,
-      integer(1, THREAD_COUNT_MAX),
+      `number of worker threads that run the nodes; 0 uses the main thread (default: ${threadsDefault})`,
+      integer(0, THREAD_COUNT_MAX),
     )
     .option(
       '--replication <n,r,w>',
@@ -91,8 +91,8 @@ export function addServeClusterOptions(command: Command): Command {
     )
     .option(
       '--threads <count>',
-      'number of worker threads that run the nodes (default: 1, or none with --memory)',
-      integer(1, THREAD_COUNT_MAX),
+      'number of worker threads that run the nodes; 0 uses the main thread (default: 1, or none with --memory)',
+      integer(0, THREAD_COUNT_MAX),
     )
     .option(
       '--replication <n,r,w>',

@@ -22,7 +22,7 @@ const COMPARED_COUNT_MAX = 16;
 const parsers = new Map<string, (text: string) => unknown>([
   ['replication', parseQuorums],
   ['nodes', integer(1, NODE_COUNT_MAX)],
-  ['threads', integer(1, THREAD_COUNT_MAX)],
+  ['threads', integer(0, THREAD_COUNT_MAX)],
   ['durability', parseDurability],
 ]);
 
