@@ -352,7 +352,10 @@ export function createReplicaParts(
   const { limits, background, partitions: partitionCount } = config;
   const { n: replicationFactor } = config.replication;
   const { gate = null, copies = null } = memory ?? {};
-  const readCache = gate && copies && new ReadCachePublisher({ self, store, gate, copies });
+  const readCache =
+    gate &&
+    copies &&
+    new ReadCachePublisher({ self, store, gate, copies, isEnabled: config.readCache });
   const pending = new PendingWrites(store);
   const metadata = new PartitionMetadata({
     self,

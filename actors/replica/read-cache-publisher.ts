@@ -23,6 +23,8 @@ export interface NodeMemory {
 
 interface ReadCachePublisherOptions extends NodeMemory {
   readonly copies: ReadCache;
+  /** False to keep the cache empty. The gate still opens, because direct writes depend on it. */
+  readonly isEnabled: boolean;
   readonly self: ActorAddress;
   readonly store: PartitionStore;
 }
@@ -58,7 +60,8 @@ export class ReadCachePublisher {
 
   /** Offers a record or digest that was just read to the read cache. */
   onRead(partition: PartitionId, key: RecordKey, entry: CacheEntry): void {
-    const { store, copies } = this.options;
+    const { store, copies, isEnabled } = this.options;
+    if (!isEnabled) return;
     if (this.isOpen) copies.offer(partition, key, entry, store);
   }
 }

@@ -179,7 +179,11 @@ export class InProcessHost {
     this.host = host;
     this.tracers = new SequencerTracers(client);
     this.latencies = latencies;
-    this.items = openItems({ ...environmentOf(config, ring, client), traceScope });
+    this.items = openItems({
+      ...environmentOf(config, ring, client),
+      traceScope,
+      readCache: config.readCache,
+    });
     host.clients.items = this.items;
   }
 

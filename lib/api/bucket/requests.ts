@@ -33,7 +33,8 @@ import { type IntactReplicasEnvironment, readIntactReplicas } from './intact-rep
 import type { Settings } from './options.ts';
 
 export interface RequestEnvironment extends IntactReplicasEnvironment {
-  readonly client: Pick<Client, 'get' | 'startGet' | 'startPut'>;
+  readonly client: Pick<Client, 'get' | 'startGet' | 'startPut'> &
+    Partial<Pick<Client, 'readCounts'>>;
   readonly time: HostTime;
   readonly queue: WriteQueue;
 }
@@ -94,6 +95,8 @@ export class BucketRequests {
     return new Promise((resolve) => {
       const fail = (error: unknown) => resolve(rejected(error));
       const end = (result: GetResult) => {
+        // A read that is part of a write names that write as its caller.
+        if (settings.caller === undefined) client.readCounts?.add(result.isCached);
         try {
           resolve(view(result));
         } catch (error) {

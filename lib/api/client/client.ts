@@ -36,6 +36,7 @@ import {
 } from './client-link.ts';
 import type { DirectReads } from './direct-reads.ts';
 import { NodeSelector, type NodeStatus } from './node-selector.ts';
+import { ReadCounts } from './read-counts.ts';
 import {
   ChangeRingRequest,
   type ClientPutResult,
@@ -102,6 +103,8 @@ const DIRECT_COUNT_MAX = 256;
 
 /** The internal client that routes requests to coordinator nodes and tracks their responses. */
 export class Client {
+  /** Buckets and maps add to these counts, because one of their reads can take several requests. */
+  readonly readCounts: ReadCounts = new ReadCounts();
   private readonly options: ClientOptions;
   private readonly nodes: NodeSelector;
   private readonly requests: ClientRequests;
@@ -309,7 +312,13 @@ export class Client {
     const found = direct.read(partition, key, owners, replication.r, this.ring.epoch, disks);
     if (found === null) return null;
     onEnded?.('get', link.nowMs() - beganMs, false, NOT_SENT, null);
-    return { record: found.record, preferred: found.owner, isWhole: true, isAgreed: true };
+    return {
+      record: found.record,
+      preferred: found.owner,
+      isWhole: true,
+      isAgreed: true,
+      isCached: true,
+    };
   }
 
   /**

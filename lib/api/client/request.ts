@@ -264,6 +264,8 @@ export type ClientRequest =
 // --------------------------------------------------------------- Get and scan requests
 
 export interface GetResult {
+  /** True if the record came from the shared-memory cache. */
+  readonly isCached?: boolean;
   /**
    * The encoded version set, or `null` if the key does not exist. It may be a view into a received
    * frame.

@@ -144,7 +144,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
     const onUnderReplicated = underReplicationListener(this.events, nameOf);
     this.environment = { ...parts.environment, onUnderReplicated };
     if (parts.items === undefined) {
-      const items = openItems(this.environment);
+      const items = openItems({ ...this.environment, readCache: parts.config.readCache });
       parts.serveItems?.(items);
       this.items = items;
     } else this.items = parts.items;

@@ -139,6 +139,7 @@ class Generation {
 
 export class LatestWrites {
   private readonly nodes: { readonly outageCount: number; readonly collectedExpiryMs?: number };
+  private readonly isEnabled: boolean;
   private outageCount = 0;
   /**
    * The generation that receives new writes. When it is full, the old generation is cleared and the
@@ -147,7 +148,8 @@ export class LatestWrites {
   private young = new Generation();
   private old = new Generation();
 
-  constructor(nodes: LatestWrites['nodes']) {
+  constructor(nodes: LatestWrites['nodes'], isEnabled = true) {
+    this.isEnabled = isEnabled;
     this.nodes = nodes;
   }
 
@@ -156,6 +158,7 @@ export class LatestWrites {
    * not modify the value's bytes afterwards.
    */
   put(key: RecordKey, write: ItemWrite): void {
+    if (!this.isEnabled) return;
     if (this.nodes.outageCount !== this.outageCount) this.invalidate();
     if (this.young.add(key, write)) return;
     [this.young, this.old] = [this.old, this.young];

@@ -26,7 +26,8 @@ import { type Resume, run, type Steps } from './steps.ts';
 import type { UnfinishedChanges } from './unfinished-changes.ts';
 
 interface LinearizableReadsOptions {
-  readonly client: Pick<Client, 'startGet' | 'minorityError'> & Partial<Pick<Client, 'recall'>>;
+  readonly client: Pick<Client, 'startGet' | 'minorityError'> &
+    Partial<Pick<Client, 'recall' | 'readCounts'>>;
   readonly time: StepTime;
   readonly requests: ItemRequests;
   readonly latest: LatestWrites;
@@ -76,6 +77,7 @@ export class LinearizableReads {
       return;
     }
     client.recall(location, settings, (isRecalled) => {
+      if (isRecalled) client.readCounts?.add(true);
       if (isRecalled) caller.onDone(itemAt(cached, time.wallMs));
       else this.readFromNodes(location, settings, caller);
     });
@@ -96,10 +98,12 @@ export class LinearizableReads {
     const { partition, recordKey } = location;
     const timed = withDeadline(settings);
     if (this.mustWait(location) || inDoubtWrites.mayBeIn(partition)) {
+      client.readCounts?.add(false);
       continueWith(this.readUnsettled(location, timed), caller);
       return;
     }
-    const onResult = ({ record, isWhole, isAgreed }: GetResult) => {
+    const onResult = ({ record, isWhole, isAgreed, isCached }: GetResult) => {
+      client.readCounts?.add(isCached);
       if (!isWhole) continueWith(this.readAfterLoss(location, timed), caller);
       else if (!isAgreed) continueWith(this.readLocked(location, timed, true), caller);
       else this.deliver(record, caller);

@@ -46,7 +46,7 @@ export interface MapServices {
 
 /** The internal services that the maps of a cluster share. Applications do not use this type. */
 export interface MapEnvironment extends MapServices {
-  readonly client: Pick<Client, 'get' | 'scan' | 'ring'>;
+  readonly client: Pick<Client, 'get' | 'scan' | 'ring'> & Partial<Pick<Client, 'readCounts'>>;
   readonly replication: Replication;
   readonly requestTimeoutMs: number;
   /** The client's default location. @default none */

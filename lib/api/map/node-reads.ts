@@ -71,7 +71,8 @@ export class NodeReads implements ItemReads {
     const client = this.singleReplicaReads.choose(copy);
     const read = async ({ partition, recordKey }: ItemLocation) => {
       try {
-        const { record } = await client.get(partition, recordKey, 'quorum', settings);
+        const { record, isCached } = await client.get(partition, recordKey, 'quorum', settings);
+        environment.client.readCounts?.add(isCached);
         return itemAt(findItem(record, false), environment.time.wallMs);
       } catch (error) {
         throw withCaller(error);

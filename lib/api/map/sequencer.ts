@@ -80,7 +80,15 @@ export interface SequencerEnvironment {
     'startGet' | 'startPut' | 'startScan' | 'startRepair' | 'ring' | 'outageCount' | 'minorityError'
   > &
     Partial<
-      Pick<Client, 'recall' | 'mayRecall' | 'drainWrites' | 'collectedExpiryMs' | 'zoneRoundTripMs'>
+      Pick<
+        Client,
+        | 'recall'
+        | 'readCounts'
+        | 'mayRecall'
+        | 'drainWrites'
+        | 'collectedExpiryMs'
+        | 'zoneRoundTripMs'
+      >
     >;
   readonly time: StepTime;
   readonly ring: Ring;
@@ -89,6 +97,8 @@ export interface SequencerEnvironment {
     Limits,
     'clientHeldCountMax' | 'clientHeldBytesMax' | 'keyBytesMax' | 'watchBytesMax'
   >;
+  /** False if neither the sequencer nor other processes may cache items. @default true */
+  readonly readCache?: boolean;
   /** The async context that identifies the trace of the running code. */
   readonly traceScope?: Scope<unknown>;
   /** Lets the simulator count the writes that store several changes. */
@@ -136,7 +146,7 @@ export class Sequencer {
     const { client, time, ring, replication, limits } = environment;
     this.environment = environment;
     this.queue = new KeyQueue({ time, bytesMax: limits.clientHeldBytesMax });
-    this.latest = new LatestWrites(client);
+    this.latest = new LatestWrites(client, environment.readCache);
     this.bytesIndexer = indexerOf(bytes, limits.keyBytesMax);
     this.requests = new ItemRequests(client, time);
     const partition = partitionOf(ring, INTENT_PREFIX);
@@ -525,6 +535,7 @@ export class Sequencer {
     return {
       observeLocks: (observer) => this.queue.observe(observer),
       mayCache: ({ partition, recordKey }) =>
+        this.environment.readCache !== false &&
         !this.isChanging(recordKey) &&
         this.environment.client.mayRecall?.(partition, settings) === true,
       collectedExpiryMs: () => this.environment.client.collectedExpiryMs ?? 0,

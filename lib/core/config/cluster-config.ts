@@ -49,6 +49,8 @@ export interface ClusterConfig {
   readonly seed: number;
   /** Whether nodes are restarted automatically after their worker thread crashes. */
   readonly restartNodes: boolean;
+  /** Whether reads may be served from caches, without a message to a node. */
+  readonly readCache: boolean;
   /** The fraction of reads that query all replicas for read repair. */
   readonly readRepairSample: number;
   /**

@@ -175,6 +175,14 @@ export interface ClusterOptions {
   /** Whether to restart nodes automatically after their worker thread crashes. @default true */
   readonly restartNodes?: boolean | undefined;
   /**
+   * Whether reads may be served from caches, without a message to a node. Set it to `false` to
+   * measure the nodes. Reads are then slower, including those of updates and transactions, and have
+   * the same guarantees. In a shared data directory, the setting of the host applies.
+   *
+   * @default true
+   */
+  readonly readCache?: boolean | undefined;
+  /**
    * The fraction of reads, from 0 to 1, that query all N replicas instead of R, so that read repair
    * finds stale replicas. Reads that are served from the shared-memory cache query no replicas.
    *
@@ -226,6 +234,7 @@ export const clusterOptionNames: Record<keyof ClusterOptions, true> = {
   host: true,
   seed: true,
   restartNodes: true,
+  readCache: true,
   readRepairSample: true,
   hedgeAfterMs: true,
   steward: true,
