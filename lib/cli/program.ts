@@ -13,6 +13,7 @@ import {
   ExitStatus,
   errorLine,
   exitStatusOf,
+  finishCommand,
   listenForInterrupts,
   OutputClosedError,
 } from '../terminal/exit.ts';
@@ -57,9 +58,7 @@ export async function runCommandLine(args: readonly string[]): Promise<void> {
   } catch (error) {
     status = statusAfter(error);
   }
-  process.exitCode = status;
-  // The process exits explicitly, because the timers of the interrupted work would keep it alive.
-  if (status === ExitStatus.Interrupted) process.exit(status);
+  await finishCommand(status);
 }
 
 /**

@@ -165,3 +165,23 @@ function reportLostOutput(error: Error): void {
 export function restoreDefaultSignalHandling(): void {
   for (const name of stopSignals) process.removeAllListeners(name);
 }
+
+let needsExplicitExit = false;
+
+/** Makes {@link finishCommand} exit the process, even if a user's code has left timers or sockets open. */
+export function requireExplicitExit(): void {
+  needsExplicitExit = true;
+}
+
+/** Sets the exit status of a finished command, and exits if the process would otherwise stay alive. */
+export async function finishCommand(status: ExitStatus): Promise<void> {
+  process.exitCode = status;
+  // The timers of the interrupted work would keep the process alive.
+  if (status === ExitStatus.Interrupted) process.exit(status);
+  if (!needsExplicitExit) return;
+  // Writes to a pipe can be asynchronous, and a failed write emits its error after its callback.
+  for (const stream of [process.stdout, process.stderr]) {
+    await new Promise((resolve) => stream.write('', () => setImmediate(resolve)));
+  }
+  process.exit(status);
+}

@@ -63,6 +63,11 @@ const entries = [
     file: 'dist/lib/testing/testing.d.ts',
     record: 'test/package/testing.api.md',
   },
+  {
+    name: 'ringlet/bench',
+    file: 'dist/lib/bench/module/entry.d.ts',
+    record: 'test/package/bench.api.md',
+  },
 ];
 
 /** Generates the records and the API reference for the package in `folder`. */

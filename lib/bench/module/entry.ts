@@ -1,0 +1,72 @@
+/** The `ringlet/bench` entry point, which defines a workload for `ringlet bench --workload FILE`. */
+import type { Cluster } from '../../index.ts';
+
+/** A source of random numbers that is seeded by `--seed`. */
+export interface WorkloadRandom {
+  /** Returns an integer from 0 to `limit - 1`. The limit must be between 1 and 2^32. */
+  int(limit: number): number;
+  /** Returns a number that is at least 0 and less than 1. */
+  float(): number;
+  /** Returns `true` with the given probability, from 0 to 1. */
+  chance(probability: number): boolean;
+  /** Returns an element of `items`, which must not be empty. */
+  pick<T>(items: readonly T[]): T;
+}
+
+/** The argument of a workload's `setup` function. */
+export interface SetupContext {
+  /** The cluster under test. The benchmark opens and closes it. */
+  readonly cluster: Cluster;
+  /** The seeded source for random keys and values. */
+  readonly random: WorkloadRandom;
+  /** The value of `--records`: how many records `setup` should load. */
+  readonly records: number;
+  /** True with `--no-load`, which means that an earlier run has loaded the data. */
+  readonly isLoaded: boolean;
+  /** Aborts just before `teardown`. Pass it to job workers and other background tasks. */
+  readonly signal: AbortSignal;
+}
+
+/** The argument of a workload's operations, and of `verify` and `teardown`. */
+export interface WorkloadContext<State> extends SetupContext {
+  /** The value that `setup` returned for this cluster. */
+  readonly state: State;
+}
+
+/** One kind of operation, whose throughput and latency are reported under its name. */
+export interface WorkloadOperation<State> {
+  /** How often the operation runs, relative to the others. Zero disables it. @default 1 */
+  readonly weight?: number | undefined;
+  /**
+   * Performs the operation once. A `RingletError`, or an error that was caused by one, counts as a
+   * failed operation. Any other error ends the benchmark.
+   */
+  readonly run: (context: WorkloadContext<State>) => unknown;
+}
+
+/** The default export of a workload module. All of its functions may be asynchronous. */
+export interface Workload<State> {
+  /** Loads the data and returns the state. It runs once for each cluster. */
+  readonly setup?: ((context: SetupContext) => State | Promise<State>) | undefined;
+  /** Up to 64 operations, by name. */
+  readonly operations: Readonly<Record<string, WorkloadOperation<NoInfer<State>>>>;
+  /**
+   * Checks the data after the run. The check fails if it throws, or returns `false` or a string
+   * that describes the problem.
+   */
+  readonly verify?: ((context: WorkloadContext<NoInfer<State>>) => unknown) | undefined;
+  /** Releases what `setup` has acquired. It runs before the cluster closes, also after a failure. */
+  readonly teardown?: ((context: WorkloadContext<NoInfer<State>>) => unknown) | undefined;
+  /** The time after which an unfinished operation ends the benchmark. @default 30000 */
+  readonly operationTimeoutMs?: number | undefined;
+  /** The time limit for each of `setup`, `verify` and `teardown`. @default 120000 */
+  readonly hookTimeoutMs?: number | undefined;
+}
+
+/**
+ * Returns `workload` unchanged, and lets TypeScript infer the type of its state. For the inference
+ * to work, `setup` must precede the other functions.
+ */
+export function defineWorkload<State = undefined>(workload: Workload<State>): Workload<State> {
+  return workload;
+}
