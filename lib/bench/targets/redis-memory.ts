@@ -60,9 +60,10 @@ export class RedisMemory {
   private constructor(connection: RedisConnection, { workload, clients }: RedisLoad) {
     const { fieldCount, fieldLengthMax, fieldNamePrefix, keyDigitsMin, proportions } = workload;
     const fieldBytes = Buffer.byteLength(fieldNamePrefix) + fieldLengthMax + FIELD_OVERHEAD_BYTES;
+    const keyBytes = Buffer.byteLength(workload.keyPrefix) + keyDigitsMin;
     this.connection = connection;
     this.recordBytes =
-      ALLOCATION_FACTOR * (fieldCount * fieldBytes + 2 * keyDigitsMin) + RECORD_OVERHEAD_BYTES;
+      ALLOCATION_FACTOR * (fieldCount * fieldBytes + 2 * keyBytes) + RECORD_OVERHEAD_BYTES;
     const replyCount = proportions.SCAN > 0 ? workload.scanLengthMax : 1;
     this.bufferBytes = clients * (1 + replyCount) * this.recordBytes;
   }

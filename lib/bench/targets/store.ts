@@ -28,10 +28,13 @@ export interface BenchStore {
 export class StoreError extends Error {
   override readonly name = 'StoreError';
   readonly code: string;
+  /** True if the failure is transient, such as throttling. Only the load phase retries it. */
+  readonly isRetryable: boolean;
 
-  constructor(code: string, message: string, options?: ErrorOptions) {
+  constructor(code: string, message: string, options?: ErrorOptions & { isRetryable?: boolean }) {
     super(message, options);
     this.code = code;
+    this.isRetryable = options?.isRetryable ?? false;
   }
 }
 

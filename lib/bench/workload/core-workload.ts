@@ -8,6 +8,7 @@
  * 3. The operations depend only on the settings, the seed and the order of calls.
  */
 import { assert } from '../../core/base/assert.ts';
+import { NO_BYTES } from '../../core/base/bytes.ts';
 import { Prng } from '../../core/base/prng.ts';
 import {
   exponential,
@@ -20,7 +21,7 @@ import {
   uniform,
   ZipfianGenerator,
 } from './generators.ts';
-import { createValuePool, recordName } from './records.ts';
+import { RecordValues, recordName } from './records.ts';
 import { type OperationKind, operationKinds, type WorkloadSettings } from './settings.ts';
 
 /**
@@ -34,8 +35,13 @@ export interface Operation {
   /** The index of the record, from which its key is derived. */
   readonly record: number;
   readonly key: string;
-  /** The value to write. Reads ignore it. */
+  /** The value to write. It is empty for reads and scans. */
   readonly value: Uint8Array;
+  /**
+   * If present, the operation reads the record and writes the result of this function instead of
+   * `value`. The function is pure, so a retry may call it again.
+   */
+  readonly change?: (current: Uint8Array | undefined) => Uint8Array;
   /**
    * The maximum number of records that a scan reads, starting at `key`. It is 0 for other
    * operations.
@@ -47,15 +53,24 @@ export interface Operation {
 class InsertedRecords {
   /** The high-water mark: the highest record index up to which all records exist. */
   newest: number;
-  private readonly finished = new Set<number>();
+  private next: number;
+  private readonly inFlight = new Set<number>();
 
   constructor(newest: number) {
     this.newest = newest;
+    this.next = newest + 1;
+  }
+
+  /** Returns the index of the next record to insert. */
+  start(): number {
+    this.inFlight.add(this.next);
+    return this.next++;
   }
 
   finish(record: number): void {
-    this.finished.add(record);
-    while (this.finished.delete(this.newest + 1)) this.newest += 1;
+    assert(record < this.next, 'the insert has started');
+    this.inFlight.delete(record);
+    while (this.newest + 1 < this.next && !this.inFlight.has(this.newest + 1)) this.newest += 1;
   }
 }
 
@@ -63,23 +78,19 @@ class InsertedRecords {
 export class CoreWorkload {
   readonly settings: WorkloadSettings;
   private readonly kindRandom: Prng;
-  private readonly valueRandom: Prng;
-  private readonly values: readonly Uint8Array[];
+  private readonly values: RecordValues;
   private readonly chooser: NumberGenerator;
   private readonly scanLengths: NumberGenerator;
   private readonly inserted: InsertedRecords;
   private loadedCount = 0;
   private operationCount = 0;
-  private nextInsert: number;
 
   /** @param seed Any finite number. The same seed gives the same operations. */
   constructor(settings: WorkloadSettings, seed: number) {
     const random = new Prng(seed);
     this.settings = settings;
     this.kindRandom = random.split('kind');
-    this.valueRandom = random.split('value');
-    this.values = createValuePool(settings, random.split('pool'));
-    this.nextInsert = settings.recordCount;
+    this.values = new RecordValues(settings, random.split('value'));
     this.inserted = new InsertedRecords(settings.recordCount - 1);
     this.chooser = createChooser(settings, random.split('record'), () => this.inserted.newest);
     this.scanLengths = createScanLengths(settings, random.split('scan'));
@@ -106,22 +117,25 @@ export class CoreWorkload {
    */
   drawOperation(): Operation {
     const kind = this.chooseKind();
-    return this.operation(kind, kind === 'INSERT' ? this.nextInsert++ : this.chooseRecord());
+    return this.operation(kind, kind === 'INSERT' ? this.inserted.start() : this.chooseRecord());
   }
 
   /**
    * Reports that an insert of the run phase has finished, so that other operations may use its
-   * record.
+   * record. As in YCSB, a failed insert must be reported too.
    */
   finishInsert(operation: Operation): void {
-    assert(operation.kind === 'INSERT' && operation.record < this.nextInsert, 'a record inserted');
+    assert(operation.kind === 'INSERT', 'the operation is an insert');
     this.inserted.finish(operation.record);
   }
 
   private operation(kind: OperationKind, record: number): Operation {
-    const value = this.values[this.valueRandom.int(this.values.length)]!;
+    const isUpdate = kind === 'UPDATE' || kind === 'READ-MODIFY-WRITE';
+    const value = isUpdate || kind === 'INSERT' ? this.values.next() : NO_BYTES;
     const scanLength = kind === 'SCAN' ? this.settings.scanLengthMin + this.scanLengths.next() : 0;
-    return { kind, record, key: recordName(this.settings, record), value, scanLength };
+    const operation = { kind, record, key: recordName(this.settings, record), value, scanLength };
+    if (!isUpdate || !this.settings.writesOneField) return operation;
+    return { ...operation, change: this.values.nextChange(value) };
   }
 
   private chooseKind(): OperationKind {

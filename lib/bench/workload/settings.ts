@@ -1,7 +1,7 @@
 /**
  * Validates the properties of a YCSB workload and converts them to settings.
  *
- * Invariant: every property is either used or listed here as irrelevant to Ringlet. Any other
+ * Invariant: every property is either used or listed in `ignoredProperties`. Any other
  * property is an error, unless {@link separateForeign} has removed it. A workload with an
  * unsupported feature is therefore rejected instead of silently running as a different workload.
  */
@@ -9,6 +9,7 @@ import { checkOneOf, invalidOption, isInteger, isNumber, show } from '../../core
 import { findJsonLoss } from '../../core/base/json-loss.ts';
 import { nearestName, suggestion } from '../../core/base/suggestion.ts';
 import { RingletError } from '../../core/errors.ts';
+import { ignoredProperties } from './ignored-properties.ts';
 import type { Properties } from './properties.ts';
 
 /** The operation types, with the names that reports use. */
@@ -54,31 +55,19 @@ const usedNames = [
   'minfieldlength',
   'fieldlengthdistribution',
   'fieldnameprefix',
+  'writeallfields',
+  'keyprefix',
   'insertorder',
   'zeropadding',
   'dataintegrity',
+  'dotransactions',
   'threadcount',
   'target',
   'maxexecutiontime',
 ] as const;
 type UsedName = (typeof usedNames)[number];
 
-/**
- * The YCSB properties that Ringlet accepts but ignores. A record is one value, so it is always read
- * and written as a whole. Measurement and reporting are controlled by command-line options.
- */
-const unusedNames = `
-  workload db dotransactions exporter exportfile label readallfields readallfieldsbyname
-  writeallfields fieldlengthhistogram core_workload_insertion_retry_limit
-  core_workload_insertion_retry_interval status status.interval measurementtype
-  measurement.interval measurement.raw.output_file measurement.histogram.verbose
-  measurement.trackjvm histogram.buckets hdrhistogram.percentiles hdrhistogram.max
-  hdrhistogram.fileoutput hdrhistogram.output.path timeseries.granularity
-  reportlatencyforeacherror latencytrackederrors
-`
-  .trim()
-  .split(/\s+/);
-
+const RECORD_BYTES_MAX = 2 ** 30;
 const RECORD_COUNT_MAX = 2 ** 31;
 const SCAN_LENGTH_MAX = 1_000_000;
 const COUNT_MAX = Number.MAX_SAFE_INTEGER;
@@ -92,7 +81,7 @@ export function resolveWorkload(properties: Properties) {
   rejectUnknownNames(properties);
   const read = new PropertyReader(properties);
   checkClass(properties.get('workload') ?? CORE_WORKLOAD);
-  if (read.oneOf('dataintegrity', ['false', 'true'], 'false') === 'true') {
+  if (read.boolean('dataintegrity', false)) {
     throw invalid(
       'dataintegrity',
       'verifying field contents is not supported',
@@ -112,7 +101,11 @@ export function resolveWorkload(properties: Properties) {
     );
   }
   const scanLengthMax = read.whole('maxscanlength', 1000, 1, SCAN_LENGTH_MAX);
-  const fieldLengthMax = read.whole('fieldlength', 100, 1, 2 ** 20);
+  const fieldLengthMax = read.whole('fieldlength', 100, 0, 2 ** 20);
+  const fieldCount = read.whole('fieldcount', 10, 1, 10_000);
+  if (fieldCount * fieldLengthMax > RECORD_BYTES_MAX) {
+    throw invalid('fieldlength', 'a record could exceed 1 GiB', 'Lower fieldlength or fieldcount.');
+  }
   return Object.freeze({
     /** The name of the bucket or map that holds the records. */
     table: read.text('table', 'usertable'),
@@ -132,7 +125,7 @@ export function resolveWorkload(properties: Properties) {
     hotspotOperationFraction: read.fraction('hotspotopnfraction', 0.8),
     /** The percentage of operations that access the newest `exponentialFraction` of the records. */
     exponentialPercentile: read.number('exponential.percentile', 95, 1e-6, 99.999999),
-    exponentialFraction: read.number('exponential.frac', 0.8571428571, 1e-9, 1),
+    exponentialFraction: read.number('exponential.frac', 0.8571428571, 1e-9, 100),
     /** The length of each scan is drawn from the range `scanLengthMin` to `scanLengthMax`. */
     scanLengthMin: read.whole('minscanlength', 1, 1, scanLengthMax),
     scanLengthMax,
@@ -141,18 +134,25 @@ export function resolveWorkload(properties: Properties) {
       scanLengthDistributions,
       'uniform',
     ),
-    fieldCount: read.whole('fieldcount', 10, 1, 10_000),
-    fieldLengthMin: read.whole('minfieldlength', 1, 1, fieldLengthMax),
+    fieldCount,
+    fieldLengthMin: read.whole('minfieldlength', Math.min(1, fieldLengthMax), 0, fieldLengthMax),
     fieldLengthMax,
     fieldLengthDistribution: read.oneOf(
       'fieldlengthdistribution',
       fieldLengthDistributions,
       'constant',
     ),
-    fieldNamePrefix: read.text('fieldnameprefix', 'field'),
+    fieldNamePrefix: read.find('fieldnameprefix') ?? 'field',
+    /**
+     * True if an update changes one field. Unlike in YCSB, this is not the default, because a
+     * key-value store has to read the record first.
+     */
+    writesOneField: !read.boolean('writeallfields', true),
+    isLoadOnly: !read.boolean('dotransactions', true),
+    keyPrefix: read.find('keyprefix') ?? 'user',
     /** True if keys contain a hash of the record index instead of the index itself. */
     isKeyHashed: read.oneOf('insertorder', ['hashed', 'ordered'], 'hashed') === 'hashed',
-    /** The minimum number of digits after `user` in a key. */
+    /** The minimum number of digits after the prefix of a key. */
     keyDigitsMin: read.whole('zeropadding', 1, 0, 100),
     /**
      * The number of concurrent clients. Like the next two fields, it is `null` if the workload does
@@ -167,12 +167,12 @@ export function resolveWorkload(properties: Properties) {
 
 /**
  * The only supported workload class. Its Java package is ignored, because it differs between YCSB
- * releases.
+ * releases. In go-ycsb, its name is `core`.
  */
 const CORE_WORKLOAD = 'CoreWorkload';
 
 function checkClass(name: string): void {
-  if (name.trim().split('.').at(-1) === CORE_WORKLOAD) return;
+  if (name.trim() === 'core' || name.trim().split('.').at(-1) === CORE_WORKLOAD) return;
   throw new RingletError(
     'RINGLET_OPTION_INVALID',
     `Unsupported workload class ${show(name)}: only ${CORE_WORKLOAD} is supported`,
@@ -182,7 +182,13 @@ function checkClass(name: string): void {
   );
 }
 
-const knownNames: readonly string[] = [...usedNames, ...unusedNames];
+const knownNames: readonly string[] = ['workload', ...usedNames, ...ignoredProperties.keys()];
+
+/**
+ * The names whose misspelling is an error. The others are too similar to the settings of database
+ * bindings, such as `batchsize` and `key.prefix`.
+ */
+const spellCheckedNames = ['workload', ...usedNames.filter((name) => name !== 'keyprefix')];
 
 /**
  * An unknown name counts as a misspelling only if its length is within this many characters of the
@@ -201,7 +207,7 @@ export function separateForeign(properties: Properties): {
 } {
   const isForeign = (name: string): boolean => {
     if (knownNames.includes(name)) return false;
-    const near = nearestName(name, knownNames);
+    const near = nearestName(name, spellCheckedNames);
     return near === null || Math.abs(near.length - name.length) > MISSPELLING_LENGTH_MAX;
   };
   const foreign = [...properties.keys()].filter(isForeign);
@@ -212,6 +218,21 @@ export function separateForeign(properties: Properties): {
 export function usedProperties(properties: Properties): (readonly [name: string, value: string])[] {
   const names: readonly string[] = usedNames;
   return [...properties].filter(([name]) => names.includes(name));
+}
+
+/** Returns a remark on each property that would have an effect in YCSB, but has none here. */
+export function remarksOf(properties: Properties): string[] {
+  const isLoadOnly = !new PropertyReader(properties).boolean('dotransactions', true);
+  return [...properties].flatMap(([name, value]) => {
+    const start = `The workload property ${name} has no effect`;
+    if (isLoadOnly && ['target', 'maxexecutiontime'].includes(name) && Number(value) > 0) {
+      return `${start} on the load phase.`;
+    }
+    const ignored = ignoredProperties.get(name);
+    if (ignored === undefined || ignored.silentValues.includes(value.trim().toLowerCase()))
+      return [];
+    return `${start}. ${ignored.reason}`;
+  });
 }
 
 function rejectUnknownNames(properties: Properties): void {
@@ -225,11 +246,11 @@ function rejectUnknownNames(properties: Properties): void {
 
 function resolveProportions(read: PropertyReader): Record<OperationKind, number> {
   const weights = {
-    READ: read.fraction('readproportion', 0.95),
-    UPDATE: read.fraction('updateproportion', 0.05),
-    INSERT: read.fraction('insertproportion', 0),
-    SCAN: read.fraction('scanproportion', 0),
-    'READ-MODIFY-WRITE': read.fraction('readmodifywriteproportion', 0),
+    READ: read.number('readproportion', 0.95, 0, COUNT_MAX),
+    UPDATE: read.number('updateproportion', 0.05, 0, COUNT_MAX),
+    INSERT: read.number('insertproportion', 0, 0, COUNT_MAX),
+    SCAN: read.number('scanproportion', 0, 0, COUNT_MAX),
+    'READ-MODIFY-WRITE': read.number('readmodifywriteproportion', 0, 0, COUNT_MAX),
   };
   const sum = operationKinds.reduce((total, kind) => total + weights[kind], 0);
   if (sum === 0)
@@ -270,7 +291,7 @@ class PropertyReader {
     this.properties = properties;
   }
 
-  private find(name: UsedName): string | null {
+  find(name: UsedName): string | null {
     return this.properties.get(name)?.trim() ?? null;
   }
 
@@ -293,6 +314,13 @@ class PropertyReader {
     throw invalidOption(titleOf(name), text, `a number from ${min} to ${max}`);
   }
 
+  /** Rejects `1`, `yes` and `on`, because they are true in go-ycsb but false in YCSB. */
+  boolean(name: UsedName, byDefault: boolean): boolean {
+    const text = this.find(name) ?? String(byDefault);
+    if (/^(true|false|0|no|off)$/i.test(text)) return text.toLowerCase() === 'true';
+    throw invalidOption(titleOf(name), text, 'true or false');
+  }
+
   fraction(name: UsedName, byDefault: number): number {
     return this.number(name, byDefault, 0, 1);
   }
@@ -311,6 +339,9 @@ class PropertyReader {
 
   oneOf<T extends string>(name: UsedName, allowed: readonly T[], byDefault: T): T {
     const text = this.find(name);
-    return text === null ? byDefault : checkOneOf(titleOf(name), text, allowed);
+    if (text === null) return byDefault;
+    // go-ycsb ignores the case of this one property.
+    const value = name === 'fieldlengthdistribution' ? text.toLowerCase() : text;
+    return checkOneOf(titleOf(name), value, allowed);
   }
 }

@@ -4,7 +4,11 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
 import { parseOverride, parseProperties } from '../../../lib/bench/workload/properties.ts';
-import { resolveWorkload, separateForeign } from '../../../lib/bench/workload/settings.ts';
+import {
+  remarksOf,
+  resolveWorkload,
+  separateForeign,
+} from '../../../lib/bench/workload/settings.ts';
 import { standardWorkloads } from '../../../lib/bench/workload/standard-workloads.ts';
 import { needing } from '../../helpers/runner/wanting.ts';
 
@@ -137,6 +141,28 @@ test('settings: what a file says to a database is set apart, misspelt names are 
   t.deepEqual([...own.keys()], ['recordcount', 'recordcuont', 'db']);
 });
 
+test('settings: weights, booleans and the class name of go-ycsb are accepted', (t) => {
+  const text = 'workload=core\nreadproportion=3\nupdateproportion=1\ndotransactions=False';
+  t.like(settingsOf(text), { isLoadOnly: true, proportions: { READ: 0.75, UPDATE: 0.25 } });
+});
+
+test('settings: an ignored property gets a remark unless it has its default value', (t) => {
+  const remarks = (text: string) => remarksOf(parseProperties(text, 'w'));
+  t.deepEqual(
+    remarks('readallfields=True\nmeasurementtype=histogram\nmaxscanrate=0\ntarget=5'),
+    [],
+  );
+  for (const text of [
+    'readallfields=false',
+    'batch.size=9',
+    'exportfile=a',
+    'target=5\ndotransactions=false',
+  ]) {
+    t.true(remarks(text)[0]!.includes(`${text.split('=')[0]} has no effect`));
+  }
+  t.deepEqual(separateForeign(new Map([['batchsize', '9']])).foreign, ['batchsize']);
+});
+
 const refusals: [text: string, code: string, message: RegExp][] = [
   ['recordcuont=5', 'RINGLET_OPTION_UNKNOWN', /`recordcuont`\. Did you mean `recordcount`\?/],
   [
@@ -153,7 +179,10 @@ const refusals: [text: string, code: string, message: RegExp][] = [
   ['recordcount=1e3x', 'RINGLET_OPTION_INVALID', /recordcount/],
   ['recordcount=', 'RINGLET_OPTION_INVALID', /recordcount/],
   ['operationcount=2.5', 'RINGLET_OPTION_INVALID', /operationcount/],
-  ['readproportion=1.5', 'RINGLET_OPTION_INVALID', /from 0 to 1/],
+  ['readproportion=-1', 'RINGLET_OPTION_INVALID', /readproportion/],
+  ['hotspotopnfraction=1.5', 'RINGLET_OPTION_INVALID', /from 0 to 1/],
+  ['writeallfields=yes', 'RINGLET_OPTION_INVALID', /writeallfields.*true or false/],
+  ['fieldcount=10000\nfieldlength=1000000', 'RINGLET_OPTION_INVALID', /exceed 1 GiB/],
   [
     'readproportion=0\nupdateproportion=0',
     'RINGLET_OPTION_INVALID',

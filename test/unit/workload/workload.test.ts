@@ -1,7 +1,7 @@
 /** The operations of a workload, and the runner that performs them. */
 import test from 'ava';
 import { CoreWorkload, type Operation } from '../../../lib/bench/workload/core-workload.ts';
-import { createValuePool, recordName } from '../../../lib/bench/workload/records.ts';
+import { RecordValues, recordName } from '../../../lib/bench/workload/records.ts';
 import { resolveWorkload, type WorkloadSettings } from '../../../lib/bench/workload/settings.ts';
 import { ByteReader } from '../../../lib/core/base/bytes.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
@@ -21,8 +21,13 @@ test('key names are those of YCSB', (t) => {
   t.is(recordName(settingsOf({ insertorder: 'ordered', zeropadding: '5' }), 12), 'user00012');
 });
 
+function drawValues(settings: WorkloadSettings, random: Prng): Uint8Array[] {
+  const values = new RecordValues(settings, random);
+  return Array.from({ length: 256 }, () => values.next());
+}
+
 test('a value holds every field with its length', (t) => {
-  const pool = createValuePool(settingsOf({ fieldcount: '3', fieldlength: '7' }), new Prng(1));
+  const pool = drawValues(settingsOf({ fieldcount: '3', fieldlength: '7' }), new Prng(1));
   const fields = decodeValue(pool[0]!);
   t.deepEqual([...fields.keys()], ['field0', 'field1', 'field2']);
   t.true([...fields.values()].every((field) => field.length === 7));
@@ -35,7 +40,7 @@ test('field lengths stay within their range in every distribution', (t) => {
       minfieldlength: '4',
       fieldlengthdistribution: distribution,
     });
-    const values = createValuePool(settings, new Prng(2));
+    const values = drawValues(settings, new Prng(2));
     const lengths = values.flatMap((value) =>
       [...decodeValue(value).values()].map((f) => f.length),
     );
@@ -46,7 +51,50 @@ test('field lengths stay within their range in every distribution', (t) => {
 
 test('a pool of large values stays small', (t) => {
   const settings = settingsOf({ fieldcount: '4', fieldlength: '1000000' });
-  t.is(createValuePool(settings, new Prng(3)).length, 1);
+  t.is(new Set(drawValues(settings, new Prng(3))).size, 1);
+});
+
+test('each record draws its own field lengths', (t) => {
+  const settings = settingsOf({
+    fieldcount: '1',
+    fieldlength: '200000',
+    fieldlengthdistribution: 'Uniform',
+  });
+  t.true(new Set(drawValues(settings, new Prng(3)).map(({ length }) => length)).size > 250);
+});
+
+test('only writeallfields=false makes an update change a single field', (t) => {
+  const mix = {
+    readproportion: '0',
+    updateproportion: '1',
+    readmodifywriteproportion: '1',
+    fieldnameprefix: '列',
+  };
+  t.is(new CoreWorkload(settingsOf(mix), 1).drawOperation().change, undefined);
+  const workload = new CoreWorkload(settingsOf({ ...mix, writeallfields: 'FALSE' }), 1);
+  const { value } = workload.nextLoad()!;
+  const before = decodeValue(value);
+  const changedNames = new Set<string>();
+  for (let count = 0; count < 100; count++) {
+    const change = workload.drawOperation().change!;
+    const changed = [...decodeValue(change(value))].filter(
+      ([name, field]) => Buffer.compare(field, before.get(name)!) !== 0,
+    );
+    t.is(changed.length, 1);
+    changedNames.add(changed[0]![0]);
+    for (const damaged of [
+      undefined,
+      value.subarray(0, count),
+      value.slice().fill(255, -count * 3),
+    ]) {
+      t.is(change(damaged).length, value.length);
+    }
+  }
+  t.is(changedNames.size, 10);
+});
+
+test('keyprefix replaces the start of a key', (t) => {
+  t.is(recordName(settingsOf({ insertorder: 'ordered', keyprefix: 'k' }), 12), 'k12');
 });
 
 function drain(next: () => Operation | null): Operation[] {
