@@ -8,7 +8,7 @@
  */
 import fs from 'node:fs';
 import { Command } from 'commander';
-import { type Axis, drawChart, type Point, type Series } from '../lib/charts/line-chart.ts';
+import { type Axis, drawChart, type Point } from '../lib/charts/line-chart.ts';
 import { Markup, markup } from '../lib/charts/markup.ts';
 import { messageOf } from '../lib/core/errors.ts';
 import { InputError } from '../lib/terminal/exit.ts';
@@ -152,7 +152,7 @@ function drawCharts(
   points: readonly NamedPoint[],
 ): string[] {
   const unit = unitOf(points.map(({ point: [, y] }) => y));
-  const lines: Series[] = [...Map.groupBy(points, ({ series }) => series)]
+  const lines = [...Map.groupBy(points, ({ series }) => series)]
     .map(([name, members]) => ({
       name,
       points: members
@@ -166,6 +166,7 @@ function drawCharts(
     const series = lines.slice(first, first + SERIES_COUNT_MAX);
     const all = series.flatMap((line) => line.points);
     const label = `${metrics[metric].label}${unit.name}`;
+    const ys = all.map(([, y]) => y);
     charts.push(
       drawChart({
         title: `${metrics[metric].label} by ${setting} (${title})`,
@@ -173,11 +174,7 @@ function drawCharts(
           setting,
           all.map(([x]) => x),
         ),
-        y: axisOf(
-          label,
-          all.map(([, y]) => y),
-        ),
-        series,
+        panels: [{ y: axisOf(label, ys), series }],
       }),
     );
   }

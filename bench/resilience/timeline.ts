@@ -1,7 +1,9 @@
 /** Draws the latency of one continuous run through a slow disk, a kill, a restart and a join. */
+
+import { type ChartEvent, timelineChartOf } from '../../lib/bench/timeline/chart.ts';
 import { Series } from '../../lib/bench/timeline/series.ts';
+import { drawChart } from '../../lib/charts/line-chart.ts';
 import { formatCount } from '../../lib/terminal/output.ts';
-import { type ChartEvent, drawTimeline } from '../ycsb/chart.ts';
 import { observeFlush, prepareFlush } from './flushes.ts';
 import { DISK_DELAY_MS, FAULTY_NODE } from './phases.ts';
 import type { Subject } from './subject.ts';
@@ -30,7 +32,7 @@ export async function chartTimeline(subject: Subject): Promise<string> {
     async () => {
       await wait(STEP_MS);
       for (const [command, run] of Object.entries(steps)) {
-        events.push({ atSeconds: nowSeconds(), command });
+        events.push({ startedSeconds: nowSeconds(), command });
         await run();
       }
     },
@@ -39,5 +41,5 @@ export async function chartTimeline(subject: Subject): Promise<string> {
   // The last, incomplete second has too few samples, so it is drawn only if there is no other.
   if (series.points.length === 0) series.finish(1);
   const title = `Faults under load: a ${setup.api} with ${formatCount(setup.records)} records of ${formatCount(setup.valueBytes)} bytes`;
-  return drawTimeline(title, series.points, events);
+  return drawChart(timelineChartOf({ series: series.points, events }, title));
 }

@@ -5,6 +5,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { Command, InvalidArgumentError } from 'commander';
+import { timelineChartOf } from '../../lib/bench/timeline/chart.ts';
+import { drawChart } from '../../lib/charts/line-chart.ts';
 import { messageOf } from '../../lib/core/errors.ts';
 import { InputError } from '../../lib/terminal/exit.ts';
 import { integer } from '../../lib/terminal/options.ts';
@@ -23,7 +25,6 @@ import {
   type WorkloadName,
   workloads,
 } from './catalog.ts';
-import { drawTimeline } from './chart.ts';
 import { measureFailure } from './failure.ts';
 import { CHART_PATH, CHART_TITLE, comparisonSection, failureSection } from './section.ts';
 
@@ -103,10 +104,10 @@ async function benchmark(given: YcsbArguments, signal: AbortSignal): Promise<voi
   if (file === null) return;
 
   if (failure !== null) {
-    const { series, events } = failure.median.timeline;
+    const chart = timelineChartOf(failure.median.timeline, CHART_TITLE);
     const chartFile = path.join(path.dirname(file), CHART_PATH);
     fs.mkdirSync(path.dirname(chartFile), { recursive: true });
-    fs.writeFileSync(chartFile, drawTimeline(CHART_TITLE, series, events));
+    fs.writeFileSync(chartFile, drawChart(chart));
   }
   fs.writeFileSync(file, withBlock(readPage(file), BLOCK, [...lines, ...failureLines]));
   remark(`Updated ${file}.`);

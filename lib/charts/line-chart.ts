@@ -1,150 +1,118 @@
 /**
- * Draws line charts as self-contained SVG files, without external scripts, fonts or styles.
- *
- * A chart has its own background, which follows the reader's light or dark theme, so it can be
- * embedded in any page. Series differ in both color and marker shape.
+ * Adds the title, the marker labels and the legend to a plot, either for an SVG file or for an HTML
+ * page. Neither needs external scripts, fonts or styles. All lengths are in pixels.
  */
-import { drawMark, type Markup, markup, shapes } from './markup.ts';
-import { createScale, drawTicks, type Scale } from './scale.ts';
+import { type Markup, markup } from './markup.ts';
+import { type Chart, drawMarker, drawPlot, legendOf } from './plot.ts';
+import type { Scale } from './scale.ts';
 
-export type Point = readonly [x: number, y: number];
+export type { Axis, Chart, Panel, Point, Series } from './plot.ts';
 
-export interface Axis {
-  /** The title of the axis, including its unit. */
-  readonly label: string;
-  /** All values on a logarithmic axis must be above 0. */
-  readonly scale: 'linear' | 'logarithmic';
-}
+const FILE = { width: 760, left: 70, right: 730, top: 42 } as const;
 
-export interface Series {
-  readonly name: string;
-  /** The data points, in the order in which the line connects them. */
-  readonly points: readonly Point[];
-  /** True if each point gets a marker, which suits series with few points. */
-  readonly hasMarks: boolean;
-  /**
-   * Reference values to compare with, such as the paper's results. They are drawn as hollow markers
-   * without a line.
-   */
-  readonly reference?: readonly Point[];
-}
+/** The smallest plot widths for which the two layouts of an HTML figure are designed. */
+const FIGURE_WIDTHS = { phone: 250, desktop: 580 } as const;
 
-export interface Chart {
-  readonly title: string;
-  readonly x: Axis;
-  readonly y: Axis;
-  /** The series to draw, which together must have at least one point. */
-  readonly series: readonly Series[];
-  /** The source of the reference values, for the legend. */
-  readonly referenceName?: string;
-}
+/** An estimate, because text cannot be measured without a browser. */
+const CHARACTER_WIDTH = 7.5;
+const ROW_HEIGHT = 18;
 
-// The layout of a chart. All lengths are in pixels.
-const WIDTH = 760;
-const PLOT = { left: 70, right: 730, top: 56, bottom: 416 } as const;
-const MIDDLE = { x: (PLOT.left + PLOT.right) / 2, y: (PLOT.top + PLOT.bottom) / 2 } as const;
-const LEGEND_TOP = 486;
-const LEGEND_ROW_HEIGHT = 22;
-const LEGEND_TEXT_LEFT = 124;
-const AXIS = { unit: '', stepCount: 8 } as const;
-const MARK_RADIUS = 3;
-const REFERENCE_RADIUS = 5;
+/** The number of rows for marker labels. A label that fits in no row appears only as a tooltip. */
+const LABEL_ROWS_MAX = 6;
 
-/**
- * The series colors. Each has a contrast ratio of at least 3.8 with both the light and the dark
- * background.
- */
-const colors = ['#1a7fc4', '#d55e00', '#00936b', '#b8559a', '#9a7400', '#6b7280'] as const;
-const outlines = Object.values(shapes);
+/** The rules that a page needs for {@link drawFigure}. It sets the colors of text and grid itself. */
+export const lineChartStyle = `
+.chart polyline { fill: none; stroke-width: 2; stroke-linejoin: round }
+.chart .marker { stroke: currentColor; stroke-opacity: 0.6; stroke-dasharray: 4 3 }
+.chart .threshold { stroke: #d55e00; stroke-width: 1.5; stroke-dasharray: 6 4 }
+.chart .note { font-size: 12px; font-weight: 600 }
+.plot { padding: 8px 20px 0 52px }
+.plot polyline { vector-effect: non-scaling-stroke }
+.plot .chart, figcaption .chart { margin: 0; flex: none }
+@media (width >= 700px) { .plot .phone { display: none } }
+@media (width < 700px) { .plot .desktop, .crowded .x-axis text:nth-of-type(even) { display: none } }
+`;
 
-/** A position in SVG coordinates. */
-type Position = readonly [x: string | number, y: string | number];
-
-/** Returns the SVG document of a chart. */
+/** Returns an SVG document with its own background, which follows the reader's theme. */
 export function drawChart(chart: Chart): string {
-  const { title, series } = chart;
-  const points = series.flatMap(({ points, reference = [] }) => [...points, ...reference]);
-  const xs = points.map(([x]) => x);
-  const ys = points.map(([, y]) => y);
-  const x = createScale(chart.x.scale, xs, { ...AXIS, start: PLOT.left, end: PLOT.right });
-  const y = createScale(chart.y.scale, ys, { ...AXIS, start: PLOT.bottom, end: PLOT.top });
-  const position = ([valueX, valueY]: Point): Position => [x.at(valueX), y.at(valueY)];
-  const legend = drawLegend(chart);
-  const height = LEGEND_TOP + legend.length * LEGEND_ROW_HEIGHT;
-  return markup`<svg xmlns="http://www.w3.org/2000/svg" class="chart" role="img" width="${WIDTH}" height="${height}"
-  viewBox="0 0 ${WIDTH} ${height}" color="#24292f" fill="currentColor" font-family="system-ui, sans-serif" font-size="13">
-<title>${title}</title>
-<style>
-.tick { stroke: currentColor; stroke-opacity: 0.18 }
-@media (prefers-color-scheme: dark) { .chart { color: #d0d7de } .chart-page { fill: #0d1117 } }
+  const { width, left, right, top } = FILE;
+  const plot = drawPlot(chart, { start: left, end: right, unit: '', stepCount: 8 });
+  const labels = drawLabels(chart, plot.x, right - left);
+  const entries = legendOf(chart);
+  const entryWidth = 48 + CHARACTER_WIDTH * Math.max(0, ...entries.map(({ name }) => name.length));
+  const columns = Math.max(1, Math.floor((width - left) / entryWidth));
+  const legendTop = top + labels.height + plot.height + 10;
+  const height = legendTop + Math.ceil(entries.length / columns) * ROW_HEIGHT + 8;
+  const legend = entries.map(
+    ({ name, symbol }, index) =>
+      markup`<g transform="translate(${left + (index % columns) * entryWidth} ${legendTop + Math.floor(index / columns) * ROW_HEIGHT})">${symbol}<text x="34" y="9">${name}</text></g>\n`,
+  );
+  return markup`<svg xmlns="http://www.w3.org/2000/svg" class="chart" role="img" width="${width}" height="${height}"
+  viewBox="0 0 ${width} ${height}" color="#24292f" fill="currentColor" font-family="system-ui, sans-serif" font-size="13">
+<title>${chart.title}</title>
+<style>${lineChartStyle}.chart .tick { stroke: currentColor; stroke-opacity: 0.18 }
+.chart .note { paint-order: stroke; stroke: #ffffff; stroke-width: 4px; stroke-linejoin: round }
+@media screen and (prefers-color-scheme: dark) { .chart { color: #d0d7de } .chart-page { fill: #0d1117 } .chart .note { stroke: #0d1117 } }
 </style>
-<rect class="chart-page" width="${WIDTH}" height="${height}" fill="#ffffff"/>
-<text x="${PLOT.left}" y="30" font-size="16" font-weight="600">${title}</text>
-${drawTicks(x, PLOT.top, PLOT.bottom)}${drawLevels(y)}
-<text x="${MIDDLE.x}" y="${PLOT.bottom + 44}" text-anchor="middle">${chart.x.label}</text>
-<text x="20" y="${MIDDLE.y}" text-anchor="middle" transform="rotate(-90 20 ${MIDDLE.y})">${chart.y.label}</text>
-${series.map(({ points, hasMarks, reference = [] }, index) => [
-  drawLine(index, points.map(position)),
-  drawMarks(index, hasMarks ? points.map(position) : []),
-  drawHollowMarks(index, reference.map(position)),
-])}${legend}</svg>
+<rect class="chart-page" width="${width}" height="${height}" fill="#ffffff"/>
+<text x="${left}" y="30" font-size="16" font-weight="600">${chart.title}</text>
+<g transform="translate(0 ${top})">${labels.svg}</g>
+<g transform="translate(0 ${top + labels.height})">${plot.svg}</g>
+${legend}</svg>
 `.text;
 }
 
-/** Draws the grid lines and the tick labels of the vertical axis. */
-function drawLevels({ ticks, at }: Scale): Markup[] {
-  return ticks.map(
-    ({ value, label }) =>
-      markup`<line class="tick" x1="${PLOT.left}" x2="${PLOT.right}" y1="${at(value)}" y2="${at(value)}"/>
-<text text-anchor="end" x="${PLOT.left - 8}" y="${at(value)}" dy="4">${label}</text>
-`,
+/**
+ * Returns the content of an HTML `figure` element. Horizontal positions are percentages and text has
+ * a fixed size, so the chart fills the available width and stays readable on a phone.
+ */
+export function drawFigure(chart: Chart): Markup {
+  const plot = drawPlot(chart, { start: 0, end: 100, unit: '%', stepCount: 8 });
+  const legend = legendOf(chart).map(
+    ({ name, symbol }) =>
+      markup`<span><svg class="chart" width="28" height="10" aria-hidden="true">${symbol}</svg>${name}</span>\n`,
   );
-}
-
-/** Draws the legend, with one row for each series and one for the reference values. */
-function drawLegend({ series, referenceName }: Chart): Markup[] {
-  const [left, right] = [PLOT.left, LEGEND_TEXT_LEFT - 12];
-  const middleOf = (row: number) => LEGEND_TOP + row * LEGEND_ROW_HEIGHT;
-  const drawRow = (row: number, name: string, signs: readonly Markup[]) =>
-    markup`${signs}<text x="${LEGEND_TEXT_LEFT}" y="${middleOf(row) + 4}">${name}</text>\n`;
-  const rows = series.map(({ name, hasMarks }, row) => {
-    const y = middleOf(row);
-    const line = drawLine(row, [
-      [left, y],
-      [right, y],
-    ]);
-    return drawRow(row, name, [line, drawMarks(row, hasMarks ? [[(left + right) / 2, y]] : [])]);
+  const labels = Object.entries(FIGURE_WIDTHS).map(([layout, width]) => {
+    const { svg, height } = drawLabels(chart, plot.x, width);
+    return markup`<svg class="chart ${layout}" width="100%" height="${height}">${svg}</svg>`;
   });
-  if (referenceName === undefined) return rows;
-  const y = middleOf(rows.length);
-  const marks = [...series.keys()]
-    .filter((index) => series[index]!.reference?.length)
-    .map((index, position) => drawHollowMarks(index, [[left + 6 + 12 * position, y]]));
-  return [...rows, drawRow(rows.length, referenceName, marks)];
+  const { ticks } = plot.x;
+  const isCrowded = ticks.length * widthOf(ticks.at(-1)!.label) > FIGURE_WIDTHS.phone;
+  return markup`<figcaption><h2>${chart.title}</h2><p>${legend}</p></figcaption>
+<div class="plot${isCrowded ? ' crowded' : ''}">${labels}
+<svg class="chart" role="img" aria-label="${chart.title}" width="100%" height="${plot.height}">${plot.svg}</svg></div>`;
 }
 
-function drawLine(index: number, positions: readonly Position[]): Markup {
-  return markup`<polyline points="${positions.join(' ')}" fill="none" stroke="${colorOf(index)}" stroke-width="2"/>\n`;
+/** Puts the label of each marker into the first row in which it overlaps no other label. */
+function drawLabels(chart: Chart, scale: Scale, width: number): { svg: Markup; height: number } {
+  const rowEnds: number[] = [];
+  const placed = (chart.markers ?? [])
+    .toSorted((a, b) => a.x - b.x)
+    .flatMap(({ x, label }) => {
+      const at = scale.fractionOf(x) * width;
+      // A label may extend into the margins of the plot.
+      const [roomLeft, roomRight] = [at + 52, width - at + 20];
+      const text = shorten(label, Math.floor(Math.max(roomLeft, roomRight) / CHARACTER_WIDTH) - 1);
+      const isLeft = widthOf(text) > roomRight;
+      const start = isLeft ? at - widthOf(text) : at;
+      const row = [...rowEnds, start].findIndex((end) => end <= start);
+      if (row === LABEL_ROWS_MAX) return [];
+      rowEnds[row] = start + widthOf(text);
+      return { x: scale.at(x), y: row * ROW_HEIGHT, label, text, isLeft };
+    });
+  const height = rowEnds.length * ROW_HEIGHT;
+  const lines = placed.map(({ x, y, label }) => drawMarker(label, x, y, height));
+  const texts = placed.map(
+    ({ x, y, text, isLeft }) =>
+      markup`<text class="note" text-anchor="${isLeft ? 'end' : 'start'}" x="${x}" dx="${isLeft ? -4 : 4}" y="${y + 11}">${text}</text>\n`,
+  );
+  return { svg: markup`${lines}${texts}`, height };
 }
 
-function drawMarks(index: number, positions: readonly Position[]): Markup {
-  const outline = outlineOf(index)(MARK_RADIUS);
-  const look = markup`fill="${colorOf(index)}"`;
-  return markup`${positions.map(([x, y]) => drawMark(outline, x, y, look))}`;
+function widthOf(text: string): number {
+  return (text.length + 1) * CHARACTER_WIDTH;
 }
 
-function drawHollowMarks(index: number, positions: readonly Position[]): Markup {
-  const outline = outlineOf(index)(REFERENCE_RADIUS);
-  const look = markup`fill="none" stroke="${colorOf(index)}" stroke-width="1.5"`;
-  return markup`${positions.map(([x, y]) => drawMark(outline, x, y, look))}`;
-}
-
-/** Returns the color of the series with this index. */
-export function colorOf(index: number): string {
-  return colors[index % colors.length]!;
-}
-
-/** Returns the marker shape of the series with this index. */
-export function outlineOf(index: number): (radius: number) => string {
-  return outlines[index % outlines.length]!;
+function shorten(text: string, lengthMax: number): string {
+  return text.length > lengthMax ? `${text.slice(0, lengthMax - 1)}…` : text;
 }

@@ -16,6 +16,8 @@ export interface Scale {
    * lie between them.
    */
   readonly ticks: readonly Tick[];
+  /** Returns the position of a value, from 0 at the start of the axis to 1 at its end. */
+  fractionOf(value: number): number;
   /** Returns the SVG coordinate of a value. */
   at(value: number): string;
 }
@@ -41,8 +43,9 @@ export function createScale(
   const project = isLinear ? (value: number) => value : Math.log10;
   const first = project(ticks[0]!.value);
   const last = project(ticks.at(-1)!.value);
-  const at = (value: number) => start + ((project(value) - first) / (last - first)) * (end - start);
-  return { ticks, at: (value) => `${Math.round(at(value) * 10) / 10}${unit}` };
+  const fractionOf = (value: number) => (project(value) - first) / (last - first);
+  const at = (value: number) => start + fractionOf(value) * (end - start);
+  return { ticks, fractionOf, at: (value) => `${Math.round(at(value) * 100) / 100}${unit}` };
 }
 
 /** Returns evenly spaced ticks, with a step of 1, 2 or 5 times a power of ten. */

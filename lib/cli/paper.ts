@@ -38,7 +38,7 @@ export async function paper(
   const write = (file: string, text: string) =>
     asInput(`Cannot write to ${quote(file)}`, () => writeFileSync(file, text), advice);
   write(files.csv, formatCsv(report.csv ?? report.table));
-  write(files.svg, drawChart(report.chart));
+  write(files.svg, drawChart({ ...report.chart, panels: [report.chart] }));
 
   const { table, chart, notes = [], result, deviations } = report;
   const { expected } = experiment;

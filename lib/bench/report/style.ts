@@ -2,6 +2,8 @@
  * The style sheet of the benchmark report, for screen and print. It uses the colors and fonts of
  * the web UI (`lib/page/browser/style.css`).
  */
+import { lineChartStyle } from '../../charts/line-chart.ts';
+
 export const reportStyle = `
 :root {
   color-scheme: light dark;
@@ -44,7 +46,7 @@ figure, .table, dl, pre {
 }
 section { display: grid; gap: 0.5rem; align-content: start }
 figcaption p { display: flex; flex-wrap: wrap; gap: 0 1rem; color: var(--quiet) }
-figcaption span { display: inline-flex; align-items: center; gap: 0.25rem }
+figcaption span { display: inline-flex; align-items: center; gap: 0.25rem; overflow-wrap: anywhere }
 .problem { color: var(--alarm); font-weight: 600 }
 
 .chart { display: block; margin-top: 0.25rem; overflow: visible; font-variant-numeric: tabular-nums }
@@ -57,12 +59,7 @@ figcaption span { display: inline-flex; align-items: center; gap: 0.25rem }
 .range { stroke: var(--ink); stroke-width: 1.5 }
 .link { stroke: var(--accent); stroke-width: 2 }
 .mark { overflow: visible }
-.plot { padding: 0.25rem 1.25rem 0 3.5rem }
-.series { fill: none; stroke-width: 2; stroke-linejoin: round; vector-effect: non-scaling-stroke }
-.marker { stroke: var(--quiet); stroke-dasharray: 4 3 }
-.threshold { stroke: var(--alarm); stroke-width: 1.5; stroke-dasharray: 6 4 }
-.chart .note { font-size: 0.8rem; font-weight: 600 }
-
+${lineChartStyle}
 .tables { display: grid; grid-template-columns: repeat(auto-fit, minmax(min(100%, 23rem), 1fr)); gap: 1rem }
 .table { overflow-x: auto }
 table { width: 100%; border-collapse: collapse; font-variant-numeric: tabular-nums }

@@ -1,6 +1,6 @@
 /** The interface between `ringlet paper` and the experiments. */
 import { setImmediate } from 'node:timers/promises';
-import type { Chart } from '../../charts/line-chart.ts';
+import type { Chart, Panel } from '../../charts/line-chart.ts';
 
 export interface ExperimentOptions {
   /** The seed of all random choices. */
@@ -35,7 +35,7 @@ export interface ExperimentReport {
   readonly csv?: readonly (readonly string[])[];
   /** Results that are printed below the table, one line each. */
   readonly notes?: readonly string[];
-  readonly chart: Chart;
+  readonly chart: Omit<Chart, 'panels'> & Panel;
   /** The result that `--json` prints. */
   readonly result: object;
   /**

@@ -1,10 +1,17 @@
-/** Charts: well-formed, complete, and with every point in its place. */
+/** Tests the line charts of SVG files and HTML reports. */
 import test from 'ava';
-import { type Chart, drawChart, type Point } from '../../../lib/charts/line-chart.ts';
+import { drawLineChart } from '../../../lib/bench/report/line-chart.ts';
+import { timelineChartOf } from '../../../lib/bench/timeline/chart.ts';
+import type { SeriesPoint } from '../../../lib/bench/timeline/series.ts';
+import {
+  type Chart,
+  drawChart,
+  drawFigure,
+  type Panel,
+  type Point,
+} from '../../../lib/charts/line-chart.ts';
 
-const chart: Chart = {
-  title: 'Latency <p99.9> & "mean"',
-  x: { label: 'Time (s)', scale: 'linear' },
+const panel: Panel = {
   y: { label: 'Latency (ms)', scale: 'logarithmic' },
   series: [
     {
@@ -26,6 +33,12 @@ const chart: Chart = {
       hasMarks: false,
     },
   ],
+};
+
+const chart: Chart = {
+  title: 'Latency <p99.9> & "mean"',
+  x: { label: 'Time (s)', scale: 'linear' },
+  panels: [panel],
   referenceName: 'the "paper"',
 };
 
@@ -50,7 +63,7 @@ function readXml(xml: string): string[] {
   );
 }
 
-test('the reader of XML refuses what is none', (t) => {
+test('the XML parser rejects malformed XML', (t) => {
   t.deepEqual(readXml('<a><b x="1"/>1 &lt; 2</a>'), ['1 < 2']);
   for (const xml of [
     '<a>',
@@ -65,10 +78,17 @@ test('the reader of XML refuses what is none', (t) => {
   }
 });
 
-test('a chart is XML that has all its names and needs nothing from elsewhere', (t) => {
+test('a chart file is self-contained XML with all its labels', (t) => {
   const svg = drawChart(chart);
   const texts = readXml(svg);
-  const names = [chart.title, chart.x.label, chart.y.label, 'a < b', 'b & c', 'the "paper"'];
+  const names = [
+    chart.title,
+    chart.x.label,
+    panel.y.label,
+    'a < b',
+    'b & c',
+    'Hollow marks: the "paper"',
+  ];
   for (const name of names) t.true(texts.includes(name), name);
   t.notRegex(svg.replace('http://www.w3.org/2000/svg', ''), /script|href|url|import|http/);
   t.notRegex(svg, /NaN|Infinity|undefined/);
@@ -76,7 +96,7 @@ test('a chart is XML that has all its names and needs nothing from elsewhere', (
 
 test('a chart has marks where they are wanted, and hollow ones for references', (t) => {
   const marksOf = (svg: string) => svg.match(/<path /g)?.length;
-  const hollowOf = (svg: string) => svg.match(/<path [^>]*fill="none"/g)?.length;
+  const hollowOf = (svg: string) => svg.match(/<path [^>]*fill: none/g)?.length;
   const svg = drawChart(chart);
   // The legend has one more of each.
   t.is(marksOf(svg), 3 + 1 + 2);
@@ -115,10 +135,11 @@ for (const [title, scale, values, labels] of tickCases) {
     const svg = drawChart({
       title: 'ticks',
       x: { label: 'x', scale },
-      y: { label: 'y', scale: 'linear' },
-      series: [{ name: 'series', points, hasMarks: true }],
+      panels: [{ ...panel, series: [{ name: 'series', points, hasMarks: true }] }],
     });
-    const ticks = [...svg.matchAll(/<text class="scale"[^>]* x="([\d.]+)"[^>]*>([^<]+)</g)];
+    const ticks = [
+      ...svg.matchAll(/<text class="scale" text-anchor="middle" x="([\d.]+)"[^>]*>([^<]+)</g),
+    ];
     t.deepEqual(
       ticks.map(([, , label]) => label),
       labels,
@@ -126,8 +147,49 @@ for (const [title, scale, values, labels] of tickCases) {
     // The first and the last tick are the edges of the plot. All points lie between them.
     const places = ticks.map(([, x]) => Number(x));
     t.deepEqual([places[0], places.at(-1)], [70, 730]);
-    for (const [, x] of svg.matchAll(/<svg class="mark"[^>]* x="([-\d.]+)"/g)) {
+    const plot = svg.slice(0, svg.lastIndexOf('<g transform'));
+    for (const [, x] of plot.matchAll(/<svg class="mark"[^>]* x="([-\d.]+)"/g)) {
       t.true(Number(x) >= 70 && Number(x) <= 730);
     }
   });
 }
+
+test('a line has gaps at missing values and at 0 on a logarithmic axis', (t) => {
+  const points = [1, 2, null, 3, 4, 0, 5, 6].map((y, x) => (y === null ? y : ([x, y] as const)));
+  const empty = { title: 'Latency', x: chart.x, y: panel.y, lines: [] };
+  const { text } = drawLineChart({ ...empty, lines: [{ name: 'p99', points }] });
+  t.is(text.split('</figcaption>')[1]!.match(/<polyline/g)?.length, 3);
+  t.notRegex(text + drawLineChart(empty).text, /NaN|Infinity/);
+});
+
+test('labels remain text, and close marker labels get separate rows', (t) => {
+  const label = '<b>kill';
+  const markers = [10, 10.1, 50].map((x) => ({ x, label }));
+  const series = [{ name: label, points: [] }];
+  const panels = [{ y: { ...panel.y, label }, series, thresholds: [{ y: 1, label }] }];
+  const labeled = { ...chart, title: label, markers, panels };
+  for (const text of [drawChart(labeled), drawFigure(labeled).text]) {
+    const rows = [...text.matchAll(/dx="-?4" y="(\d+)">&lt;b&gt;kill</g)].map(([, y]) => y);
+    t.deepEqual(rows.slice(-3), ['11', '29', '11']);
+    t.false(text.includes('<b>'));
+  }
+});
+
+test('16 series have 16 different line styles', (t) => {
+  for (const hasMarks of [true, false]) {
+    const series = Array.from({ length: 16 }, () => ({ name: 'a', points: [], hasMarks }));
+    const svg = drawChart({ ...chart, panels: [{ ...panel, series }] });
+    t.is(new Set(svg.match(/<polyline [^>]*/g)).size, 16);
+  }
+});
+
+test('a timeline shows stale reads per second as steps, but only if there are any', (t) => {
+  const linesOf = (counts: object) => {
+    const series = [{ atSeconds: 2, seconds: 2, errors: 2, ...counts } as SeriesPoint];
+    const { panels } = timelineChartOf({ series, events: [] }, 'Title');
+    return panels.at(-1)!.series.map(({ name, points }) => `${name}: ${points.join(' ')}`);
+  };
+  t.deepEqual(linesOf({ staleReads: 6 }), ['errors: 2,1 4,1', 'stale reads: 2,3 4,3']);
+  t.deepEqual(linesOf({ staleReads: 0 }), ['errors: 2,1 4,1']);
+  t.deepEqual(linesOf({}), ['errors: 2,1 4,1']);
+});
