@@ -40,7 +40,7 @@ export {
   timeOfName,
 } from './host/backup-retention.ts';
 export { type OpenedHost, openHost } from './host/open-host.ts';
-export type { ThreadHost } from './host/thread-host.ts';
+export { ThreadHost } from './host/thread-host.ts';
 export { copyDirectory } from './inspect/directory-copy.ts';
 export {
   combineReports,
@@ -57,5 +57,6 @@ export {
 export { hasOtherProcesses, isHostProcess } from './shared/open-shared.ts';
 export { ProcessClient } from './shared/process-client.ts';
 export { acceptStopRequests } from './shared/stop-requests.ts';
+export type { ThreadLoadSample } from './thread/thread-load.ts';
 export { LatencyRecorder } from './transport/request-latencies.ts';
 export type { StoreSettings } from './transport/thread-messages.ts';

@@ -76,6 +76,7 @@ export class ThreadFleet {
    */
   private readonly pendingExits = new Map<number, Promise<void>>();
   private readonly deathTimes = new Map<number, number[]>();
+  private nodeCapacity: number | null = null;
   private isStopping = false;
   /** True once a thread has sent a notice, which proves that the package was installed correctly. */
   private hasLoaded = false;
@@ -104,8 +105,15 @@ export class ThreadFleet {
       this.notify(thread, [port1], 'attachThread', other.index, port1);
       this.notify(other, [port2], 'attachThread', index, port2);
     }
+    if (this.nodeCapacity !== null) this.notify(thread, [], 'setNodeCapacity', this.nodeCapacity);
     this.threads.set(index, thread);
     this.options.onStarted(thread);
+  }
+
+  /** Sets the modelled capacity of the nodes on all threads, including those that start later. */
+  async setNodeCapacity(opsPerSecond: number | null): Promise<void> {
+    this.nodeCapacity = opsPerSecond;
+    await this.notifyAll('setNodeCapacity', opsPerSecond);
   }
 
   private launch(index: number): Thread {

@@ -19,11 +19,13 @@
  *    deadlines, and they are restarted with the thread.
  * 2. Link faults, observers, clock skews and slow disks are reapplied to a thread that restarts.
  */
+
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { HostReadCaches } from '../../lib/api/client/host-read-caches.ts';
 import type { NodeStatus } from '../../lib/api/client/node-selector.ts';
 import { CommitQueue } from '../../lib/api/cluster/ring/ring-commit.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
+import { invalidOption, isNumber } from '../../lib/core/base/check.ts';
 import { type ClusterConfig, threadCountOf } from '../../lib/core/config/cluster-config.ts';
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
 import { checkNodeDirectories } from '../../lib/core/config/resolve-config.ts';
@@ -50,6 +52,7 @@ import { removeAbandonedDirectories } from '../directory/held-directory.ts';
 import { hostTime, setImmediate } from '../system/host-time.ts';
 import { randomNumber } from '../system/random.ts';
 import type { ThreadApi } from '../thread/node-thread.ts';
+import type { ThreadLoadSample } from '../thread/thread-load.ts';
 import type { ClientEndpoint } from '../transport/client-endpoint.ts';
 import type { Control } from '../transport/control.ts';
 import type { RunInTrace } from '../transport/item-server.ts';
@@ -360,6 +363,19 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   async stats(): Promise<ThreadStats[]> {
     await this.clients.drainWrites();
     return this.callAll('stats');
+  }
+
+  /** Returns the load counters of the running threads, without waiting for any node. */
+  sampleLoad(): Promise<ThreadLoadSample[]> {
+    return this.callAll('sampleLoad');
+  }
+
+  /** Limits each node's replica operations per second (`node-meter.ts`). `null` removes the limit. */
+  async setNodeCapacity(opsPerSecond: number | null): Promise<void> {
+    if (opsPerSecond !== null && !isNumber(opsPerSecond, 1, Number.MAX_VALUE)) {
+      throw invalidOption('node capacity', opsPerSecond, 'at least 1 operation per second');
+    }
+    await this.threads.setNodeCapacity(opsPerSecond);
   }
 
   async diskReport(): Promise<DiskReport> {

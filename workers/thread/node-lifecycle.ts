@@ -10,6 +10,7 @@ import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import { RingCache } from '../../lib/core/ring/ring-cache.ts';
 import { NodeCell } from '../../lib/core/runtime/node-cell.ts';
+import type { NodeMeter } from '../../lib/core/runtime/node-meter.ts';
 import type { TurnRunner } from '../../lib/core/runtime/turn.ts';
 import { createMemoryImage, type MemoryImage } from '../../lib/core/store/memory-store.ts';
 import { migrateStore } from '../store/legacy/migration.ts';
@@ -28,6 +29,7 @@ import { StoreQueue } from './store-queue.ts';
 
 interface LifecycleOptions extends Omit<NodeEnvironment, 'rings' | 'storeOptions'> {
   readonly runner: TurnRunner;
+  readonly meterOf: (id: string) => NodeMeter;
   /** Returns overrides for the options of a node's store, for tests. */
   readonly storeOptionsOf: (address: ActorAddress) => Partial<NodeStoreOptions>;
   readonly onStarted: (address: ActorAddress) => void;
@@ -97,7 +99,15 @@ export class NodeLifecycle {
       const { signal } = start.aborter;
       const { store, actor } = yield* openNode(start, random, this.environmentOf(address), signal);
       actor.pauseTransfers(start.arePaused);
-      const cell = new NodeCell({ address, actor, store, random, limits: task.config.limits });
+      const meter = this.options.meterOf(start.node.id);
+      const cell = new NodeCell({
+        address,
+        actor,
+        store,
+        random,
+        meter,
+        limits: task.config.limits,
+      });
       runner.add(cell);
       store.runDiscard = (steps) => this.discard(address, steps, false);
       this.lives.set(address, start.life);

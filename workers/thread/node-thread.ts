@@ -58,6 +58,7 @@ import { nodeOf } from './open-node.ts';
 import { listReplicas } from './replica-listing.ts';
 import { RingNotifier } from './ring-notifier.ts';
 import { StoreBackups } from './store-backups.ts';
+import { ThreadLoad, type ThreadLoadSample } from './thread-load.ts';
 import { VerdictCollector } from './verdict-collector.ts';
 
 /**
@@ -94,6 +95,7 @@ export class NodeThread {
   private readonly router: MailboxRouter;
   private readonly lifecycle: NodeLifecycle;
   private readonly verdicts: VerdictCollector;
+  private readonly load = new ThreadLoad();
   private readonly backups = new StoreBackups();
   private readonly fsyncScheduler = new FsyncScheduler();
   /**
@@ -135,6 +137,7 @@ export class NodeThread {
       task,
       runner: this.runner,
       storeOptionsOf,
+      meterOf: (id) => this.load.meterOf(id),
       needsOtherThread: (other) => !this.router.isLocal(other),
       fsyncScheduler: this.fsyncScheduler,
       onProgress: this.reportProgress,
@@ -191,6 +194,12 @@ export class NodeThread {
   /** Delays each fsync of a node's store, also after the node restarts. A delay of 0 ends that. */
   slowDisk(address: ActorAddress, delayMs: number): void {
     this.lifecycle.queueOf(address).setDelay(delayMs);
+  }
+
+  /** Limits the replica operations per second of each current and future node, or ends that. */
+  setNodeCapacity(opsPerSecond: number | null): void {
+    this.load.setCapacity(opsPerSecond);
+    this.scheduleTurn();
   }
 
   /** Skews a node's wall clock by this many milliseconds. */
@@ -290,6 +299,7 @@ export class NodeThread {
       return;
     }
     const { runner, router, ringNotifier } = this;
+    this.load.beginTurns();
     let nowMs = 0;
     for (let count = 0; count < TURN_COUNT_MAX; count++) {
       const { messageCount } = runner;
@@ -312,6 +322,7 @@ export class NodeThread {
     }
     this.runSyncs(nowMs);
     const sliceDueMs = this.runSlice(nowMs);
+    this.load.endTurns(runner);
     this.isTurnScheduled = false;
     if (sliceDueMs <= nowMs || runner.hasWork(nowMs)) this.scheduleTurn();
     else this.setTimer(nowMs, sliceDueMs);
@@ -403,6 +414,10 @@ export class NodeThread {
     const { turnCount, messageCount } = this.runner;
     const nodes = [...this.runner.all()].map(statsOf);
     return { threadIndex, turnCount, messageCount, droppedCount: this.router.droppedCount, nodes };
+  }
+
+  sampleLoad(): ThreadLoadSample {
+    return this.load.sample(this.task.threadIndex);
   }
 
   nodeStates(): NodeState[] {

@@ -85,6 +85,11 @@ export class Lane {
     return this.arrivals[this.head]!;
   }
 
+  get nextMessage(): Message {
+    assert(this.count > 0, 'lane is empty');
+    return this.messages[this.head]!;
+  }
+
   shift(): Message {
     assert(this.count > 0, 'lane is empty');
     const { head } = this;

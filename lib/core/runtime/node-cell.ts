@@ -15,6 +15,7 @@ import type { Backlog, PartitionStore } from '../store/partition-store.ts';
 import type { Actor, Context, Probe, TimerId } from './actor.ts';
 import { DelayReporter } from './delay-reporter.ts';
 import { Mailbox, type MailboxLimits } from './mailbox.ts';
+import { NodeMeter } from './node-meter.ts';
 import { Timers } from './timers.ts';
 
 /**
@@ -38,6 +39,8 @@ interface CellOptions {
   readonly limits: MailboxLimits;
   /** The simulator's hooks. @default a probe that does nothing */
   readonly probe?: Probe;
+  /** The meter of the node's machine, which outlives the cell. @default one without a limit */
+  readonly meter?: NodeMeter;
 }
 
 /** The no-op probe that nodes use outside the simulator. */
@@ -54,6 +57,7 @@ export class NodeCell implements Context {
   readonly random: Prng;
   readonly probe: Probe;
   readonly mailbox: Mailbox;
+  readonly meter: NodeMeter;
   readonly timers = new Timers();
   readonly delay: DelayReporter = new DelayReporter(this);
   turn = 0;
@@ -111,12 +115,18 @@ export class NodeCell implements Context {
     this.random = options.random;
     this.probe = options.probe ?? silentProbe;
     this.mailbox = new Mailbox(options.limits);
+    this.meter = options.meter ?? new NodeMeter();
   }
 
   /** True while the node must wait for its own disk to catch up (backpressure). */
   get isBlocked(): boolean {
     const isOutboxFull = this.awaitsFsync && this.outboxMessages.length >= HELD_COUNT_MAX;
     return isOutboxFull || this.store.isStalled === true;
+  }
+
+  /** True if the node's modelled capacity decides when it takes its next data message. */
+  get isMetered(): boolean {
+    return this.meter.isLimited && !this.isWaiting;
   }
 
   /** True if the node can start a client request or a background step now. */
@@ -139,6 +149,7 @@ export class NodeCell implements Context {
 
   send(target: ActorAddress, message: Message, commitNumber = Number.MAX_SAFE_INTEGER): void {
     assert(target !== this.self, 'a node does not send to itself; it schedules');
+    this.meter.onSent(message);
     this.outboxTargets.push(target);
     this.outboxMessages.push(message);
     this.outboxCommits.push(commitNumber);

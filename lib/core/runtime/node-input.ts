@@ -25,14 +25,18 @@ const STUCK_FSYNC_MS = 100;
 export function hasInput(cell: NodeCell, nowMs: number): boolean {
   const { hasStarted, isWaiting, mailbox } = cell;
   if (!hasStarted) return true;
-  return (timerDueMs(cell, nowMs) <= nowMs || mailbox.next(isWaiting) !== null) && !cell.isBlocked;
+  const hasMessage = mailbox.next(isWaiting || cell.isMetered) !== null;
+  return (hasMessage || inputDueMs(cell, nowMs) <= nowMs) && !cell.isBlocked;
+}
+
+/** Returns the time of a node's next timer, or of the next message that its capacity holds back. */
+export function inputDueMs(cell: NodeCell, nowMs: number): number {
+  const dueMs = timerDueMs(cell, nowMs);
+  return cell.isMetered ? Math.min(dueMs, cell.meter.dueMs(cell.mailbox)) : dueMs;
 }
 
 /** Returns the time of a node's next timer, or Infinity while its timers are suspended. */
-export function timerDueMs(
-  { timers, awaitsFsync, awaitedSinceMs }: NodeCell,
-  nowMs: number,
-): number {
+function timerDueMs({ timers, awaitsFsync, awaitedSinceMs }: NodeCell, nowMs: number): number {
   const isStuck = awaitsFsync && nowMs - awaitedSinceMs >= STUCK_FSYNC_MS;
   return isStuck ? Number.POSITIVE_INFINITY : timers.dueMs;
 }
@@ -43,7 +47,7 @@ export function timerDueMs(
  * @returns the number of messages dequeued
  */
 export function handle(cell: NodeCell, countMax: number): number {
-  const { actor, mailbox, timers } = cell;
+  const { actor, mailbox, meter, timers } = cell;
   if (!cell.hasStarted) {
     cell.hasStarted = true;
     actor.start(cell);
@@ -63,7 +67,7 @@ export function handle(cell: NodeCell, countMax: number): number {
   }
   let count = 0;
   for (; count < countMax; count++) {
-    const lane = mailbox.next(cell.isWaiting);
+    const lane = cell.isMetered ? meter.admit(mailbox, cell.nowMs) : mailbox.next(cell.isWaiting);
     if (lane === null) break;
     const message = lane.shift();
     const source = lane.takenSource;
@@ -77,6 +81,7 @@ export function handle(cell: NodeCell, countMax: number): number {
       cell.endHandler();
       continue;
     }
+    meter.onReceived(message);
     cell.takenSources.push(source);
     cell.takenMessages.push(message);
     actor.receive(cell, source, message);

@@ -45,7 +45,7 @@ import {
 import type { PartitionStore } from '../store/partition-store.ts';
 import { BackgroundBudget } from './background-budget.ts';
 import type { NodeCell } from './node-cell.ts';
-import { handle, hasInput, timerDueMs } from './node-input.ts';
+import { handle, hasInput, inputDueMs } from './node-input.ts';
 
 /** The callbacks of the thread or simulator that runs the turns. */
 export interface TurnEnvironment {
@@ -240,7 +240,7 @@ export class TurnRunner {
       dueMs = Math.min(
         dueMs,
         cell.fsyncDueMs,
-        cell.isBlocked ? dueMs : timerDueMs(cell, this.nowMs),
+        cell.isBlocked ? dueMs : inputDueMs(cell, this.nowMs),
       );
     }
     return dueMs;
@@ -315,6 +315,7 @@ export class TurnRunner {
 
   private beginTurn(cell: NodeCell, nowMs: number, wallMs: number): void {
     cell.turn++;
+    if (cell.meter.isLimited) cell.meter.beginTurn(cell.mailbox, nowMs);
     cell.nowMs = nowMs;
     cell.wallMs = wallMs + cell.wallSkewMs;
     cell.hasStoreWork = true;

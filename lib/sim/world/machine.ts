@@ -7,6 +7,7 @@
 import type { Prng } from '../../core/base/prng.ts';
 import type { Durability } from '../../core/config/durability.ts';
 import { drawExponential } from '../../core/network/latency.ts';
+import { NodeMeter } from '../../core/runtime/node-meter.ts';
 import { SimulatedDisk } from '../disk/disk.ts';
 import type { StartSync } from '../disk/simulated-store.ts';
 
@@ -32,6 +33,7 @@ interface MachineOptions {
 
 export class Machine {
   readonly disk: SimulatedDisk;
+  readonly meter = new NodeMeter();
   /**
    * True if a write or fsync failed while the store was last open, so the next open must not trust
    * its contents.

@@ -226,7 +226,16 @@ export class NodeHost {
       loss: mustCatchUp ? 'copies' : loss,
       mayBeCorrupt: mayBeCorrupt(store.openReport),
     });
-    const cell = new NodeCell({ address, actor, store, random, limits: config.limits, probe });
+    const { meter } = this.machine(address);
+    const cell = new NodeCell({
+      address,
+      actor,
+      store,
+      random,
+      meter,
+      limits: config.limits,
+      probe,
+    });
     this.running[address] = { actor, store, cell };
     thread.runner.add(cell);
     observer.onNode?.({ type: 'started', node: address, report: store.openReport });
