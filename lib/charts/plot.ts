@@ -103,7 +103,7 @@ function drawPanel(panel: Panel, x: Axis & Extent & Scale, top: number, bottom: 
       (series.reference ?? []).map(([a, b]) => pen.hollowMark(x.at(a), y.at(b))),
     ];
   });
-  const scaleNote = panel.y.scale === 'logarithmic' ? markup`<tspan>, log scale</tspan>` : '';
+  const scaleNote = panel.y.scale === 'logarithmic' ? ', log scale' : '';
   return markup`<text class="note" x="${left}" y="${top - 9}">${panel.y.label}${scaleNote}</text>
 ${y.ticks.map(({ value, label }) => drawLevel('tick', value, label, markup`class="scale" text-anchor="end" dx="-8" dy="4"`))}${lines}
 ${thresholds.map(({ y: value, label }) => drawLevel('threshold', value, label, markup`class="note" dx="4" dy="${y.fractionOf(value) > 0.9 ? 14 : -5}"`))}`;

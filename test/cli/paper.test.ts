@@ -135,7 +135,7 @@ test('convergence: a table, one object, a CSV file and a chart [slow]', async (t
   t.deepEqual(Object.keys(nodes[0]!), ['count', 'gossipMs', 'pushMs']);
   t.regex(lines[2]!, /^nodes +known: gossip ms +known: push ms/);
   t.regex(csv, /^nodes,.*\n5,\d+,\d+,/);
-  for (const text of ['Nodes', 'Time (ms)', 'Gossip only, in the simulator']) {
+  for (const text of ['Nodes', 'Time (ms), log scale', 'Gossip only, in the simulator']) {
     t.true(chart.includes(`>${text}</text>`), text);
   }
 });
@@ -154,7 +154,7 @@ test('table2: client-driven coordination takes less than half the time [slow]', 
   );
   for (const { mean } of ratios) t.true(mean > 2, `${mean}`);
   t.regex(csv, /^coordination,operation,mean ms,.*\nserver-driven,read,\d/);
-  for (const text of ['Latency (ms)', 'Client-driven writes']) {
+  for (const text of ['Latency (ms), log scale', 'Client-driven writes']) {
     t.true(chart.includes(`>${text}</text>`), text);
   }
 });
@@ -221,7 +221,7 @@ test('versions: programs that change a cart at once leave several, which become 
   t.true(rows.length > 1);
   t.true(rows[0]!.percent > 50 && rows[0]!.reads > rows[1]!.reads);
   t.regex(csv, /^versions,reads,reads %,paper %\n1,\d+,\d/);
-  t.true(chart.includes('>Reads (%)</text>'));
+  t.true(chart.includes('>Reads (%), log scale</text>'));
 });
 
 test('durable: one synced copy is quicker than three [slow]', async (t) => {

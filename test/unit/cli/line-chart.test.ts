@@ -84,7 +84,7 @@ test('a chart file is self-contained XML with all its labels', (t) => {
   const names = [
     chart.title,
     chart.x.label,
-    panel.y.label,
+    'Latency (ms), log scale',
     'a < b',
     'b & c',
     'Hollow marks: the "paper"',
