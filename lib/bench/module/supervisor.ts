@@ -42,9 +42,7 @@ export class Supervisor {
     // This timer also keeps the process alive while it waits for a promise that never settles.
     setInterval(() => this.tick(), TICK_MS);
     startWatchdog((blockedMs) => this.checkBlocked(blockedMs));
-    process.on('unhandledRejection', (error) =>
-      this.onStray('a promise that nothing awaits', error),
-    );
+    process.on('unhandledRejection', (error) => this.onStray('an unawaited promise', error));
     process.on('uncaughtException', (error) => this.onStray('a callback', error));
   }
 

@@ -10,7 +10,8 @@ import { projectFolder, readText } from '../../helpers/project/project-files.ts'
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 const examples = fs.readdirSync(path.join(projectFolder, 'examples'));
-for (const name of examples.filter((one) => one.endsWith('.ts'))) {
+// A workload is not a program, and runs in the tests of `ringlet bench`.
+for (const name of examples.filter((one) => /(?<!-workload)\.ts$/.test(one))) {
   test.serial(`examples/${name} runs`, async (t) => {
     const file = path.join(projectFolder, 'examples', name);
     const { stdout } = await promisify(execFile)(process.execPath, [file], { cwd: quickFolder(t) });
