@@ -17,9 +17,13 @@ const RETRY_TIMEOUT_MS = 120_000;
 
 /** An error response from the server. Its `name` is the DynamoDB error type. */
 export class ApiError extends Error {
-  constructor(type: string, message: string) {
+  /** True for throttling and server errors, after which the same request may succeed. */
+  readonly isTransient: boolean;
+
+  constructor(type: string, message: string, status = 400) {
     super(`${type}: ${message}`);
     this.name = type;
+    this.isTransient = status >= 500 || status === 429 || isThrottling(type);
   }
 }
 
@@ -172,7 +176,7 @@ export class ApiClient implements ApiCaller {
       // Some operations, such as TagResource, respond without a body.
       if (response.ok) return { body: JSON.parse(text || '{}') as T };
       const error = errorOf(text, response.status);
-      return { error, isTransient: response.status >= 500 || isThrottling(error.name) };
+      return { error, isTransient: error.isTransient };
     } catch (error) {
       const { cause, message } = error as Error & { readonly cause?: NodeJS.ErrnoException };
       const reason = cause?.code ?? cause?.message ?? message;
@@ -194,11 +198,12 @@ function errorOf(text: string, status: number): ApiError {
     const body = JSON.parse(text) as Record<string, unknown>;
     const type = String(body.__type ?? status).replace(/^.*#/, '');
     const message = String(body.message ?? body.Message ?? 'the server gave no reason');
-    return new ApiError(printable(type), printable(message));
+    return new ApiError(printable(type), printable(message), status);
   } catch {
     return new ApiError(
       `status ${status}`,
       'the response is not in the format of the DynamoDB API',
+      status,
     );
   }
 }

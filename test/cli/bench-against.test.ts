@@ -2,13 +2,16 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
-import { type AddressInfo, createServer } from 'node:net';
+import http from 'node:http';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { ListTablesCommand } from '@aws-sdk/client-dynamodb';
 import test, { type ExecutionContext } from 'ava';
 import type { SettingFigures } from '../../lib/bench/comparison/figures.ts';
 import { openDynamoDb } from '../../lib/bench/targets/dynamodb.ts';
+import { openRedis } from '../../lib/bench/targets/redis.ts';
+import { parseRedisUrl } from '../../lib/bench/targets/redis-url.ts';
 import { commandLine, runBriefly, runCommand } from '../helpers/command/command.ts';
 import { askUntil } from '../helpers/runner/ask-until.ts';
 import { needing } from '../helpers/runner/wanting.ts';
@@ -128,6 +131,57 @@ testWithRedis('Redis: Ctrl-C removes the keys, and a stopped server is reported'
   t.like(down, { status: 2, stdout: '' });
   t.regex(down.stderr, /ECONNREFUSED.*Check that a Redis server is running/);
 });
+
+testWithRedis('Redis: connections survive the idle timeout of the server', async (t) => {
+  const { port } = await startRedis(t, ['--timeout', '3']);
+  await ask(port, [['ACL', 'SETUSER', 'guest', 'on', 'nopass', '~*', '+@all'], ['QUIT']]);
+  const address = parseRedisUrl(`redis://guest:@127.0.0.1:${port}?db=1`);
+  const target = await openRedis(address, 'Redis', null, new AbortController().signal);
+  // The server closes this newer connection only after the benchmark's have been idle for as long.
+  await once(connect(port, '127.0.0.1').resume(), 'close');
+  await target.store.insert('a', Uint8Array.of(1));
+  t.deepEqual(await target.store.read('a'), Buffer.of(1));
+  await target.close();
+  t.notRegex(await ask(port, [['INFO', 'keyspace'], ['QUIT']]), /keys=/);
+});
+
+test.serial(
+  'DynamoDB: table requests are retried, and operations report retryability',
+  async (t) => {
+    const transient = ['400 ThrottlingException', '503 ServiceUnavailable', 'reset'];
+    const replies: Record<string, string[]> = {
+      DescribeTable: [
+        ...transient,
+        '400 ResourceNotFoundException',
+        ...transient,
+        '200 ACTIVE',
+        'reset',
+        '200 ACTIVE',
+        '200 DELETING',
+      ],
+      CreateTable: [...transient, '400 ResourceInUseException'],
+      PutItem: [...transient, '400 ValidationException'],
+      DeleteTable: [...transient, '400 ResourceInUseException'],
+    };
+    await using server = http.createServer((request, response) => {
+      const operation = String(request.headers['x-amz-target']).split('.')[1]!;
+      const [status, name] = replies[operation]!.shift()!.split(' ');
+      if (status === 'reset') request.socket.destroy();
+      else
+        response
+          .writeHead(Number(status))
+          .end(JSON.stringify({ __type: name, Table: { TableStatus: name } }));
+    });
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const target = await openDynamoDb(url, 'DynamoDB', new AbortController().signal);
+    for (const isRetryable of [true, true, true, false]) {
+      t.like(await t.throwsAsync(target.store.insert('a', Uint8Array.of(1))), { isRetryable });
+    }
+    await target.close();
+    t.deepEqual(Object.values(replies).flat(), []);
+  },
+);
 
 test.serial('DynamoDB: the workload runs on a table that is deleted afterward', async (t) => {
   await using server = await startOwnServer();

@@ -6,6 +6,7 @@
 import { InputError } from '../../terminal/exit.ts';
 import type { BenchPlan } from '../plan.ts';
 import type { RedisAddress } from './redis-connection.ts';
+import { parseRedisUrl } from './redis-url.ts';
 
 export type TargetAddress = {
   readonly label: string;
@@ -16,14 +17,12 @@ export type TargetAddress = {
   | { readonly kind: 'redis'; readonly address: RedisAddress }
 );
 
-const REDIS_PORT_DEFAULT = 6379;
-
 /** @throws {InputError} if a target is invalid, is given twice or cannot run the workload */
 export function parseTargets(
   texts: readonly string[],
   { workload }: Pick<BenchPlan, 'workload'>,
 ): TargetAddress[] {
-  const targets = texts.map(parseTarget);
+  const targets = texts.map((text) => parseTarget(text.trim()));
   for (const [index, { kind, label }] of targets.entries()) {
     if (targets.findIndex((other) => other.label === label) < index) {
       throw new InputError(`--against names ${label} twice. Give each target once.`);
@@ -39,11 +38,13 @@ export function parseTargets(
 
 function parseTarget(text: string): TargetAddress {
   if (text.toLowerCase() === 'sqlite') return { kind: 'sqlite', label: 'SQLite', text: 'sqlite' };
-  const url = URL.canParse(text) ? new URL(text) : null;
-  if (url !== null && url.hostname !== '') {
-    if (/^rediss?:$/.test(url.protocol)) return parseRedis(url);
-    if (/^https?:$/.test(url.protocol)) return parseDynamoDb(url);
+  if (/^(unix|(redis|valkey)s?[+-]\w+):|^(redis:\/\/)?\/.*\.sock(\?|$)/i.test(text)) {
+    throw new InputError(
+      '--against does not support Unix sockets, Redis Sentinel or Redis Cluster. Pass the TCP address of a primary, as in redis://HOST:PORT, or rediss://HOST:PORT for TLS.',
+    );
   }
+  if (/^(redis|valkey)s?:/i.test(text)) return parseRedis(text);
+  if (/^https?:/i.test(text) && URL.canParse(text)) return parseDynamoDb(new URL(text));
   // Only a plain word or address is quoted, because any other text might contain a password.
   const subject = /^[\w.-]{1,40}(:\d{1,5})?$/.test(text) ? `"${text}"` : 'the target';
   throw new InputError(
@@ -51,31 +52,12 @@ function parseTarget(text: string): TargetAddress {
   );
 }
 
-function parseRedis(url: URL): TargetAddress {
-  const invalid = new InputError(
-    '--against expects a Redis URL of the form redis://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE], where DATABASE is a number. Percent-encode special characters in the password.',
-  );
-  if (!/^(\/\d{0,9})?$/.test(url.pathname) || url.search !== '' || url.hash !== '') throw invalid;
-  const decode = (text: string) => {
-    try {
-      return decodeURIComponent(text);
-    } catch {
-      throw invalid;
-    }
-  };
-  // As in redis-cli, a URL of the form redis://SECRET@HOST has a password and no user.
-  const [username, password] =
-    url.password === '' ? ['', url.username] : [url.username, url.password];
-  const address = {
-    host: url.hostname.replace(/^\[|\]$/g, ''),
-    port: url.port === '' ? REDIS_PORT_DEFAULT : Number(url.port),
-    isTls: url.protocol === 'rediss:',
-    username: decode(username),
-    password: decode(password),
-    database: Number(url.pathname.slice(1)),
-  };
-  const place = `${url.hostname}:${address.port}${address.database === 0 ? '' : `/${address.database}`}`;
-  return { kind: 'redis', label: `Redis ${place}`, text: `${url.protocol}//${place}`, address };
+function parseRedis(url: string): TargetAddress {
+  const address = parseRedisUrl(url);
+  const { host, port, database, isTls } = address;
+  const place = `${host.includes(':') ? `[${host}]` : host}:${port}${database === 0 ? '' : `/${database}`}`;
+  const text = `${isTls ? 'rediss' : 'redis'}://${place}`;
+  return { kind: 'redis', label: `Redis ${place}`, text, address };
 }
 
 function parseDynamoDb(url: URL): TargetAddress {

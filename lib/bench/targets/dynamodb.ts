@@ -1,6 +1,7 @@
 /**
  * The target of `--against http://…`: a table on any server that implements the DynamoDB API.
- * Operations are not retried, so throttling and other errors appear in the results.
+ * Only the requests that manage the table are retried here. Operations report whether their error
+ * is retryable, so the load phase can retry them while a measurement counts them as errors.
  *
  * Invariant: the benchmark uses only the table with a random name that it creates.
  */
@@ -8,7 +9,13 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { untilAborted } from '../../core/base/until-aborted.ts';
 import { asSentence, messageOf } from '../../core/errors.ts';
-import { ApiClient, ApiError, isApiError, UnreachableError } from '../../move/api-client.ts';
+import {
+  ApiClient,
+  ApiError,
+  isApiError,
+  RetryBackoff,
+  UnreachableError,
+} from '../../move/api-client.ts';
 import { environmentOptions } from '../../move/environment.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { type BenchStore, StoreError } from './store.ts';
@@ -20,6 +27,12 @@ const REQUEST_TIMEOUT_MS = 10_000;
 const CREATE_TIMEOUT_MS = 60_000;
 const POLL_INTERVAL_MS = 100;
 
+/** How long a request that manages the table is retried after throttling or a server error. */
+const RETRY_TIMEOUT_MS = 60_000;
+/** How long it is retried without a response. This is short, because the server may have stopped. */
+const RECONNECT_TIMEOUT_MS = 2000;
+
+const IN_USE = 'ResourceInUseException';
 const NOT_FOUND = 'ResourceNotFoundException';
 
 /** Sends a request about the benchmark's table. */
@@ -45,24 +58,27 @@ export async function openDynamoDb(
   const request: Request = (operation, body) =>
     client.request(operation, { TableName: table, ...body });
   const close = () =>
-    deleteTable(request).catch((error: unknown) => {
+    deleteTable(withRetries(request, client.signal)).catch((error: unknown) => {
       throw new Error(
         `Cannot remove the benchmark's table from ${label}: ${asSentence(messageOf(error))} Delete the table ${table} if the server still has it.`,
       );
     });
+  const manage = withRetries(request, signal);
   let mayExist = false;
   try {
-    await untilAborted(checkServer(request), signal);
+    await untilAborted(checkServer(manage), signal);
     mayExist = true;
-    await request('CreateTable', {
+    await manage('CreateTable', {
       AttributeDefinitions: [{ AttributeName: 'key', AttributeType: 'S' }],
       KeySchema: [{ AttributeName: 'key', KeyType: 'HASH' }],
       BillingMode: 'PAY_PER_REQUEST',
     }).catch((error: unknown) => {
-      mayExist = !(error instanceof ApiError);
+      // The name is random, so an earlier attempt must have created the table.
+      if (isApiError(error, IN_USE)) return;
+      mayExist = !(error instanceof ApiError) || error.isTransient;
       throw error;
     });
-    await untilActive(request, signal);
+    await untilActive(manage, signal);
   } catch (error) {
     const leftover = mayExist ? await close().then(() => '', messageOf) : '';
     if (leftover === '') signal.throwIfAborted();
@@ -84,6 +100,26 @@ export async function openDynamoDb(
   };
 }
 
+/** Adds retries with backoff. Unlike those of `ApiClient`, they give up early on a stopped server. */
+function withRetries(request: Request, signal: AbortSignal, timeoutMs = RETRY_TIMEOUT_MS): Request {
+  return async <T>(operation: string, body?: object) => {
+    const backoff = new RetryBackoff(signal);
+    const endMs = performance.now() + timeoutMs;
+    let respondedMs = performance.now();
+    for (;;) {
+      try {
+        return await request<T>(operation, body);
+      } catch (error) {
+        const nowMs = performance.now();
+        if (error instanceof ApiError && error.isTransient && nowMs < endMs) respondedMs = nowMs;
+        else if (!(error instanceof UnreachableError) || nowMs > respondedMs + RECONNECT_TIMEOUT_MS)
+          throw error;
+      }
+      await backoff.wait();
+    }
+  };
+}
+
 /** Checks that the server implements the DynamoDB API, by asking for the table before it exists. */
 async function checkServer(request: Request): Promise<void> {
   try {
@@ -95,36 +131,48 @@ async function checkServer(request: Request): Promise<void> {
   throw new Error('the response is not in the format of the DynamoDB API');
 }
 
-async function untilActive(request: Request, signal?: AbortSignal): Promise<void> {
+/** Returns the status of the table, or `null` if the server does not find it. */
+function statusOf(request: Request): Promise<string | null> {
+  return request<{ Table?: { TableStatus?: string } }>('DescribeTable').then(
+    (reply) => reply?.Table?.TableStatus ?? null,
+    (error: unknown) => (isApiError(error, NOT_FOUND) ? null : Promise.reject(error)),
+  );
+}
+
+async function untilActive(request: Request, signal: AbortSignal): Promise<void> {
   const endMs = performance.now() + CREATE_TIMEOUT_MS;
   while (performance.now() < endMs) {
-    signal?.throwIfAborted();
+    signal.throwIfAborted();
     // DescribeTable is eventually consistent, so it may not find a table that was just created.
-    const reply = await request<{ Table?: { TableStatus?: string } }>('DescribeTable').catch(
-      (error: unknown) => (isApiError(error, NOT_FOUND) ? null : Promise.reject(error)),
-    );
-    if (reply?.Table?.TableStatus === 'ACTIVE') return;
+    if ((await statusOf(request)) === 'ACTIVE') return;
     await setTimeout(POLL_INTERVAL_MS);
   }
   throw new Error(`the table did not become active within ${CREATE_TIMEOUT_MS / 1000} seconds`);
 }
 
 async function deleteTable(request: Request): Promise<void> {
-  try {
-    await request('DeleteTable');
-  } catch (error) {
-    if (isApiError(error, NOT_FOUND)) return;
-    // DynamoDB refuses to delete a table that is still being created.
-    if (!isApiError(error, 'ResourceInUseException')) throw error;
-    await untilActive(request);
-    await request('DeleteTable');
-  }
+  const endMs = performance.now() + CREATE_TIMEOUT_MS;
+  do {
+    try {
+      await request('DeleteTable');
+      return;
+    } catch (error) {
+      if (isApiError(error, NOT_FOUND)) return;
+      // The table is in use while it is being created, or being deleted by an earlier attempt.
+      if (!isApiError(error, IN_USE) || performance.now() > endMs) throw error;
+    }
+    await setTimeout(POLL_INTERVAL_MS);
+  } while ((await statusOf(request)) !== 'DELETING');
 }
 
 function storeOn(request: Request, failed: AbortController): BenchStore {
   let probe: Promise<void> | null = null;
   const runProbe = async () => {
-    await request('DescribeTable').catch((error: unknown) => {
+    await withRetries(
+      request,
+      failed.signal,
+      0,
+    )('DescribeTable').catch((error: unknown) => {
       if (error instanceof UnreachableError || isApiError(error, NOT_FOUND)) failed.abort(error);
     });
     probe = null;
@@ -135,11 +183,13 @@ function storeOn(request: Request, failed: AbortController): BenchStore {
     } catch (error) {
       // One lost connection counts as an error. The comparison ends only if a second request
       // confirms that the server or the table is gone.
+      let isRetryable = error instanceof ApiError && error.isTransient;
       if (error instanceof UnreachableError || isApiError(error, NOT_FOUND)) {
         probe ??= runProbe();
         await probe;
+        isRetryable = !failed.signal.aborted;
       } else if (!(error instanceof ApiError)) throw error;
-      throw new StoreError((error as Error).name, messageOf(error), { cause: error });
+      throw new StoreError((error as Error).name, messageOf(error), { cause: error, isRetryable });
     }
   };
   const read = async (key: string) => {

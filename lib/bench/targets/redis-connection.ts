@@ -26,6 +26,9 @@ export type RedisReply = string | number | Buffer | null | StoreError | readonly
 /** How long the server may be silent while a command is waiting for its reply. */
 export const REPLY_TIMEOUT_MS = 10_000;
 
+/** How often an idle connection sends `PING`. The shortest idle timeout of Redis is one second. */
+const KEEPALIVE_INTERVAL_MS = 400;
+
 /** The maximum length of a reply's first line. Anything longer is not from a Redis server. */
 const LINE_BYTES_MAX = 64 * 1024;
 
@@ -41,6 +44,7 @@ export class RedisConnection {
   private readonly waiting: PromiseWithResolvers<RedisReply>[] = [];
   private unsent: Uint8Array[] = [];
   private unread: Buffer = Buffer.alloc(0);
+  private keepalive: NodeJS.Timeout | undefined;
   private isDraining = false;
 
   /**
@@ -59,6 +63,7 @@ export class RedisConnection {
       else if (password !== '') await connection.send('AUTH', password);
       if (database !== 0) await connection.send('SELECT', String(database));
       await connection.send('PING');
+      connection.keepAlive();
       return connection;
     } catch (error) {
       close();
@@ -115,9 +120,18 @@ export class RedisConnection {
     this.fail(CLOSED);
   }
 
+  private keepAlive(): void {
+    if (this.closed.aborted) return;
+    this.keepalive = setInterval(() => {
+      // A failed connection is reported through `closed`.
+      if (this.waiting.length === 0) this.send('PING').catch(() => {});
+    }, KEEPALIVE_INTERVAL_MS);
+  }
+
   private flush(): void {
     if (!this.closed.aborted) this.socket.write(Buffer.concat(this.unsent));
     this.unsent = [];
+    this.keepalive?.refresh();
   }
 
   private receive(chunk: Buffer): void {
@@ -149,6 +163,7 @@ export class RedisConnection {
     if (this.closed.aborted) return;
     const error = new StoreError('DISCONNECTED', reason);
     clearTimeout(this.timer);
+    clearInterval(this.keepalive);
     this.socket.destroy();
     this.controller.abort(error);
     for (const { reject } of this.waiting.splice(0)) reject(error);

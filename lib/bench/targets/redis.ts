@@ -22,7 +22,8 @@ type Command = readonly (string | Uint8Array)[];
 
 const CERTIFICATE_ADVICE =
   "Check the server's TLS certificate. To trust a private CA, set NODE_EXTRA_CA_CERTS to its file.";
-const AUTHENTICATION_ADVICE = 'Give the credentials in the URL, as in redis://:PASSWORD@HOST:PORT.';
+const AUTHENTICATION_ADVICE =
+  'Give the credentials in the URL, as in redis://[USER]:PASSWORD@HOST:PORT. Keep the colon even if the user has no password.';
 const adviceByCode = new Map([
   ['DISCONNECTED', 'Check that a Redis server is running at that address.'],
   ['NOAUTH', AUTHENTICATION_ADVICE],
