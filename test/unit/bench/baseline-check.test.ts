@@ -1,0 +1,87 @@
+/** A baseline check fails for a slowdown, but not for noise. */
+import test from 'ava';
+import { compareWithBaseline, describeCheck } from '../../../lib/bench/baseline/check.ts';
+import { environmentOf } from '../../../lib/bench/baseline/environment.ts';
+import type { Metric } from '../../../lib/bench/baseline/metric.ts';
+
+const steady = [0.9, 0.95, 1, 1, 1, 1, 1, 1, 1.05, 1.1];
+const noisy = [0.4, 0.5, 0.6, 1, 1, 1, 1, 1.4, 1.5, 1.6];
+
+function metric(name: Metric['name'], value: number, shape = steady, operations = 100_000): Metric {
+  return {
+    side: '',
+    operation: 'read',
+    name,
+    value,
+    operations,
+    samples: shape.map((factor) => factor * value),
+  };
+}
+
+const rate = (value: number, shape = steady, operations = 100_000) =>
+  metric('opsPerSecond', value, shape, operations);
+const slo = (value: number) => ({
+  ...metric('maxOpsPerSecond', value, [1, 1.1], 0),
+  operation: null,
+});
+
+function baselineOf(...metrics: Metric[]) {
+  return { file: 'b.json', environment: { ...environmentOf() }, settings: {}, metrics };
+}
+
+const cases: [title: string, before: Metric, after: Metric | null, verdict: string][] = [
+  ['half the throughput', rate(1000), rate(500), 'regressed'],
+  ['twice the throughput', rate(1000), rate(2000), 'improved'],
+  ['twice the median', metric('p50', 1), metric('p50', 2), 'regressed'],
+  ['a slowdown below the threshold', rate(1000), rate(800), 'ok'],
+  ['a slowdown within the noise of the baseline', rate(1000, noisy), rate(600), 'ok'],
+  ['a slowdown within the noise of the run', rate(1000), rate(600, noisy), 'ok'],
+  ['a slowdown with one stall', rate(1000), rate(500, steady.with(0, 0)), 'regressed'],
+  ['a run that mostly stalls', rate(1000), rate(200, [5, 5, 0, 0, 0, 0, 0, 0, 0, 0]), 'regressed'],
+  ['a few more microseconds', metric('p50', 0.002), metric('p50', 0.01), 'ok'],
+  ['microseconds that became a millisecond', metric('p50', 0), metric('p50', 1), 'regressed'],
+  ['twice the p99', metric('p99', 20), metric('p99', 40), 'ok'],
+  ['ten times the p99', metric('p99', 20), metric('p99', 200), 'regressed'],
+  [
+    'the p99 of few operations',
+    metric('p99', 20, steady, 200),
+    metric('p99', 200, steady, 200),
+    'ok',
+  ],
+  ['half the throughput within the SLO', slo(1000), slo(500), 'regressed'],
+  ['an SLO that is no longer met', slo(1000), slo(0), 'regressed'],
+  ['an SLO that was never met', slo(0), slo(0), 'not compared'],
+  ['zero throughput', rate(1000, noisy), rate(0, steady, 0), 'regressed'],
+  ['a latency without operations', metric('p50', 1), metric('p50', 0, [], 0), 'missing'],
+  ['an absent operation', rate(1000), null, 'missing'],
+  ['an absent rare operation', rate(1, steady, 2), null, 'not compared'],
+];
+
+for (const [title, before, after, verdict] of cases) {
+  test(`the verdict on ${title} is "${verdict}"`, (t) => {
+    t.like(compareWithBaseline(baselineOf(before), after === null ? [] : [after]), {
+      passed: verdict !== 'regressed' && verdict !== 'missing',
+      metrics: [{ verdict }],
+    });
+  });
+}
+
+test('a lower threshold finds a smaller slowdown, and the report names the metric', (t) => {
+  const baseline = baselineOf(rate(1000), { ...rate(1000), side: 'R=1' });
+  const check = compareWithBaseline(baseline, [{ ...rate(800), side: 'R=1' }, rate(1000)], 0.2);
+  const { headline, table, notes } = describeCheck(check);
+  t.is(headline, 'The baseline check failed for 1 metric: read throughput (R=1).');
+  t.deepEqual(table[2]!.slice(1), ['1,000 ops/s', '800 ops/s', '1.25×', '1.20×', 'regressed']);
+  t.deepEqual(notes, []);
+});
+
+test('high noise, a new metric and a different machine pass with a note', (t) => {
+  const baseline = baselineOf(rate(1000, noisy));
+  baseline.environment.cpu = 'Other';
+  const check = compareWithBaseline(baseline, [rate(1000), metric('p50', 1)]);
+  t.true(check.passed);
+  t.regex(
+    describeCheck(check).notes.join('\n'),
+    /twofold slowdown of read throughput.*\n.*read p50.*\n.*cpu was "Other"/,
+  );
+});

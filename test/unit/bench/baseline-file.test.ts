@@ -1,0 +1,103 @@
+/** Reading and saving the baselines of benchmarks, and checking their settings. */
+import fs from 'node:fs';
+import path from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import {
+  checkSameSettings,
+  compareWithBaseline,
+  describeCheck,
+} from '../../../lib/bench/baseline/check.ts';
+import { readBaseline, saveBaseline } from '../../../lib/bench/baseline/file.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { InputError } from '../../../lib/terminal/exit.ts';
+import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
+
+const text = fs.readFileSync(
+  new URL('../../data/bench-result-format-1.json', import.meta.url),
+  'utf8',
+);
+const sample = JSON.parse(text);
+const changed = (fields: object) => JSON.stringify({ ...sample, ...fields });
+const inputError = (message: RegExp) => ({ instanceOf: InputError, message });
+
+function fileWith(t: ExecutionContext, content: string | Buffer): string {
+  const file = path.join(temporaryFolder(t), 'baseline.json');
+  fs.writeFileSync(file, content);
+  return file;
+}
+
+test('a baseline of format 1 is read and replaced in each encoding that a shell writes', async (t) => {
+  const marked = `\ufeff${text.replaceAll('\n', '\r\n')}`;
+  const utf16 = () => Buffer.from(marked, 'utf16le');
+  for (const content of [text, marked, utf16(), utf16().swap16()]) {
+    const file = fileWith(t, content);
+    t.deepEqual((await readBaseline(file)).metrics, sample.metrics);
+    saveBaseline(file, { ...sample, settings: { clients: 1 } });
+    t.deepEqual((await readBaseline(file)).settings, { clients: 1 });
+    t.deepEqual(fs.readdirSync(path.dirname(file)), ['baseline.json']);
+  }
+});
+
+test('an unusable baseline is rejected with the reason', async (t) => {
+  for (const [content, message] of [
+    ['', /is empty/],
+    [text.slice(0, 200), /truncated/],
+    ['{"format":1,"settings":{}}', /not a result/],
+    [JSON.stringify({ settings: sample.settings }), /earlier release/],
+    [changed({ format: 2, settings: 0 }), /format 2.*newer release/],
+    [changed({ interrupted: true }), /interrupted/],
+    [changed({ metrics: undefined }), /no measurements/],
+    [changed({ metrics: [{ ...sample.metrics[0], value: 0 }] }), /no measurements/],
+    [text.replace('"p50"', '"constructor"'), /"metrics" is missing or damaged/],
+  ] as const) {
+    await t.throwsAsync(readBaseline(fileWith(t, content)), inputError(message));
+  }
+  const directory = temporaryFolder(t);
+  await t.throwsAsync(readBaseline(directory), inputError(/directory/));
+  await t.throwsAsync(readBaseline(path.join(directory, 'x')), inputError(/does not exist/));
+});
+
+test('saving destroys neither a foreign file nor, after an interruption, a baseline', (t) => {
+  for (const [content, interrupted] of [
+    ['{"name":"app"}', false],
+    ['notes', false],
+    [text, true],
+  ] as const) {
+    const file = fileWith(t, content);
+    t.throws(() => saveBaseline(file, { ...sample, interrupted }), inputError(/Cannot save/));
+    t.is(fs.readFileSync(file, 'utf8'), content);
+  }
+  t.throws(() => saveBaseline(temporaryFolder(t), sample), inputError(/directory/));
+});
+
+test('each different setting is named, except the seed and the source', async (t) => {
+  const baseline = await readBaseline(fileWith(t, text));
+  const same = { ...sample.settings, seed: 2, source: 'x', target: Infinity, added: null };
+  checkSameSettings(baseline, same);
+  t.throws(
+    () => checkSameSettings(baseline, { ...same, target: 5, replication: { n: 3, r: 1, w: 2 } }),
+    inputError(/: target was not set and is now 5; replication\.r was 2 and is now 1\. /),
+  );
+});
+
+test('a randomly damaged baseline gives an input error or a readable comparison', async (t) => {
+  const seed = Number(process.env.RINGLET_SEED ?? 1);
+  const random = new Prng(seed);
+  const values = [undefined, null, -1, 0, 1e308, 5e-324, '\x1b[2J', [], [null], { toString: 1 }];
+  const file = fileWith(t, '');
+  for (let round = 0; round < 300; round++) {
+    const damage = (key: string, value: unknown) =>
+      key !== '' && random.int(40) === 0 ? random.pick(values) : value;
+    const bytes = Buffer.from(JSON.stringify(sample, damage));
+    if (round % 3 === 0) bytes[random.int(bytes.length)] = random.int(256);
+    fs.writeFileSync(file, bytes);
+    try {
+      const baseline = await readBaseline(file);
+      const shown = JSON.stringify(describeCheck(compareWithBaseline(baseline, sample.metrics)));
+      if (/NaN|Infinity|undefined|(?<!\\)\\u001b/.test(shown)) throw new Error(shown);
+      checkSameSettings(baseline, sample.settings);
+    } catch (error) {
+      t.true(error instanceof InputError, `seed ${seed}, round ${round}: ${error}`);
+    }
+  }
+});
