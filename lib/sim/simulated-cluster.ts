@@ -245,7 +245,7 @@ export class SimulatedCluster extends MapAccess {
     // random numbers that the original cluster may have stored.
     this.random = new Prng(seed).split(`callers from step ${this.step}`);
     const shared = this.environmentOf(this.createClient(0, false, null));
-    const items = openItems(shared);
+    const items = openItems({ ...shared, readCache: this.config.readCache });
     this.mapEnvironment = { ...shared, items, random: this.random.split('maps') };
   }
 

@@ -381,7 +381,8 @@ export class Bucket<T> {
     checkFunction('change', change);
     const attempt = async (timeoutMs: number): Promise<T> => {
       const timed = { ...settings, timeoutMs };
-      const entry = await this.read(located, 'quorum', timed);
+      const reading = { ...timed, caller: 'update, while reading the key' };
+      const entry = await this.read(located, 'quorum', reading);
       const changed = rejectPromise('update', change(entry.value));
       const write = { located, value: this.encodeChanged(changed), ttlMs };
       await this.requests.write(write, this.seenOf(located, entry.context), timed);
