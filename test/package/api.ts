@@ -65,7 +65,7 @@ const entries = [
   },
   {
     name: 'ringlet/bench',
-    file: 'dist/lib/bench/module/entry.d.ts',
+    file: 'dist/lib/adapters/bench.d.ts',
     record: 'test/package/bench.api.md',
   },
 ];

@@ -1,8 +1,8 @@
 /** Validates the default export of a workload module, and applies the defaults. */
 import { inspect } from 'node:util';
+import type { Workload, WorkloadOperation } from '../../adapters/bench.ts';
 import { suggestion } from '../../core/base/suggestion.ts';
 import { quote } from '../../core/errors.ts';
-import type { Workload, WorkloadOperation } from './entry.ts';
 
 const OPERATION_COUNT_MAX = 64;
 const NAME_LENGTH_MAX = 64;

@@ -5,6 +5,7 @@
  */
 import { setMaxListeners } from 'node:events';
 import { setImmediate } from 'node:timers/promises';
+import type { WorkloadContext } from '../../adapters/bench.ts';
 import { Prng } from '../../core/base/prng.ts';
 import { untilAborted } from '../../core/base/until-aborted.ts';
 import {
@@ -18,7 +19,6 @@ import {
 import type { Cluster } from '../../index.ts';
 import { untilInterrupted } from '../../terminal/with-cluster.ts';
 import type { Definition } from './definition.ts';
-import type { WorkloadContext } from './entry.ts';
 import type { Step, Supervisor } from './supervisor.ts';
 
 /** How long an interrupted command waits for `teardown`. */

@@ -28,7 +28,7 @@ const entries: Readonly<Record<string, string>> = {
   'lib/table/table-store.ts': 'package.json',
   'lib/serve/serve.ts': 'package.json',
   'lib/testing/testing.ts': 'package.json',
-  'lib/bench/module/entry.ts': 'package.json',
+  'lib/adapters/bench.ts': 'package.json',
   'lib/page/entry.ts': 'package.json',
   'lib/testing/test-thread.ts': 'lib/testing/test-server.ts, by an address that it puts together',
   'lib/cli/main.ts': 'package.json',

@@ -1,5 +1,5 @@
 /** The `ringlet/bench` entry point, which defines a workload for `ringlet bench --workload FILE`. */
-import type { Cluster } from '../../index.ts';
+import type { Cluster } from '../index.ts';
 
 /** A source of random numbers that is seeded by `--seed`. */
 export interface WorkloadRandom {
