@@ -258,6 +258,7 @@ export class Node extends NodeParts implements Actor {
 
   endTurn(context: Context): void {
     this.coordinator.endTurn(context);
+    this.coordinator.ownLoad.queuedOperations = context.queuedOperations;
   }
 
   /**

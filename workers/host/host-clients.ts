@@ -89,6 +89,11 @@ export class HostClients {
     return endpoint;
   }
 
+  /** Tells this thread's clients, which include the sequencer's, whether nodes have a capacity. */
+  setMetered(isMetered: boolean): void {
+    for (const { client } of this.endpoints.values()) client.setMetered(isMetered);
+  }
+
   /** Closes a client that runs in the host's own thread. */
   end(endpoint: ClientEndpoint): void {
     endpoint.close();

@@ -375,6 +375,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     if (opsPerSecond !== null && !isNumber(opsPerSecond, 1, Number.MAX_VALUE)) {
       throw invalidOption('node capacity', opsPerSecond, 'at least 1 operation per second');
     }
+    this.clients.setMetered(opsPerSecond !== null);
     await this.threads.setNodeCapacity(opsPerSecond);
   }
 

@@ -108,7 +108,8 @@ export class GetCoordinator {
   /** The delay in milliseconds after which a read sends a hedged request to one more node. */
   get hedgeAfterMs(): number {
     if (this.shared.hedgeAfterMs >= 0) return this.shared.hedgeAfterMs;
-    return Math.min(HEDGE_MS_MAX, Math.max(HEDGE_MS_MIN, this.latency.value));
+    const { hedgeMsMin } = this.shared.ownLoad;
+    return Math.min(HEDGE_MS_MAX, Math.max(HEDGE_MS_MIN, hedgeMsMin, this.latency.value));
   }
 
   // -------------------------------------------------------------------------- the steps of a read

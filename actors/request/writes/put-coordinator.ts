@@ -470,7 +470,8 @@ export class PutCoordinator {
     // The wait for a late reply starts after the round trip to another zone. Its minimum grows with
     // that round trip, because a hint in this zone would otherwise beat a reply with a little jitter.
     const { roundTripMs } = this.shared.zones;
-    const silenceMs = Math.max(HANDOFF_MS_MIN, roundTripMs, this.latency.value * HANDOFF_FACTOR);
+    const leastMs = Math.max(HANDOFF_MS_MIN, this.shared.ownLoad.hedgeMsMin);
+    const silenceMs = Math.max(leastMs, roundTripMs, this.latency.value * HANDOFF_FACTOR);
     const handOffMs = Math.min(HANDOFF_MS_MAX, silenceMs, resendMs);
     return {
       id: ids.take(),

@@ -393,6 +393,11 @@ export class Client {
     this.requests.directWrites.drain(onDone);
   }
 
+  /** Tells the client whether the nodes have a modelled capacity. */
+  setMetered(isMetered: boolean): void {
+    this.requests.directWrites.isMetered = isMetered;
+  }
+
   /**
    * Reads one page of a partition from R replicas.
    *

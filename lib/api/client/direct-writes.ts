@@ -44,6 +44,8 @@ const IDLE_GAP_MS = 20;
 const SLOW_REPLY_MS = 10;
 /** A message without a reply counts as lost after this time. */
 const LOST_MS = 3000;
+/** A node with a modelled capacity has a backlog if a message to it has had no reply for this long. */
+const BACKLOG_MS = 100;
 /** A round is sent early at this many writes, so that the nodes work while the caller adds more. */
 const ROUND_COUNT_MAX = 256;
 /** A batch is split after this many bytes, so that a nearly full mailbox can still accept it. */
@@ -97,6 +99,11 @@ interface SentBatch {
 }
 
 export class DirectWrites {
+  /**
+   * True while the nodes have a modelled capacity. Each write then has its own message and none is
+   * deferred, because a node would appear unresponsive while it works off a large batch.
+   */
+  isMetered = false;
   private readonly options: DirectWritesOptions;
   /** The nodes that must acknowledge the current round without delay. */
   private readonly prompt: PromptNodes;
@@ -142,7 +149,8 @@ export class DirectWrites {
     nowMs: number,
   ): void {
     if (this.roundCount >= ROUND_COUNT_MAX) this.sendRound();
-    const { partition, key, writeQuorum } = request;
+    const { partition, key } = request;
+    const writeQuorum = this.quorumOf(request, owners, nowMs);
     const { disks, lists } = this.options.nodes;
     const spansDisks = disks !== null && owners.some((node) => disks.areApart(owners[0]!, node));
     const write: DirectWrite = {
@@ -163,8 +171,29 @@ export class DirectWrites {
     };
     for (let index = 0; index < owners.length; index++) this.enqueue(owners[index]!, write);
     this.prompt.addQuorum(owners, writeQuorum, write.disks, nowMs);
+    if (this.isMetered) for (const node of owners) this.prompt.add(node);
     this.roundCount++;
     this.scheduleRound();
+  }
+
+  /**
+   * Returns how many acknowledgments a write waits for. If a replica node is behind because of its
+   * modelled capacity, the write waits for all of them. Otherwise, the backlog of the node that no
+   * quorum needs would grow, and a benchmark would report a rate that the cluster cannot sustain.
+   */
+  private quorumOf(
+    { writeQuorum }: PutRequest,
+    owners: readonly ActorAddress[],
+    nowMs: number,
+  ): number {
+    if (!this.isMetered) return writeQuorum;
+    const { delays } = this.options.nodes;
+    if (owners.some((node) => delays.isSlow(node, owners, nowMs))) return writeQuorum;
+    for (const { node, sentMs } of this.sent.values()) {
+      if (nowMs - sentMs < BACKLOG_MS) break;
+      if (owners.includes(node)) return Math.max(writeQuorum, owners.length);
+    }
+    return writeQuorum;
   }
 
   private enqueue(node: ActorAddress, write: DirectWrite): void {
@@ -211,7 +240,7 @@ export class DirectWrites {
       const isPrompt = prompt.has(node);
       if (!isPrompt && !includesDeferred) continue;
       queued.delete(node);
-      for (const batch of inBatches(writes)) {
+      for (const batch of inBatches(writes, this.isMetered ? 1 : MESSAGE_BYTES_MAX)) {
         const sent = { node, writes: batch, sentMs: nowMs, isDeferred: !isPrompt };
         if (!this.sendBatch(sent, commits)) unsent.push(sent);
       }
@@ -354,7 +383,7 @@ export class DirectWrites {
         if (this.sent.delete(requestId)) this.failBatch(batch, 'lost', nowMs);
       } else if (health.isUnresponsive(node, nowMs)) {
         for (const write of writes) if (write.request.isDirect) this.handBack(write, nowMs);
-      } else if (!batch.isDeferred && nowMs - sentMs >= SLOW_REPLY_MS) {
+      } else if (!batch.isDeferred && nowMs - sentMs >= SLOW_REPLY_MS && !this.isMetered) {
         for (const write of writes) {
           if (!write.request.isDirect) continue;
           this.prompt.onSlow(node, nowMs);
@@ -429,13 +458,13 @@ export class DirectWrites {
 }
 
 /** Splits the writes for a node into messages, each of bounded size and for one ring epoch. */
-function inBatches(writes: readonly DirectWrite[]): (readonly DirectWrite[])[] {
+function inBatches(writes: readonly DirectWrite[], bytesMax: number): (readonly DirectWrite[])[] {
   const batches: (readonly DirectWrite[])[] = [];
   let start = 0;
   let bytes = 0;
   for (let index = 0; index < writes.length; index++) {
     const { record, ringEpoch } = writes[index]!;
-    if (bytes >= MESSAGE_BYTES_MAX || ringEpoch !== writes[start]!.ringEpoch) {
+    if (bytes >= bytesMax || ringEpoch !== writes[start]!.ringEpoch) {
       batches.push(writes.slice(start, index));
       start = index;
       bytes = 0;

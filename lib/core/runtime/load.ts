@@ -26,6 +26,13 @@ import type { Prng } from '../base/prng.ts';
 export const REPLICA_WORK = 1;
 export const COORDINATOR_WORK = 2;
 
+/**
+ * The work units for an operation that waits for a modelled capacity. The value is so high that
+ * reports from before the capacity was set look low, and are therefore replaced at once.
+ */
+const QUEUED_WORK = 2 ** 20;
+const METERED_HEDGE_MS = 100;
+
 /** The length of the sliding window in which work counts toward the load. */
 const WINDOW_MS = 30_000;
 
@@ -73,6 +80,16 @@ export class OwnLoad {
   private workBefore = 0;
   /** The number of requests that are waiting at this node. */
   waitingCount = 0;
+  /** If the node has a modelled capacity, the length of its queue, which then is its load. */
+  queuedOperations: number | undefined = undefined;
+
+  /**
+   * The shortest wait before a coordinator turns to an additional node. With a modelled capacity,
+   * short queues are normal, and the jitter of the real machine must not cause extra operations.
+   */
+  get hedgeMsMin(): number {
+    return this.queuedOperations === undefined ? 0 : METERED_HEDGE_MS;
+  }
 
   add(nowMs: number, work: number): void {
     if (nowMs >= this.windowEndMs) this.rollWindow(nowMs);
@@ -81,6 +98,7 @@ export class OwnLoad {
 
   /** Returns the load in the packed form that replies carry. The result is always positive. */
   report(nowMs: number): number {
+    if (this.queuedOperations !== undefined) return pack((1 + this.queuedOperations) * QUEUED_WORK);
     if (nowMs >= this.windowEndMs) this.rollWindow(nowMs);
     const share = (nowMs - this.windowMs) / WINDOW_MS;
     const runningMs = Math.max(RUNNING_MS_MIN, nowMs - this.startMs!);

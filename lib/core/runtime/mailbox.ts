@@ -85,11 +85,6 @@ export class Lane {
     return this.arrivals[this.head]!;
   }
 
-  get nextMessage(): Message {
-    assert(this.count > 0, 'lane is empty');
-    return this.messages[this.head]!;
-  }
-
   shift(): Message {
     assert(this.count > 0, 'lane is empty');
     const { head } = this;

@@ -129,6 +129,10 @@ export class NodeCell implements Context {
     return this.meter.isLimited && !this.isWaiting;
   }
 
+  get queuedOperations(): number | undefined {
+    return this.meter.isLimited ? this.meter.queuedCount(this.mailbox, this.nowMs) : undefined;
+  }
+
   /** True if the node can start a client request or a background step now. */
   get acceptsWork(): boolean {
     return this.state === 'running' && !this.isWaiting && !this.isBlocked;

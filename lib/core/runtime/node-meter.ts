@@ -33,8 +33,6 @@ export class NodeMeter {
   /** The time at which the node will have worked off all operations so far. */
   private busyUntilMs = Number.NEGATIVE_INFINITY;
   private lastRequestMs = Number.NEGATIVE_INFINITY;
-  /** The operations that have already been charged for the next client request. */
-  private prepaidCount = 0;
 
   /** Sets the limit, or removes it with `null`. The caller must then schedule a turn. */
   setCapacity(opsPerSecond: number | null): void {
@@ -48,6 +46,11 @@ export class NodeMeter {
   beginTurn({ requests }: Mailbox, nowMs: number): void {
     const neededSinceMs = requests.count > 0 ? requests.nextArrivalMs : nowMs;
     this.busyUntilMs = Math.max(this.busyUntilMs, neededSinceMs, nowMs - CATCH_UP_MS);
+  }
+
+  /** Estimates how many operations a limited node has yet to work off. */
+  queuedCount(mailbox: Mailbox, nowMs: number): number {
+    return mailbox.count + Math.max(0, this.busyUntilMs - nowMs) / this.operationMs;
   }
 
   /** Returns the time at which a limited node can take its next data message, or Infinity. */
@@ -73,24 +76,15 @@ export class NodeMeter {
   admit(mailbox: Mailbox, nowMs: number): Lane | null {
     const { control, requests } = mailbox;
     if (control.count > 0) return control;
-    while (this.dueMs(mailbox) <= nowMs) {
-      const lane = requests.count > 0 && this.starvedMs <= nowMs ? requests : mailbox.next(false);
-      if (lane !== requests) return lane;
-      this.lastRequestMs = nowMs;
-      // A batch of direct writes is charged one record at a time, and handled with the last one.
-      if (costOfReceiving(requests.nextMessage) <= this.prepaidCount + 1) return requests;
-      this.prepaidCount++;
-      this.charge(1);
-    }
-    return null;
+    if (this.dueMs(mailbox) > nowMs) return null;
+    const lane = requests.count > 0 && this.starvedMs <= nowMs ? requests : mailbox.next(false);
+    if (lane === requests) this.lastRequestMs = nowMs;
+    return lane;
   }
 
   onReceived(message: Message): void {
     this.charge(costOfReceiving(message));
-    if (message.kind === MessageKind.DirectPut) {
-      this.charge(-this.prepaidCount);
-      this.prepaidCount = 0;
-    } else if (message.kind === MessageKind.TransferReadReply) {
+    if (message.kind === MessageKind.TransferReadReply) {
       for (const record of message.page.records) this.transferBytes += record.length;
     }
   }

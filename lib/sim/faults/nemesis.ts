@@ -170,7 +170,7 @@ export class Nemesis {
       case 'pause':
         return this.processes.pause();
       case 'slow-node':
-        return this.processes.slowThread();
+        return this.processes.slowNodes();
       case 'clock-skew':
       case 'clock-jump':
       case 'clock-freeze':

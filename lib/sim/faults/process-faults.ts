@@ -115,14 +115,23 @@ export class ProcessFaults {
     });
   }
 
-  slowThread(): void {
+  /** Slows down a random thread, or sometimes limits the capacity of all nodes instead. */
+  slowNodes(): void {
     const { scope } = this;
     const { world } = scope;
     const thread = scope.random.int(world.threadCount);
     const turnMs = 1 + scope.random.int(30);
+    if (turnMs % 5 === 0) return this.limitCapacity(600 / turnMs);
     scope.recordFault('slow-node', `thread ${thread}, ${turnMs} ms per turn`);
     world.slowThread(thread, turnMs);
     scope.schedule(scope.durationMs(), () => world.slowThread(thread, 0));
+  }
+
+  private limitCapacity(opsPerSecond: number): void {
+    const { scope } = this;
+    scope.recordFault('slow-node', `all nodes, ${opsPerSecond} operations per second`);
+    scope.world.setNodeCapacity(opsPerSecond);
+    scope.schedule(scope.durationMs(), () => scope.world.setNodeCapacity(null));
   }
 
   shiftClock(kind: 'clock-skew' | 'clock-jump' | 'clock-freeze'): void {

@@ -704,6 +704,16 @@ export class World {
     this.threads[thread]!.turnMs = turnMs;
   }
 
+  /** Limits the replica operations per second of each current node. `null` removes the limit. */
+  setNodeCapacity(opsPerSecond: number | null): void {
+    for (const client of this.clients) client.setMetered(opsPerSecond !== null);
+    for (const node of this.nodes) {
+      const { meter } = this.host.machine(node);
+      if (meter.isLimited && this.isUp(node)) this.threadWith(node).scheduleTurn();
+      meter.setCapacity(opsPerSecond);
+    }
+  }
+
   /**
    * Adds an average of `syncMs` milliseconds to each fsync of a node. Pass 0 to remove the delay.
    * The setting survives restarts.
@@ -727,6 +737,7 @@ export class World {
   heal(): void {
     this.applyNetwork({ type: 'heal' });
     for (const thread of this.threads) thread.turnMs = 0;
+    this.setNodeCapacity(null);
     for (const node of this.nodes) {
       const { disk } = this.host.machine(node);
       disk.isFull = false;

@@ -9,10 +9,10 @@ import { Prng } from '../../../lib/core/base/prng.ts';
 import { encodeSequencedRecord } from '../../../lib/core/clock/sequenced-record.ts';
 import { NO_EXPIRY, vectorOf } from '../../../lib/core/clock/version-set.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';
-import { World } from '../../../lib/sim/world/world.ts';
+import { World, type WorldOptions } from '../../../lib/sim/world/world.ts';
 import { settingsOf } from './request-settings.ts';
 
-const KEY_COUNT = 1000;
+const defaultMix = { keyCount: 1000, scanPercent: 5, setPercent: 50 };
 const TIMEOUT_MS = 5000;
 const value = new Uint8Array(8);
 
@@ -27,8 +27,9 @@ export class OpenLoop {
   private readonly settings: RequestSettings;
   private sequenceNumber = 0;
 
-  constructor(kind: 'map' | 'bucket', seed: number) {
-    this.world = new World({ seed, nodes: 5, threads: 1, syncMs: 0.5, readsDirectly: true });
+  constructor(kind: 'map' | 'bucket', seed: number, overrides: Partial<WorldOptions> = {}) {
+    const options = { nodes: 5, threads: 1, syncMs: 0.5, ...overrides };
+    this.world = new World({ seed, ...options, readsDirectly: true });
     this.isMap = kind === 'map';
     this.random = new Prng(seed);
     this.settings = {
@@ -54,16 +55,17 @@ export class OpenLoop {
     return latenciesMs.sort((a, b) => a - b)[Math.floor(0.99 * durationMs)]!;
   }
 
-  private start(onDone: () => void): void {
+  /** Starts one operation. A bucket's set is a get followed by a put. */
+  start(onDone: () => void, { keyCount, scanPercent, setPercent } = defaultMix): void {
     const { world, random, settings, isMap } = this;
     const client = world.clients[0]!;
-    const key = recordKey(isMap ? mapPrefix('m') : bucketPrefix('b'), `k${random.int(KEY_COUNT)}`);
+    const key = recordKey(isMap ? mapPrefix('m') : bucketPrefix('b'), `k${random.int(keyCount)}`);
     const partition = partitionOf(client.ring, key);
     const percent = random.int(100);
-    if (percent < 5) {
+    if (percent < scanPercent) {
       const wanted = countRequest({ partition, from: key, to: keyAfter(key), countMax: 1 }, 0);
       client.startScan(wanted, settings, onDone, fail);
-    } else if (percent < 50) {
+    } else if (percent < 100 - setPercent) {
       client.startGet(partition, key, 'quorum', settings, onDone, fail);
     } else if (isMap) {
       const sequenceNumber = ++this.sequenceNumber;
