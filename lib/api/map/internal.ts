@@ -1,6 +1,6 @@
 /**
  * An internal entry point that the package does not export. It has the map functions that only the
- * job queue and `ringlet move` need.
+ * job queue, `ringlet move` and `ringlet bench` need.
  */
 import { keyAfter, type RecordKey } from '../../core/base/address.ts';
 import { noOptions } from '../../core/base/check.ts';
@@ -10,7 +10,7 @@ import type { WantedIndex } from './index/map-index.ts';
 import type { SequencerEpoch } from './item-access.ts';
 import type { Decide } from './item-change.ts';
 import { MapAccess } from './map-access.ts';
-import type { MapServices, StoreEnvironment } from './map-environment.ts';
+import type { MapEnvironment, MapServices, StoreEnvironment } from './map-environment.ts';
 import { MapFormat } from './map-format.ts';
 import type { ItemOptions } from './options.ts';
 import type { Service } from './services.ts';
@@ -39,6 +39,12 @@ export type Environment = Pick<
  */
 export function environmentOf<T>(map: ClusterMap<T>): Environment {
   return environmentOfMap(map);
+}
+
+/** Returns the read counts of the client that a cluster's map shares with all its maps and buckets. */
+export function clientReadCountsOf<T>(map: ClusterMap<T>): { reads: number; hits: number } {
+  const { reads, hits } = (environmentOfMap(map) as MapEnvironment).client.readCounts!;
+  return { reads, hits };
 }
 
 /**
