@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import type { PhaseReport } from '../../lib/bench/run/phase.ts';
+import type { PhaseReport } from '../../lib/bench/run/measurement.ts';
 import type { TimelineResults } from '../../lib/bench/timeline/results.ts';
 import { messageOf } from '../../lib/core/errors.ts';
 import type { Size } from './catalog.ts';

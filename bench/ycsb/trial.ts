@@ -6,8 +6,9 @@
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import Database from 'better-sqlite3';
-import { compareTargets } from '../../lib/bench/comparison/comparison.ts';
+import { compareSessions } from '../../lib/bench/comparison/comparison.ts';
 import { type BenchPlan, createPlan } from '../../lib/bench/plan.ts';
+import { createSessions, failureOf } from '../../lib/bench/run/session.ts';
 import { ringletTarget } from '../../lib/bench/targets/ringlet.ts';
 import { openSqlite } from '../../lib/bench/targets/sqlite.ts';
 import type { Target } from '../../lib/bench/targets/target.ts';
@@ -94,18 +95,20 @@ async function measure(
   const measurements: Measurement[] = [];
   for (const [position, workload] of workloads.entries()) {
     const targets = opened.map((target) => ({ ...target, isLoaded: position > 0 }));
-    const { settings, failure } = await compareTargets(plans[position]!, targets, seed, terminal);
+    const sessions = createSessions(plans[position]!, targets, seed, terminal.signal);
+    const results = await compareSessions(sessions);
+    const failure = failureOf(sessions);
     if (failure !== null) throw new Error(failure);
     for (const [index, { label, replicas, durability, method = '' }] of targets.entries()) {
-      const { opsPerSecond, p50, p99, errors, notFound } = settings[index]!;
+      const { opsPerSecond, p50, p99, errors, notFound } = results[index]!.report();
       if (notFound > 0) throw new Error(`${label} did not find records that it had loaded`);
       measurements.push({
         name: names[index]!,
         settings: { workload, version: versions[index]!, replicas, durability, method },
         figures: {
-          opsPerSecond: opsPerSecond.median,
-          ...(p50 !== null && { p50Ms: p50.median }),
-          ...(p99 !== null && { p99Ms: p99.median }),
+          opsPerSecond,
+          p50Ms: p50,
+          p99Ms: p99,
           errorCount: errors,
         },
       });

@@ -1,235 +1,192 @@
-/**
- * Builds the plan of `ringlet bench` from its options: the workload, the length of the run, the
- * number of clients and the target rate.
- */
-import { existsSync } from 'node:fs';
-import { basename, resolve } from 'node:path';
-import { shorten } from '../core/base/check.ts';
-import { quote } from '../core/errors.ts';
-import type { ClusterConfig, Replication } from '../index.ts';
+/** Builds the plan of a benchmark from its options: the workload, the sides, the load and the timeline. */
+import { basename, isAbsolute } from 'node:path';
+import type { Replication } from '../index.ts';
 import { InputError } from '../terminal/exit.ts';
-import { type ClusterArguments, clusterSettings } from '../terminal/options.ts';
-import { formatCount, type Output, plural, round } from '../terminal/output.ts';
-import { readText, type TextFormat } from '../text/text-input.ts';
+import type { Output } from '../terminal/output.ts';
+import { type BenchArguments, checkArguments } from './arguments.ts';
 import type { ComparedSetting } from './comparison/compared-settings.ts';
 import { benchDefaults } from './defaults.ts';
+import { loadWorkloadModule, type WorkloadModule } from './module/load.ts';
 import { runLengthOf } from './run-length.ts';
 import type { Objective } from './slo/objective.ts';
-import { type Properties, parseOverride, parseProperties } from './workload/properties.ts';
+import { parseTargets, type TargetAddress } from './targets/addresses.ts';
 import {
-  operationKinds,
+  checkTimes,
+  defaultDurationOf,
+  readTimeline,
+  type TimelineEvent,
+} from './timeline/events.ts';
+import { readProperties } from './workload/property-files.ts';
+import {
+  remarksOf,
   resolveWorkload,
-  separateForeign,
   usedProperties,
   type WorkloadSettings,
 } from './workload/settings.ts';
-import { standardWorkloads } from './workload/standard-workloads.ts';
-
-/** The options of `ringlet bench`, as parsed by Commander. */
-export interface BenchArguments extends ClusterArguments {
-  /** Property files or names of built-in workloads. Later entries override earlier ones. */
-  readonly properties: readonly string[];
-  /** Single properties in the form `name=value`, which override the property files. */
-  readonly property: readonly string[];
-  /** The duration of the measured run, in seconds. */
-  readonly duration?: number;
-  /** The duration of the warm-up, in seconds. */
-  readonly warmup?: number;
-  readonly records?: number;
-  readonly api?: BenchPlan['api'];
-  readonly clients?: number;
-  readonly target?: number;
-  /** True if the load phase runs, which is the case unless `--no-load` is given. */
-  readonly load: boolean;
-  readonly loadOnly?: boolean;
-  readonly versioned?: boolean;
-  readonly compare?: readonly ComparedSetting[];
-  /** The other stores to compare with: `sqlite`, or the URLs of servers. */
-  readonly against?: readonly string[];
-  /** The latency objectives for which to find the highest rate. */
-  readonly slo?: readonly Objective[];
-  /** The events of a timeline, such as `10s kill b`. */
-  readonly at?: readonly string[];
-  /** The path of a file with more events. */
-  readonly timeline?: string;
-  /** The path of the HTML report. */
-  readonly out?: string;
-}
-
-interface SourcedProperties {
-  readonly properties: Properties;
-  /** The path of the property file, or {@link BUILT_IN}. */
-  readonly source: string;
-}
-
-const BUILT_IN = 'built-in';
 
 export interface BenchPlan {
   readonly name: string;
-  /**
-   * The origins of the `-P` workloads (file paths or `built-in`) joined by `+`, or `null` without
-   * `-P`.
-   */
+  /** The origins of the `-P` workloads, or `null` without `-P`. */
   readonly source: string | null;
+  /** The YCSB workload. With a module, only its number of records and its length apply. */
   readonly workload: WorkloadSettings;
+  /** The user's own workload, or `null` for a YCSB workload. */
+  readonly module: WorkloadModule | null;
+  /** The properties that the user has set and that no flag replaces. */
+  readonly properties: readonly (readonly [name: string, value: string])[];
+  /** The command-line options that reproduce the workload without its property files. */
+  readonly workloadOptions: readonly string[];
   /** The kind of collection that holds the records. */
   readonly api: 'bucket' | 'map';
+  readonly isVersioned: boolean;
+  readonly isLoadOnly: boolean;
+
+  /** The settings of `--compare`. */
+  readonly compared: readonly ComparedSetting[];
+  /** The stores of `--against`. */
+  readonly others: readonly TargetAddress[];
+  readonly hasCache: boolean;
+  readonly nodeCapacity: number | null;
+
   /** The duration of the unmeasured run that precedes the measured run, or 0 for none. */
   readonly warmupSeconds: number;
   readonly clients: number;
+  /** If it is set, this replaces `clients`, so that the load grows with the cluster. */
+  readonly clientsPerNode: number | null;
+  /** True if `--clients` is given. Only then does `clients` limit the steps of an SLO. */
+  readonly hasClientsFlag: boolean;
   readonly targetPerSecond: number | null;
-  readonly isVersioned: boolean;
-  /**
-   * The command-line options that reproduce the workload on any machine, without its property
-   * files.
-   */
-  readonly workloadOptions: readonly string[];
+  readonly events: readonly TimelineEvent[] | null;
+
+  readonly objectives: readonly Objective[] | null;
+  readonly errorShareMax: number | null;
+  readonly staleShareMax: number | null;
 }
 
 const CLIENTS_DEFAULT = 64;
 
+/** With a capacity, each node gets enough clients to keep it busy, but too few to cause timeouts. */
+const CLIENTS_PER_NODE_MAX = 32;
+const CAPACITY_PER_CLIENT = 10;
+
 /**
- * Reads the workload files, applies the overrides and returns the plan.
- * @param timelineSeconds The default duration of a run with a timeline, or `null` if it has none.
- * @throws {InputError} or a RingletError if a property or a file is invalid
+ * Reads the workload and the timeline, and returns the plan.
+ * @throws {InputError} or a RingletError if an option, a property or a file is invalid
  */
 export async function createPlan(
   given: BenchArguments,
   output: Output,
-  timelineSeconds: number | null = null,
+  signal: AbortSignal = new AbortController().signal,
 ): Promise<BenchPlan> {
-  const sourced = await Promise.all(given.properties.map((name) => readWorkload(name, output)));
-  // Some property files contain only the settings of a database binding. The input is therefore
-  // rejected only if none of the files has a workload property.
-  if (sourced.length > 0 && sourced.every(({ properties }) => properties.size === 0)) {
-    throw new InputError(
-      `No workload properties were found in ${given.properties.join(', ')}. Pass a YCSB property file to -P, or one of the built-in workloads, workloada to workloadf.`,
-    );
-  }
-  const { api = 'bucket' } = given;
-  if (api === 'map' && given.versioned === true) {
-    throw new InputError(
-      '--versioned applies only to buckets, because a map has no siblings. Remove --versioned or --api map.',
-    );
-  }
-  const properties = mergeProperties(sourced, given.property);
-  const files = sourced.filter(({ source }) => source !== BUILT_IN);
-  const chosen = mergeProperties(files, given.property);
+  checkArguments(given);
+  const { nodeCapacity = null, slo: objectives = null } = given;
+  const events = await readTimeline(given);
+  const timedSeconds = events
+    ? defaultDurationOf(events)
+    : objectives && benchDefaults.durationSeconds;
+  const ycsb = await planWorkload(given, output, timedSeconds);
+  const { workload } = ycsb;
+  if (events !== null) checkTimes(events, workload.secondsMax!);
+  checkWorkload(given, workload);
+  const module =
+    given.workload === undefined ? null : await loadWorkloadModule(given.workload, signal);
+  const clients = given.clients ?? workload.clients;
+  return {
+    ...ycsb,
+    name: module?.name ?? (given.properties.map((file) => basename(file)).join('+') || 'defaults'),
+    module,
+    api: given.api ?? 'bucket',
+    isVersioned: given.versioned ?? false,
+    isLoadOnly: given.loadOnly ?? workload.isLoadOnly,
+    compared: given.compare ?? [],
+    others: parseTargets(given.against ?? [], ycsb),
+    // Clients on other machines could not read the nodes' memory, so a capacity turns the cache off.
+    hasCache: given.cache !== false && nodeCapacity === null,
+    nodeCapacity,
+    clients: clients ?? CLIENTS_DEFAULT,
+    clientsPerNode:
+      clients === null && nodeCapacity !== null
+        ? Math.min(CLIENTS_PER_NODE_MAX, Math.ceil(nodeCapacity / CAPACITY_PER_CLIENT))
+        : null,
+    hasClientsFlag: given.clients !== undefined,
+    // Only the flag turns an SLO search into the check of one rate.
+    targetPerSecond: given.target ?? (objectives === null ? workload.targetPerSecond : null),
+    events,
+    objectives,
+    errorShareMax: given.maxErrors ?? null,
+    staleShareMax: given.maxStale ?? null,
+  };
+}
+
+/** @param timedSeconds The default duration of a run that ignores `operationcount`, or `null`. */
+async function planWorkload(
+  given: BenchArguments,
+  output: Output,
+  timedSeconds: number | null,
+): Promise<
+  Pick<BenchPlan, 'source' | 'workload' | 'warmupSeconds' | 'properties' | 'workloadOptions'>
+> {
+  const { all, chosen, hasFiles, source } = await readProperties(
+    given.properties,
+    given.property,
+    output,
+  );
   const records = given.records ?? (chosen.has('recordcount') ? null : benchDefaults.records);
   const recordProperty = records === null ? [] : [['recordcount', String(records)] as const];
-  const resolved = resolveWorkload(new Map([...properties, ...recordProperty]));
+  const resolved = resolveWorkload(new Map([...all, ...recordProperty]));
+  for (const remark of remarksOf(all)) output.remark(remark);
+  const lengthOptions = { loadOnly: resolved.isLoadOnly, ...given };
   const { warmupSeconds, ...length } = runLengthOf(
-    given,
+    lengthOptions,
     resolved,
     chosen.has('operationcount'),
-    timelineSeconds,
+    timedSeconds,
   );
-  const workload = { ...resolved, ...length };
-  const isTimed = !Number.isFinite(workload.operationCount);
+  const isTimed = !Number.isFinite(length.operationCount);
+  const hasRun = given.loadOnly !== true && !resolved.isLoadOnly;
   // The reproducing command states these properties as flags instead.
   const replaced = [
     ...(records === null ? [] : ['recordcount']),
     ...(isTimed ? ['operationcount', 'maxexecutiontime'] : []),
   ];
-  const names = files.length > 0 ? [] : given.properties;
+  const properties = usedProperties(hasFiles ? all : chosen).filter(
+    ([name]) => !replaced.includes(name),
+  );
+  const module = given.workload;
+  const workloadOptions = [
+    ...(module === undefined ? [] : ['--workload', isAbsolute(module) ? basename(module) : module]),
+    ...(hasFiles ? [] : given.properties.flatMap((name) => ['-P', name])),
+    ...properties.flatMap((pair) => ['-p', pair.join('=')]),
+    ...(records === null ? [] : ['--records', String(records)]),
+    ...(hasRun && (isTimed || warmupSeconds > 0) ? ['--warmup', `${warmupSeconds}s`] : []),
+    ...(hasRun && isTimed ? ['--duration', `${length.secondsMax}s`] : []),
+    ...(given.api === 'map' ? ['--api', 'map'] : []),
+  ];
   return {
-    name: given.properties.map((file) => basename(file)).join('+') || 'defaults',
-    source: sourced.map(({ source }) => source).join('+') || null,
-    workload,
-    api,
+    source,
+    workload: { ...resolved, ...length },
     warmupSeconds,
-    clients: given.clients ?? workload.clients ?? CLIENTS_DEFAULT,
-    targetPerSecond: given.target ?? workload.targetPerSecond,
-    isVersioned: given.versioned ?? false,
-    workloadOptions: [
-      ...names.flatMap((name) => ['-P', name]),
-      ...usedProperties(files.length > 0 ? properties : chosen)
-        .filter(([name]) => !replaced.includes(name))
-        .flatMap((pair) => ['-p', pair.join('=')]),
-      ...(records === null ? [] : ['--records', String(records)]),
-      ...(isTimed || warmupSeconds > 0 ? ['--warmup', `${warmupSeconds}s`] : []),
-      ...(isTimed ? ['--duration', `${workload.secondsMax}s`] : []),
-      ...(api === 'map' ? ['--api', api] : []),
-    ],
+    properties,
+    workloadOptions,
   };
 }
 
-/**
- * Merges properties. Later files override earlier ones, and `overrides` takes precedence over all
- * files.
- */
-function mergeProperties(
-  sourced: readonly SourcedProperties[],
-  overrides: readonly string[],
-): Properties {
-  return new Map([
-    ...sourced.flatMap(({ properties }) => [...properties]),
-    ...overrides.map(parseOverride),
-  ]);
-}
-
-const FORM: TextFormat = {
-  what: 'the workload file',
-  advice: 'Pass a YCSB property file in plain text.',
-  lineBytesMax: 2 ** 20,
-};
-
-const WORKLOAD_BYTES_MAX = 2 ** 20;
-
-/** The maximum number of ignored properties that a warning names. The rest are only counted. */
-const NAMES_LISTED = 10;
-
-/** Reads a workload. A file takes precedence over a built-in workload of the same name. */
-async function readWorkload(name: string, output: Output): Promise<SourcedProperties> {
-  const standard = standardWorkloads.get(name);
-  if (!existsSync(name)) {
-    if (standard !== undefined) return { properties: standard, source: BUILT_IN };
+/** @throws {InputError} if an option needs something that the workload does not do */
+function checkWorkload(given: BenchArguments, { isLoadOnly, proportions }: WorkloadSettings): void {
+  const { compare, against, slo, at, timeline, out, baseline, saveBaseline } = given;
+  if (
+    isLoadOnly &&
+    (compare ?? against ?? slo ?? at ?? timeline ?? out ?? baseline ?? saveBaseline)
+  ) {
     throw new InputError(
-      `Cannot read the workload file ${quote(name)}: it was not found. Pass -P the path of a YCSB property file, or one of the built-in workloads: ${[...standardWorkloads.keys()].join(', ')}.`,
+      'dotransactions=false only loads the records, but the other options need a measured run. Add -p dotransactions=true.',
     );
   }
-  const text = await readText(name, FORM, WORKLOAD_BYTES_MAX);
-  const { own, foreign } = separateForeign(parseProperties(text, name));
-  if (foreign.length > 0) {
-    const more = foreign.length > NAMES_LISTED ? ` and ${foreign.length - NAMES_LISTED} more` : '';
-    const names = foreign
-      .slice(0, NAMES_LISTED)
-      .map((name) => shorten(name))
-      .join(', ');
-    output.remark(
-      `${name}: ignoring properties that are not part of the YCSB core workload: ${names}${more}`,
+  if (given.maxStale !== undefined && (given.workload !== undefined || proportions.READ === 0)) {
+    throw new InputError(
+      '--max-stale needs a YCSB workload with reads, because only those reads are checked for staleness. Remove the option.',
     );
   }
-  return { properties: own, source: resolve(name) };
-}
-
-/** Returns a one-line description of the workload's operation mix and key distribution. */
-export function describeWorkload({ name, workload }: BenchPlan, origin = ''): string {
-  const mix = operationKinds
-    .filter((kind) => workload.proportions[kind] > 0)
-    .map((kind) => `${kind} ${round(workload.proportions[kind] * 100, 1)}%`);
-  return `${name}${origin}: ${mix.join(', ')}, ${workload.requestDistribution} key distribution`;
-}
-
-export function describeRecords({ workload, api }: BenchPlan): string {
-  const size = `${workload.fieldCount} fields of ${workload.fieldLengthMax} bytes`;
-  return `${formatCount(workload.insertCount)} in a ${api}, each with ${size}`;
-}
-
-/** Returns a description of the run's length, such as `10 s, after a warm-up of 5 s`. */
-export function describeLength({ workload, warmupSeconds }: BenchPlan): string {
-  const { operationCount, secondsMax } = workload;
-  const limit = secondsMax === null ? '' : ` or at most ${secondsMax} s`;
-  const length = Number.isFinite(operationCount)
-    ? `${plural(operationCount, 'operation')}${limit}`
-    : `${secondsMax} s`;
-  return `${length}, ${warmupSeconds > 0 ? `after a warm-up of ${warmupSeconds} s` : 'without a warm-up'}`;
-}
-
-export function describeClients({ clients, targetPerSecond }: BenchPlan): string {
-  const loop =
-    targetPerSecond === null ? 'closed loop' : `open loop at ${formatCount(targetPerSecond)} ops/s`;
-  return `${clients}, ${loop}`;
 }
 
 /** Returns the quorums that the plan's operations use. A map uses majorities, regardless of R and W. */
@@ -238,27 +195,4 @@ export function quorumsOf({ api }: Pick<BenchPlan, 'api'>, replication: Replicat
   const majority = Math.floor(replication.n / 2) + 1;
   const { local: _, ...clusterWide } = replication;
   return { ...clusterWide, r: majority, w: majority };
-}
-
-/** Returns the benchmark settings that `--json` prints. */
-export function settingsOf(plan: BenchPlan, config: ClusterConfig) {
-  const { workload } = plan;
-  return {
-    ...clusterSettings(config),
-    workload: plan.name,
-    source: plan.source,
-    clients: plan.clients,
-    target: plan.targetPerSecond,
-    versioned: plan.isVersioned,
-    recordcount: workload.recordCount,
-    // As in YCSB, 0 means that the number of operations has no limit.
-    operationcount: Number.isFinite(workload.operationCount) ? workload.operationCount : 0,
-    durationSeconds: workload.secondsMax,
-    warmupSeconds: plan.warmupSeconds,
-    api: plan.api,
-    requestdistribution: workload.requestDistribution,
-    proportions: workload.proportions,
-    fieldcount: workload.fieldCount,
-    fieldlength: workload.fieldLengthMax,
-  };
 }

@@ -24,17 +24,17 @@ export interface RunLength {
 /**
  * Returns the length of the run.
  * @param hasOwnCount True if the user has set `operationcount`, with `-p` or in a property file.
- * @param timelineSeconds The default duration of a run with a timeline. Such a run is always timed,
- * because an operation count could end it before its events.
+ * @param timedSeconds The default duration of a run with a timeline or an SLO. Such a run is always
+ * timed, because an operation count could end it before its events.
  * @throws {InputError} if `operationcount` is 0 and there is no time limit
  */
 export function runLengthOf(
   given: LengthArguments,
   { operationCount, secondsMax }: Pick<WorkloadSettings, 'operationCount' | 'secondsMax'>,
   hasOwnCount: boolean,
-  timelineSeconds: number | null = null,
+  timedSeconds: number | null = null,
 ): RunLength {
-  if (hasOwnCount && given.duration === undefined && timelineSeconds === null) {
+  if (hasOwnCount && given.duration === undefined && timedSeconds === null) {
     if (operationCount > 0 || given.loadOnly === true) {
       return { operationCount, secondsMax, warmupSeconds: given.warmup ?? 0 };
     }
@@ -46,7 +46,7 @@ export function runLengthOf(
   }
   return {
     operationCount: Number.POSITIVE_INFINITY,
-    secondsMax: given.duration ?? secondsMax ?? timelineSeconds ?? benchDefaults.durationSeconds,
+    secondsMax: given.duration ?? secondsMax ?? timedSeconds ?? benchDefaults.durationSeconds,
     warmupSeconds: given.warmup ?? benchDefaults.warmupSeconds,
   };
 }

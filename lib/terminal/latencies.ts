@@ -43,12 +43,23 @@ export class Latencies {
    */
   recordOutcome(kind: string, latencyMs: number, code: string | null): void {
     if (code !== null) this.codes.set(code, (this.codes.get(code) ?? 0) + 1);
+    this.recorderOf(kind).record(latencyMs, code !== null);
+  }
+
+  /** Adds the operations of another phase. */
+  merge(other: Latencies): void {
+    for (const [kind, recorder] of other.kinds) this.recorderOf(kind).add(recorder);
+    for (const [code, count] of other.codes)
+      this.codes.set(code, (this.codes.get(code) ?? 0) + count);
+  }
+
+  private recorderOf(kind: string): LatencyRecorder {
     let recorder = this.kinds.get(kind);
     if (recorder === undefined) {
       recorder = new LatencyRecorder();
       this.kinds.set(kind, recorder);
     }
-    recorder.record(latencyMs, code !== null);
+    return recorder;
   }
 
   /** Returns the number of errors for each error code. */

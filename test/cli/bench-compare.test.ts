@@ -47,8 +47,8 @@ test.serial('a comparison is a table, and its report replaces an earlier one onl
   const { status, stdout, stderr } = await runBriefly([...args, ...COMPARE]);
   t.is(status, 0, stderr);
   t.regex(stdout, /^ +ops\/s +CPU µs\/op\nN=3 R=1 W=1 +[\d,]+.*\nN=3 R=3 W=3 \(.+\) +[\d,]+/m);
-  t.regex(stdout, /^read latency \(ms\) +p50\nN=3 R=1 W=1 +[\d.]+/m);
-  t.notRegex(stdout, /^update/m, 'there is one in twenty operations, and ten in a round');
+  t.regex(stdout, /^read latency \(ms\) +p50 +p99\nN=3 R=1 W=1 +[\d.]+/m);
+  t.regex(stdout, /^update latency \(ms\) +p50\n/m, 'about ten updates are too few for a p99');
   const report = fs.readFileSync(out, 'utf8');
   t.true(report.includes('N=3 R=3 W=3'));
 
@@ -158,7 +158,7 @@ testInBrowser(
       ),
     ];
     t.deepEqual(
-      page.tables.map(([, ...rows]) => rows.map(([, number]) => number)),
+      page.tables.slice(0, expected.length).map(([, ...rows]) => rows.map(([, number]) => number)),
       expected,
     );
     for (const [index, numbers] of expected.entries()) {

@@ -1,15 +1,15 @@
 /** `ringlet bench --slo` on a real cluster, and its steps on a store with a known behavior. */
+
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import { parseSlo } from '../../lib/bench/slo/objective.ts';
-import { runStep, type StepSetup, settle } from '../../lib/bench/slo/step.ts';
+import { runStep, settle } from '../../lib/bench/slo/step.ts';
 import { StoreError } from '../../lib/bench/targets/store.ts';
-import { CoreWorkload } from '../../lib/bench/workload/core-workload.ts';
-import { resolveWorkload } from '../../lib/bench/workload/settings.ts';
 import { runBriefly, runCommand } from '../helpers/command/command.ts';
+import { sessionOf, storeOf } from '../helpers/load/bench-session.ts';
 
 const SMALL = [
   ...['bench', '--durability', 'memory', '--threads', '1', '--records', '50'],
@@ -53,22 +53,18 @@ test.serial('Ctrl-C keeps the completed steps and writes the report', async (t) 
   t.regex(fs.readFileSync(out, 'utf8'), /The search was interrupted.*<th scope="row">1</s);
 });
 
-/** Returns the setup for steps on a store whose operations all call `perform`. */
-function setupOf(perform: () => Promise<unknown>, clients: number | null): StepSetup {
-  const call = () => perform().then(() => undefined as never);
-  return {
-    objectives: parseSlo('p50<1s'),
-    seconds: 1,
-    clients,
-    source: new CoreWorkload(resolveWorkload(new Map([['recordcount', '10']])), 1),
-    store: { read: call, insert: call, update: call, readModifyWrite: call, scan: call },
-    signal: new AbortController().signal,
-  };
+/** Returns a session for steps on a store whose operations all call `perform`. */
+function setupOf(perform: () => Promise<unknown>, clients: number | null) {
+  const given = { slo: parseSlo('p50<1s'), duration: 1, records: 10 };
+  return sessionOf({ ...given, ...(clients !== null && { clients }) }, storeOf(perform));
 }
 
 test.serial('a step reports when --clients throttles its load', async (t) => {
-  t.like(await runStep(setupOf(setImmediate, 1), 5000), { clients: 1, throttled: true });
-  t.like(await runStep(setupOf(setImmediate, null), 5000), { clients: 10_000, throttled: false });
+  t.like(await runStep(await setupOf(setImmediate, 1), 5000), { clients: 1, throttled: true });
+  t.like(await runStep(await setupOf(setImmediate, null), 5000), {
+    clients: 10_000,
+    throttled: false,
+  });
 });
 
 test.serial('the next step waits while the store is still recovering', async (t) => {
@@ -76,7 +72,7 @@ test.serial('the next step waits while the store is still recovering', async (t)
   // make at most 100 calls, and the margin allows for operations that a stall keeps from starting.
   let callCount = 0;
   await settle(
-    setupOf(async () => {
+    await setupOf(async () => {
       if (++callCount <= 52) throw new StoreError('BUSY', 'The store is busy.');
     }, null),
   );

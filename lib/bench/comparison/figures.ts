@@ -1,14 +1,19 @@
 /**
- * Computes the benchmark statistics for each side of a comparison. The terminal output, `--json`
- * and the HTML report all use them. Each statistic is the median over the rounds, because other
- * processes can disturb a single round.
+ * Computes the statistics of each side of a comparison, for the terminal, `--json` and the HTML
+ * report. Throughput and CPU time are medians of the rounds, because other processes can disturb a
+ * single round. Percentiles come from all operations, because a median of rounds would hide stalls.
  */
-import { addCounts, type OperationSummary } from '../../terminal/latencies.ts';
+import type { OperationSummary } from '../../terminal/latencies.ts';
 import { formatCount } from '../../terminal/output.ts';
-import type { PhaseReport } from '../run/phase.ts';
-import type { Side } from '../targets/target.ts';
+import type { BenchPlan } from '../plan.ts';
+import { summariesOf } from '../results.ts';
+import type { Observations, PhaseReport } from '../run/measurement.ts';
+import { type Side, sideOf } from '../targets/target.ts';
 
-/** The median and the quartiles (`q1` and `q3`) of a measurement over several rounds. */
+/**
+ * The median and the quartiles (`q1` and `q3`) of a measurement over several rounds. For a latency
+ * percentile, `median` is the percentile of all operations, and the quartiles extend to include it.
+ */
 export interface Spread {
   readonly median: number;
   readonly q1: number;
@@ -16,7 +21,7 @@ export interface Spread {
 }
 
 /**
- * The reported latency percentiles. If the rounds have fewer than `operationsMin` operations, the
+ * The reported latency percentiles. With fewer than `operationsMin` operations, the
  * percentile would just be the maximum, so it is reported as `null`.
  */
 export const percentiles = {
@@ -46,8 +51,12 @@ export interface OperationFigures extends Readonly<Record<Percentile, Spread | n
  */
 export type Measure = 'opsPerSecond' | 'p50';
 
+export function measureOf({ targetPerSecond }: BenchPlan): Measure {
+  return targetPerSecond === null ? 'opsPerSecond' : 'p50';
+}
+
 export interface Difference {
-  /** The median result of this side divided by that of the baseline (the first side). */
+  /** The result of this side divided by that of the baseline (the first side). */
   readonly ratio: number;
   /**
    * True if the difference is significant, meaning that most rounds agree on which setting is
@@ -56,7 +65,7 @@ export interface Difference {
   readonly isClear: boolean;
 }
 
-export interface SettingFigures extends Side, OperationFigures {
+export interface SettingFigures extends Side, OperationFigures, Observations {
   /** The CPU time per operation in microseconds, or `null` if it was not measured. */
   readonly cpuMicrosPerOperation: Spread | null;
   /** The number of operations that an open loop had scheduled but not started when a round ended. */
@@ -69,72 +78,61 @@ export interface SettingFigures extends Side, OperationFigures {
 /** With fewer rounds than this, sides are not compared, because the rounds could agree by chance. */
 export const ROUND_COUNT_MIN = 8;
 
-/**
- * Computes the statistics of each setting, and compares them with those of the first setting.
- * @param rounds The reports of each setting's rounds, in order.
- */
-export function figuresOf(
-  sides: readonly Side[],
-  rounds: readonly (readonly PhaseReport[])[],
-  measure: Measure,
-): SettingFigures[] {
-  const ofKind = (index: number, kind: string) =>
-    rounds[index]!.flatMap(({ byOperation }) => byOperation[kind] ?? []);
-  return sides.map((side, index) => {
-    const own = rounds[index]!;
-    const first = index === 0 || own.length < ROUND_COUNT_MIN ? null : 0;
-    const cpuTimes = own.flatMap(({ cpuMicrosPerOperation }) => cpuMicrosPerOperation ?? []);
-    const kinds = new Set(own.flatMap(({ byOperation }) => Object.keys(byOperation)));
-    const byOperation = [...kinds].map((kind) => {
-      const others = first === null ? null : ofKind(first, kind);
-      return [kind, summarize(ofKind(index, kind), others, 'p50')] as const;
-    });
+/** The results of a whole run, and those of its rounds. */
+interface Rounds<Summary> {
+  readonly run: Summary;
+  readonly rounds: readonly Summary[];
+}
+
+export interface SideRounds extends Rounds<PhaseReport> {
+  readonly side: Side;
+}
+
+/** Computes the statistics of each side, and compares them with those of the first side. */
+export function figuresOf(plan: BenchPlan, sides: readonly SideRounds[]): SettingFigures[] {
+  const ofKind = (side: SideRounds, kind: string): Rounds<OperationSummary> | undefined => {
+    const [run] = summariesOf(side.run, kind);
+    return run && { run, rounds: side.rounds.flatMap((round) => summariesOf(round, kind)) };
+  };
+  return sides.map((own, index) => {
+    const first = index === 0 ? undefined : sides[0];
+    const { notStarted, notFound, errorsByCode, cache, consistency, nodeLoad } = own.run;
+    const cpuTimes = own.rounds.flatMap(({ cpuMicrosPerOperation }) => cpuMicrosPerOperation ?? []);
+    const byOperation = Object.keys(own.run.byOperation).map(
+      (kind) => [kind, summarize(ofKind(own, kind)!, first && ofKind(first, kind), 'p50')] as const,
+    );
     return {
-      ...describedPartOf(side),
-      ...summarize(own, first === null ? null : rounds[first]!, measure),
+      ...sideOf(own.side),
+      ...summarize(own, first, measureOf(plan)),
       cpuMicrosPerOperation: cpuTimes.length === 0 ? null : spreadOf(cpuTimes),
-      notStarted: sum(own.map(({ notStarted }) => notStarted)),
-      notFound: sum(own.map(({ notFound }) => notFound)),
       byOperation: Object.fromEntries(byOperation),
-      errorsByCode: addCounts(own.map(({ errorsByCode }) => errorsByCode)),
+      ...{ notStarted, notFound, errorsByCode, cache, consistency, nodeLoad },
     };
   });
 }
 
-/** Copies only the descriptive members, because a side may be a target with a store. */
-function describedPartOf(side: Side): Side {
-  const { label, durability, replicas, method, isInProcess, replication, cluster } = side;
-  return {
-    label,
-    durability,
-    replicas,
-    ...(method !== undefined && { method }),
-    isInProcess,
-    ...(replication !== undefined && { replication }),
-    ...(cluster !== undefined && { cluster }),
-  };
-}
-
 function summarize(
-  rounds: readonly OperationSummary[],
-  first: readonly OperationSummary[] | null,
+  { run, rounds }: Rounds<OperationSummary>,
+  first: Rounds<OperationSummary> | undefined,
   measure: Measure,
 ): OperationFigures {
+  const { operations, errors } = run;
   const spread = (name: Measure | Percentile) => spreadOf(rounds.map((round) => round[name]));
-  const { median: count } = spreadOf(rounds.map(({ operations }) => operations));
-  const latency = (name: Percentile) =>
-    count < percentiles[name].operationsMin ? null : spread(name);
+  const latency = (name: Percentile): Spread | null => {
+    if (operations < percentiles[name].operationsMin) return null;
+    const [median, { q1, q3 }] = [run[name], spread(name)];
+    return { median, q1: Math.min(q1, median), q3: Math.max(q3, median) };
+  };
+  const isComparable = first !== undefined && rounds.length >= ROUND_COUNT_MIN;
+  const ratio = first && measure === 'p50' ? run.p50 / first.run.p50 : undefined;
   return {
-    operations: sum(rounds.map(({ operations }) => operations)),
-    errors: sum(rounds.map(({ errors }) => errors)),
+    operations,
+    errors,
     opsPerSecond: spread('opsPerSecond'),
     p50: latency('p50'),
     p99: latency('p99'),
     p999: latency('p999'),
-    difference:
-      first === null || count < percentiles.p50.operationsMin
-        ? null
-        : compare(rounds, first, measure),
+    difference: isComparable ? compare(rounds, first.rounds, measure, ratio) : null,
   };
 }
 
@@ -142,10 +140,6 @@ function spreadOf(values: readonly number[]): Spread {
   const sorted = values.toSorted((a, b) => a - b);
   const at = (fraction: number) => sorted[Math.round(fraction * (sorted.length - 1))]!;
   return { median: at(0.5), q1: at(0.25), q3: at(0.75) };
-}
-
-function sum(values: readonly number[]): number {
-  return values.reduce((total, value) => total + value, 0);
 }
 
 /**
@@ -160,18 +154,20 @@ const DIFFERENCE_MIN = 0.005;
 
 /**
  * Compares the interleaved rounds of a setting with those of the baseline, pair by pair.
+ * @param overallRatio The ratio to report. It defaults to that of the medians of the rounds.
  * @returns `null` if the rounds cannot be compared
  */
 export function compare(
   rounds: readonly OperationSummary[],
   first: readonly OperationSummary[],
   measure: Measure,
+  overallRatio?: number,
 ): Difference | null {
   const [values, others] = [rounds, first].map((some) => some.map((round) => round[measure]));
   // The benchmark rounds of two settings are compared in pairs, which is impossible if a rare
   // operation type did not occur in some rounds.
   if (values!.length !== others!.length) return null;
-  const ratio = spreadOf(values!).median / spreadOf(others!).median;
+  const ratio = overallRatio ?? spreadOf(values!).median / spreadOf(others!).median;
   if (!Number.isFinite(ratio)) return null;
   const agreeing = values!.filter((value, round) => (value - others![round]!) * (ratio - 1) > 0);
   const isAgreed = values!.length - agreeing.length <= DISAGREEING_FRACTION_MAX * values!.length;

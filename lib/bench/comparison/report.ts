@@ -1,61 +1,53 @@
-/** Renders the HTML report of a single run or of a comparison. */
+/** Draws the charts and tables of a single run or of a comparison. */
 
 import { type Markup, markup } from '../../charts/markup.ts';
-import type { ClusterConfig } from '../../index.ts';
 import { formatMs } from '../../terminal/output.ts';
-import { type BenchPlan, describeClients } from '../plan.ts';
+import type { BenchPlan } from '../plan.ts';
 import { drawBars, drawLatencies, drawRange, percentileMarks } from '../report/charts.ts';
-import { reproducingCommand } from '../report/command.ts';
-import { type Condition, drawPage, drawTables } from '../report/page.ts';
+import { drawTables } from '../report/page.ts';
+import { type Results, summariesOf } from '../results.ts';
 import {
   type Difference,
   describeDifference,
   type Measure,
+  measureOf,
   percentiles,
   type SettingFigures,
 } from './figures.ts';
 import { formats, kindsOf, notesOf, percentilesIn, tablesOf } from './tables.ts';
 
-export interface Report {
-  readonly plan: BenchPlan;
-  readonly config: ClusterConfig;
-  readonly measure: Measure;
-  readonly settings: readonly SettingFigures[];
-  /** A phrase that describes the rounds of a comparison. It is empty for a single run. */
-  readonly rounds: string;
-  /** Warnings about the results, such as a notice that the run was too short. */
-  readonly problems?: readonly string[];
-  /** Additional rows of the "Setup" section. */
-  readonly conditions?: readonly Condition[];
-  /** True if the "Setup" section describes each side instead of one cluster. */
-  readonly describesSides?: boolean;
-  /** The shell-quoted words of the command that repeats a comparison. */
-  readonly command?: readonly string[];
-}
-
-export function drawReport(report: Report): string {
-  const { plan, config, settings, measure } = report;
-  return drawPage({
-    plan,
-    config,
-    headline: headline(report),
+/**
+ * @param rounds A phrase that describes the rounds of a comparison. It is empty for a single run.
+ * @param cpuTime The description of the CPU time, which is empty if it was not measured.
+ */
+export function drawFigures(
+  plan: BenchPlan,
+  settings: readonly SettingFigures[],
+  rounds: string,
+  cpuTime: string,
+): Results['page'] {
+  const counts = settings.map(({ operations }) => operations);
+  const [min, max] = [Math.min(...counts), Math.max(...counts)].map(formats.opsPerSecond);
+  return {
+    headline: headline(plan, settings),
     sections: [
-      drawMeasure(report),
-      ...drawAllLatencies(settings),
-      drawTables('Results', tablesOf(settings, measure)),
+      drawMeasure(settings, measureOf(plan)),
+      ...drawAllLatencies(plan, settings),
+      drawTables('Results', tablesOf(plan, settings)),
     ],
-    problems: report.problems ?? [],
-    conditions: [...conditionsOf(report), ...(report.conditions ?? [])],
-    omitsCluster: report.describesSides ?? false,
-    command: report.command ?? reproducingCommand(plan, config),
-  });
+    conditions: [
+      ['Operations', `${min === max ? min : `${min} to ${max}`}${rounds}`],
+      ...(cpuTime === '' ? [] : [['CPU time', cpuTime] as const]),
+    ],
+  };
 }
 
 /**
  * Returns the report's headline: the largest significant difference, or the throughput if there is
  * only one setting.
  */
-function headline({ settings, measure }: Report): string {
+function headline(plan: BenchPlan, settings: readonly SettingFigures[]): string {
+  const measure = measureOf(plan);
   const [first, ...others] = settings;
   if (others.length === 0) {
     return `Throughput: ${formats.opsPerSecond(first!.opsPerSecond.median)} ops/s`;
@@ -63,7 +55,7 @@ function headline({ settings, measure }: Report): string {
   const all = others.map((setting) => ({ setting, ...setting, what: 'overall', measure }));
   const byKind = others.flatMap((setting) =>
     Object.entries(setting.byOperation).map(([kind, { difference }]) => {
-      return { setting, difference, what: `for ${pluralOf(kind)}`, measure: 'p50' as const };
+      return { setting, difference, what: `for ${pluralOf(plan, kind)}`, measure: 'p50' as const };
     }),
   );
   // A difference over all operations takes precedence over a difference in one operation type.
@@ -83,8 +75,8 @@ function sizeOf({ ratio }: Difference): number {
   return Math.abs(Math.log(ratio));
 }
 
-function pluralOf(kind: string): string {
-  return `${kind.toLowerCase()}s`;
+function pluralOf({ module }: BenchPlan, kind: string): string {
+  return module === null ? `${kind.toLowerCase()}s` : kind;
 }
 
 /**
@@ -96,7 +88,7 @@ function textsOf(setting: SettingFigures, difference: Difference | null, measure
   return { label: setting.label, note, isNoteStrong: difference?.isClear === true };
 }
 
-function drawMeasure({ settings, measure }: Report): Markup {
+function drawMeasure(settings: readonly SettingFigures[], measure: Measure): Markup {
   const title = measure === 'p50' ? 'Median (p50) latency (ms)' : 'Throughput (ops/s)';
   const rows = settings.flatMap((setting) => {
     const spread = setting[measure];
@@ -112,8 +104,8 @@ ${notesOf(settings).map((note) => markup`<p class="problem">${note}</p>\n`)}</fi
 }
 
 /** Draws one latency chart for each operation type. All charts use the same scale. */
-function drawAllLatencies(settings: readonly SettingFigures[]): Markup[] {
-  const kinds = kindsOf(settings);
+function drawAllLatencies(plan: BenchPlan, settings: readonly SettingFigures[]): Markup[] {
+  const kinds = kindsOf(plan, settings);
   const names = percentilesIn(settings, kinds);
   const all = settings
     .flatMap(({ byOperation }) => Object.values(byOperation))
@@ -124,9 +116,9 @@ function drawAllLatencies(settings: readonly SettingFigures[]): Markup[] {
       markup`<span><svg class="mark" width="14" height="14" viewBox="-7 -7 14 14" aria-hidden="true"><path d="${percentileMarks[name].outline}"/></svg>${percentiles[name].label}</span>\n`,
   );
   return kinds.map((kind) => {
-    const title = `Latency of ${pluralOf(kind)} (ms)`;
+    const title = `Latency of ${pluralOf(plan, kind)} (ms)`;
     const rows = settings.flatMap((setting) => {
-      const figures = setting.byOperation[kind];
+      const [figures] = summariesOf(setting, kind);
       if (figures === undefined) return [];
       return [{ ...textsOf(setting, figures.difference, 'p50'), figures }];
     });
@@ -136,19 +128,4 @@ ${drawLatencies(title, rows, all, formatMs)}
 </figure>
 `;
   });
-}
-
-function conditionsOf({ plan, settings, rounds, describesSides }: Report): Condition[] {
-  const counts = settings.map(({ operations }) => operations);
-  const [min, max] = [Math.min(...counts), Math.max(...counts)].map(formats.opsPerSecond);
-  return [
-    ['Operations', `${min === max ? min : `${min} to ${max}`}${rounds}`],
-    ['Clients', describeClients(plan)],
-    ...(describesSides === true ? settings.map(sideCondition) : []),
-  ];
-}
-
-function sideCondition({ label, durability, replicas, method }: SettingFigures): Condition {
-  const use = method === undefined ? '' : ` Method: ${method}.`;
-  return [label, `Durability: ${durability}. Replicas: ${replicas}.${use}`];
 }

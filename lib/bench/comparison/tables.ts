@@ -1,10 +1,14 @@
 /** Arranges benchmark statistics as tables, for the terminal and for the HTML report. */
 
 import { formatCount, formatMs, plural } from '../../terminal/output.ts';
-import { operationKinds } from '../workload/settings.ts';
+import type { BenchPlan } from '../plan.ts';
+import { operationLabel, sharesOf } from '../report/descriptions.ts';
+import type { Cell } from '../report/page.ts';
+import { summariesOf } from '../results.ts';
 import {
   describeDifference,
   type Measure,
+  measureOf,
   type OperationFigures,
   type Percentile,
   percentileNames,
@@ -12,12 +16,6 @@ import {
   type SettingFigures,
   type Spread,
 } from './figures.ts';
-
-export interface Cell {
-  readonly text: string;
-  /** A note on the cell's text: the interquartile range, or the difference from the baseline. */
-  readonly remark: string;
-}
 
 /** The rows of a table, starting with the header row. */
 type Table = readonly (readonly Cell[])[];
@@ -31,13 +29,20 @@ export const formats = {
 } as const;
 
 /** Returns one table of totals, and one latency table for each operation type. */
-export function tablesOf(settings: readonly SettingFigures[], measure: Measure): Table[] {
+export function tablesOf(plan: BenchPlan, settings: readonly SettingFigures[]): Table[] {
+  const measure = measureOf(plan);
   const names =
     measure === 'p50' ? (['opsPerSecond', 'p50'] as const) : (['opsPerSecond'] as const);
-  const kinds = kindsOf(settings).map((kind) => {
+  const kinds = kindsOf(plan, settings).map((kind) => {
     const percentiles = percentilesIn(settings, [kind]);
-    const of = (setting: SettingFigures) => setting.byOperation[kind];
-    return createTable(`${kind.toLowerCase()} latency (ms)`, settings, of, percentiles, 'p50');
+    const of = (setting: SettingFigures) => summariesOf(setting, kind)[0];
+    return createTable(
+      `${operationLabel(plan, kind)} latency (ms)`,
+      settings,
+      of,
+      percentiles,
+      'p50',
+    );
   });
   const totals = createTable('', settings, (setting) => setting, names, measure);
   return [withCpuTime(totals, settings), ...kinds];
@@ -85,7 +90,10 @@ function createTable(
       const remark = describeDifference(figures?.difference ?? null, measure);
       return [
         { text: setting.label, remark },
-        ...names.map((name) => spreadCell(figures?.[name] ?? null, formats[name])),
+        ...names.map((name) => {
+          const cell = spreadCell(figures?.[name] ?? null, formats[name]);
+          return name === 'opsPerSecond' ? cell : { ...cell, remark: '' };
+        }),
       ];
     }),
   ];
@@ -102,8 +110,8 @@ export function percentilesIn(
 }
 
 /** Returns the operation types that occurred often enough to have a median latency. */
-export function kindsOf(settings: readonly SettingFigures[]): string[] {
-  return operationKinds.filter((kind) =>
+export function kindsOf(plan: BenchPlan, settings: readonly SettingFigures[]): string[] {
+  return [...sharesOf(plan).keys()].filter((kind) =>
     settings.some(({ byOperation }) => byOperation[kind]?.p50),
   );
 }

@@ -26,11 +26,25 @@ interface AcknowledgedWrite {
 
 /** The writes of one record. */
 export class WriteHistory {
+  /** The lowest number that a write of this history can have. Lower numbers precede all of its writes. */
+  readonly firstWrite: number;
+  firstAcknowledgedMs = Number.POSITIVE_INFINITY;
+  lastAcknowledgedMs = Number.POSITIVE_INFINITY;
+  inFlightCount = 0;
   private lastStarted = 0;
   /** The acknowledged writes that are not superseded. There is at most one for each client. */
   private current: AcknowledgedWrite[] = [];
   /** The numbers of the failed writes as ascending ranges, or `null` if no write has failed. */
   private failed: Range[] | null = null;
+
+  constructor(firstWrite: number) {
+    this.firstWrite = firstWrite;
+  }
+
+  /** The number of the latest failed write, or 0 if there is none. */
+  get lastFailedWrite(): number {
+    return this.failed?.at(-1)?.[1] ?? 0;
+  }
 
   /** True if at least one write was acknowledged, so the record must have a value. */
   get isAcknowledged(): boolean {
@@ -42,19 +56,29 @@ export class WriteHistory {
     return this.current.length + (this.failed?.length ?? 0);
   }
 
-  /** Records the start of a write, and returns its number. The first write has the number 1. */
-  start(): number {
-    return ++this.lastStarted;
+  /** Records that a value existed before the first write. That value has the number 0. */
+  expectValue(): void {
+    this.current = [{ write: 0, lastStarted: 0 }];
   }
 
-  /** @param write The number of the write, or 0 for a value that existed before the first write. */
-  acknowledge(write: number): void {
-    this.current = this.current
-      .filter(({ lastStarted }) => lastStarted >= write)
-      .concat({ write, lastStarted: this.lastStarted });
+  start(write: number): void {
+    this.lastStarted = write;
+    this.inFlightCount += 1;
+  }
+
+  /** Records the acknowledgment of a write, and returns the writes that it supersedes. */
+  acknowledge(write: number, nowMs: number): readonly AcknowledgedWrite[] {
+    this.inFlightCount -= 1;
+    this.firstAcknowledgedMs = Math.min(this.firstAcknowledgedMs, nowMs);
+    this.lastAcknowledgedMs = nowMs;
+    const all = this.current.concat({ write, lastStarted: this.lastStarted });
+    const count = all.findIndex(({ lastStarted }) => lastStarted >= write);
+    this.current = all.slice(count);
+    return all.slice(0, count);
   }
 
   fail(write: number): void {
+    this.inFlightCount -= 1;
     this.failed ??= [];
     const ranges = this.failed;
     const before = ranges.findLastIndex(([first]) => first <= write);
@@ -74,7 +98,8 @@ export class WriteHistory {
     return this.isAcknowledged && !found.some((write) => this.mayWin(write));
   }
 
-  private mayWin(write: number): boolean {
+  /** True if a completed write is not superseded. */
+  mayWin(write: number): boolean {
     return (
       this.current.some((entry) => entry.write === write) ||
       this.failed?.some(([first, last]) => first <= write && write <= last) === true

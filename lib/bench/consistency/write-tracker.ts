@@ -1,9 +1,12 @@
 /**
- * Detects lost writes. It stamps each value that a benchmark writes with a write number, and finally
- * compares the stamps of the stored values with the history of each record.
+ * Detects stale reads and lost writes. It stamps each value that a benchmark writes with a write
+ * number, and compares the stamps that come back with the history of each record.
+ *
+ * Invariants:
+ * 1. A linearizable store has neither stale reads nor lost writes.
+ * 2. Memory is bounded. A record whose history was dropped is not checked until its next write.
  */
 import { randomInt } from 'node:crypto';
-import type { BenchStore } from '../targets/store.ts';
 import { WriteHistory } from './write-history.ts';
 
 /**
@@ -14,6 +17,12 @@ const STAMP_BYTES = 12;
 
 /** The maximum number of keys that a report names. The rest are only counted. */
 const KEY_COUNT_MAX = 10;
+
+/** The number of records with a history, in addition to those that a loss check has to cover. */
+export const HISTORY_COUNT = 100_000;
+
+/** The number of latest writes for which the exact time of their replacement is known. */
+const RECENT_WRITE_COUNT = 2 ** 20;
 
 /** A stored record with all of its values. Only a versioned bucket can have more than one. */
 export type StoredRecord = readonly [key: string, values: readonly Uint8Array[]];
@@ -28,44 +37,72 @@ export interface LossReport {
   readonly missingRecords: number;
   /** The first few keys that have lost a write. */
   readonly lostKeys: readonly string[];
+  /** False if the run inserted so many records that the oldest ones were not checked. */
+  readonly isComplete: boolean;
 }
 
-export class LossCheck {
+export class WriteTracker {
   private readonly runId = randomInt(2 ** 32);
   private readonly histories = new Map<string, WriteHistory>();
+  private historyCountMax: number;
+  /** The position of the oldest history, or `null` if none has been dropped yet. */
+  private oldest: Iterator<[string, WriteHistory]> | null = null;
+  /** The number of the latest failed write among the dropped histories. */
+  private droppedFailure = 0;
+  /** A ring buffer, indexed by write number, of the times at which writes were superseded. */
+  private readonly supersededMs = new Float64Array(RECENT_WRITE_COUNT);
+  private writeCount = 0;
   private acknowledgedCount = 0;
+
+  constructor(historyCountMax = HISTORY_COUNT) {
+    this.historyCountMax = historyCountMax;
+  }
 
   /** Requires the records of an earlier run to survive too. Call it before the first write. */
   async expect(records: AsyncIterable<StoredRecord>): Promise<void> {
     for await (const [key, values] of records) {
-      if (values.length > 0) this.historyOf(key).acknowledge(0);
+      if (values.length === 0) continue;
+      this.historyCountMax = Math.max(this.historyCountMax, this.histories.size + HISTORY_COUNT);
+      this.historyOf(key).expectValue();
     }
   }
 
-  /** Returns a store that stamps and records each write before it passes the write to `store`. */
-  track(store: BenchStore): BenchStore {
-    const tracked =
-      <T>(write: (key: string, value: Uint8Array) => Promise<T>) =>
-      async (key: string, value: Uint8Array): Promise<T> => {
-        const history = this.historyOf(key);
-        const number = history.start();
-        try {
-          const result = await write(key, this.stamp(value, number));
-          history.acknowledge(number);
-          this.acknowledgedCount += 1;
-          return result;
-        } catch (error) {
-          history.fail(number);
-          throw error;
-        }
-      };
-    return {
-      read: (key) => store.read(key),
-      scan: (startKey, limit) => store.scan(startKey, limit),
-      insert: tracked((key, value) => store.insert(key, value)),
-      update: tracked((key, value) => store.update(key, value)),
-      readModifyWrite: tracked((key, value) => store.readModifyWrite(key, value)),
-    };
+  /** Stamps a value, passes it to `store`, and records whether the write was acknowledged. */
+  async write<T>(
+    key: string,
+    value: Uint8Array,
+    store: (stamped: Uint8Array) => Promise<T>,
+  ): Promise<T> {
+    const history = this.historyOf(key);
+    const write = ++this.writeCount;
+    history.start(write);
+    this.supersededMs[write % RECENT_WRITE_COUNT] = Number.POSITIVE_INFINITY;
+    try {
+      const result = await store(this.stamp(value, write));
+      const nowMs = performance.now();
+      for (const { write: old } of history.acknowledge(write, nowMs)) {
+        if (this.isRecent(old)) this.supersededMs[old % RECENT_WRITE_COUNT] = nowMs;
+      }
+      this.acknowledgedCount += 1;
+      return result;
+    } catch (error) {
+      history.fail(write);
+      throw error;
+    }
+  }
+
+  /**
+   * Returns how long before the start of a read all of its values had been superseded, or
+   * `undefined` if the read is not stale.
+   */
+  stalenessOf(key: string, values: readonly Uint8Array[], startMs: number): number | undefined {
+    const history = this.histories.get(key);
+    if (history === undefined) return undefined;
+    let sinceMs = history.firstAcknowledgedMs;
+    for (const value of values) {
+      sinceMs = Math.max(sinceMs, this.supersededMsOf(this.numberOf(value), history));
+    }
+    return sinceMs < startMs ? startMs - sinceMs : undefined;
   }
 
   /**
@@ -80,7 +117,9 @@ export class LossCheck {
       const history = unseen.get(key);
       if (history === undefined || values.length === 0) continue;
       unseen.delete(key);
-      if (history.hasLostWrite(values.map((value) => this.numberOf(value)))) stale.push(key);
+      const found = values.map((value) => this.numberOf(value));
+      if (found.some((write) => this.mayHaveFailed(write, history))) continue;
+      if (history.hasLostWrite(found)) stale.push(key);
     }
     return {
       acknowledgedWrites: this.acknowledgedCount,
@@ -88,25 +127,59 @@ export class LossCheck {
       lostWrites: unseen.size + stale.length,
       missingRecords: unseen.size,
       lostKeys: [...unseen.keys(), ...stale].slice(0, KEY_COUNT_MAX),
+      isComplete: this.oldest === null,
     };
+  }
+
+  /** Returns a time by which a write was certainly superseded, or infinity. */
+  private supersededMsOf(write: number, history: WriteHistory): number {
+    if (this.mayHaveFailed(write, history)) return Number.POSITIVE_INFINITY;
+    if (write < history.firstWrite) return history.firstAcknowledgedMs;
+    if (this.isRecent(write)) return this.supersededMs[write % RECENT_WRITE_COUNT]!;
+    return history.mayWin(write) ? Number.POSITIVE_INFINITY : history.lastAcknowledgedMs;
+  }
+
+  private isRecent(write: number): boolean {
+    return write > Math.max(0, this.writeCount - RECENT_WRITE_COUNT);
+  }
+
+  /** True if the write may be a failed one from a dropped history, which can win at any time. */
+  private mayHaveFailed(write: number, { firstWrite }: WriteHistory): boolean {
+    return write > 0 && write < firstWrite && write <= this.droppedFailure;
   }
 
   private historyOf(key: string): WriteHistory {
     let history = this.histories.get(key);
     if (history === undefined) {
-      history = new WriteHistory();
+      history = new WriteHistory(this.writeCount + 1);
+      if (this.histories.size >= this.historyCountMax) this.dropOldest();
       this.histories.set(key, history);
     }
     return history;
   }
 
+  /** Drops the oldest history that has no write in flight. */
+  private dropOldest(): void {
+    // The iterator is kept, because a new one would have to skip all deleted entries.
+    this.oldest ??= this.histories.entries();
+    for (let left = this.histories.size; left > 0; left--) {
+      const [key, history] = this.oldest.next().value as [string, WriteHistory];
+      this.histories.delete(key);
+      if (history.inFlightCount === 0) {
+        this.droppedFailure = Math.max(this.droppedFailure, history.lastFailedWrite);
+        return;
+      }
+      this.histories.set(key, history);
+    }
+  }
+
   /** Returns a stamped copy of a value, because the workload shares its values between operations. */
-  private stamp(value: Uint8Array, number: number): Uint8Array {
+  private stamp(value: Uint8Array, write: number): Uint8Array {
     const stamped = new Uint8Array(Math.max(value.length, STAMP_BYTES));
     stamped.set(value);
     const stamp = stampOf(stamped);
     stamp.setUint32(0, this.runId);
-    stamp.setFloat64(4, number);
+    stamp.setFloat64(4, write);
     return stamped;
   }
 

@@ -1,41 +1,55 @@
 /** Builds the command line that repeats a benchmark on any machine. */
+
 import type { ClusterConfig } from '../../index.ts';
+import { round } from '../../terminal/output.ts';
 import { zoneFlags } from '../../terminal/zones.ts';
+import type { BenchArguments } from '../arguments.ts';
 import { settingText } from '../comparison/compared-settings.ts';
 import type { BenchPlan } from '../plan.ts';
+import { describeSlo } from '../slo/objective.ts';
+import { eventTextsOf, variesCluster } from './descriptions.ts';
 
 /**
- * Returns the shell-quoted words of the command.
- * @param modeOptions The unquoted words that select the mode, such as `['--slo', 'p99<10ms']`.
- * `--replication` is added unless they include `--compare`.
- * @param overrides Options that replace those from `config`. An undefined value removes an option.
+ * Returns the shell-quoted words of the command. It omits the credentials of servers.
+ * @param config The configuration of the first side's cluster.
  */
 export function reproducingCommand(
-  plan: Omit<BenchPlan, 'clients'> & { readonly clients: number | null },
+  plan: BenchPlan,
+  given: BenchArguments,
   config: ClusterConfig,
-  modeOptions: readonly string[] = [],
-  overrides: Readonly<Record<string, string | number | undefined>> = {},
 ): string[] {
+  const { compared, objectives } = plan;
+  // If the sides have their own clusters, the first cluster's values do not apply to the others.
+  const cluster = variesCluster(plan) ? given : { ...config, nodes: config.nodes.length };
+  const { replication } = compared.length > 0 ? given : config;
+  const hasFixedClients = objectives === null ? plan.clientsPerNode === null : plan.hasClientsFlag;
+  const percent = (share: number | null) => (share === null ? null : `${round(100 * share, 6)}%`);
   const options = {
-    ...(!modeOptions.includes('--compare') && {
-      '--replication': settingText({ replication: config.replication }),
-    }),
-    '--nodes': config.nodes.length,
-    '--threads': config.threads,
-    '--durability': config.durability,
-    ...(plan.clients !== null && { '--clients': plan.clients }),
-    ...(plan.targetPerSecond !== null && { '--target': plan.targetPerSecond }),
+    '--compare': compared.map(settingText).join(' ') || null,
+    '--against': plan.others.map(({ text }) => text),
+    '--slo': objectives && describeSlo(objectives).replaceAll(' ', ''),
+    '--at': eventTextsOf(plan),
+    '--replication': replication && settingText({ replication }),
+    '--nodes': cluster.nodes,
+    '--threads': cluster.threads,
+    '--durability': cluster.durability,
+    '--clients': hasFixedClients ? plan.clients : null,
+    '--target': plan.targetPerSecond,
+    '--node-capacity': plan.nodeCapacity,
+    '--max-errors': percent(plan.errorShareMax),
+    '--max-stale': percent(plan.staleShareMax),
     '--seed': config.seed,
-    ...overrides,
   };
   return [
     ...['npx', 'ringlet', 'bench'],
     ...plan.workloadOptions,
-    ...modeOptions,
-    ...Object.entries(options).flatMap((option) => (option[1] === undefined ? [] : option)),
+    ...Object.entries(options).flatMap(([flag, values]) =>
+      [values ?? []].flat().flatMap((value) => [flag, value]),
+    ),
+    ...(given.cache === false ? ['--no-cache'] : []),
     ...zoneFlags(config),
     ...(plan.isVersioned ? ['--versioned'] : []),
-    ...['--out', 'report.html'],
+    ...(plan.isLoadOnly ? ['--load-only'] : ['--out', 'report.html']),
   ].map((word) => quoteWord(String(word)));
 }
 

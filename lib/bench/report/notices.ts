@@ -1,9 +1,11 @@
 /** Warnings about a benchmark run whose figures could be misread. */
 import { formatCount, plural, round } from '../../terminal/output.ts';
-import type { PhaseReport } from '../run/phase.ts';
+import type { BenchPlan } from '../plan.ts';
+import type { PhaseReport } from '../run/measurement.ts';
+import type { Side } from '../targets/target.ts';
 
 export interface Notice {
-  readonly code: 'interrupted' | 'too-short' | 'behind-schedule';
+  readonly code: 'interrupted' | 'too-short' | 'behind-schedule' | 'machine-bound' | 'no-capacity';
   readonly message: string;
 }
 
@@ -50,4 +52,24 @@ export function noticesOf(
     });
   }
   return notices;
+}
+
+/** Returns the notices for results that reflect this machine's limits instead of the nodes' capacity. */
+export function capacityNoticesOf(
+  { nodeCapacity }: BenchPlan,
+  sides: readonly Side[],
+  runs: readonly (Pick<PhaseReport, 'nodeLoad'> & Pick<Side, 'label'>)[],
+): Notice[] {
+  if (nodeCapacity !== null) {
+    return runs
+      .filter(({ nodeLoad }) => nodeLoad?.isMachineBound)
+      .map(({ label }) => ({
+        code: 'machine-bound',
+        message: `${label}: this machine was the bottleneck instead of the modeled capacity, so separate machines would do better. Lower --node-capacity.`,
+      }));
+  }
+  if (new Set(sides.flatMap(({ cluster }) => cluster?.nodes ?? [])).size < 2) return [];
+  const message =
+    'This comparison cannot show scaling: all nodes share the cores and the disk of this machine, so more nodes only add overhead. To model a separate machine for each node, add an option such as --node-capacity 500.';
+  return [{ code: 'no-capacity', message }];
 }

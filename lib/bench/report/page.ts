@@ -8,29 +8,23 @@
 import { cpus } from 'node:os';
 import { packageVersion } from '../../../workers/system/version.ts';
 import { Markup, markup } from '../../charts/markup.ts';
-import type { ClusterConfig } from '../../index.ts';
 import { plural } from '../../terminal/output.ts';
-import { zonesText } from '../../terminal/zones.ts';
-import type { Cell } from '../comparison/tables.ts';
-import { type BenchPlan, describeRecords, describeWorkload } from '../plan.ts';
 import { reportStyle } from './style.ts';
 
 /** A row of the report's "Setup" section. */
 export type Condition = readonly [name: string, text: string];
 
 export interface Page {
-  readonly plan: BenchPlan;
-  readonly config: ClusterConfig;
+  /** The name of the workload. */
+  readonly name: string;
   /** The main result, as one short phrase. */
   readonly headline: string;
   /** Warnings that appear below the headline, such as a note that the run was interrupted. */
   readonly problems?: readonly string[];
   /** The charts and tables, in order. */
   readonly sections: readonly Markup[];
-  /** The conditions that are specific to the mode. The page adds those that all modes share. */
+  /** The settings of the benchmark. The page adds the machine, the versions and the date. */
   readonly conditions: readonly Condition[];
-  /** True if `conditions` describes the compared stores, so that the page omits the cluster. */
-  readonly omitsCluster?: boolean;
   /** The shell-quoted words of the command that repeats the benchmark. */
   readonly command: readonly string[];
 }
@@ -40,7 +34,7 @@ export const REPORT_MARK = '<meta name="generator" content="ringlet bench">';
 
 /** Returns the HTML document of a report. */
 export function drawPage(page: Page): string {
-  const title = `Ringlet benchmark: ${page.plan.name}`;
+  const title = `Ringlet benchmark: ${page.name}`;
   return markup`<!doctype html>
 <html lang="en">
 <head>
@@ -58,9 +52,7 @@ ${new Markup(REPORT_MARK)}
 ${(page.problems ?? []).map((problem) => markup`<p class="problem">${problem}</p>\n`)}</header>
 <main>
 ${page.sections.map((section) => markup`${section}\n`)}<section>
-<h2>Setup</h2>
-<dl>
-${conditionsOf(page).map(([name, text]) => markup`<div><dt>${name}</dt><dd>${text}</dd></div>\n`)}</dl>
+${drawTerms('Setup', [...page.conditions, ...machineConditions()])}
 </section>
 <section>
 <h2>Command to reproduce</h2>
@@ -72,16 +64,40 @@ ${conditionsOf(page).map(([name, text]) => markup`<div><dt>${name}</dt><dd>${tex
 `.text;
 }
 
+/** Draws a title and a list of names with their texts. */
+export function drawTerms(title: string, terms: readonly Condition[]): Markup {
+  return markup`<h2>${title}</h2>
+<dl>
+${terms.map(([name, text]) => markup`<div><dt>${name}</dt><dd>${text}</dd></div>\n`)}</dl>`;
+}
+
+export interface Cell {
+  readonly text: string;
+  /** A note on the cell's text: the interquartile range, or the difference from the baseline. */
+  readonly remark: string;
+}
+
 /** A table whose first row and first column are headers. */
 export type ReportTable = readonly (readonly (Cell | string)[])[];
 
+/** Tables with their explanations, which appear both in the terminal and in the HTML report. */
+export interface TableSection {
+  readonly title: string;
+  readonly tables: readonly ReportTable[];
+  readonly notes?: readonly string[];
+}
+
 /** Draws a full-width section of tables, which appear side by side if they fit. */
-export function drawTables(title: string, tables: readonly ReportTable[]): Markup {
+export function drawTables(
+  title: string,
+  tables: readonly ReportTable[],
+  notes: readonly string[] = [],
+): Markup {
   return markup`<section class="wide">
 <h2>${title}</h2>
 <div class="tables">
 ${tables.map(drawTable)}</div>
-</section>`;
+${notes.map((note) => markup`<p>${note}</p>\n`)}</section>`;
 }
 
 function drawTable([head, ...rows]: ReportTable): Markup {
@@ -101,19 +117,9 @@ function drawCell(cell: Cell | string): Markup {
   return markup`${cell.text}${cell.remark === '' ? '' : markup` <small>${cell.remark}</small>`}`;
 }
 
-function conditionsOf({ plan, config, conditions, omitsCluster }: Page): Condition[] {
-  const zones = zonesText(config);
-  const cluster: Condition[] = [
-    ['Cluster', `${plural(config.nodes.length, 'node')} on ${plural(config.threads, 'thread')}`],
-    ...(zones === null ? [] : [['Zones', zones] as const]),
-    ['Durability', config.durability],
-  ];
+function machineConditions(): Condition[] {
   const cores = cpus();
   return [
-    ['Workload', describeWorkload(plan)],
-    ['Records', describeRecords(plan)],
-    ...conditions,
-    ...(omitsCluster === true ? [] : cluster),
     ['Machine', `${plural(cores.length, 'core')}, ${cores[0]?.model.trim() ?? 'unknown'}`],
     ['Software', `Ringlet ${packageVersion}, Node.js ${process.version}`],
     ['Date', new Date().toISOString().slice(0, 10)],

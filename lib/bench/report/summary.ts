@@ -1,51 +1,87 @@
 /** Prints the settings of a benchmark before it starts, and the results of its phases afterward. */
+import type { ClusterConfig } from '../../index.ts';
 import { summaryHead, summaryRow } from '../../terminal/latencies.ts';
+import { clusterLine } from '../../terminal/options.ts';
 import { formatCount, formatTable, type Output, plural } from '../../terminal/output.ts';
+import { zonesText } from '../../terminal/zones.ts';
+import { type BenchPlan, quorumsOf } from '../plan.ts';
+import { summariesOf } from '../results.ts';
+import type { PhaseReport } from '../run/measurement.ts';
+import type { Side } from '../targets/target.ts';
 import {
-  type BenchPlan,
+  describeCapacity,
   describeClients,
   describeLength,
   describeRecords,
+  describesSides,
   describeWorkload,
-} from '../plan.ts';
-import type { PhaseReport } from '../run/phase.ts';
-import { operationKinds } from '../workload/settings.ts';
+  operationLabel,
+  sharesOf,
+  variesCluster,
+} from './descriptions.ts';
+import type { Cell, TableSection } from './page.ts';
 
 /**
  * Prints the settings.
- * @param length The description of the run's length, or `null` if there is no run phase.
+ * @param config The configuration of the first side's cluster.
  */
 export function announce(
   plan: BenchPlan,
-  cluster: string,
+  config: ClusterConfig,
+  sides: readonly Side[],
   output: Output,
-  length: string | null = describeLength(plan),
-  clients: string = describeClients(plan),
 ): void {
   const origin = plan.source === null ? '' : ` (${plan.source})`;
+  const cluster = variesCluster(plan)
+    ? ['one per setting', zonesText(config) ?? [], `seed ${config.seed}`].flat().join(', ')
+    : clusterLine(config, sides.length > 1 ? null : quorumsOf(plan, config.replication));
   output.say(`workload  ${describeWorkload(plan, origin)}`);
   output.say(`records   ${describeRecords(plan)}`);
   output.say(`cluster   ${cluster}`);
-  if (length !== null) output.say(`run       ${length}`);
-  output.say(`clients   ${clients}`);
+  if (plan.nodeCapacity !== null) output.say(`capacity  ${describeCapacity(plan)}`);
+  if (!plan.isLoadOnly) output.say(`run       ${describeLength(plan)}`);
+  output.say(`clients   ${describeClients(plan)}`);
   output.say();
+  if (!describesSides(plan)) return;
+  for (const { label, durability, replicas, method } of sides) {
+    output.say(label);
+    output.say(`  durability  ${durability}`);
+    output.say(`  replicas    ${replicas}`);
+    if (method !== undefined) output.say(`  method      ${method}`);
+  }
+  output.say();
+}
+
+/** Prints each table, and then the notes, after an empty line. */
+export function printSection(
+  { tables, notes = [] }: Omit<TableSection, 'title'>,
+  output: Output,
+): void {
+  const textOf = (cell: Cell | string): string => {
+    if (typeof cell === 'string') return cell;
+    return cell.remark === '' ? cell.text : `${cell.text} (${cell.remark})`;
+  };
+  const blocks = tables.map((table) => formatTable(table.map((row) => row.map(textOf))));
+  for (const lines of [...blocks, notes]) if (lines.length > 0) output.say(`\n${lines.join('\n')}`);
+}
+
+/** Returns a row of throughput and latency for each type of operation that occurred. */
+export function operationRows(plan: BenchPlan, run: PhaseReport): string[][] {
+  return [...sharesOf(plan).keys()].flatMap((kind) =>
+    summariesOf(run, kind).map((summary) => summaryRow(operationLabel(plan, kind), summary)),
+  );
 }
 
 /** Prints the table of throughput and latency, and the errors of each phase that has run. */
 export function printPhases(
+  plan: BenchPlan,
   load: PhaseReport | null,
   run: PhaseReport | null,
   output: Output,
 ): void {
   const rows = [summaryHead('')];
   if (load !== null) rows.push(summaryRow('load', load));
-  if (run !== null) {
-    for (const kind of operationKinds) {
-      const summary = run.byOperation[kind];
-      if (summary !== undefined) rows.push(summaryRow(kind.toLowerCase(), summary));
-    }
-    rows.push(summaryRow('run total', run));
-  }
+  if (run !== null) rows.push(...operationRows(plan, run), summaryRow('run total', run));
   if (rows.length > 1) for (const line of formatTable(rows)) output.say(line);
   for (const phase of [load, run]) {
     if (phase === null) continue;

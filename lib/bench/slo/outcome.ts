@@ -1,7 +1,10 @@
 /** The outcome of an SLO search, and the texts that describe it in the terminal and the report. */
+
 import { addCounts } from '../../terminal/latencies.ts';
 import { formatCount, formatMs, plural } from '../../terminal/output.ts';
 import { WARM_SECONDS_MIN } from '../report/notices.ts';
+import { formatStaleShare } from '../report/observations.ts';
+import type { PhaseReport } from '../run/measurement.ts';
 import { describeSlo, type Objective } from './objective.ts';
 import { type SearchResult, STEPS_MAX } from './search.ts';
 import type { Step } from './step.ts';
@@ -9,6 +12,11 @@ import { type Failure, operationsNeeded, percentilesOf } from './step-recorder.t
 
 export interface Outcome extends SearchResult {
   readonly objectives: readonly Objective[];
+  readonly label: string;
+  /** The only rate that was checked, or `null` for a search. */
+  readonly targetPerSecond: number | null;
+  /** The closed loop that preceded a search. */
+  readonly peak: PhaseReport | null;
   readonly stepSeconds: number;
   readonly steps: readonly Step[];
   readonly isInterrupted: boolean;
@@ -18,37 +26,76 @@ const failureTexts: Readonly<Record<Failure, string>> = {
   latency: 'too slow',
   errors: 'errors',
   rate: 'fell behind',
+  stale: 'stale reads',
 };
 
 /** Returns the header for a table of {@link stepRow} rows. */
 export function stepHead(objectives: readonly Objective[]): string[] {
   const latencies = percentilesOf(objectives).map((percentile) => `p${percentile} ms`);
-  return ['step', 'target', 'ops/s', ...latencies, 'errors', 'result'];
+  return ['step', 'target', 'ops/s', ...latencies, 'errors', 'stale', 'result'];
+}
+
+export function verdictOf(step: Step): string {
+  const reasons = step.failures.map((failure) => failureTexts[failure]);
+  if (step.throttled) reasons.push('throttled');
+  return step.passed ? 'pass' : `fail: ${reasons.join(', ')}`;
 }
 
 export function stepRow(step: Step, index: number): string[] {
-  const reasons = step.failures.map((failure) => failureTexts[failure]);
-  if (step.throttled) reasons.push('throttled');
   return [
     String(index + 1),
     formatCount(step.targetPerSecond),
     formatCount(step.opsPerSecond),
     ...Object.values(step.latenciesMs).map(formatMs),
     formatCount(step.errors),
-    step.passed ? 'pass' : `fail: ${reasons.join(', ')}`,
+    formatStaleShare(step),
+    verdictOf(step),
   ];
 }
 
-export function headlineOf({ objectives, rate, isConfirmed }: Outcome): string {
+/** Returns the last step that passed at the resulting rate, or else the last one that failed. */
+export function decidingStepOf({ steps, rate, failedRate }: Outcome): Step | undefined {
+  return steps.findLast(
+    (step) => step.targetPerSecond === (rate ?? failedRate) && step.passed === (rate !== null),
+  );
+}
+
+/** Returns a table with the deciding step of each side. */
+export function overviewOf(outcomes: readonly Outcome[]): string[][] {
+  const rows = outcomes.flatMap((outcome) => {
+    const step = decidingStepOf(outcome);
+    return step === undefined ? [] : [stepRow(step, 0).with(0, outcome.label)];
+  });
+  return [stepHead(outcomes[0]!.objectives).with(0, 'side'), ...rows];
+}
+
+/** Returns the answer in one sentence. It says if a side meets the SLO only with stale reads. */
+export function headlineOf(outcomes: readonly Outcome[]): string {
+  const { objectives, targetPerSecond } = outcomes[0]!;
   const slo = describeSlo(objectives);
-  if (rate === null)
+  const isConfirmed = outcomes.every((outcome) => outcome.isConfirmed);
+  const doubt = isConfirmed ? '' : ' (unconfirmed)';
+  const met = outcomes.filter(({ rate }) => rate !== null).sort((a, b) => b.rate! - a.rate!);
+  const isStale = (outcome: Outcome) => (decidingStepOf(outcome)?.consistency?.staleReads ?? 0) > 0;
+  const staleOf = (outcome: Outcome) =>
+    isStale(outcome) ? ` (${formatStaleShare(decidingStepOf(outcome)!)} stale reads)` : '';
+  if (targetPerSecond !== null) {
+    const sides = new Intl.ListFormat('en').format(met.map((one) => one.label + staleOf(one)));
+    return `${slo} at ${formatCount(targetPerSecond)} ops/s is ${met.length === 0 ? 'not met' : `met by ${sides}`}${doubt}`;
+  }
+  const [best] = met;
+  if (best === undefined)
     return isConfirmed ? `No tested rate meets ${slo}` : `No rate has met ${slo} so far`;
-  return `Highest rate with ${slo}: ${formatCount(rate)} ops/s${isConfirmed ? '' : ' (unconfirmed)'}`;
+  const rateOf = (one: Outcome) =>
+    `${formatCount(one.rate!)} ops/s${outcomes.length > 1 ? ` with ${one.label}` : ''}`;
+  const fresh = met.find((one) => !isStale(one)) ?? best;
+  const alternative = fresh === best ? '' : `, or ${rateOf(fresh)} (no stale reads)`;
+  return `Highest rate with ${slo}: ${rateOf(best)}${staleOf(best)}${alternative}${doubt}`;
 }
 
 /** Returns the sentences that explain the result and warn about its limits. */
 export function notesOf(outcome: Outcome): string[] {
-  const { steps, failedRate, isConfirmed, isInterrupted } = outcome;
+  const { steps, failedRate, isConfirmed, isInterrupted, targetPerSecond, peak } = outcome;
   const notes: string[] = [];
   const failed = steps.findLast((step) => step.targetPerSecond === failedRate && !step.passed);
   if (isInterrupted) notes.push('The search was interrupted, so these results are partial.');
@@ -56,7 +103,17 @@ export function notesOf(outcome: Outcome): string[] {
     notes.push(
       `The search stopped after ${STEPS_MAX} steps without confirming a result. Use a longer --duration or a less busy machine.`,
     );
-  } else if (outcome.rate === null) notes.push(...explainNoRate(outcome, failed!));
+  } else if (outcome.rate === null && targetPerSecond === null)
+    notes.push(...explainNoRate(outcome, failed!));
+  const needed = operationsNeeded(outcome.objectives);
+  if (targetPerSecond !== null && targetPerSecond * outcome.stepSeconds < needed) {
+    notes.push(
+      `A step needs ${plural(needed, 'operation')} to measure this SLO reliably. Use a --duration of at least ${Math.ceil(needed / targetPerSecond)}s.`,
+    );
+  }
+  for (const [index, { timelineFailures = [] }] of steps.entries()) {
+    notes.push(...timelineFailures.map((text) => `Step ${index + 1}: ${text}`));
+  }
   if (failed?.throttled === true) {
     notes.push(
       `At ${formatCount(failed.targetPerSecond)} ops/s, the load was throttled by the limit of ${plural(failed.clients, 'operation')} in flight, so the cluster may sustain a higher rate. The limit is set by --clients, and is at most 65,536.`,
@@ -71,6 +128,8 @@ export function notesOf(outcome: Outcome): string[] {
   for (const [code, count] of Object.entries(errors)) {
     notes.push(`${plural(count, 'operation')} failed with ${code}.`);
   }
+  if (peak?.notFound)
+    notes.push(`${plural(peak.notFound, 'read')} found no record in the closed loop.`);
   return notes;
 }
 
@@ -81,6 +140,9 @@ function explainNoRate({ objectives, stepSeconds }: Outcome, lowest: Step): stri
   );
   const facts = [
     ...latencies,
+    ...(lowest.failures.includes('stale')
+      ? [`${formatStaleShare(lowest)} of the reads were stale`]
+      : []),
     ...(lowest.failures.includes('errors') ? [`${plural(lowest.errors, 'operation')} failed`] : []),
     ...(lowest.failures.includes('rate')
       ? [`the throughput was ${formatCount(lowest.opsPerSecond)} ops/s`]

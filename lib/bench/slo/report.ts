@@ -1,53 +1,51 @@
-/** Renders the HTML report of an SLO search, which plots latency against throughput. */
+/** Draws the tables of an SLO search, and a chart of latency against throughput. */
 
 import type { Point } from '../../charts/line-chart.ts';
 import type { Markup } from '../../charts/markup.ts';
-import type { ClusterConfig } from '../../index.ts';
 import { formatCount } from '../../terminal/output.ts';
-import type { BenchPlan } from '../plan.ts';
 import { drawLineChart } from '../report/line-chart.ts';
-import { type Condition, drawPage, drawTables } from '../report/page.ts';
+import { drawTables } from '../report/page.ts';
 import { describeSlo } from './objective.ts';
-import { headlineOf, type Outcome, stepHead, stepRow } from './outcome.ts';
+import { type Outcome, overviewOf, stepHead, stepRow } from './outcome.ts';
 import type { Step } from './step.ts';
 import { percentilesOf } from './step-recorder.ts';
 
-export interface SloReport {
-  readonly plan: BenchPlan;
-  readonly config: ClusterConfig;
-  readonly outcome: Outcome;
-  readonly notes: readonly string[];
-  readonly conditions: readonly Condition[];
-  readonly command: readonly string[];
+export function drawSearches(all: readonly Outcome[]): Markup[] {
+  const outcomes = all.filter(({ steps }) => steps.length > 0);
+  if (outcomes.length === 0) return [];
+  const isComparison = all.length > 1;
+  return [
+    ...(isComparison ? [drawTables('Results', [overviewOf(outcomes)])] : []),
+    ...(outcomes[0]!.targetPerSecond === null ? [drawCurves(outcomes, isComparison)] : []),
+    ...outcomes.map(({ label, objectives, steps }) =>
+      drawTables(isComparison ? `Steps: ${label}` : 'Steps', [
+        [stepHead(objectives), ...steps.map(stepRow)],
+      ]),
+    ),
+  ];
 }
 
-export function drawSloReport({ outcome, notes, ...page }: SloReport): string {
-  const { objectives, steps } = outcome;
-  const table = [stepHead(objectives), ...steps.map(stepRow)];
-  return drawPage({
-    ...page,
-    headline: headlineOf(outcome),
-    problems: notes,
-    sections: steps.length === 0 ? [] : [drawCurve(outcome), drawTables('Steps', [table])],
-  });
-}
-
-function drawCurve({ objectives, steps, rate }: Outcome): Markup {
-  const sorted = steps.toSorted((a, b) => a.targetPerSecond - b.targetPerSecond);
-  const names = percentilesOf(objectives).map((percentile) => `p${percentile}`);
+/** Draws a curve for each percentile. A comparison has only the SLO's percentiles, for each side. */
+function drawCurves(outcomes: readonly Outcome[], isComparison: boolean): Markup {
+  const { objectives } = outcomes[0]!;
+  const names = percentilesOf(objectives)
+    .filter((one) => !isComparison || objectives.some(({ percentile }) => percentile === one))
+    .map((percentile) => `p${percentile}`);
   const pointOf = (step: Step, name: string): Point => [
     step.targetPerSecond,
     step.latenciesMs[name]!,
   ];
-  const curves = names.map((name) => ({
-    name,
-    points: sorted.map((step) => pointOf(step, name)),
-    hasMarks: true,
-  }));
+  const curves = outcomes.flatMap(({ label, steps }) =>
+    names.map((name) => ({
+      name: isComparison ? `${label} ${name}` : name,
+      points: steps.map((step) => pointOf(step, name)).sort((a, b) => a[0] - b[0]),
+      hasMarks: true,
+    })),
+  );
   // A step can fail below the latency limit, because of errors or because it fell behind its rate.
   // The gaps keep these points from being joined by a line.
-  const failed = sorted
-    .filter(({ passed }) => !passed)
+  const failed = outcomes
+    .flatMap(({ steps }) => steps.filter(({ passed }) => !passed))
     .flatMap((step) => [pointOf(step, names.at(-1)!), null]);
   return drawLineChart({
     title: 'Latency against throughput',
@@ -57,7 +55,11 @@ function drawCurve({ objectives, steps, rate }: Outcome): Markup {
       failed.length === 0
         ? curves
         : [...curves, { name: 'failed step', points: failed, hasMarks: true }],
-    markers: rate === null ? [] : [{ x: rate, label: `Result: ${formatCount(rate)} ops/s` }],
+    markers: outcomes.flatMap(({ label, rate }) =>
+      rate === null
+        ? []
+        : [{ x: rate, label: `${isComparison ? label : 'Result'}: ${formatCount(rate)} ops/s` }],
+    ),
     thresholds: objectives.map((objective) => ({
       y: objective.limitMs,
       label: `SLO: ${describeSlo([objective])}`,

@@ -1,33 +1,27 @@
 /**
- * `ringlet bench --slo`: loads the records, warms up, estimates the peak rate with a closed loop,
- * and searches for the highest open-loop rate that meets the SLO.
+ * The SLO mode of the benchmark. For each side, it searches for the highest open-loop rate that meets
+ * the SLO, or checks the rate of `--target`. The sides take turns, one step at a time, so that changes
+ * in the machine's load affect all of them alike.
  */
-import { resolve } from 'node:path';
-import type { Cluster } from '../../index.ts';
-import { ExitStatus } from '../../terminal/exit.ts';
-import { clusterLine, clusterOptionsOf, replicationText } from '../../terminal/options.ts';
 import { formatCount, type Output, plural } from '../../terminal/output.ts';
-import { type Terminal, withCluster } from '../../terminal/with-cluster.ts';
-import { benchDefaults } from '../defaults.ts';
+import type { Metric } from '../baseline/metric.ts';
+import { printPhases, printSection } from '../report/summary.ts';
+import { jsonOfSides, type Results } from '../results.ts';
+import type { PhaseReport } from '../run/measurement.ts';
+import { failureOf, type Session } from '../run/session.ts';
+import { expectStoredRecords } from '../timeline/timeline.ts';
 import {
-  type BenchArguments,
-  type BenchPlan,
-  describeLength,
-  quorumsOf,
-  settingsOf,
-} from '../plan.ts';
-import { reproducingCommand } from '../report/command.ts';
-import { writeReportFile } from '../report/file.ts';
-import type { Condition } from '../report/page.ts';
-import { announce, printPhases } from '../report/summary.ts';
-import { type PhaseReport, runLoad, runWarmup } from '../run/phase.ts';
-import { storeOf } from '../targets/store.ts';
-import { CoreWorkload } from '../workload/core-workload.ts';
-import { describeSlo, type Objective } from './objective.ts';
-import { headlineOf, notesOf, type Outcome, stepHead, stepRow } from './outcome.ts';
-import { drawSloReport } from './report.ts';
-import { searchRate } from './search.ts';
-import { runPeak, runStep, type Step, type StepSetup, settle } from './step.ts';
+  decidingStepOf,
+  headlineOf,
+  notesOf,
+  type Outcome,
+  overviewOf,
+  stepHead,
+  stepRow,
+} from './outcome.ts';
+import { drawSearches } from './report.ts';
+import { checkRate, type SearchRange, searchRate } from './search.ts';
+import { runStep, type Step, settle } from './step.ts';
 import { operationsNeeded } from './step-recorder.ts';
 
 /** The first step's share of the peak rate. A low start adds light loads to the latency curve. */
@@ -39,129 +33,126 @@ const LOWEST_SHARE = 1 / 1000;
 /** The width of the numeric columns. It is fixed because each row is printed when its step ends. */
 const COLUMN_WIDTH = 9;
 
-export function runSlo(
-  plan: BenchPlan,
-  given: BenchArguments,
-  objectives: readonly Objective[],
-  terminal: Terminal,
-): Promise<ExitStatus> {
-  return withCluster(clusterOptionsOf(given), terminal, (cluster) =>
-    runOnCluster(timedPlanOf(plan, given), given, objectives, cluster, terminal),
-  );
-}
+export async function runSlo(sessions: readonly Session[], output: Output): Promise<Results> {
+  const about = (label: string, text: string) => (sessions.length > 1 ? `${label}: ${text}` : text);
+  const peaks: (PhaseReport | null)[] = [];
+  const estimates: string[] = [];
+  for (const session of sessions) {
+    const peak = await prepare(session, output);
+    peaks.push(peak);
+    if (peak === null) continue;
+    estimates.push(
+      about(
+        session.target.label,
+        `${formatCount(peak.opsPerSecond)} ops/s in a closed loop with ${plural(session.clients, 'client')}`,
+      ),
+    );
+    output.say(`estimate  ${estimates.at(-1)}`);
+  }
+  if (estimates.length > 0) output.say();
+  const outcomes = await searchInTurns(sessions, peaks, output);
 
-/** Returns the plan without the `operationcount` and `target` properties, which a search ignores. */
-function timedPlanOf(plan: BenchPlan, given: BenchArguments): BenchPlan {
-  const secondsMax = plan.workload.secondsMax ?? benchDefaults.durationSeconds;
+  if (outcomes.length > 1) printSection({ tables: [overviewOf(outcomes)] }, output);
+  const headline = headlineOf(outcomes);
+  output.say(`\n${headline}`);
   return {
-    ...plan,
-    workload: { ...plan.workload, operationCount: Number.POSITIVE_INFINITY, secondsMax },
-    warmupSeconds: given.warmup ?? benchDefaults.warmupSeconds,
-    targetPerSecond: null,
+    json: jsonOfSides(
+      sessions,
+      outcomes.map((outcome) => ({ slo: jsonOf(outcome), peak: outcome.peak })),
+    ),
+    page: {
+      headline,
+      sections: drawSearches(outcomes),
+      conditions: estimates.map((text) => ['Estimate', text]),
+    },
+    runs: outcomes.flatMap((outcome) => {
+      const step = decidingStepOf(outcome);
+      return step === undefined ? [] : [{ ...step, label: outcome.label }];
+    }),
+    metrics: outcomes.flatMap((outcome) =>
+      metricsOf(outcome, outcomes.length > 1 ? outcome.label : ''),
+    ),
+    notices: [],
+    problems: outcomes.flatMap((outcome) =>
+      notesOf(outcome).map((note) => about(outcome.label, note)),
+    ),
+    hasPassed:
+      outcomes.some(({ rate }) => rate !== null) &&
+      !outcomes.some(({ steps }) => steps.some(({ timelineFailures }) => timelineFailures?.length)),
   };
 }
 
-async function runOnCluster(
-  plan: BenchPlan,
-  given: BenchArguments,
-  objectives: readonly Objective[],
-  cluster: Cluster,
-  terminal: Terminal,
-): Promise<ExitStatus> {
-  const { config } = cluster;
-  const { output, signal } = terminal;
-  const store = storeOf(cluster, plan);
-  const source = new CoreWorkload(plan.workload, config.seed);
-  const clients = given.clients ?? null;
-  const setup = { objectives, seconds: plan.workload.secondsMax!, clients, source, store, signal };
-  const slo = describeSlo(objectives);
-  const length = `steps of ${describeLength(plan)}`;
-  const loop = `open loop${clients === null ? '' : `, at most ${plural(clients, 'operation')} in flight`}`;
-  const quorums = quorumsOf(plan, config.replication);
-  announce(plan, clusterLine(config, quorums), output, `${length}, to meet ${slo}`, loop);
-
-  const load = given.load ? await runLoad(plan, source, store, terminal) : null;
-  if (load !== null && (load.errors > 0 || signal.aborted)) printPhases(load, null, output);
-  const warmup = signal.aborted ? null : await runWarmup(plan, source, store, terminal);
-  const peak = signal.aborted ? null : await runPeak(setup, plan.clients);
-  const conditions: Condition[] = [
-    ['Run', length],
-    ['Clients', loop],
-    ['Replication', replicationText(quorums)],
-  ];
-  if (peak !== null) {
-    const text = `${formatCount(peak.opsPerSecond)} ops/s in a closed loop with ${plural(plan.clients, 'client')}`;
-    conditions.push(['Estimate', text]);
-    output.say(`estimate  ${text}\n`);
-  }
-  const outcome = await search(setup, peak, output);
-
-  const notes = notesOf(outcome);
-  if (peak !== null && peak.notFound > 0) {
-    notes.push(`${plural(peak.notFound, 'read')} found no record in the closed loop.`);
-  }
-  output.say(`\n${headlineOf(outcome)}`);
-  for (const note of notes) output.say(note);
-  const command = reproducingCommand({ ...plan, clients }, config, [
-    '--slo',
-    slo.replaceAll(' ', ''),
-  ]);
-  const { rate, failedRate, isConfirmed, isInterrupted, steps } = outcome;
-  output.result({
-    slo: {
-      objectives,
-      maxOpsPerSecond: rate,
-      failedOpsPerSecond: failedRate,
-      confirmed: isConfirmed,
-      interrupted: isInterrupted,
-      notes,
-      steps,
-    },
-    ...{ load, warmup, peak },
-    workload: plan.name,
-    settings: settingsOf(plan, config),
-    command: command.join(' '),
-  });
-  if (given.out !== undefined) {
-    writeReportFile(
-      given.out,
-      drawSloReport({ plan, config, outcome, notes, conditions, command }),
-    );
-    output.say(`report  ${resolve(given.out)}`);
-  }
-  const hasFailed = rate === null || (load?.errors ?? 0) > 0;
-  return hasFailed ? ExitStatus.Failed : ExitStatus.Ok;
+/** Loads and warms up a side. For a search, it also estimates the peak rate with a closed loop. */
+async function prepare(session: Session, output: Output): Promise<PhaseReport | null> {
+  const { plan, signal } = session;
+  if (plan.events !== null) await expectStoredRecords(session);
+  await session.prepare();
+  if (signal.aborted || failureOf([session]) !== null)
+    printPhases(plan, session.load, null, output);
+  await session.warmUp();
+  if (signal.aborted || plan.targetPerSecond !== null) return null;
+  const peak = await session.measure({ label: 'peak' });
+  await settle(session);
+  return peak.report();
 }
 
-/** Runs the steps of the search, and prints a row for each one. */
-async function search(
-  setup: StepSetup,
-  peak: PhaseReport | null,
+/** Runs the steps of all sides, and prints a row for each step. */
+function searchInTurns(
+  sessions: readonly Session[],
+  peaks: readonly (PhaseReport | null)[],
   output: Output,
-): Promise<Outcome> {
-  const { objectives, seconds, signal } = setup;
-  const peakRate = peak?.opsPerSecond ?? 0;
+): Promise<Outcome[]> {
+  const { plan, signal } = sessions[0]!;
+  const { targetPerSecond } = plan;
+  const [objectives, stepSeconds] = [plan.objectives!, plan.workload.secondsMax!];
+  const head = stepHead(objectives);
+  const labelWidth = Math.max(...sessions.map(({ target }) => target.label.length)) + 2;
+  const printRow = (label: string, cells: readonly string[]): void =>
+    output.say(`${sessions.length > 1 ? label.padEnd(labelWidth) : ''}${formatRow(cells, head)}`);
+  if (!signal.aborted) printRow('', head);
+  let turn: Promise<Step | null> = Promise.resolve(null);
+  const search = async (session: Session, peak: PhaseReport | null): Promise<Outcome> => {
+    const { label } = session.target;
+    const steps: Step[] = [];
+    const tryRate = async (rate: number): Promise<boolean | null> => {
+      turn = turn.then(async () => {
+        const step = await runStep(session, rate);
+        if (step === null) return null;
+        printRow(label, stepRow(step, steps.length));
+        steps.push(step);
+        if (!step.passed) await settle(session);
+        return step;
+      });
+      return (await turn)?.passed ?? null;
+    };
+    const result = await (targetPerSecond === null
+      ? searchRate(rangeOf(session, peak?.opsPerSecond ?? 0, output), tryRate)
+      : checkRate(targetPerSecond, tryRate));
+    return {
+      ...result,
+      label,
+      objectives,
+      targetPerSecond,
+      stepSeconds,
+      peak,
+      steps,
+      isInterrupted: signal.aborted,
+    };
+  };
+  return Promise.all(sessions.map((session, index) => search(session, peaks[index]!)));
+}
+
+function rangeOf({ plan, signal }: Session, peakRate: number, output: Output): SearchRange {
+  const seconds = plan.workload.secondsMax!;
   const rateMin = Math.ceil(
-    Math.max(operationsNeeded(objectives) / seconds, peakRate * LOWEST_SHARE),
+    Math.max(operationsNeeded(plan.objectives!) / seconds, peakRate * LOWEST_SHARE),
   );
   if (rateMin > peakRate && !signal.aborted) {
     output.remark(
       `With steps of ${seconds} s, this SLO can only be measured at ${formatCount(rateMin)} ops/s or more, which is above the estimated peak rate. Raise --duration to try lower rates.`,
     );
   }
-  const head = stepHead(objectives);
-  const steps: Step[] = [];
-  if (!signal.aborted) output.say(formatRow(head, head));
-  const result = await searchRate({ firstRate: peakRate * FIRST_SHARE, rateMin }, async (rate) => {
-    // The closed loop before the first step also leaves a backlog.
-    if (steps.at(-1)?.passed !== true) await settle(setup);
-    const step = await runStep(setup, rate);
-    if (step === null) return null;
-    output.say(formatRow(stepRow(step, steps.length), head));
-    steps.push(step);
-    return step.passed;
-  });
-  return { ...result, objectives, stepSeconds: seconds, steps, isInterrupted: signal.aborted };
+  return { firstRate: peakRate * FIRST_SHARE, rateMin };
 }
 
 /** Aligns the numbers of a row with the header. The last cell is text, and is not padded. */
@@ -170,4 +161,35 @@ function formatRow(cells: readonly string[], head: readonly string[]): string {
     Math.max(head[column]!.length, column === 0 ? 0 : COLUMN_WIDTH);
   const numbers = cells.slice(0, -1).map((cell, column) => cell.padStart(widthOf(column)));
   return `${numbers.join(' ')}  ${cells.at(-1)}`;
+}
+
+function jsonOf(outcome: Outcome): object {
+  const { objectives, rate, failedRate, isConfirmed, isInterrupted, steps } = outcome;
+  return {
+    objectives,
+    met: rate !== null,
+    maxOpsPerSecond: rate,
+    failedOpsPerSecond: failedRate,
+    confirmed: isConfirmed,
+    interrupted: isInterrupted,
+    notes: notesOf(outcome),
+    steps,
+  };
+}
+
+/** Returns the highest rate of a search, or the latencies at a fixed rate. */
+function metricsOf(outcome: Outcome, side: string): Metric[] {
+  const { rate, failedRate, targetPerSecond, steps } = outcome;
+  const step = decidingStepOf(outcome);
+  if (step === undefined) return [];
+  const common = { side, operation: null, operations: step.operations };
+  if (targetPerSecond === null) {
+    return rate === null
+      ? []
+      : [{ ...common, name: 'maxOpsPerSecond', value: rate, samples: [rate, failedRate ?? rate] }];
+  }
+  return (['p50', 'p99'] as const).map((name) => {
+    const samples = steps.map(({ latenciesMs }) => latenciesMs[name]!);
+    return { ...common, name, value: step.latenciesMs[name]!, samples };
+  });
 }

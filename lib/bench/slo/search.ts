@@ -59,6 +59,22 @@ export async function searchRate(
   return { rate: low?.rate ?? null, failedRate: high?.rate ?? null, isConfirmed: rate === null };
 }
 
+/** Checks a single rate. As in a search, the outcome needs two steps that agree. */
+export async function checkRate(
+  rate: number,
+  runStep: (rate: number) => Promise<boolean | null>,
+): Promise<SearchResult> {
+  const tally: Tally = { rate, passed: 0, failed: 0 };
+  const isConfirmed = () => Math.max(tally.passed, tally.failed) >= CONFIRMATIONS;
+  while (!isConfirmed()) {
+    const hasPassed = await runStep(rate);
+    if (hasPassed === null) break;
+    tally[hasPassed ? 'passed' : 'failed'] += 1;
+  }
+  const { low, high } = boundsOf([tally]);
+  return { rate: low?.rate ?? null, failedRate: high?.rate ?? null, isConfirmed: isConfirmed() };
+}
+
 function tallyOf(tallies: Tally[], rate: number): Tally {
   const found = tallies.find((tally) => tally.rate === rate);
   if (found !== undefined) return found;

@@ -8,7 +8,7 @@ import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
 import { round } from '../../terminal/output.ts';
 import type { Objective } from './objective.ts';
 
-/** The highest share of operations that may fail, even if the SLO allows more violations. */
+/** The default for the share of operations that may fail, even if the SLO allows more violations. */
 const ERROR_SHARE_MAX = 0.001;
 
 /** The share of the target rate that a step must achieve. */
@@ -21,8 +21,8 @@ const OPERATIONS_MIN = 100;
 /** The histogram accepts only integers, so latencies are recorded in microseconds. */
 const UNITS_PER_MS = 1000;
 
-/** Why a step failed: slow operations, failed operations, or a rate below the target. */
-export type Failure = 'latency' | 'errors' | 'rate';
+/** Why a step failed: slow operations, failed operations, a rate below the target, or stale reads. */
+export type Failure = 'latency' | 'errors' | 'rate' | 'stale';
 
 export interface Verdict {
   /** The rate of successful operations. */
@@ -90,8 +90,11 @@ export class StepRecorder {
     }
   }
 
-  /** @param notStarted The number of operations that were due but had not started at the end. */
-  verdict(notStarted: number): Verdict {
+  /**
+   * @param notStarted The number of operations that were due but had not started at the end.
+   * @param isStale True if the step had more stale reads than allowed.
+   */
+  verdict(notStarted: number, errorShareMax: number | null = null, isStale = false): Verdict {
     const { histogram, errorCount } = this;
     const total = histogram.count + notStarted;
     // If fast and slow operations are mixed, as with cached reads and writes across zones, responses
@@ -106,8 +109,13 @@ export class StepRecorder {
       else if (slow + errorCount > allowed) failures.add('errors');
       else if (slow + errorCount + notStarted > allowed) failures.add('rate');
     }
-    if (errorCount > total * ERROR_SHARE_MAX) failures.add('errors');
-    if (opsPerSecond < this.rate * RATE_SHARE_MIN) failures.add('rate');
+    if (errorCount > total * (errorShareMax ?? ERROR_SHARE_MAX)) failures.add('errors');
+    if (isStale) failures.add('stale');
+    if (
+      opsPerSecond <
+      this.rate * (RATE_SHARE_MIN - Math.min(errorShareMax ?? 0, errorCount / total))
+    )
+      failures.add('rate');
     const latencies = percentilesOf(this.objectives).map((percentile) => [
       `p${percentile}`,
       histogram.count === 0 ? 0 : histogram.percentile(percentile) / UNITS_PER_MS,

@@ -4,7 +4,7 @@
  * Invariant: a password appears only in a Redis target's `address`, never in a label or a message.
  */
 import { InputError } from '../../terminal/exit.ts';
-import type { BenchPlan } from '../plan.ts';
+import type { WorkloadSettings } from '../workload/settings.ts';
 import type { RedisAddress } from './redis-connection.ts';
 import { parseRedisUrl } from './redis-url.ts';
 
@@ -20,7 +20,7 @@ export type TargetAddress = {
 /** @throws {InputError} if a target is invalid, is given twice or cannot run the workload */
 export function parseTargets(
   texts: readonly string[],
-  { workload }: Pick<BenchPlan, 'workload'>,
+  { workload }: { readonly workload: WorkloadSettings },
 ): TargetAddress[] {
   const targets = texts.map((text) => parseTarget(text.trim()));
   for (const [index, { kind, label }] of targets.entries()) {

@@ -1,7 +1,8 @@
 /**
- * The Ringlet targets of a comparison. Settings that differ only in N, R and W are buckets of one
- * cluster. Every other setting has a cluster of its own, and all clusters stay open for the whole run.
+ * The Ringlet targets of a benchmark. Where possible, settings that differ only in N, R and W are
+ * buckets of one cluster. Other settings have their own clusters, which stay open for the whole run.
  */
+
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { quote } from '../../core/errors.ts';
@@ -11,12 +12,15 @@ import { clusterOptionsOf, replicationText } from '../../terminal/options.ts';
 import { plural } from '../../terminal/output.ts';
 import { type Terminal, withCluster } from '../../terminal/with-cluster.ts';
 import { zonesText } from '../../terminal/zones.ts';
+import type { BenchArguments } from '../arguments.ts';
 import {
   type ComparedSetting,
   clusterPartsOf,
   settingText,
 } from '../comparison/compared-settings.ts';
-import { type BenchArguments, type BenchPlan, quorumsOf } from '../plan.ts';
+import { type BenchPlan, quorumsOf } from '../plan.ts';
+import { uncachedOptions } from '../probes/read-cache.ts';
+import { describeNodes } from '../report/descriptions.ts';
 import { storeOf } from './store.ts';
 import type { Target } from './target.ts';
 
@@ -45,24 +49,28 @@ export function ringletTarget(
     label,
     durability: durabilityTexts[durability],
     replicas: n === 1 ? '1' : `${n}; a write waits for ${w}`,
-    method: `a ${plan.api} with ${replicationText(quorums)}; ${plural(nodes.length, 'node')} on ${plural(threads, 'thread')}${zones === null ? '' : `, ${zones}`}`,
+    method: `${plan.module === null ? `a ${plan.api} with ` : ''}${replicationText(quorums)}; ${describeNodes(cluster.config)}${zones === null ? '' : `, ${zones}`}`,
     isInProcess: true,
     replication: quorums,
     cluster: { nodes: nodes.length, threads, durability },
     store: storeOf(cluster, plan, collectionName(plan, setting), replication),
+    ringlet: cluster,
     close: async () => {},
   };
 }
 
-function collectionName({ workload }: BenchPlan, { replication }: ComparedSetting): string {
-  if (replication === undefined) return workload.table;
+function collectionName({ workload, events }: BenchPlan, { replication }: ComparedSetting): string {
+  if (replication === undefined || events !== null) return workload.table;
   return `${workload.table} ${settingText({ replication })}`;
 }
 
-/** Returns the part of a setting that applies to its cluster. A map takes its N from the cluster. */
+/**
+ * Returns the part of a setting that applies to its cluster. Maps and modules take their quorums from
+ * the cluster, and a timeline changes its cluster, so their sides cannot share one.
+ */
 function clusterSettingOf(setting: ComparedSetting, plan: BenchPlan): ComparedSetting {
   const { replication: _, ...rest } = setting;
-  return plan.api === 'map' ? setting : rest;
+  return plan.api === 'map' || plan.module !== null || plan.events !== null ? setting : rest;
 }
 
 /** @throws {InputError} if the settings of `--compare` contradict the other options */
@@ -94,13 +102,12 @@ export function checkSettings(plan: BenchPlan, given: BenchArguments): void {
 /**
  * Opens the clusters for the settings of `--compare`, or the one cluster that the options describe,
  * runs `work` with one target for each setting, and closes the clusters.
- * @param work Also receives the cluster of the first setting.
  */
 export function withRingletTargets<T>(
   plan: BenchPlan,
   given: BenchArguments,
   terminal: Terminal,
-  work: (targets: readonly Target[], first: Cluster) => Promise<T>,
+  work: (targets: readonly Target[]) => Promise<T>,
 ): Promise<T> {
   const settings = given.compare ?? [{}];
   const clusters = new Map<string, Cluster>();
@@ -108,7 +115,7 @@ export function withRingletTargets<T>(
   const openRest = async (): Promise<T> => {
     const [first] = clusters.values();
     const setting = settings[targets.length];
-    if (setting === undefined) return work(targets, first!);
+    if (setting === undefined) return work(targets);
     const own = clusterSettingOf(setting, plan);
     const key = settingText(own);
     const cluster = clusters.get(key);
@@ -122,16 +129,29 @@ export function withRingletTargets<T>(
       ...(first !== undefined && { seed: first.config.seed }),
       ...(given.data !== undefined && { data: dataDirOf(given.data, key) }),
     });
-    return withCluster(options, terminal, (opened) => {
-      clusters.set(key, opened);
-      return openRest();
-    });
+    if (!given.load) checkStoredCluster(dataDirOf(given.data!, key));
+    return withCluster(
+      { ...options, ...(!plan.hasCache && uncachedOptions) },
+      terminal,
+      (opened) => {
+        clusters.set(key, opened);
+        return openRest();
+      },
+    );
   };
   const dataDirOf = (data: string, key: string) => {
     const isShared = settings.every((one) => settingText(clusterSettingOf(one, plan)) === '');
     return isShared ? data : resolve(data, key.replace(/\W/g, '-') || 'default');
   };
   return openRest();
+}
+
+/** Keeps `--no-load` from creating an empty cluster in a mistyped directory. */
+function checkStoredCluster(dataDir: string): void {
+  if (existsSync(join(dataDir, 'cluster.json'))) return;
+  throw new InputError(
+    `--no-load needs the data of an earlier run, but ${quote(dataDir)} has no cluster. Check --data, or run the benchmark once without --no-load.`,
+  );
 }
 
 async function targetOf(
@@ -152,10 +172,16 @@ async function targetOf(
     ...(replication === undefined ? [] : [replicationText(replication)]),
     ...clusterPartsOf(setting),
   ].join(' ');
-  const target = ringletTarget(cluster, plan, label, setting);
-  if (!given.load && (await target.store.scan('user', 1)) === 0) {
+  const target = ringletTarget(
+    cluster,
+    plan,
+    label || replicationText(quorumsOf(plan, cluster.config.replication)),
+    setting,
+  );
+  const needsRecords = plan.module === null && plan.workload.proportions.INSERT < 1;
+  if (!given.load && needsRecords && (await target.store.scan('\0', 1)) === 0) {
     throw new InputError(
-      `--no-load needs records in the ${plan.api} ${quote(collectionName(plan, setting))}, but it is empty. Run the same comparison once without --no-load.`,
+      `--no-load needs records in the ${plan.api} ${quote(collectionName(plan, setting))}, but it is empty. Run the same benchmark once without --no-load.`,
     );
   }
   return { ...target, isLoaded: !given.load };

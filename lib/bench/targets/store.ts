@@ -16,6 +16,8 @@ import type { WorkloadStore } from '../workload/store.ts';
  */
 export interface BenchStore {
   read(key: string): Promise<Uint8Array | undefined>;
+  /** Reads all values of a record. Only a store that can keep siblings has this method. */
+  readSiblings?(key: string): Promise<readonly Uint8Array[]>;
   insert(key: string, value: Uint8Array): Promise<unknown>;
   update(key: string, value: Uint8Array): Promise<unknown>;
   /** Resolves to false if the record did not exist. */
@@ -58,6 +60,7 @@ export function bucketStore(bucket: RecordBucket, isVersioned = false): BenchSto
   return {
     // Reading `value` would throw if the record has siblings, because the bucket has no resolver.
     read: async (key) => (await bucket.get(key)).siblings[0],
+    readSiblings: async (key) => (await bucket.get(key)).siblings,
     insert: put,
     update: isVersioned ? readModifyWrite : put,
     readModifyWrite,

@@ -1,5 +1,5 @@
 /** One side of a benchmark comparison: a Ringlet setting, or another store. */
-import type { Durability, Replication } from '../../index.ts';
+import type { Cluster, Durability, Replication } from '../../index.ts';
 import type { BenchStore } from './store.ts';
 
 /** The description of one side of a comparison, as it appears in the results. */
@@ -26,6 +26,8 @@ export interface Side {
 
 export interface Target extends Side {
   readonly store: BenchStore;
+  /** The open cluster of a Ringlet side. */
+  readonly ringlet?: Cluster;
   /** True if the store already has the records, so that the load phase is skipped. */
   readonly isLoaded?: boolean;
   /**
@@ -38,4 +40,18 @@ export interface Target extends Side {
    * @throws an error that says what is left, if the records cannot be removed
    */
   close(): Promise<void>;
+}
+
+/** Copies only the descriptive members, because a side may be a target with a store. */
+export function sideOf(side: Side): Side {
+  const { label, durability, replicas, method, isInProcess, replication, cluster } = side;
+  return {
+    label,
+    durability,
+    replicas,
+    ...(method !== undefined && { method }),
+    isInProcess,
+    ...(replication !== undefined && { replication }),
+    ...(cluster !== undefined && { cluster }),
+  };
 }

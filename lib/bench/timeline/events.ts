@@ -114,3 +114,12 @@ function checkName(name: string): void {
 export function eventError(origin: string, cause: unknown): InputError {
   return new InputError(`${origin}: ${messageOf(cause)}`, { cause });
 }
+
+/** @throws {InputError} if an event is not before the end of the run */
+export function checkTimes(events: readonly TimelineEvent[], durationSeconds: number): void {
+  const late = events.find(({ atSeconds }) => atSeconds >= durationSeconds);
+  if (late === undefined) return;
+  throw new InputError(
+    `${late.origin}: The event is at ${late.atSeconds} s, but the run ends at ${durationSeconds} s. Move the event, or set a longer --duration.`,
+  );
+}

@@ -1,6 +1,8 @@
 /** The results of a timeline, and the texts that the terminal and the HTML report share. */
+
 import { formatCount, formatMs, plural } from '../../terminal/output.ts';
 import type { LossReport } from '../consistency/write-tracker.ts';
+import type { Rebalancing, TimelinePhase } from './phases.ts';
 import { delayOf, type EventReport } from './player.ts';
 import type { Convergence } from './recovery.ts';
 import type { SeriesPoint } from './series.ts';
@@ -11,6 +13,8 @@ export interface TimelineResults {
   readonly durationSeconds: number;
   readonly series: readonly SeriesPoint[];
   readonly events: readonly EventReport[];
+  readonly phases: readonly TimelinePhase[];
+  readonly rebalancing: readonly Rebalancing[];
   /** The commands that removed the remaining faults after the run. */
   readonly recovery: readonly string[];
   /** The convergence of the replicas, or `null` if it was not measured. */
@@ -66,10 +70,25 @@ export function problemsOf({ events, error }: TimelineResults, isInterrupted: bo
 export function outcomesOf(results: TimelineResults): [name: string, text: string][] {
   const { recovery, convergence, loss } = results;
   return [
+    ...results.rebalancing.map((one): [string, string] => [
+      'Rebalancing',
+      describeRebalancing(one, results),
+    ]),
     ['Recovery', recovery.length > 0 ? `ran ${recovery.join('; ')}` : 'no commands were run'],
     ['Convergence', convergence === null ? 'not measured' : describeConvergence(convergence)],
     ['Lost writes', loss === null ? 'not checked' : describeLoss(loss)],
   ];
+}
+
+function describeRebalancing(
+  rebalancing: Rebalancing,
+  { durationSeconds }: TimelineResults,
+): string {
+  const { startedSeconds, finishedSeconds, bytesMoved } = rebalancing;
+  const megabytes = (bytesMoved / 1e6).toLocaleString('en-US', { maximumSignificantDigits: 3 });
+  const start = `started at ${startedSeconds} s, moved ${megabytes} MB`;
+  if (finishedSeconds === null) return `${start}, and did not end`;
+  return `${start}, and ended at ${finishedSeconds} s${finishedSeconds > durationSeconds ? ', after the load had stopped' : ''}`;
 }
 
 function describeConvergence(convergence: Convergence): string {
@@ -82,6 +101,8 @@ function describeConvergence(convergence: Convergence): string {
 function describeLoss(loss: LossReport): string {
   const { acknowledgedWrites, checkedRecords, lostWrites, missingRecords, lostKeys } = loss;
   const records = plural(checkedRecords, 'record');
+  if (lostWrites === 0 && !loss.isComplete)
+    return `none in the latest ${records}; the others were not checked`;
   if (lostWrites === 0) {
     return `none (${plural(acknowledgedWrites, 'acknowledged write')} to ${records})`;
   }
@@ -90,10 +111,24 @@ function describeLoss(loss: LossReport): string {
 }
 
 /** Returns true if every event succeeded, the replicas converged, and no write was lost. */
-export function hasPassed({ events, convergence, loss }: TimelineResults): boolean {
+export function hasPassed({ events, convergence, loss, error }: TimelineResults): boolean {
   return (
-    events.every(({ startedSeconds, error }) => startedSeconds !== null && error === null) &&
+    events.every((event) => event.startedSeconds !== null && event.error === null) &&
     convergence?.isConverged === true &&
-    loss?.lostWrites === 0
+    error === null &&
+    (loss === null || loss.lostWrites === 0)
   );
+}
+
+/** Returns the sentences that say why a timeline has not passed. There are none if it has. */
+export function failuresOf(results: TimelineResults): string[] {
+  if (hasPassed(results)) return [];
+  const { convergence, loss } = results;
+  return [
+    ...problemsOf(results, false),
+    ...(convergence?.isConverged === false
+      ? [`Convergence was ${describeConvergence(convergence)}.`]
+      : []),
+    ...(loss?.lostWrites ? [`${describeLoss(loss)}.`] : []),
+  ];
 }

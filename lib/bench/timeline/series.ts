@@ -28,6 +28,7 @@ export interface SeriesPoint {
   readonly seconds: number;
   readonly operations: number;
   readonly errors: number;
+  readonly staleReads: number;
   /** The rate of successful operations. */
   readonly opsPerSecond: number;
   readonly p50: number | null;
@@ -43,6 +44,7 @@ export class Series {
   private readonly pointCountMax: number;
   private readonly histogram = createHistogram();
   private errors = 0;
+  private staleReads = 0;
   /** The start of the current second. */
   private second = 0;
   /** The length of a complete point. It doubles whenever there are too many points. */
@@ -59,10 +61,11 @@ export class Series {
     this.pointCountMax = pointCountMax;
   }
 
-  record(nowSeconds: number, latencyMs: number, hasFailed: boolean): void {
+  record(nowSeconds: number, latencyMs: number, hasFailed: boolean, isStale = false): void {
     this.advance(nowSeconds);
     this.histogram.record(Math.max(1, Math.round(latencyMs * UNITS_PER_MS)));
     if (hasFailed) this.errors += 1;
+    if (isStale) this.staleReads += 1;
   }
 
   /**
@@ -88,6 +91,7 @@ export class Series {
       operations === 0 ? null : histogram.percentile(percent) / UNITS_PER_MS;
     const point: SeriesPoint = {
       ...ratesOf(this.second, seconds, operations, errors),
+      staleReads: this.staleReads,
       p50: percentile(50),
       p99: percentile(99),
       p999: percentile(99.9),
@@ -95,6 +99,7 @@ export class Series {
     };
     histogram.reset();
     this.errors = 0;
+    this.staleReads = 0;
     this.second += 1;
     this.append(point);
     if (this.points.length > this.pointCountMax) {
@@ -121,6 +126,7 @@ function merge(a: SeriesPoint, b: SeriesPoint): SeriesPoint {
   const seconds = round(a.seconds + b.seconds, 3);
   return {
     ...ratesOf(a.atSeconds, seconds, a.operations + b.operations, a.errors + b.errors),
+    staleReads: a.staleReads + b.staleReads,
     p50: higher(a.p50, b.p50),
     p99: higher(a.p99, b.p99),
     p999: higher(a.p999, b.p999),

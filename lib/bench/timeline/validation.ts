@@ -4,7 +4,9 @@ import { resolveCommand } from '../../../workers/internal.ts';
 import type { ActorAddress } from '../../core/base/address.ts';
 import { checkDiskDelay } from '../../core/config/disk-delay.ts';
 import type { Durability } from '../../core/config/durability.ts';
+import type { Cluster } from '../../index.ts';
 import { MAP_QUORUM_PROBLEM } from '../../repl/client-commands.ts';
+import { replTargetOf } from '../../repl/cluster-target.ts';
 import type { ReplTarget } from '../../repl/command.ts';
 import { placedNodesOf, type Topology } from '../../repl/node-selection.ts';
 import { parseDiskDelay } from '../../repl/parse.ts';
@@ -12,16 +14,31 @@ import { createRepl, type Repl } from '../../repl/repl.ts';
 import { parseSettings } from '../../repl/settings.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { checkLocalPath } from '../../terminal/local-paths.ts';
+import type { BenchPlan } from '../plan.ts';
 import { actionOf, ClusterState, isRingChange, newIdsOf, selectedIdsOf } from './cluster-state.ts';
 import { eventError, type TimelineEvent } from './events.ts';
 
-/** @throws {InputError} if an event is not before the end of the run */
-export function checkTimes(events: readonly TimelineEvent[], durationSeconds: number): void {
-  const late = events.find(({ atSeconds }) => atSeconds >= durationSeconds);
-  if (late === undefined) return;
-  throw new InputError(
-    `${late.origin}: The event is at ${late.atSeconds} s, but the run ends at ${durationSeconds} s. Move the event, or set a longer --duration.`,
-  );
+/** @throws {InputError} if the plan's timeline cannot run on the cluster, or with the other options */
+export async function checkTimeline(plan: BenchPlan, cluster: Cluster): Promise<void> {
+  const isSearch = plan.objectives !== null && plan.targetPerSecond === null;
+  for (const event of plan.events!) {
+    const { name, origin } = event;
+    if (isSearch && (isRingChange(event) || name === 'backup')) {
+      throw new InputError(
+        `${origin}: An SLO search repeats the timeline in every step, but \`${name}\` can run only once. Add --target to check the SLO at one rate.`,
+      );
+    }
+    if (name === 'backup' && plan.compared.length > 1) {
+      throw new InputError(
+        `${origin}: All sides would write their backup to the same directory. Remove the event or --compare.`,
+      );
+    }
+    if (name === 'quorum' && plan.module !== null) {
+      throw new InputError(`${origin}: A workload module sets its own quorums. Remove the event.`);
+    }
+  }
+  const target = replTargetOf(cluster, { kind: plan.api, name: plan.workload.table });
+  await checkEvents(plan.events!, target, cluster.config.durability);
 }
 
 /** @throws {InputError} if an event names an unknown node, has invalid settings, or cannot succeed */

@@ -7,9 +7,9 @@
 import { exitStatuses } from '../../terminal/help-format.ts';
 
 export const benchHelp = {
-  summary: 'Measure throughput and latency with a YCSB workload',
+  summary: 'Measure throughput and latency with YCSB or your own workload',
   description:
-    'Benchmark a local cluster with a workload of the Yahoo! Cloud Serving Benchmark (YCSB). The command loads the records, warms up, and measures for a fixed time. It prints the throughput (ops/s), latency percentiles and errors of each operation type, and the CPU time per operation.',
+    'Benchmark a local cluster with a workload of the Yahoo! Cloud Serving Benchmark (YCSB), or with your own. The command loads the records, warms up, and measures for a fixed time. It prints the throughput (ops/s), latency percentiles and errors of each operation type, the CPU time per operation, and the shares of cached and of stale reads.',
   details: `
 Built-in workloads for -P:
   workloada  50% reads, 50% updates
@@ -29,10 +29,14 @@ A flag takes precedence over a property: --records replaces recordcount, and
 --duration replaces both operationcount and maxexecutiontime. The built-in
 workloads set none of these properties. Ctrl-C prints the results so far.
 
+--compare, --slo, --target, --at, --node-capacity and --workload can be combined
+with each other. --against works with --compare, --slo and --target.
+
 With --slo, the benchmark runs about ten open-loop steps at different rates, and
 --duration is the length of each step. A step passes if it meets the objective,
-keeps up with its rate, and at most 0.1% of its operations fail. The operations
-in flight are limited to --clients only if that flag is given.
+keeps up with its rate, and stays within --max-stale and --max-errors (0.1% by
+default). The operations in flight are limited to --clients only if that flag
+is given.
 
 --at and --timeline inject faults at times that count from the end of the
 warm-up. An event is one of these commands of "ringlet start":
@@ -66,10 +70,12 @@ Examples:
   ringlet bench --slo "p99.9<300ms" --out report.html
   ringlet bench --at "5s kill b" --at "15s restart b" --out report.html
   ringlet bench -P workloada --against sqlite --against redis://localhost
-  ringlet bench -P workloadb --compare "3,1,1 3,2,2" --out report.html
+  ringlet bench --slo "p99<50ms" --target 2000 --compare "3,1,1 3,2,2"
+  ringlet bench --node-capacity 500 --compare "nodes=3 nodes=6 nodes=12"
+  ringlet bench --workload shop.mts --baseline baseline.json --max-errors 0.1%
 
 ${exitStatuses({
   0: 'the benchmark finished',
-  1: 'a record failed to load, every operation of a run or of a compared\nside failed, a target of --against stopped, filled up or could not be\ncleaned up, no rate meets the SLO, or a timeline had a lost write, a\nfailed event or replicas that did not converge',
+  1: 'a record failed to load, every operation of a run or of a compared\nside failed, a target of --against stopped, filled up or could not be\ncleaned up, no side meets the SLO, a timeline had a lost write, a\nfailed event or replicas that did not converge, or the check of\n--baseline, --max-errors, --max-stale or a workload module failed',
 })}`,
 };

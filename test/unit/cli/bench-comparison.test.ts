@@ -1,7 +1,12 @@
 /** The comparison driver of `ringlet bench`, and the parts of `--against` that need no server. */
+
 import test from 'ava';
-import { compareTargets, ROUND_COUNT } from '../../../lib/bench/comparison/comparison.ts';
+import { ROUND_COUNT } from '../../../lib/bench/comparison/comparison.ts';
+import { runComparison } from '../../../lib/bench/comparison/comparison-run.ts';
+import type { SettingFigures } from '../../../lib/bench/comparison/figures.ts';
+import type { BenchPlan } from '../../../lib/bench/plan.ts';
 import { createPlan } from '../../../lib/bench/plan.ts';
+import { createSessions, failureOf } from '../../../lib/bench/run/session.ts';
 import { parseTargets } from '../../../lib/bench/targets/addresses.ts';
 import { parseReply } from '../../../lib/bench/targets/redis-connection.ts';
 import { openSqlite } from '../../../lib/bench/targets/sqlite.ts';
@@ -19,6 +24,18 @@ function planOf(workload: string) {
     { properties: [workload], property, load: true, durability: 'memory', clients: 1 },
     createOutput(true),
   );
+}
+
+async function compareTargets(
+  plan: BenchPlan,
+  targets: Target[],
+  seed: number,
+  { signal } = never,
+) {
+  const sessions = createSessions(plan, targets, seed, signal);
+  const { json } = await runComparison(plan, sessions, createOutput(true));
+  const { comparison, rounds } = json as { comparison: SettingFigures[]; rounds: number };
+  return { settings: comparison, roundCount: rounds, failure: failureOf(sessions) };
 }
 
 /** Returns a target that calls `stop` during its eighth read, which is in the third measured round. */

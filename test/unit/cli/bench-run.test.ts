@@ -1,33 +1,16 @@
 /** The length of a `ringlet bench` run, and its behavior on stores that are very fast or stall. */
+
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import test from 'ava';
-import { type BenchArguments, createPlan } from '../../../lib/bench/plan.ts';
+import type { BenchArguments } from '../../../lib/bench/arguments.ts';
 import { noticesOf } from '../../../lib/bench/report/notices.ts';
-import { runTransactions, runWarmup } from '../../../lib/bench/run/phase.ts';
-import { type BenchStore, StoreError } from '../../../lib/bench/targets/store.ts';
+import { StoreError } from '../../../lib/bench/targets/store.ts';
 import { CoreWorkload } from '../../../lib/bench/workload/core-workload.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 import { withCluster } from '../../../lib/terminal/with-cluster.ts';
-
-const uninterrupted = { signal: new AbortController().signal };
-
-function planOf(given: Partial<BenchArguments>) {
-  const defaults = { properties: [], property: [], load: true, durability: 'memory' } as const;
-  return createPlan({ ...defaults, ...given }, createOutput(true));
-}
-
-/** Returns a store on which every operation succeeds when `wait` resolves. */
-function storeOf(wait: () => Promise<unknown> = async () => {}): BenchStore {
-  return {
-    read: () => wait().then(() => new Uint8Array()),
-    insert: wait,
-    update: wait,
-    readModifyWrite: () => wait().then(() => true),
-    scan: () => wait().then(() => 1),
-  };
-}
+import { planOf, runOf, sessionOf, storeOf } from '../../helpers/load/bench-session.ts';
 
 test.serial(
   "bench: flags override properties, and only the user's counts replace the timed run",
@@ -75,10 +58,10 @@ test.serial(
 );
 
 test.serial('bench: the warm-up does not use up the operations of a counted run', async (t) => {
-  const plan = await planOf({ property: ['operationcount=30'], warmup: 0.02 });
-  const source = new CoreWorkload(plan.workload, 1);
-  t.not(await runWarmup(plan, source, storeOf(), uninterrupted), null);
-  t.is((await runTransactions(plan, source, storeOf(), uninterrupted)).operations, 30);
+  const session = await sessionOf({ property: ['operationcount=30'], warmup: 0.02 });
+  await session.warmUp();
+  t.not(session.warmup, null);
+  t.is((await session.measure()).report().operations, 30);
 });
 
 test.serial(
@@ -105,20 +88,19 @@ for (const [loop, rate] of [
   test.serial(
     `bench: ${loop} loop yields to the event loop even if operations need no I/O`,
     async (t) => {
-      const plan = await planOf({ property: ['operationcount=1000000'], ...rate });
-      const source = new CoreWorkload(plan.workload, 1);
+      const given = { property: ['operationcount=1000000'], ...rate };
       const interrupt = new AbortController();
       setImmediate(() => interrupt.abort());
-      const { operations } = await runTransactions(plan, source, storeOf(), interrupt);
+      const { operations } = await runOf(given, storeOf(), interrupt.signal);
       t.true(operations < 1_000_000);
     },
   );
 }
 
 test.serial('bench: a client waits after an error instead of spinning', async (t) => {
-  const plan = await planOf({ duration: 0.1, clients: 1 });
+  const given = { duration: 0.1, clients: 1 };
   const store = storeOf(() => Promise.reject(new StoreError('DOWN', 'The store is down.')));
-  const run = await runTransactions(plan, new CoreWorkload(plan.workload, 1), store, uninterrupted);
+  const run = await runOf(given, store);
   t.true(run.operations <= 20, `${run.operations} operations`);
   t.is(run.errorsByCode.DOWN ?? 0, run.operations);
 });
@@ -126,9 +108,8 @@ test.serial('bench: a client waits after an error instead of spinning', async (t
 test.serial(
   'bench: an open loop counts the operations that were due but never started',
   async (t) => {
-    const plan = await planOf({ duration: 0.05, target: 1e9 });
-    const source = new CoreWorkload(plan.workload, 1);
-    const run = await runTransactions(plan, source, storeOf(), uninterrupted);
+    const given = { duration: 0.05, target: 1e9 };
+    const run = await runOf(given, storeOf());
     t.true(run.notStarted > 0);
     t.is(run.operations + run.notStarted, 50_000_000);
   },
@@ -137,7 +118,7 @@ test.serial(
 test.serial(
   'bench: an interrupted run keeps its results even if the store has stalled [slow]',
   async (t) => {
-    const plan = await planOf({ clients: 1, duration: 3600 });
+    const given = { clients: 1, duration: 3600 };
     const interrupt = new AbortController();
     let count = 0;
     const store = storeOf(async () => {
@@ -145,7 +126,7 @@ test.serial(
       interrupt.abort();
       await new Promise(() => {});
     });
-    const run = await runTransactions(plan, new CoreWorkload(plan.workload, 1), store, interrupt);
+    const run = await runOf(given, store, interrupt.signal);
     t.is(run.operations, 5);
   },
 );

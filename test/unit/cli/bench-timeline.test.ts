@@ -8,8 +8,7 @@ import {
   FAILED_RANGE_COUNT_MAX,
   WriteHistory,
 } from '../../../lib/bench/consistency/write-history.ts';
-import { LossCheck, type StoredRecord } from '../../../lib/bench/consistency/write-tracker.ts';
-import type { BenchStore } from '../../../lib/bench/targets/store.ts';
+import { type StoredRecord, WriteTracker } from '../../../lib/bench/consistency/write-tracker.ts';
 import { drawTimelineChart } from '../../../lib/bench/timeline/chart.ts';
 import { defaultDurationOf, readTimeline } from '../../../lib/bench/timeline/events.ts';
 import { delayOf, Player } from '../../../lib/bench/timeline/player.ts';
@@ -28,19 +27,20 @@ const steps = fc.array(fc.tuple(fc.constantFrom('start', 'acknowledge', 'fail'),
 });
 
 testProp('the write history agrees with a check that keeps every write', [steps], (t, script) => {
-  const history = new WriteHistory();
+  const history = new WriteHistory(1);
   const writes: Write[] = [];
   const inFlight: Write[] = [];
   for (const [time, [step, choice]] of script.entries()) {
     if (step === 'start' || inFlight.length === 0) {
-      writes.push({ number: history.start(), start: time, acknowledged: null });
+      history.start(time + 1);
+      writes.push({ number: time + 1, start: time, acknowledged: null });
       inFlight.push(writes.at(-1)!);
       continue;
     }
     const write = inFlight.splice(choice % inFlight.length, 1)[0]!;
     if (step === 'fail') history.fail(write.number);
     else {
-      history.acknowledge(write.number);
+      history.acknowledge(write.number, time);
       write.acknowledged = time;
     }
   }
@@ -54,12 +54,15 @@ testProp('the write history agrees with a check that keeps every write', [steps]
 });
 
 test('the write history stays small, and every failed write can still win', (t) => {
-  const history = new WriteHistory();
+  const history = new WriteHistory(1);
   const failed: number[] = [];
   for (let round = 0; round < 1000; round++) {
-    failed.push(history.start());
-    history.fail(failed.at(-1)!);
-    history.acknowledge(history.start());
+    const write = 2 * round + 1;
+    failed.push(write);
+    history.start(write);
+    history.fail(write);
+    history.start(write + 1);
+    history.acknowledge(write + 1, round);
   }
   t.is(history.size, FAILED_RANGE_COUNT_MAX + 1);
   t.false(failed.some((write) => history.hasLostWrite([write])));
@@ -67,24 +70,16 @@ test('the write history stays small, and every failed write can still win', (t) 
 
 test('the loss check finds missing, stale and foreign values, and accepts siblings', async (t) => {
   const written: Uint8Array[] = [];
-  const write = async (_: string, value: Uint8Array) => written.push(value) > 0;
-  const inner: BenchStore = {
-    read: async () => undefined,
-    scan: async () => 0,
-    insert: write,
-    update: write,
-    readModifyWrite: write,
-  };
-  const check = new LossCheck();
-  const store = check.track(inner);
+  const write = async (value: Uint8Array) => written.push(value) > 0;
+  const check = new WriteTracker();
   const value = new Uint8Array(3);
   for (const key of ['current', 'siblings', 'stale', 'foreign', 'missing']) {
-    await store.insert(key, value);
-    await store.readModifyWrite(key, value);
+    await check.write(key, value, write);
+    await check.write(key, value, write);
   }
-  const otherRun = new LossCheck().track(inner);
-  await otherRun.insert('foreign', value);
-  await otherRun.update('foreign', value);
+  const otherRun = new WriteTracker();
+  await otherRun.write('foreign', value, write);
+  await otherRun.write('foreign', value, write);
   async function* records(): AsyncGenerator<StoredRecord> {
     yield ['current', [written[1]!]];
     yield ['siblings', [written[2]!, written[3]!]];
@@ -97,6 +92,7 @@ test('the loss check finds missing, stale and foreign values, and accepts siblin
     checkedRecords: 5,
     lostWrites: 3,
     missingRecords: 1,
+    isComplete: true,
     lostKeys: ['missing', 'stale', 'foreign'],
   });
 });

@@ -1,53 +1,22 @@
 /** `ringlet bench`, on a store in memory. */
+
 import test from 'ava';
 import { parseComparison, settingText } from '../../../lib/bench/comparison/compared-settings.ts';
 import { compare, describeDifference } from '../../../lib/bench/comparison/figures.ts';
-import { runPhase } from '../../../lib/bench/run/phase.ts';
 import { bucketStore } from '../../../lib/bench/targets/store.ts';
-import { CoreWorkload } from '../../../lib/bench/workload/core-workload.ts';
-import { resolveWorkload } from '../../../lib/bench/workload/settings.ts';
 import { SiblingStore } from '../../helpers/cluster/sibling-store.ts';
-
-const never = new AbortController().signal;
+import { runOf, sessionOf } from '../../helpers/load/bench-session.ts';
 
 test('bench: operations become requests, and reads that find nothing are counted', async (t) => {
-  const settings = resolveWorkload(
-    new Map(
-      Object.entries({
-        recordcount: '20',
-        operationcount: '400',
-        readproportion: '0.3',
-        updateproportion: '0.2',
-        insertproportion: '0.2',
-        scanproportion: '0.1',
-        readmodifywriteproportion: '0.2',
-      }),
-    ),
+  const property = ['read', 'update', 'insert', 'scan', 'readmodifywrite'].map(
+    (kind) => `${kind}proportion=0.2`,
   );
-  const workload = new CoreWorkload(settings, 1);
   const store = new SiblingStore<Uint8Array>({ resolve: (siblings) => siblings[0]! });
-  const plan = { clients: 4, targetPerSecond: null };
-  const session = { signal: never };
-  const next = () => workload.nextLoad();
-  const load = await runPhase(
-    plan,
-    { label: 'load', count: 20, next },
-    bucketStore(store, true),
-    session,
-  );
-  t.is(load.operations, 20);
+  const session = await sessionOf({ records: 20, clients: 4, property }, bucketStore(store, true));
+  await session.prepare();
+  t.is(session.load!.operations, 20);
   t.is(store.versions.size, 20);
-  const run = await runPhase(
-    plan,
-    {
-      label: 'run',
-      count: 400,
-      next: () => workload.nextOperation(),
-      onInserted: (operation) => workload.finishInsert(operation),
-    },
-    bucketStore(store, true),
-    session,
-  );
+  const run = (await session.measure({ count: 400, secondsMax: null })).report();
   t.is(run.operations, 400);
   t.is(run.errors, 0);
   t.is(run.notFound, 0);
@@ -59,9 +28,8 @@ test('bench: operations become requests, and reads that find nothing are counted
   );
 
   const empty = new SiblingStore<Uint8Array>({ resolve: (siblings) => siblings[0]! });
-  const reads = new CoreWorkload(resolveWorkload(new Map([['updateproportion', '0']])), 1);
-  const phase = { label: 'run', count: 1000, next: () => reads.nextOperation() };
-  t.is((await runPhase(plan, phase, bucketStore(empty), session)).notFound, 1000);
+  const reads = { property: ['updateproportion=0', 'operationcount=1000'] };
+  t.is((await runOf(reads, bucketStore(empty))).notFound, 1000);
 });
 
 test('bench: settings to compare, as people write them', (t) => {

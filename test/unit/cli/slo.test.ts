@@ -104,7 +104,14 @@ test('a steady mix of fast and slow operations does not count as falling behind'
 
 test('a result from short steps has a warning', (t) => {
   const result = { rate: 100, failedRate: 105, isConfirmed: true, isInterrupted: false };
-  const outcome = { ...result, objectives: parseSlo('p50<1s'), steps: [] };
+  const outcome = {
+    ...result,
+    objectives: parseSlo('p50<1s'),
+    steps: [],
+    label: '',
+    targetPerSecond: null,
+    peak: null,
+  };
   t.regex(notesOf({ ...outcome, stepSeconds: 1 }).join(), /too short/);
   t.deepEqual(notesOf({ ...outcome, stepSeconds: 5 }), []);
 });

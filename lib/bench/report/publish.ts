@@ -1,0 +1,104 @@
+/**
+ * The last step of every mode. It applies the limits and the baseline check to the results, and
+ * writes them to the terminal, the JSON output, the HTML report and a new baseline.
+ */
+import { resolve } from 'node:path';
+import type { ClusterConfig } from '../../index.ts';
+import { ExitStatus } from '../../terminal/exit.ts';
+import type { Terminal } from '../../terminal/with-cluster.ts';
+import type { BenchArguments } from '../arguments.ts';
+import { compareWithBaseline, describeCheck } from '../baseline/check.ts';
+import { environmentOf } from '../baseline/environment.ts';
+import { type Baseline, RESULT_FORMAT, saveBaseline } from '../baseline/file.ts';
+import { violationsOf } from '../limits.ts';
+import type { BenchPlan } from '../plan.ts';
+import type { Results } from '../results.ts';
+import { failureOf, type Session } from '../run/session.ts';
+import { reproducingCommand } from './command.ts';
+import { conditionsOf, settingsOf } from './descriptions.ts';
+import { writeReportFile } from './file.ts';
+import { capacityNoticesOf } from './notices.ts';
+import { observationsOf } from './observations.ts';
+import { drawPage, drawTables, type TableSection } from './page.ts';
+import { printSection } from './summary.ts';
+
+interface Setup {
+  readonly plan: BenchPlan;
+  readonly given: BenchArguments;
+  /** The configuration of the first side's cluster. */
+  readonly config: ClusterConfig;
+  readonly sessions: readonly Session[];
+  readonly baseline: Baseline | null;
+}
+
+export async function publish(
+  setup: Setup,
+  results: Results,
+  terminal: Terminal,
+): Promise<ExitStatus> {
+  const { plan, given, config, sessions, baseline } = setup;
+  const { output, signal } = terminal;
+  const { runs, metrics, page } = results;
+  const sides = sessions.map(({ target }) => target);
+  const failure = failureOf(sessions);
+  const violations = await findViolations(setup, results);
+  const notices = [...results.notices, ...capacityNoticesOf(plan, sides, runs)];
+  const isComplete = failure === null && !signal.aborted;
+  const check =
+    baseline && isComplete ? compareWithBaseline(baseline, metrics, given.threshold) : null;
+  const hasPassed =
+    results.hasPassed && failure === null && violations.length === 0 && check?.passed !== false;
+  const problems = [...results.problems, ...notices.map(({ message }) => message), ...violations];
+  const observations = observationsOf(plan, runs);
+  const verdict = check && describeCheck(check);
+  const verdicts: TableSection[] = verdict
+    ? [{ title: 'Baseline', tables: [verdict.table], notes: verdict.notes }]
+    : [];
+  const command = reproducingCommand(plan, given, config);
+
+  for (const section of [...observations, ...verdicts]) printSection(section, output);
+  for (const problem of problems) output.say(`\n${problem}`);
+  if (verdict !== null) output.say(`\n${verdict.headline}`);
+  const json = {
+    ...results.json,
+    ...{ notices, failure, violations, baseline: check, passed: hasPassed },
+    interrupted: signal.aborted,
+    workload: plan.name,
+    settings: settingsOf(plan, config),
+    command: command.join(' '),
+    ...{ format: RESULT_FORMAT, environment: environmentOf(), metrics },
+  };
+  output.result(json);
+  if (failure !== null) output.remark(`ringlet: ${failure}`);
+  if (given.saveBaseline !== undefined) {
+    if (hasPassed && isComplete) {
+      saveBaseline(given.saveBaseline, json);
+      output.say(`\nbaseline  ${resolve(given.saveBaseline)}`);
+    } else output.remark('The baseline was not saved, because the run failed or was interrupted.');
+  }
+  if (given.out !== undefined && page !== null) {
+    const draw = ({ title, tables, notes }: TableSection) => drawTables(title, tables, notes);
+    const html = drawPage({
+      name: plan.name,
+      headline: verdict?.headline ?? page.headline,
+      problems: [...(failure === null ? [] : [failure]), ...problems],
+      sections: [...verdicts.map(draw), ...page.sections, ...observations.map(draw)],
+      conditions: conditionsOf(plan, config, sides, page.conditions),
+      command,
+    });
+    writeReportFile(given.out, html);
+    output.say(`\nreport  ${resolve(given.out)}`);
+  }
+  return hasPassed ? ExitStatus.Ok : ExitStatus.Failed;
+}
+
+/** Returns a sentence for each limit that a side exceeds, and for each failed check of a module. */
+async function findViolations({ plan, sessions }: Setup, { runs }: Results): Promise<string[]> {
+  // With an SLO, the limits decide which steps and sides pass instead.
+  const violations = plan.objectives === null ? runs.flatMap((run) => violationsOf(plan, run)) : [];
+  for (const session of sessions) {
+    const problem = await session.verify();
+    if (problem !== null) violations.push(`${session.target.label}: ${problem}`);
+  }
+  return violations;
+}

@@ -1,0 +1,73 @@
+/** The results that every mode of the benchmark returns. `report/publish.ts` reports them. */
+import type { Markup } from '../charts/markup.ts';
+import type { OperationSummary } from '../terminal/latencies.ts';
+import type { Metric } from './baseline/metric.ts';
+import type { Notice } from './report/notices.ts';
+import type { Condition } from './report/page.ts';
+import type { Measurement, Observations, PhaseReport } from './run/measurement.ts';
+import type { Session } from './run/session.ts';
+import { sideOf } from './targets/target.ts';
+
+/** The measured run that stands for one side. */
+export interface SideRun extends Observations, Pick<PhaseReport, 'operations' | 'errors'> {
+  readonly label: string;
+}
+
+export interface Results {
+  /** The members of the JSON output that are specific to the mode. */
+  readonly json: object;
+  /** The mode's part of the HTML report, or `null` if there is nothing to report. */
+  readonly page: {
+    readonly headline: string;
+    readonly sections: readonly Markup[];
+    readonly conditions: readonly Condition[];
+  } | null;
+  readonly runs: readonly SideRun[];
+  /** The figures that a baseline check compares. */
+  readonly metrics: readonly Metric[];
+  readonly notices: readonly Notice[];
+  /** Other sentences that qualify the results, such as the failure of an event. */
+  readonly problems: readonly string[];
+  /** False if a check of the mode failed. */
+  readonly hasPassed: boolean;
+}
+
+/** Returns the JSON of a mode that has a separate result for each side. A single side is not nested. */
+export function jsonOfSides(sessions: readonly Session[], results: readonly object[]): object {
+  const all = results.map((own, index) => {
+    const { load, warmup } = sessions[index]!;
+    return { ...own, load, warmup };
+  });
+  if (sessions.length === 1) return all[0]!;
+  return { sides: all.map((own, index) => ({ ...sideOf(sessions[index]!.target), ...own })) };
+}
+
+/** Returns the throughput of a run, and the latencies of each type of operation. */
+export function metricsOf(side: string, measurement: Measurement): Metric[] {
+  const run = measurement.report();
+  const metricOf = (operation: string | null, name: 'opsPerSecond' | 'p50' | 'p99'): Metric => {
+    const [total, ...parts] = [run, ...measurement.parts].flatMap((report): OperationSummary[] =>
+      operation === null ? [report] : summariesOf(report, operation),
+    );
+    const samples = parts.map((part) => part[name]);
+    return { side, operation, name, value: total![name], operations: total!.operations, samples };
+  };
+  return [
+    metricOf(null, 'opsPerSecond'),
+    ...Object.keys(run.byOperation).flatMap((kind) => [
+      metricOf(kind, 'p50'),
+      metricOf(kind, 'p99'),
+    ]),
+  ];
+}
+
+/**
+ * Returns the figures of an operation in a list, which is empty if the operation did not occur. A
+ * user's operation can have the name of an inherited property, such as `constructor`.
+ */
+export function summariesOf<T>(
+  { byOperation }: { readonly byOperation: Readonly<Record<string, T>> },
+  kind: string,
+): T[] {
+  return Object.hasOwn(byOperation, kind) ? [byOperation[kind]!] : [];
+}

@@ -1,0 +1,26 @@
+/** The unit of work that a workload hands to the load generator, and the record of its outcome. */
+
+/** One operation of a workload, bound to a target. */
+export interface Task {
+  /** The name under which the operation is reported. */
+  readonly kind: string;
+  /** Rejects with a RingletError or a StoreError if the operation fails. Other errors end the run. */
+  run(): Promise<TaskResult | undefined>;
+}
+
+/** What an operation observed when it read from the target. */
+export interface TaskResult {
+  readonly isFound: boolean;
+  /** The number of values that a read of one record returned. Other operations omit it. */
+  readonly valueCount?: number;
+  /** How long before the start of a stale read its value had been replaced. */
+  readonly staleMs?: number | undefined;
+}
+
+/** A completed task. */
+export interface Sample {
+  readonly kind: string;
+  readonly latencyMs: number;
+  readonly errorCode: string | null;
+  readonly result: TaskResult | undefined;
+}
