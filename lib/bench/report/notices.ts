@@ -5,7 +5,13 @@ import type { PhaseReport } from '../run/measurement.ts';
 import type { Side } from '../targets/target.ts';
 
 export interface Notice {
-  readonly code: 'interrupted' | 'too-short' | 'behind-schedule' | 'machine-bound' | 'no-capacity';
+  readonly code:
+    | 'interrupted'
+    | 'too-short'
+    | 'behind-schedule'
+    | 'machine-bound'
+    | 'no-capacity'
+    | 'update-reads';
   readonly message: string;
 }
 
@@ -52,6 +58,13 @@ export function noticesOf(
     });
   }
   return notices;
+}
+
+export function workloadNoticesOf({ workload }: BenchPlan): Notice[] {
+  if (!workload.writesOneField || workload.proportions.UPDATE === 0) return [];
+  const message =
+    'A record is stored as one value. With writeallfields=false, each update therefore reads it first, and its latency includes that read.';
+  return [{ code: 'update-reads', message }];
 }
 
 /** Returns the notices for results that reflect this machine's limits instead of the nodes' capacity. */

@@ -54,9 +54,10 @@ function readSection(
     ];
   });
   const notes = [
-    hasCache
-      ? 'A read from the cache reaches no node. --no-cache turns the cache off.'
-      : 'The read cache was turned off.',
+    ...(hasCache ? [] : ['The read cache was turned off.']),
+    ...(runs.some(({ cache }) => cache?.hits)
+      ? ['A read from the cache reaches no node. --no-cache turns the cache off.']
+      : []),
     ...(hasStale
       ? ['A stale read missed an acknowledged write. Its staleness is the age of that write.']
       : []),

@@ -17,7 +17,7 @@ import { failureOf, type Session } from '../run/session.ts';
 import { reproducingCommand } from './command.ts';
 import { conditionsOf, settingsOf } from './descriptions.ts';
 import { writeReportFile } from './file.ts';
-import { capacityNoticesOf } from './notices.ts';
+import { capacityNoticesOf, workloadNoticesOf } from './notices.ts';
 import { observationsOf } from './observations.ts';
 import { drawPage, drawTables, type TableSection } from './page.ts';
 import { printSection } from './summary.ts';
@@ -42,7 +42,11 @@ export async function publish(
   const sides = sessions.map(({ target }) => target);
   const failure = failureOf(sessions);
   const violations = await findViolations(setup, results);
-  const notices = [...results.notices, ...capacityNoticesOf(plan, sides, runs)];
+  const notices = [
+    ...results.notices,
+    ...workloadNoticesOf(plan),
+    ...capacityNoticesOf(plan, sides, runs),
+  ];
   const isComplete = failure === null && !signal.aborted;
   const check =
     baseline && isComplete ? compareWithBaseline(baseline, metrics, given.threshold) : null;

@@ -73,9 +73,7 @@ export async function runSlo(sessions: readonly Session[], output: Output): Prom
       metricsOf(outcome, outcomes.length > 1 ? outcome.label : ''),
     ),
     notices: [],
-    problems: outcomes.flatMap((outcome) =>
-      notesOf(outcome).map((note) => about(outcome.label, note)),
-    ),
+    problems: problemsOf(outcomes),
     hasPassed:
       outcomes.some(({ rate }) => rate !== null) &&
       !outcomes.some(({ steps }) => steps.some(({ timelineFailures }) => timelineFailures?.length)),
@@ -161,6 +159,17 @@ function formatRow(cells: readonly string[], head: readonly string[]): string {
     Math.max(head[column]!.length, column === 0 ? 0 : COLUMN_WIDTH);
   const numbers = cells.slice(0, -1).map((cell, column) => cell.padStart(widthOf(column)));
   return `${numbers.join(' ')}  ${cells.at(-1)}`;
+}
+
+/** Returns the notes of all sides. A note that applies to every side appears once, without a label. */
+function problemsOf(outcomes: readonly Outcome[]): string[] {
+  const notes = outcomes.map(notesOf);
+  const labeled = outcomes.flatMap(({ label }, index) =>
+    notes[index]!.map((note) =>
+      notes.every((all) => all.includes(note)) ? note : `${label}: ${note}`,
+    ),
+  );
+  return [...new Set(labeled)];
 }
 
 function jsonOf(outcome: Outcome): object {

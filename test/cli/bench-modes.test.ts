@@ -1,0 +1,145 @@
+/** Combined modes of `ringlet bench`, and its checks of stale reads, errors, capacity and baselines. */
+import fs from 'node:fs';
+import path from 'node:path';
+import test from 'ava';
+import { runCommand } from '../helpers/command/command.ts';
+import { temporaryFolder } from '../helpers/store/store-fixture.ts';
+
+async function bench(options: string, ...words: string[]) {
+  const defaults = 'bench --json --threads 1 --records 20 --warmup 0 --durability normal --seed 1';
+  const { status, stdout, stderr } = await runCommand([
+    ...`${defaults} ${options}`.split(' '),
+    ...words,
+  ]);
+  return { status, stderr, ...JSON.parse(stdout || '{}') };
+}
+
+const DELAYED = '-P workloada --records 3 --zones 3 --zone-latency 50ms --replication 3,1,1';
+
+test.serial(
+  'with delayed links, R=W=1 has stale reads and siblings, and a map has neither',
+  async (t) => {
+    const bucket = await bench(
+      `${DELAYED} -p operationcount=3000 --clients 4 --versioned --max-stale 0%`,
+    );
+    t.true(bucket.consistency.stalenessMs.max > 0);
+    t.true(bucket.consistency.siblingReads > 0);
+    t.regex(bucket.violations[0], /of the reads were stale, but --max-stale allows 0%/);
+    t.is(bucket.status, 1);
+    const map = await bench(`${DELAYED} -p operationcount=200 --api map --max-stale 0%`);
+    t.like(map, { status: 0, consistency: { staleReads: 0, siblingReads: 0 } });
+  },
+);
+
+test.serial('the results state the cache hits, and --no-cache leaves none', async (t) => {
+  const run = '-P workloadc -p operationcount=500 --clients 1';
+  t.true((await bench(run)).cache.hits > 0);
+  t.deepEqual((await bench(`${run} --no-cache`)).cache, { reads: 500, hits: 0, share: 0 });
+});
+
+test.serial(
+  '--compare runs a timeline on each side, and --max-errors fails the unavailable one',
+  async (t) => {
+    const { status, sides, violations } = await bench(
+      '-P workloadc --nodes 3 --duration 2 --target 50 --max-errors 20% --compare 3,1,3 3,3,3 --at',
+      '0s kill b',
+    );
+    t.like(sides, [{ label: 'N=3 R=1 W=3', errors: 0 }, { timeline: { loss: { lostWrites: 0 } } }]);
+    t.regex(
+      violations.join('\n'),
+      /^N=3 R=3 W=3: .* of the operations failed, but --max-errors allows 20%\.$/,
+    );
+    t.is(status, 1);
+  },
+);
+
+test.serial(
+  'the phases of a timeline add up to the run, and a join reports its end and its bytes',
+  async (t) => {
+    const { operations, timeline, slo } = await bench(
+      '--records 200 --duration 3 --target 50 --slo p50<1us --at',
+      '1s join f',
+    );
+    const phases: { label: string; operations: number }[] = timeline.phases;
+    t.regex(phases.map(({ label }) => label).join(), /^start,join f/);
+    t.is(
+      phases.reduce((sum, phase) => sum + phase.operations, 0),
+      operations,
+    );
+    const [{ startedSeconds, finishedSeconds, bytesMoved }] = timeline.rebalancing;
+    t.true(finishedSeconds >= startedSeconds);
+    t.true(bytesMoved > 50_000, 'the new node receives about half of the 200 records of 1 KB');
+    t.false(slo.met);
+  },
+);
+
+test.serial('--slo with --target checks that rate twice on every side', async (t) => {
+  const { status, sides } = await bench(
+    '--slo p50<1us --target 100 --duration 0.2 --against sqlite',
+  );
+  const slo = { met: false, confirmed: true, steps: [{ targetPerSecond: 100 }, { passed: false }] };
+  t.like(sides, [
+    { label: 'Ringlet', slo },
+    { label: 'SQLite', slo },
+  ]);
+  t.is(status, 1);
+});
+
+test.serial('every step of an SLO search runs the timeline and its loss check', async (t) => {
+  const { slo } = await bench(
+    '-P workloadc --replication 1,1,1 --node-capacity 20 --slo p50<1us --duration 0.5 --at',
+    '0s wipe b',
+  );
+  for (const step of slo.steps)
+    t.regex(step.timelineFailures.join(), /lost their latest acknowledged write/);
+});
+
+test.serial(
+  'a hot key loads only its replicas, and node counts without a capacity get a notice',
+  async (t) => {
+    const { opsPerSecond, nodeLoad } = await bench(
+      '-P workloadc --records 1 --duration 1 --node-capacity 50',
+    );
+    t.true(opsPerSecond < 100, `three nodes serve 75 reads of two replicas, not ${opsPerSecond}`);
+    t.true(nodeLoad.peakToMean > 1.5);
+    const { notices } = await bench('-p operationcount=21 --compare nodes=3 nodes=4');
+    t.is(notices.at(-1).code, 'no-capacity');
+  },
+);
+
+test.serial(
+  'a baseline check fails for a slower run, and rejects other settings before the run',
+  async (t) => {
+    const file = path.join(temporaryFolder(t), 'baseline.json');
+    const run = '-P workloadc -p operationcount=500';
+    t.is((await bench(`${run} --save-baseline`, file)).status, 0);
+    const saved = JSON.parse(fs.readFileSync(file, 'utf8'));
+    for (const [value, status] of [
+      [0.01, 0],
+      [1e12, 1],
+    ]) {
+      fs.writeFileSync(
+        file,
+        JSON.stringify({ ...saved, metrics: [{ ...saved.metrics[0], value }] }),
+      );
+      t.like(await bench(`${run} --baseline`, file), {
+        status,
+        baseline: { passed: status === 0 },
+      });
+    }
+    const other = await bench(`${run} --no-cache --baseline`, file);
+    t.is(other.status, 2);
+    t.regex(other.stderr, /cache was true and is now false/);
+  },
+);
+
+test.serial(
+  '--no-load rejects a directory without a cluster, and does not create it',
+  async (t) => {
+    const data = path.join(temporaryFolder(t), 'mistyped');
+    const { status, stderr } = await bench('--no-load --data', data);
+    t.is(status, 2);
+    t.regex(stderr, /has no cluster/);
+    t.false(fs.existsSync(data));
+  },
+);

@@ -1,0 +1,63 @@
+/** The percentiles and the throughput of benchmark rounds, and the retries of the load phase. */
+import test from 'ava';
+import { figuresOf } from '../../../lib/bench/comparison/figures.ts';
+import { closedLoopLoad, openLoopLoad } from '../../../lib/bench/run/full-load.ts';
+import { Measurement } from '../../../lib/bench/run/measurement.ts';
+import { StoreError } from '../../../lib/bench/targets/store.ts';
+import { sessionOf, storeOf } from '../../helpers/load/bench-session.ts';
+
+test('a stall in one of 21 short rounds appears in the p99 of a comparison', async (t) => {
+  const total = new Measurement();
+  for (let number = 0; number < 21; number++) {
+    const round = new Measurement();
+    const sample = {
+      kind: 'READ',
+      latencyMs: number === 7 ? 2 : 1,
+      errorCode: null,
+      result: undefined,
+    };
+    for (let count = 0; count < 10; count++) round.record(sample);
+    total.merge(round);
+  }
+  const { plan, target } = await sessionOf({});
+  const [figures] = figuresOf(plan, [{ side: target, run: total.report(), rounds: total.parts }]);
+  t.like(figures!.byOperation.READ, { p50: { median: 1 }, p99: { median: 2 }, p999: null });
+});
+
+test('a constant latency does not lower the throughput of an open loop, but a backlog does', (t) => {
+  const secondsWith = (latencyMsOf: (index: number) => number) => {
+    const load = openLoopLoad(100, 100);
+    for (let index = 0; index < 100; index++) load.onFinished!(index, latencyMsOf(index));
+    return load.secondsFor(100);
+  };
+  t.is(
+    secondsWith(() => 200),
+    1,
+  );
+  t.is(
+    secondsWith((index) => 200 + 10 * index),
+    2,
+    'the target serves half of the offered rate',
+  );
+});
+
+test('a short closed loop reports exactly the rate of a saturated queue', (t) => {
+  const load = closedLoopLoad(4);
+  for (let client = 0; client < 4; client++) load.onReady!(client, 0);
+  for (let index = 0; index < 10; index++) load.onReady!(index % 4, 100 * (index + 1));
+  t.is(load.secondsFor(10), 1);
+});
+
+test('a throttled request is retried in the load phase, and is an error in the measured run', async (t) => {
+  let count = 0;
+  const store = storeOf(async () => {
+    if (count++ % 2 === 0) throw new StoreError('Throttled', 'Slow down.', { isRetryable: true });
+  });
+  const session = await sessionOf(
+    { records: 2, clients: 1, property: ['operationcount=2'] },
+    store,
+  );
+  await session.prepare();
+  t.like(session.load, { operations: 2, errors: 0 });
+  t.like((await session.measure()).report(), { operations: 2, errors: 1 });
+});
