@@ -56,11 +56,11 @@ test('a hot key saturates only its replicas', (t) => {
 test('the replica that no quorum needs does not fall behind on direct writes', (t) => {
   const { world, rates, throughput } = saturate(
     'map',
-    4,
-    { ...uniform, keyCount: 3, setPercent: 100 },
+    8,
+    { ...uniform, keyCount: 6, setPercent: 100 },
     6000,
   );
   const stored = rates.reduce((sum, rate) => sum + rate, 0);
   t.true(stored >= 0.98 * 3 * throughput, `${rates} for ${throughput} writes per second`);
-  for (const node of world.nodes) t.true(world.cell(node).mailbox.count <= 4 * CLIENTS_PER_NODE);
+  for (const node of world.nodes) t.true(world.cell(node).mailbox.count <= 8 * CLIENTS_PER_NODE);
 });

@@ -2,8 +2,11 @@
  * Sets the modelled capacity of a cluster's nodes, and measures their load in replica operations
  * (see `lib/core/protocol/operation-cost.ts`).
  */
+import { performance } from 'node:perf_hooks';
 import { hostOf, ThreadHost, type ThreadLoadSample } from '../../../workers/internal.ts';
-import { type Cluster, RingletError } from '../../index.ts';
+import { RingletError } from '../../index.ts';
+
+type Cluster = Parameters<typeof hostOf>[0];
 
 /** A node is out of balance if its load differs from the mean by more than this (Dynamo §6.2). */
 const BALANCE_TOLERANCE = 0.15;
@@ -11,12 +14,17 @@ const BALANCE_TOLERANCE = 0.15;
 const SATURATED_UTILIZATION = 0.85;
 /** A thread that is less busy than this limits nothing. Its clients need part of the time too. */
 const BUSY_SHARE_MIN = 0.5;
+/** An event loop with more iterations than this for each I/O event is polling, not working. */
+const LOOPS_PER_EVENT_MAX = 4;
+const CLIENT_THREAD = -1;
 
 /** The cumulative counters of a cluster at one moment. */
 export interface NodeSample {
   readonly timeMs: number;
   readonly members: readonly string[];
   readonly threads: readonly ThreadLoadSample[];
+  /** The event loop of the thread that runs the clients. */
+  readonly eventLoop: { activeMs: number; loopCount: number; events: number };
 }
 
 export interface NodeLoadReport {
@@ -48,9 +56,12 @@ export async function setNodeCapacity(
 /** Reads the counters of all nodes, whether or not they run. A shared cluster reports no nodes. */
 export async function sampleNodes(cluster: Cluster): Promise<NodeSample> {
   const host = hostOf(cluster);
-  if (!(host instanceof ThreadHost)) return { timeMs: performance.now(), members: [], threads: [] };
-  const threads = await host.sampleLoad();
-  return { timeMs: performance.now(), members: host.nodes.map(({ id }) => id), threads };
+  const isOwn = host instanceof ThreadHost;
+  const threads = isOwn ? await host.sampleLoad() : [];
+  const members = isOwn ? host.nodes.map(({ id }) => id) : [];
+  const { loopCount, events } = performance.nodeTiming.uvMetricsInfo;
+  const eventLoop = { activeMs: performance.eventLoopUtilization().active, loopCount, events };
+  return { timeMs: performance.now(), members, threads, eventLoop };
 }
 
 /** Adds up the load in any number of intervals. */
@@ -62,6 +73,7 @@ export class NodeLoad {
 
   add(before: NodeSample, after: NodeSample): void {
     this.elapsedMs += after.timeMs - before.timeMs;
+    addTo(this.busyMs, CLIENT_THREAD, clientBusyMs(before, after));
     for (const id of [...before.members, ...after.members]) addTo(this.operations, id, 0);
     for (const { threadIndex, busyMs, nodes } of after.threads) {
       const thread = before.threads.find((one) => one.threadIndex === threadIndex);
@@ -105,6 +117,12 @@ export class NodeLoad {
       bytesMoved: this.bytesMoved,
     };
   }
+}
+
+/** Returns how long the clients' thread worked, or 0 if an open-loop generator had time to poll. */
+function clientBusyMs({ eventLoop: before }: NodeSample, { eventLoop: after }: NodeSample): number {
+  const loopCountMax = LOOPS_PER_EVENT_MAX * (after.events - before.events);
+  return after.loopCount - before.loopCount > loopCountMax ? 0 : after.activeMs - before.activeMs;
 }
 
 /** Returns the growth of a counter, which starts again at 0 if its thread is restarted. */

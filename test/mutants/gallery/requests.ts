@@ -330,4 +330,26 @@ export const requestMutants: readonly Mutant[] = [
     },
     seedCountMax: 0,
   },
+  {
+    id: 'capacity-ignores-backlog',
+    bug: 'direct writes outrun a replica that is at its modelled capacity',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/client/direct-writes.ts',
+        replace: 'nowMs - sentMs < BACKLOG_MS',
+        by: 'true',
+      },
+    ],
+    test: { file: 'test/sim/node-capacity.test.ts', title: 'the replica that no quorum needs' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'capacity-hides-queue',
+    bug: 'a saturated node does not report its queue, so requests pile up there',
+    checkers: ['test'],
+    changes: [{ file: 'actors/node.ts', replace: 'context.queuedOperations', by: 'undefined' }],
+    test: { file: 'test/sim/node-capacity.test.ts', title: 'a map scales' },
+    seedCountMax: 0,
+  },
 ];

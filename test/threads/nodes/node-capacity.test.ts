@@ -9,7 +9,7 @@ import { unhurried } from '../../helpers/store/several-folders.ts';
 const options = { nodes: 1, durability: 'full', restartNodes: false, ...unhurried } as const;
 
 /** Writes 5 records, and returns how many milliseconds that took. */
-async function timeWrites(cluster: Cluster): Promise<number> {
+async function timeWrites(cluster: Pick<Cluster, 'bucket'>): Promise<number> {
   const bucket = cluster.bucket('b', { codec: string });
   const startMs = performance.now();
   await Promise.all([...'abcde'].map((key) => bucket.put(key, 'value')));

@@ -8,7 +8,13 @@ function sample(timeMs: number, busyMs: number, counts: Record<string, number>):
     operationCount,
     transferBytes: 0,
   }));
-  return { timeMs, members: Object.keys(counts), threads: [{ threadIndex: 0, busyMs, nodes }] };
+  const eventLoop = { activeMs: 0, loopCount: 0, events: 0 };
+  return {
+    timeMs,
+    eventLoop,
+    members: Object.keys(counts),
+    threads: [{ threadIndex: 0, busyMs, nodes }],
+  };
 }
 
 function oneSecond(busyMs: number, counts: Record<string, number>): NodeLoad {
@@ -35,4 +41,16 @@ test('the machine is the bottleneck if it is busy while no node is saturated', (
   t.false(oneSecond(200, { a: 100 }).report(1000).isMachineBound);
   t.false(oneSecond(990, { a: 950, b: 0 }).report(1000).isMachineBound);
   t.false(oneSecond(900, { a: 100 }).report(null).isMachineBound);
+});
+
+test('a busy client thread is a bottleneck unless it is only polling', (t) => {
+  for (const [loopCount, isMachineBound] of [
+    [1500, true],
+    [200_000, false],
+  ] as const) {
+    const load = new NodeLoad();
+    const eventLoop = { activeMs: 1000, loopCount, events: 1000 };
+    load.add(sample(0, 0, {}), { ...sample(1000, 100, { a: 100 }), eventLoop });
+    t.like(load.report(1000), { isMachineBound });
+  }
 });
