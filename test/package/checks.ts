@@ -61,6 +61,19 @@ export const exampleCheck: PackageCheck = {
 export const moduleChecks: readonly PackageCheck[] = [
   exampleCheck,
   {
+    title: 'ringlet bench runs the example workload, and a copy of its TypeScript source',
+    advice: 'Check lib/bench/module/source.ts, and `dist/examples` in build.js.',
+    check: async (run) => {
+      const example = 'node_modules/ringlet/dist/examples/bank-workload';
+      await run('node', '--eval', `require('node:fs').copyFileSync('${example}.ts', 'bank.ts')`);
+      const command = ['node_modules/ringlet/dist/lib/cli/main.js', 'bench', '--warmup=0'];
+      for (const file of [`${example}.js`, 'bank.ts']) {
+        const flags = [`--workload=${file}`, '--records=50', '--duration=500ms'];
+        assert.match((await run('node', ...command, ...flags)).stdout, /transfer/);
+      }
+    },
+  },
+  {
     title: 'an ES module writes and reads',
     advice:
       'Check `exports` in package.json. To debug, run `npm run build` and import `dist/` directly.',
