@@ -7,7 +7,6 @@
  */
 import { bytes, type Cluster, type ClusterMap, type Replication } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
-import type { BenchPlan } from '../plan.ts';
 import type { WorkloadStore } from '../workload/store.ts';
 
 /**
@@ -87,6 +86,13 @@ export function mapStore(map: ClusterMap<Uint8Array>): BenchStore {
   };
 }
 
+/** The part of a benchmark's plan that selects its bucket or map. */
+interface CollectionChoice {
+  readonly api: 'bucket' | 'map';
+  readonly isVersioned: boolean;
+  readonly workload: { readonly table: string };
+}
+
 /**
  * Opens the bucket or map that the plan selects.
  * @param replication The N, R and W of a bucket. A map always uses the cluster's N and majority
@@ -95,7 +101,7 @@ export function mapStore(map: ClusterMap<Uint8Array>): BenchStore {
  */
 export function storeOf(
   cluster: Cluster,
-  plan: Pick<BenchPlan, 'api' | 'isVersioned' | 'workload'>,
+  plan: CollectionChoice,
   name: string = plan.workload.table,
   replication?: Replication,
 ): BenchStore {

@@ -6,8 +6,6 @@ import { type Chart, drawFigure, type Series } from '../../charts/line-chart.ts'
 import type { Markup } from '../../charts/markup.ts';
 import type { SeriesPoint } from './series.ts';
 
-type ChartedPoint = SeriesPoint & { readonly staleReads?: number };
-
 export interface ChartEvent {
   readonly command: string;
   /** The time at which the command started, or `null` if it never ran. */
@@ -17,7 +15,7 @@ export interface ChartEvent {
 export interface ChartedTimeline {
   /** The planned end of the load, which is marked if the series continues after it. */
   readonly durationSeconds?: number;
-  readonly series: readonly ChartedPoint[];
+  readonly series: readonly SeriesPoint[];
   readonly events: readonly ChartEvent[];
 }
 
@@ -31,7 +29,7 @@ export function drawTimelineChart(timeline: ChartedTimeline, title: string): Mar
 
 export function timelineChartOf(timeline: ChartedTimeline, title: string): Chart {
   // Each point is a horizontal step, so that no change appears before the event that caused it.
-  const stepsOf = (measure: (point: ChartedPoint) => number | null): Series['points'] =>
+  const stepsOf = (measure: (point: SeriesPoint) => number | null): Series['points'] =>
     timeline.series.flatMap((point) => {
       const value = measure(point);
       // Rounding keeps a few milliseconds of overrun from extending the axis by a whole tick.
@@ -40,7 +38,7 @@ export function timelineChartOf(timeline: ChartedTimeline, title: string): Chart
     });
   const rateOf = (count: 'errors' | 'staleReads') =>
     stepsOf((point) => (point[count] ?? 0) / Math.max(1, point.seconds));
-  const hasStaleReads = timeline.series.some(({ staleReads = 0 }) => staleReads > 0);
+  const hasStaleReads = timeline.series.some(({ staleReads }) => staleReads > 0);
   const errors: Series = { name: 'errors', color: 'orange', points: rateOf('errors') };
   const stale: Series = { name: 'stale reads', color: 'blue', points: rateOf('staleReads') };
   const rateAxis = { scale: 'linear', includes: [0, 2] } as const;

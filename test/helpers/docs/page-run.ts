@@ -63,10 +63,10 @@ class PageRun {
 
   async runBlock({ fence, text }: CodeBlock): Promise<void> {
     const [, file] = fence.match(/^(?:ts|sh) file=(\S+)$/) ?? [];
-    const [, status] = fence.match(/^sh status=(\d+)$/) ?? [];
+    const [, status] = fence.match(/^sh status=([\d,]+)$/) ?? [];
     if (file !== undefined) this.save(file, text);
     else if (fence === 'sh' || status !== undefined)
-      await this.runCommand(text, Number(status ?? 0));
+      await this.runCommand(text, status?.split(',').map(Number));
     else if (/^sh background( replace)?$/.test(fence)) await this.startServer(fence, text);
     else if (fence === 'text output') await this.checkOutput(text.split('\n'));
     else if (fence === 'text' && text.startsWith('$ npx ringlet start'))
@@ -84,11 +84,14 @@ class PageRun {
     fs.writeFileSync(file, text);
   }
 
-  private async runCommand(script: string, expectedStatus = 0, input = ''): Promise<Shell> {
+  private async runCommand(script: string, expectedStatuses = [0], input = ''): Promise<Shell> {
     const shell = new Shell(script, this.directory, this.env, input);
     this.latest = shell;
     const status = await shell.exited;
-    assert(status === expectedStatus, `${script}\nexited with ${status}:\n${shell.output}`);
+    assert(
+      expectedStatuses.includes(status!),
+      `${script}\nexited with ${status}:\n${shell.output}`,
+    );
     return shell;
   }
 
@@ -111,7 +114,7 @@ class PageRun {
   private async runSession(session: string): Promise<void> {
     const [command, ...lines] = session.split('\n');
     const typed = lines.filter((line) => line.startsWith('> ')).map((line) => line.slice(2));
-    await this.runCommand(command!.slice(2), 0, typed.join('\n'));
+    await this.runCommand(command!.slice(2), [0], typed.join('\n'));
     await this.checkOutput(lines.filter((line) => !line.startsWith('> ')));
   }
 }
