@@ -1,165 +1,133 @@
 /**
- * `npm run bench -- document FILE...`: writes the comparison tables of `docs/benchmark.md` from
- * the `--json` output of `npm run bench`, `npm run bench -- cost` and `npm run bench -- peers`, so
- * that no figure is copied by hand. A run may be split into parts. If several files have the same
- * figure, the last one wins.
+ * `npm run bench -- document PATH...`: writes the tables and the chart of `docs/benchmark.md` from the
+ * saved results of `npm run bench -- ycsb` and `npm run bench -- cost`.
+ *
+ * Invariant: all figures of the page come from one commit and one machine. Every block is therefore
+ * rewritten, even one that has no results.
  */
 import fs from 'node:fs';
+import path from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { Command } from 'commander';
 import { messageOf } from '../lib/core/errors.ts';
-import { InputError } from '../lib/terminal/exit.ts';
+import { asInput, InputError } from '../lib/terminal/exit.ts';
+import { plural } from '../lib/terminal/output.ts';
 import type { CostSummary } from './cost/parts.ts';
-import { cpuTable, latencyTable } from './cost/section.ts';
+import { cpuTable } from './cost/section.ts';
 import { runCommand } from './harness/command.ts';
-import type { GoalCheck } from './harness/goals.ts';
-import { formatFigure } from './harness/measurement.ts';
-import { markdownTable, PAGE, pageFile, withBlock } from './harness/page.ts';
+import { PAGE, pageFile, RUN_COUNT_MIN, withBlock } from './harness/page.ts';
 import type { Environment } from './harness/results.ts';
+import { fullSize, type PartName } from './ycsb/catalog.ts';
+import { type Header, runsOf } from './ycsb/runs.ts';
+import { CHART_PATH, drawFaults, sections } from './ycsb/section.ts';
 
-/** A goal as it appears in JSON, where `null` means that it was not measured. */
-type ReportedGoal = Omit<GoalCheck, 'value'> & { readonly value: number | null };
+/** A run of the YCSB benchmark, or the `--json` output of the cost benchmark. */
+type Report = Environment & Partial<Header> & Partial<CostSummary>;
 
-/** The fields of a benchmark's `--json` output that this tool reads. */
-interface Report extends Environment, Partial<CostSummary> {
-  /** The output of `bench -- cost` does not have this field. */
-  readonly goals?: readonly ReportedGoal[];
-  /** The number of rounds. Only the output of `bench -- peers` has this field. */
-  readonly rounds?: number;
-  readonly trials?: number;
+const NOT_MEASURED = ['This table has not been measured at this commit.'];
+const ADVICE =
+  'Pass the --results directory of `npm run bench -- ycsb`, or the output of `npm run -s bench -- cost --json`.';
+
+function sourceOf({ commit, cores, cpu, node }: Environment): string {
+  return `commit ${commit} on ${plural(cores, 'core')} (${cpu}) with Node.js ${node}`;
 }
 
-/** A reported goal, with the number of trials in its run. */
-type Figure = ReportedGoal & { readonly trials: number | undefined };
-
-/** A row of a table in the document. */
-interface TableRow {
-  readonly label: string;
-  /** The unit that is appended to each number. */
-  readonly unit: string;
-  /** The names of the goals to show. Put throughput has two: before and after JIT warm-up. */
-  readonly names: readonly string[];
+/** @throws {InputError} if the reports differ in commit or machine, or a part's runs in settings */
+export function checkSameSource(reports: readonly Report[]): void {
+  const sources = [...new Set(reports.map(sourceOf))];
+  const advice = 'Measure again with a new --results directory.';
+  if (sources.length > 1)
+    throw new InputError(`Cannot mix the results of ${sources.join(' and of ')}. ${advice}`);
+  for (const { part, settings } of reports) {
+    if (part !== undefined && !isDeepStrictEqual(settings, runsOf(reports, part)[0]!.settings))
+      throw new InputError(`Cannot mix runs of "${part}" that have different settings. ${advice}`);
+  }
 }
 
-const row = (label: string, unit: string, ...names: string[]): TableRow => ({ label, unit, names });
-
-/** The figures that help a reader choose a store. The commands themselves print many more. */
-const wanted: readonly TableRow[] = [
-  row('Put latency (p50), one request in flight, durability `normal`', ' ms', 'oneInFlightMs.put'),
-  row('Get latency (p50), one request in flight', ' ms', 'oneInFlightMs.get'),
-  row('Time to open a new cluster of 5 nodes', ' ms', 'openMs.nodes5'),
-  row('CPU usage of an idle cluster', '% of a core', 'host.restPercent'),
-  row('Memory (RSS) of a process with an empty cluster', ' MB', 'host.processMegabytes'),
-  row('Put throughput vs. LMDB', '× LMDB', 'ratio.lmdb.put', 'steadyRatio.lmdb.put'),
-  row('`PutItem` throughput of `ringlet serve`', '× dynalite', 'ratio.dynamoHttp.put'),
-  row('`GetItem` throughput of `ringlet serve`', '× dynalite', 'ratio.dynamoHttp.get'),
-];
-
-/** A generated table of the document. */
-interface Block {
-  readonly name: string;
-  /** Returns true if a report has figures for this table. */
-  isSource(report: Report): boolean;
-  table(reports: readonly Report[], rows: readonly TableRow[]): string[];
+/** @throws {InputError} if a result has too few runs, a smoke size or no exact commit */
+export function checkPublishable(reports: readonly Report[]): void {
+  const checkCount = (name: string, count: number) => {
+    if (count >= RUN_COUNT_MIN) return;
+    throw new InputError(
+      `"${name}" has ${plural(count, 'run')}, but the page needs ${RUN_COUNT_MIN}. Measure more runs.`,
+    );
+  };
+  for (const { commit, part, settings = fullSize, cost = {} } of reports) {
+    if (!/^[\da-f]+$/.test(commit))
+      throw new InputError('The results are from uncommitted code. Commit it, and measure again.');
+    if (settings.records !== fullSize.records)
+      throw new InputError('The results are from a smoke test. Measure again without --smoke.');
+    if (part !== undefined) checkCount(part, runsOf(reports, part).length);
+    for (const [name, { trials }] of Object.entries(cost)) checkCount(name, trials);
+  }
 }
-
-const blocks: readonly Block[] = [
-  {
-    name: 'cost',
-    isSource: ({ cost = {} }) => Object.keys(cost).length > 0,
-    table: (reports) => cpuTable(Object.assign({}, ...reports.map(({ cost }) => cost))),
-  },
-  {
-    name: 'latency',
-    isSource: ({ latency = {} }) => Object.keys(latency).length > 0,
-    table: (reports) => latencyTable(Object.assign({}, ...reports.map(({ latency }) => latency))),
-  },
-  {
-    name: 'bench',
-    isSource: ({ goals, rounds }) => goals !== undefined && rounds === undefined,
-    table: goalTable,
-  },
-  { name: 'peers', isSource: ({ rounds }) => rounds !== undefined, table: goalTable },
-];
 
 /**
- * Returns the document with updated tables. Each table is between `<!-- measured: NAME -->` and
- * `<!-- end -->`, and stays unchanged if no report has figures for it.
- * @throws {InputError} if the document has no such block
+ * Returns the document with all of its generated blocks replaced.
+ * @throws {InputError} if a block is missing, or the reports cannot be combined
  */
-export function withFigures(
-  document: string,
-  reports: readonly Report[],
-  rows: readonly TableRow[] = wanted,
-): string {
-  return blocks.reduce((text, { name, isSource, table }) => {
-    const sources = reports.filter(isSource);
-    if (sources.length === 0) return text;
-    return withBlock(text, name, [describe(sources), '', ...table(sources, rows)]);
-  }, document);
-}
-
-/** Merges the reports of one command. A later figure replaces an earlier one if it was measured. */
-function figuresOf(reports: readonly Report[]): Figure[] {
-  const figures = new Map<string, Figure>();
-  for (const { goals = [], rounds, trials = rounds } of reports) {
-    for (const goal of goals) {
-      const id = `${goal.name} ${goal.state}`;
-      if (goal.value !== null || !figures.has(id)) figures.set(id, { ...goal, trials });
-    }
+export function withFigures(document: string, reports: readonly Report[]): string {
+  checkSameSource(reports);
+  let text = withBlock(document, 'source', [
+    `All figures were measured at ${sourceOf(reports[0]!)}.`,
+  ]);
+  for (const [part, section] of Object.entries(sections)) {
+    const runs = runsOf(reports, part as PartName);
+    text = withBlock(text, part, runs.length > 0 ? section(runs) : NOT_MEASURED);
   }
-  return [...figures.values()];
+  const cost: CostSummary['cost'] = Object.assign({}, ...reports.map((report) => report.cost));
+  return withBlock(text, 'cost', Object.keys(cost).length > 0 ? cpuTable(cost) : NOT_MEASURED);
 }
 
-function describe(reports: readonly Report[]): string {
-  const { node, cpu, cores } = reports[0]!;
-  const commits = [...new Set(reports.map(({ commit }) => commit))];
-  const code = `${commits.length === 1 ? 'commit' : 'commits'} ${commits.join(', ')}`;
-  return `Measured at ${code} on ${cores} cores (${cpu}) with Node.js ${node}.`;
+export function readPage(file: string): string {
+  return asInput(`Cannot read ${file}`, () => fs.readFileSync(file, 'utf8'));
 }
 
-function goalTable(reports: readonly Report[], rows: readonly TableRow[]): string[] {
-  const figures = figuresOf(reports);
-  const lines = rows.flatMap(({ label, unit, names }) => {
-    const own = figures.filter(({ name }) => names.includes(name));
-    if (own.length === 0) return [];
-    const measured = own.filter(({ value }) => value !== null);
-    const results = measured.map(
-      ({ value, state }) => `${formatFigure(value!)}${unit}${state ? ` (${state})` : ''}`,
-    );
-    const better = own[0]!.isAtLeast ? 'higher' : 'lower';
-    const trials = [...new Set(measured.map((figure) => figure.trials))].join(', ');
-    return [[label, results.join(', ') || 'not measured', better, trials]];
+/** Updates a page, and the chart that it links to. */
+export function writePage(file: string, reports: readonly Report[]): void {
+  fs.writeFileSync(file, withFigures(readPage(file), reports));
+  const runs = runsOf(reports, 'faults');
+  if (runs.length === 0) return;
+  const chartFile = path.join(path.dirname(file), CHART_PATH);
+  fs.mkdirSync(path.dirname(chartFile), { recursive: true });
+  fs.writeFileSync(chartFile, drawFaults(runs));
+}
+
+/** Reads the given files, and the JSON files in the given directories. */
+export function readReports(paths: readonly string[]): Report[] {
+  const files = paths.flatMap((given) => {
+    if (!fs.statSync(given, { throwIfNoEntry: false })?.isDirectory()) return path.resolve(given);
+    return fs
+      .readdirSync(given)
+      .filter((name) => name.endsWith('.json'))
+      .map((name) => path.resolve(given, name));
   });
-  return markdownTable(['Measurement', 'Result', 'Better if', 'Trials'], lines);
+  return [...new Set(files)].map(readReport);
 }
 
 function readReport(file: string): Report {
-  const advice =
-    'Pass the --json output of `npm run -s bench`, or of its `cost` or `peers` command.';
   try {
-    const report = JSON.parse(fs.readFileSync(file, 'utf8')) as Report;
+    const report = JSON.parse(fs.readFileSync(file, 'utf8')) as Report & { goals?: unknown[] };
     // A scaled run of the standard suite has an empty list of goals.
-    if (report.goals?.length !== 0 && blocks.some(({ isSource }) => isSource(report)))
-      return report;
+    if (report.goals?.length !== 0 && (report.part ?? report.cost) !== undefined) return report;
   } catch (error) {
-    throw new InputError(`Cannot read ${file}: ${messageOf(error)}. ${advice}`);
+    throw new InputError(`Cannot read ${file}: ${messageOf(error)}. ${ADVICE}`);
   }
   throw new InputError(
-    `The file ${file} has no figures for the page. ${advice} Do not use --scale, --suite macro, --durability, --in-flight or --rate for that run.`,
+    `The file ${file} has no figures for the page. ${ADVICE} Do not use --scale, --durability, --in-flight or --rate for that run.`,
   );
 }
 
 if (import.meta.main) {
   await runCommand(() =>
     new Command('npm run bench -- document')
-      .description(`Update the comparison tables in ${PAGE}.`)
-      .argument(
-        '<files...>',
-        'files with the --json output of `bench`, `bench -- cost` or `bench -- peers`',
-      )
-      .action((files: readonly string[]) => {
-        const text = withFigures(fs.readFileSync(pageFile, 'utf8'), files.map(readReport));
-        fs.writeFileSync(pageFile, text);
+      .description(`Replace all figures in ${PAGE} with saved results.`)
+      .argument('<paths...>', 'files or directories with results of `ycsb` and `cost`')
+      .action((paths: readonly string[]) => {
+        const reports = readReports(paths);
+        if (reports.length === 0) throw new InputError(`There are no results. ${ADVICE}`);
+        checkPublishable(reports);
+        writePage(pageFile, reports);
       }),
   );
 }

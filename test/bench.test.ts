@@ -8,10 +8,10 @@ import test from 'ava';
 import { compareResults } from '../bench/compare.ts';
 import { caseNames } from '../bench/cost/cases.ts';
 import { generateLoad } from '../bench/cost/load.ts';
-import { withFigures } from '../bench/document.ts';
-import { checkGoal } from '../bench/harness/goals.ts';
+import { checkPublishable, withFigures } from '../bench/document.ts';
 import { base, matrixPoints, type Point } from '../bench/harness/matrix.ts';
 import { gatherRows } from '../bench/harness/measurement.ts';
+import { pageFile } from '../bench/harness/page.ts';
 import { type Result, readResults } from '../bench/harness/results.ts';
 import { checkGoals, remarksOnRows, summarize } from '../bench/harness/standard.ts';
 import { hasClients, hasPackages } from '../bench/peers/presence.ts';
@@ -20,7 +20,8 @@ import { drawReport } from '../bench/report.ts';
 import { phases as resiliencePhases } from '../bench/resilience/phases.ts';
 import { phases as scalePhases } from '../bench/scale/workload.ts';
 import { fullSize, stores } from '../bench/ycsb/catalog.ts';
-import { comparisonSection } from '../bench/ycsb/section.ts';
+import type { Run } from '../bench/ycsb/runs.ts';
+import { Measurement } from '../lib/bench/run/measurement.ts';
 import { commitSeed } from './helpers/runner/swarm.ts';
 
 async function run(file: string, ...parameters: string[]): Promise<string> {
@@ -374,82 +375,6 @@ test("a cost goal applies to the median of this checkout's warm ratios", (t) => 
   );
 });
 
-test('measured goals get into the document, and nothing else of it changes', (t) => {
-  const environment = { commit: 'c', node: 'v24', cpu: 'x', cores: 2 };
-  const goal = { name: 'ratio.put', what: 'puts', atLeast: 1.5 } as const;
-  const check = checkGoal({ ...goal, state: 'first seconds' }, 1.2);
-  const warm = checkGoal({ ...goal, state: 'warmed up' }, 1.6);
-  const { state: _, ...stateless } = check;
-  const absent = {
-    ...stateless,
-    name: 'ratio.get',
-    what: 'gets',
-    value: null,
-    isAtLeast: false,
-    verdict: 'not measured',
-  } as const;
-  const place = (name: string) => `a\n<!-- measured: ${name} -->\nold\n<!-- end -->\nb\n`;
-  const document = place('bench') + place('peers');
-  const told = [
-    { label: 'Puts', unit: '× SQLite', names: ['ratio.put'] },
-    { label: 'Gets', unit: ' ms', names: ['ratio.get'] },
-  ];
-  const unasked = { ...check, name: 'map.indexRatio' };
-  const goals = [check, warm, absent, unasked];
-  const filled = withFigures(document, [{ ...environment, trials: 3, goals }], told);
-  t.true(filled.endsWith(`b\n${place('peers')}`));
-  t.regex(
-    filled,
-    /^a\n.*\n\nMeasured at commit c on 2 cores .* v24\.\n\n\| Measurement \| Result \|/,
-  );
-  const rows = [
-    '| Puts | 1.2× SQLite (first seconds), 1.6× SQLite (warmed up) | higher | 3 |',
-    '| Gets | not measured | lower |  |',
-  ];
-  t.true(filled.includes(`|-|\n${rows.join('\n')}\n\n`));
-  const part = {
-    ...environment,
-    commit: 'd',
-    trials: 1,
-    goals: [
-      { ...absent, value: 7 },
-      { ...check, value: null },
-    ],
-  };
-  const whole = withFigures(
-    document,
-    [{ ...environment, trials: 3, goals: [check, absent] }, part],
-    told,
-  );
-  t.regex(whole, /commits c, d on .*\n\| Puts \| 1.2× .* 3 \|\n\| Gets \| 7 ms \| lower \| 1 \|/s);
-  const peers = withFigures(document, [{ ...environment, rounds: 2, goals: [check] }], told);
-  t.true(peers.startsWith(place('bench')));
-  t.throws(() => withFigures('', [{ ...environment, goals: [] }]), {
-    message: /no "<!-- measured: bench -->" block/,
-  });
-});
-
-test('the CPU time and latency tables are written from the reports that measured them', (t) => {
-  const block = (name: string) => `<!-- measured: ${name} -->\nold\n<!-- end -->\n`;
-  const document = block('cost') + block('latency') + block('bench');
-  const environment = { commit: 'c', node: 'v24', cpu: 'x', cores: 2 };
-  const figures = { sqliteMicros: 400, floor: 0.6, cold: 3, warm: 9, trials: 3 };
-  const reports = [
-    { ...environment, cost: { query: { ...figures, floor: Number.NaN }, 'job-1': figures } },
-    { ...environment, cost: { 'job-1': { ...figures, warm: 4.5 } }, latency: {} },
-  ];
-  const filled = withFigures(document, JSON.parse(JSON.stringify(reports)));
-  const rows = [
-    '| Job, one at a time | 400 µs | 0.6× | 3× | 4.5× | 5× | 3 | `job-1` |',
-    '| Index query that returns 100 items | 400 µs |  | 3× | 9× |  | 3 | `query` |',
-  ];
-  t.true(filled.includes(`|-|\n${rows.join('\n')}\n\n`));
-  t.true(filled.endsWith(block('latency') + block('bench')));
-  const latency = { 'latency-web': { perSecond: 1200, p50Ms: 1, p99Ms: 2, p999Ms: 3, trials: 1 } };
-  const row = '| Web request | 1,200 ops/s | 1 ms | 2 ms | 3 ms | 1 | `latency-web` |';
-  t.true(withFigures(document, [{ ...environment, latency }]).includes(row));
-});
-
 test('the matrix combines what is picked, and varies one setting at a time otherwise', (t) => {
   const points = matrixPoints({ nodes: [3, 100], inFlight: [1, 16, 64] });
   t.is(new Set(points.map(({ nodes, inFlight }) => `${nodes} ${inFlight}`)).size, 6);
@@ -550,7 +475,7 @@ if (turn === 3)
 test.serial('the YCSB comparison writes its table and its chart to a page', async (t) => {
   t.timeout(400_000);
   const page = path.join(folder, 'benchmark.md');
-  fs.writeFileSync(page, 'before\n<!-- measured: ycsb -->\nold\n<!-- end -->\nafter\n');
+  fs.copyFileSync(pageFile, page);
   // The test must not install packages, so a store without its client is treated as missing.
   const etcd = hasPackages(stores.etcd) ? findProgram('etcd') : null;
   const script = new URL('../bench/ycsb/main.ts', import.meta.url).pathname;
@@ -560,34 +485,58 @@ test.serial('the YCSB comparison writes its table and its chart to a page', asyn
     { env: { ...process.env, ETCD: etcd ?? path.join(folder, 'missing') } },
   );
   const text = fs.readFileSync(page, 'utf8');
-  t.regex(text, /^before\n.*\n\nMeasured at commit .*<!-- end -->\nafter\n$/s);
+  t.is(text.match(/measured at commit/g)?.length, 1);
+  t.notRegex(text, /NaN|undefined/);
   const hasRedis = findProgram('redis-server') !== null;
   const installed = { bucket: true, map: true, sqlite: true, redis: hasRedis, etcd: etcd !== null };
   for (const [name, isInstalled] of Object.entries(installed)) {
-    const rows = text.match(new RegExp(`\\| [1-9][\\d,]* ops/s .*--stores ${name}\\b`, 'g'));
-    t.is(rows?.length ?? 0, isInstalled ? 3 : 0, name);
+    const { label } = stores[name as keyof typeof installed];
+    const rows = text.match(new RegExp(`\\| [A-F] \\| ${label} \\| [1-9][\\d,]* ops/s`, 'g'));
+    const largeCount = name === 'map' || name === 'sqlite' ? 3 : 0;
+    t.is(rows?.length ?? 0, isInstalled ? 6 + largeCount : 0, name);
     t.is(stderr.includes(`Skipping ${name}.`), !isInstalled, name);
   }
   if (hasRedis) t.regex(text, /\| Redis \| \d.*2 replicas.*WAIT 1.*appendfsync always/);
-  t.regex(text, /No acknowledged write was lost/);
+  t.regex(text, /\| C \| Ringlet map, cache off \|.* 0\.0% /);
+  t.regex(text, /The rebalancing ended \d+ s after the join/);
+  t.regex(text, /\| One hot key \| 12 \|/);
   const chart = fs.readFileSync(path.join(folder, /!\[.*\]\((.*)\)/.exec(text)![1]!), 'utf8');
   t.regex(chart, /^<svg .*>kill b<.*>restart b</s);
   t.notRegex(chart, /NaN|Infinity/);
 });
 
-test('a YCSB row has the medians of its runs, the total of its errors and its command', (t) => {
-  const settings = { workload: 'b', version: '1', replicas: '1', durability: 'd', method: 'm' };
-  const runs = [
-    { opsPerSecond: 9000, p50Ms: 1, p99Ms: 5, errorCount: 0 },
-    { opsPerSecond: 1000, p50Ms: 3, p99Ms: 4, errorCount: 2 },
-    { opsPerSecond: 2345, p50Ms: 2, p99Ms: 90, errorCount: 0 },
-  ].map((figures) => ({ name: 'sqlite', settings, figures }));
-  const environment = { commit: 'c', node: 'v24', cpu: 'x', cores: 2 };
-  const lines = comparisonSection(runs, { ...fullSize, duration: 7 }, environment);
-  t.is(
-    lines.find((line) => line.includes('ops/s')),
-    '| B | SQLite | 2,350 ops/s | 1,000 to 9,000 | 2.00 ms | 5.00 ms | 2 | `--workloads b --stores sqlite --duration 7` |',
-  );
+const pageSource = { commit: 'c', node: 'v24', cpu: 'x', cores: 2 };
+const pageRuns = [
+  { opsPerSecond: 9000, p50: 1, p99: 5, errors: 0 },
+  { opsPerSecond: 1000, p50: 3, p99: 4, errors: 2 },
+  { opsPerSecond: 2345, p50: 2, p99: 90, errors: 0 },
+].map((figures): Run => {
+  const rows = [{ labels: ['B', 'SQLite'], report: { ...new Measurement().report(), ...figures } }];
+  return { ...pageSource, part: 'ycsb', settings: fullSize, rows };
+});
+const costReport = (trials: number) => ({
+  ...pageSource,
+  cost: { 'job-1': { sqliteMicros: 400, floor: 0.6, cold: 3, warm: 4.5, trials } },
+});
+
+test('the benchmark page has medians and total errors, and keeps no earlier figures', (t) => {
+  const text = withFigures(fs.readFileSync(pageFile, 'utf8'), [...pageRuns, costReport(3)]);
+  t.true(text.includes('| B | SQLite | 2,350 ops/s | 1,000 to 9,000 | 2.00 ms | 5.00 ms |  | 2 |'));
+  t.true(text.includes('| Job, one at a time | 400 µs | 3× | 4.5× | 3 | `job-1` |'));
+  t.notRegex(withFigures(text, [{ ...costReport(3), commit: 'd' }]), /ops\/s|commit c /);
+});
+
+test('the benchmark page rejects mixed results, too few runs and uncommitted code', (t) => {
+  for (const change of [{ commit: 'd' }, { cpu: 'y' }, { settings: { ...fullSize, warmup: 9 } }]) {
+    const mixed = [...pageRuns, { ...pageRuns[0]!, ...change }];
+    t.throws(() => withFigures('', mixed), { message: /^Cannot mix/ });
+  }
+  t.notThrows(() => checkPublishable([...pageRuns, costReport(3)]));
+  t.throws(() => checkPublishable(pageRuns.slice(1)), { message: /has 2 runs/ });
+  t.throws(() => checkPublishable([costReport(1)]), { message: /has 1 run,/ });
+  t.throws(() => checkPublishable([{ ...costReport(3), commit: 'c+' }]), {
+    message: /uncommitted/,
+  });
 });
 
 test('the micro benchmarks run', async (t) => {
@@ -623,7 +572,7 @@ test.serial(
     ];
     const [map, bucket] = JSON.parse(await run('resilience/main.ts', ...small)).sides;
     t.deepEqual(Object.keys(map.phases), Object.keys(resiliencePhases));
-    t.deepEqual([map.goals.length, bucket.goals.length], [12, 10]);
+    t.deepEqual([map.goals.length, bucket.goals.length], [12, 8]);
     t.true(map.phases.slow.checkpointSeconds > 0 && bucket.phases.slow.p99Ms > 0);
 
     const loaded = fs.readdirSync(data);

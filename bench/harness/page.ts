@@ -5,6 +5,9 @@ import { InputError } from '../../lib/terminal/exit.ts';
 export const PAGE = 'docs/benchmark.md';
 export const pageFile = fileURLToPath(new URL(`../../${PAGE}`, import.meta.url));
 
+/** The smallest number of runs behind a published table. */
+export const RUN_COUNT_MIN = 3;
+
 /**
  * Returns the document with new lines between `<!-- measured: NAME -->` and `<!-- end -->`.
  * @throws {InputError} if the document has no such block

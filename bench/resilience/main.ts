@@ -112,7 +112,7 @@ for (const api of given.api === undefined ? apis : [given.api]) {
     for (const side of sides) await measureRun(side, run);
   }
   for (const { label, runs } of sides.filter((side) => Object.keys(side.runs).length > 0)) {
-    const summary = summarize(runs);
+    const summary = summarize(runs, api);
     results.push({ label, api, ...summary });
     for (const line of ['', `${label}, ${api}`, ...formatSummary(summary)]) output.say(line);
   }

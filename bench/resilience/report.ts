@@ -3,7 +3,7 @@ import { formatCount, formatTable } from '../../lib/terminal/output.ts';
 import { checkGoal, type GoalCheck, goalTable } from '../harness/goals.ts';
 import { formatFigure, median } from '../harness/measurement.ts';
 import type { Figures } from '../scale/measure.ts';
-import { type Phase, phases } from './phases.ts';
+import { type Api, type Phase, phases } from './phases.ts';
 
 export type Runs = Partial<Record<Phase, Figures[]>>;
 
@@ -23,11 +23,11 @@ const latencyGoals: readonly (readonly [phase: Phase, baseline: Phase, ratioMax:
   ['cold', 'steady', 5],
 ];
 
-export function summarize(runs: Runs): Summary {
+export function summarize(runs: Runs, api: Api): Summary {
   const combined = Object.fromEntries(
     Object.entries(runs).map(([phase, figures]) => [phase, combine(figures)]),
   );
-  return { phases: combined, goals: checkGoals(combined), runs };
+  return { phases: combined, goals: checkGoals(combined, api), runs };
 }
 
 function combine(runs: readonly Figures[]): Figures {
@@ -39,7 +39,7 @@ function combine(runs: readonly Figures[]): Figures {
   );
 }
 
-function checkGoals(measured: Summary['phases']): GoalCheck[] {
+function checkGoals(measured: Summary['phases'], api: Api): GoalCheck[] {
   const of = (phase: Phase, name: string) => measured[phase]?.[name] ?? Number.NaN;
   const check = (name: string, what: string, atMost: number, value: number) =>
     checkGoal({ name, what, atMost }, value);
@@ -59,7 +59,10 @@ function checkGoals(measured: Summary['phases']): GoalCheck[] {
       killWrites: `failed writes in ${faultCount} kills`,
       pauseReads: `failed reads in ${faultCount} freezes`,
       pauseWrites: `failed writes in ${faultCount} freezes`,
-    }).map(([name, what]) => check(name, what, 0, of('failover', name))),
+    })
+      // A bucket write may fail with an indefinite error if its coordinator had already started it.
+      .filter(([name]) => api === 'map' || name.endsWith('Reads'))
+      .map(([name, what]) => check(name, what, 0, of('failover', name))),
     check('hotErrors', `failures of ${updateCount} updates of one key`, 0, of('hot', 'errors')),
     check(
       'hot/spread',

@@ -43,7 +43,7 @@ export async function withSession<Result>(
 }
 
 /** Without the fsyncs, the operating system would write the copy during the measurement. */
-function copyDurably(source: string, target: string): void {
+export function copyDurably(source: string, target: string): void {
   fs.cpSync(source, target, { recursive: true });
   for (const entry of fs.readdirSync(target, { withFileTypes: true })) {
     if (entry.isFile()) syncFile(path.join(target, entry.name));

@@ -1,18 +1,30 @@
 /** The workloads and stores of `npm run bench -- ycsb`, and the settings that all of them share. */
 import type { Prerequisites } from '../peers/peers.ts';
 
-/** The operation mix of each YCSB workload, by its letter. */
+/** The parts of the benchmark. Each one fills the block of the page that has its name. */
+export const parts = {
+  ycsb: 'workloads A to F on all stores, with data that fits in the caches',
+  large: 'a map and SQLite with more data than their caches hold',
+  faults: 'the large map during a slow disk, a kill, a restart and a join',
+  scaling: 'clusters of several sizes whose nodes have a modeled capacity',
+} as const;
+export type PartName = keyof typeof parts;
+
+/** The operation mix of each workload, in YCSB's order, in which those that insert come last. */
 export const workloads = {
   a: '50% reads, 50% updates',
   b: '95% reads, 5% updates',
   c: 'reads only',
+  f: '50% reads, 50% read-modify-writes',
+  d: '95% reads of recent records, 5% inserts',
+  e: '95% scans of up to 100 records, 5% inserts',
 } as const;
 export type WorkloadName = keyof typeof workloads;
 
 /** The number of concurrent operations in the comparison. */
 export const CLIENT_COUNT = 64;
 
-export type StoreName = 'bucket' | 'map' | 'sqlite' | 'redis' | 'etcd';
+export type StoreName = `${'bucket' | 'map'}${'' | '-uncached'}` | 'sqlite' | 'redis' | 'etcd';
 
 interface Store extends Prerequisites {
   readonly label: string;
@@ -20,7 +32,9 @@ interface Store extends Prerequisites {
 
 export const stores: Readonly<Record<StoreName, Store>> = {
   bucket: { label: 'Ringlet bucket', packages: [] },
+  'bucket-uncached': { label: 'Ringlet bucket, cache off', packages: [] },
   map: { label: 'Ringlet map', packages: [] },
+  'map-uncached': { label: 'Ringlet map, cache off', packages: [] },
   sqlite: { label: 'SQLite', packages: [] },
   redis: {
     label: 'Redis',
@@ -36,30 +50,42 @@ export const stores: Readonly<Record<StoreName, Store>> = {
 
 /** The size of a benchmark. Times are in seconds. */
 export interface Size {
-  /** The number of repetitions, each in fresh processes. */
-  readonly runs: number;
   readonly records: number;
+  readonly largeRecords: number;
   /** The warm-up time of each store in one run of a workload. */
   readonly warmup: number;
   /** The measured time of each store in one run of a workload. */
   readonly duration: number;
-  /** The run in which a node fails. Its load is an open loop at `target` operations per second. */
-  readonly failure: { readonly warmup: number; readonly duration: number; readonly target: number };
+  /** The length of a phase of the fault timeline. */
+  readonly phase: number;
+  /** The rate of the open loop during the faults, in operations per second. */
+  readonly target: number;
 }
 
 export const fullSize: Size = {
-  runs: 3,
   records: 10_000,
-  warmup: 2,
-  duration: 3,
-  failure: { warmup: 3, duration: 15, target: 2000 },
+  largeRecords: 400_000,
+  warmup: 1,
+  duration: 2,
+  phase: 10,
+  target: 1000,
 };
 
 /** The smallest size that exercises every part of the benchmark. Its figures are meaningless. */
 export const smokeSize: Size = {
-  runs: 1,
   records: 50,
-  warmup: 0.1,
-  duration: 0.2,
-  failure: { warmup: 0.1, duration: 3, target: 50 },
+  largeRecords: 200,
+  warmup: 0.02,
+  duration: 0.05,
+  phase: 1,
+  target: 50,
 };
+
+/** The first workload of a comparison warms up this many times as long, for the JIT compiler. */
+export const FIRST_WARMUP_FACTOR = 3;
+
+/** The parts `large` and `scaling` have few sides, so they measure each this many times as long. */
+export const LONG_RUN_FACTOR = 2;
+
+/** The modeled limit of each node in the part `scaling`, in replica operations per second. */
+export const NODE_CAPACITY = 500;

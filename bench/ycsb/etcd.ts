@@ -12,11 +12,16 @@ import { freePorts, retryUntilSuccess, startServer } from '../peers/servers.ts';
 
 const MEMBER_COUNT = 3;
 
+/** As the end of a range, a zero byte selects all keys from the start key onward. */
+const UNBOUNDED = Buffer.of(0);
+
 interface Etcd {
   readonly kv: {
     put(request: { readonly key: Buffer; readonly value: Buffer }): Promise<unknown>;
     range(request: {
       readonly key: Buffer;
+      readonly range_end?: Buffer;
+      readonly limit?: number;
     }): Promise<{ readonly kvs: readonly { readonly value: Buffer }[] }>;
   };
   readonly maintenance: {
@@ -83,10 +88,6 @@ function rethrow(error: unknown): never {
   throw new StoreError('ETCD_ERROR', messageOf(error), { cause: error });
 }
 
-function unsupported(): never {
-  throw new Error('The etcd store supports only the operations of YCSB workloads A, B and C');
-}
-
 /** Starts the cluster, which runs until this process exits, and connects to it. */
 export async function startEtcd(): Promise<Target> {
   const module = await importClient<EtcdModule>('etcd3');
@@ -102,8 +103,15 @@ export async function startEtcd(): Promise<Target> {
       etcd.kv.range({ key: Buffer.from(key) }).then(({ kvs }) => kvs[0]?.value, rethrow),
     insert: put,
     update: put,
-    readModifyWrite: unsupported,
-    scan: unsupported,
+    async readModifyWrite(key, value) {
+      const isFound = (await store.read(key)) !== undefined;
+      await put(key, value);
+      return isFound;
+    },
+    scan: (startKey, limit) =>
+      etcd.kv
+        .range({ key: Buffer.from(startKey), range_end: UNBOUNDED, limit })
+        .then(({ kvs }) => kvs.length, rethrow),
   };
   return {
     label: 'etcd',

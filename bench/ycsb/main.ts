@@ -1,23 +1,24 @@
 /**
- * The benchmark `npm run bench -- ycsb`. It runs YCSB workloads on Ringlet, SQLite, Redis and etcd,
- * and a timeline in which a node fails. A complete run rewrites the results in `docs/benchmark.md`.
+ * The benchmark `npm run bench -- ycsb`, which measures the YCSB tables of `docs/benchmark.md`. It saves
+ * each run in a file and leaves the checkout unchanged, so that all runs have the same commit.
  */
 import fs from 'node:fs';
+import os from 'node:os';
 import path from 'node:path';
-import { Command, InvalidArgumentError } from 'commander';
-import { timelineChartOf } from '../../lib/bench/timeline/chart.ts';
-import { drawChart } from '../../lib/charts/line-chart.ts';
-import { messageOf } from '../../lib/core/errors.ts';
+import { Argument, Command, InvalidArgumentError } from 'commander';
 import { InputError } from '../../lib/terminal/exit.ts';
 import { integer } from '../../lib/terminal/options.ts';
+import { checkSameSource, readPage, readReports, withFigures, writePage } from '../document.ts';
 import { positive, runCommand } from '../harness/command.ts';
-import type { Measurement } from '../harness/measurement.ts';
-import { PAGE, pageFile, withBlock } from '../harness/page.ts';
+import { PAGE, RUN_COUNT_MIN } from '../harness/page.ts';
 import { describeEnvironment } from '../harness/results.ts';
 import { runTrial } from '../harness/trial.ts';
 import { findAbsent } from '../peers/presence.ts';
+import { listPhases } from '../scale/arguments.ts';
 import {
   fullSize,
+  type PartName,
+  parts,
   type Size,
   type StoreName,
   smokeSize,
@@ -25,23 +26,29 @@ import {
   type WorkloadName,
   workloads,
 } from './catalog.ts';
-import { measureFailure } from './failure.ts';
-import { CHART_PATH, CHART_TITLE, comparisonSection, failureSection } from './section.ts';
+import { type Header, runFileOf, runsOf } from './runs.ts';
+import { sections } from './section.ts';
+import type { TrialOptions } from './trial.ts';
 
-interface YcsbArguments extends Partial<Pick<Size, 'runs' | 'warmup' | 'duration'>> {
+interface YcsbArguments extends Partial<Pick<Size, 'warmup' | 'duration'>> {
+  readonly runs?: number;
   readonly workloads?: readonly WorkloadName[];
   readonly stores?: readonly StoreName[];
   readonly smoke?: boolean;
+  readonly results?: string;
   readonly page?: string;
 }
 
-const BLOCK = 'ycsb';
+const partNames = Object.keys(parts) as PartName[];
 
 const help = `
-The results are printed as Markdown. A complete run also writes them to
-${PAGE}, with a chart of the node failure. A run is not complete if
-it uses --workloads, --stores or --smoke, has fewer than ${fullSize.runs} runs, or skips a
-store. --workloads and --stores also leave out the node failure.
+Parts:
+${listPhases(parts)}
+
+The results are printed as Markdown. With --results, the command also saves each
+run and the large map, and skips the runs that the directory already has.
+"npm run bench -- document DIR" then writes them to ${PAGE}.
+--workloads and --stores apply to the part ycsb, and make it the default part.
 
 The command starts its own Redis and etcd servers on the loopback interface, and
 stops them afterward. It looks for them on the PATH. To use other executables,
@@ -58,14 +65,6 @@ function namesIn(known: object): (text: string) => string[] {
   };
 }
 
-function readPage(file: string): string {
-  try {
-    return fs.readFileSync(file, 'utf8');
-  } catch (error) {
-    throw new InputError(`Cannot read ${file}: ${messageOf(error)}. Pass a copy of ${PAGE}.`);
-  }
-}
-
 /** Returns the selected stores whose servers and clients are installed. */
 function installedOf(names: readonly StoreName[]): StoreName[] {
   const absent = findAbsent(Object.fromEntries(names.map((name) => [name, stores[name]])), remark);
@@ -74,53 +73,79 @@ function installedOf(names: readonly StoreName[]): StoreName[] {
   return installed;
 }
 
-async function benchmark(given: YcsbArguments, signal: AbortSignal): Promise<void> {
-  const { workloads: someWorkloads, stores: someStores, smoke = false, page, ...sizes } = given;
-  const size: Size = { ...(smoke ? smokeSize : fullSize), ...sizes };
-  const isSelection = someWorkloads !== undefined || someStores !== undefined;
-  const allStores = Object.keys(stores) as StoreName[];
-  const installed = installedOf(someStores ?? allStores);
-  const isComplete =
-    !isSelection && !smoke && size.runs >= fullSize.runs && installed.length === allStores.length;
-  const file = page ?? (isComplete ? pageFile : null);
+async function measurePart(
+  part: PartName,
+  given: YcsbArguments,
+  directory: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const base = given.smoke ? smokeSize : fullSize;
+  const {
+    warmup = base.warmup,
+    duration = base.duration,
+    runs = given.smoke ? 1 : RUN_COUNT_MIN,
+  } = given;
+  const selection = part === 'ycsb' && {
+    workloads: (Object.keys(workloads) as WorkloadName[]).filter(
+      (name) => given.workloads?.includes(name) ?? true,
+    ),
+    stores: installedOf(given.stores ?? (Object.keys(stores) as StoreName[])),
+  };
+  const header: Header = {
+    ...describeEnvironment(),
+    part,
+    settings: { ...base, warmup, duration, ...selection },
+  };
+  checkSameSource([...readReports([directory]), header]);
+  const missing = Array.from({ length: runs }, (_, index) => index + 1).filter(
+    (run) => !fs.existsSync(runFileOf(directory, part, run)),
+  );
+  const dataDir = path.join(directory, `map-${base.largeRecords}-${header.commit}`);
+  const start = async (step: TrialOptions['step'], numbers: readonly number[]) => {
+    remark(
+      step === 'load' ? `Loading ${dataDir}` : `Run ${numbers.join(', ')} of ${runs}: ${part}`,
+    );
+    const options: TrialOptions = { step, header, directory, dataDir, runs: numbers };
+    await runTrial({ file: import.meta.resolve('./trial.ts'), options }, signal);
+  };
+  if (missing.length === 0) return;
+  if ((part === 'large' || part === 'faults') && !fs.existsSync(dataDir)) await start('load', []);
+  // The runs of the large comparison share a process, so that SQLite is loaded only once.
+  if (part === 'large') await start(part, missing);
+  else for (const run of missing) await start(part, [run]);
+}
+
+async function benchmark(
+  named: readonly PartName[],
+  given: YcsbArguments,
+  signal: AbortSignal,
+): Promise<void> {
+  const { page, results } = given;
+  const defaults: PartName[] = (given.workloads ?? given.stores) ? ['ycsb'] : partNames;
   // A page that cannot be updated must fail the command before the measurements start.
-  if (file === null) remark(`This run is not complete, so it does not update ${PAGE}.`);
-  else withBlock(readPage(file), BLOCK, []);
-  const environment = describeEnvironment();
-
-  const measurements: Measurement[] = [];
-  const options = { workloads: someWorkloads ?? Object.keys(workloads), names: installed, size };
-  const trial = { file: import.meta.resolve('./trial.ts'), options };
-  for (let run = 1; run <= size.runs; run++) {
-    remark(`Run ${run} of ${size.runs}: comparison`);
-    measurements.push(...(await runTrial(trial, signal)));
+  if (page !== undefined) withFigures(readPage(page), [describeEnvironment()]);
+  if (results === undefined) remark('Without --results, the runs are not saved.');
+  const directory = results ?? fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-ycsb-'));
+  fs.mkdirSync(directory, { recursive: true });
+  try {
+    for (const part of named.length > 0 ? named : defaults) {
+      await measurePart(part, given, directory, signal);
+      console.log(`${sections[part](runsOf(readReports([directory]), part)).join('\n')}\n`);
+    }
+    if (page !== undefined) writePage(page, readReports([directory]));
+  } finally {
+    if (results === undefined) fs.rmSync(directory, { recursive: true, maxRetries: 10 });
   }
-  const lines = comparisonSection(measurements, size, environment);
-  // The comparison is printed now, so that it is kept if the timeline fails or is interrupted.
-  console.log(lines.join('\n'));
-  const failure = isSelection ? null : await measureFailure(size, signal, remark);
-  const failureLines = failure === null ? [] : ['', ...failureSection(failure, size)];
-  if (failure !== null) console.log(failureLines.join('\n'));
-  if (file === null) return;
-
-  if (failure !== null) {
-    const chart = timelineChartOf(failure.median.timeline, CHART_TITLE);
-    const chartFile = path.join(path.dirname(file), CHART_PATH);
-    fs.mkdirSync(path.dirname(chartFile), { recursive: true });
-    fs.writeFileSync(chartFile, drawChart(chart));
-  }
-  fs.writeFileSync(file, withBlock(readPage(file), BLOCK, [...lines, ...failureLines]));
-  remark(`Updated ${file}.`);
 }
 
 await runCommand((signal) =>
   new Command('npm run bench -- ycsb')
-    .description(
-      'Run YCSB A, B and C on Ringlet, SQLite, Redis and etcd, and fail a node under load.',
-    )
+    .description('Run YCSB on Ringlet, SQLite, Redis and etcd, during faults, and on more nodes.')
+    .addArgument(new Argument('[parts...]', 'the parts to run (default: all)').choices(partNames))
+    .option('--results <dir>', 'save the runs in this directory, and resume from it')
     .option('--workloads <names>', `run only some of ${Object.keys(workloads)}`, namesIn(workloads))
     .option('--stores <names>', `run only some of ${Object.keys(stores)}`, namesIn(stores))
-    .option('--runs <count>', `number of runs (default: ${fullSize.runs})`, integer(1, 100))
+    .option('--runs <count>', `number of runs (default: ${RUN_COUNT_MIN})`, integer(1, 100))
     .option(
       '--duration <seconds>',
       `measured time per store, workload and run (default: ${fullSize.duration})`,
@@ -134,5 +159,5 @@ await runCommand((signal) =>
     .option('--smoke', 'run each part briefly, to check that it works')
     .option('--page <file>', `write to this copy of ${PAGE}, even if the run is not complete`)
     .addHelpText('after', help)
-    .action((given: YcsbArguments) => benchmark(given, signal)),
+    .action((named: PartName[], given: YcsbArguments) => benchmark(named, given, signal)),
 );

@@ -5,13 +5,14 @@
 
 import { openRedis } from '../../lib/bench/targets/redis.ts';
 import { RedisConnection } from '../../lib/bench/targets/redis-connection.ts';
+import type { RedisLoad } from '../../lib/bench/targets/redis-memory.ts';
 import type { Target } from '../../lib/bench/targets/target.ts';
 import { freePorts, retryUntilSuccess, startRedis } from '../peers/servers.ts';
 
 const REPLICA_COUNT = 2;
 
 /** Starts the servers, which run until this process exits, and connects to the primary. */
-export async function startReplicatedRedis(signal: AbortSignal): Promise<Target> {
+export async function startReplicatedRedis(load: RedisLoad, signal: AbortSignal): Promise<Target> {
   const ports = await freePorts(1 + REPLICA_COUNT);
   await startRedis(ports, 'always');
   const defaults = { isTls: false, username: '', password: '', database: 0 };
@@ -24,5 +25,5 @@ export async function startReplicatedRedis(signal: AbortSignal): Promise<Target>
     if (count !== REPLICA_COUNT) throw new Error('A Redis replica did not come online');
   });
   connection.close();
-  return openRedis(address, 'Redis', null, signal);
+  return openRedis(address, 'Redis', load, signal);
 }

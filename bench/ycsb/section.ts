@@ -1,100 +1,187 @@
-/** Formats the results of `npm run bench -- ycsb` as a Markdown section of the benchmark page. */
-import os from 'node:os';
-import { ROUND_COUNT } from '../../lib/bench/comparison/comparison.ts';
+/** Formats the runs of `npm run bench -- ycsb` as the blocks and the chart of the benchmark page. */
+import type { PhaseReport } from '../../lib/bench/run/measurement.ts';
+import { timelineChartOf } from '../../lib/bench/timeline/chart.ts';
+import { drawChart } from '../../lib/charts/line-chart.ts';
 import { formatCount, formatMs, plural } from '../../lib/terminal/output.ts';
-import { gatherRows, type Measurement, median, type Row } from '../harness/measurement.ts';
-import type { Environment } from '../harness/results.ts';
-import { CLIENT_COUNT, fullSize, type Size, type StoreName, stores, workloads } from './catalog.ts';
-import type { Failure } from './failure.ts';
+import { formatFigure, median } from '../harness/measurement.ts';
+import { markdownTable } from '../harness/page.ts';
+import {
+  CLIENT_COUNT,
+  FIRST_WARMUP_FACTOR,
+  LONG_RUN_FACTOR,
+  NODE_CAPACITY,
+  type PartName,
+  workloads,
+} from './catalog.ts';
+import type { Run } from './runs.ts';
 
 /** The path of the chart, relative to the page. */
-export const CHART_PATH = 'pictures/node-failure.svg';
-export const CHART_TITLE = 'One of five nodes fails under load';
+export const CHART_PATH = 'pictures/faults.svg';
 
-/** @param measurements The measurements of all runs, workloads and stores. */
-export function comparisonSection(
-  measurements: readonly Measurement[],
-  size: Size,
-  { commit, cores, cpu, node }: Environment,
+/** A column computes a cell from the row's report in each run. */
+type Column = readonly [head: string, cell: (reports: readonly PhaseReport[]) => string];
+
+const medianOf = (reports: readonly PhaseReport[], figure: (report: PhaseReport) => number) =>
+  median(reports.map(figure));
+const rateOf = (report: PhaseReport) => report.opsPerSecond;
+
+const throughput: readonly Column[] = [
+  ['Throughput', (all) => `${formatRate(medianOf(all, rateOf))} ops/s`],
+  ['Range of runs', (all) => formatRange(all.map(rateOf), formatRate)],
+];
+const latency = (name: 'p50' | 'p99' | 'p999', head: string = name): Column => [
+  head,
+  (all) => `${formatMs(medianOf(all, (report) => report[name]))} ms`,
+];
+const percentiles = [latency('p50'), latency('p99')];
+const cacheHits: Column = [
+  'Cache hits',
+  (all) =>
+    all.every(({ cache }) => cache)
+      ? `${(100 * medianOf(all, ({ cache }) => cache!.share)).toFixed(1)}%`
+      : '',
+];
+const errors: Column = [
+  'Errors',
+  (all) => formatCount(all.reduce((sum, report) => sum + report.errors, 0)),
+];
+
+function table(
+  runs: readonly Run[],
+  head: readonly string[],
+  columns: readonly Column[],
 ): string[] {
-  const rows = gatherRows(measurements);
-  const sides = new Map(rows.map((row) => [row.name, row]));
-  const memory = `${Math.round(os.totalmem() / 2 ** 30)} GiB of memory`;
-  const mixes = Object.entries(workloads).map(([name, mix]) => `${name.toUpperCase()} (${mix})`);
+  const groups = Map.groupBy(
+    runs.flatMap(({ rows }) => rows),
+    ({ labels }) => labels.join(),
+  );
+  return markdownTable(
+    [...head, ...columns.map(([name]) => name)],
+    [...groups.values()].map((rows) => [
+      ...rows[0]!.labels,
+      ...columns.map(([, cell]) => cell(rows.map(({ report }) => report))),
+    ]),
+  );
+}
+
+function comparisonTable(runs: readonly Run[]): string[] {
+  return table(runs, ['Workload', 'Store'], [...throughput, ...percentiles, cacheHits, errors]);
+}
+
+function ycsb(runs: readonly Run[]): string[] {
+  const { settings, stores = [] } = runs[0]!;
   return [
-    `Measured at commit ${commit} on ${plural(cores, 'core')} (${cpu}) and ${memory}, with ${os.type()} and Node.js ${node}.`,
+    `Each of ${plural(runs.length, 'run')} starts new processes, loads ${formatCount(settings.records)} records of 1 KB, and runs these workloads in order`,
+    `with ${CLIENT_COUNT} clients. For each workload, a store warms up for ${formatWarmup(settings.warmup)} and is measured for ${settings.duration} s.`,
     '',
-    `The YCSB workloads are ${new Intl.ListFormat('en').format(mixes)}.`,
-    `They use ${formatCount(size.records)} records of 1 KB, ${CLIENT_COUNT} concurrent clients and a Zipfian key distribution.`,
+    ...(settings.workloads ?? []).map((name) => `- **${name.toUpperCase()}:** ${workloads[name]}`),
     '',
-    '| Workload | Store | Throughput | Range of runs | p50 | p99 | Errors | Options |',
-    '|-|-|-|-|-|-|-|-|',
-    ...rows.map((row) => resultLine(row, size)),
+    ...comparisonTable(runs),
     '',
-    `Each figure is the median of ${plural(size.runs, 'run')} in fresh processes, except that errors are totals.`,
-    `A run loads the records once and then runs the workloads in order. For each workload, a store warms up for ${size.warmup} s`,
-    `and is then measured for ${size.duration} s, in ${ROUND_COUNT} turns that alternate with those of the other stores. The result of a`,
-    'run is the median of its turns. `npm run bench -- ycsb` measures the whole table. To repeat one row, add',
-    "that row's options.",
+    ...markdownTable(['Store', 'Version', 'Replicas', 'Durability', 'Method'], stores),
+  ];
+}
+
+function large(runs: readonly Run[]): string[] {
+  const { largeRecords, warmup, duration } = runs[0]!.settings;
+  return [
+    `Each store is loaded once with ${formatCount(largeRecords)} records of 1 KB, and ${CLIENT_COUNT} clients choose keys uniformly.`,
+    `In each of ${plural(runs.length, 'run')} in the same process, a workload warms up for ${formatWarmup(warmup)} and is measured for ${duration * LONG_RUN_FACTOR} s.`,
     '',
-    '| Store | Version | Replicas | Durability | Method |',
-    '|-|-|-|-|-|',
-    ...[...sides.values()].map(({ name, settings: { version, replicas, durability, method } }) =>
-      tableLine([labelOf(name), version!, replicas!, durability!, method!]),
+    ...comparisonTable(runs),
+  ];
+}
+
+function faults(runs: readonly Run[]): string[] {
+  const { largeRecords, target } = runs[0]!.settings;
+  const joins = runs.map(({ timeline }) => timeline!.rebalancing[0]!);
+  const seconds = joins.map((join) => join.finishedSeconds! - join.startedSeconds);
+  const megabytes = median(joins.map(({ bytesMoved }) => bytesMoved / 1e6));
+  return [
+    `Each of ${plural(runs.length, 'run')} opens a copy of the map with ${formatCount(largeRecords)} records in a new process, and runs workload A`,
+    `with uniform keys at ${formatCount(target)} ops/s.`,
+    '',
+    ...table(
+      runs,
+      ['Phase'],
+      [
+        ['Duration', (all) => `${formatCount(medianOf(all, (report) => report.seconds))} s`],
+        ...percentiles,
+        [
+          'Range of p99',
+          (all) =>
+            formatRange(
+              all.map(({ p99 }) => p99),
+              formatMs,
+            ),
+        ],
+        latency('p999', 'p99.9'),
+        cacheHits,
+        errors,
+      ],
+    ),
+    '',
+    `The rebalancing ended ${formatCount(median(seconds))} s after the join (${formatRange(seconds, formatCount)} s across runs) and moved ${formatFigure(megabytes)} MB.`,
+    'The chart starts at the steady state. It shows the median run, ranked by the p99 of its worst phase.',
+    '',
+    `![Latency and throughput through a slow disk, a kill, a restart and a join](${CHART_PATH})`,
+  ];
+}
+
+function scaling(runs: readonly Run[]): string[] {
+  const isMachineBound = runs.some(({ rows }) =>
+    rows.some(({ report }) => report.nodeLoad!.isMachineBound),
+  );
+  return [
+    `Each node is limited to ${NODE_CAPACITY} replica operations per second. Each of ${plural(runs.length, 'run')} measures workload A`,
+    `on a bucket for ${runs[0]!.settings.duration * LONG_RUN_FACTOR} s, with the cache off. The real machine was the bottleneck in ${isMachineBound ? 'at least one run' : 'none of the runs'}.`,
+    '',
+    ...table(
+      runs,
+      ['Keys', 'Nodes', 'Clients'],
+      [
+        ...throughput,
+        ...percentiles,
+        [
+          'Load of the busiest node',
+          (all) =>
+            `${formatFigure(medianOf(all, ({ nodeLoad }) => nodeLoad!.peakToMean))}× the mean`,
+        ],
+        errors,
+      ],
     ),
   ];
 }
 
-function resultLine({ name, settings: { workload }, figures }: Row, size: Size): string {
-  const { opsPerSecond: rates = [], p50Ms, p99Ms, errorCount = [] } = figures;
-  const changed = (['runs', 'warmup', 'duration'] as const)
-    .filter((option) => size[option] !== fullSize[option])
-    .map((option) => ` --${option} ${size[option]}`);
-  // A percentile is missing from a run whose turns had too few operations for it.
-  const latency = (values: readonly number[] = []) =>
-    values.length < rates.length ? 'too few operations' : `${formatMs(median(values))} ms`;
-  return tableLine([
-    String(workload).toUpperCase(),
-    labelOf(name),
-    `${formatRate(median(rates))} ops/s`,
-    `${formatRate(Math.min(...rates))} to ${formatRate(Math.max(...rates))}`,
-    latency(p50Ms),
-    latency(p99Ms),
-    formatCount(errorCount.reduce((sum, count) => sum + count, 0)),
-    `\`--workloads ${workload} --stores ${name}${changed.join('')}\``,
-  ]);
+export const sections: Readonly<Record<PartName, (runs: readonly Run[]) => string[]>> = {
+  ycsb,
+  large,
+  faults,
+  scaling,
+};
+
+/** Returns the chart of the median run of the part `faults` as an SVG document. */
+export function drawFaults(runs: readonly Run[]): string {
+  const worstOf = ({ timeline }: Run) => Math.max(...timeline!.phases.map(({ p99 }) => p99));
+  const run = runs.toSorted((a, b) => worstOf(a) - worstOf(b))[runs.length >> 1]!;
+  const { series, events, rebalancing } = run.timeline!;
+  const end = { command: 'rebalanced', startedSeconds: rebalancing[0]!.finishedSeconds };
+  const title = `Faults under load: a map with ${formatCount(run.settings.largeRecords)} records of 1 KB`;
+  // The last second is incomplete, so it has too few samples.
+  return drawChart(
+    timelineChartOf({ series: series.slice(0, -1), events: [...events, end] }, title),
+  );
 }
 
-export function failureSection({ words, runs, median: run }: Failure, size: Size): string[] {
-  const command = words.map((word) => (word.includes(' ') ? `"${word}"` : word)).join(' ');
-  const errorCount = runs.reduce((sum, { errors }) => sum + errors, 0);
-  const operationCount = runs.reduce((sum, { operations }) => sum + operations, 0);
-  return [
-    '### A node fails under load',
-    '',
-    `Workload A runs on a bucket of the default cluster at a fixed rate of ${formatCount(size.failure.target)} ops/s, while one node is`,
-    'killed and later restarted. The commit and the machine are the same as above.',
-    '',
-    `![${CHART_TITLE}: latency and throughput for each second](${CHART_PATH})`,
-    '',
-    `The chart shows the median of ${plural(runs.length, 'run')}, ranked by p99. That run had a p50 of ${formatMs(run.p50)} ms, a p99 of ${formatMs(run.p99)} ms`,
-    `and a p99.9 of ${formatMs(run.p999)} ms. Across all runs, p99 ranged from ${formatMs(runs[0]!.p99)} to ${formatMs(runs.at(-1)!.p99)} ms, and ${formatCount(errorCount)} of`,
-    // `measureFailure` rejects a run that lost a write.
-    `${formatCount(operationCount)} operations failed. No acknowledged write was lost. Each run used this command:`,
-    '',
-    `\`npx ringlet ${command}\``,
-  ];
+function formatWarmup(seconds: number): string {
+  return `${seconds} s (${formatFigure(seconds * FIRST_WARMUP_FACTOR)} s for the first workload)`;
 }
 
-function labelOf(name: string): string {
-  return stores[name as StoreName].label;
+function formatRange(values: readonly number[], format: (value: number) => string): string {
+  return `${format(Math.min(...values))} to ${format(Math.max(...values))}`;
 }
 
 /** Formats a throughput with three significant digits, because further digits are noise. */
 function formatRate(opsPerSecond: number): string {
   return formatCount(Number(opsPerSecond.toPrecision(3)));
-}
-
-function tableLine(cells: readonly (string | number)[]): string {
-  return `| ${cells.join(' | ')} |`;
 }
