@@ -18,7 +18,6 @@ import type { VerifyReport } from '../lib/api/cluster/verification.ts';
 import { type ActorAddress, bucketPrefix, recordKey } from '../lib/core/base/address.ts';
 import { binaryStringOf } from '../lib/core/base/bytes.ts';
 import { hashKey } from '../lib/core/base/hash.ts';
-import { runOperations } from '../lib/core/base/runner.ts';
 import { PreferenceLists } from '../lib/core/ring/preference-lists.ts';
 import { partitionOfHash } from '../lib/core/ring/ring.ts';
 import { Latencies } from '../lib/terminal/latencies.ts';
@@ -30,9 +29,8 @@ import type { NodeStats } from '../workers/transport/thread-messages.ts';
 import { contentSuffixes } from '../workers/wal/file-names.ts';
 import { positive, readArguments } from './harness/command.ts';
 import { createDataset, type Dataset, indexAt, valueAt } from './harness/dataset.ts';
-import { numbers, OPEN_LOOP_COUNT_MAX, performAll } from './harness/phase.ts';
+import { numbers, performAll, runDuring } from './harness/phase.ts';
 import { backlogOf, untilIdle } from './harness/rest.ts';
-import { timerClock } from './harness/timer-clock.ts';
 
 const BUCKET = 'bench';
 const NODE = 'c';
@@ -142,20 +140,12 @@ class AwayBench {
    */
   private async measure(keyCount: number, work: () => Promise<unknown>): Promise<Latency> {
     const latencies = new Latencies();
-    let hasEnded = false;
-    const requests = runOperations<number>({
-      clock: timerClock,
-      clients: OPEN_LOOP_COUNT_MAX,
+    await runDuring(work, {
       targetPerSecond: this.options.rate,
       next: () => keyCount,
       perform: (count) => this.request(count),
       finish: (_, latencyMs, error) => latencies.record('', latencyMs, error),
-      isStopped: () => hasEnded,
     });
-    const end = () => {
-      hasEnded = true;
-    };
-    await Promise.all([work().finally(end), requests]);
     const { operations, errors, p50, p99, p999 } = latencies.total(0);
     return { count: operations, failedCount: errors, p50, p99, p999 };
   }

@@ -20,13 +20,13 @@ import type { Bucket } from '../lib/api/bucket/bucket.ts';
 import { RunningCluster } from '../lib/api/cluster/cluster.ts';
 import type { RingPlan } from '../lib/api/cluster/ring/ring-plan.ts';
 import type { RingTransition } from '../lib/api/cluster/ring/ring-transition.ts';
+import { runPhase } from '../lib/bench/run/phase.ts';
 import { CoreWorkload, type Operation } from '../lib/bench/workload/core-workload.ts';
 import { resolveWorkload } from '../lib/bench/workload/settings.ts';
 import { standardWorkloads } from '../lib/bench/workload/standard-workloads.ts';
 import { WriteLedger } from '../lib/bench/workload/write-ledger.ts';
 import { string } from '../lib/core/base/codecs.ts';
 import { inParallel } from '../lib/core/base/parallel.ts';
-import { runOperations } from '../lib/core/base/runner.ts';
 import { isRingletError } from '../lib/core/errors.ts';
 import { divide } from '../lib/core/ring/quota.ts';
 import { Latencies, type OperationSummary } from '../lib/terminal/latencies.ts';
@@ -35,14 +35,13 @@ import { createOutput, formatCount, formatMs, formatTable, round } from '../lib/
 import { openHost } from '../workers/host/open-host.ts';
 import type { NodeStats } from '../workers/transport/thread-messages.ts';
 import { positive, readArguments } from './harness/command.ts';
+import { runDuring } from './harness/phase.ts';
 import { untilIdle } from './harness/rest.ts';
-import { timerClock } from './harness/timer-clock.ts';
 
 /** The interval at which the progress of a membership change is polled. */
 const POLL_MS = 100;
 /** The timeout for one membership change. */
 const STEP_MS_MAX = 900_000;
-const OPERATION_COUNT = 1e12;
 const REPLICA_COUNT = 3;
 
 const steps: Readonly<Record<string, (plan: RingPlan, ids: readonly string[]) => RingPlan>> = {
@@ -118,7 +117,7 @@ class RecordClient {
     return this.ledger.writeCount;
   }
 
-  async perform({ kind, key, value }: Operation): Promise<void> {
+  async perform({ kind, key, value }: Operation): Promise<undefined> {
     if (kind === 'READ') await this.read(key);
     else await this.write(key, Buffer.from(value).toString('latin1'));
   }
@@ -175,7 +174,6 @@ class RingBench {
   private readonly workload: CoreWorkload;
   /** The latencies of the current phase. */
   private latencies = new Latencies();
-  private hasEnded = false;
   /** The number of errors by error code, across the initial load and all phases. */
   readonly errorsByCode: Record<string, number> = {};
 
@@ -186,13 +184,12 @@ class RingBench {
     const properties = new Map([
       ...standardWorkloads.get('workloada')!,
       ['recordcount', String(options.recordCount)] as const,
-      ['operationcount', String(OPERATION_COUNT)] as const,
     ]);
     this.workload = new CoreWorkload(resolveWorkload(properties), 1);
   }
 
   async run(onPhase: (phase: PhaseResult) => void) {
-    await this.operate(() => this.workload.nextLoad(), null);
+    await this.load();
     await untilIdle(this.cluster);
     const phases: PhaseResult[] = [];
     const phase = async (name: string, work: () => Promise<PhaseResult['stages']>) => {
@@ -200,10 +197,9 @@ class RingBench {
       phases.push(result);
       onPhase(result);
     };
-    const { targetPerSecond, seconds, clients } = this.options;
-    const load = this.operate(() => this.workload.nextOperation(), targetPerSecond);
+    const { seconds, clients } = this.options;
     const calm = () => setTimeout(seconds * 1000, {});
-    try {
+    await this.underLoad(async () => {
       await calm();
       await phase('before', calm);
       for (const [name, collect] of Object.entries(steps)) {
@@ -211,29 +207,34 @@ class RingBench {
         await phase(name, async () => stagesOf(await plan.commit()));
       }
       await phase('after', calm);
-    } finally {
-      this.hasEnded = true;
-      await load;
-    }
+    });
     await untilIdle(this.cluster);
     const lost = await this.client.findLost(clients);
     const { acknowledgedCount } = this.client;
     return { phases, acknowledgedCount, lost, verified: await this.cluster.verify() };
   }
 
-  private operate(next: () => Operation | null, targetPerSecond: number | null): Promise<void> {
-    return runOperations<Operation>({
-      clock: timerClock,
+  private async load(): Promise<void> {
+    const { clients, recordCount: count } = this.options;
+    const loaded = await runPhase(
+      { label: 'load', clients, targetPerSecond: null, count, secondsMax: null },
+      () => ({ kind: 'INSERT', run: () => this.client.perform(this.workload.nextLoad()!) }),
+      new AbortController().signal,
+    );
+    Object.assign(this.errorsByCode, loaded.report().errorsByCode);
+  }
+
+  private underLoad(work: () => Promise<void>): Promise<void> {
+    return runDuring(work, {
       clients: this.options.clients,
-      targetPerSecond,
-      next,
+      targetPerSecond: this.options.targetPerSecond,
+      next: () => this.workload.drawOperation(),
       perform: (operation) => this.client.perform(operation),
       finish: ({ kind }, latencyMs, error) => {
         this.latencies.record(kind, latencyMs, error);
         if (!isRingletError(error)) return;
         this.errorsByCode[error.code] = (this.errorsByCode[error.code] ?? 0) + 1;
       },
-      isStopped: () => this.hasEnded,
     });
   }
 

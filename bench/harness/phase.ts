@@ -1,11 +1,11 @@
 /**
- * The load generator for one measured phase of a benchmark. After a warm-up, it runs operations for
- * a fixed time in a closed loop (fixed concurrency) or an open loop (fixed rate). An open loop
- * measures latency from each operation's scheduled start, which avoids coordinated omission.
+ * Runs the phases of a scenario on the engine of `ringlet bench`, and adds the figures that only
+ * these benchmarks report: the CPU time of other processes, and thread wakeups.
  */
+import { runPhase } from '../../lib/bench/run/phase.ts';
+import { StoreError } from '../../lib/bench/targets/store.ts';
 import { runOperations } from '../../lib/core/base/runner.ts';
 import { isRingletError, messageOf } from '../../lib/core/errors.ts';
-import { Latencies } from '../../lib/terminal/latencies.ts';
 import { round } from '../../lib/terminal/output.ts';
 import type { Measurement } from './measurement.ts';
 import { startMeter } from './meter.ts';
@@ -29,7 +29,7 @@ export const STEADY = { state: 'steady' } as const;
  * The maximum number of operations in flight in an open loop. Further operations are queued, and
  * their wait counts as latency.
  */
-export const OPEN_LOOP_COUNT_MAX = 4096;
+const OPEN_LOOP_COUNT_MAX = 4096;
 
 interface PhaseOptions<Operation> {
   readonly seconds: number;
@@ -65,13 +65,31 @@ interface PhaseOptions<Operation> {
 export async function measurePhase<Operation>(
   options: PhaseOptions<Operation>,
 ): Promise<Measurement['figures']> {
-  await runFor(options.warmUpSeconds ?? options.seconds / 5, options);
+  const { inFlight, perSecond, next, perform, isCounted = isRingletError } = options;
+  let lastError: unknown = null;
+  const fail = (error: unknown): never => {
+    lastError = error;
+    throw isCounted(error) ? new StoreError('FAILED', messageOf(error)) : error;
+  };
+  const nextTask = () => {
+    const operation = next();
+    return { kind: 'all', run: () => perform(operation).then(() => undefined, fail) };
+  };
+  const load = {
+    clock: timerClock,
+    clients: inFlight ?? OPEN_LOOP_COUNT_MAX,
+    targetPerSecond: perSecond ?? null,
+    count: Number.POSITIVE_INFINITY,
+  };
+  const runFor = (label: string, secondsMax: number) =>
+    runPhase({ ...load, label, secondsMax }, nextTask, new AbortController().signal);
+  await runFor('warm-up', options.warmUpSeconds ?? options.seconds / 5);
   const wakes = options.hasWakes === true ? countWakeups() : () => ({});
   const meter = startMeter(options.pids);
-  const { latencies, errorCount, lastError } = await runFor(options.seconds, options);
+  const measured = await runFor('run', options.seconds);
   const { seconds, cpuSeconds, othersShare } = meter();
   const wakesPerSecond = wakes();
-  const { operations, p50, p99, p999 } = latencies.total(seconds);
+  const { operations, errors: errorCount, p50, p99, p999 } = measured.report();
   const doneCount = operations - errorCount;
   if (doneCount === 0)
     throw new Error(`All operations failed. The last error was: ${messageOf(lastError)}`);
@@ -87,31 +105,27 @@ export async function measurePhase<Operation>(
   };
 }
 
-async function runFor<Operation>(
-  seconds: number,
-  options: PhaseOptions<Operation>,
-): Promise<{ latencies: Latencies; errorCount: number; lastError: unknown }> {
-  const { inFlight, perSecond, next, perform, isCounted = isRingletError } = options;
-  const latencies = new Latencies();
-  let errorCount = 0;
-  let lastError: unknown = null;
-  const endMs = performance.now() + seconds * 1000;
-  await runOperations<Operation>({
-    clock: timerClock,
-    clients: inFlight ?? OPEN_LOOP_COUNT_MAX,
-    targetPerSecond: perSecond ?? null,
-    next,
-    perform,
-    finish: (_, latencyMs, error) => {
-      latencies.record('', latencyMs, null);
-      if (error === null) return;
-      if (!isCounted(error)) throw error;
-      errorCount++;
-      lastError = error;
-    },
-    isStopped: () => performance.now() >= endMs,
-  });
-  return { latencies, errorCount, lastError };
+type BackgroundLoad<Operation> = Pick<
+  Parameters<typeof runOperations<Operation>>[0],
+  'targetPerSecond' | 'next' | 'perform' | 'finish'
+> & { readonly clients?: number };
+
+/**
+ * Runs a load until `event` has finished, and then waits for all operations in flight. An aborted
+ * {@link runPhase} waits only briefly, so it would omit the slowest requests and their errors.
+ */
+export async function runDuring<Operation>(
+  event: () => Promise<unknown>,
+  load: BackgroundLoad<Operation>,
+): Promise<void> {
+  let hasEnded = false;
+  const isStopped = () => hasEnded;
+  await Promise.all([
+    runOperations({ clock: timerClock, clients: OPEN_LOOP_COUNT_MAX, ...load, isStopped }),
+    event().finally(() => {
+      hasEnded = true;
+    }),
+  ]);
 }
 
 /**

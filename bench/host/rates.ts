@@ -7,7 +7,7 @@
  * no-op store `nothing` shows this overhead for the current run, but it is not subtracted.
  */
 import type { Measurement } from '../harness/measurement.ts';
-import { measurePhase, performAll } from '../harness/phase.ts';
+import { IN_FLIGHT, measurePhase } from '../harness/phase.ts';
 import { runAsTrial } from '../harness/trial.ts';
 import { openStore, type StoreName } from './stores.ts';
 
@@ -27,13 +27,20 @@ await runAsTrial(async ({ store, durability, operations, keys, seconds }: RatesO
   const opened = await openStore(store, keys, durability);
   const measurements: Measurement[] = [];
   let operation = 0;
+  const next = () => operation++;
   for (const name of operations) {
     const perform = async (number: number) => {
       await opened.operations[name]!(number);
     };
-    await performFor(seconds / 2, () => operation++, perform);
+    // A closed loop warms up the JIT.
+    await measurePhase({
+      seconds: seconds / 2,
+      warmUpSeconds: 0,
+      inFlight: IN_FLIGHT,
+      next,
+      perform,
+    });
     for (const perSecond of RATES) {
-      const next = () => operation++;
       const figures = await measurePhase({ seconds, perSecond, next, perform, hasWakes: true });
       const settings = { store, durability, perSecond };
       measurements.push({ name: `${name} at a rate`, settings, figures });
@@ -42,13 +49,3 @@ await runAsTrial(async ({ store, durability, operations, keys, seconds }: RatesO
   await opened.close();
   return measurements;
 });
-
-/** Warms up the JIT by performing operations as fast as possible for the given time. */
-async function performFor(
-  seconds: number,
-  next: () => number,
-  perform: (operation: number) => Promise<void>,
-): Promise<void> {
-  const endMs = performance.now() + seconds * 1000;
-  await performAll(() => (performance.now() < endMs ? next() : null), perform);
-}

@@ -4,11 +4,12 @@
  * no context and the client keeps no state per key.
  */
 
+import { type BenchStore, bucketStore } from '../../lib/bench/targets/store.ts';
 import { CoreWorkload, type Operation } from '../../lib/bench/workload/core-workload.ts';
 import type { Properties } from '../../lib/bench/workload/properties.ts';
 import { resolveWorkload } from '../../lib/bench/workload/settings.ts';
 import { standardWorkloads } from '../../lib/bench/workload/standard-workloads.ts';
-import type { Bucket, Cluster, Durability } from '../../lib/index.ts';
+import type { Cluster, Durability } from '../../lib/index.ts';
 import { round } from '../../lib/terminal/output.ts';
 import type { Point } from '../harness/matrix.ts';
 import type { Measurement } from '../harness/measurement.ts';
@@ -69,23 +70,14 @@ function propertiesOf({ workload, keys, valueBytes }: Point): Properties {
   ]);
 }
 
-async function perform(operation: Operation, bucket: Bucket<Uint8Array>): Promise<void> {
-  const { kind, key, value, scanLength: limit } = operation;
-  if (kind === 'INSERT' || kind === 'UPDATE') {
-    await bucket.put(key, value);
-    return;
-  }
-  if (kind === 'SCAN') {
-    let count = 0;
-    for await (const _ of bucket.entries({ gte: key, limit })) count++;
-    if (count === 0)
-      throw new Error(`The benchmark loaded the key ${key}, but a read did not find it`);
-    return;
-  }
-  const { siblings, context } = await bucket.get(key);
-  if (siblings.length === 0)
-    throw new Error(`The benchmark loaded the key ${key}, but a read did not find it`);
-  if (kind === 'READ-MODIFY-WRITE') await bucket.put(key, value, { context });
+async function perform(operation: Operation, store: BenchStore): Promise<void> {
+  const { kind, key, value, scanLength } = operation;
+  let isFound = true;
+  if (kind === 'READ') isFound = (await store.read(key)) !== undefined;
+  else if (kind === 'SCAN') isFound = (await store.scan(key, scanLength)) > 0;
+  else if (kind === 'READ-MODIFY-WRITE') isFound = await store.readModifyWrite(key, value);
+  else await store.update(key, value);
+  if (!isFound) throw new Error(`The benchmark loaded the key ${key}, but a read did not find it`);
 }
 
 async function slowLinks(cluster: Cluster, linkMs: number): Promise<void> {
@@ -102,16 +94,16 @@ await runAsTrial(async (options: WorkloadTrialOptions) => {
     { name: 'open', settings: { nodes, threads, durability }, figures: { openMs } },
   ];
   if (seconds === 0) return measurements;
-  const bucket = cluster.bucket<Uint8Array>('bench', { lastWriterWins: true });
+  const store = bucketStore(cluster.bucket<Uint8Array>('bench', { lastWriterWins: true }));
   let loadedCount = 0;
   let loadSeconds = 0;
   for (const keys of fewerKeys === undefined ? [point.keys] : [fewerKeys, point.keys]) {
     const startMs = performance.now();
-    await load({ ...point, keys }, loadedCount, bucket);
+    await load({ ...point, keys }, loadedCount, store);
     loadSeconds += (performance.now() - startMs) / 1000;
     loadedCount = keys;
     await slowLinks(cluster, point.linkMs);
-    const [peak, ...others] = await measure({ ...options, point: { ...point, keys } }, bucket);
+    const [peak, ...others] = await measure({ ...options, point: { ...point, keys } }, store);
     const figures = { ...peak!.figures, loadSeconds: round(loadSeconds, 1) };
     measurements.push({ ...peak!, figures }, ...others);
   }
@@ -119,26 +111,26 @@ await runAsTrial(async (options: WorkloadTrialOptions) => {
 });
 
 /** Loads the point's keys, skipping the first `loadedCount`, which are already stored. */
-async function load(point: Point, loadedCount: number, bucket: Bucket<Uint8Array>): Promise<void> {
+async function load(point: Point, loadedCount: number, store: BenchStore): Promise<void> {
   const properties = new Map([...propertiesOf(point), ['insertstart', `${loadedCount}`]]);
   const source = new CoreWorkload(resolveWorkload(properties), 1);
   await performAll(
     () => source.nextLoad(),
-    (operation) => perform(operation, bucket),
+    (operation) => perform(operation, store),
     LOAD_IN_FLIGHT,
   );
 }
 
 async function measure(
   { name, point, seconds, loads, ...given }: WorkloadTrialOptions,
-  bucket: Bucket<Uint8Array>,
+  store: BenchStore,
 ): Promise<Measurement[]> {
   const { workload, ...settings } = point;
   const source = new CoreWorkload(resolveWorkload(propertiesOf(point)), 1);
   const operations = {
     next: () => source.nextOperation()!,
     perform: async (operation: Operation) => {
-      await perform(operation, bucket);
+      await perform(operation, store);
       if (operation.kind === 'INSERT') source.finishInsert(operation);
     },
   };

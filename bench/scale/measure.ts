@@ -1,11 +1,9 @@
 /** Measures the time, CPU time and I/O of this process during one phase of the scale benchmark. */
 import fs from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { runOperations } from '../../lib/core/base/runner.ts';
 import { Latencies } from '../../lib/terminal/latencies.ts';
 import { generateLoad, type Perform } from '../cost/load.ts';
-import { OPEN_LOOP_COUNT_MAX } from '../harness/phase.ts';
-import { timerClock } from '../harness/timer-clock.ts';
+import { runDuring } from '../harness/phase.ts';
 
 export type Figures = Readonly<Record<string, number>>;
 
@@ -74,26 +72,19 @@ export async function measureDuring(
   onLatency?: OnLatency,
 ): Promise<Figures> {
   const latencies = new Latencies();
-  let [next, isOver] = [0, false];
+  let next = 0;
   const used = await measure(() =>
-    Promise.all([
-      runOperations<{ readonly index: number; readonly startMs: number }>({
-        clock: timerClock,
-        clients: OPEN_LOOP_COUNT_MAX,
-        targetPerSecond: OPEN_LOOP_PER_SECOND,
-        next: () => (isOver ? null : { index: next++, startMs: performance.now() }),
-        perform: async ({ index }) => perform(index),
-        finish: ({ startMs }, sinceScheduledMs, error) => {
-          const sinceStartMs = performance.now() - startMs;
-          const latencyMs = Math.max(sinceStartMs, sinceScheduledMs - TIMER_RESOLUTION_MS);
-          latencies.record('all', latencyMs, error);
-          onLatency?.(latencyMs, error !== null);
-        },
-      }),
-      event().finally(() => {
-        isOver = true;
-      }),
-    ]),
+    runDuring(event, {
+      targetPerSecond: OPEN_LOOP_PER_SECOND,
+      next: () => ({ index: next++, startMs: performance.now() }),
+      perform: async ({ index }) => perform(index),
+      finish: ({ startMs }, sinceScheduledMs, error) => {
+        const sinceStartMs = performance.now() - startMs;
+        const latencyMs = Math.max(sinceStartMs, sinceScheduledMs - TIMER_RESOLUTION_MS);
+        latencies.record('all', latencyMs, error);
+        onLatency?.(latencyMs, error !== null);
+      },
+    }),
   );
   const { p50, p99, p999, errors } = latencies.total(used.seconds);
   return { ...used, p50Ms: p50, p99Ms: p99, p999Ms: p999, errors };
