@@ -9,7 +9,9 @@ import type { Session } from './run/session.ts';
 import { sideOf } from './targets/target.ts';
 
 /** The measured run that stands for one side. */
-export interface SideRun extends Observations, Pick<PhaseReport, 'operations' | 'errors'> {
+export interface SideRun
+  extends Observations,
+    Pick<PhaseReport, 'operations' | 'errors' | 'opsPerSecond'> {
   readonly label: string;
 }
 
@@ -42,8 +44,11 @@ export function jsonOfSides(sessions: readonly Session[], results: readonly obje
   return { sides: all.map((own, index) => ({ ...sideOf(sessions[index]!.target), ...own })) };
 }
 
-/** Returns the throughput of a run, and the latencies of each type of operation. */
-export function metricsOf(side: string, measurement: Measurement): Metric[] {
+/**
+ * Returns the throughput of a run, and the latencies of each type of operation.
+ * @param opsPerSecond The throughput to use instead of the mean, such as the median of rounds.
+ */
+export function metricsOf(side: string, measurement: Measurement, opsPerSecond?: number): Metric[] {
   const run = measurement.report();
   const metricOf = (operation: string | null, name: 'opsPerSecond' | 'p50' | 'p99'): Metric => {
     const [total, ...parts] = [run, ...measurement.parts].flatMap((report): OperationSummary[] =>
@@ -53,7 +58,7 @@ export function metricsOf(side: string, measurement: Measurement): Metric[] {
     return { side, operation, name, value: total![name], operations: total!.operations, samples };
   };
   return [
-    metricOf(null, 'opsPerSecond'),
+    { ...metricOf(null, 'opsPerSecond'), value: opsPerSecond ?? run.opsPerSecond },
     ...Object.keys(run.byOperation).flatMap((kind) => [
       metricOf(kind, 'p50'),
       metricOf(kind, 'p99'),

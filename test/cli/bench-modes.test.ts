@@ -143,3 +143,24 @@ test.serial(
     t.false(fs.existsSync(data));
   },
 );
+
+test.serial(
+  'with --max-stale 0%, the first stale read ends the SLO check of a setting',
+  async (t) => {
+    const { status, slo } = await bench(
+      `${DELAYED} --slo p50<10s --target 500 --duration 3 --max-stale 0%`,
+    );
+    t.is(
+      slo.steps.filter(({ failures }: { failures: string[] }) => failures.includes('stale')).length,
+      1,
+    );
+    t.is(status, 1);
+  },
+);
+
+test.serial('a comparison warns if a side cannot sustain the target rate', async (t) => {
+  const { notices } = await bench(
+    '--nodes 3 --node-capacity 50 --clients 500 --target 200 --duration 1 --compare 3,2,2 3,3,3',
+  );
+  t.true(notices.some(({ code }: { code: string }) => code === 'behind-schedule'));
+});

@@ -1,9 +1,9 @@
 /** The comparison mode of the benchmark, which measures the sides in rounds and prints their figures. */
 import { type Output, plural, round } from '../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
-import { type Notice, noticesOf } from '../report/notices.ts';
+import { isSaturated, type Notice, noticesOf } from '../report/notices.ts';
 import { hasFailedEntirely, printSection } from '../report/summary.ts';
-import { metricsOf, type Results } from '../results.ts';
+import { metricsOf, type Results, type SideRun } from '../results.ts';
 import { failureOf, type Session } from '../run/session.ts';
 import { compareSessions, roundCountOf } from './comparison.ts';
 import { figuresOf, ROUND_COUNT_MIN, type SideRounds } from './figures.ts';
@@ -27,6 +27,7 @@ export async function runComparison(
   const roundCount = sides[0]?.rounds.length ?? 0;
   const isPartial = roundCount < roundCountOf(plan);
   const figures = figuresOf(plan, sides);
+  const runs = figures.map((one) => ({ ...one, opsPerSecond: one.opsPerSecond.median }));
   const cpuNotes = cpuNotesOf(figures);
   if (roundCount > 0) {
     output.say(
@@ -42,9 +43,14 @@ export async function runComparison(
   return {
     json: { comparison: figures, rounds: roundCount, partial: isPartial },
     page: roundCount === 0 ? null : drawFigures(plan, figures, rounds, cpuNotes.join(' ')),
-    runs: figures,
-    metrics: measurements.flatMap((all, index) => metricsOf(figures[index]!.label, all)),
-    notices: roundCount === 0 ? [] : lengthNoticesOf(plan, sessions, sides),
+    runs,
+    metrics: measurements.flatMap((all, index) =>
+      metricsOf(runs[index]!.label, all, runs[index]!.opsPerSecond),
+    ),
+    notices:
+      roundCount === 0
+        ? []
+        : [...lengthNoticesOf(plan, sessions, sides), ...backlogNoticesOf(plan, runs)],
     problems: isPartial ? [describePartial(plan, roundCount, failureOf(sessions) === null)] : [],
     hasPassed: !figures.some(hasFailedEntirely),
   };
@@ -80,4 +86,15 @@ function lengthNoticesOf(
     notStarted: 0,
   };
   return noticesOf(shortest, plan.warmupSeconds, false);
+}
+
+/** Returns a notice for each side of an open loop whose backlog grows during a round. */
+function backlogNoticesOf(plan: BenchPlan, runs: readonly SideRun[]): Notice[] {
+  if (plan.targetPerSecond === null) return [];
+  return runs
+    .filter((run) => isSaturated(plan, run))
+    .map(({ label }) => ({
+      code: 'behind-schedule',
+      message: `${label} did not keep up with the target rate. Its latencies are too low, because its backlog drained after each round. Lower --target.`,
+    }));
 }

@@ -19,7 +19,7 @@ const STAMP_BYTES = 12;
 const KEY_COUNT_MAX = 10;
 
 /** The number of records with a history, in addition to those that a loss check has to cover. */
-export const HISTORY_COUNT = 100_000;
+const HISTORY_COUNT = 100_000;
 
 /** The number of latest writes for which the exact time of their replacement is known. */
 const RECENT_WRITE_COUNT = 2 ** 20;
@@ -37,14 +37,16 @@ export interface LossReport {
   readonly missingRecords: number;
   /** The first few keys that have lost a write. */
   readonly lostKeys: readonly string[];
-  /** False if the run inserted so many records that the oldest ones were not checked. */
+  /** False if the run inserted so many records that the oldest inserts were not checked. */
   readonly isComplete: boolean;
 }
 
 export class WriteTracker {
   private readonly runId = randomInt(2 ** 32);
   private readonly histories = new Map<string, WriteHistory>();
-  private historyCountMax: number;
+  /** The number of histories at the start of the map that are never dropped. */
+  private keptCount: number;
+  private readonly otherCountMax: number;
   /** The position of the oldest history, or `null` if none has been dropped yet. */
   private oldest: Iterator<[string, WriteHistory]> | null = null;
   /** The number of the latest failed write among the dropped histories. */
@@ -54,15 +56,17 @@ export class WriteTracker {
   private writeCount = 0;
   private acknowledgedCount = 0;
 
-  constructor(historyCountMax = HISTORY_COUNT) {
-    this.historyCountMax = historyCountMax;
+  /** @param keptCount The number of loaded records that a loss check has to cover. */
+  constructor(keptCount = 0, otherCountMax = HISTORY_COUNT) {
+    this.keptCount = keptCount;
+    this.otherCountMax = otherCountMax;
   }
 
   /** Requires the records of an earlier run to survive too. Call it before the first write. */
   async expect(records: AsyncIterable<StoredRecord>): Promise<void> {
     for await (const [key, values] of records) {
       if (values.length === 0) continue;
-      this.historyCountMax = Math.max(this.historyCountMax, this.histories.size + HISTORY_COUNT);
+      this.keptCount = Math.max(this.keptCount, this.histories.size + 1);
       this.historyOf(key).expectValue();
     }
   }
@@ -152,7 +156,7 @@ export class WriteTracker {
     let history = this.histories.get(key);
     if (history === undefined) {
       history = new WriteHistory(this.writeCount + 1);
-      if (this.histories.size >= this.historyCountMax) this.dropOldest();
+      if (this.histories.size >= this.keptCount + this.otherCountMax) this.dropOldest();
       this.histories.set(key, history);
     }
     return history;
@@ -161,8 +165,8 @@ export class WriteTracker {
   /** Drops the oldest history that has no write in flight. */
   private dropOldest(): void {
     // The iterator is kept, because a new one would have to skip all deleted entries.
-    this.oldest ??= this.histories.entries();
-    for (let left = this.histories.size; left > 0; left--) {
+    this.oldest ??= this.histories.entries().drop(this.keptCount);
+    for (let left = this.histories.size - this.keptCount; left > 0; left--) {
       const [key, history] = this.oldest.next().value as [string, WriteHistory];
       this.histories.delete(key);
       if (history.inFlightCount === 0) {

@@ -60,6 +60,20 @@ export function noticesOf(
   return notices;
 }
 
+/** An open loop has missed its target if it completes less than this share of the rate. */
+const SUSTAINED_SHARE_MIN = 0.9;
+
+type Throughput = Pick<PhaseReport, 'operations' | 'errors' | 'opsPerSecond'>;
+
+/** Returns true for a closed loop, and for an open loop that could not keep up with its rate. */
+export function isSaturated(
+  { targetPerSecond }: BenchPlan,
+  { operations, errors, opsPerSecond }: Throughput,
+): boolean {
+  if (targetPerSecond === null) return true;
+  return opsPerSecond < SUSTAINED_SHARE_MIN * targetPerSecond * (1 - errors / operations);
+}
+
 export function workloadNoticesOf({ workload }: BenchPlan): Notice[] {
   if (!workload.writesOneField || workload.proportions.UPDATE === 0) return [];
   const message =
@@ -69,13 +83,13 @@ export function workloadNoticesOf({ workload }: BenchPlan): Notice[] {
 
 /** Returns the notices for results that reflect this machine's limits instead of the nodes' capacity. */
 export function capacityNoticesOf(
-  { nodeCapacity }: BenchPlan,
+  plan: BenchPlan,
   sides: readonly Side[],
-  runs: readonly (Pick<PhaseReport, 'nodeLoad'> & Pick<Side, 'label'>)[],
+  runs: readonly (Throughput & Pick<PhaseReport, 'nodeLoad'> & Pick<Side, 'label'>)[],
 ): Notice[] {
-  if (nodeCapacity !== null) {
+  if (plan.nodeCapacity !== null) {
     return runs
-      .filter(({ nodeLoad }) => nodeLoad?.isMachineBound)
+      .filter((run) => run.nodeLoad?.isMachineBound && isSaturated(plan, run))
       .map(({ label }) => ({
         code: 'machine-bound',
         message: `${label}: this machine was the bottleneck instead of the modeled capacity, so separate machines would do better. Lower --node-capacity.`,

@@ -66,12 +66,21 @@ function readSection(
   return { title, tables: [[head, ...rows]], notes };
 }
 
-function loadSection({ nodeCapacity }: BenchPlan, runs: readonly SideRun[]): TableSection {
+function loadSection(
+  { nodeCapacity, api, module }: BenchPlan,
+  runs: readonly SideRun[],
+): TableSection {
   return {
     title: 'Load of each node',
     tables: [nodeLoadTable(runs)],
     notes: [
       `The capacity is modeled: each node may read or write ${formatCount(nodeCapacity!)} replicas per second, and the percentages are shares of that.`,
+      'A write also waits for a saturated replica that W does not need, so that no backlog grows without limit.',
+      ...(api === 'map' || module !== null
+        ? [
+            'The sequencer of maps has no modeled limit, and combines concurrent writes of a hot key.',
+          ]
+        : []),
       'The imbalance is the share of nodes whose load is more than 15% from the mean (Dynamo, section 6.2).',
     ],
   };

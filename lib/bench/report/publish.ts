@@ -51,7 +51,7 @@ export async function publish(
   const check =
     baseline && isComplete ? compareWithBaseline(baseline, metrics, given.threshold) : null;
   const hasPassed =
-    results.hasPassed && failure === null && violations.length === 0 && check?.passed !== false;
+    results.hasPassed && isComplete && violations.length === 0 && check?.passed !== false;
   const problems = [...results.problems, ...notices.map(({ message }) => message), ...violations];
   const observations = observationsOf(plan, runs);
   const verdict = check && describeCheck(check);
@@ -75,7 +75,7 @@ export async function publish(
   output.result(json);
   if (failure !== null) output.remark(`ringlet: ${failure}`);
   if (given.saveBaseline !== undefined) {
-    if (hasPassed && isComplete) {
+    if (hasPassed) {
       saveBaseline(given.saveBaseline, json);
       output.say(`\nbaseline  ${resolve(given.saveBaseline)}`);
     } else output.remark('The baseline was not saved, because the run failed or was interrupted.');

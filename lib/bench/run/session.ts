@@ -4,7 +4,7 @@
  */
 import { asSentence, messageOf } from '../../core/errors.ts';
 import { plural } from '../../terminal/output.ts';
-import { HISTORY_COUNT, WriteTracker } from '../consistency/write-tracker.ts';
+import { WriteTracker } from '../consistency/write-tracker.ts';
 import type { RunningWorkload } from '../module/load.ts';
 import type { BenchPlan } from '../plan.ts';
 import { setNodeCapacity } from '../probes/node-load.ts';
@@ -67,7 +67,7 @@ export class Session {
       clientsPerNode && target.cluster ? clientsPerNode * target.cluster.nodes : plan.clients;
     if (plan.module !== null) return;
     // A timeline ends with a loss check, which needs the history of every loaded record.
-    const tracker = new WriteTracker(HISTORY_COUNT + (plan.events ? workload.recordCount : 0));
+    const tracker = new WriteTracker(plan.events ? workload.insertCount : 0);
     this.ycsb = new YcsbTasks(new CoreWorkload(workload, seed), target.store, tracker);
   }
 

@@ -76,9 +76,12 @@ export function headlineOf(outcomes: readonly Outcome[]): string {
   const isConfirmed = outcomes.every((outcome) => outcome.isConfirmed);
   const doubt = isConfirmed ? '' : ' (unconfirmed)';
   const met = outcomes.filter(({ rate }) => rate !== null).sort((a, b) => b.rate! - a.rate!);
-  const isStale = (outcome: Outcome) => (decidingStepOf(outcome)?.consistency?.staleReads ?? 0) > 0;
-  const staleOf = (outcome: Outcome) =>
-    isStale(outcome) ? ` (${formatStaleShare(decidingStepOf(outcome)!)} stale reads)` : '';
+  const isStale = ({ steps }: Outcome) => steps.some(({ consistency }) => consistency?.staleReads);
+  const staleOf = (outcome: Outcome): string => {
+    const step = decidingStepOf(outcome)!;
+    if (step.consistency?.staleReads) return ` (${formatStaleShare(step)} stale reads)`;
+    return isStale(outcome) ? ' (stale reads in other steps)' : '';
+  };
   if (targetPerSecond !== null) {
     const sides = new Intl.ListFormat('en').format(met.map((one) => one.label + staleOf(one)));
     return `${slo} at ${formatCount(targetPerSecond)} ops/s is ${met.length === 0 ? 'not met' : `met by ${sides}`}${doubt}`;
@@ -135,14 +138,16 @@ export function notesOf(outcome: Outcome): string[] {
 
 /** @param lowest The last step at the lowest rate. */
 function explainNoRate({ objectives, stepSeconds }: Outcome, lowest: Step): string[] {
+  if (lowest.failures.includes('stale')) {
+    return [
+      `At ${formatCount(lowest.targetPerSecond)} ops/s, ${formatStaleShare(lowest)} of the reads were stale, which is more than --max-stale allows.`,
+    ];
+  }
   const latencies = objectives.map(
     ({ percentile }) => `p${percentile} was ${formatMs(lowest.latenciesMs[`p${percentile}`]!)} ms`,
   );
   const facts = [
     ...latencies,
-    ...(lowest.failures.includes('stale')
-      ? [`${formatStaleShare(lowest)} of the reads were stale`]
-      : []),
     ...(lowest.failures.includes('errors') ? [`${plural(lowest.errors, 'operation')} failed`] : []),
     ...(lowest.failures.includes('rate')
       ? [`the throughput was ${formatCount(lowest.opsPerSecond)} ops/s`]

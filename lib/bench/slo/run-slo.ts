@@ -89,9 +89,9 @@ async function prepare(session: Session, output: Output): Promise<PhaseReport | 
     printPhases(plan, session.load, null, output);
   await session.warmUp();
   if (signal.aborted || plan.targetPerSecond !== null) return null;
-  const peak = await session.measure({ label: 'peak' });
-  await settle(session);
-  return peak.report();
+  const peak = (await session.measure({ label: 'peak' })).report();
+  await settle(session, peak.opsPerSecond);
+  return peak;
 }
 
 /** Runs the steps of all sides, and prints a row for each step. */
@@ -108,6 +108,9 @@ function searchInTurns(
   const printRow = (label: string, cells: readonly string[]): void =>
     output.say(`${sessions.length > 1 ? label.padEnd(labelWidth) : ''}${formatRow(cells, head)}`);
   if (!signal.aborted) printRow('', head);
+  // A setting that returns a stale read at one rate can return one at any rate.
+  const isDisqualifying = (step: Step) =>
+    plan.staleShareMax === 0 && step.failures.includes('stale');
   let turn: Promise<Step | null> = Promise.resolve(null);
   const search = async (session: Session, peak: PhaseReport | null): Promise<Outcome> => {
     const { label } = session.target;
@@ -118,16 +121,18 @@ function searchInTurns(
         if (step === null) return null;
         printRow(label, stepRow(step, steps.length));
         steps.push(step);
-        if (!step.passed) await settle(session);
+        if (!step.passed) await settle(session, step.opsPerSecond);
         return step;
       });
-      return (await turn)?.passed ?? null;
+      const step = await turn;
+      return step === null || isDisqualifying(step) ? null : step.passed;
     };
     const result = await (targetPerSecond === null
       ? searchRate(rangeOf(session, peak?.opsPerSecond ?? 0, output), tryRate)
       : checkRate(targetPerSecond, tryRate));
+    const stale = steps.find(isDisqualifying);
     return {
-      ...result,
+      ...(stale ? { rate: null, failedRate: stale.targetPerSecond, isConfirmed: true } : result),
       label,
       objectives,
       targetPerSecond,

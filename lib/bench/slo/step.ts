@@ -85,13 +85,17 @@ export async function runStep(session: Session, rate: number): Promise<Step | nu
  * Waits until the store has recovered from an overload. Nodes can still have queued work after the
  * last response, such as requests that timed out and writes to the remaining replicas. The function
  * probes with a light load until its errors and its latency stop falling.
+ * @param opsPerSecond A rate that the store has reached. The probes stay well below it.
  */
-export async function settle(session: Session): Promise<void> {
+export async function settle(
+  session: Session,
+  opsPerSecond = Number.POSITIVE_INFINITY,
+): Promise<void> {
   const secondsMax = Math.min(PROBE.secondsMax, session.plan.workload.secondsMax! / 4);
   const phase = {
     label: 'settle',
     clients: CLIENTS_MIN,
-    targetPerSecond: PROBE.targetPerSecond,
+    targetPerSecond: Math.min(PROBE.targetPerSecond, 1 + opsPerSecond / 4),
     secondsMax,
   };
   let previous: PhaseReport | null = null;

@@ -102,7 +102,7 @@ function describeLoss(loss: LossReport): string {
   const { acknowledgedWrites, checkedRecords, lostWrites, missingRecords, lostKeys } = loss;
   const records = plural(checkedRecords, 'record');
   if (lostWrites === 0 && !loss.isComplete)
-    return `none in the latest ${records}; the others were not checked`;
+    return `none in ${records}; the run's oldest inserts were not checked`;
   if (lostWrites === 0) {
     return `none (${plural(acknowledgedWrites, 'acknowledged write')} to ${records})`;
   }

@@ -82,8 +82,9 @@ test('staleness counts from the first missed write, and one current sibling make
   t.is(tracker.stalenessOf('key', [old, latest], readMs), undefined);
 });
 
-test('the tracker keeps a bounded number of records, and never drops one with a write in flight', async (t) => {
-  const tracker = new WriteTracker(3);
+test('the tracker keeps a bounded number of records, including loaded ones and those with a write in flight', async (t) => {
+  const tracker = new WriteTracker(1, 3);
+  await startWrite(tracker, 'loaded').finish();
   const failed = await startWrite(tracker, 'failed').finish(false);
   const slow = startWrite(tracker, 'slow');
   let last: StoredRecord;
@@ -95,5 +96,9 @@ test('the tracker keeps a bounded number of records, and never drops one with a 
   async function* records(): AsyncGenerator<StoredRecord> {
     yield* [last, ['slow', [slow.value]], ['failed', [failed]]] as const;
   }
-  t.like(await tracker.check(records()), { checkedRecords: 3, lostWrites: 0, isComplete: false });
+  t.like(await tracker.check(records()), {
+    checkedRecords: 4,
+    lostKeys: ['loaded'],
+    isComplete: false,
+  });
 });
