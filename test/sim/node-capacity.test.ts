@@ -1,4 +1,4 @@
-/** The modelled capacity of nodes under a closed-loop workload, in virtual time. */
+/** The modeled capacity of nodes under a closed-loop workload, in virtual time. */
 import test from 'ava';
 import { OpenLoop } from '../helpers/cluster/open-loop.ts';
 

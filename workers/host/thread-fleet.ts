@@ -110,7 +110,7 @@ export class ThreadFleet {
     this.options.onStarted(thread);
   }
 
-  /** Sets the modelled capacity of the nodes on all threads, including those that start later. */
+  /** Sets the modeled capacity of the nodes on all threads, including those that start later. */
   async setNodeCapacity(opsPerSecond: number | null): Promise<void> {
     this.nodeCapacity = opsPerSecond;
     await this.notifyAll('setNodeCapacity', opsPerSecond);

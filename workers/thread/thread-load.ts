@@ -1,5 +1,5 @@
 /**
- * The meters of a thread's nodes, which outlive node restarts. While the nodes have a modelled
+ * The meters of a thread's nodes, which outlive node restarts. While the nodes have a modeled
  * capacity, this also measures how busy the real thread and its disks are.
  */
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';

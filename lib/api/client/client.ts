@@ -393,7 +393,7 @@ export class Client {
     this.requests.directWrites.drain(onDone);
   }
 
-  /** Tells the client whether the nodes have a modelled capacity. */
+  /** Tells the client whether the nodes have a modeled capacity. */
   setMetered(isMetered: boolean): void {
     this.requests.directWrites.isMetered = isMetered;
   }

@@ -44,7 +44,7 @@ const IDLE_GAP_MS = 20;
 const SLOW_REPLY_MS = 10;
 /** A message without a reply counts as lost after this time. */
 const LOST_MS = 3000;
-/** A node with a modelled capacity has a backlog if a message to it has had no reply for this long. */
+/** A node with a modeled capacity has a backlog if a message to it has had no reply for this long. */
 const BACKLOG_MS = 100;
 /** A round is sent early at this many writes, so that the nodes work while the caller adds more. */
 const ROUND_COUNT_MAX = 256;
@@ -100,7 +100,7 @@ interface SentBatch {
 
 export class DirectWrites {
   /**
-   * True while the nodes have a modelled capacity. Each write then has its own message and none is
+   * True while the nodes have a modeled capacity. Each write then has its own message and none is
    * deferred, because a node would appear unresponsive while it works off a large batch.
    */
   isMetered = false;
@@ -178,7 +178,7 @@ export class DirectWrites {
 
   /**
    * Returns how many acknowledgments a write waits for. If a replica node is behind because of its
-   * modelled capacity, the write waits for all of them. Otherwise, the backlog of the node that no
+   * modeled capacity, the write waits for all of them. Otherwise, the backlog of the node that no
    * quorum needs would grow, and a benchmark would report a rate that the cluster cannot sustain.
    */
   private quorumOf(

@@ -165,7 +165,10 @@ export class WriteTracker {
   /** Drops the oldest history that has no write in flight. */
   private dropOldest(): void {
     // The iterator is kept, because a new one would have to skip all deleted entries.
-    this.oldest ??= this.histories.entries().drop(this.keptCount);
+    if (this.oldest === null) {
+      this.oldest = this.histories.entries();
+      for (let count = 0; count < this.keptCount; count++) this.oldest.next();
+    }
     for (let left = this.histories.size - this.keptCount; left > 0; left--) {
       const [key, history] = this.oldest.next().value as [string, WriteHistory];
       this.histories.delete(key);

@@ -1,5 +1,5 @@
 /**
- * Sets the modelled capacity of a cluster's nodes, and measures their load in replica operations
+ * Sets the modeled capacity of a cluster's nodes, and measures their load in replica operations
  * (see `lib/core/protocol/operation-cost.ts`).
  */
 import { performance } from 'node:perf_hooks';
@@ -10,7 +10,7 @@ type Cluster = Parameters<typeof hostOf>[0];
 
 /** A node is out of balance if its load differs from the mean by more than this (Dynamo §6.2). */
 const BALANCE_TOLERANCE = 0.15;
-/** At this utilization of the busiest node, the modelled capacity limits the run. */
+/** At this utilization of the busiest node, the modeled capacity limits the run. */
 const SATURATED_UTILIZATION = 0.85;
 /** A thread that is less busy than this limits nothing. Its clients need part of the time too. */
 const BUSY_SHARE_MIN = 0.5;
@@ -22,6 +22,8 @@ const CLIENT_THREAD = -1;
 export interface NodeSample {
   readonly timeMs: number;
   readonly members: readonly string[];
+  /** The members that are not running. */
+  readonly down?: readonly string[];
   readonly threads: readonly ThreadLoadSample[];
   /** The event loop of the thread that runs the clients. */
   readonly eventLoop: { activeMs: number; loopCount: number; events: number };

@@ -1,6 +1,6 @@
 /**
  * The number of replica operations that a message costs a node, which is the unit of a node's load
- * and modelled capacity. One operation reads or writes one record, digest or hint by its key. Scans
+ * and modeled capacity. One operation reads or writes one record, digest or hint by its key. Scans
  * and transfers are sequential, so one operation covers several of their records.
  * Gossip, anti-entropy comparisons, the scrub and garbage collection are free.
  */

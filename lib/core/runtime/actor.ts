@@ -66,7 +66,7 @@ export interface Context {
   backgroundShare: number;
   /** True while requests compete for the thread, so long background steps must wait for their slices. */
   readonly isContended: boolean;
-  /** The number of operations that wait for the node's modelled capacity, if it has one. */
+  /** The number of operations that wait for the node's modeled capacity, if it has one. */
   readonly queuedOperations?: number | undefined;
   /** Returns the part of a batch of this size that a background step can handle in its time slice. */
   sliceOf(size: number): number;

@@ -27,7 +27,7 @@ export const REPLICA_WORK = 1;
 export const COORDINATOR_WORK = 2;
 
 /**
- * The work units for an operation that waits for a modelled capacity. The value is so high that
+ * The work units for an operation that waits for a modeled capacity. The value is so high that
  * reports from before the capacity was set look low, and are therefore replaced at once.
  */
 const QUEUED_WORK = 2 ** 20;
@@ -80,11 +80,11 @@ export class OwnLoad {
   private workBefore = 0;
   /** The number of requests that are waiting at this node. */
   waitingCount = 0;
-  /** If the node has a modelled capacity, the length of its queue, which then is its load. */
+  /** If the node has a modeled capacity, the length of its queue, which then is its load. */
   queuedOperations: number | undefined = undefined;
 
   /**
-   * The shortest wait before a coordinator turns to an additional node. With a modelled capacity,
+   * The shortest wait before a coordinator turns to an additional node. With a modeled capacity,
    * short queues are normal, and the jitter of the real machine must not cause extra operations.
    */
   get hedgeMsMin(): number {

@@ -124,7 +124,7 @@ export class NodeCell implements Context {
     return isOutboxFull || this.store.isStalled === true;
   }
 
-  /** True if the node's modelled capacity decides when it takes its next data message. */
+  /** True if the node's modeled capacity decides when it takes its next data message. */
   get isMetered(): boolean {
     return this.meter.isLimited && !this.isWaiting;
   }

@@ -332,7 +332,7 @@ export const requestMutants: readonly Mutant[] = [
   },
   {
     id: 'capacity-ignores-backlog',
-    bug: 'direct writes outrun a replica that is at its modelled capacity',
+    bug: 'direct writes outrun a replica that is at its modeled capacity',
     checkers: ['test'],
     changes: [
       {

@@ -1,4 +1,4 @@
-/** The modelled capacity and the load counters of a real cluster. */
+/** The modeled capacity and the load counters of a real cluster. */
 import { NodeLoad, sampleNodes, setNodeCapacity } from '../../../lib/bench/probes/node-load.ts';
 import { type Cluster, string } from '../../../lib/index.ts';
 import { openThreads } from '../../helpers/cluster/cluster-threads.ts';
