@@ -59,22 +59,26 @@ export async function setNodeCapacity(
 export async function sampleNodes(cluster: Cluster): Promise<NodeSample> {
   const host = hostOf(cluster);
   const isOwn = host instanceof ThreadHost;
+  const down = cluster.nodeIds.filter((id) => !cluster.node(id).isUp);
   const threads = isOwn ? await host.sampleLoad() : [];
   const members = isOwn ? host.nodes.map(({ id }) => id) : [];
   const { loopCount, events } = performance.nodeTiming.uvMetricsInfo;
   const eventLoop = { activeMs: performance.eventLoopUtilization().active, loopCount, events };
-  return { timeMs: performance.now(), members, threads, eventLoop };
+  return { timeMs: performance.now(), members, down, threads, eventLoop };
 }
 
 /** Adds up the load in any number of intervals. */
 export class NodeLoad {
   private readonly operations = new Map<string, number>();
   private readonly busyMs = new Map<number, number>();
+  /** The nodes that were down at the end of an interval. They do not count toward the imbalance. */
+  private readonly down = new Set<string>();
   private elapsedMs = 0;
   private bytesMoved = 0;
 
   add(before: NodeSample, after: NodeSample): void {
     this.elapsedMs += after.timeMs - before.timeMs;
+    for (const id of after.down ?? []) this.down.add(id);
     addTo(this.busyMs, CLIENT_THREAD, clientBusyMs(before, after));
     for (const id of [...before.members, ...after.members]) addTo(this.operations, id, 0);
     for (const { threadIndex, busyMs, nodes } of after.threads) {
@@ -92,6 +96,7 @@ export class NodeLoad {
   merge(other: NodeLoad): void {
     this.elapsedMs += other.elapsedMs;
     this.bytesMoved += other.bytesMoved;
+    for (const id of other.down) this.down.add(id);
     for (const [id, count] of other.operations) addTo(this.operations, id, count);
     for (const [index, busyMs] of other.busyMs) addTo(this.busyMs, index, busyMs);
   }
@@ -101,7 +106,9 @@ export class NodeLoad {
       const opsPerSecond = ratio(count * 1000, this.elapsedMs);
       return { id, opsPerSecond, utilization: capacity === null ? null : opsPerSecond / capacity };
     });
-    const rates = nodes.map(({ opsPerSecond }) => opsPerSecond);
+    const rates = nodes
+      .filter(({ id }) => !this.down.has(id))
+      .map(({ opsPerSecond }) => opsPerSecond);
     const total = rates.reduce((sum, rate) => sum + rate, 0);
     const mean = ratio(total, rates.length);
     const peak = Math.max(0, ...rates);

@@ -81,7 +81,7 @@ function loadSection(
             'The sequencer of maps has no modeled limit, and combines concurrent writes of a hot key.',
           ]
         : []),
-      'The imbalance is the share of nodes whose load is more than 15% from the mean (Dynamo, section 6.2).',
+      'The imbalance is the share of running nodes whose load is more than 15% from the mean (Dynamo, section 6.2).',
     ],
   };
 }

@@ -137,7 +137,6 @@ export class Session {
 
   /** Stops a workload module. The target stays open. */
   async close(): Promise<void> {
-    await this.setCapacity(null);
-    await this.module?.close();
+    await this.setCapacity(null).finally(() => this.module?.close());
   }
 }

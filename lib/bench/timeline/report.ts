@@ -53,7 +53,10 @@ export function outcomesOfSide(
   const slo: Condition[] = step
     ? [['SLO', `${verdictOf(step)} (${describeSlo(plan.objectives!)})`]]
     : [];
-  return [...outcomesOf(results), ...slo];
+  const outcomes = outcomesOf(results);
+  if (plan.module !== null)
+    outcomes.at(-1)![1] = "left to the module's verify function, if it has one";
+  return [...outcomes, ...slo];
 }
 
 export function drawTimelines(plan: BenchPlan, sides: readonly TimelineSide[]): Results['page'] {
