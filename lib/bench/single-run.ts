@@ -3,7 +3,7 @@ import type { Output } from '../terminal/output.ts';
 import { figuresOf } from './comparison/figures.ts';
 import { drawFigures } from './comparison/report.ts';
 import { noticesOf } from './report/notices.ts';
-import { describeCpu, hasFailedEntirely, printPhases } from './report/summary.ts';
+import { describeCpu, hasFailedEntirely, printPhases, totalsOf } from './report/summary.ts';
 import { jsonOfSides, metricsOf, type Results } from './results.ts';
 import { PART_COUNT, type Session } from './run/session.ts';
 
@@ -20,7 +20,8 @@ export async function runOnce(session: Session, output: Output): Promise<Results
   const figures = run?.operations ? figuresOf(plan, [{ side: target, run, rounds: [run] }]) : null;
   return {
     json: jsonOfSides([session], [{ ...run }]),
-    page: figures && drawFigures(plan, figures, '', cpu ?? ''),
+    page:
+      figures && drawFigures(plan, figures, { tables: [totalsOf(plan, run!)], cpuTime: cpu ?? '' }),
     runs: run === null ? [] : [{ ...run, label: target.label }],
     metrics: measurement === null ? [] : metricsOf('', measurement),
     notices: noticesOf(run, plan.warmupSeconds, signal.aborted),

@@ -28,21 +28,22 @@ export async function runComparison(
   const isPartial = roundCount < roundCountOf(plan);
   const figures = figuresOf(plan, sides);
   const runs = figures.map((one) => ({ ...one, opsPerSecond: one.opsPerSecond.median }));
+  const tables = tablesOf(plan, figures);
   const cpuNotes = cpuNotesOf(figures);
   if (roundCount > 0) {
     output.say(
       `Throughput is the median of ${plural(roundCount, 'round')}, with the interquartile range in parentheses.`,
     );
     output.say('Percentiles cover all operations. Each side is compared with the first.');
-    printSection(
-      { tables: tablesOf(plan, figures), notes: [...cpuNotes, ...notesOf(figures)] },
-      output,
-    );
+    printSection({ tables, notes: [...cpuNotes, ...notesOf(figures)] }, output);
   }
   const rounds = ` per side, in ${plural(roundCount, 'interleaved round')}`;
   return {
     json: { comparison: figures, rounds: roundCount, partial: isPartial },
-    page: roundCount === 0 ? null : drawFigures(plan, figures, rounds, cpuNotes.join(' ')),
+    page:
+      roundCount === 0
+        ? null
+        : drawFigures(plan, figures, { tables, rounds, cpuTime: cpuNotes.join(' ') }),
     runs,
     metrics: measurements.flatMap((all, index) =>
       metricsOf(runs[index]!.label, all, runs[index]!.opsPerSecond),

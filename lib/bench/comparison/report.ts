@@ -4,7 +4,7 @@ import { type Markup, markup } from '../../charts/markup.ts';
 import { formatMs } from '../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
 import { drawBars, drawLatencies, drawRange, percentileMarks } from '../report/charts.ts';
-import { drawTables } from '../report/page.ts';
+import { drawTables, type ReportTable } from '../report/page.ts';
 import { type Results, summariesOf } from '../results.ts';
 import {
   type Difference,
@@ -14,17 +14,20 @@ import {
   percentiles,
   type SettingFigures,
 } from './figures.ts';
-import { formats, kindsOf, notesOf, percentilesIn, tablesOf } from './tables.ts';
+import { formats, kindsOf, notesOf, percentilesIn } from './tables.ts';
 
-/**
- * @param rounds A phrase that describes the rounds of a comparison. It is empty for a single run.
- * @param cpuTime The description of the CPU time, which is empty if it was not measured.
- */
+interface Details {
+  readonly tables: readonly ReportTable[];
+  /** A phrase that describes the rounds of a comparison. */
+  readonly rounds?: string;
+  /** The description of the CPU time, which is empty if it was not measured. */
+  readonly cpuTime: string;
+}
+
 export function drawFigures(
   plan: BenchPlan,
   settings: readonly SettingFigures[],
-  rounds: string,
-  cpuTime: string,
+  { tables, rounds = '', cpuTime }: Details,
 ): Results['page'] {
   const counts = settings.map(({ operations }) => operations);
   const [min, max] = [Math.min(...counts), Math.max(...counts)].map(formats.opsPerSecond);
@@ -33,7 +36,7 @@ export function drawFigures(
     sections: [
       drawMeasure(settings, measureOf(plan)),
       ...drawAllLatencies(plan, settings),
-      drawTables('Results', tablesOf(plan, settings)),
+      drawTables('Results', tables),
     ],
     conditions: [
       ['Operations', `${min === max ? min : `${min} to ${max}`}${rounds}`],

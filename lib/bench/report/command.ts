@@ -1,5 +1,6 @@
 /** Builds the command line that repeats a benchmark on any machine. */
 
+import { basename } from 'node:path';
 import type { ClusterConfig } from '../../index.ts';
 import { round } from '../../terminal/output.ts';
 import { zoneFlags } from '../../terminal/zones.ts';
@@ -38,6 +39,8 @@ export function reproducingCommand(
     '--node-capacity': plan.nodeCapacity,
     '--max-errors': percent(plan.errorShareMax),
     '--max-stale': percent(plan.staleShareMax),
+    '--baseline': given.baseline && basename(given.baseline),
+    '--threshold': percent(given.threshold ?? null),
     '--seed': config.seed,
   };
   return [

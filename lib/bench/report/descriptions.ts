@@ -123,7 +123,7 @@ export function conditionsOf(
     ['Run', describeLength(plan)],
     ['Clients', describeClients(plan)],
     ...optional('Capacity', describeCapacity(plan)),
-    ...optional('Timeline', eventTextsOf(plan)?.join('; ') ?? null),
+    ...optional('Timeline', describeTimeline(plan)),
     ...own,
     ...(describesSides(plan) ? sides.map(sideCondition) : cluster),
   ];
@@ -132,6 +132,14 @@ export function conditionsOf(
 function sideCondition({ label, durability, replicas, method }: Side): Condition {
   const use = method === undefined ? '' : ` Method: ${method}.`;
   return [label, `Durability: ${durability}. Replicas: ${replicas}.${use}`];
+}
+
+const LISTED_EVENT_COUNT = 6;
+
+export function describeTimeline(plan: BenchPlan): string | null {
+  const texts = eventTextsOf(plan);
+  if (texts === undefined) return null;
+  return texts.length > LISTED_EVENT_COUNT ? plural(texts.length, 'event') : texts.join('; ');
 }
 
 /** Returns the events in the syntax of `--at`. */

@@ -11,7 +11,8 @@ export interface Notice {
     | 'behind-schedule'
     | 'machine-bound'
     | 'no-capacity'
-    | 'update-reads';
+    | 'update-reads'
+    | 'map-quorums';
   readonly message: string;
 }
 
@@ -74,7 +75,12 @@ export function isSaturated(
   return opsPerSecond < SUSTAINED_SHARE_MIN * targetPerSecond * (1 - errors / operations);
 }
 
-export function workloadNoticesOf({ workload }: BenchPlan): Notice[] {
+export function workloadNoticesOf({ workload, module, compared }: BenchPlan): Notice[] {
+  if (module !== null && compared.some(({ replication }) => replication)) {
+    const message =
+      "R and W affect only the module's buckets. Maps, transactions and jobs always use a majority of N.";
+    return [{ code: 'map-quorums', message }];
+  }
   if (!workload.writesOneField || workload.proportions.UPDATE === 0) return [];
   const message =
     'A record is stored as one value. With writeallfields=false, each update therefore reads it first, and its latency includes that read.';

@@ -75,6 +75,7 @@ function loadSection(
     tables: [nodeLoadTable(runs)],
     notes: [
       `The capacity is modeled: each node may read or write ${formatCount(nodeCapacity!)} replicas per second, and the percentages are shares of that.`,
+      'Near 100%, latency is mostly the time in the queues of the nodes.',
       'A write also waits for a saturated replica that W does not need, so that no backlog grows without limit.',
       ...(api === 'map' || module !== null
         ? [

@@ -2,7 +2,7 @@
  * The last step of every mode. It applies the limits and the baseline check to the results, and
  * writes them to the terminal, the JSON output, the HTML report and a new baseline.
  */
-import { resolve } from 'node:path';
+import { basename, resolve } from 'node:path';
 import type { ClusterConfig } from '../../index.ts';
 import { ExitStatus } from '../../terminal/exit.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
@@ -56,7 +56,13 @@ export async function publish(
   const observations = observationsOf(plan, runs);
   const verdict = check && describeCheck(check);
   const verdicts: TableSection[] = verdict
-    ? [{ title: 'Baseline', tables: [verdict.table], notes: verdict.notes }]
+    ? [
+        {
+          title: `Baseline: ${basename(given.baseline!)}`,
+          tables: [verdict.table],
+          notes: verdict.notes,
+        },
+      ]
     : [];
   const command = reproducingCommand(plan, given, config);
 
@@ -84,7 +90,9 @@ export async function publish(
     const draw = ({ title, tables, notes }: TableSection) => drawTables(title, tables, notes);
     const html = drawPage({
       name: plan.name,
-      headline: verdict?.headline ?? page.headline,
+      headline:
+        verdict?.headline ??
+        `${page.headline}${plan.nodeCapacity === null ? '' : ' (modeled capacity)'}`,
       problems: [...(failure === null ? [] : [failure]), ...problems],
       sections: [...verdicts.map(draw), ...page.sections, ...observations.map(draw)],
       conditions: conditionsOf(plan, config, sides, page.conditions),

@@ -14,6 +14,7 @@ import {
   describeLength,
   describeRecords,
   describesSides,
+  describeTimeline,
   describeWorkload,
   operationLabel,
   sharesOf,
@@ -40,6 +41,7 @@ export function announce(
   output.say(`cluster   ${cluster}`);
   if (plan.nodeCapacity !== null) output.say(`capacity  ${describeCapacity(plan)}`);
   if (!plan.isLoadOnly) output.say(`run       ${describeLength(plan)}`);
+  if (plan.events !== null) output.say(`timeline  ${describeTimeline(plan)}`);
   output.say(`clients   ${describeClients(plan)}`);
   output.say();
   if (!describesSides(plan)) return;
@@ -66,10 +68,14 @@ export function printSection(
 }
 
 /** Returns a row of throughput and latency for each type of operation that occurred. */
-export function operationRows(plan: BenchPlan, run: PhaseReport): string[][] {
+function operationRows(plan: BenchPlan, run: PhaseReport): string[][] {
   return [...sharesOf(plan).keys()].flatMap((kind) =>
     summariesOf(run, kind).map((summary) => summaryRow(operationLabel(plan, kind), summary)),
   );
+}
+
+export function totalsOf(plan: BenchPlan, run: PhaseReport): string[][] {
+  return [summaryHead('operation'), ...operationRows(plan, run), summaryRow('total', run)];
 }
 
 /** Prints the table of throughput and latency, and the errors of each phase that has run. */

@@ -2,8 +2,12 @@
 
 import { addCounts } from '../../terminal/latencies.ts';
 import { formatCount, formatMs, plural } from '../../terminal/output.ts';
+import type { BenchPlan } from '../plan.ts';
+import { operationLabel, sharesOf } from '../report/descriptions.ts';
 import { WARM_SECONDS_MIN } from '../report/notices.ts';
 import { formatStaleShare } from '../report/observations.ts';
+import type { TableSection } from '../report/page.ts';
+import { summariesOf } from '../results.ts';
 import type { PhaseReport } from '../run/measurement.ts';
 import { describeSlo, type Objective } from './objective.ts';
 import { type SearchResult, STEPS_MAX } from './search.ts';
@@ -60,13 +64,25 @@ export function decidingStepOf({ steps, rate, failedRate }: Outcome): Step | und
   );
 }
 
-/** Returns a table with the deciding step of each side. */
-export function overviewOf(outcomes: readonly Outcome[]): string[][] {
-  const rows = outcomes.flatMap((outcome) => {
+/** Returns the tables of each side's deciding step: its totals, and the latency of each operation. */
+export function overviewOf(plan: BenchPlan, outcomes: readonly Outcome[]): TableSection[] {
+  const steps = outcomes.flatMap((outcome) => {
     const step = decidingStepOf(outcome);
-    return step === undefined ? [] : [stepRow(step, 0).with(0, outcome.label)];
+    return step === undefined ? [] : [{ ...step, label: outcome.label }];
   });
-  return [stepHead(outcomes[0]!.objectives).with(0, 'side'), ...rows];
+  if (steps.length === 0) return [];
+  const latencies = [...sharesOf(plan).keys()].map((kind) => [
+    [`${operationLabel(plan, kind)} latency (ms)`, 'p50', 'p99'],
+    ...steps.flatMap((step) =>
+      summariesOf(step, kind).map(({ p50, p99 }) => [step.label, formatMs(p50), formatMs(p99)]),
+    ),
+  ]);
+  const rows = steps.map((step) => stepRow(step, 0).with(0, step.label));
+  const notes = ['These tables show the last step that decided the result.'];
+  return [
+    { title: 'Results', tables: [[stepHead(plan.objectives!).with(0, 'side'), ...rows]] },
+    { title: 'Latency of each operation', tables: latencies, notes },
+  ];
 }
 
 /** Returns the answer in one sentence. It says if a side meets the SLO only with stale reads. */

@@ -4,19 +4,19 @@ import type { Point } from '../../charts/line-chart.ts';
 import type { Markup } from '../../charts/markup.ts';
 import { formatCount } from '../../terminal/output.ts';
 import { drawLineChart } from '../report/line-chart.ts';
-import { drawTables } from '../report/page.ts';
+import { drawTables, type TableSection } from '../report/page.ts';
 import { describeSlo } from './objective.ts';
-import { type Outcome, overviewOf, stepHead, stepRow } from './outcome.ts';
+import { type Outcome, stepHead, stepRow } from './outcome.ts';
 import type { Step } from './step.ts';
 import { percentilesOf } from './step-recorder.ts';
 
-export function drawSearches(all: readonly Outcome[]): Markup[] {
+export function drawSearches(all: readonly Outcome[], overview: readonly TableSection[]): Markup[] {
   const outcomes = all.filter(({ steps }) => steps.length > 0);
   if (outcomes.length === 0) return [];
   const isComparison = all.length > 1;
   return [
-    ...(isComparison ? [drawTables('Results', [overviewOf(outcomes)])] : []),
     ...(outcomes[0]!.targetPerSecond === null ? [drawCurves(outcomes, isComparison)] : []),
+    ...overview.map(({ title, tables, notes }) => drawTables(title, tables, notes)),
     ...outcomes.map(({ label, objectives, steps }) =>
       drawTables(isComparison ? `Steps: ${label}` : 'Steps', [
         [stepHead(objectives), ...steps.map(stepRow)],
@@ -54,7 +54,7 @@ function drawCurves(outcomes: readonly Outcome[], isComparison: boolean): Markup
     lines:
       failed.length === 0
         ? curves
-        : [...curves, { name: 'failed step', points: failed, hasMarks: true }],
+        : [...curves, { name: 'failed step', points: failed, hasMarks: true, color: 'gray' }],
     markers: outcomes.flatMap(({ label, rate }) =>
       rate === null
         ? []

@@ -52,7 +52,8 @@ export async function runSlo(sessions: readonly Session[], output: Output): Prom
   if (estimates.length > 0) output.say();
   const outcomes = await searchInTurns(sessions, peaks, output);
 
-  if (outcomes.length > 1) printSection({ tables: [overviewOf(outcomes)] }, output);
+  const overview = overviewOf(sessions[0]!.plan, outcomes);
+  for (const section of overview) printSection(section, output);
   const headline = headlineOf(outcomes);
   output.say(`\n${headline}`);
   return {
@@ -62,7 +63,7 @@ export async function runSlo(sessions: readonly Session[], output: Output): Prom
     ),
     page: {
       headline,
-      sections: drawSearches(outcomes),
+      sections: drawSearches(outcomes, overview),
       conditions: estimates.map((text) => ['Estimate', text]),
     },
     runs: outcomes.flatMap((outcome) => {

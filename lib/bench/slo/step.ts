@@ -15,7 +15,7 @@ import { StepRecorder, type Verdict } from './step-recorder.ts';
 export interface Step
   extends Verdict,
     Observations,
-    Pick<PhaseReport, 'operations' | 'errors' | 'errorsByCode' | 'notStarted'> {
+    Pick<PhaseReport, 'operations' | 'errors' | 'errorsByCode' | 'notStarted' | 'byOperation'> {
   readonly targetPerSecond: number;
   /** The limit on operations in flight. */
   readonly clients: number;
@@ -57,12 +57,22 @@ export function prepareStep(
         recorder.record(latencyMs, errorCode !== null, performance.now());
       },
     },
-    judge({ operations, errors, errorsByCode, notStarted, cache, consistency, nodeLoad }) {
+    judge({
+      byOperation,
+      operations,
+      errors,
+      errorsByCode,
+      notStarted,
+      cache,
+      consistency,
+      nodeLoad,
+    }) {
       const isStale = (consistency?.staleShare ?? 0) > (plan.staleShareMax ?? 1);
       return {
         targetPerSecond: rate,
         ...recorder.verdict(notStarted, plan.errorShareMax, isStale),
         ...{ operations, errors, errorsByCode, notStarted, clients, cache, consistency, nodeLoad },
+        byOperation,
         throttled: hasReachedLimit && clients < clientsNeeded,
       };
     },

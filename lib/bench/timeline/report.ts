@@ -5,7 +5,7 @@ import { formatCount, plural } from '../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
 import { formatStaleShare, nodeLoadTable } from '../report/observations.ts';
 import { type Condition, drawTables, drawTerms, type ReportTable } from '../report/page.ts';
-import { operationRows } from '../report/summary.ts';
+import { totalsOf } from '../report/summary.ts';
 import type { Results } from '../results.ts';
 import type { PhaseReport } from '../run/measurement.ts';
 import { describeSlo } from '../slo/objective.ts';
@@ -83,9 +83,7 @@ function drawSide(plan: BenchPlan, side: TimelineSide, suffix: string): Markup[]
       drawTables(`${index === 0 ? 'Phases' : 'Node load in each phase'}${suffix}`, [table]),
     ),
     markup`<section class="wide">${drawTerms(`After the run${suffix}`, outcomesOfSide(plan, side))}</section>`,
-    drawTables(`Totals${suffix}`, [
-      [summaryHead('operation'), ...operationRows(plan, run), summaryRow('total', run)],
-    ]),
+    drawTables(`Totals${suffix}`, [totalsOf(plan, run)]),
     drawTables(`Events${suffix}`, [
       [['command', 'scheduled', 'started', 'took'], ...events.map(eventRow)],
     ]),

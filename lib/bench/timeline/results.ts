@@ -74,7 +74,7 @@ export function outcomesOf(results: TimelineResults): [name: string, text: strin
       'Rebalancing',
       describeRebalancing(one, results),
     ]),
-    ['Recovery', recovery.length > 0 ? `ran ${recovery.join('; ')}` : 'no commands were run'],
+    ['Recovery', recovery.length > 0 ? `ran ${recovery.join('; ')}` : 'no faults remained'],
     ['Convergence', convergence === null ? 'not measured' : describeConvergence(convergence)],
     ['Lost writes', loss === null ? 'not checked' : describeLoss(loss)],
   ];
