@@ -24,7 +24,7 @@ const workloads: [title: string, lines: string[], remark: string][] = [
   [
     'settings of a database',
     ['recordcount=50', 'operationcount=60', 'hosts=127.0.0.1', 'mongodb.url=x', 'maxscanrate=0'],
-    'ignoring properties that are not part of the YCSB core workload: hosts, mongodb.url, maxscanrate\n',
+    'ignoring properties that are not part of the YCSB core workload: hosts, mongodb.url\n',
   ],
 ];
 
