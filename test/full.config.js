@@ -9,7 +9,7 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { buildSync } from 'esbuild';
 import config from '../ava.config.js';
-import { reportWantingAtExit } from './helpers/runner/wanting.ts';
+import { reportMissingAtExit } from './helpers/runner/prerequisites.ts';
 import { bundle } from './together/quick-modules.js';
 
 /**
@@ -81,7 +81,7 @@ export function configWithout(excluded) {
     sortTestFiles: (a, b) => rankOf(a) - rankOf(b) || (a < b ? -1 : 1),
     environmentVariables: {
       ...config.environmentVariables,
-      ...reportWantingAtExit(),
+      ...reportMissingAtExit(),
       RINGLET_TOGETHER: together.filter((file) => !excluded.includes(file)).join(),
       // The loader uses `--require`, because `--import` would prevent worker threads from starting
       // in programs that are run with `--eval`.

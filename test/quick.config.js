@@ -74,7 +74,7 @@ const slowFiles = filesOf([
   'stores/partial-transactions',
   'stores/table',
   'unit/inspect/inspect',
-  'wanting',
+  'prerequisites',
 ]);
 
 const missing = [...featureFiles, ...slowFiles].filter((file) => !fs.existsSync(file));

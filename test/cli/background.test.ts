@@ -10,8 +10,8 @@ import { Cluster } from '../../lib/index.ts';
 import { isRunning, statusOf } from '../../workers/system/processes.ts';
 import { commandLine, runBriefly, runCommand } from '../helpers/command/command.ts';
 import { askUntil } from '../helpers/runner/ask-until.ts';
+import { needing } from '../helpers/runner/prerequisites.ts';
 import test from '../helpers/runner/serial.ts';
-import { needing } from '../helpers/runner/wanting.ts';
 import { SharedProcess } from '../helpers/shared/shared-process.ts';
 import { temporaryFolder } from '../helpers/store/store-fixture.ts';
 

@@ -8,7 +8,7 @@ import { Cluster } from '../../lib/index.ts';
 import { commandLine } from '../helpers/command/command.ts';
 import { codeBlocks } from '../helpers/docs/markdown.ts';
 import { readText } from '../helpers/project/project-files.ts';
-import { needing } from '../helpers/runner/wanting.ts';
+import { needing } from '../helpers/runner/prerequisites.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';
 
 const rcloneTest = needing('rclone', spawnSync('rclone', ['version']).status === 0, test);

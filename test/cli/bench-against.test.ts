@@ -14,7 +14,7 @@ import { openRedis } from '../../lib/bench/targets/redis.ts';
 import { parseRedisUrl } from '../../lib/bench/targets/redis-url.ts';
 import { commandLine, runBriefly, runCommand } from '../helpers/command/command.ts';
 import { askUntil } from '../helpers/runner/ask-until.ts';
-import { needing } from '../helpers/runner/wanting.ts';
+import { needing } from '../helpers/runner/prerequisites.ts';
 import { ask, hasRedis } from '../helpers/serve/real-redis.ts';
 import { temporaryFolder } from '../helpers/store/store-fixture.ts';
 import { clientOf, startDynalite, startOwnServer } from '../helpers/table/table-servers.ts';

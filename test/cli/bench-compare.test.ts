@@ -8,7 +8,7 @@ import type { SettingFigures } from '../../lib/bench/comparison/figures.ts';
 import { formatCount, formatMs } from '../../lib/terminal/output.ts';
 import { findBrowser, TestBrowser } from '../helpers/browser/browser.ts';
 import { runBriefly, runCommand } from '../helpers/command/command.ts';
-import { needing } from '../helpers/runner/wanting.ts';
+import { needing } from '../helpers/runner/prerequisites.ts';
 
 /**
  * Ten operations in each round: the figures mean nothing, and all of the command is used. The seed decides how many are

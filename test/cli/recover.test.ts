@@ -8,7 +8,7 @@ import { findCluster } from '../../workers/directory/cluster-file.ts';
 import { openDataDirectory } from '../../workers/directory/data-directory.ts';
 import { runCommand } from '../helpers/command/command.ts';
 import { MountedDisk } from '../helpers/disks/mounted-disk.ts';
-import { needing } from '../helpers/runner/wanting.ts';
+import { needing } from '../helpers/runner/prerequisites.ts';
 import { snapshotOf } from '../helpers/store/data-folder.ts';
 import {
   fillFolders,

@@ -7,7 +7,7 @@ import test, { type ExecutionContext } from 'ava';
 import { Cluster } from '../../lib/index.ts';
 import { commandLine } from '../helpers/command/command.ts';
 import { within } from '../helpers/runner/ask-until.ts';
-import { needing } from '../helpers/runner/wanting.ts';
+import { needing } from '../helpers/runner/prerequisites.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';
 
 /** The tests need the program `script` to create a terminal. Without it they are skipped. */

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import test from 'ava';
 import { isStartedByNpm } from '../../lib/terminal/npm-parent.ts';
 import { commandLine } from '../helpers/command/command.ts';
-import { needing } from '../helpers/runner/wanting.ts';
+import { needing } from '../helpers/runner/prerequisites.ts';
 
 const posixTest = needing('a POSIX system', process.platform !== 'win32', test);
 

@@ -8,8 +8,8 @@ import os from 'node:os';
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { type CommandResult, commandLine } from '../helpers/command/command.ts';
+import { needing } from '../helpers/runner/prerequisites.ts';
 import test from '../helpers/runner/serial.ts';
-import { needing } from '../helpers/runner/wanting.ts';
 
 const nodeTests = [process.execPath, '--test', 'app.test.mjs'];
 

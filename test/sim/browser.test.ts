@@ -18,7 +18,7 @@ import { browserOptions, findBrowser } from '../helpers/browser/browser.ts';
 import { isThere, readText } from '../helpers/project/project-files.ts';
 import { parseSource } from '../helpers/project/tidy-sources.ts';
 import { seedFingerprints } from '../helpers/runner/browser-seeds.ts';
-import { needing } from '../helpers/runner/wanting.ts';
+import { needing } from '../helpers/runner/prerequisites.ts';
 
 /** The entry and all that it imports, directly or not, types aside. */
 function closureOf(entry: string): Map<string, readonly string[]> {

@@ -11,8 +11,8 @@ import { runCommand } from '../../helpers/command/command.ts';
 import { type FileSystem, MountedDisk } from '../../helpers/disks/mounted-disk.ts';
 import { canPartition, mountPartitions } from '../../helpers/disks/partitioned-disk.ts';
 import { askUntil, within } from '../../helpers/runner/ask-until.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 import test from '../../helpers/runner/serial.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
 import {
   eventsOf,
   isNews,

@@ -9,8 +9,8 @@ import type { ExecutionContext } from 'ava';
 import { Cluster } from '../../../lib/index.ts';
 import { runCommand } from '../../helpers/command/command.ts';
 import { askUntil, within } from '../../helpers/runner/ask-until.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 import test from '../../helpers/runner/serial.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
 import {
   eventsOf,
   fillFolders,

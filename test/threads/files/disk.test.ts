@@ -10,7 +10,7 @@ import type { NodeStats } from '../../../workers/transport/thread-messages.ts';
 import { keysOf, openThreads, outcomeOf } from '../../helpers/cluster/cluster-threads.ts';
 import { faultyThreads, injectFault } from '../../helpers/cluster/thread-faults.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 import { fillDisk, mountSmallDisk, removeSmallDisk } from '../../helpers/store/small-disk.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 

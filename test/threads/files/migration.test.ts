@@ -18,7 +18,7 @@ import {
   findProblems,
   unpackCluster,
 } from '../../helpers/migration/archived-cluster.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 import { fillDisk, mountSmallDisk, removeSmallDisk } from '../../helpers/store/small-disk.ts';
 

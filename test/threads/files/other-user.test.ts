@@ -7,8 +7,8 @@ import { Cluster } from '../../../lib/index.ts';
 import { openPrivateFile } from '../../../workers/system/sync-files.ts';
 import { runCommand } from '../../helpers/command/command.ts';
 import { FollowerProcess } from '../../helpers/follow/follower-process.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 import test from '../../helpers/runner/serial.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
 import { fillFolders, setItems, unhurried } from '../../helpers/store/several-folders.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 

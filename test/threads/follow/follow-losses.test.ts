@@ -7,7 +7,7 @@ import path from 'node:path';
 import test from 'ava';
 import { Cluster } from '../../../lib/index.ts';
 import { FollowedCluster } from '../../helpers/follow/followed-cluster.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 import { snapshotOf } from '../../helpers/store/data-folder.ts';
 import { fillDisk, mountSmallDisk, removeSmallDisk } from '../../helpers/store/small-disk.ts';
 

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { Cluster } from '../../../lib/index.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 import { openFilesIn, refersTo } from '../../helpers/store/open-files.ts';
 import { flipByte, temporaryFolder } from '../../helpers/store/store-fixture.ts';
 

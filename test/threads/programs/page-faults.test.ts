@@ -7,7 +7,7 @@ import { openPage } from '../../../lib/page/entry.ts';
 import type { FaultsUpdate } from '../../../lib/page/faults/fault-calls.ts';
 import { serve } from '../../../lib/serve/serve.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 import { openServedCluster } from '../../helpers/serve/served-cluster.ts';
 

@@ -4,7 +4,7 @@ import { Cluster } from '../../../lib/index.ts';
 import { PageServer } from '../../../lib/page/server.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
 import { openAllStates, PROBLEM } from '../../helpers/jobs/all-states.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 
 const command = findBrowser();
 const testWithBrowser = needing('chromium', command !== null, test.serial);

@@ -5,7 +5,7 @@ import { PageServer } from '../../../lib/page/server.ts';
 import { DynamoService } from '../../../lib/serve/dynamo/service.ts';
 import { noFaults } from '../../../lib/serve/faults.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 
 const command = findBrowser();
 const testWithBrowser = needing('chromium', command !== null, test.serial);

@@ -14,7 +14,7 @@ import { ExitStatus, InputError } from '../../../lib/terminal/exit.ts';
 import type { Terminal } from '../../../lib/terminal/with-cluster.ts';
 import { brokenStoryFiles, failingFields } from '../../helpers/browser/broken-story.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 const terminal: Terminal = {

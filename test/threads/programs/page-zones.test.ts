@@ -4,7 +4,7 @@ import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
 import { openPage } from '../../../lib/page/entry.ts';
 import { serve } from '../../../lib/serve/serve.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 
 const command = findBrowser();
 const testWithBrowser = needing('chromium', command !== null, test.serial);

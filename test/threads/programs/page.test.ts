@@ -5,7 +5,7 @@ import test from 'ava';
 import { Cluster, string } from '../../../lib/index.ts';
 import { openPage } from '../../../lib/page/entry.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 
 const cluster = await Cluster.open({
   threads: 1,

@@ -9,7 +9,7 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import { serve } from '../../../lib/serve/serve.ts';
 import { limitPages } from '../../helpers/runner/ask-until.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 import { openServedCluster } from '../../helpers/serve/served-cluster.ts';
 
 const run = promisify(execFile);

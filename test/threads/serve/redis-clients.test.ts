@@ -5,7 +5,7 @@ import test from 'ava';
 import { Redis } from 'ioredis';
 import { createClient, RESP_TYPES } from 'redis';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 import { openRedis, type RedisFixture } from '../../helpers/serve/redis-fixture.ts';
 
 const run = promisify(execFile);

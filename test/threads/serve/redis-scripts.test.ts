@@ -7,7 +7,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import { Redis } from 'ioredis';
 import '../../helpers/runner/same-cases.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 import { ask, hasRedis, openRealRedis } from '../../helpers/serve/real-redis.ts';
 import { openRedis } from '../../helpers/serve/redis-fixture.ts';
 

@@ -9,7 +9,7 @@ import { createHash } from 'node:crypto';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
 import '../../helpers/runner/same-cases.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 import { ask, askInTurns, hasRedis, openRealRedis } from '../../helpers/serve/real-redis.ts';
 import { openRedis } from '../../helpers/serve/redis-fixture.ts';
 

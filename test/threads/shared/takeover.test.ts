@@ -9,8 +9,8 @@ import { findOwner } from '../../../workers/directory/directory-lock.ts';
 import { SOCKET_FILE } from '../../../workers/directory/socket-path.ts';
 import { ProcessClient } from '../../../workers/shared/process-client.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 import test from '../../helpers/runner/serial.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
 import { SharedProcess, sharedOptions } from '../../helpers/shared/shared-process.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { devicesOf, isUnmounted, mountPointOf } from '../../../workers/directory/devices.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 const linuxTest = needing('Linux', process.platform === 'linux', test);

@@ -20,7 +20,7 @@ import {
 import { awaitOwnerExit } from '../../../workers/directory/owner-exit.ts';
 import { startTimeOf } from '../../../workers/system/processes.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 import { hasContainers, inContainer } from '../../helpers/shared/containers.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 

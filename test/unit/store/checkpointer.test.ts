@@ -9,7 +9,7 @@ import { type NodeStore, openNodeStore } from '../../../workers/store/open-store
 import type { StoreDatabase } from '../../../workers/store/store-database.ts';
 import { Disk } from '../../../workers/wal/disk.ts';
 import { runInBackground } from '../../../workers/wal/disk-steps.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 import { churn, createChurnFile, isChurned, ROUND_COMMITS } from '../../helpers/store/churn.ts';
 import { storeOptions, temporaryFolder } from '../../helpers/store/store-fixture.ts';
 import { type FolderImage, SyncedFiles, writeImage } from '../../helpers/store/synced-files.ts';

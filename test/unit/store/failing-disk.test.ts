@@ -6,7 +6,7 @@ import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import type { NodeStore } from '../../../workers/store/open-store.ts';
 import { storeError, tryWrite } from '../../../workers/store/store-errors.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 import { churn, createChurnFile, isChurned, ROUND_COMMITS } from '../../helpers/store/churn.ts';
 import { createFile, p0, putAndCommit, textAt } from '../../helpers/store/filled-store.ts';
 import { refersTo } from '../../helpers/store/open-files.ts';

@@ -11,7 +11,7 @@ import { performance } from '../../../workers/system/host-time.ts';
 import { runBlocking } from '../../../workers/wal/disk-steps.ts';
 import { LogFile } from '../../../workers/wal/log-file.ts';
 import { seedOf } from '../../../workers/wal/write-ahead-log.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 import {
   createFile,
   fill,

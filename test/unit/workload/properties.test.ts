@@ -10,7 +10,7 @@ import {
   separateForeign,
 } from '../../../lib/bench/workload/settings.ts';
 import { standardWorkloads } from '../../../lib/bench/workload/standard-workloads.ts';
-import { needing } from '../../helpers/runner/wanting.ts';
+import { needing } from '../../helpers/runner/prerequisites.ts';
 
 const texts: [title: string, text: string, expected: [string, string][]][] = [
   ['nothing', '', []],

@@ -14,11 +14,11 @@ import path from 'node:path';
  */
 export function needing<Test extends { readonly skip: unknown }>(
   name: string,
-  isThere: boolean,
+  isAvailable: boolean,
   test: Test,
 ): Test | Test['skip'] {
-  if (isThere) return test;
-  const file = process.env.RINGLET_WANTING;
+  if (isAvailable) return test;
+  const file = process.env.RINGLET_MISSING;
   if (file !== undefined) fs.appendFileSync(file, `${name}\n`);
   return test.skip;
 }
@@ -27,13 +27,15 @@ export function needing<Test extends { readonly skip: unknown }>(
  * Prints the missing prerequisites when the runner's process exits, which is after its summary.
  * @returns the environment variables for the test processes
  */
-export function reportWantingAtExit(): Record<string, string> {
-  const file = path.join(os.tmpdir(), `ringlet-wanting-${randomUUID()}`);
+export function reportMissingAtExit(): Record<string, string> {
+  const file = path.join(os.tmpdir(), `ringlet-missing-${randomUUID()}`);
   process.on('exit', () => {
     if (!fs.existsSync(file)) return;
     const names = new Set(fs.readFileSync(file, 'utf8').trimEnd().split('\n'));
     fs.rmSync(file);
-    console.log(`Some tests were skipped for want of: ${[...names].sort().join(', ')}.`);
+    console.log(
+      `Some tests were skipped because these prerequisites are missing: ${[...names].sort().join(', ')}.`,
+    );
   });
-  return { RINGLET_WANTING: file };
+  return { RINGLET_MISSING: file };
 }
