@@ -48,11 +48,7 @@ const rows: readonly (readonly [name: string, description: string, ...program: s
     'destroy the source of a continuous backup',
     'test/helpers/follow/follow-kills-command.ts',
   ],
-  [
-    'migration-kills',
-    'kill processes during a store migration',
-    'test/helpers/migration/migration-kills-command.ts',
-  ],
+  ['migration-kills', 'kill processes during a store migration', 'test/faults/migration/suite.ts'],
   [
     'disk-faults',
     'make real file systems fail (needs root)',

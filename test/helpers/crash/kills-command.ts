@@ -7,7 +7,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { Command } from 'commander';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import { killOnce } from './kills.ts';
+import { killOnce } from '../../faults/kills/suite.ts';
 
 const options = new Command('npm run verify -- kills')
   .description('Kill a process while it writes, and check what the next one finds.')

@@ -7,8 +7,19 @@
 import { Command, Option } from 'commander';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { messageOf } from '../../../lib/core/errors.ts';
-import { DiskFaults, type Round, type RoundPlan, type Setup, type Stop } from './disk-faults.ts';
-import { allFaults, type Fault, type FaultKind, faultKinds } from './fault-kinds.ts';
+import {
+  allFaults,
+  type Fault,
+  type FaultKind,
+  faultKinds,
+} from '../../faults/disks/fault-kinds.ts';
+import {
+  DiskFaults,
+  type Round,
+  type RoundPlan,
+  type Setup,
+  type Stop,
+} from '../../faults/disks/suite.ts';
 import { MountedDisk } from './mounted-disk.ts';
 
 /** The number of rounds that run on one cluster before a new cluster is created. */

@@ -4,10 +4,10 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import type { ClusterOptions } from '../../../lib/index.ts';
+import type { DiskLedger } from '../../faults/disks/checker.ts';
 import { Seen, within } from '../runner/ask-until.ts';
-import type { DiskLedger } from './disk-ledger.ts';
 
-const childFile = fileURLToPath(new URL('./disk-writer.ts', import.meta.url));
+const childFile = fileURLToPath(new URL('../../faults/disks/workload.ts', import.meta.url));
 /**
  * The compile cache that `ava.config.js` also uses. Without it, module loading dominates each
  * round.

@@ -8,7 +8,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { Command } from 'commander';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import { destroyOnce } from './follow-kills.ts';
+import { destroyOnce } from '../../faults/follow/suite.ts';
 
 const options = new Command('npm run verify -- follow-kills')
   .description('Destroy a process and its folder while it writes, and check the copy that follows.')

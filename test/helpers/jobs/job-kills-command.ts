@@ -10,7 +10,7 @@ import { Command } from 'commander';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { messageOf } from '../../../lib/core/errors.ts';
 import { integer } from '../../../lib/terminal/options.ts';
-import { blows, JobKills } from './job-kills.ts';
+import { blows, JobKills } from '../../faults/jobs/suite.ts';
 
 const SHOWN_COUNT_MAX = 5;
 

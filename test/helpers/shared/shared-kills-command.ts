@@ -9,8 +9,8 @@ import os from 'node:os';
 import path from 'node:path';
 import { Command } from 'commander';
 import { Prng } from '../../../lib/core/base/prng.ts';
+import { SharedKills } from '../../faults/shared/suite.ts';
 import { hasContainers } from './containers.ts';
-import { SharedKills } from './shared-kills.ts';
 
 const options = new Command('npm run verify -- shared-kills')
   .description(

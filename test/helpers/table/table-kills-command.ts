@@ -7,7 +7,7 @@
 import { enableCompileCache } from 'node:module';
 import { Command, Option } from 'commander';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import { type ServerKind, serverKinds, TableKills } from './table-kills.ts';
+import { type ServerKind, serverKinds, TableKills } from '../../faults/table/suite.ts';
 
 const options = new Command('npm run verify -- table-kills')
   .description(

@@ -2,7 +2,7 @@
 import path from 'node:path';
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import { killOnce } from '../../helpers/crash/kills.ts';
+import { killOnce } from '../../faults/kills/suite.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 

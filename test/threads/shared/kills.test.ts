@@ -2,8 +2,8 @@
 import path from 'node:path';
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
+import { SharedKills } from '../../faults/shared/suite.ts';
 import { seed } from '../../helpers/runner/seed.ts';
-import { SharedKills } from '../../helpers/shared/shared-kills.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 test('what several processes have written is there once after a kill, and the same for all', async (t) => {

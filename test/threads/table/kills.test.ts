@@ -4,8 +4,8 @@
  */
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
+import { TableKills } from '../../faults/table/suite.ts';
 import { seed } from '../../helpers/runner/seed.ts';
-import { TableKills } from '../../helpers/table/table-kills.ts';
 
 test('changes by several processes are applied once and in order, despite a kill and lost responses', async (t) => {
   t.log(`RINGLET_SEED=${seed}`);

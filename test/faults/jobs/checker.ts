@@ -7,8 +7,8 @@
  * 3. No two jobs with the same key run concurrently in live workers.
  * 4. A transaction's job exists if and only if its item does.
  */
-import type { Outcome } from '../shared/shared-log.ts';
-import type { Note } from './job-notes.ts';
+import type { Outcome } from '../lists/list-checker.ts';
+import type { Note } from '../supervisor/ack-log.ts';
 
 interface Story {
   readonly hasItem: boolean;

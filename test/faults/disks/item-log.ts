@@ -2,7 +2,7 @@
  * A checker for map items that have one writer at a time. An item must hold the value of its last
  * acknowledged write, or of a later write whose outcome is unknown.
  */
-import type { Outcome } from '../shared/shared-log.ts';
+import type { Outcome } from '../lists/list-checker.ts';
 
 /** The placeholder value of an item that was deleted or never set. */
 export const NO_VALUE = 'none';

@@ -10,8 +10,8 @@ import { Redis } from 'ioredis';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { Cluster } from '../../../lib/index.ts';
 import { serve } from '../../../lib/serve/serve.ts';
-import { settingsOf } from '../serve/client-settings.ts';
-import { INDEXED, KEY_COUNT, killedOptions, TABLE } from './kills.ts';
+import { settingsOf } from '../../helpers/serve/client-settings.ts';
+import { INDEXED, KEY_COUNT, killedOptions, TABLE } from './suite.ts';
 
 /** The number of concurrent writers for each kind of write. */
 const WRITER_COUNT = 24;

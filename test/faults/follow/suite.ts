@@ -13,9 +13,9 @@ import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
-import { runBriefly } from '../command/command.ts';
-import { killedOptions } from '../crash/kills.ts';
-import { FollowerProcess, type PrintedEvent } from './follower-process.ts';
+import { runBriefly } from '../../helpers/command/command.ts';
+import { FollowerProcess, type PrintedEvent } from '../../helpers/follow/follower-process.ts';
+import { killedOptions } from '../kills/suite.ts';
 import { readLedger } from './ledger.ts';
 
 /** The maximum time for which the application writes between two steps of a round. */
@@ -23,7 +23,7 @@ const STEP_MS_MAX = 1500;
 
 const AGE_MS_MAX = 5000;
 
-const childFile = fileURLToPath(new URL('./ledger-child.ts', import.meta.url));
+const childFile = fileURLToPath(new URL('./workload.ts', import.meta.url));
 
 const steps = ['program killed', 'program closed', 'follower killed', 'follower ended'] as const;
 

@@ -16,16 +16,16 @@ import { findOwner } from '../../../workers/directory/directory-lock.ts';
 import { LOCK_FILE } from '../../../workers/directory/directory-names.ts';
 import { SOCKET_FILE } from '../../../workers/directory/socket-path.ts';
 import { statusOf } from '../../../workers/system/processes.ts';
-import { inContainer } from './containers.ts';
-import { FILLED_MAP, type Lists, SharedLog } from './shared-log.ts';
-import { answerOf, ask, loadWriter, type WriterProcess } from './writer-process.ts';
+import { inContainer } from '../../helpers/shared/containers.ts';
+import { FILLED_MAP, type Lists, SharedLog } from '../lists/list-checker.ts';
+import { answerOf, ask, loadWriter, type WriterProcess } from '../supervisor/child.ts';
 
 /**
  * The library that the processes load: the source files, or the built package, which loads faster.
  */
 const libraries = { sources: '../../../lib/index.ts', built: '../../../dist/lib/index.js' };
 
-const childFile = fileURLToPath(new URL('./shared-writer.ts', import.meta.url));
+const childFile = fileURLToPath(new URL('./workload.ts', import.meta.url));
 
 /** The maximum time for which the processes write before a kill, and again after it. */
 const LIFE_MS_MAX = 300;

@@ -7,7 +7,7 @@ import { mapPrefix, type PartitionId, type RecordKey } from '../../../lib/core/b
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
 import { ItemHistory, type ItemOperation } from '../../../lib/sim/checkers/item-history.ts';
 import { WatchChecker } from '../../../lib/sim/checkers/watch-checker.ts';
-import { type Lists, SharedLog } from '../shared/shared-log.ts';
+import { type Lists, SharedLog } from '../lists/list-checker.ts';
 import {
   type Decision,
   type Found,

@@ -10,11 +10,11 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import type { ClusterOptions } from '../../../lib/index.ts';
-import { askUntil, WAIT_MS_MAX } from '../runner/ask-until.ts';
-import { DiskLedger } from './disk-ledger.ts';
+import { type FileSystem, MountedDisk } from '../../helpers/disks/mounted-disk.ts';
+import { type WriterListener, WriterProcess } from '../../helpers/disks/writer-process.ts';
+import { askUntil, WAIT_MS_MAX } from '../../helpers/runner/ask-until.ts';
+import { DiskLedger } from './checker.ts';
 import { type Fault, type FaultKind, faultKinds } from './fault-kinds.ts';
-import { type FileSystem, MountedDisk } from './mounted-disk.ts';
-import { type WriterListener, WriterProcess } from './writer-process.ts';
 
 const commandFile = fileURLToPath(new URL('../../../lib/cli/main.ts', import.meta.url));
 

@@ -10,15 +10,15 @@
 import { fileURLToPath } from 'node:url';
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import type { FaultOptions } from '../../../lib/serve/serve.ts';
-import { Seen } from '../runner/ask-until.ts';
-import { ask, loadWriter, type WriterProcess } from '../shared/writer-process.ts';
-import { TableLedger } from './table-ledger.ts';
-import { startDynalite, startOwnServer } from './table-servers.ts';
+import { Seen } from '../../helpers/runner/ask-until.ts';
+import { startDynalite, startOwnServer } from '../../helpers/table/table-servers.ts';
+import { ask, loadWriter, type WriterProcess } from '../supervisor/child.ts';
+import { TableLedger } from './checker.ts';
 
 export const serverKinds = ['ringlet', 'dynalite'] as const;
 export type ServerKind = (typeof serverKinds)[number];
 
-const childFile = fileURLToPath(new URL('./table-writer.ts', import.meta.url));
+const childFile = fileURLToPath(new URL('./workload.ts', import.meta.url));
 
 /** The number of writer processes. The last one is killed in each round. */
 const PROCESS_COUNT = 4;

@@ -13,13 +13,13 @@ import { fileURLToPath } from 'node:url';
 import { Command } from 'commander';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { findProblems, unpackCluster } from './archived-cluster.ts';
+import { findProblems, unpackCluster } from '../../helpers/migration/archived-cluster.ts';
 
 /** The approximate number of progress reports for the whole archive, and the time between two. */
 const STEP_COUNT = 18;
 const STEP_MS = 15;
 
-const childFile = fileURLToPath(new URL('./migration-child.ts', import.meta.url));
+const childFile = fileURLToPath(new URL('./workload.ts', import.meta.url));
 
 /** Kills a process at a random point of the migration, and returns its last progress report. */
 async function killOnce(dataDir: string, random: Prng): Promise<string> {

@@ -18,7 +18,7 @@ import type { Prng } from '../../../lib/core/base/prng.ts';
 import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
 import { Cluster } from '../../../lib/index.ts';
 import { serve } from '../../../lib/serve/serve.ts';
-import { settingsOf } from '../serve/client-settings.ts';
+import { settingsOf } from '../../helpers/serve/client-settings.ts';
 
 /** The number of keys that all rounds share, and also the number of new keys in each round. */
 export const KEY_COUNT = 200;
@@ -39,7 +39,7 @@ const LIFE_MS_MAX = 400;
 /** The time within which the indexes must catch up with their table. */
 const INDEX_MS_MAX = 60_000;
 
-const childFile = fileURLToPath(new URL('./kills-child.ts', import.meta.url));
+const childFile = fileURLToPath(new URL('./workload.ts', import.meta.url));
 
 /** The values that were read, by item name. */
 type Answers = ReadonlyMap<string, string | null>;

@@ -14,9 +14,9 @@
 import { once } from 'node:events';
 import fs from 'node:fs';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import { printLine } from '../crash/print-line.ts';
-import { ListWriter } from './list-writer.ts';
-import { FILLED_MAP } from './shared-log.ts';
+import { printLine } from '../../helpers/crash/print-line.ts';
+import { FILLED_MAP } from '../lists/list-checker.ts';
+import { ListWriter } from '../lists/list-writer.ts';
 
 /** The number of concurrent request loops. */
 const WRITER_COUNT = 12;

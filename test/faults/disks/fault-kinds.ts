@@ -1,5 +1,5 @@
 /** The disk faults of `npm run verify -- disk-faults`, and how each is injected and healed. */
-import type { MountedDisk } from './mounted-disk.ts';
+import type { MountedDisk } from '../../helpers/disks/mounted-disk.ts';
 
 export interface FaultKind {
   /**

@@ -10,12 +10,12 @@ import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import { findOwner } from '../../../workers/directory/directory-lock.ts';
-import { WAIT_MS_MAX, within } from '../runner/ask-until.ts';
-import { openJobFolder } from './job-folder.ts';
-import { JobJudge } from './job-judge.ts';
-import { JobNotes } from './job-notes.ts';
+import { openJobFolder } from '../../helpers/jobs/job-folder.ts';
+import { WAIT_MS_MAX, within } from '../../helpers/runner/ask-until.ts';
+import { JobNotes } from '../supervisor/ack-log.ts';
+import { JobJudge } from './checker.ts';
 
-const childFile = fileURLToPath(new URL('./job-process.ts', import.meta.url));
+const childFile = fileURLToPath(new URL('./workload.ts', import.meta.url));
 
 const PROCESS_COUNT = 3;
 /** The maximum time for which the processes work before a kill. */

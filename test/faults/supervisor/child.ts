@@ -6,7 +6,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
-import { Seen } from '../runner/ask-until.ts';
+import { Seen } from '../../helpers/runner/ask-until.ts';
 
 export interface WriterProcess {
   readonly name: string;

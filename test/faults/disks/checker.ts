@@ -1,6 +1,6 @@
 /** Checks the output of successive `disk-writer.ts` processes and collects the problems. */
-import { WriteLog } from '../crash/write-log.ts';
-import { type Outcome, SharedLog } from '../shared/shared-log.ts';
+import { WriteLog } from '../../helpers/crash/write-log.ts';
+import { type Outcome, SharedLog } from '../lists/list-checker.ts';
 import { ItemLog } from './item-log.ts';
 
 export class DiskLedger {

@@ -5,8 +5,8 @@
  */
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import type { MapStore } from '../../../lib/index.ts';
-import { printLine } from '../crash/print-line.ts';
-import type { Lists, Outcome } from './shared-log.ts';
+import { printLine } from '../../helpers/crash/print-line.ts';
+import type { Lists, Outcome } from './list-checker.ts';
 
 /** The number of lists in each round. */
 const LIST_COUNT = 16;

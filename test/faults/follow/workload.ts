@@ -5,7 +5,7 @@
  */
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
-import { printLine } from '../crash/print-line.ts';
+import { printLine } from '../../helpers/crash/print-line.ts';
 import { writeLedger } from './ledger.ts';
 
 const [options = '{}', run = '0'] = process.argv.slice(2);

@@ -7,7 +7,7 @@
  * processes on a machine share. A change computes its value after reading the previous one, so
  * these times increase like sequence numbers. See `write-order.ts` for the one exception.
  */
-import { printLine } from '../crash/print-line.ts';
+import { printLine } from '../../helpers/crash/print-line.ts';
 
 /** The table's `indexDelayMs` option. Most delayed requests arrive within half of this time. */
 export const INDEX_DELAY_MS = 2000;

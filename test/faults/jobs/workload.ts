@@ -10,9 +10,9 @@ import { setTimeout } from 'node:timers/promises';
 import { importPackage } from '../../../bench/macro/package.ts';
 import type { AddOptions, RunningJob } from '../../../lib/adapters/jobs.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import type { Outcome } from '../shared/shared-log.ts';
-import { openJobFolder, type Task } from './job-folder.ts';
-import { type Event, JobNotes } from './job-notes.ts';
+import { openJobFolder, type Task } from '../../helpers/jobs/job-folder.ts';
+import type { Outcome } from '../lists/list-checker.ts';
+import { type Event, JobNotes } from '../supervisor/ack-log.ts';
 
 const CONCURRENCY = 8;
 const ADDER_COUNT = 2;

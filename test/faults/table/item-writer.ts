@@ -5,9 +5,9 @@
 import { setTimeout } from 'node:timers/promises';
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import type { ItemOptions, MapStore } from '../../../lib/index.ts';
-import { printLine } from '../crash/print-line.ts';
-import { listOf } from '../runner/list-of.ts';
-import type { ListWriter } from '../shared/list-writer.ts';
+import { printLine } from '../../helpers/crash/print-line.ts';
+import { listOf } from '../../helpers/runner/list-of.ts';
+import type { ListWriter } from '../lists/list-writer.ts';
 import { type Found, nowUs, printNote, type Value } from './item-notes.ts';
 
 /**

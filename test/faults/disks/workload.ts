@@ -13,11 +13,11 @@
 import { setTimeout } from 'node:timers/promises';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { Cluster, type ClusterEvent, isRingletError, string } from '../../../lib/index.ts';
-import { loggedWrite, type WriteListener } from '../crash/logged-write.ts';
-import { writeOf } from '../crash/marked-values.ts';
-import { printLine } from '../crash/print-line.ts';
-import { ListWriter } from '../shared/list-writer.ts';
-import type { Outcome } from '../shared/shared-log.ts';
+import { loggedWrite, type WriteListener } from '../../helpers/crash/logged-write.ts';
+import { writeOf } from '../../helpers/crash/marked-values.ts';
+import { printLine } from '../../helpers/crash/print-line.ts';
+import type { Outcome } from '../lists/list-checker.ts';
+import { ListWriter } from '../lists/list-writer.ts';
 import { NO_VALUE } from './item-log.ts';
 
 const WRITER_COUNT = 8;

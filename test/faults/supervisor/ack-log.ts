@@ -3,7 +3,7 @@
  * it survives a kill, and the file has the events of all processes in order.
  */
 import fs from 'node:fs';
-import type { Outcome } from '../shared/shared-log.ts';
+import type { Outcome } from '../lists/list-checker.ts';
 
 /** An event in the log. `job` is the job's name, which unlike its ID is unique. */
 export type Event =
