@@ -1,6 +1,6 @@
 /**
  * The AVA configuration for `npm run test:full`, and the function that also builds the
- * configuration of the quick tier. Most test files of a directory share one process, because
+ * configurations of its parts. Most test files of a directory share one process, because
  * starting a process takes longer than their tests do. `ava.config.js` is the configuration for
  * running individual files.
  */
@@ -13,15 +13,6 @@ import { reportMissingAtExit } from './helpers/runner/prerequisites.ts';
 import { bundle } from './together/quick-modules.js';
 
 /**
- * The directories whose tests share processes. Each test file in `test/together/` loads some of
- * these directories into one process.
- */
-const folders = fs
-  .readdirSync('test/together')
-  .filter((name) => name.endsWith('.test.ts'))
-  .flatMap((name) => fs.readFileSync(`test/together/${name}`, 'utf8').match(/(?<=')test\/[^']+/g));
-
-/**
  * Matches test files that cannot share a process. Changed environment variables and per-test hooks
  * would affect the tests of other files, and counts of timers and threads would include theirs.
  * `SyncedFiles` watches all files of a process. `runOverload` lowers the process's priority, which
@@ -30,13 +21,31 @@ const folders = fs
 const needsOwnProcess =
   /\bprocess\.env\.\w+ = |\btest\.(before|after)Each|\bgetActiveResourcesInfo\(|\/(synced-files|power-losses|load\/overload)\.ts/;
 
-const together = folders.flatMap((folder) =>
-  fs
-    .readdirSync(folder, { recursive: true })
-    .filter((name) => name.endsWith('.test.ts'))
-    .map((name) => path.posix.join(folder, name.replaceAll('\\', '/')))
-    .filter((file) => !needsOwnProcess.test(fs.readFileSync(file, 'utf8'))),
-);
+/** This file takes several minutes, so the other files of its directory should not wait for it. */
+const documentsFile = 'test/cli/documents.test.ts';
+
+/** The files of the full suite. */
+export const testFiles = fs
+  .globSync('test/**/*.test.ts')
+  .map((file) => file.replaceAll('\\', '/'))
+  .filter((file) => !file.startsWith('test/together/') && file !== 'test/bench.test.ts')
+  .sort();
+
+/**
+ * The groups of files that share a process. Each test file in `test/together/` is the entry point of
+ * a group, and names the directories that it loads.
+ */
+const groups = fs.globSync('*.test.ts', { cwd: 'test/together' }).map((name) => {
+  const entry = `test/together/${name}`;
+  const folders = fs.readFileSync(entry, 'utf8').match(/(?<=')test\/[^']+/g);
+  const files = testFiles
+    .filter((file) => folders.some((folder) => file.startsWith(`${folder}/`)))
+    .filter((file) => file !== documentsFile)
+    .filter((file) => !needsOwnProcess.test(fs.readFileSync(file, 'utf8')));
+  return { entry, files };
+});
+
+const together = groups.flatMap(({ files }) => files);
 
 /**
  * Bundles the code of worker threads into one file, as `build.js` does. The file is renamed into
@@ -62,19 +71,23 @@ const loader = path.join(import.meta.dirname, 'together/quick-modules.js');
  * The slowest test files, in descending order of duration. They start first to shorten the whole
  * run.
  */
-const longest = 'cli unit nodes programs serve requests files sim shared try property stores'.split(
-  ' ',
-);
+const longest =
+  'cli documents unit nodes programs serve requests files sim shared try property stores'.split(
+    ' ',
+  );
 
 function rankOf(file) {
   const rank = longest.indexOf(path.basename(file, '.test.ts'));
-  return rank >= 0 && /together|\btry\./.test(file) ? rank : longest.length;
+  return rank >= 0 && /together|\b(try|documents)\./.test(file) ? rank : longest.length;
 }
 
 /** Returns the AVA configuration for a run of all test files except `excluded`. */
 export function configWithout(excluded) {
   bundleThread();
-  const ignored = ['test/bench.test.ts', ...together, ...excluded];
+  const emptyGroups = groups
+    .filter(({ files }) => files.every((file) => excluded.includes(file)))
+    .map(({ entry }) => entry);
+  const ignored = ['test/bench.test.ts', ...together, ...excluded, ...emptyGroups];
   return {
     ...config,
     files: ['test/**/*.test.ts', ...ignored.map((file) => `!${file}`)],

@@ -4,7 +4,7 @@
  * `npm run test:full` runs everything.
  */
 import fs from 'node:fs';
-import { configWithout } from './full.config.js';
+import { configWithout, testFiles } from './full.config.js';
 
 const filesOf = (names) => names.map((name) => `test/${name}.test.ts`);
 
@@ -80,12 +80,12 @@ const slowFiles = filesOf([
 const missing = [...featureFiles, ...slowFiles].filter((file) => !fs.existsSync(file));
 if (missing.length > 0) throw new Error(`These test files do not exist: ${missing.join(', ')}`);
 
-const otherThreadFiles = fs
-  .globSync('test/{cli,threads}/**/*.test.ts')
-  .map((file) => file.replaceAll('\\', '/'))
-  .filter((file) => !featureFiles.includes(file));
+const otherThreadFiles = testFiles.filter(
+  (file) => /^test\/(cli|threads)\//.test(file) && !featureFiles.includes(file),
+);
 
-export default () => ({
-  ...configWithout([...slowFiles, ...otherThreadFiles]),
-  match: ['!*[slow]*'],
-});
+export const filesOutsideQuickTier = [...slowFiles, ...otherThreadFiles];
+
+export const SLOW_TITLE = '*[slow]*';
+
+export default () => ({ ...configWithout(filesOutsideQuickTier), match: [`!${SLOW_TITLE}`] });

@@ -26,6 +26,20 @@ const churnPlan = {
 const churnFlags = Object.entries(churnPlan).flatMap((field) => ['--set', field.join('=')]);
 
 const rows: readonly (readonly [name: string, description: string, ...program: string[]])[] = [
+  [
+    'slow-tests',
+    'run the `[slow]` tests in the files of `npm test`',
+    AVA,
+    '--config',
+    'test/slow-tests.config.js',
+  ],
+  [
+    'slow-files',
+    'run the test files that `npm test` leaves out',
+    AVA,
+    '--config',
+    'test/slow-files.config.js',
+  ],
   ['package', 'install and use the packed package', 'test/package/main.ts'],
   ['windows', 'build, install and use the package under Wine', 'test/package/windows/main.ts'],
   ['redis', 'compare packages on Redis and on Ringlet', 'test/redis-packages/main.ts'],

@@ -7,6 +7,7 @@ import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
 import { inParallel } from '../../lib/core/base/parallel.ts';
 import type { Plan } from '../../lib/sim/plan/plan.ts';
+import { seedsOf } from './known-seeds.ts';
 import type { Change } from './loader.ts';
 import type { Mutant, NamedTest } from './mutant.ts';
 
@@ -76,8 +77,8 @@ export async function huntMutants(
   onOutcome: (outcome: Outcome) => void = () => {},
 ): Promise<Outcome[]> {
   return huntEach(mutants, async (mutant) => {
-    const { changes, seedCountMax, scenario = null, powerCuts = null, test = null } = mutant;
-    const runs = Array.from({ length: seedCountMax }, (_, index) => runOf(mutant, index + 1));
+    const { changes, scenario = null, powerCuts = null, test = null } = mutant;
+    const runs = seedsOf(mutant).map((seed) => runOf(mutant, seed));
     const result = await hunt({ changes, runs, scenario, powerCuts, test });
     const isCaught = result.found !== null && mutant.checkers.includes(invariantOf(result.found));
     const outcome = { ...result, mutant, isCaught };

@@ -3,11 +3,14 @@
  * detected it and after how many seeds. It exits with status 1 if a mutant survives, if only an
  * unexpected checker detects it, or if the unmodified code violates an invariant.
  */
-import { Command } from 'commander';
+import { Command, Option } from 'commander';
 import { formatTable } from '../../lib/terminal/output.ts';
 import { gallery } from './gallery.ts';
 import { huntMutants, huntSound, type Outcome } from './hunt.ts';
+import { saveSeeds } from './known-seeds.ts';
 import type { Mutant } from './mutant.ts';
+
+type Detector = 'simulator' | 'tests';
 
 const help = `
 Exit status:
@@ -20,17 +23,43 @@ const command = new Command('npm run verify -- mutants')
     'Run mutation tests: inject known bugs one at a time, and check that the simulator detects each.',
   )
   .argument('[ids...]', 'IDs of mutants in test/mutants/gallery.ts (default: all)')
+  .addOption(
+    new Option('--only <detector>', 'run only the mutants with this detector').choices([
+      'simulator',
+      'tests',
+    ]),
+  )
+  .option('--assume-tests-pass', 'do not rerun the named tests on the unmodified code')
+  .option('--save-seeds', 'save the seeds that detected the mutants, to try them first next time')
   .option('--json', 'print the result as one JSON object')
   .addHelpText('after', help)
   .parse();
-const options = command.opts<{ json?: true }>();
+const options = command.opts<{
+  only?: Detector;
+  assumeTestsPass?: true;
+  saveSeeds?: true;
+  json?: true;
+}>();
 
-const outcomes = await huntMutants(chooseMutants(command.args), (outcome) => {
+const mutants = chooseMutants(command.args).filter(
+  (mutant) => options.only === undefined || detectorOf(mutant) === options.only,
+);
+if (mutants.length === 0) command.error('None of these mutants matches --only.');
+
+const outcomes = await huntMutants(mutants, (outcome) => {
   const { mutant, found } = outcome;
   if (!options.json)
     console.error(`${mutant.id}: ${found?.message ?? 'survived (no checker detected the bug)'}`);
 });
-const findings = await huntSound(outcomes);
+const findings = await huntSound(
+  outcomes.filter(({ mutant }) => !options.assumeTestsPass || mutant.test === undefined),
+);
+if (options.saveSeeds) {
+  const seeds = outcomes
+    .filter(({ isCaught }) => isCaught)
+    .map(({ mutant, found }) => [mutant.id, found?.seed ?? 1]);
+  saveSeeds(Object.fromEntries(seeds));
+}
 
 if (options.json) {
   console.log(JSON.stringify({ mutants: outcomes.map(toJson), findingsInSoundCode: findings }));
@@ -52,6 +81,11 @@ function chooseMutants(names: readonly string[]): readonly Mutant[] {
       command.error(`Unknown mutant '${name}'. Use an ID from test/mutants/gallery.ts.`);
   }
   return names.length === 0 ? gallery : gallery.filter(({ id }) => names.includes(id));
+}
+
+/** The simulator and its scenarios use virtual time, whereas tests may depend on real time. */
+function detectorOf({ test, powerCuts }: Mutant): Detector {
+  return test === undefined && powerCuts === undefined ? 'simulator' : 'tests';
 }
 
 function toRow({ mutant, seedCount, found, isCaught, wallMs }: Outcome): string[] {

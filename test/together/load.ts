@@ -46,7 +46,7 @@ export async function loadTests(...folders: readonly string[]): Promise<void> {
     for (const one of declared.toSorted((a, b) => rank(a) - rank(b))) declare(file, one);
   }
   let found = processState();
-  test.afterEach.always('the process is as it was', (t) => {
+  test.afterEach.always('the test restores the global state of the process', (t) => {
     const before = found;
     found = processState();
     t.deepEqual(found, before);
