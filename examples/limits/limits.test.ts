@@ -3,7 +3,7 @@
  * injected.
  *
  * Run them with `npx ringlet try -- node --test limits/limits.test.ts` (see `docs/try.md`). Set
- * `LIMITS=./mended.ts` to test the fixed version.
+ * `LIMITS=./fixed.ts` to test the fixed version.
  */
 import assert from 'node:assert/strict';
 import test, { after } from 'node:test';

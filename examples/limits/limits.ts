@@ -1,5 +1,5 @@
 /**
- * A Redis rate limiter and lock, each with a bug that its test misses. `mended.ts` fixes both.
+ * A Redis rate limiter and lock, each with a bug that its test misses. `fixed.ts` fixes both.
  * To find them, run `npx ringlet try -- node --test limits/limits.test.ts` (see `docs/try.md`).
  */
 import { randomUUID } from 'node:crypto';

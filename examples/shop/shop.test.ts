@@ -2,7 +2,7 @@
  * Tests for the bookshop in `shop.ts`. They pass normally and fail when faults are injected.
  *
  * Run them with `npx ringlet try -- node --test shop/shop.test.ts` (see `docs/try.md`). Set
- * `SHOP=./mended.ts` to test the fixed version.
+ * `SHOP=./fixed.ts` to test the fixed version.
  */
 import assert from 'node:assert/strict';
 import test, { after, before } from 'node:test';

@@ -122,7 +122,7 @@ test('the fixed shop tolerates all faults at once [slow]', async (t) => {
         shopTests,
       ],
     ],
-    { env: { SHOP: './mended.ts' } },
+    { env: { SHOP: './fixed.ts' } },
   );
   t.is(status, 0, stdout);
   const { runs } = JSON.parse(stdout) as Report;
@@ -157,8 +157,8 @@ test('the bugs in a Redis rate limiter and lock are found, and the fixed version
       new RegExp(`${lineOf(limits, text)}  error  .*\\n +lost-answers, ${request}, `),
     );
   }
-  const mended = await runCommand(command, { env: { LIMITS: './mended.ts' } });
-  t.is(mended.status, 0, mended.stdout);
+  const fixed = await runCommand(command, { env: { LIMITS: './fixed.ts' } });
+  t.is(fixed.status, 0, fixed.stdout);
 });
 
 /** A program that asks the server, and what it does then. */

@@ -1,7 +1,7 @@
 /**
  * The rate limiter and lock from `limits.ts` with their bugs fixed, as `docs/try.md` explains.
  *
- * To check them, run `LIMITS=./mended.ts npx ringlet try -- node --test limits/limits.test.ts`.
+ * To check them, run `LIMITS=./fixed.ts npx ringlet try -- node --test limits/limits.test.ts`.
  */
 import { randomUUID } from 'node:crypto';
 import { redis, unlock } from './limits.ts';

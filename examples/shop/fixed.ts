@@ -1,7 +1,7 @@
 /**
  * The bookshop from `shop.ts` with its five bugs fixed. `docs/try.md` explains each fix.
  *
- * To check it, run `SHOP=./mended.ts npx ringlet try -- node --test shop/shop.test.ts`.
+ * To check it, run `SHOP=./fixed.ts npx ringlet try -- node --test shop/shop.test.ts`.
  */
 import { TransactionCanceledException } from '@aws-sdk/client-dynamodb';
 import {
