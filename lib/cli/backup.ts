@@ -12,14 +12,14 @@ import {
   nextBackupPath,
   prepareDirectory,
 } from '../../workers/internal.ts';
+import { follow } from '../backup/follow.ts';
+import { surveyDataDirectory } from '../terminal/data-directory-survey.ts';
 import { ExitStatus, errorLine, InputError } from '../terminal/exit.ts';
 import { plural } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
 import { waitForHints } from '../terminal/repair.ts';
 import { useOrCopy } from '../terminal/use-or-copy.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
-import { follow } from './backup-follow.ts';
-import { surveyDataDirectory } from './data-directory-survey.ts';
 
 /** The options of `ringlet backup`, as parsed by Commander. */
 export interface BackupArguments {

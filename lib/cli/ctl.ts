@@ -7,13 +7,13 @@ import { quote, RingletError } from '../core/errors.ts';
 import { replTargetOf } from '../repl/cluster-target.ts';
 import type { CollectionRef } from '../repl/command.ts';
 import { parseCommand } from '../repl/repl.ts';
+import { runLiveCommand, runSession } from '../repl/session.ts';
 import { lineOfArguments } from '../repl/shell-arguments.ts';
 import { type ExitStatus, InputError } from '../terminal/exit.ts';
 import type { Output } from '../terminal/output.ts';
+import { connectToHost } from '../terminal/running-host.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 import { scriptOf } from '../text/script.ts';
-import { runLiveCommand, runSession } from './repl-session.ts';
-import { connectToHost } from './running-host.ts';
 
 /** The options of `ringlet ctl`, as parsed by Commander. */
 interface CtlArguments {

@@ -13,6 +13,8 @@ import { findTable } from '../move/table-settings.ts';
 import { DynamoService } from '../serve/dynamo/service.ts';
 import { noFaults } from '../serve/faults.ts';
 import { openOwnCluster } from '../serve/own-cluster.ts';
+import { ServiceCaller } from '../table-import/service-caller.ts';
+import { surveyDataDirectory } from '../terminal/data-directory-survey.ts';
 import { ExitStatus, InputError, inputErrorOf } from '../terminal/exit.ts';
 import { remarkOnLostData } from '../terminal/lost-data.ts';
 import { remarkOnMigration } from '../terminal/migration-progress.ts';
@@ -21,8 +23,6 @@ import { showProgress } from '../terminal/progress.ts';
 import { waitForHints } from '../terminal/repair.ts';
 import { useOrCopy } from '../terminal/use-or-copy.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
-import { surveyDataDirectory } from './data-directory-survey.ts';
-import { ServiceCaller } from './tables/service-caller.ts';
 
 /** The options of `ringlet export`, as parsed by Commander. */
 export interface ExportArguments {

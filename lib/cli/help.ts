@@ -4,8 +4,8 @@
  * Invariant: no line of a help screen is longer than 80 columns.
  */
 
+import type { Experiment } from '../paper/experiment.ts';
 import { exitStatuses } from '../terminal/help-format.ts';
-import type { Experiment } from './paper/experiment.ts';
 
 export interface CommandHelp {
   /** The one-line summary in the list of commands. */
@@ -434,7 +434,7 @@ ${exitStatuses({
 
 /**
  * Returns the help text of `ringlet sim`.
- * @param reference The lists of faults, fields and exit statuses from `lib/cli/sim/help.ts`.
+ * @param reference The lists of faults, fields and exit statuses from `lib/cli/sim-help.ts`.
  */
 /** The number of seeds that `ringlet sim` runs without `--seeds` or `--seed`. */
 export const DEFAULT_SEED_COUNT = 8;

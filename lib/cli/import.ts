@@ -6,6 +6,8 @@ import fs from 'node:fs';
 import { isBlank, problemOfLine } from '../../workers/internal.ts';
 import { untilAborted } from '../core/base/until-aborted.ts';
 import type { RingletError } from '../core/errors.ts';
+import { contentOf } from '../table-import/exported-items.ts';
+import { importTables } from '../table-import/table-import.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
 import { type ClusterArguments, clusterOptionsOf } from '../terminal/options.ts';
 import { formatCount, plural } from '../terminal/output.ts';
@@ -13,8 +15,6 @@ import { showProgress } from '../terminal/progress.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 import { BadLines } from '../text/bad-lines.ts';
 import { openText, type TextFormat, type TextInput } from '../text/text-input.ts';
-import { contentOf } from './tables/exported-items.ts';
-import { importTables } from './tables/table-import.ts';
 
 /** The options of `ringlet import`, as parsed by Commander. */
 export interface ImportArguments extends ClusterArguments {

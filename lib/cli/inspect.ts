@@ -12,10 +12,10 @@ import {
   spaceNames,
 } from '../../workers/internal.ts';
 import { isRingletError, quote } from '../core/errors.ts';
+import { inspectNodes, surveyDataDirectory } from '../terminal/data-directory-survey.ts';
 import { ExitStatus, inputErrorOf } from '../terminal/exit.ts';
 import { formatCount, formatTable, type Output, plural } from '../terminal/output.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
-import { inspectNodes, surveyDataDirectory } from './data-directory-survey.ts';
 
 /** The options of `ringlet inspect`, as parsed by Commander. */
 export interface InspectArguments {

@@ -6,6 +6,7 @@
 import { type Command, CommanderError, Help, Option } from 'commander';
 import { packageVersion } from '../../workers/system/version.ts';
 import { isRingletError, stacksOf } from '../core/errors.ts';
+import { experiments } from '../paper/experiments.ts';
 import { DYNAMO_PORT, PAGE_PORT, REDIS_PORT } from '../serve/ports.ts';
 import { durationMs, durationSeconds } from '../terminal/duration.ts';
 import {
@@ -35,10 +36,9 @@ import { createOutput } from '../terminal/output.ts';
 import { RingletCommand } from '../terminal/ringlet-command.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 import { addLocationOption } from '../terminal/zones.ts';
-import { benchHelp } from './bench/help.ts';
-import { addBenchOptions } from './bench/options.ts';
+import { benchHelp } from './bench-help.ts';
+import { addBenchOptions } from './bench-options.ts';
 import * as help from './help.ts';
-import { experiments } from './paper/experiments.ts';
 
 /**
  * Runs a command line and sets the exit status of the process.
@@ -48,7 +48,7 @@ export async function runCommandLine(args: readonly string[]): Promise<void> {
   const signal = listenForInterrupts();
   let status: ExitStatus = ExitStatus.Ok;
   // The help of `sim` needs the simulator's code, so it is loaded only for that command.
-  const simHelp = args.includes('sim') ? (await import('./sim/help.ts')).simHelp() : '';
+  const simHelp = args.includes('sim') ? (await import('./sim-help.ts')).simHelp() : '';
   const onStatus = (result: ExitStatus) => {
     status = result;
   };

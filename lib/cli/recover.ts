@@ -20,12 +20,12 @@ import {
 } from '../../workers/internal.ts';
 import { asSentence, quote } from '../core/errors.ts';
 import type { Cluster, FolderReport } from '../index.ts';
+import { inspectNodes, surveyDataDirectory } from '../terminal/data-directory-survey.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
 import { checkLocalPath } from '../terminal/local-paths.ts';
 import type { Output } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
-import { inspectNodes, surveyDataDirectory } from './data-directory-survey.ts';
 
 /** The options of `ringlet recover`, as parsed by Commander. */
 export interface RecoverArguments {

@@ -3,6 +3,19 @@
  * node and network faults, and finally compares every cart with the file. Each invoice is a cart,
  * and each invoice line is one update.
  */
+
+import { cartCodec, mergeCarts } from '../demo/carts/cart.ts';
+import { type CartCheck, CartReplay } from '../demo/carts/cart-replay.ts';
+import { type InvoiceSurvey, readInvoices, surveyInvoices } from '../demo/carts/invoices.ts';
+import {
+  CHAOS_ANTI_ENTROPY_MS,
+  Chaos,
+  type ChaosCounts,
+  checkChaos,
+  checkNoOtherData,
+  REPAIR_MS_MAX,
+} from '../demo/chaos/chaos.ts';
+import { FaultInjector } from '../demo/chaos/fault-injector.ts';
 import type { Cluster, ClusterConfig, ClusterOptions } from '../index.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
 import {
@@ -15,18 +28,6 @@ import { formatCount, formatTable, type Output, plural, round } from '../termina
 import { showProgress } from '../terminal/progress.ts';
 import { isRepaired, type Repair, waitUntilRepaired } from '../terminal/repair.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
-import { cartCodec, mergeCarts } from './carts/cart.ts';
-import { type CartCheck, CartReplay } from './carts/cart-replay.ts';
-import { type InvoiceSurvey, readInvoices, surveyInvoices } from './carts/invoices.ts';
-import {
-  CHAOS_ANTI_ENTROPY_MS,
-  Chaos,
-  type ChaosCounts,
-  checkChaos,
-  checkNoOtherData,
-  REPAIR_MS_MAX,
-} from './chaos/chaos.ts';
-import { FaultInjector } from './chaos/fault-injector.ts';
 
 /** The options of `ringlet replay carts`, as parsed by Commander. */
 export interface ReplayArguments extends ClusterArguments {

@@ -3,17 +3,18 @@
  * one per line. With `--json`, their results are printed together at the end.
  */
 import { fstatSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
 import { listingQuorum } from '../core/config/replication.ts';
 import { messageOf } from '../core/errors.ts';
 import { replTargetOf } from '../repl/cluster-target.ts';
 import type { CollectionRef } from '../repl/command.ts';
+import { runSession } from '../repl/session.ts';
 import type { ExitStatus } from '../terminal/exit.ts';
 import { type ClusterArguments, clusterLine, clusterOptionsOf } from '../terminal/options.ts';
 import { openPage } from '../terminal/page.ts';
+import { openServers, type ServerArguments, serverOptionsOf } from '../terminal/start-servers.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 import { openScript } from '../text/script.ts';
-import { runSession } from './repl-session.ts';
-import { openServers, type ServerArguments, serverOptionsOf } from './start-servers.ts';
 
 /** The options of `ringlet start`, as parsed by Commander. */
 export interface StartArguments extends ClusterArguments, ServerArguments {
@@ -28,8 +29,11 @@ export interface StartArguments extends ClusterArguments, ServerArguments {
 const SHOWN_COUNT_MAX = 10;
 
 export async function start(given: StartArguments, terminal: Terminal): Promise<ExitStatus> {
-  if (given.background === true)
-    return (await import('./background/launch.ts')).startInBackground(given, terminal);
+  if (given.background === true) {
+    const { startInBackground } = await import('../background/launch.ts');
+    const main = fileURLToPath(new URL('./main.ts', import.meta.url));
+    return startInBackground(main, given, terminal);
+  }
   // If stdin is a file, it is checked before the cluster opens. A pipe is read only afterwards,
   // because the process that writes to it may be waiting for the cluster to open.
   const isFile = process.stdin.isTTY !== true && fstatSync(process.stdin.fd).isFile();

@@ -4,8 +4,8 @@ import { isRunning, statusOf } from '../../workers/system/processes.ts';
 import { untilAborted } from '../core/base/until-aborted.ts';
 import { isRingletError, problemOf, quote, RingletError } from '../core/errors.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
+import { connectToHost } from '../terminal/running-host.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
-import { connectToHost } from './running-host.ts';
 
 /** The wait for the exit is limited, because a PID from another container may match any process. */
 const EXIT_MS_MAX = 5000;

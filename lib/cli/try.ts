@@ -11,6 +11,7 @@ import { asInput, ExitStatus, InputError } from '../terminal/exit.ts';
 import { type Output, plural } from '../terminal/output.ts';
 import { checkOutputFile, writeOutputFile } from '../terminal/output-file.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
+import { readBaseline } from '../try/baseline-file.ts';
 import {
   type BaselineEntry,
   entryOf,
@@ -32,7 +33,6 @@ import { sarifOf } from '../try/reports/sarif.ts';
 import { commandForFinding, type Invocation } from '../try/reproduction.ts';
 import { RunClusters } from '../try/run-clusters.ts';
 import { WHOLE_RUN } from '../try/test-names.ts';
-import { readBaseline } from './try-files.ts';
 
 /** The command's options, as commander parses them. */
 export interface TryArguments extends Omit<Invocation, 'command'> {

@@ -1,6 +1,6 @@
 /**
  * The command interpreter of the REPL. It looks up the command of an input line, validates the
- * arguments and runs it. Reading from the terminal is left to `lib/cli/repl-session.ts`.
+ * arguments and runs it. Reading from the terminal is left to `lib/repl/session.ts`.
  */
 import { isRingletError, messageOf } from '../core/errors.ts';
 import type { RingTransition } from '../index.ts';

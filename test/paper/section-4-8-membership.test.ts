@@ -1,6 +1,6 @@
 /** Dynamo §4.8.1, Ring Membership: how soon all nodes know of a change. As `ringlet paper convergence`, with fewer runs. */
 import test from 'ava';
-import { convergence } from '../../lib/cli/paper/convergence.ts';
+import { convergence } from '../../lib/paper/convergence.ts';
 
 interface Times {
   readonly count: number;

@@ -1,7 +1,7 @@
 /** Dynamo §6.2, Ensuring Uniform Load distribution: figure 8. As `ringlet paper fig8`, with fewer rings. */
 import test from 'ava';
-import type { ExperimentReport } from '../../lib/cli/paper/experiment.ts';
-import { fig8 } from '../../lib/cli/paper/fig8.ts';
+import type { ExperimentReport } from '../../lib/paper/experiment.ts';
+import { fig8 } from '../../lib/paper/fig8.ts';
 
 interface Point {
   readonly metadata: number;

@@ -94,23 +94,27 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
   ],
   [
     ['examples/', 'Example applications'],
-    ['lib/terminal/', 'Options, output and exit statuses of commands'],
+    [
+      'lib/terminal/',
+      'Code that commands share: options, output, exit statuses and cluster access',
+    ],
   ],
+  [['lib/text/', 'Readers for text and CSV files']],
   [['lib/try/', '`ringlet try`, which runs a test suite with injected faults']],
   [['lib/testing/', 'The entry point `ringlet/testing`, which starts the servers for a test run']],
   [
-    ['lib/cli/chaos/', 'Random fault injection for a cluster on threads'],
+    ['lib/background/', 'The background process of `ringlet start --background`'],
+    ['lib/backup/', 'The main loop and the restore points of `ringlet backup --follow`'],
     ['lib/repl/', 'The REPL'],
-    ['lib/cli/sim/', 'Seed sweeps and replays'],
-    ['lib/text/', 'Readers for text and CSV files'],
+    ['lib/sweep/', 'The seed sweeps and replays of `ringlet sim`'],
     ['lib/page/browser/', 'The front end of the web UI'],
   ],
   [['lib/bench/', 'The benchmark engine: workloads, targets, runs and reports']],
   [
-    ['lib/cli/paper/', "The paper's experiments"],
-    ['lib/cli/carts/', 'The clients of `ringlet replay carts`'],
+    ['lib/paper/', "The paper's experiments"],
+    ['lib/demo/', 'The workloads and faults of `ringlet tour` and `ringlet replay carts`'],
     ['lib/move/command/', 'The sources, targets and report of `ringlet move`'],
-    ['lib/cli/tables/', 'The import of DynamoDB exports'],
+    ['lib/table-import/', 'The import of DynamoDB exports'],
   ],
   [['lib/cli/', 'The `ringlet` command, with one file for each subcommand']],
   [['bench/', "The project's benchmark suites, and comparisons with other stores"]],
@@ -230,6 +234,12 @@ const guests = [
   'lib/text/',
   'lib/repl/',
   'lib/bench/',
+  'lib/background/',
+  'lib/backup/',
+  'lib/sweep/',
+  'lib/paper/',
+  'lib/demo/',
+  'lib/table-import/',
   'lib/cli/',
 ];
 
@@ -304,7 +314,7 @@ export function isWithin(file: string, path: string): boolean {
  * Directories that get a single row in the table. Their sublayers have self-explanatory names and
  * are omitted.
  */
-const unlisted = ['lib/cli/', 'lib/move/', 'lib/page/', 'lib/sim/'];
+const unlisted = ['lib/move/', 'lib/page/', 'lib/sim/'];
 
 /** The row of `lib/core/errors.ts` also stands for these files. */
 const unlistedFiles = ['lib/core/error-codes.ts', 'lib/core/error-serialization.ts'];

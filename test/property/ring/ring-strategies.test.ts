@@ -4,6 +4,7 @@
  */
 import test from 'ava';
 import fc from 'fast-check';
+import { placePartitions } from '../../../lib/core/ring/placement.ts';
 import {
   drawOwners,
   nodesOf,
@@ -12,8 +13,7 @@ import {
   partitionByTokens,
   partitionEvenly,
   storedFractions,
-} from '../../../lib/cli/paper/strategies.ts';
-import { placePartitions } from '../../../lib/core/ring/placement.ts';
+} from '../../../lib/paper/strategies.ts';
 import '../../helpers/runner/same-cases.ts';
 
 interface Options {

@@ -1,6 +1,7 @@
 /** Shopping carts, and the replay of invoices as carts. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
+import { RingletError } from '../../../lib/core/errors.ts';
 import {
   type Cart,
   type CartLine,
@@ -9,9 +10,8 @@ import {
   idOf,
   linesOf,
   mergeCarts,
-} from '../../../lib/cli/carts/cart.ts';
-import { CartReplay } from '../../../lib/cli/carts/cart-replay.ts';
-import { RingletError } from '../../../lib/core/errors.ts';
+} from '../../../lib/demo/carts/cart.ts';
+import { CartReplay } from '../../../lib/demo/carts/cart-replay.ts';
 import { SiblingStore } from '../../helpers/cluster/sibling-store.ts';
 import '../../helpers/runner/same-cases.ts';
 

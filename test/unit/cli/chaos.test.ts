@@ -1,7 +1,7 @@
 /** Faults for a cluster on threads, and the plan of `--chaos`. */
 import test from 'ava';
-import { drawChaosPlan } from '../../../lib/cli/chaos/chaos-plan.ts';
-import { FaultInjector, minoritySplit } from '../../../lib/cli/chaos/fault-injector.ts';
+import { drawChaosPlan } from '../../../lib/demo/chaos/chaos-plan.ts';
+import { FaultInjector, minoritySplit } from '../../../lib/demo/chaos/fault-injector.ts';
 import { faultTarget } from '../../helpers/command/fault-target.ts';
 
 test('faults: each is ended once, at the latest at the end', async (t) => {

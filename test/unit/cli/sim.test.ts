@@ -1,10 +1,6 @@
 /** The parts of `ringlet sim`: plans, sums, sweeps and replays. The runs are invented by the tests. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import { replay } from '../../../lib/cli/sim/replay.ts';
-import { pageLine, RunTotals, type SeedFailure, wrapWords } from '../../../lib/cli/sim/report.ts';
-import { type Runner, sweep } from '../../../lib/cli/sim/sweep.ts';
-import run, { type SeedRunner } from '../../../lib/cli/sim/worker.ts';
 import { storyLink } from '../../../lib/page/story-link.ts';
 import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
 import { faultKinds, type Plan } from '../../../lib/sim/plan/plan.ts';
@@ -17,6 +13,10 @@ import {
 } from '../../../lib/sim/plan/plan-changes.ts';
 import type { SeedReport, Violation } from '../../../lib/sim/swarm/run-seed.ts';
 import { FULL_SWEEP_SEED_COUNT, requiredSometimes } from '../../../lib/sim/swarm/sometimes.ts';
+import { replay } from '../../../lib/sweep/replay.ts';
+import { pageLine, RunTotals, type SeedFailure, wrapWords } from '../../../lib/sweep/report.ts';
+import { type Runner, sweep } from '../../../lib/sweep/sweep.ts';
+import run, { type SeedRunner } from '../../../lib/sweep/worker.ts';
 import { ExitStatus, InputError, InterruptedError } from '../../../lib/terminal/exit.ts';
 import type { Output } from '../../../lib/terminal/output.ts';
 import { fitParts } from '../../../lib/terminal/progress.ts';

@@ -1,0 +1,81 @@
+/**
+ * The help text of `ringlet bench`. The descriptions of its options are in
+ * `lib/cli/bench-options.ts`.
+ *
+ * Invariant: no line of the help screen is longer than 80 columns.
+ */
+import { exitStatuses } from '../terminal/help-format.ts';
+
+export const benchHelp = {
+  summary: 'Measure throughput and latency with YCSB or your own workload',
+  description:
+    'Benchmark a local cluster with a workload of the Yahoo! Cloud Serving Benchmark (YCSB), or with your own. The command loads the records, warms up, and measures for a fixed time. It prints the throughput (ops/s), latency percentiles and errors of each operation type, the CPU time per operation, and the shares of cached and of stale reads.',
+  details: `
+Built-in workloads for -P:
+  workloada  50% reads, 50% updates
+  workloadb  95% reads, 5% updates
+  workloadc  100% reads
+  workloadd  95% reads that favor recent records, 5% inserts
+  workloade  95% short scans, 5% inserts
+  workloadf  50% reads, 50% read-modify-writes
+
+Properties that set the size of a run, with -p or in a property file:
+  recordcount       number of records to load
+  operationcount    run this many operations instead of for a fixed time, with
+                    no warm-up unless --warmup is given; 0 means no limit
+  maxexecutiontime  time limit for the run, in seconds
+
+A flag takes precedence over a property: --records replaces recordcount, and
+--duration replaces both operationcount and maxexecutiontime. The built-in
+workloads set none of these properties. Ctrl-C prints the results so far.
+
+--compare, --slo, --target, --at, --node-capacity and --workload can be combined
+with each other. --against works with --compare, --slo and --target.
+
+With --slo, the benchmark runs about ten open-loop steps at different rates, and
+--duration is the length of each step. A step passes if it meets the objective,
+keeps up with its rate, and stays within --max-stale and --max-errors (0.1% by
+default). The operations in flight are limited to --clients only if that flag
+is given.
+
+--at and --timeline inject faults at times that count from the end of the
+warm-up. An event is one of these commands of "ringlet start":
+  nodes        kill, restart, wipe, freeze, thaw, slow-disk
+  network      partition, isolate, link, heal
+  ring         join, leave, replace, remove, weight, rack, plan, commit, pause,
+               resume, cancel
+  maintenance  repair, backup
+  requests     quorum, as in "10s quorum r=1 w=1" (only for buckets)
+A zone or a list can replace a node, as in "5s kill zone-1" or "5s kill a,b".
+The run prints a row for each second and by default ends 10s after the last
+event. It then removes the remaining faults, measures how long the replicas take
+to converge, and reads all records back to detect lost writes.
+
+A setting of --compare consists of N,R,W, nodes=COUNT, threads=COUNT or
+durability=MODE, joined by commas. A target of --against is one of:
+  sqlite                 a temporary SQLite database that follows --durability
+  redis://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]
+                         a Redis server; use rediss:// for TLS
+  http://HOST:PORT       a DynamoDB endpoint, also with https://
+On a server, the benchmark uses a key prefix or table of its own and removes it
+afterward. The duration and the warm-up apply to each side of a comparison.
+
+With --data, the benchmark writes its records to the bucket or map "usertable"
+in that directory (with --compare, to one bucket or subdirectory per setting)
+and leaves them there. Do not use the data directory of an application.
+
+Examples:
+  ringlet bench
+  ringlet bench -P workloada --api map --records 100000 --duration 1m
+  ringlet bench --slo "p99.9<300ms" --out report.html
+  ringlet bench --at "5s kill b" --at "15s restart b" --out report.html
+  ringlet bench -P workloada --against sqlite --against redis://localhost
+  ringlet bench --slo "p99<50ms" --target 2000 --compare "3,1,1 3,2,2"
+  ringlet bench --node-capacity 500 --compare "nodes=3 nodes=6 nodes=12"
+  ringlet bench --workload shop.mts --baseline baseline.json --max-errors 0.1%
+
+${exitStatuses({
+  0: 'the benchmark finished',
+  1: 'a record failed to load, every operation of a run or of a compared\nside failed, a target of --against stopped, filled up or could not be\ncleaned up, no side meets the SLO, a timeline had a lost write, a\nfailed event or replicas that did not converge, or the check of\n--baseline, --max-errors, --max-stale or a workload module failed',
+})}`,
+};

@@ -1,0 +1,141 @@
+/**
+ * The options of `ringlet bench`. Every command loads this file, so it must not import the
+ * benchmark's implementation.
+ */
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { parseComparison } from '../bench/comparison/compared-settings.ts';
+import { benchDefaults, parseSeconds } from '../bench/defaults.ts';
+import { parseSlo } from '../bench/slo/objective.ts';
+import { durationSeconds } from '../terminal/duration.ts';
+import { addValue, integer } from '../terminal/options.ts';
+
+/** Returns a parser for percentages. The sign is required, because `0.1` could mean 0.1% or 10%. */
+function percentage(max: number): (text: string) => number {
+  return (text) => {
+    const percent = text === '0' ? 0 : Number(/^(\d*\.?\d+) ?%$/.exec(text)?.[1]);
+    if (percent <= max) return percent / 100;
+    throw new InvalidArgumentError(
+      `Expected a percentage from 0% to ${max}%, such as 0.5% or 20%.`,
+    );
+  };
+}
+
+/** Returns an option that applies to the measured run. */
+function runOption(flags: string, description: string): Option {
+  return new Option(flags, description).conflicts('loadOnly');
+}
+
+/** Adds the options of `ringlet bench`, except for the cluster options. */
+export function addBenchOptions(command: Command): Command {
+  return command
+    .option(
+      '-P, --properties <workload>',
+      'built-in workload (see below) or YCSB property file; repeatable (default: 95% reads, 5% updates)',
+      addValue,
+      [],
+    )
+    .option('-p, --property <name=value>', 'set one workload property; repeatable', addValue, [])
+    .option(
+      '--workload <file>',
+      'run your own workload, a TypeScript or JavaScript module, instead of YCSB',
+    )
+    .addOption(
+      runOption(
+        '--duration <time>',
+        `how long to measure, such as 30s or 5m (default: ${benchDefaults.durationSeconds}s, unless a property sets the length)`,
+      ).argParser(durationSeconds('1ms', '1000h')),
+    )
+    .addOption(
+      runOption(
+        '--warmup <time>',
+        `how long to run the workload before measuring (default: ${benchDefaults.warmupSeconds}s, or 0 for a run with an operationcount)`,
+      ).argParser(parseSeconds),
+    )
+    .option(
+      '--records <count>',
+      `number of records to load (default: the recordcount property, or ${benchDefaults.records})`,
+      integer(1, 2 ** 31),
+    )
+    .addOption(
+      new Option(
+        '--api <kind>',
+        'run the workload on an eventually consistent bucket or on a linearizable map',
+      )
+        .choices(['bucket', 'map'])
+        .default('bucket'),
+    )
+    .option(
+      '--clients <count>',
+      "number of concurrent operations (default: the workload's threadcount, or 64)",
+      integer(1, 65_536),
+    )
+    .option(
+      '--target <rate>',
+      'start operations at this fixed rate, in ops/s (default: as fast as possible)',
+      integer(1, 1e9),
+    )
+    .option('--no-cache', 'turn the read cache off, so that every read reaches the nodes')
+    .addOption(
+      runOption(
+        '--node-capacity <rate>',
+        'model each node as a separate machine that reads or writes this many replicas per second; implies --no-cache',
+      ).argParser(integer(10, 1e6)),
+    )
+    .option('--no-load', 'skip the load phase and use the records that are already in --data')
+    .addOption(new Option('--load-only', 'run only the load phase').conflicts(['compare', 'out']))
+    .option(
+      '--versioned',
+      'keep concurrent writes as siblings instead of using last-writer-wins; each update then reads the record first',
+    )
+    .addOption(
+      new Option(
+        '--compare <settings...>',
+        'benchmark several settings in alternating rounds, such as "3,1,1 3,2,2" or "nodes=3 nodes=9"; each is compared with the first',
+      ).argParser(parseComparison),
+    )
+    .addOption(
+      runOption(
+        '--against <target>',
+        'also run the workload on "sqlite", a Redis URL or a DynamoDB endpoint, in alternating rounds; repeatable',
+      ).argParser(addValue),
+    )
+    .addOption(
+      runOption(
+        '--slo <objective>',
+        'find the highest rate that meets a latency objective, such as "p99.9<300ms" or "p50<2ms,p99<20ms"; with --target, check that rate',
+      ).argParser(parseSlo),
+    )
+    .addOption(
+      runOption(
+        '--at <event>',
+        'run a REPL command during the run, such as "10s kill b"; repeatable',
+      ).argParser(addValue),
+    )
+    .addOption(
+      runOption('--timeline <file>', 'read events like those of --at from a file, one per line'),
+    )
+    .addOption(
+      runOption(
+        '--max-errors <percent>',
+        'fail if a larger share of the operations fails, such as 0.1%',
+      ).argParser(percentage(100)),
+    )
+    .addOption(
+      runOption(
+        '--max-stale <percent>',
+        'fail if a larger share of the reads is stale, such as 0%',
+      ).argParser(percentage(100)),
+    )
+    .addOption(
+      runOption('--save-baseline <file>', 'save the results as JSON, for a later --baseline'),
+    )
+    .addOption(
+      runOption('--baseline <file>', 'compare with saved results, and fail if this run is slower'),
+    )
+    .option(
+      '--threshold <percent>',
+      `the slowdown that --baseline tolerates, even without noise (default: ${100 * benchDefaults.threshold}%)`,
+      percentage(1000),
+    )
+    .option('--out <file>', 'also write an HTML report with charts');
+}
