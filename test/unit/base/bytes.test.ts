@@ -58,7 +58,7 @@ function encode(fields: readonly Field[], capacity?: number): Uint8Array {
 }
 
 testProp(
-  'a reader returns what was written, whatever the first size of the buffer',
+  'ByteReader returns what ByteWriter wrote, for any initial buffer size',
   [fc.array(anyField), fc.constantFrom(0, 1, 8, 1024)],
   (t, fields, capacity) => {
     const reader = new ByteReader(encode(fields, capacity));
@@ -68,7 +68,7 @@ testProp(
 );
 
 testProp(
-  'a reader sees its part of a larger buffer and nothing else',
+  'ByteReader stays within its range of a larger buffer',
   [fc.array(anyField), fc.nat(20), fc.nat(20)],
   (t, fields, before, after) => {
     const encoded = encode(fields);
@@ -86,28 +86,36 @@ testProp(
   },
 );
 
-testProp('input that is cut off throws, and is not read past', [anyField], (t, field) => {
-  const encoded = encode([field]);
-  for (let length = 0; length < encoded.length; length++) {
-    const reader = new ByteReader(encoded, 0, length);
-    t.throws(() => read(reader, field), { instanceOf: MalformedError });
-    t.true(reader.offset <= length);
-  }
-  t.true(new ByteReader(encoded, 0, 0).isAtEnd);
-});
-
-testProp('random input is read or throws MalformedError', [fc.uint8Array()], (t, input) => {
-  for (const kind of ['varint', 'binaryString', 'blob', 'float64', 'uint32', 'uint16'] as const) {
-    const reader = new ByteReader(input);
-    try {
-      while (!reader.isAtEnd) reader[kind]();
-    } catch (error) {
-      t.true(error instanceof MalformedError, String(error));
+testProp(
+  'ByteReader throws on truncated input and does not read past the end',
+  [anyField],
+  (t, field) => {
+    const encoded = encode([field]);
+    for (let length = 0; length < encoded.length; length++) {
+      const reader = new ByteReader(encoded, 0, length);
+      t.throws(() => read(reader, field), { instanceOf: MalformedError });
+      t.true(reader.offset <= length);
     }
-    t.true(reader.offset <= input.length);
-  }
-  t.pass();
-});
+    t.true(new ByteReader(encoded, 0, 0).isAtEnd);
+  },
+);
+
+testProp(
+  'ByteReader either decodes random input or throws MalformedError',
+  [fc.uint8Array()],
+  (t, input) => {
+    for (const kind of ['varint', 'binaryString', 'blob', 'float64', 'uint32', 'uint16'] as const) {
+      const reader = new ByteReader(input);
+      try {
+        while (!reader.isAtEnd) reader[kind]();
+      } catch (error) {
+        t.true(error instanceof MalformedError, String(error));
+      }
+      t.true(reader.offset <= input.length);
+    }
+    t.pass();
+  },
+);
 
 const varints: readonly [value: number, size: number][] = [
   [0, 1],
@@ -123,14 +131,14 @@ const varints: readonly [value: number, size: number][] = [
 ];
 
 for (const [value, size] of varints) {
-  test(`the number ${value} takes ${size} bytes`, (t) => {
+  test(`the varint ${value} is encoded in ${size} bytes`, (t) => {
     const encoded = encode([{ kind: 'varint', value }]);
     t.is(encoded.length, size);
     t.is(new ByteReader(encoded).varint(), value);
   });
 }
 
-test('a number beyond 2^53 - 1 is malformed', (t) => {
+test('a varint above 2^53 - 1 is rejected as malformed', (t) => {
   const most = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff];
   t.is(new ByteReader(Uint8Array.from([...most, 0x0f])).varint(), Number.MAX_SAFE_INTEGER);
   for (const end of [[0x10], [0x7f], [0x80], [0xff, 0x01]]) {
@@ -139,7 +147,7 @@ test('a number beyond 2^53 - 1 is malformed', (t) => {
   }
 });
 
-test('a length that reaches beyond the end is malformed and allocates nothing', (t) => {
+test('a length prefix that exceeds the input is rejected before allocation', (t) => {
   const huge = encode([{ kind: 'varint', value: Number.MAX_SAFE_INTEGER }]);
   for (const kind of ['blob', 'binaryString'] as const) {
     t.throws(() => new ByteReader(huge)[kind](), { instanceOf: MalformedError });
@@ -147,7 +155,7 @@ test('a length that reaches beyond the end is malformed and allocates nothing', 
   t.throws(() => new ByteReader(huge).skip(huge.length + 1), { instanceOf: MalformedError });
 });
 
-test('lengths can be written afterwards', (t) => {
+test('ByteWriter can patch numbers that it has already written', (t) => {
   const writer = new ByteWriter(1);
   writer.uint32(0);
   writer.float64(0);
@@ -160,7 +168,7 @@ test('lengths can be written afterwards', (t) => {
   t.throws(() => writer.patchUint32(0, 1), { name: 'AssertionError' });
 });
 
-test('an emptied writer starts again and does not change the bytes that it returned', (t) => {
+test('reusing a ByteWriter does not modify the bytes that it returned earlier', (t) => {
   const writer = new ByteWriter();
   writer.raw(Uint8Array.of(1, 2, 3));
   const taken = writer.take();
@@ -174,7 +182,7 @@ test('an emptied writer starts again and does not change the bytes that it retur
   t.deepEqual([[...taken], [...small], [...writer.peek()]], [[1, 2, 3], [9, 9], [4]]);
 });
 
-testProp('bytes and binary strings are one to one', [fc.uint8Array()], (t, bytes) => {
+testProp('bytes round-trip through a binary string', [fc.uint8Array()], (t, bytes) => {
   const text = binaryStringOf(bytes);
   t.is(text.length, bytes.length);
   t.deepEqual(bytesOfBinaryString(text), bytes);
@@ -184,7 +192,7 @@ testProp('bytes and binary strings are one to one', [fc.uint8Array()], (t, bytes
 });
 
 testProp(
-  'one byte that differs is found, wherever it is',
+  'equalBytes detects a one-byte difference at any position and alignment',
   [fc.uint8Array({ minLength: 1, maxLength: 400 }), fc.nat(), fc.nat(7)],
   (t, bytes, place, offset) => {
     const moved = new Uint8Array(bytes.length + offset);
@@ -196,13 +204,13 @@ testProp(
   },
 );
 
-testProp('equal bytes are equal, others are not', [fc.uint8Array(), fc.uint8Array()], (t, a, b) => {
+testProp('equalBytes agrees with Buffer.compare', [fc.uint8Array(), fc.uint8Array()], (t, a, b) => {
   t.is(equalBytes(a, b), Buffer.compare(a, b) === 0);
   t.true(equalBytes(a, a.slice()));
 });
 
 testProp(
-  'pieces that are cut from one block do not overlap',
+  'buffers allocated from the same pool do not overlap',
   [fc.array(fc.integer({ min: 0, max: 9000 }), { minLength: 1, maxLength: 40 })],
   (t, sizes) => {
     const rooms = sizes.map((size, index) => allocateBytes(size).fill(index));
@@ -213,14 +221,14 @@ testProp(
   },
 );
 
-test('a copy does not change with its source', (t) => {
+test('the result of copyBytes does not share memory with its source', (t) => {
   const source = Uint8Array.of(1, 2, 3);
   const copy = copyBytes(source);
   source.fill(0);
   t.deepEqual([...copy], [1, 2, 3]);
 });
 
-test('a writer gives away a large buffer, without unused room, and allocates a new one', (t) => {
+test('ByteWriter.take returns a large buffer without spare capacity and allocates a new one', (t) => {
   const writer = new ByteWriter(16);
   const large = new Uint8Array(3_000_000).fill(7);
   // The second piece makes the buffer grow to more than its bytes need.

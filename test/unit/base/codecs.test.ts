@@ -1,4 +1,4 @@
-/** Value codecs: what comes back, and what is refused when it is written. */
+/** Tests which values each codec round-trips and which it rejects. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import { ValueFormat } from '../../../lib/api/bucket/value-format.ts';
@@ -17,7 +17,7 @@ function roundTrip<T>(codec: Codec<T>, value: T): T {
 
 const plain = Uint8Array.of(1, 2, 3);
 
-test('bytes come back as a copy, without the rest of their buffer', (t) => {
+test('the bytes codec returns a copy of the view, without the rest of its buffer', (t) => {
   t.deepEqual(roundTrip(bytes, plain), plain);
   t.deepEqual(roundTrip(bytes, new Uint8Array()), new Uint8Array());
   t.deepEqual([...roundTrip(bytes, Buffer.from('abcdef').subarray(2, 4))], [...Buffer.from('cd')]);
@@ -41,20 +41,20 @@ const badBytes: Record<string, [value: unknown, code: ErrorCode, message: RegExp
     /is resizable/,
   ],
   shared: [new Uint8Array(new SharedArrayBuffer(8)), 'RINGLET_VALUE_BUFFER', /SharedArrayBuffer/],
-  'shared and growing': [
+  'shared and growable': [
     new Uint8Array(new SharedArrayBuffer(8, { maxByteLength: 16 })),
     'RINGLET_VALUE_BUFFER',
     /SharedArrayBuffer/,
   ],
   text: ['abc', 'RINGLET_VALUE_TYPE', /needs a Uint8Array, .* `codec: string` for strings/],
   null: [null, 'RINGLET_VALUE_TYPE', /of type null/],
-  'a buffer alone': [new ArrayBuffer(8), 'RINGLET_VALUE_TYPE', /of type ArrayBuffer/],
-  'larger numbers': [new Float64Array(1), 'RINGLET_VALUE_TYPE', /of type Float64Array/],
+  'an ArrayBuffer': [new ArrayBuffer(8), 'RINGLET_VALUE_TYPE', /of type ArrayBuffer/],
+  'a Float64Array': [new Float64Array(1), 'RINGLET_VALUE_TYPE', /of type Float64Array/],
   'a proxy': [new Proxy(plain, {}), 'RINGLET_VALUE_TYPE', /of type Object/],
 };
 
 for (const [title, [value, code, message]] of Object.entries(badBytes)) {
-  test(`bytes: ${title} is refused`, (t) => {
+  test(`the bytes codec rejects an unsupported value: ${title}`, (t) => {
     const error = t.throws(() => bytes.encode(value as Uint8Array), { code, message });
     t.true(isRingletError(error) && error.definite);
   });
@@ -62,15 +62,19 @@ for (const [title, [value, code, message]] of Object.entries(badBytes)) {
 
 // --- Text ----------------------------------------------------------------------------------------
 
-testProp('text comes back', [fc.string({ unit: anyCharacter })], (t, value) => {
-  t.is(roundTrip(string, value), value);
-});
+testProp(
+  'the string codec round-trips any well-formed string',
+  [fc.string({ unit: anyCharacter })],
+  (t, value) => {
+    t.is(roundTrip(string, value), value);
+  },
+);
 
-test('text keeps a byte order mark and NUL bytes', (t) => {
+test('the string codec preserves a byte order mark and NUL bytes', (t) => {
   for (const value of ['', '\ufeffa', 'a\0b', 'e\u0301']) t.is(roundTrip(string, value), value);
 });
 
-test('text that is not well-formed is refused', (t) => {
+test('the string codec rejects lone surrogates, non-strings and invalid UTF-8', (t) => {
   t.throws(() => string.encode('\ud800'), {
     code: 'RINGLET_VALUE_TYPE',
     message: /lone surrogate/,
@@ -83,26 +87,30 @@ test('text that is not well-formed is refused', (t) => {
 
 // --- JSON ----------------------------------------------------------------------------------------
 
-testProp('JSON comes back', [fc.jsonValue({ stringUnit: anyCharacter })], (t, value) => {
-  t.deepEqual(roundTrip(json(), value), JSON.parse(JSON.stringify(value)));
-});
+testProp(
+  'the JSON codec round-trips any JSON value',
+  [fc.jsonValue({ stringUnit: anyCharacter })],
+  (t, value) => {
+    t.deepEqual(roundTrip(json(), value), JSON.parse(JSON.stringify(value)));
+  },
+);
 
 const kept: Record<string, unknown> = {
   null: null,
-  'an empty text': '',
+  'an empty string': '',
   'a lone surrogate': '\ud800',
-  'a great number': Number.MAX_VALUE,
-  'lists and objects': [{ a: [] }, {}, [[1]]],
+  'Number.MAX_VALUE': Number.MAX_VALUE,
+  'nested arrays and objects': [{ a: [] }, {}, [[1]]],
   'an object without a prototype': Object.assign(Object.create(null), { a: 1 }),
 };
 
 for (const [title, value] of Object.entries(kept)) {
-  test(`JSON keeps ${title}`, (t) => {
+  test(`the JSON codec round-trips ${title}`, (t) => {
     t.is(JSON.stringify(roundTrip(json(), value)), JSON.stringify(value));
   });
 }
 
-test('JSON uses toJSON', (t) => {
+test('the JSON codec calls toJSON with the property name', (t) => {
   class Money {
     toJSON(name: string) {
       return { name, cents: 5 };
@@ -111,7 +119,7 @@ test('JSON uses toJSON', (t) => {
   t.deepEqual(roundTrip(json(), { price: new Money() }), { price: { name: 'price', cents: 5 } });
 });
 
-test('JSON gives back dates and buffers, and whoever parses it finds text', (t) => {
+test('the JSON codec round-trips Dates and Buffers, which JSON.parse reads as strings', (t) => {
   const value = {
     when: new Date(0),
     far: [new Date(8.64e15), new Date(-8.64e15)],
@@ -133,12 +141,12 @@ test('JSON gives back dates and buffers, and whoever parses it finds text', (t) 
   t.true((roundTrip(json(), part) as Buffer).equals(Buffer.from('cd')));
 });
 
-test('JSON gives back dates that were stored as text as text', (t) => {
+test('the JSON codec does not convert a stored ISO date string to a Date', (t) => {
   const stored = new TextEncoder().encode('{"when":"1970-01-01T00:00:00.000Z"}');
   t.deepEqual(json().decode(stored), { when: '1970-01-01T00:00:00.000Z' });
 });
 
-test('JSON takes the members of a class', (t) => {
+test('the JSON codec stores the public fields of a class instance', (t) => {
   class Cookie {
     readonly expires = new Date(0);
   }
@@ -154,7 +162,7 @@ test('JSON takes the members of a class', (t) => {
   t.deepEqual(roundTrip<object>(json(), new Session()), plain);
 });
 
-test.serial('JSON takes bigints that say how, as JSON.stringify does', (t) => {
+test.serial('the JSON codec accepts a bigint only if BigInt.prototype.toJSON is defined', (t) => {
   const codec = json<unknown>();
   const row = { id: 90071992547409931n };
   t.throws(() => codec.encode(row), {
@@ -171,12 +179,12 @@ test.serial('JSON takes bigints that say how, as JSON.stringify does', (t) => {
   t.throws(() => codec.encode(row), { code: 'RINGLET_VALUE_DEPTH' });
 });
 
-test('JSON leaves out undefined members and the sign of -0', (t) => {
+test('the JSON codec omits undefined properties and stores -0 as 0', (t) => {
   t.deepEqual(roundTrip(json(), { a: undefined, b: 1 }), { b: 1 });
   t.is(roundTrip(json(), -0), 0);
 });
 
-test('names that mean something to JavaScript are plain data', (t) => {
+test('the JSON codec treats __proto__ and constructor as data, without prototype pollution', (t) => {
   const source =
     '{"__proto__":{"polluted":true},"constructor":{"prototype":{"polluted":true}},"toString":1}';
   const value = roundTrip(json(), JSON.parse(source));
@@ -196,7 +204,7 @@ class Hidden {
 const badJson: Record<string, [value: unknown, message: RegExp]> = {
   undefined: [undefined, /^Cannot encode value as JSON: it is undefined\. Use null/],
   'a function': [() => 1, /^Cannot encode value as JSON: it is a function\. Remove/],
-  'a function within': [
+  'a nested function': [
     { a: [{ b: () => 1 }] },
     /^Cannot encode value\.a\[0\]\.b as JSON: it is a function/,
   ],
@@ -204,15 +212,15 @@ const badJson: Record<string, [value: unknown, message: RegExp]> = {
   'a bigint': [{ n: 1n }, /^Cannot encode value\.n as JSON: it is a bigint/],
   NaN: [[1, Number.NaN], /^Cannot encode value\[1\] as JSON: it is NaN/],
   Infinity: [Infinity, /^Cannot encode value as JSON: it is Infinity/],
-  'undefined in a list': [[undefined], /^Cannot encode value\[0\] as JSON: it is undefined/],
-  'a hole in a list': [new Array(2), /^Cannot encode value\[0\] as JSON: it is undefined/],
-  'a map': [
+  'undefined in an array': [[undefined], /^Cannot encode value\[0\] as JSON: it is undefined/],
+  'a sparse array': [new Array(2), /^Cannot encode value\[0\] as JSON: it is undefined/],
+  'a Map': [
     { m: new Map() },
     /^Cannot encode value\.m as JSON: it is an instance of Map, whose contents would be lost\. .* `ringlet\/structured`/,
   ],
-  'a set': [new Set(), /an instance of Set/],
+  'a Set': [new Set(), /an instance of Set/],
   bytes: [new Uint8Array(1), /an instance of Uint8Array/],
-  'a class that hides all': [new Hidden(), /an instance of Hidden/],
+  'an instance with only private fields': [new Hidden(), /an instance of Hidden/],
   'a promise': [
     { a: Promise.resolve(1) },
     /^Cannot encode value\.a as JSON: it is a Promise\. Await it/,
@@ -222,28 +230,28 @@ const badJson: Record<string, [value: unknown, message: RegExp]> = {
     [new Date(Number.NaN)],
     /^Cannot encode value\[0\] as JSON: it is an invalid Date/,
   ],
-  'a class without a name': [new (class {})(), /an instance of Object/],
+  'an empty instance of an anonymous class': [new (class {})(), /an instance of Object/],
   'a boxed number': [new Number(1), /an instance of Number/],
-  'an odd name': [
+  'a bigint under an unusual property name, which the error quotes': [
     { 'a b': { 'c\nd': 1n } },
     /^Cannot encode value\["a b"\]\["c\\nd"\] as JSON: it is a bigint/,
   ],
-  'an endless name': [
+  'a bigint under a very long property name, which the error truncates': [
     { ['x'.repeat(10_000)]: 1n },
     /^Cannot encode value\["x{40}"\] as JSON: it is a bigint/,
   ],
-  'toJSON to nothing': [
+  'a toJSON that returns undefined': [
     { a: { toJSON() {} } },
     /^Cannot encode value\.a\.toJSON\(\) as JSON: it is undefined/,
   ],
-  'toJSON to a bigint': [
+  'a toJSON that returns a bigint': [
     { toJSON: () => 1n },
     /^Cannot encode value\.toJSON\(\) as JSON: it is a bigint/,
   ],
 };
 
 for (const [title, [value, message]] of Object.entries(badJson)) {
-  test(`JSON: ${title} is refused`, (t) => {
+  test(`the JSON codec rejects ${title}`, (t) => {
     const error = t.throws(() => json().encode(value), { code: 'RINGLET_VALUE_TYPE', message });
     t.true(isRingletError(error) && error.definite);
   });
@@ -255,7 +263,7 @@ function nested(depth: number): unknown {
   return value;
 }
 
-test('JSON that is nested too deeply is refused', (t) => {
+test('the JSON codec rejects values nested deeper than depthMax', (t) => {
   const refusal = { code: 'RINGLET_VALUE_DEPTH' };
   t.deepEqual(roundTrip(json(), nested(64)), nested(64));
   t.throws(() => json().encode(nested(65)), { ...refusal, message: /deeper than 64/ });
@@ -268,7 +276,7 @@ test('JSON that is nested too deeply is refused', (t) => {
   t.deepEqual(roundTrip(json({ depthMax: 1000 }), nested(1000)), nested(1000));
 });
 
-test('JSON refuses cycles, also those that toJSON makes', (t) => {
+test('the JSON codec rejects circular references, including those created by toJSON', (t) => {
   const circle: unknown[] = [];
   circle.push({ circle });
   const itself = {
@@ -282,13 +290,13 @@ test('JSON refuses cycles, also those that toJSON makes', (t) => {
   }
 });
 
-test('a wrong depthMax is refused', (t) => {
+test('the JSON codec rejects an invalid depthMax', (t) => {
   for (const depthMax of [0, -1, 1.5, Number.NaN, 1001, '5', null]) {
     t.throws(() => json({ depthMax: depthMax as number }), { code: 'RINGLET_OPTION_INVALID' });
   }
 });
 
-test('JSON makes no list of the bytes of a buffer, and refuses one beyond the limit at once', (t) => {
+test('the JSON codec never calls Buffer.toJSON, and rejects oversized Buffers early', (t) => {
   const toJSON = () => t.fail('a list of its bytes');
   const photo = Object.assign(Buffer.from('abc'), { toJSON });
   const values = [photo, { photo, at: new Date(0) }, [1, [photo, photo]]];

@@ -56,7 +56,7 @@ test('every option has a default', (t) => {
   });
 });
 
-test('given options count, and undefined ones get defaults', (t) => {
+test('explicit options override the defaults, and undefined options do not', (t) => {
   const given = {
     dataDir: 'data',
     nodes: [{ id: 'x', weight: 2, rack: 'r1' }, { id: 'y' }],
@@ -120,24 +120,28 @@ test('the types allow undefined for all options', (t) => {
 });
 
 const derived: readonly [title: string, options: ClusterOptions, expected: object][] = [
-  ['one node', { nodes: 1 }, { threads: 1, replication: { n: 1, r: 1, w: 1 } }],
-  ['two nodes', { nodes: 2 }, { threads: 1, replication: { n: 2, r: 2, w: 2 } }],
-  ['N alone', { replication: { n: 1 } }, { replication: { n: 1, r: 1, w: 1 } }],
-  ['a greater N alone', { replication: { n: 5 } }, { replication: { n: 5, r: 2, w: 2 } }],
-  ['R alone', { replication: { r: 3 } }, { replication: { n: 3, r: 3, w: 2 } }],
-  ['PW alone', { replication: { pw: 2 } }, { replication: { w: 2, pr: 0, pw: 2 } }],
-  ['DW alone', { replication: { dw: 1 } }, { replication: { w: 2, dw: 1 } }],
-  ['a greater W', { replication: { w: 3 } }, { replication: { w: 3, dw: 3 } }],
-  ['strictness alone', { replication: { strict: true } }, { replication: { pr: 0, pw: 0 } }],
+  ['there is one node', { nodes: 1 }, { threads: 1, replication: { n: 1, r: 1, w: 1 } }],
+  ['there are two nodes', { nodes: 2 }, { threads: 1, replication: { n: 2, r: 2, w: 2 } }],
+  ['only N is set', { replication: { n: 1 } }, { replication: { n: 1, r: 1, w: 1 } }],
+  [
+    'only N is set, above its default',
+    { replication: { n: 5 } },
+    { replication: { n: 5, r: 2, w: 2 } },
+  ],
+  ['only R is set', { replication: { r: 3 } }, { replication: { n: 3, r: 3, w: 2 } }],
+  ['only PW is set', { replication: { pw: 2 } }, { replication: { w: 2, pr: 0, pw: 2 } }],
+  ['only DW is set', { replication: { dw: 1 } }, { replication: { w: 2, dw: 1 } }],
+  ['W is set above its default', { replication: { w: 3 } }, { replication: { w: 3, dw: 3 } }],
+  ['only strict is set', { replication: { strict: true } }, { replication: { pr: 0, pw: 0 } }],
 ];
 
 for (const [title, options, expected] of derived) {
-  test(`defaults follow from ${title}`, (t) => {
+  test(`the remaining replication settings are derived when ${title}`, (t) => {
     t.like(resolve(options), expected);
   });
 }
 
-test('one thread is the default, or more for many nodes, as far as there are cores', (t) => {
+test('the default thread count grows with the node count, up to the number of cores', (t) => {
   const threads = (coreCount: number, nodes: number, durability: Durability = 'full') =>
     resolveConfig({ nodes, durability }, { coreCount, randomSeed: 0 }).threads;
   t.is(threads(64, 5), 1);
@@ -150,7 +154,7 @@ test('one thread is the default, or more for many nodes, as far as there are cor
   t.is(threads(0, 3), 1);
 });
 
-test('nodes are named by letters, then by numbers', (t) => {
+test('default node IDs are a to z, followed by n26, n27 and so on', (t) => {
   const ids = resolve({ nodes: 1024 }).nodes.map(({ id }) => id);
   t.deepEqual([ids[0], ids[25], ids[26], ids[1023]], ['a', 'z', 'n26', 'n1023']);
   t.is(new Set(ids).size, 1024);
@@ -240,7 +244,7 @@ const bad: readonly [options: object, code: ErrorCode, message: RegExp][] = [
 ];
 
 for (const [index, [options, code, message]] of bad.entries()) {
-  test(`refused, ${index}: ${JSON.stringify(options)}`, (t) => {
+  test(`invalid cluster options are rejected (case ${index}): ${JSON.stringify(options)}`, (t) => {
     const error = t.throws(() => resolve(options), { code, message });
     t.true(isRingletError(error) && error.definite);
   });
@@ -259,13 +263,13 @@ const misplaced: readonly [options: object, suggested: string][] = [
 ];
 
 for (const [options, suggested] of misplaced) {
-  test(`${JSON.stringify(options)} gets the suggestion ${suggested}`, (t) => {
+  test(`the error for the unknown option in ${JSON.stringify(options)} suggests ${suggested}`, (t) => {
     const { message } = t.throws(() => resolve(options), { code: 'RINGLET_OPTION_UNKNOWN' });
     t.true(message.endsWith(`. Did you mean ${suggested}?`), message);
   });
 }
 
-test('every limit is a whole number from 1, or from 0 where that means none', (t) => {
+test('every limit must be a positive integer, except those that 0 disables', (t) => {
   const mayBeNone = ['sharedBytesMax', 'clientHeldCountMax'] as const;
   for (const name of mayBeNone) t.is(resolve({ limits: { [name]: 0 } }).limits[name], 0);
   for (const name of Object.keys(defaultLimits) as (keyof Limits)[]) {
@@ -277,11 +281,11 @@ test('every limit is a whole number from 1, or from 0 where that means none', (t
   }
 });
 
-test('the limits for tests are limits', (t) => {
+test('the smallLimits test preset passes validation', (t) => {
   t.deepEqual(resolve({ limits: smallLimits }).limits, smallLimits);
 });
 
-test('a request keeps what it does not override', (t) => {
+test('a request inherits the replication settings that it does not override', (t) => {
   const defaults = { n: 5, r: 3, w: 4, pr: 2, pw: 0, dw: 4, strict: false };
   t.deepEqual(resolveReplication({}, defaults), defaults);
   t.deepEqual(resolveReplication({ r: 1 }, defaults), { ...defaults, r: 1, pr: 1 });
@@ -293,7 +297,7 @@ test('a request keeps what it does not override', (t) => {
   t.deepEqual(resolveReplication(own, defaults), { ...defaults, ...own });
 });
 
-test('a deadline is any number above 0 up to an hour', (t) => {
+test('a timeout can be any positive number of milliseconds up to one hour', (t) => {
   for (const timeoutMs of [Number.MIN_VALUE, 0.1, 1, 3_600_000]) {
     t.is(checkTimeout('timeoutMs', timeoutMs), timeoutMs);
   }
@@ -330,7 +334,7 @@ const names: readonly [name: string, near: string | null][] = [
 ];
 
 for (const [name, near] of names) {
-  test(`the nearest name to ${show(name)} is ${near}`, (t) => {
+  test(`the spelling suggestion for ${show(name)} is ${near}`, (t) => {
     t.is(nearestName(name, ['durability', 'threads', 'seed', 'n']), near);
   });
 }
@@ -351,12 +355,12 @@ const shown: readonly [value: unknown, text: string][] = [
 ];
 
 for (const [value, text] of shown) {
-  test(`a message quotes ${text}`, (t) => {
+  test(`an error message formats an invalid value as ${text}`, (t) => {
     t.is(show(value), text);
   });
 }
 
-test('few nodes have few partitions, unless a program says otherwise', (t) => {
+test('the default partition count grows with the node count and can be overridden', (t) => {
   const countFor = (nodes: number) => resolve({ nodes }).partitions;
   t.deepEqual([1, 8, 9, 16, 17, 33, 64, 100].map(countFor), [32, 32, 64, 64, 128, 256, 256, 256]);
   t.is(resolve({ nodes: 3, partitions: 8 }).partitions, 8);

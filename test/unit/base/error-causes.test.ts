@@ -16,14 +16,14 @@ function fetchError(): Error {
 const FETCH_MESSAGE =
   'fetch failed: connect ECONNREFUSED ::1:80; connect ECONNREFUSED 127.0.0.1:80';
 
-test('a message includes the reasons that only nested errors give', (t) => {
+test('an error message includes the messages of nested causes', (t) => {
   t.is(messageOf(fetchError()), FETCH_MESSAGE);
   t.is(errorLine(fetchError()), `ringlet: ${FETCH_MESSAGE}`);
   t.is(messageOf(Object.assign(new Error(), { code: 'ETIMEDOUT' })), 'ETIMEDOUT');
   t.is(messageOf(new RangeError()), 'RangeError');
 });
 
-test('a message does not repeat a cause that it quotes', (t) => {
+test('an error message does not repeat a cause that it already quotes', (t) => {
   const cause = new RingletError('RINGLET_DISK_FULL', 'No space', { advice: 'Free some.' });
   t.is(messageOf(new Error('Cannot save: No space', { cause })), 'Cannot save: No space');
   t.is(messageOf(new RingletError('RINGLET_CLOSED', 'Closed', { cause })), 'Closed.');
@@ -42,7 +42,7 @@ test('an error during disposal does not hide the error before it', (t) => {
   t.is(messageOf(sent(error)), 'Cannot read; cannot close');
 });
 
-test('causes cross threads, with the details of a system call', (t) => {
+test('error causes and system call details survive serialization between threads', (t) => {
   const cause = t.throws(() => fs.statSync('no such file'));
   const decoded = sent(new RingletError('RINGLET_DATADIR', 'Cannot open', { cause }));
   t.like(decoded.cause, { code: 'ENOENT', syscall: 'stat', stack: cause.stack });
@@ -55,7 +55,7 @@ test('a stack trace includes those of the causes', (t) => {
   t.regex(stacksOf(fetchError()), /^TypeError: fetch failed\n.*\nCaused by: Error: connect /s);
 });
 
-test('an error that is its own cause is described and sent', (t) => {
+test('an error with a circular cause can be formatted and serialized', (t) => {
   const error = new AggregateError([]);
   error.cause = error;
   error.errors = Array.from({ length: 1000 }, () => error);

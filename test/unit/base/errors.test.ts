@@ -47,7 +47,7 @@ for (const code of codes) {
   });
 }
 
-test('an error can be made definite, and stays so across threads', (t) => {
+test('an error marked definite (not applied) stays definite when sent to another thread', (t) => {
   const options = { definite: true, cause: new Error('disk') };
   const error = new RingletError('RINGLET_TIMEOUT', 'get', options);
   t.true(error.definite);
@@ -57,7 +57,7 @@ test('an error can be made definite, and stays so across threads', (t) => {
   t.like(decodeError(encodeError(error)), { code: 'RINGLET_TIMEOUT', definite: true });
 });
 
-test('other errors keep their name and code, and are not taken for ours', (t) => {
+test('foreign errors keep their name and code across threads and do not become RingletErrors', (t) => {
   const cases: readonly [error: Error, code: string | undefined][] = [
     [new RangeError('too far'), undefined],
     [Object.assign(new Error('no such file'), { code: 'ENOENT' }), 'ENOENT'],
@@ -73,7 +73,7 @@ test('other errors keep their name and code, and are not taken for ours', (t) =>
   }
 });
 
-test('anything can be thrown', (t) => {
+test('a thrown value that is not an Error is serialized with a non-empty message', (t) => {
   const thrown = [undefined, null, 5, 5n, Symbol('s'), () => 1, Object.create(null), 'text'];
   for (const value of thrown) {
     const decoded = decodeError(structuredClone(encodeError(value)));
@@ -86,7 +86,7 @@ test('anything can be thrown', (t) => {
   t.is(messageOf(new Error('message')), 'message');
 });
 
-test('a type is named without a look at the value', (t) => {
+test('typeName reports the type of a value without revealing its contents', (t) => {
   const revoked = Proxy.revocable([], {});
   revoked.revoke();
   const names: readonly [value: unknown, name: string][] = [
@@ -102,7 +102,7 @@ test('a type is named without a look at the value', (t) => {
   for (const [value, name] of names) t.is(typeName(value), name);
 });
 
-test('errors are told apart by code', (t) => {
+test('isRingletError matches errors by code', (t) => {
   const error: unknown = new RingletError('RINGLET_CLOSED', 'closed');
   t.true(isRingletError(error));
   t.true(isRingletError(error, 'RINGLET_CLOSED'));
@@ -111,7 +111,7 @@ test('errors are told apart by code', (t) => {
   t.false(isRingletError(null));
 });
 
-test('a wrapped error gives its advice once, with a notice only while the outcome is unknown', (t) => {
+test('a wrapped error states its advice once, and says "may have been applied" only if the outcome is unknown', (t) => {
   const error = new RingletError('RINGLET_UNAVAILABLE', 'Node b is down', {
     advice: 'Restart it.',
   });

@@ -13,7 +13,7 @@ import {
 
 const KEY_COUNT = 200_000;
 
-test('MurmurHash3 gives its published values', (t) => {
+test('MurmurHash3 matches its published test vectors', (t) => {
   const vectors: readonly [text: string, seed: number, hash: number][] = [
     ['', 0, 0],
     ['', 1, 0x514e28b7],
@@ -42,9 +42,9 @@ test('MurmurHash3 gives its published values', (t) => {
 /** Families of similar keys. */
 const keyFamilies: Record<string, (index: number) => string> = {
   'numbered names': (index) => `user${index}`,
-  'names of one length': (index) => `\x05cartscart:${String(index).padStart(8, '0')}`,
-  'four bytes': (index) => littleEndian(index),
-  'two letters': (index) => index.toString(2).padStart(18, '0'),
+  'fixed-length names': (index) => `\x05cartscart:${String(index).padStart(8, '0')}`,
+  'four-byte integers': (index) => littleEndian(index),
+  'strings of binary digits': (index) => index.toString(2).padStart(18, '0'),
   'first and last byte of two blocks': (index) =>
     littleEndian(((index & 0x1ff) << 23) | 1) + littleEndian(index >>> 9),
 };
@@ -59,8 +59,8 @@ function littleEndian(value: number): string {
 }
 
 /**
- * How many values occur again. Of 200,000 random values 4.7 do; 25 or more once in 10^10
- * trials.
+ * Counts duplicates. Among 200,000 random values, 4.7 are expected, and 25 or more occur once in
+ * 10^10 trials.
  */
 function collisionCount(values: Uint32Array): number {
   const sorted = values.toSorted();
@@ -104,7 +104,7 @@ function chiSquareExcess(buckets: Uint32Array): number {
 }
 
 for (const [name, keyOf] of Object.entries(keyFamilies)) {
-  test(`the halves of a key hash are good and independent: ${name}`, (t) => {
+  test(`both halves of the key hash are uniform and independent: ${name}`, (t) => {
     const seed = createHashSeed(20);
     const highs = new Uint32Array(KEY_COUNT);
     const lows = new Uint32Array(KEY_COUNT);
@@ -133,7 +133,7 @@ for (const [name, keyOf] of Object.entries(keyFamilies)) {
   });
 }
 
-test('one bit of a key changes about half of the bits of either half', (t) => {
+test('avalanche: flipping one key bit changes about 50% of the bits in each half of the hash', (t) => {
   const seed = createHashSeed(3);
   const changes = { high: 0, low: 0 };
   let trialCount = 0;
@@ -186,7 +186,7 @@ test('keys that collide under every seed of MurmurHash3 do not share a partition
   }
 });
 
-test('seeds give unrelated hashes', (t) => {
+test('different seeds give different hashes for the same key', (t) => {
   const highs = new Set<number>();
   const lows = new Set<number>();
   for (let seed = 0; seed < 1000; seed++) {

@@ -40,18 +40,18 @@ const lost: [text: string, what: RegExp][] = [
   ['{"x":[{"b":{},"b":{}}]}', /^the property "b" appears twice/],
 ];
 
-test('json: what is kept', (t) => {
+test('findJsonLoss accepts JSON that parses without loss', (t) => {
   for (const text of kept) t.is(findJsonLoss(text), null, text);
 });
 
-test('json: what is lost', (t) => {
+test('findJsonLoss reports lost number precision and duplicate properties', (t) => {
   for (const [text, what] of lost) {
     t.notThrows(() => JSON.parse(text));
     t.regex(findJsonLoss(text) ?? '', what, text.slice(0, 40));
   }
 });
 
-test('json: whatever JSON.stringify writes is kept', (t) => {
+test('findJsonLoss accepts any output of JSON.stringify', (t) => {
   fc.assert(
     fc.property(fc.jsonValue(), fc.constantFrom(0, 2), (value, indent) => {
       return findJsonLoss(JSON.stringify(value, null, indent)) === null;
@@ -60,12 +60,12 @@ test('json: whatever JSON.stringify writes is kept', (t) => {
   t.pass();
 });
 
-test('json: a number is kept that lies between two of its length', (t) => {
+test('findJsonLoss accepts a double that lies halfway between two 17-digit decimals', (t) => {
   t.is(findJsonLoss('-258412486889473.62'), null);
   t.not(findJsonLoss('-258412486889473.61'), null);
 });
 
-test('json: a whole number is kept if and only if it is written again as it was', (t) => {
+test('findJsonLoss accepts an integer if and only if it round-trips unchanged', (t) => {
   const whole = fc.oneof(
     fc.bigInt({ min: -(10n ** 20n), max: 10n ** 20n }),
     // JavaScript can represent some of these numbers, but prints them differently.
@@ -81,7 +81,7 @@ test('json: a whole number is kept if and only if it is written again as it was'
   t.pass();
 });
 
-test('json: long texts take no longer than their length', (t) => {
+test('findJsonLoss handles strings with a million escapes or spaces', (t) => {
   const text = JSON.stringify(['\\"'.repeat(1_000_000), ' '.repeat(1_000_000)]);
   t.is(findJsonLoss(text), null);
 });

@@ -1,4 +1,4 @@
-/** Lines of keys: their order, their limits, and when a wait ends. */
+/** Tests the per-key lock queue: ordering, limits, timeouts and cancellation. */
 import { getEventListeners } from 'node:events';
 import test from 'ava';
 import { type Caller, KeyQueue } from '../../../lib/core/base/key-queue.ts';
@@ -28,7 +28,7 @@ class EarlyTimers {
   }
 }
 
-/** What became of each wait: the name of a caller that began, or the code of an error. */
+/** Creates a queue that logs each outcome: the caller that acquired its keys, or an error code. */
 function openQueue(limits: { readonly waitingCountMax?: number; readonly bytesMax?: number } = {}) {
   const time = new EarlyTimers();
   const queue = new KeyQueue({ time, ...limits });
@@ -43,7 +43,7 @@ function openQueue(limits: { readonly waitingCountMax?: number; readonly bytesMa
   return { time, queue, log, take };
 }
 
-test('a wait ends at its deadline, however early timers fire', (t) => {
+test('a lock waiter times out at its deadline even if timers fire early', (t) => {
   const { time, log, take } = openQueue();
   take(0);
   for (const endMs of [30, 10, 20, 20.5]) take(1, ['k'], { endMs });
@@ -58,7 +58,7 @@ test('a wait ends at its deadline, however early timers fire', (t) => {
   }
 });
 
-test('a key is given in order, and what is too much is refused at once [slow]', (t) => {
+test('backpressure: a key lock is granted in FIFO order, and a full queue rejects new waiters [slow]', (t) => {
   const { time, queue, log, take } = openQueue();
   const aborter = new AbortController();
   take(0);
@@ -81,7 +81,7 @@ test('a key is given in order, and what is too much is refused at once [slow]', 
   );
 });
 
-test('one that begins may free its key before it returns, however many follow it', (t) => {
+test('50,000 waiters can release a key lock synchronously without a stack overflow', (t) => {
   const { queue } = openQueue();
   let count = 0;
   const onFailed = () => t.fail('nobody is refused');
@@ -98,7 +98,7 @@ test('one that begins may free its key before it returns, however many follow it
   t.true(queue.isIdle);
 });
 
-test('a signal has no listener any more once its wait is over', (t) => {
+test('the abort listener is removed when a waiter acquires its lock', (t) => {
   const { queue, log, take } = openQueue();
   const { signal } = new AbortController();
   take(0);
@@ -109,7 +109,7 @@ test('a signal has no listener any more once its wait is over', (t) => {
   t.is(getEventListeners(signal, 'abort').length, 0);
 });
 
-test('who wants several keys gets them together, and gives back those it has if it is refused', (t) => {
+test('a multi-key waiter starts only with all its locks, and releases them if it is aborted', (t) => {
   const { queue, log, take } = openQueue();
   const aborter = new AbortController();
   take('a', ['a']);
@@ -128,7 +128,7 @@ test('who wants several keys gets them together, and gives back those it has if 
   t.true(queue.isIdle);
 });
 
-test('what waits has a limit of bytes, but one value may always wait', (t) => {
+test('backpressure: the bytes waiting for a key lock are limited, but one value is always admitted', (t) => {
   const { queue, log, take } = openQueue({ bytesMax: 10 });
   take(0);
   take(1, ['k'], { bytes: 100 });
@@ -142,7 +142,7 @@ test('what waits has a limit of bytes, but one value may always wait', (t) => {
   t.deepEqual(log, [1, 3, 4]);
 });
 
-test('a failure ends the wait of those who have seen no success for too long', (t) => {
+test('when a lock holder fails, waiters that have exceeded stallTimeoutMs time out', (t) => {
   const { time, queue, log, take } = openQueue();
   take(0);
   take(1, ['k'], { stallTimeoutMs: 100 });
@@ -163,7 +163,7 @@ test('a failure ends the wait of those who have seen no success for too long', (
   t.deepEqual(log, ['RINGLET_TIMEOUT', 5]);
 });
 
-test(`seed ${seed}: whatever callers do, each ends, and no two have a key at the same time`, (t) => {
+test(`key locks are mutually exclusive and deadlock-free under random calls (seed ${seed})`, (t) => {
   const random = new Prng(seed);
   const { time, queue } = openQueue();
   const holders = new Set<string>();
@@ -209,7 +209,7 @@ test(`seed ${seed}: whatever callers do, each ends, and no two have a key at the
   t.true(queue.isIdle);
 });
 
-test('a holder absorbs waiters in order, up to one that also waits for another holder', (t) => {
+test('a lock holder batches queued waiters in order, stopping at one that needs a lock held elsewhere', (t) => {
   const queue = new KeyQueue({ time: { nowMs: 0, sleep: () => Promise.resolve() } });
   const started: string[] = [];
   const acquire = (operation: string, keys: string, skipsQueue = false) =>

@@ -15,16 +15,16 @@ const texts = {
   plain: 'cart:42',
   'a NUL byte': 'a\0b',
   'a line feed': 'a\nb',
-  'a way up': '../../etc/passwd',
-  'a statement': "'; DROP TABLE record; --",
-  'a name of an object': '__proto__',
+  'a path traversal': '../../etc/passwd',
+  'an SQL injection': "'; DROP TABLE record; --",
+  'the name __proto__': '__proto__',
   Latin: 'é',
   'a byte order mark': '\ufeffa',
-  'beyond the first plane': '👩‍👩‍👧',
+  'characters outside the BMP': '👩‍👩‍👧',
 };
 
 for (const [title, text] of Object.entries(texts)) {
-  test(`text and its bytes are one key and come back as text: ${title}`, (t) => {
+  test(`a string key equals its UTF-8 bytes and is returned as a string: ${title}`, (t) => {
     const binary = binaryKey(text, 1024);
     t.is(binary, binaryStringOf(utf8(text)));
     t.is(binaryKey(utf8(text), 1024), binary);
@@ -33,7 +33,7 @@ for (const [title, text] of Object.entries(texts)) {
   });
 }
 
-test('text is not normalised: keys that look the same may differ', (t) => {
+test('string keys are not Unicode-normalized', (t) => {
   const composed = binaryKey('\u00e9', 1024);
   const decomposed = binaryKey('e\u0301', 1024);
   t.not(composed, decomposed);
@@ -41,7 +41,7 @@ test('text is not normalised: keys that look the same may differ', (t) => {
   t.is(publicKey(decomposed), 'e\u0301');
 });
 
-test('bytes that are no text come back as bytes', (t) => {
+test('a key that is not valid UTF-8 is returned as bytes', (t) => {
   for (const key of [[0xff], [0xc3, 0x28], [0xed, 0xa0, 0x80], [0x61, 0x80]]) {
     const bytes = Uint8Array.from(key);
     t.deepEqual(publicKey(binaryKey(bytes, 1024)), bytes);
@@ -51,14 +51,14 @@ test('bytes that are no text come back as bytes', (t) => {
 const atLimit = ['x'.repeat(1024), 'é'.repeat(512), `${'€'.repeat(341)}x`, '😀'.repeat(256)];
 
 for (const key of [...atLimit, ...atLimit.map(utf8)]) {
-  test(`the limit counts bytes: ${key.length} of ${typeof key} ${String(key).slice(0, 2)}`, (t) => {
+  test(`the key size limit is measured in bytes: length ${key.length}, ${typeof key} starting with ${String(key).slice(0, 2)}`, (t) => {
     t.is(binaryKey(key, 1024).length, 1024);
     const error = t.throws(() => binaryKey(key, 1023), { code: 'RINGLET_KEY_TOO_LARGE' });
     t.true(error?.message.includes('the limit is 1023 bytes'));
   });
 }
 
-test('bytes are taken as they are when the key is given', (t) => {
+test('a byte key is copied, so later changes to the array do not affect it', (t) => {
   const bytes = utf8('abc');
   const binary = binaryKey(bytes, 1024);
   bytes.fill(0);
@@ -93,14 +93,14 @@ const bad: readonly [key: unknown, code: ErrorCode, message: RegExp][] = [
 ];
 
 for (const [index, [key, code, message]] of bad.entries()) {
-  test(`no key, ${index}: ${code} ${message.source}`, (t) => {
+  test(`an invalid key is rejected (case ${index}): ${code} ${message.source}`, (t) => {
     const error = t.throws(() => binaryKey(key, 1024), { code, message });
     t.true(isRingletError(error) && error.definite);
   });
 }
 
 testProp(
-  'any text comes back as it was given',
+  'any well-formed string key round-trips',
   [fc.string({ unit: anyCharacter, minLength: 1 })],
   (t, key) => {
     t.is(publicKey(binaryKey(key, 65_536)), key);
@@ -108,7 +108,7 @@ testProp(
 );
 
 testProp(
-  'any bytes come back, as text exactly if they are text',
+  'any byte key round-trips, as a string if and only if it is valid UTF-8',
   [fc.uint8Array({ minLength: 1 })],
   (t, key) => {
     const back = publicKey(binaryKey(key, 65_536));

@@ -18,7 +18,7 @@ function other<T>(code: string): T {
   return runInContext(code, context) as T;
 }
 
-test('bytes and objects are values, keys and options, whoever made them', async (t) => {
+test('byte arrays and objects from another VM context work as keys, values and options', async (t) => {
   const cluster = SimulatedCluster.open(other('({ seed: 3, nodes: 3 })'));
   const raw = cluster.bucket('raw', other<{ ttlMs: number }>('({ ttlMs: 60000 })'));
   const key = other<Uint8Array>('Uint8Array.of(1, 200)');
@@ -40,7 +40,7 @@ test('bytes and objects are values, keys and options, whoever made them', async 
   t.is((await cluster.settle(texts.get('k'))).value, '65');
 });
 
-test('plain objects are told from instances, of whatever context', (t) => {
+test('codecs distinguish plain objects from class instances of another VM context', (t) => {
   const reading = other(`({ sensor: 'cellar', at: new Date(0), more: [Object.create(null), {}] })`);
   const expected = { sensor: 'cellar', at: new Date(0), more: [{}, {}] };
   t.deepEqual(json<unknown>().decode(json<unknown>().encode(reading)), expected);
@@ -57,7 +57,7 @@ test('plain objects are told from instances, of whatever context', (t) => {
   });
 });
 
-test('errors and signals are known by what they are', (t) => {
+test('errors and abort signals from another context are recognized without instanceof', (t) => {
   const error = other<Error>(`Object.assign(new TypeError('no'), { code: 'ENOENT' })`);
   t.false(error instanceof Error);
   t.is(messageOf(error), 'no');

@@ -1,9 +1,9 @@
-/** Many tasks, of which a limited number runs at the same time. */
+/** Tests the helpers that limit concurrency. */
 import test from 'ava';
 import { inBatches, inParallel } from '../../../lib/core/base/parallel.ts';
 import { Semaphore } from '../../../lib/core/base/semaphore.ts';
 
-/** Tasks that end when the test says so. */
+/** Tasks that the test completes explicitly. */
 class Tasks {
   readonly begun: number[] = [];
   private readonly ends = new Map<number, (error?: Error) => void>();
@@ -21,7 +21,7 @@ class Tasks {
   }
 }
 
-test('the first tasks begin at once, and each that ends makes room for the next', async (t) => {
+test('inParallel fills its concurrency limit and starts the next task when one finishes', async (t) => {
   const tasks = new Tasks();
   const all = inParallel([1, 2, 3, 4], 2, tasks.run);
   t.deepEqual(tasks.begun, [1, 2]);
@@ -41,7 +41,7 @@ test('the first tasks begin at once, and each that ends makes room for the next'
   t.true(hasEnded);
 });
 
-test('after a failure no task begins, and no item is taken', async (t) => {
+test('inParallel starts no task and consumes no item after a failure', async (t) => {
   const tasks = new Tasks();
   const taken: number[] = [];
   function* items() {
@@ -59,7 +59,7 @@ test('after a failure no task begins, and no item is taken', async (t) => {
   t.deepEqual(tasks.begun, taken);
 });
 
-test('tasks know the number of their item, and no items are no task', async (t) => {
+test('inParallel passes each task its index, and runs nothing for empty input', async (t) => {
   const seen: [string, number][] = [];
   await inParallel(new Set(['a', 'b', 'c']), 8, async (item, index) => {
     seen.push([item, index]);
@@ -72,7 +72,7 @@ test('tasks know the number of their item, and no items are no task', async (t) 
   await inParallel([], 8, () => Promise.reject(new Error('there is nothing to do')));
 });
 
-test('a stream is cut into parts', async (t) => {
+test('inBatches splits a stream into batches of the given size', async (t) => {
   async function* values(count: number) {
     for (let value = 0; value < count; value++) yield value;
   }
@@ -89,7 +89,7 @@ test('a stream is cut into parts', async (t) => {
   t.deepEqual(await cut(3), [[0, 1], [2]]);
 });
 
-test('a slot is free again when it was given back', async (t) => {
+test('a full semaphore blocks acquire until a permit is released', async (t) => {
   const slots = new Semaphore(2);
   await slots.acquire();
   await slots.acquire();

@@ -10,27 +10,31 @@ function draws(random: Prng, count = 20): number[] {
 
 const anySeed = fc.maxSafeInteger();
 
-testProp('one seed, one stream', [anySeed], (t, seed) => {
+testProp('PRNG: the same seed produces the same sequence', [anySeed], (t, seed) => {
   t.deepEqual(draws(new Prng(seed)), draws(new Prng(seed)));
 });
 
-testProp('another seed, another stream', [anySeed, anySeed], (t, a, b) => {
+testProp('PRNG: different seeds produce different sequences', [anySeed, anySeed], (t, a, b) => {
   t.is(String(draws(new Prng(a))) === String(draws(new Prng(b))), a === b);
 });
 
-test('the stream of a seed does not change: every recorded seed depends on it', (t) => {
+test('PRNG: the sequence for a seed is stable across releases, so recorded seeds still replay', (t) => {
   t.deepEqual(draws(new Prng(1), 4), [3_685_413_526, 628_251_110, 212_572_038, 1_878_899_064]);
   t.deepEqual(draws(new Prng(1).split('label'), 2), [2_148_432_355, 3_153_965_889]);
 });
 
-testProp('splitting a stream does not advance it', [anySeed, fc.string()], (t, seed, label) => {
-  const random = new Prng(seed);
-  const before = random.split(label);
-  t.deepEqual(draws(random), draws(new Prng(seed)));
-  t.deepEqual(draws(before), draws(new Prng(seed).split(label)));
-});
+testProp(
+  'PRNG: splitting a stream does not advance it',
+  [anySeed, fc.string()],
+  (t, seed, label) => {
+    const random = new Prng(seed);
+    const before = random.split(label);
+    t.deepEqual(draws(random), draws(new Prng(seed)));
+    t.deepEqual(draws(before), draws(new Prng(seed).split(label)));
+  },
+);
 
-test('streams split by label, and at other times, share nothing', (t) => {
+test('PRNG: streams split with different labels or at different positions do not overlap', (t) => {
   const random = new Prng(7);
   const streams = ['a', 'b', 'node 1', 'node 2', ''].map((label) => draws(random.split(label)));
   streams.push(draws(new Prng(7)), draws(random.split('a').split('a')));
@@ -40,7 +44,7 @@ test('streams split by label, and at other times, share nothing', (t) => {
   t.is(new Set(all).size, all.length);
 });
 
-test('a seed is a finite number', (t) => {
+test('PRNG: a non-finite seed is rejected', (t) => {
   for (const seed of [Number.NaN, Infinity, -Infinity]) {
     t.throws(() => new Prng(seed), { name: 'AssertionError' });
   }
@@ -65,7 +69,7 @@ const bucketings: Record<string, (random: Prng) => number> = {
 };
 
 for (const [title, draw] of Object.entries(bucketings)) {
-  test(`even: ${title}`, (t) => {
+  test(`PRNG: ${title} must be uniformly distributed`, (t) => {
     const random = new Prng(20_260_101);
     const counts = new Array<number>(256).fill(0);
     for (let index = 0; index < 65_536; index++) counts[draw(random)]!++;
@@ -77,7 +81,7 @@ for (const [title, draw] of Object.entries(bucketings)) {
 }
 
 testProp(
-  'a draw is within its limit',
+  'PRNG: int and float stay within their ranges',
   [anySeed, fc.integer({ min: 1, max: 2 ** 32 })],
   (t, seed, limit) => {
     const random = new Prng(seed);
@@ -90,7 +94,7 @@ testProp(
   },
 );
 
-test('limits of a draw', (t) => {
+test('PRNG: int rejects a bound outside 1 to 2^32', (t) => {
   const random = new Prng(1);
   t.is(random.int(1), 0);
   for (const limit of [0, -1, 2 ** 32 + 1, Number.NaN]) {
@@ -98,7 +102,7 @@ test('limits of a draw', (t) => {
   }
 });
 
-test('chances are as said', (t) => {
+test('PRNG: chance returns true with the given probability', (t) => {
   const random = new Prng(5);
   const count = (probability: number) =>
     Array.from({ length: 10_000 }, () => random.chance(probability)).filter(Boolean).length;
@@ -109,7 +113,7 @@ test('chances are as said', (t) => {
 });
 
 testProp(
-  'a shuffle keeps all and changes nothing',
+  'PRNG: shuffle returns a permutation and does not modify its input',
   [anySeed, fc.array(fc.nat())],
   (t, seed, items) => {
     const before = [...items];
@@ -119,7 +123,7 @@ testProp(
   },
 );
 
-test('every order of a shuffle is as likely, and every element as likely picked', (t) => {
+test('PRNG: shuffle and pick are uniformly distributed', (t) => {
   const random = new Prng(11);
   const orders = new Map<string, number>();
   const picks = [0, 0, 0];

@@ -30,18 +30,18 @@ const cases = [
 ] as const;
 
 for (const [kind, given, intended] of cases) {
-  test(`${kind}: ${given} suggests ${intended}`, (t) => {
+  test(`"Did you mean" handles ${kind}: ${given} suggests ${intended}`, (t) => {
     const unit = intended.endsWith('Ms') ? ' Its value is in milliseconds.' : '';
     t.is(suggestion(given, known), `Did you mean \`${intended}\`?${unit}`);
   });
 }
 
-test('in a tie, an omitted letter wins, but a longer name does not', (t) => {
+test('"Did you mean" breaks a tie in favor of one omitted letter, but not of any longer name', (t) => {
   t.is(suggestion('sed', ['set', 'seed']), 'Did you mean `seed`?');
   t.is(suggestion('remove', ['move', 'recover']), 'Did you mean `move`?');
 });
 
-test('only names that are valid here are suggested', (t) => {
+test('"Did you mean" suggests nothing unless a valid name clearly matches', (t) => {
   t.is(suggestion('backoff', ['dueMs']), '');
   t.is(suggestion('quorum', ['n', 'r', 'w']), '', 'either quorum could be meant');
   for (const name of ['banana', '', '__proto__', 'constructor', 'x'.repeat(100_000), 5, null]) {
