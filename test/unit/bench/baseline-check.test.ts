@@ -58,7 +58,7 @@ const cases: [title: string, before: Metric, after: Metric | null, verdict: stri
 ];
 
 for (const [title, before, after, verdict] of cases) {
-  test(`the verdict on ${title} is "${verdict}"`, (t) => {
+  test(`the benchmark baseline check reports ${title} as "${verdict}"`, (t) => {
     t.like(compareWithBaseline(baselineOf(before), after === null ? [] : [after]), {
       passed: verdict !== 'regressed' && verdict !== 'missing',
       metrics: [{ verdict }],
@@ -75,7 +75,7 @@ test('a lower threshold finds a smaller slowdown, and the report names the metri
   t.deepEqual(notes, []);
 });
 
-test('high noise, a new metric and a different machine pass with a note', (t) => {
+test('the baseline check passes with a note for high noise, a new metric or a different machine', (t) => {
   const baseline = baselineOf(rate(1000, noisy));
   baseline.environment.cpu = 'Other';
   const check = compareWithBaseline(baseline, [rate(1000), metric('p50', 1)]);

@@ -57,7 +57,7 @@ test('an unusable baseline is rejected with the reason', async (t) => {
   await t.throwsAsync(readBaseline(path.join(directory, 'x')), inputError(/does not exist/));
 });
 
-test('saving destroys neither a foreign file nor, after an interruption, a baseline', (t) => {
+test('saving a baseline never overwrites an unrelated file or stores an interrupted run', (t) => {
   for (const [content, interrupted] of [
     ['{"name":"app"}', false],
     ['notes', false],
@@ -70,7 +70,7 @@ test('saving destroys neither a foreign file nor, after an interruption, a basel
   t.throws(() => saveBaseline(temporaryFolder(t), sample), inputError(/directory/));
 });
 
-test('each different setting is named, except the seed and the source', async (t) => {
+test('the baseline check reports each setting that differs, except the seed and the source', async (t) => {
   const baseline = await readBaseline(fileWith(t, text));
   const same = { ...sample.settings, seed: 2, source: 'x', target: Infinity, added: null };
   checkSameSettings(baseline, same);
@@ -80,7 +80,7 @@ test('each different setting is named, except the seed and the source', async (t
   );
 });
 
-test('a randomly damaged baseline gives an input error or a readable comparison', async (t) => {
+test('a randomly corrupted baseline gives an input error or a readable comparison', async (t) => {
   const seed = Number(process.env.RINGLET_SEED ?? 1);
   const random = new Prng(seed);
   const values = [undefined, null, -1, 0, 1e308, 5e-324, '\x1b[2J', [], [null], { toString: 1 }];

@@ -23,13 +23,13 @@ function oneSecond(busyMs: number, counts: Record<string, number>): NodeLoad {
   return load;
 }
 
-test('the imbalance is the share of nodes that are more than 15% from the mean', (t) => {
+test('the imbalance ratio is the fraction of nodes whose load is more than 15% from the mean', (t) => {
   const report = oneSecond(0, { a: 200, b: 110, c: 90, d: 0 }).report(400);
   t.like(report, { imbalanceRatio: 0.5, peakToMean: 2, nodes: [{ utilization: 0.5 }] });
   t.like(new NodeLoad().report(null), { imbalanceRatio: 0, peakToMean: 1 });
 });
 
-test('intervals add up, also if a thread restart has reset the counters', (t) => {
+test('node load is summed across intervals even if a thread restart resets the counters', (t) => {
   const load = new NodeLoad();
   load.add(sample(5000, 0, { a: 900 }), sample(6000, 0, { a: 300 }));
   load.merge(oneSecond(0, { a: 100 }));

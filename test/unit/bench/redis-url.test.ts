@@ -32,7 +32,7 @@ test('each supported form of a Redis URL gives its address', (t) => {
   }
 });
 
-test('any other Redis URL is rejected without its password', (t) => {
+test('an unsupported Redis URL is rejected without revealing its password', (t) => {
   for (const [url, message] of Object.entries({
     'redis://host/1?db=2': /only one db/,
     'redis://:secret@host?password=secret2': /only one password/,
