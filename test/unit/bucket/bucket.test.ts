@@ -17,7 +17,7 @@ import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 
 const seed = 7;
 
-/** A cluster of five and a bucket of texts, whose requests are run to their end. */
+/** Creates a cluster and a string bucket whose requests run to completion. */
 function createBucket(options: BucketOptions<string> = {}, nodes = 5) {
   const cluster = SimulatedCluster.open({ seed, nodes, readRepairSample: 0 });
   const bucket = cluster.bucket<string>('b', { codec: string, ...options });
@@ -45,7 +45,7 @@ function sorted(entry: Entry<string>): string[] {
 
 // --- Values and siblings -------------------------------------------------------------------------
 
-test('a key that was never written has no value, no siblings and a context', async (t) => {
+test('reading a missing key returns no value and no siblings, but a usable context', async (t) => {
   const { get, put } = createBucket();
   const entry = await get('k');
   t.is(entry.value, undefined);
@@ -54,7 +54,7 @@ test('a key that was never written has no value, no siblings and a context', asy
   t.is((await get('k')).value, 'first');
 });
 
-test('siblings without a resolver are a conflict, and still there to be read', async (t) => {
+test('without a resolver, siblings raise RINGLET_CONFLICT but remain readable', async (t) => {
   const { get, put, update } = createBucket();
   await put('k', 'x');
   await put('k', 'y');
@@ -71,7 +71,7 @@ test('siblings without a resolver are a conflict, and still there to be read', a
   t.is((await get('k')).value, 'z');
 });
 
-test('a resolver gets the siblings and the key, and what it throws passes through', async (t) => {
+test('a conflict resolver receives the siblings and the key, and its exceptions propagate', async (t) => {
   const calls: unknown[] = [];
   const { get, put } = createBucket({
     resolve: (siblings, key) => {
@@ -92,7 +92,7 @@ test('a resolver gets the siblings and the key, and what it throws passes throug
   t.throws(() => entry.value, { instanceOf: RangeError });
 });
 
-test('an option that is undefined counts as not given, such as the context of the write before', async (t) => {
+test('a request option set to undefined is treated as omitted', async (t) => {
   const { get, put, update } = createBucket();
   const first = await put('k', 'x');
   await put('k', 'y', { context: first.context });
@@ -107,14 +107,14 @@ test('an option that is undefined counts as not given, such as the context of th
   t.is(await update('k', (value) => `${value}!`, { ...nothing, retries: undefined }), 'v!');
 });
 
-test('readers see siblings in one order', async (t) => {
+test('repeated reads return siblings in the same order', async (t) => {
   const { get, put } = createBucket();
   for (const value of ['x', 'y', 'z']) await put('k', value);
   const { siblings } = await get('k', { fanout: 'all' });
   for (let index = 0; index < 10; index++) t.deepEqual((await get('k')).siblings, siblings);
 });
 
-test('buckets do not share keys, and one name is one bucket', async (t) => {
+test('each bucket name has its own key space, shared by all handles with that name', async (t) => {
   const { cluster, put, get, settle } = createBucket();
   await put('k', 'v');
   t.is((await settle(cluster.bucket('c').get('k'))).value, undefined);
@@ -126,7 +126,7 @@ test('buckets do not share keys, and one name is one bucket', async (t) => {
   t.is((await get('k')).value, 'v');
 });
 
-test('with lastWriterWins the last value stays', async (t) => {
+test('with lastWriterWins, a put replaces the previous value without creating siblings', async (t) => {
   const { put, get } = createBucket({ lastWriterWins: true });
   for (const value of ['x', 'y', 'z']) {
     await put('k', value);
@@ -134,7 +134,7 @@ test('with lastWriterWins the last value stays', async (t) => {
   }
 });
 
-test('a put stores the value as it was when it was called, also if it has to wait', async (t) => {
+test('a queued put is not affected by later changes to the value buffer', async (t) => {
   const limits = { clientSentCountMax: 1 };
   const cluster = SimulatedCluster.open({ seed: 1, limits });
   const value = Uint8Array.of(0);
@@ -157,7 +157,7 @@ test('a put stores the value as it was when it was called, also if it has to wai
 
 // --- Contexts ------------------------------------------------------------------------------------
 
-test('a context is made when it is asked for, and is the same each time', async (t) => {
+test('entry.context is a URL-safe string that is the same on every access', async (t) => {
   const { get, put } = createBucket();
   await put('k', 'v');
   const entry = await get('k');
@@ -179,7 +179,7 @@ test('a put returns a context unless the key has siblings that its writer has no
   t.deepEqual(sorted(await get('k')), ['3', '4', '5']);
 });
 
-test('a context covers what its read saw and nothing else', async (t) => {
+test('a put with a context replaces only the versions that its read returned', async (t) => {
   const { get, put } = createBucket();
   await put('k', 'seen');
   const { context } = await get('k');
@@ -190,7 +190,7 @@ test('a context covers what its read saw and nothing else', async (t) => {
 
 // --- Values that expire --------------------------------------------------------------------------
 
-test('an expired value is gone for every kind of read', async (t) => {
+test('TTL: an expired value is invisible to get, has, getMany and scans', async (t) => {
   const { cluster, bucket, settle, get, put, update } = createBucket({ ttlMs: 1000 });
   await put('k', 'old');
   await cluster.run(900);
@@ -211,7 +211,7 @@ test('an expired value is gone for every kind of read', async (t) => {
   t.deepEqual((await get('k')).siblings, ['new'], 'its context has been seen all the same');
 });
 
-test('a write can have a ttlMs of its own', async (t) => {
+test('TTL: the ttlMs of a write overrides the bucket default', async (t) => {
   const { cluster, bucket, settle, put, update } = createBucket({ ttlMs: 1000 });
   await put('short', 'v', { ttlMs: 10 });
   await put('kept', 'v', { ttlMs: Number.POSITIVE_INFINITY });
@@ -230,7 +230,7 @@ test('a write can have a ttlMs of its own', async (t) => {
   t.deepEqual(await left(), ['kept']);
 });
 
-test('a wrong ttlMs is refused before anything is sent', async (t) => {
+test('TTL: an invalid ttlMs is rejected before a request is sent', async (t) => {
   const { cluster, bucket } = createBucket();
   for (const ttlMs of [0, -1, Number.NaN, '1', null, Date.now()] as number[]) {
     const expected = {
@@ -248,7 +248,7 @@ test('a wrong ttlMs is refused before anything is sent', async (t) => {
   await t.throwsAsync(bucket.delete('k', options), { code: 'RINGLET_OPTION_UNKNOWN' });
 });
 
-test('writes without a context do not pile up expired siblings', async (t) => {
+test('TTL: blind writes do not accumulate expired siblings', async (t) => {
   const { cluster, bucket, get, put } = createBucket({ ttlMs: 1000 });
   for (let round = 0; round < 5; round++) {
     await put('k', `${round}`);
@@ -264,7 +264,7 @@ test('writes without a context do not pile up expired siblings', async (t) => {
 
 // --- Deletes -------------------------------------------------------------------------------------
 
-test('a delete without a context deletes what is there', async (t) => {
+test('a delete without a context removes all siblings', async (t) => {
   const { get, put, remove } = createBucket();
   await put('k', 'x');
   await put('k', 'y');
@@ -274,7 +274,7 @@ test('a delete without a context deletes what is there', async (t) => {
   t.deepEqual(entry.siblings, []);
 });
 
-test('a delete with a context leaves what its reader had not seen', async (t) => {
+test('a delete with a context preserves concurrent writes', async (t) => {
   const { get, put, remove } = createBucket();
   await put('k', 'seen');
   const { context } = await get('k');
@@ -285,7 +285,7 @@ test('a delete with a context leaves what its reader had not seen', async (t) =>
   t.is(entry.value, 'unseen');
 });
 
-test('what was deleted does not come back with a replica that missed it', async (t) => {
+test('tombstone: a replica that missed a delete does not resurrect the value', async (t) => {
   const { cluster, get, put, remove } = createBucket({}, 3);
   await put('k', 'v', { w: 3 });
   cluster.node('c').crash();
@@ -310,14 +310,14 @@ test('a key that was never written can be deleted', async (t) => {
 
 // --- Updates -------------------------------------------------------------------------------------
 
-test('an update creates, changes and returns what it wrote', async (t) => {
+test('update creates or modifies a value and returns the result', async (t) => {
   const { get, update } = createBucket();
   t.is(await update('k', (value) => `${value}!`), 'undefined!');
   t.is(await update('k', (value) => `${value}!`), 'undefined!!');
   t.is((await get('k')).value, 'undefined!!');
 });
 
-test('concurrent updates of several clients lose nothing', async (t) => {
+test('concurrent updates from several clients are all preserved by a union resolver', async (t) => {
   const cluster = SimulatedCluster.open({ seed, nodes: 5, clients: 12 });
   const union = (siblings: readonly string[][]) => [...new Set(siblings.flat())].sort();
   const open = (client: number) =>
@@ -329,7 +329,7 @@ test('concurrent updates of several clients lose nothing', async (t) => {
   t.deepEqual(entry.value, items.toSorted());
 });
 
-test('what a change throws passes through, and nothing is written', async (t) => {
+test('if the update callback throws, the error propagates and nothing is written', async (t) => {
   const { get, put, update } = createBucket();
   await put('k', 'v');
   const refuse = () => {
@@ -341,7 +341,7 @@ test('what a change throws passes through, and nothing is written', async (t) =>
 
 // --- Quorums, deadlines and signals --------------------------------------------------------------
 
-test('a request may ask for other quorums than its bucket', async (t) => {
+test('a request can override the R and W of its bucket', async (t) => {
   const { cluster, get, put, remove, update } = createBucket({}, 3);
   await put('k', 'v', { w: 3 });
   cluster.node('b').crash();
@@ -361,7 +361,7 @@ test('a request may ask for other quorums than its bucket', async (t) => {
   t.is(await update('k', (value) => `${value}!`, { r: 1, w: 1 }), 'w!');
 });
 
-test('a request may ask for owners, or for fallbacks not to count', async (t) => {
+test('strict, pr and pw stop fallback nodes from satisfying the quorum of a request', async (t) => {
   const { cluster, get, put } = createBucket({ replication: { w: 3 } });
   const located = partitionOf(cluster.world.ring, recordKey(bucketPrefix('b'), 'k'));
   const [first] = cluster.world.preferenceLists.of(located, 3);
@@ -376,7 +376,7 @@ test('a request may ask for owners, or for fallbacks not to count', async (t) =>
   t.is((await get('k', { strict: true })).value, 'v');
 });
 
-test('a request can accept fallbacks in a bucket that is strict', async (t) => {
+test('a request can opt into a sloppy quorum in a strict bucket', async (t) => {
   const { cluster, put } = createBucket({ replication: { w: 3, strict: true } }, 4);
   cluster.node('a').crash();
   cluster.node('b').crash();
@@ -384,19 +384,19 @@ test('a request can accept fallbacks in a bucket that is strict', async (t) => {
   await put('k', 'v', { strict: false, w: 2 });
 });
 
-test('a read of all replicas repairs the one that missed a write (Dynamo §5)', async (t) => {
+test('read repair: a read of all replicas updates the one that missed a write (Dynamo §5)', async (t) => {
   const { cluster, get, put } = createBucket({}, 3);
   cluster.node('a').crash();
   await put('k', 'v');
   cluster.node('a').restart();
   const putCount = () => cluster.node('a').stats()?.store.putCount;
   t.is(putCount(), 0);
-  // Nodes that have not heard yet that this one is back do not ask it.
+  // Coordinators skip this node until they learn that it has restarted.
   while (putCount() === 0) await get('k', { fanout: 'all' });
   t.is(putCount(), 1);
 });
 
-test('a timeout is definite for reads and indefinite for writes', async (t) => {
+test('a timeout reports a definite failure for a read and an unknown outcome for a write', async (t) => {
   const { cluster, get, put, settle, bucket } = createBucket({}, 3);
   await put('k', 'v');
   for (const id of cluster.nodeIds) cluster.node(id).pause();
@@ -415,7 +415,7 @@ test('a timeout is definite for reads and indefinite for writes', async (t) => {
   t.true((await get('k')).siblings.includes('v'));
 });
 
-test('an aborted request is definite before it is sent and if it only reads', async (t) => {
+test('an abort reports an unknown outcome only for a write that was already sent', async (t) => {
   const { bucket, get, put, settle, cluster } = createBucket({}, 3);
   await put('k', 'v');
   const reason = new Error('the user left');
@@ -445,7 +445,7 @@ test('an aborted request is definite before it is sent and if it only reads', as
 
 // --- Codecs --------------------------------------------------------------------------------------
 
-test('a value that its codec cannot read is an error of the read, with its cause', async (t) => {
+test('reading an undecodable value fails with RINGLET_VALUE_UNREADABLE and the codec error as its cause', async (t) => {
   const { cluster, put, settle, get } = createBucket();
   await put('k', 'no JSON');
   const error = await t.throwsAsync(settle(cluster.bucket('b', { codec: json() }).get('k')), {
@@ -464,18 +464,18 @@ test('a replication option at the top level of a bucket gets a suggestion', (t) 
 });
 
 const brokenCodecs: Record<string, [encode: () => unknown, message: RegExp]> = {
-  'throws something': [
+  throws: [
     () => {
       throw 'up';
     },
     /codec "odd" threw an error while encoding/,
   ],
-  'returns text': [() => 'text', /codec "odd" returned a value of type string/],
+  'returns a string': [() => 'text', /codec "odd" returned a value of type string/],
   'returns a promise': [() => Promise.resolve(), /codec "odd" returned a value of type Promise/],
 };
 
 for (const [title, [encode, message]] of Object.entries(brokenCodecs)) {
-  test(`a codec that ${title} is refused`, async (t) => {
+  test(`a put fails and stores nothing if the encoder ${title}`, async (t) => {
     const code: ErrorCode = 'RINGLET_VALUE_TYPE';
     const codec = { name: 'odd', encode: encode as () => Uint8Array, decode: () => '' };
     const { put, get } = createBucket({ codec });
@@ -484,7 +484,7 @@ for (const [title, [encode, message]] of Object.entries(brokenCodecs)) {
   });
 }
 
-test('a codec of the application’s own is used both ways', async (t) => {
+test('a custom codec is used for both encoding and decoding', async (t) => {
   const { cluster, settle } = createBucket();
   const dates = cluster.bucket<number>('dates', {
     codec: {
@@ -499,7 +499,7 @@ test('a codec of the application’s own is used both ways', async (t) => {
 
 // --- What requests return ------------------------------------------------------------------------
 
-test('entries and results of puts are whole when they are copied, cloned or sent as JSON', async (t) => {
+test('the results of get and put survive spreading, structuredClone and JSON serialization', async (t) => {
   const { get, put } = createBucket();
   const stored = await put('k', 'v');
   const entry = await get('k');
@@ -517,7 +517,7 @@ test('entries and results of puts are whole when they are copied, cloned or sent
   t.is((await get('k')).siblings.length, copiers.length);
 });
 
-test('copies of an entry with siblings have its value if there is a resolver', async (t) => {
+test('spreading an entry with siblings includes its value only if the bucket has a resolver', async (t) => {
   for (const resolve of [undefined, (siblings: readonly string[]) => siblings.toSorted().join()]) {
     const { get, put } = createBucket(resolve === undefined ? {} : { resolve });
     for (const value of ['x', 'y']) await put('k', value);
@@ -528,7 +528,7 @@ test('copies of an entry with siblings have its value if there is a resolver', a
   }
 });
 
-test("a change that returns a promise is refused, and nothing comes of the promise's error", async (t) => {
+test('an async update callback is rejected without causing an unhandled rejection', async (t) => {
   const { update } = createBucket();
   const change = (async () => {
     throw new Error('no such user');
@@ -540,7 +540,7 @@ test("a change that returns a promise is refused, and nothing comes of the promi
   });
 });
 
-test('a change that returns nothing is refused, and the value stays', async (t) => {
+test('an update callback that returns undefined is rejected, and the value is unchanged', async (t) => {
   const { update, put, get } = createBucket();
   await put('k', 'v');
   await t.throwsAsync(update('k', (() => {}) as unknown as () => string), {
@@ -550,7 +550,7 @@ test('a change that returns nothing is refused, and the value stays', async (t) 
   t.is((await get('k')).value, 'v');
 });
 
-test('a resolver that returns a promise or nothing is refused at the first read', async (t) => {
+test('a resolver that returns a promise or undefined causes an error when the value is read', async (t) => {
   const resolvers = [async () => 'x', () => undefined] as unknown as (() => string)[];
   for (const resolve of resolvers) {
     const { get, put, update } = createBucket({ resolve });
@@ -568,7 +568,7 @@ test('a resolver that returns a promise or nothing is refused at the first read'
   }
 });
 
-test('a listing of items tells when each sibling expires, and how the key was written', async (t) => {
+test('bucket.items reports the expiry of each sibling and the replication settings of the key', async (t) => {
   const { cluster, bucket, put, remove, settle } = createBucket({ replication: { n: 4 } });
   const { wallMs } = cluster;
   await put('a', 'stays');

@@ -6,7 +6,7 @@ import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 
 const keys = Array.from({ length: 40 }, (_, index) => `k${index}`);
 
-test('scans, timeouts, hints, comparisons and moves are counted [slow]', async (t) => {
+test('node metrics count scans, timeouts, hinted handoff, anti-entropy and rebalancing [slow]', async (t) => {
   const fixture = new VirtualFixture({
     seed: 1,
     nodes: 4,

@@ -1,4 +1,6 @@
-/** Keys with damaged copies can be replaced and deleted, based on the sound copies that are left. */
+/**
+ * A key with corrupt replicas can be replaced or deleted, based on the remaining intact replicas.
+ */
 import test from 'ava';
 import type { ClusterEnvironment } from '../../../lib/api/cluster/cluster.ts';
 import { importLines } from '../../../lib/api/cluster/import.ts';
@@ -8,7 +10,7 @@ import { openItems } from '../../../lib/api/map/open-items.ts';
 import { string } from '../../../lib/core/base/codecs.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 
-/** A cluster with one key, whose copies at its first owners are damaged. */
+/** Creates a cluster with one key whose first `damagedCount` replicas are corrupt. */
 async function openDamaged(damagedCount: number) {
   const cluster = SimulatedCluster.open({ seed: 11, nodes: 5, readRepairSample: 0 });
   const bucket = cluster.bucket('b', { codec: string });
@@ -23,7 +25,7 @@ async function openDamaged(damagedCount: number) {
 }
 
 for (const damagedCount of [2, 3]) {
-  test(`a key is deleted that is damaged in ${damagedCount} of 3 copies`, async (t) => {
+  test(`a key can be deleted when ${damagedCount} of its 3 replicas are corrupt`, async (t) => {
     const { cluster, bucket, siblings } = await openDamaged(damagedCount);
     await cluster.settle(bucket.delete('k'));
     t.deepEqual(await siblings(), []);
@@ -31,7 +33,7 @@ for (const damagedCount of [2, 3]) {
     t.deepEqual(await siblings(), []);
   });
 
-  test(`an import replaces a key that is damaged in ${damagedCount} of 3 copies`, async (t) => {
+  test(`an import replaces a bucket key when ${damagedCount} of its 3 replicas are corrupt`, async (t) => {
     const { cluster, environment, siblings } = await openDamaged(damagedCount);
     const lines = [JSON.stringify({ bucket: 'b', key: 'k', text: 'after' })];
     const { writtenCount } = await cluster.settle(importLines(environment, lines, {}));
@@ -41,14 +43,14 @@ for (const damagedCount of [2, 3]) {
 }
 
 for (const damagedCount of [2, 3]) {
-  test(`an import replaces an item of a map with ${damagedCount} of 3 damaged copies`, async (t) => {
+  test(`an import replaces a map item when ${damagedCount} of its 3 replicas are corrupt`, async (t) => {
     const cluster = SimulatedCluster.open({ seed: 11, nodes: 3, readRepairSample: 0 });
     const map = cluster.map<number>('m');
     const environment = Reflect.get(map, 'environment') as Parameters<typeof importLines>[0];
     await cluster.settle(map.set('k', 1));
     await cluster.runUntilQuiet();
     for (const id of cluster.nodeIds.slice(0, damagedCount)) {
-      // The map has a record for itself, too.
+      // The map also stores a metadata record.
       while (cluster.node(id).rotRecord() !== 'k');
     }
     await t.throwsAsync(cluster.settle(map.get('k')), { code: 'RINGLET_RECORD_CORRUPT' });
@@ -59,10 +61,10 @@ for (const damagedCount of [2, 3]) {
   });
 }
 
-test('reading the sound copies takes no more time than the read that failed had', async (t) => {
+test('a delete that falls back to reading the intact replicas keeps its original deadline', async (t) => {
   const { cluster, bucket, owners } = await openDamaged(2);
   const [first, second, sound] = owners.map(({ id }) => id) as [string, string, string];
-  // That both are damaged is known late, and what the third one has never.
+  // The two corrupt replicas respond slowly, and the intact one does not respond in time.
   const slow: [from: string, to: string, latencyMs: number][] = [
     [first, second, 100],
     [second, first, 100],
@@ -75,7 +77,7 @@ test('reading the sound copies takes no more time than the read that failed had'
   t.true(cluster.nowMs - startMs < 400, `${cluster.nowMs - startMs} ms`);
 });
 
-test('while the only sound copy may be on a node that is down, nothing is deleted', async (t) => {
+test('a delete fails while the only intact replica may be on a node that is down', async (t) => {
   const { cluster, bucket, owners, siblings } = await openDamaged(2);
   owners[2]!.crash();
   await cluster.run(10);
@@ -87,7 +89,7 @@ test('while the only sound copy may be on a node that is down, nothing is delete
   t.deepEqual(await siblings(), []);
 });
 
-test('a write with ifContext is refused if damage hides whether the key has changed', async (t) => {
+test('a conditional write with ifContext is rejected when all replicas are corrupt', async (t) => {
   const { cluster, bucket } = await openDamaged(0);
   const { context: ifContext } = await cluster.settle(bucket.get('k'));
   for (const id of cluster.preferenceList(bucket, 'k')) cluster.node(id).rotRecord();
@@ -96,7 +98,7 @@ test('a write with ifContext is refused if damage hides whether the key has chan
   await t.throwsAsync(cluster.settle(bucket.put('k', 'after', { ifContext })), { code });
 });
 
-test('a write with ifVersion is refused if damage hides whether the item has changed', async (t) => {
+test('a conditional write with ifVersion is rejected when all replicas are corrupt', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 11, nodes: 3, readRepairSample: 0 });
   const first = cluster.map<number>('m');
   await cluster.settle(first.set('k', 1));

@@ -18,7 +18,7 @@ const keysOf = (count: number) => Array.from({ length: count }, (_, index) => `k
 
 // --- has -----------------------------------------------------------------------------------------
 
-test('has tells whether a key exists, whatever its value', async (t) => {
+test('has() reports whether a key exists, even with siblings or an undecodable value', async (t) => {
   const { cluster, bucket, settle } = createBucket();
   t.false(await settle(bucket.has('k')));
   await settle(bucket.put('k', 'no JSON'));
@@ -30,7 +30,7 @@ test('has tells whether a key exists, whatever its value', async (t) => {
   t.false(await settle(bucket.has('k')));
 });
 
-test('has counts as a read of its session', async (t) => {
+test('has() records its context in the session, so the next put creates no sibling', async (t) => {
   const { cluster, bucket, settle } = createBucket();
   const session = cluster.session();
   await settle(bucket.put('k', 'before'));
@@ -41,7 +41,7 @@ test('has counts as a read of its session', async (t) => {
 
 // --- getMany -------------------------------------------------------------------------------------
 
-test('many keys are read in their order, with an entry for missing ones', async (t) => {
+test('getMany returns entries in request order, including entries for missing keys', async (t) => {
   const { bucket, settle } = createBucket();
   const keys = keysOf(600);
   await settle(Promise.all(keys.map((key) => bucket.put(key, `value of ${key}`))));
@@ -56,7 +56,7 @@ test('many keys are read in their order, with an entry for missing ones', async 
   t.deepEqual(await settle(bucket.getMany([])), []);
 });
 
-test('at most 256 requests of one call run at once', async (t) => {
+test('getMany keeps at most 256 requests in flight', async (t) => {
   const { cluster, bucket, settle } = createBucket();
   const [client] = cluster.world.clients;
   const request = bucket.getMany(keysOf(1000));
@@ -65,7 +65,7 @@ test('at most 256 requests of one call run at once', async (t) => {
   t.is((await settle(request)).length, 1000);
 });
 
-test('if a key cannot be read the call fails, and names the place of the key', async (t) => {
+test('getMany fails with the index of a key that cannot be read', async (t) => {
   const { cluster, bucket, settle } = createBucket();
   await settle(bucket.put('k1', 'no JSON'));
   const data = cluster.bucket('b', { codec: json() });
@@ -131,7 +131,7 @@ test('a batch with one bad argument sends nothing', async (t) => {
   t.false(await settle(bucket.has('good')));
 });
 
-test('a batch writes values as they were when it was called', async (t) => {
+test('a batch is not affected by changes to the value buffer after the call', async (t) => {
   const { cluster, settle } = createBucket();
   const raw = cluster.bucket('raw', { codec: bytes });
   const value = Uint8Array.of(1);
@@ -144,7 +144,7 @@ test('a batch writes values as they were when it was called', async (t) => {
 
 // --- ifContext -----------------------------------------------------------------------------------
 
-test('a write with ifContext is refused if the key was written since', async (t) => {
+test('a write with ifContext is rejected if the key changed after the read', async (t) => {
   const { bucket, settle } = createBucket();
   await settle(bucket.put('k', '1'));
   const { context } = await settle(bucket.get('k'));
@@ -157,7 +157,7 @@ test('a write with ifContext is refused if the key was written since', async (t)
   t.false(await settle(bucket.has('k')));
 });
 
-test('with ifContext of a missing key a write is refused if the key exists or has existed', async (t) => {
+test('a write with the ifContext of a missing key is rejected once the key has been created, even after a delete', async (t) => {
   const { bucket, settle } = createBucket();
   const { context } = await settle(bucket.get('k'));
   await settle(bucket.put('k', 'first', { ifContext: context }));
@@ -174,7 +174,7 @@ test('two writes with ifContext at the same time may both succeed, and neither i
   t.deepEqual([...(await settle(bucket.get('k'))).siblings].sort(), ['x', 'y']);
 });
 
-test('a write with ifContext in a session reads no less than the session has seen', async (t) => {
+test('a write with ifContext detects a newer write from the same session', async (t) => {
   const { cluster, bucket, settle } = createBucket();
   const session = cluster.session();
   await settle(bucket.put('k', '1', { session }));
@@ -188,7 +188,7 @@ test('a write with ifContext in a session reads no less than the session has see
 
 // --- Updates that are retried --------------------------------------------------------------------
 
-test('an update waits for nodes to return, within its time', async (t) => {
+test('an update retries while nodes are down, until they restart or it times out', async (t) => {
   const { cluster, bucket, settle } = createBucket({}, 3);
   await settle(bucket.put('k', 'v', { w: 3 }));
   for (const id of ['a', 'b']) cluster.node(id).crash();

@@ -1,6 +1,6 @@
 /**
- * Each option of a request does something, in each method that takes it. The tables have a row for
- * every name, so an option that is added without a test does not compile.
+ * Every request option takes effect in every method that accepts it. The tables need a row for each
+ * option, so adding an option without a test is a compile error.
  */
 import test from 'ava';
 import type {
@@ -22,7 +22,7 @@ import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 type Fixture = VirtualFixture;
 type Options = Readonly<Record<string, unknown>>;
 
-/** What clients asked since the last `forget`, without the wrapping of traces and named nodes. */
+/** Returns the client requests since the last `forget`, without trace and routing wrappers. */
 function askedOf(fixture: Fixture) {
   const messages = fixture.sent.map(({ message }) => requestIn(message));
   const gets = messages.filter((message) => message.kind === MessageKind.ClientGet);
@@ -43,7 +43,7 @@ const writes: typeof reads = {
   update: ({ bucket }, options) => bucket.update('k', () => 'w', options),
 };
 
-/** For each option a value, and how it shows in what is asked. */
+/** A value for each option, and the message fields that it should set. */
 const shared: Readonly<
   Record<
     Exclude<keyof typeof requestOptionNames, 'signal' | 'session' | 'coordinator'>,
@@ -63,7 +63,7 @@ const shared: Readonly<
 const open = () => new VirtualFixture({ seed: 1, nodes: 5, replication: { n: 3, r: 2, w: 2 } });
 
 for (const [name, [value, ofGet, ofPut]] of Object.entries(shared)) {
-  test(`${name} counts in all methods`, async (t) => {
+  test(`the ${name} option is honored by every bucket read and write method`, async (t) => {
     const fixture = name === 'local' ? new VirtualFixture({ seed: 1, nodes: 5, zones: 1 }) : open();
     await fixture.putEverywhere('k', 'v');
     const matches = (message: object, expected: object) =>
@@ -93,7 +93,7 @@ for (const [name, [value, ofGet, ofPut]] of Object.entries(shared)) {
   });
 }
 
-test('signal, session and coordinator count in all methods', async (t) => {
+test('the signal, session and coordinator options are honored by every bucket read and write method', async (t) => {
   for (const [method, call] of Object.entries({ ...reads, ...writes })) {
     const fixture = open();
     const { cluster } = fixture;
@@ -112,7 +112,7 @@ test('signal, session and coordinator count in all methods', async (t) => {
   }
 });
 
-/** Options that only some methods have, each with what shows that it does something. */
+/** Method-specific options, each with a check that it takes effect. */
 const others: Readonly<
   Record<
     Exclude<
@@ -172,7 +172,7 @@ const others: Readonly<
   idempotent: async (fixture) => {
     const { bucket, cluster } = fixture;
     const isDone = async (idempotent: boolean) => {
-      // The writes of the first attempt are stored, and nobody can say so.
+      // The first attempt is stored, but its acknowledgments are dropped.
       const rule = { kinds: ['ReplicaPutReply'] } as const;
       const unblock = await cluster.network.rule('lost', rule, { type: 'drop' });
       const options = { retries: 9, timeoutMs: 300, idempotent };
@@ -191,7 +191,7 @@ const others: Readonly<
 };
 
 for (const [name, check] of Object.entries(others)) {
-  test(`${name} does something`, async (t) => {
+  test(`the ${name} option takes effect in bucket requests`, async (t) => {
     const fixture = open();
     await fixture.putEverywhere('k', 'v');
     fixture.forget();

@@ -15,7 +15,7 @@ import {
 
 const replication = { n: 3, r: 2, w: 2, strict: true };
 
-/** A cluster of five with two clients, and a bucket of texts. */
+/** Creates a five-node cluster with two clients and a string bucket. */
 function openBucket(
   options: BucketOptions<string> = {},
   clusterOptions: SimulatedClusterOptions = {},
@@ -44,7 +44,7 @@ async function outcomeOf(request: Promise<unknown>): Promise<string> {
   );
 }
 
-test('a set replaces what anybody wrote, however many siblings there are', async (t) => {
+test('set() replaces all siblings, even when the key is at the sibling limit', async (t) => {
   const { bucket, other, settle, siblings } = openBucket();
   for (let count = 0; count < 100; count++) {
     await settle((count % 2 === 0 ? bucket : other).put('k', `${count}`));
@@ -57,7 +57,7 @@ test('a set replaces what anybody wrote, however many siblings there are', async
   t.deepEqual(await siblings(), ['after']);
 });
 
-test('of several calls that are not awaited, the last one stays', async (t) => {
+test('unawaited writes from one client to one key are applied in call order', async (t) => {
   const { cluster, bucket, settle, siblings } = openBucket();
   const same = cluster.bucket<string>('b', { codec: string });
   const calls = [
@@ -76,7 +76,7 @@ test('of several calls that are not awaited, the last one stays', async (t) => {
   t.deepEqual(await siblings(), ['from a batch, last']);
 });
 
-test('if two clients set a key at once, one value stays and no read sees both [slow]', async (t) => {
+test('concurrent set() calls from two clients never expose siblings to a reader [slow]', async (t) => {
   for (let seed = 0; seed < 20; seed++) {
     const links = { latencyMs: 1, jitterMs: 5 };
     const { cluster, bucket, other, settle, siblings } = openBucket({}, { seed, links });
@@ -96,7 +96,7 @@ test('if two clients set a key at once, one value stays and no read sees both [s
   }
 });
 
-test('a set is part of a session, and may end one that has unread siblings', async (t) => {
+test('set() updates its session and clears a conflict caused by unread siblings', async (t) => {
   const { cluster, bucket, other, settle, siblings } = openBucket();
   const session = cluster.session();
   await settle(other.put('k', 'theirs'));
@@ -108,7 +108,7 @@ test('a set is part of a session, and may end one that has unread siblings', asy
   t.deepEqual(await siblings(), ['put']);
 });
 
-test('with lastWriterWins a set replaces a value even if that has a later time', async (t) => {
+test('with lastWriterWins, set() replaces a value even if its timestamp is in the future', async (t) => {
   const { cluster, bucket, other, settle, siblings } = openBucket({ lastWriterWins: true });
   for (const id of cluster.nodeIds) {
     cluster.node(id).skewClock(20_000);
@@ -119,7 +119,7 @@ test('with lastWriterWins a set replaces a value even if that has a later time',
   }
 });
 
-test('a set can have a ttlMs of its own', async (t) => {
+test('the ttlMs of set() overrides the bucket default', async (t) => {
   const { cluster, bucket, settle, siblings } = openBucket({ ttlMs: 1000 });
   await settle(bucket.set('k', 'long', { ttlMs: 5000 }));
   await settle(cluster.sleep(2000));
@@ -129,7 +129,7 @@ test('a set can have a ttlMs of its own', async (t) => {
   t.deepEqual(await siblings(), []);
 });
 
-test('a set that cannot read fails with a definite error and writes nothing', async (t) => {
+test('set() fails with a definite error and writes nothing if it has no read quorum', async (t) => {
   const { cluster, bucket, settle, siblings, owners } = openBucket({
     replication: { n: 3, r: 3, w: 1, strict: true },
   });
@@ -146,7 +146,7 @@ test('a set that cannot read fails with a definite error and writes nothing', as
   t.deepEqual(await siblings(), ['old']);
 });
 
-test('a set whose copies are not acknowledged fails with an indefinite error', async (t) => {
+test('set() reports an unknown outcome if the replicas do not acknowledge the write', async (t) => {
   const { cluster, bucket, settle } = openBucket({ replication: { n: 3, r: 1, w: 3 } });
   await settle(bucket.set('k', 'old'));
   await cluster.network.partition(cluster.nodeIds.map((id) => [id]));
@@ -155,7 +155,7 @@ test('a set whose copies are not acknowledged fails with an indefinite error', a
   t.false(isRingletError(error) && error.definite);
 });
 
-test('a key that is damaged in too many copies to be read can be set', async (t) => {
+test('set() overwrites a key that has too many corrupt replicas to be read', async (t) => {
   const { bucket, settle, siblings, owners } = openBucket();
   await settle(bucket.set('k', 'old'));
   for (const owner of owners().slice(0, 2)) owner.rotRecord();
@@ -164,7 +164,7 @@ test('a key that is damaged in too many copies to be read can be set', async (t)
   t.deepEqual(await siblings(), ['new']);
 });
 
-test('a set stores the bytes as they were when it was called, even if it has to wait', async (t) => {
+test('a queued set() is not affected by later changes to the value buffer', async (t) => {
   const { cluster, settle } = openBucket();
   const raw = cluster.bucket('raw');
   const value = Uint8Array.of(1);
@@ -176,7 +176,7 @@ test('a set stores the bytes as they were when it was called, even if it has to 
 
 // --- The queue -----------------------------------------------------------------------------------
 
-test('updates that one client makes at once all count', async (t) => {
+test('concurrent updates from one client are serialized, so no increment is lost', async (t) => {
   const { cluster, settle } = openBucket();
   const counts = cluster.bucket<number>('counts', { codec: json() });
   const requests = Array.from({ length: 150 }, () => counts.update('k', (count = 0) => count + 1));
@@ -188,7 +188,7 @@ test('updates that one client makes at once all count', async (t) => {
   t.is((await settle(counts.get('k'))).value, 150);
 });
 
-test('a change or a resolver that throws does not block later requests', async (t) => {
+test('an update callback or resolver that throws does not block later requests', async (t) => {
   const fail = () => {
     throw new RangeError('no');
   };
@@ -206,7 +206,7 @@ test('a change or a resolver that throws does not block later requests', async (
   t.deepEqual(await siblings(), ['set and changed']);
 });
 
-test('a signal ends a waiting request at once, with a definite error', async (t) => {
+test('aborting a queued write rejects it with a definite error and does not apply it', async (t) => {
   const { bucket, settle, siblings } = openBucket();
   const controller = new AbortController();
   const { signal } = controller;
@@ -225,7 +225,7 @@ test('a signal ends a waiting request at once, with a definite error', async (t)
   t.deepEqual(await siblings(), ['third']);
 });
 
-test('requests wait while nodes answer, and otherwise only until their timeout', async (t) => {
+test('queued writes keep waiting while the queue makes progress, and time out when nodes are unresponsive', async (t) => {
   const options = { links: { latencyMs: 10 }, requestTimeoutMs: 200 };
   const { cluster, bucket, settle, owners } = openBucket({}, options);
   const set = () => outcomeOf(bucket.set('k', 'v'));
@@ -239,7 +239,7 @@ test('requests wait while nodes answer, and otherwise only until their timeout',
   t.true(cluster.nowMs - beganMs < 300);
 });
 
-test('a call with a timeoutMs of its own ends in time, even while it waits for earlier calls', async (t) => {
+test('an explicit timeoutMs includes the time spent queued behind earlier writes', async (t) => {
   const { cluster, bucket, settle } = openBucket();
   for (const id of cluster.nodeIds) cluster.node(id).pause();
   const startMs = cluster.nowMs;

@@ -1,4 +1,4 @@
-/** The codec for what JSON does not have. */
+/** Tests the structured codec, which stores types that JSON cannot represent. */
 import test from 'ava';
 import { structured } from '../../../lib/adapters/structured.ts';
 
@@ -17,19 +17,19 @@ const kept: Record<string, unknown> = {
     new Uint8Array(),
     new DataView(Uint8Array.of(1, 2).buffer),
   ],
-  'buffers within others': [
+  'views into larger buffers': [
     Buffer.from('abcdef').subarray(2, 4),
     Uint16Array.of(1, 2, 3).subarray(1),
   ],
-  'numbers that JSON refuses': [Number.NaN, Number.NEGATIVE_INFINITY, -0],
-  'undefined in a list': [undefined],
+  'NaN, -Infinity and -0': [Number.NaN, Number.NEGATIVE_INFINITY, -0],
+  'undefined in an array': [undefined],
   null: null,
 };
 for (const [title, value] of Object.entries(kept)) {
-  test(`structured values: ${title} come back`, (t) => t.deepEqual(roundTrip(value), value));
+  test(`the structured codec round-trips ${title}`, (t) => t.deepEqual(roundTrip(value), value));
 }
 
-test('structured values hold nothing but themselves', (t) => {
+test('the structured codec stores only the viewed bytes of a buffer and preserves circular references', (t) => {
   const found = roundTrip({
     part: Buffer.from('abcdef').subarray(2, 4),
     numbers: new Uint8Array(3),
@@ -41,7 +41,7 @@ test('structured values hold nothing but themselves', (t) => {
   t.is(back[0].circle, back);
 });
 
-test('structured values of the first format can be read', (t) => {
+test('the structured codec decodes values stored in format 1', (t) => {
   // Written by Node.js 24: `new Map([['at', new Date(5)], ['n', 7n], ['b', Buffer.from('hi')]])`.
   const stored = Buffer.from(
     '01ff0f3b2202617444000000000000144022016e5a1007000000000000002201625c000268693a06',
@@ -69,14 +69,14 @@ const refused: Record<string, [value: unknown, message: RegExp]> = {
   undefined: [undefined, /it is undefined/],
   'a function': [{ f: () => 1 }, /could not be cloned/],
   'a promise': [[Promise.resolve()], /could not be cloned/],
-  'a class that hides all': [
+  'an instance with only private fields': [
     new Map([[1, [new Hidden()]]]),
     /an instance of Hidden, whose contents would be lost/,
   ],
-  'an address': [new URL('http://a.example'), /an instance of URL, whose contents would be lost/],
+  'a URL': [new URL('http://a.example'), /an instance of URL, whose contents would be lost/],
 };
 for (const [title, [value, message]] of Object.entries(refused)) {
-  test(`structured values: ${title} is refused`, (t) => {
+  test(`the structured codec rejects ${title}`, (t) => {
     t.throws(() => codec.encode(value), { code: 'RINGLET_VALUE_TYPE', message });
   });
 }
