@@ -13,17 +13,17 @@ function accepts(accepted: Finding, found: Finding): boolean {
   return matchBaseline([entryOf(accepted)], [found]).accepted.has(found);
 }
 
-test('an entry does not accept a finding that has become more severe', (t) => {
+test('ringlet try: a baseline entry does not suppress a finding that has become more severe', (t) => {
   t.false(accepts(findingOf('note'), findingOf('error')));
   t.true(accepts(findingOf('error'), findingOf('warning')));
 });
 
-test('an entry needs the same function, unless the source cannot be read', (t) => {
+test('ringlet try: a baseline entry matches only the same function, unless the source is unreadable', (t) => {
   t.false(accepts(findingOf('error'), findingOf('error', 'count')));
   t.true(accepts(findingOf('error'), findingOf('error', null)));
 });
 
-test('an entry may have a Windows path, but no unknown fault', (t) => {
+test('ringlet try: a baseline accepts Windows paths and rejects unknown fault names', (t) => {
   const parse = (change: object) => {
     const accepted = [{ ...entryOf(findingOf('error')), ...change }];
     return parseBaseline(JSON.stringify({ version: 1, accepted }), 'baseline.json');

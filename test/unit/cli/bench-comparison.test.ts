@@ -49,7 +49,7 @@ function stopping(stop: () => void): Target {
   return { ...target, label: 'B', isInProcess: false, store: { ...target.store, read } };
 }
 
-test('comparison: a failure or an interrupt keeps the rounds that all sides completed', async (t) => {
+test('bench comparison: a failure or an interrupt keeps the rounds that all targets completed', async (t) => {
   const plan = await planOf('workloadc');
   for (const isInterrupt of [false, true]) {
     const controller = new AbortController();
@@ -69,7 +69,7 @@ test('comparison: a failure or an interrupt keeps the rounds that all sides comp
   }
 });
 
-test('comparison: a side that cannot load its records is not measured', async (t) => {
+test('bench comparison: a target that cannot load its records is not measured', async (t) => {
   const sqlite = openSqlite('memory');
   const insert = () => Promise.reject(new StoreError('OOM', 'out of memory'));
   const targets = [{ ...sqlite, store: { ...sqlite.store, insert } }];
@@ -78,7 +78,7 @@ test('comparison: a side that cannot load its records is not measured', async (t
   t.regex(result.failure!, /^SQLite failed to load 5 records \(OOM\)/);
 });
 
-test('comparison: writes that arrive during a commit share the next one', async (t) => {
+test('bench comparison: writes that arrive during a commit are batched into the next commit', async (t) => {
   const batches: (readonly number[])[] = [];
   const later: Promise<unknown>[] = [];
   const batcher: WriteBatcher<number> = new WriteBatcher((writes) => {
@@ -93,7 +93,7 @@ test('comparison: writes that arrive during a commit share the next one', async 
   t.deepEqual(batches.map(String), ['1,2', '3,4']);
 });
 
-test('comparison: a Redis reply is parsed only when it is complete', (t) => {
+test('bench comparison: a Redis reply is parsed only when it is complete', (t) => {
   const bytes = Buffer.from('*4\r\n$-1\r\n:7\r\n+OK\r\n$4\r\na\r\nb\r\n');
   for (let length = 0; length < bytes.length; length++) {
     t.is(parseReply(bytes.subarray(0, length), 0), null);
@@ -103,7 +103,7 @@ test('comparison: a Redis reply is parsed only when it is complete', (t) => {
   t.throws(() => parseReply(Buffer.from('HTTP/1.1 400 Bad Request\r\n'), 0));
 });
 
-test('comparison: targets are validated without revealing their passwords', async (t) => {
+test('bench comparison: targets are validated without revealing their passwords', async (t) => {
   const plan = await planOf('workloade');
   t.like(parseTargets(['rediss://me:se%40cret@[::1]/3'], plan)[0], {
     label: 'Redis [::1]:6379/3',

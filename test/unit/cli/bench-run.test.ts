@@ -13,7 +13,7 @@ import { withCluster } from '../../../lib/terminal/with-cluster.ts';
 import { planOf, runOf, sessionOf, storeOf } from '../../helpers/load/bench-session.ts';
 
 test.serial(
-  "bench: flags override properties, and only the user's counts replace the timed run",
+  'bench: flags override workload properties, and a run is timed unless the user sets an operation count',
   async (t) => {
     const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-plan-'));
     t.teardown(() => fs.rmSync(directory, { recursive: true }));

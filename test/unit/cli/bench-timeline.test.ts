@@ -26,34 +26,38 @@ const steps = fc.array(fc.tuple(fc.constantFrom('start', 'acknowledge', 'fail'),
   size: 'max',
 });
 
-testProp('the write history agrees with a check that keeps every write', [steps], (t, script) => {
-  const history = new WriteHistory(1);
-  const writes: Write[] = [];
-  const inFlight: Write[] = [];
-  for (const [time, [step, choice]] of script.entries()) {
-    if (step === 'start' || inFlight.length === 0) {
-      history.start(time + 1);
-      writes.push({ number: time + 1, start: time, acknowledged: null });
-      inFlight.push(writes.at(-1)!);
-      continue;
+testProp(
+  'the bounded write history detects the same lost writes as a model that keeps every write',
+  [steps],
+  (t, script) => {
+    const history = new WriteHistory(1);
+    const writes: Write[] = [];
+    const inFlight: Write[] = [];
+    for (const [time, [step, choice]] of script.entries()) {
+      if (step === 'start' || inFlight.length === 0) {
+        history.start(time + 1);
+        writes.push({ number: time + 1, start: time, acknowledged: null });
+        inFlight.push(writes.at(-1)!);
+        continue;
+      }
+      const write = inFlight.splice(choice % inFlight.length, 1)[0]!;
+      if (step === 'fail') history.fail(write.number);
+      else {
+        history.acknowledge(write.number, time);
+        write.acknowledged = time;
+      }
     }
-    const write = inFlight.splice(choice % inFlight.length, 1)[0]!;
-    if (step === 'fail') history.fail(write.number);
-    else {
-      history.acknowledge(write.number, time);
-      write.acknowledged = time;
+    for (const { number } of inFlight) history.fail(number);
+    const acknowledged = writes.filter((write) => write.acknowledged !== null);
+    t.is(history.hasLostWrite([]), acknowledged.length > 0);
+    for (const found of writes) {
+      const isLost = acknowledged.some(({ start }) => start > (found.acknowledged ?? Infinity));
+      t.is(history.hasLostWrite([found.number]), isLost);
     }
-  }
-  for (const { number } of inFlight) history.fail(number);
-  const acknowledged = writes.filter((write) => write.acknowledged !== null);
-  t.is(history.hasLostWrite([]), acknowledged.length > 0);
-  for (const found of writes) {
-    const isLost = acknowledged.some(({ start }) => start > (found.acknowledged ?? Infinity));
-    t.is(history.hasLostWrite([found.number]), isLost);
-  }
-});
+  },
+);
 
-test('the write history stays small, and every failed write can still win', (t) => {
+test('the write history stays bounded, and never reports data loss when a failed write was applied', (t) => {
   const history = new WriteHistory(1);
   const failed: number[] = [];
   for (let round = 0; round < 1000; round++) {
@@ -97,7 +101,7 @@ test('the loss check finds missing, stale and foreign values, and accepts siblin
   });
 });
 
-test('the series reports idle seconds, and adds a short overrun to the last second', (t) => {
+test('the benchmark time series reports idle seconds, and adds a short overrun to the last second', (t) => {
   const series = new Series(3, () => {});
   series.record(0.5, 1, false);
   series.record(2.5, 1, true);
@@ -123,7 +127,7 @@ test('a long series merges its points, and keeps its counts and latency spikes',
   );
 });
 
-test('the player records late, failed and skipped events, and does not wait for repair', async (t) => {
+test('the fault timeline records delayed, failed and skipped events, and does not wait for repair', async (t) => {
   const at = ['1 repair', '2 restart a', '3 kill b', '9 heal'];
   const player = new Player((await readTimeline({ at }))!);
   const repair = Promise.withResolvers<void>();
@@ -153,7 +157,7 @@ test('the player records late, failed and skipped events, and does not wait for 
   );
 });
 
-test('the player ends with the run, so that faults are removed while a repair waits', async (t) => {
+test('the fault timeline finishes without waiting for a repair that is still running', async (t) => {
   const player = new Player((await readTimeline({ at: ['0 repair'] }))!);
   const repair = Promise.withResolvers<void>();
   await player.play({

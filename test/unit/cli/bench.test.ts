@@ -7,7 +7,7 @@ import { bucketStore } from '../../../lib/bench/targets/store.ts';
 import { SiblingStore } from '../../helpers/cluster/sibling-store.ts';
 import { runOf, sessionOf } from '../../helpers/load/bench-session.ts';
 
-test('bench: operations become requests, and reads that find nothing are counted', async (t) => {
+test('bench: every YCSB operation type is executed, and reads of missing keys are counted', async (t) => {
   const property = ['read', 'update', 'insert', 'scan', 'readmodifywrite'].map(
     (kind) => `${kind}proportion=0.2`,
   );
@@ -32,7 +32,7 @@ test('bench: operations become requests, and reads that find nothing are counted
   t.is((await runOf(reads, bucketStore(empty))).notFound, 1000);
 });
 
-test('bench: settings to compare, as people write them', (t) => {
+test('bench: the settings to compare are parsed with any common separator, and invalid ones are rejected', (t) => {
   const forms = [
     '3,1,1 13,2,2',
     ' 3/1/1  13/2/2 ',
@@ -56,7 +56,7 @@ test('bench: settings to compare, as people write them', (t) => {
   }
 });
 
-test('bench: settings differ if most rounds agree', (t) => {
+test('bench: a comparison reports a difference only if most rounds agree', (t) => {
   const rounds = (values: readonly number[]) =>
     values.map((opsPerSecond) => ({ ...summary, opsPerSecond, p50: opsPerSecond }));
   const summary = { operations: 9, errors: 0, mean: 1, p99: 1, p999: 1, max: 1 };

@@ -40,14 +40,14 @@ const unusual = [
   line(2 ** 40),
 ];
 
-test('carts come back from their bytes', (t) => {
+test('shopping carts round-trip through their codec', (t) => {
   for (const lines of [[], [line(1)], unusual, [line(2 ** 52)]]) {
     t.deepEqual(linesIn(cartCodec.decode(cartCodec.encode(cartWith(lines)))), lines);
   }
 });
 
-test('the packed carts of earlier releases are read whole', (t) => {
-  // Its first byte is that of a cart as text.
+test('carts in the binary format of earlier releases are still decoded', (t) => {
+  // Its first byte is the same as that of a cart in the text format.
   const bytes = Buffer.from(
     '5b05c3a9e29883b601b501a5b4180080ea30ffe9300106780a22e280a8c5f10981ea30ffcae7ffff1f0e7331303939353131363237373736808080808040ffffffffff3f',
     'hex',
@@ -56,7 +56,7 @@ test('the packed carts of earlier releases are read whole', (t) => {
   t.throws(() => cartCodec.decode(bytes.subarray(0, -1)));
 });
 
-/** The slow twin of {@link mergeCarts}, with objects. */
+/** A simple reference implementation of {@link mergeCarts}. */
 function unionOf(carts: readonly (readonly CartLine[])[]): CartLine[] {
   const byId = new Map(carts.flat().map((one) => [one.id, one]));
   return [...byId.values()].sort((a, b) => a.id - b.id);
@@ -65,7 +65,7 @@ function unionOf(carts: readonly (readonly CartLine[])[]): CartLine[] {
 const someIds = fc.array(fc.integer({ min: 1, max: 300 }), { maxLength: 12 });
 
 testProp(
-  'a union of any carts is that of their lines, in whatever order these are added',
+  'merging carts gives the union of their lines, regardless of insertion order',
   [someIds, fc.array(someIds, { minLength: 1 })],
   (t, common, lists) => {
     const carts = lists.map((ids) => [...new Set([...common, ...ids])].map((id) => line(id)));
@@ -82,7 +82,7 @@ function invoiceLines(cartCount: number, linesPerCart: number) {
   }));
 }
 
-test('replay: stale contexts make siblings, and no line is lost', async (t) => {
+test('cart replay: stale contexts create siblings, and no invoice line is lost', async (t) => {
   const store = new SiblingStore<Cart>({ resolve: mergeCarts });
   const replay = new CartReplay(store, 8, never);
   for (const item of invoiceLines(20, 30)) await replay.add(item);
@@ -98,7 +98,7 @@ test('replay: stale contexts make siblings, and no line is lost', async (t) => {
   t.true(store.siblingCountMax <= 3, 'one stale write per client of a cart');
 });
 
-test('replay: whatever fails is tried again', async (t) => {
+test('cart replay: failed requests are retried without losing or inventing lines', async (t) => {
   const store = new SiblingStore<Cart>({
     resolve: mergeCarts,
     fail: (request) => {
@@ -115,7 +115,7 @@ test('replay: whatever fails is tried again', async (t) => {
   t.deepEqual(replay.failures, []);
 });
 
-test('replay: a second run over the same carts adds no line twice', async (t) => {
+test('cart replay is idempotent: a second run adds no duplicate lines', async (t) => {
   const store = new SiblingStore<Cart>({ resolve: mergeCarts });
   for (const replay of [new CartReplay(store, 1, never), new CartReplay(store, 1, never)]) {
     for (const item of invoiceLines(1, 2)) await replay.add(item);
@@ -124,7 +124,7 @@ test('replay: a second run over the same carts adds no line twice', async (t) =>
   t.is((await store.get('cart:i0')).value, cartWith([line(2), line(3)]));
 });
 
-test('replay: the check finds what is missing, invented and changed', async (t) => {
+test('cart replay: verification reports missing, unexpected and altered lines', async (t) => {
   const store = new SiblingStore<Cart>({ resolve: mergeCarts });
   const replay = new CartReplay(store, 1, never);
   for (const item of invoiceLines(1, 4)) await replay.add(item);
@@ -143,7 +143,7 @@ test('replay: the check finds what is missing, invented and changed', async (t) 
   ]);
 });
 
-test('replay: a line that cannot be added is reported', async (t) => {
+test('cart replay: an invoice line that cannot be written is reported', async (t) => {
   const store = new SiblingStore<Cart>({
     resolve: mergeCarts,
     fail: () => ({ error: new RingletError('RINGLET_CLOSED', 'closed'), isApplied: false }),

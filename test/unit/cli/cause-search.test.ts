@@ -59,7 +59,7 @@ function search({ bugs, isBlind = false, proven = [], isFlaky = () => false }: S
 
 for (const isBlind of [false, true]) {
   testProp(
-    `all causes are found${isBlind ? ', although no request names its test' : ''}`,
+    `ringlet try finds every call site where a fault fails a test${isBlind ? ', although no request names its test' : ''}`,
     [fc.array(fc.uniqueArray(fc.nat(9), { maxLength: 3 }), { minLength: 1, maxLength: 6 })],
     (t, lines) => {
       const bugs = Object.fromEntries(lines.map((own, index) => [`test ${index} end`, own]));
@@ -78,18 +78,18 @@ for (const isBlind of [false, true]) {
   );
 }
 
-test('a bug that all tests share is confirmed in three runs', (t) => {
+test('ringlet try confirms a bug that fails all tests in three runs', (t) => {
   const bugs = Object.fromEntries(Array.from({ length: 20 }, (_, at) => [`test ${at} end`, [9]]));
   t.is(search({ bugs }).runCount, 3);
 });
 
-test('a bug that the requests prove is not confirmed by further runs', (t) => {
+test('ringlet try skips confirmation runs for a bug that the request log already proves', (t) => {
   const { runCount, unexplained } = search({ bugs: { a: [0] }, proven: [0] });
   // The second run tries the faults that the failure has hidden.
   t.deepEqual([runCount, unexplained], [2, []]);
 });
 
-test('no cause is confirmed for a test that fails once, or in every run with faults enabled', (t) => {
+test('ringlet try blames no call site for a test that fails only once or in every run', (t) => {
   for (const isFlaky of [(count: number) => count === 1, () => true]) {
     const { causes, unexplained } = search({ bugs: { a: [] }, isFlaky });
     t.deepEqual([causes, unexplained], [[], ['a']]);

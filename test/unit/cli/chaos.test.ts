@@ -4,7 +4,7 @@ import { drawChaosPlan } from '../../../lib/demo/chaos/chaos-plan.ts';
 import { FaultInjector, minoritySplit } from '../../../lib/demo/chaos/fault-injector.ts';
 import { faultTarget } from '../../helpers/command/fault-target.ts';
 
-test('faults: each is ended once, at the latest at the end', async (t) => {
+test('fault injector: each fault is reverted exactly once, at shutdown at the latest', async (t) => {
   const log: string[] = [];
   const faults = new FaultInjector(faultTarget(log), () => {});
   await faults.partition(60_000);
@@ -17,7 +17,7 @@ test('faults: each is ended once, at the latest at the end', async (t) => {
   t.deepEqual(log, ['cut ab|cde', 'heal', 'kill c', 'restart c']);
 });
 
-test('faults: a fault ends by time too', async (t) => {
+test('fault injector: a network partition heals when its duration expires', async (t) => {
   const log: string[] = [];
   const healed = new Promise<void>((resolve) => {
     const faults = new FaultInjector(faultTarget(log), (event) => {
@@ -29,7 +29,7 @@ test('faults: a fault ends by time too', async (t) => {
   t.deepEqual(log, ['cut ab|cde', 'heal']);
 });
 
-test('faults: a node of choice, whose files are hurt while it is down', async (t) => {
+test('fault injector: a chosen node is killed, has its files wiped, and is then restarted', async (t) => {
   const log: string[] = [];
   const told: string[] = [];
   const faults = new FaultInjector(faultTarget(log), (event) => told.push(event));
@@ -51,7 +51,7 @@ test('faults: a node of choice, whose files are hurt while it is down', async (t
   ]);
 });
 
-test('chaos: a plan is a function of its seed, in order, and keeps to its rules', (t) => {
+test('chaos: a plan is deterministic per seed, has one node down at a time, and reverts all its faults', (t) => {
   const nodeIds = ['a', 'b', 'c'];
   for (let seed = 0; seed < 200; seed++) {
     const steps = drawChaosPlan(seed, nodeIds);
@@ -87,7 +87,7 @@ test('chaos: a plan is a function of its seed, in order, and keeps to its rules'
   }
 });
 
-test('faults: a single node has no links to cut', async (t) => {
+test('fault injector: a single-node cluster is never partitioned', async (t) => {
   t.is(minoritySplit(['a']), null);
   t.deepEqual(minoritySplit(['a', 'b']), { type: 'groups', groups: [['a'], ['b']] });
   const log: string[] = [];

@@ -1,4 +1,4 @@
-/** The CSV parser: valid records, and broken lines that cost only themselves. */
+/** Tests that the CSV parser reads valid records and recovers after malformed lines. */
 import test from 'ava';
 import fc from 'fast-check';
 import { type CsvItem, CsvParser, formatCsv } from '../../../lib/text/csv.ts';
@@ -23,20 +23,24 @@ const misquoted = 'a field contains an unescaped quote';
 const cases: [title: string, text: string, expected: string[]][] = [
   ['nothing', '', []],
   ['plain lines', 'a,b\nc,d\n', ['1: a|b', '2: c|d']],
-  ['no line end at the end', 'a,b\nc,d', ['1: a|b', '2: c|d']],
+  ['a missing final newline', 'a,b\nc,d', ['1: a|b', '2: c|d']],
   ['empty fields', 'a,\n"","b"\n', ['1: a|', '2: |b']],
-  ['lines of separators alone', 'a,b\n,\n"",""\n , \nc,d', ['1: a|b', '5: c|d']],
-  ['separators behind the last column', 'a,b,,\nc,d,\n', ['1: a|b', '2: c|d']],
-  ['blanks around quotes', 'a, "b,c" \n "d" ,e', ['1: a|b,c', '2: d|e']],
+  ['lines that contain only separators', 'a,b\n,\n"",""\n , \nc,d', ['1: a|b', '5: c|d']],
+  ['trailing separators', 'a,b,,\nc,d,\n', ['1: a|b', '2: c|d']],
+  ['spaces around quotes', 'a, "b,c" \n "d" ,e', ['1: a|b,c', '2: d|e']],
   ['a comma in quotes', '"a,b",c\n', ['1: a,b|c']],
   ['doubled quotes', '"a ""b""",c\n""""" ",d\n', ['1: a "b"|c', '2: "" |d']],
-  ['a line end in quotes', '"a\nb",c\nd,e\n', ['1: a\nb|c', '3: d|e']],
+  ['a newline in quotes', '"a\nb",c\nd,e\n', ['1: a\nb|c', '3: d|e']],
   ['blank lines', '\na,b\n \n\nc,d\n', ['2: a|b', '5: c|d']],
   ['too few columns', 'a\nb,c\n', ['1! 1 columns, expected 2', '2: b|c']],
   ['too many columns', 'a,b,c\nd,e\n', ['1! 3 columns, expected 2', '2: d|e']],
   ['a quote within a field', 'a"b,c\nd,e\n', [`1! ${misquoted}`, '2: d|e']],
   ['text after a closing quote', '"a"b,c\nd,e\n', [`1! ${misquoted}`, '2: d|e']],
-  ['a stray quote costs its own line', 'a,"b\nc,d\ne,f\n', [`1! ${open}`, '2: c|d', '3: e|f']],
+  [
+    'an unclosed quote by rejecting only its line',
+    'a,"b\nc,d\ne,f\n',
+    [`1! ${open}`, '2: c|d', '3: e|f'],
+  ],
   [
     'a stray quote before a quoted field',
     'a,"b\nc,"d"\ne,f\n',
@@ -45,7 +49,7 @@ const cases: [title: string, text: string, expected: string[]][] = [
 ];
 
 for (const [title, text, expected] of cases) {
-  test(`csv: ${title}`, (t) => {
+  test(`the CSV parser handles ${title}`, (t) => {
     t.deepEqual(brief(parse(text, 2)), expected);
     const other = text.replaceAll(',', ';');
     const otherExpected = expected.map((line) => line.replaceAll(',', ';'));
@@ -56,7 +60,7 @@ for (const [title, text, expected] of cases) {
   });
 }
 
-test('csv: what is written is read again', (t) => {
+test('csv: formatted records round-trip through the parser', (t) => {
   const records = [
     ['plain', 'a,b'],
     ['say "a"', ''],
@@ -70,7 +74,7 @@ test('csv: what is written is read again', (t) => {
   );
 });
 
-test('csv: a stray quote in the middle of a long file costs one line', (t) => {
+test('csv: a stray quote in a long file invalidates only its own line', (t) => {
   const lines = Array.from({ length: 1000 }, (_, index) => `${index},x`);
   lines[500] = '500,"x';
   const items = parse(lines.join('\n'), 2);
@@ -78,13 +82,13 @@ test('csv: a stray quote in the middle of a long file costs one line', (t) => {
   t.deepEqual(brief(items.filter((item) => 'problem' in item)), [`501! ${open}`]);
 });
 
-test('csv: stray quotes in all lines cost no more than their lines', (t) => {
+test('csv: 50,000 lines with stray quotes give one error each', (t) => {
   const items = parse('a,"b\n'.repeat(50_000), 2);
   t.is(items.length, 50_000);
   t.true(items.every((item) => 'problem' in item));
 });
 
-test('csv: what was quoted comes back, whatever separates it', (t) => {
+test('csv: quoted fields round-trip with any separator', (t) => {
   const field = fc.string({ unit: fc.constantFrom('a', 'b', ',', ';', '"', '\n', ' ', 'é') });
   const quoted = (text: string) => `"${text.replaceAll('"', '""')}"`;
   fc.assert(

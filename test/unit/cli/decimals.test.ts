@@ -1,4 +1,4 @@
-/** Numbers as people write them: each is read without a guess, or refused with the reason. */
+/** Locale-formatted numbers are either parsed unambiguously or rejected with a reason. */
 import test from 'ava';
 import fc from 'fast-check';
 import {
@@ -50,12 +50,12 @@ const thousandths: [text: string, mark: DecimalMark | null, expected: number | N
 ];
 
 for (const [text, mark, expected] of thousandths) {
-  test(`decimal: ${JSON.stringify(text.slice(0, 30))} where ${mark} stands before fractions`, (t) => {
+  test(`parsing ${JSON.stringify(text.slice(0, 30))} as thousandths with decimal separator ${JSON.stringify(mark)} gives: ${expected}`, (t) => {
     t.is(readDecimal(text, 3, mark), expected);
   });
 }
 
-test('decimal: a whole number may have a fraction of nothing', (t) => {
+test('decimal: an integer may have a zero fraction, such as 6.0', (t) => {
   t.is(readDecimal('6.0', 0, null), 6);
   t.is(readDecimal('-6,00', 0, null), -6);
   t.is(readDecimal('1.000', 0, '.'), 1);
@@ -63,7 +63,7 @@ test('decimal: a whole number may have a fraction of nothing', (t) => {
   t.is(readDecimal('6.5', 0, null), 'too precise');
 });
 
-test('decimal: what a number shows of its file', (t) => {
+test('decimal: the decimal separator is inferred only from unambiguous numbers', (t) => {
   const marks = ['6', '2.55', '2,55', '1.234', '1,234', '1,234.5', '1.234.567', 'x'].map((text) =>
     decimalMarkOf(text, null),
   );
@@ -74,7 +74,7 @@ test('decimal: what a number shows of its file', (t) => {
   );
 });
 
-test('decimal: whatever a spreadsheet makes of a number, it is the same', (t) => {
+test('decimal: a price parses to the same value with any decimal and thousands separators', (t) => {
   const forms = fc.constantFrom<[DecimalMark, string]>(
     ['.', ''],
     [',', ''],
@@ -94,7 +94,7 @@ test('decimal: whatever a spreadsheet makes of a number, it is the same', (t) =>
   t.pass();
 });
 
-test('decimal: no text makes it fail or gives what is no whole number', (t) => {
+test('decimal: random input gives a safe integer or a rejection reason, and never throws', (t) => {
   const text = fc.string({ unit: fc.constantFrom(...'0123456789.,-+eE \u00a0'), maxLength: 20 });
   fc.assert(
     fc.property(text, fc.constantFrom(null, '.', ','), (text, mark) => {

@@ -26,7 +26,7 @@ const cases: readonly (readonly [severity: string | undefined, ...lines: string[
   ['warning', 'const { data } = await entity.scan.go();', 'return data;'],
 ];
 
-test('the source can excuse an ignored page only while the tests pass', (t) => {
+test('ringlet try rates an unpaginated Scan by how its result is used, and as an error if a test fails', (t) => {
   const root = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-try-test-'));
   t.teardown(() => fs.rmSync(root, { recursive: true }));
   for (const [severity, ...lines] of cases) {

@@ -23,7 +23,7 @@ test('the generated parts of the docs are current', async (t) => {
   }
 });
 
-test('the defaults that docstrings name are those of the code', (t) => {
+test('the default limits in docstrings match the code', (t) => {
   const named = configMembers('Limits').map(({ name, byDefault }) => [
     name,
     Number.parseInt(byDefault, 10),
@@ -31,7 +31,7 @@ test('the defaults that docstrings name are those of the code', (t) => {
   t.deepEqual(Object.fromEntries(named), { ...defaultLimits });
 });
 
-test('files that the documents name are there', (t) => {
+test('every file that the docs mention exists', (t) => {
   t.deepEqual(
     pathsIn('see `lib/no-such-file.ts`.').filter((name) => !isThere(name)),
     ['lib/no-such-file.ts'],
@@ -45,7 +45,7 @@ test('files that the documents name are there', (t) => {
   }
 });
 
-test('links between the documents lead to a file, and to a heading of it', (t) => {
+test('every link between documents points to an existing file and heading', (t) => {
   t.deepEqual(anchorsOf('# What is not\n\n## `put`, again\n'), ['what-is-not', 'put-again']);
   for (const name of documents) {
     for (const [, link = ''] of readText(name).matchAll(/\]\(((?!https?:)[^)]+)\)/g)) {
@@ -121,7 +121,7 @@ test('commands and flags that the prose mentions exist', (t) => {
   }
 });
 
-test('scripts that the documents name are there', (t) => {
+test('every npm script that the docs mention exists', (t) => {
   const { scripts } = JSON.parse(readText('package.json')) as { scripts: Record<string, string> };
   for (const name of documents) {
     for (const [, script = ''] of readText(name).matchAll(/npm run (?:-s )?([\w:-]+)/g)) {
@@ -130,7 +130,7 @@ test('scripts that the documents name are there', (t) => {
   }
 });
 
-test('every error says what to do, and has a section that says what happened', (t) => {
+test('every error code has a section in docs/errors.md with its description and advice', (t) => {
   const [, ...sections] = readText('docs/errors.md').split('\n### ');
   const names = sections.map((section) => section.slice(0, section.indexOf('\n')));
   t.deepEqual(names, Object.keys(errorCodes));
@@ -147,7 +147,7 @@ test('every error says what to do, and has a section that says what happened', (
   }
 });
 
-test('every dependency has its reason', (t) => {
+test('CONTRIBUTING.md explains every dependency', (t) => {
   const { dependencies, devDependencies } = JSON.parse(readText('package.json')) as Record<
     'dependencies' | 'devDependencies',
     Record<string, string>

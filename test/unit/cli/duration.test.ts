@@ -5,7 +5,7 @@ import { readTimeline } from '../../../lib/bench/timeline/events.ts';
 import { parseSettings } from '../../../lib/repl/settings.ts';
 import { durationMs, durationSeconds, parseDurationMs } from '../../../lib/terminal/duration.ts';
 
-test('every form of a duration has the same meaning everywhere', async (t) => {
+test('command-line options, SLOs, timelines and the REPL parse durations identically', async (t) => {
   for (const text of [
     '90s',
     '90 s',
@@ -24,7 +24,7 @@ test('every form of a duration has the same meaning everywhere', async (t) => {
   }
 });
 
-test('a plain number has the unit of its option', (t) => {
+test('a duration without a unit uses the default unit of its option', (t) => {
   t.is(durationSeconds('0s', '1d')('1.1'), 1.1);
   t.is(durationMs('0s', '1d', 'ms')('1e3'), 1000);
   t.is(durationMs('0s', '1d')('0'), 0);

@@ -1,4 +1,7 @@
-/** Invoices as people save them: each form gives the same carts, or a message with the line, the value and what to do. */
+/**
+ * Every supported invoice file format gives the same carts. Invalid input is reported with its
+ * line, its value and advice.
+ */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -39,8 +42,8 @@ const plain = [HEADER, ...LINES].join('\n');
 const semicolons = plain.replaceAll(',', ';').replace('"LAMP; RED"', 'LAMP');
 
 const same: Readonly<Record<string, string | Uint8Array>> = {
-  'the first release': plain,
-  'the second release': plain
+  'the column names of the first data set release': plain,
+  'the column names of the second data set release': plain
     .replace('InvoiceNo', 'Invoice')
     .replace('UnitPrice', 'Price')
     .replace('CustomerID', 'Customer ID'),
@@ -49,17 +52,17 @@ const same: Readonly<Record<string, string | Uint8Array>> = {
     'utf16le',
   ),
   'semicolons and decimal commas': semicolons.replace('2.55', '2,55').replace('3.39', '3,39'),
-  'whole numbers with a point': plain.replace(',6,', ',6.0,').replace(',-8,', ',-8.0,'),
-  'names in capitals, with blanks': plain.replace(
+  'integers with a decimal point': plain.replace(',6,', ',6.0,').replace(',-8,', ',-8.0,'),
+  'uppercase column names with spaces': plain.replace(
     HEADER,
     HEADER.toUpperCase().replaceAll(',', ' , '),
   ),
-  'one more column': plain
+  'an extra column': plain
     .replaceAll('Country', 'Country,Total')
     .replaceAll('France', 'France,1.0'),
-  'a separator behind each line': plain.replace(/$/gm, ','),
-  'a code page in a column that is not used': Buffer.from(plain.replace('RED', 'ROSÉ'), 'latin1'),
-  'quotes around everything': [HEADER, ...LINES]
+  'trailing separators': plain.replace(/$/gm, ','),
+  'Latin-1 text in an unused column': Buffer.from(plain.replace('RED', 'ROSÉ'), 'latin1'),
+  'quotes around every field': [HEADER, ...LINES]
     .map((line) => line.replace('"LAMP, RED"', 'LAMP').replace(/[^,]+/g, '"$&"'))
     .join('\n'),
   'only the columns that are used, in another order':
@@ -69,12 +72,12 @@ const same: Readonly<Record<string, string | Uint8Array>> = {
 const expected = ['2 1001 A1 6 2550', '3 C1002 A2 -8 3390'];
 
 for (const [title, content] of Object.entries(same)) {
-  test(`invoices: ${title}`, async (t) => {
+  test(`the invoice reader accepts ${title}`, async (t) => {
     t.deepEqual(await readAll(content), expected);
   });
 }
 
-test('invoices: titles, blank lines and groups above the header, a sum below', async (t) => {
+test('invoices: lines above the header are skipped, and a totals row is reported as invalid', async (t) => {
   const text = `sep=,\nReport "December"\n\n,,\nDetails,,Values\n${plain}\nTotal,,,-2,,5.94,,\n,,,,,,,\n`;
   t.deepEqual(await readAll(text), [
     '7 1001 A1 6 2550',
@@ -83,12 +86,12 @@ test('invoices: titles, blank lines and groups above the header, a sum below', a
   ]);
 });
 
-test('invoices: one invoice, in whichever way its accent is stored', async (t) => {
+test('invoices: invoice numbers are Unicode-normalized', async (t) => {
   const text = `${HEADER}\n\u00c41,a,,1,,1,,\nA\u03081,b,,1,,1,,`;
   t.deepEqual(await readAll(text), ['2 \u00c41 a 1 1000', '3 \u00c41 b 1 1000']);
 });
 
-test('invoices: what a value means is decided by the others, or not at all', async (t) => {
+test('invoices: an ambiguous number uses the decimal separator of the other values, or is rejected', async (t) => {
   const withPrices = (...prices: string[]) =>
     ['InvoiceNo;StockCode;Quantity;UnitPrice', ...prices.map((price) => `1;a;1.000;${price}`)].join(
       '\n',
@@ -102,7 +105,7 @@ test('invoices: what a value means is decided by the others, or not at all', asy
   t.deepEqual(await readAll(`${HEADER}\n1,a,,1,,1.234,,`), ['2 1 a 1 1234']);
 });
 
-test('invoices: broken values are named with their line', async (t) => {
+test('invoices: invalid values are reported with their line numbers', async (t) => {
   const lines = [
     '1,a,,1,,1,,',
     '1,a,,x,,1,,',
@@ -129,38 +132,38 @@ test('invoices: broken values are named with their line', async (t) => {
 
 const refused: [title: string, content: string | Uint8Array, message: RegExp][] = [
   ['nothing', '', /the file is empty\. Pass a CSV file/],
-  ['a header alone', HEADER, /has a header but no invoice lines\.$/],
-  ['other columns', 'a,b\n1,2', /line 1 \("a,b"\), has no column InvoiceNo or Invoice, /],
+  ['only a header', HEADER, /has a header but no invoice lines\.$/],
+  ['unrelated columns', 'a,b\n1,2', /line 1 \("a,b"\), has no column InvoiceNo or Invoice, /],
   [
-    'a column too few',
+    'a missing column',
     plain.replace('Quantity', 'Amount'),
     /line 1 \(".+"\), has no column Quantity\. /,
   ],
   [
-    'a column that is there twice',
+    'a duplicate column',
     'InvoiceNo,StockCode,Quantity,Quantity,Price',
     /contains the column "quantity" twice\. /,
   ],
   ['lines of nothing but commas', `${','.repeat(2 ** 19)}x\n`.repeat(100), /has no column/],
   ['no header', LINES.join('\n'), /has no column/],
   [
-    'code pages in the names of invoices',
+    'Latin-1 invoice numbers',
     Buffer.from(`${HEADER}\nÄ1,S1,X,1,,1,,\nÖ1,S1,X,1,,1,,`, 'latin1'),
     /no valid invoice lines\. The first problem is on line 2: InvoiceNo "\ufffd1" is not valid UTF-8 \(save the file as UTF-8\)\.$/,
   ],
 ];
 
 for (const [title, content, message] of refused) {
-  test(`invoices: refused for ${title}`, async (t) => {
+  test(`the invoice reader rejects a file with ${title}`, async (t) => {
     await t.throwsAsync(readAll(content), { name: 'InputError', message });
   });
 }
 
-test('invoices: no more lines are looked at than are wanted', async (t) => {
+test('invoices: the initial scan stops at the line limit', async (t) => {
   t.deepEqual(await readAll(plain, 1), { lineCount: 1 });
 });
 
-test('names of columns may have line breaks, also below a title', async (t) => {
+test('invoices: column names may contain line breaks, even below a title line', async (t) => {
   const broken = plain.replace('InvoiceNo', '"Invoice\nNo"').replace('UnitPrice', '"Unit\nPrice"');
   t.deepEqual(await readAll(`Sales\n${broken}`), ['5 1001 A1 6 2550', '6 C1002 A2 -8 3390']);
 });

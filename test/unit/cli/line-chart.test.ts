@@ -94,7 +94,7 @@ test('a chart file is self-contained XML with all its labels', (t) => {
   t.notRegex(svg, /NaN|Infinity|undefined/);
 });
 
-test('a chart has marks where they are wanted, and hollow ones for references', (t) => {
+test('a chart draws point markers only where enabled, and hollow markers for reference values', (t) => {
   const marksOf = (svg: string) => svg.match(/<path /g)?.length;
   const hollowOf = (svg: string) => svg.match(/<path [^>]*fill: none/g)?.length;
   const svg = drawChart(chart);
@@ -110,8 +110,13 @@ const tickCases: [
   labels: string[],
 ][] = [
   ['shares', 'linear', [0.52, 0.99], ['0.5', '0.6', '0.7', '0.8', '0.9', '1.0']],
-  ['ends on ticks', 'linear', [0.6, 0.7], ['0.60', '0.62', '0.64', '0.66', '0.68', '0.70']],
-  ['below zero', 'linear', [-7, 12], ['-10', '-5', '0', '5', '10', '15']],
+  [
+    'a range that ends on ticks',
+    'linear',
+    [0.6, 0.7],
+    ['0.60', '0.62', '0.64', '0.66', '0.68', '0.70'],
+  ],
+  ['negative values', 'linear', [-7, 12], ['-10', '-5', '0', '5', '10', '15']],
   [
     'thousands',
     'linear',
@@ -130,7 +135,7 @@ const tickCases: [
 ];
 
 for (const [title, scale, values, labels] of tickCases) {
-  test(`ticks: ${title}`, (t) => {
+  test(`a chart axis has round ticks that cover the data: ${title}`, (t) => {
     const points = values.map((value): Point => [value, 1]);
     const svg = drawChart({
       title: 'ticks',
@@ -162,7 +167,7 @@ test('a line has gaps at missing values and at 0 on a logarithmic axis', (t) => 
   t.notRegex(text + drawLineChart(empty).text, /NaN|Infinity/);
 });
 
-test('labels remain text, and close marker labels get separate rows', (t) => {
+test('chart labels are escaped, and nearby marker labels get separate rows', (t) => {
   const label = '<b>kill';
   const markers = [10, 10.1, 50].map((x) => ({ x, label }));
   const series = [{ name: label, points: [] }];

@@ -1,4 +1,4 @@
-/** The prompt of `ringlet start`: changes of the ring. */
+/** Tests the REPL commands of `ringlet start` that change the ring. */
 import test from 'ava';
 import type { JoinOptions, RingPlan } from '../../../lib/api/cluster/ring/ring-plan.ts';
 import type { RingTransition } from '../../../lib/api/cluster/ring/ring-transition.ts';
@@ -8,7 +8,7 @@ import { createTarget, openRepl, plansOn } from '../../helpers/command/repl-targ
 
 const NOTHING_CHANGED = 'No ring change is in progress, and this session has not started one.';
 
-test('prompt: the ring, and changes of it that are refused', async (t) => {
+test('REPL: `ring` prints the members, and invalid membership changes are rejected', async (t) => {
   const run = openRepl();
   t.deepEqual(await run('ring'), [
     'ring epoch 2, 64 partitions',
@@ -24,7 +24,7 @@ test('prompt: the ring, and changes of it that are refused', async (t) => {
   await t.throwsAsync(run('weight a much'), { message: /weight: got "much"/ });
 });
 
-test('prompt: a change tells what moves, and how evenly all is spread then', async (t) => {
+test('REPL: `join` prints the data to rebalance and the resulting balance', async (t) => {
   const text = (await openRepl({ plan: plansOn([]) })('join f')).join('\n');
   t.regex(text, /^f +0 +\d+$/m);
   t.regex(text, /^partition replicas +before +after$/m);
@@ -33,7 +33,7 @@ test('prompt: a change tells what moves, and how evenly all is spread then', asy
   t.regex(text, /^rack spread 100% -> 100%$/m);
 });
 
-test('prompt: the ring is followed until the person goes on', async (t) => {
+test('REPL: `ring watch` refreshes until the user stops it', async (t) => {
   const shown: (readonly string[])[] = [];
   const screen: Screen = {
     show: async (lines) => shown.push(lines) < 3,
@@ -48,7 +48,7 @@ test('prompt: the ring is followed until the person goes on', async (t) => {
   await t.throwsAsync(run('ring wacth'), { message: 'Invalid arguments. Usage: ring [watch]' });
 });
 
-test('prompt: a plan collects changes, and starts them together or not at all', async (t) => {
+test('REPL: `plan` stages ring changes until `commit` or `discard`', async (t) => {
   const log: string[] = [];
   const run = openRepl({ plan: plansOn(log) });
   for (const command of ['preview', 'commit', 'discard']) {
@@ -76,7 +76,7 @@ test('prompt: a plan collects changes, and starts them together or not at all', 
   t.deepEqual(log, ['commit', 'commit']);
 });
 
-test('prompt: a plan that is refused can be mended', async (t) => {
+test('REPL: a ring plan can be corrected after `commit` rejects it', async (t) => {
   const run = openRepl();
   await run('plan');
   await run('leave b');
@@ -86,7 +86,7 @@ test('prompt: a plan that is refused can be mended', async (t) => {
   t.notRegex((await run('preview')).join(), /too few/);
 });
 
-test('prompt: the name of a rack is text, and `none` is no rack', async (t) => {
+test('REPL: rack names are parsed as strings, and `none` means no rack', async (t) => {
   const racks: unknown[] = [];
   const create = () => {
     const plan = plansOn([])();
@@ -110,7 +110,7 @@ test('prompt: the name of a rack is text, and `none` is no rack', async (t) => {
   t.deepEqual(racks, ['1', '1', 'true', 'true', null, null]);
 });
 
-test('prompt: copies are listed, and held up or cancelled one by one', async (t) => {
+test('REPL: partition transfers can be listed, and paused, resumed or canceled individually', async (t) => {
   const log: string[] = [];
   const note = (what: string) => async () => {
     log.push(what);
@@ -166,7 +166,7 @@ test('prompt: copies are listed, and held up or cancelled one by one', async (t)
   });
 });
 
-test('prompt: a person sees what a change waits for, and may go on; a script waits', async (t) => {
+test('REPL: `wait` shows rebalancing progress and can be interrupted in a terminal, but blocks in a script', async (t) => {
   const { promise, resolve } = Promise.withResolvers<void>();
   const change = {
     done: promise,
@@ -184,7 +184,7 @@ test('prompt: a person sees what a change waits for, and may go on; a script wai
   t.deepEqual(await answer, ['done']);
 });
 
-test('prompt: a script does not wait for what only its next line can do', async (t) => {
+test('REPL: in a script, `wait` fails instead of hanging on a down node or a paused ring change', async (t) => {
   const waitFor = (progress: object) => {
     const change = {
       done: new Promise(() => {}),
@@ -200,7 +200,7 @@ test('prompt: a script does not wait for what only its next line can do', async 
   await t.throwsAsync(waitFor({ isPaused: true }), { message: /paused\. Run `resume`/ });
 });
 
-test('prompt: the last change is held up and taken back as a whole', async (t) => {
+test('REPL: `pause`, `resume` and `cancel` without arguments apply to the latest ring change', async (t) => {
   const log: string[] = [];
   const run = openRepl({ plan: plansOn(log) });
   for (const command of ['pause', 'resume', 'cancel']) {

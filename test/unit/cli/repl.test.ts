@@ -1,4 +1,4 @@
-/** The prompt of `ringlet start`: entries, faults, counters, help. */
+/** Tests the REPL of `ringlet start`: data commands, faults, statistics and help. */
 import test from 'ava';
 import type { ClusterEnvironment } from '../../../lib/api/cluster/cluster.ts';
 import { Trace } from '../../../lib/api/cluster/trace.ts';
@@ -13,7 +13,7 @@ import { createRepl } from '../../../lib/repl/repl.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 import { createTarget, openEntries, openRepl } from '../../helpers/command/repl-target.ts';
 
-test('prompt: a command and what it made the nodes do', async (t) => {
+test('REPL: `trace` prints the requests that a command sends', async (t) => {
   const run = openRepl();
   t.deepEqual(await run('trace get k'), [
     'client > a  get b/k      0.00 ms     +2.00  found, 2 of 2',
@@ -22,7 +22,7 @@ test('prompt: a command and what it made the nodes do', async (t) => {
   await t.throwsAsync(run('trace quit'), { message: '`quit` must be on a line of its own.' });
 });
 
-test('prompt: put, get and siblings', async (t) => {
+test('REPL: `put`, `get` and `delete` write, read and remove a key', async (t) => {
   const run = openRepl();
   t.deepEqual(await run('get k'), ['(nothing)']);
   t.deepEqual(await run('put k one  and two'), ['stored']);
@@ -33,7 +33,7 @@ test('prompt: put, get and siblings', async (t) => {
   t.deepEqual(await run('get k'), ['(nothing)']);
 });
 
-test('prompt: a key with spaces stands in quotes, in a bucket as in a map', async (t) => {
+test('REPL: keys with spaces can be quoted, in both buckets and maps', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 3, nodes: 1 });
   const bucket = cluster.bucket('b', { codec: string });
   const map = cluster.map('m', { codec: bytes });
@@ -60,7 +60,7 @@ test('prompt: a key with spaces stands in quotes, in a bucket as in a map', asyn
   t.is((await cluster.settle(bucket.get('"one"'))).value, '"two words"');
 });
 
-test('prompt: counters are a table', async (t) => {
+test('REPL: `stats` prints the node counters as a table', async (t) => {
   const run = openRepl();
   const rows = (await run('stats')).map((line) => line.split(/\s+/));
   t.deepEqual(rows, [
@@ -73,7 +73,7 @@ test('prompt: counters are a table', async (t) => {
   t.deepEqual(await run('stats b'), ['b is down']);
 });
 
-test('prompt: words are completed', (t) => {
+test('REPL: tab completion suggests commands and their arguments', (t) => {
   const { complete } = createRepl(createTarget());
   t.deepEqual(complete('re'), [
     ['restart ', 'replace ', 'remove ', 'resume ', 'replicas ', 'repair '],
@@ -89,7 +89,7 @@ test('prompt: words are completed', (t) => {
   t.deepEqual(complete('fly '), [[], '']);
 });
 
-test('prompt: copies are compared and repaired', async (t) => {
+test('REPL: `verify` and `repair` report diverged and corrupt keys', async (t) => {
   const run = openRepl();
   const verified = await run('verify');
   t.regex(verified.join(' '), /keyCount includes .* internal records of maps/);
@@ -111,13 +111,13 @@ test('prompt: copies are compared and repaired', async (t) => {
   ]);
 });
 
-test('prompt: the cluster is copied into a folder, whose name may have spaces', async (t) => {
+test('REPL: `backup` accepts a directory name with spaces', async (t) => {
   const run = openRepl();
   t.deepEqual(await run('backup last monday'), ['Backed up to /data/last monday (8,192 bytes).']);
   await t.throwsAsync(run('backup'), { message: 'Invalid arguments. Usage: backup DIR' });
 });
 
-test('prompt: a set replaces what others wrote, and the next put is based on it', async (t) => {
+test('REPL: `set` replaces all siblings, and the next `put` uses its context', async (t) => {
   const entries = openEntries();
   const [one, other] = [openRepl({ entries }), openRepl({ entries })];
   await one('put k mine');
@@ -128,7 +128,7 @@ test('prompt: a set replaces what others wrote, and the next put is based on it'
   t.deepEqual(await other('get k'), ['next']);
 });
 
-test('prompt: keys and buckets are listed', async (t) => {
+test('REPL: `keys`, `buckets` and `maps` list names, and `keys` stops at 1,000', async (t) => {
   const run = openRepl();
   t.deepEqual(await run('keys'), ['(none)']);
   for (let index = 0; index <= 1000; index++) await run(`set k${1000 + index} v`);
@@ -144,7 +144,7 @@ test('prompt: keys and buckets are listed', async (t) => {
   t.deepEqual(await run('maps'), ['users']);
 });
 
-test('prompt: in a map, a put does not replace what was not read', async (t) => {
+test('REPL: in a map, `put` does not overwrite a value that the session has not read', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 3, nodes: 1 });
   const own = Reflect.get(cluster.bucket('b'), 'environment') as ClusterEnvironment;
   const environment = { ...own, items: openItems(own) };
@@ -160,7 +160,7 @@ test('prompt: in a map, a put does not replace what was not read', async (t) => 
   t.deepEqual(await run(one, 'get k'), ['next']);
 });
 
-test('prompt: programs can read what is typed, and the prompt what programs write', async (t) => {
+test('REPL: values round-trip between the REPL and applications that use the JSON or string codec', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 3, nodes: 1 });
   const own = Reflect.get(cluster.bucket('b'), 'environment') as ClusterEnvironment;
   const environment = { ...own, items: openItems(own) };
@@ -192,7 +192,7 @@ test('prompt: programs can read what is typed, and the prompt what programs writ
   t.is(await cluster.settle(notes.get('second')), 'more text');
 });
 
-test('prompt: items are found by an index of their map', async (t) => {
+test('REPL: `find` queries a secondary index, and `watch` prints changes', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 3, nodes: 1 });
   const jobs = cluster.map<{ state: string | number }>('jobs', { indexes: { state: 'state' } });
   await cluster.settle(
@@ -232,7 +232,7 @@ test('prompt: items are found by an index of their map', async (t) => {
   });
 });
 
-test('prompt: `use` opens another map, or a bucket', async (t) => {
+test('REPL: `use` switches to another map or bucket', async (t) => {
   const log: string[] = [];
   const run = openRepl({ log });
   t.deepEqual(await run('put k one'), ['stored']);
@@ -247,7 +247,7 @@ test('prompt: `use` opens another map, or a bucket', async (t) => {
   });
 });
 
-test('prompt: a put without a read leaves a sibling', async (t) => {
+test('REPL: `put` without a preceding read creates a sibling', async (t) => {
   const entries = openEntries();
   const [one, other] = [openRepl({ entries }), openRepl({ entries })];
   await one('put k mine');
@@ -259,7 +259,7 @@ test('prompt: a put without a read leaves a sibling', async (t) => {
   t.deepEqual(await other('get k'), ['both']);
 });
 
-test('prompt: faults', async (t) => {
+test('REPL: fault commands partition the network, configure links, and kill, wipe and restart nodes', async (t) => {
   const log: string[] = [];
   const run = openRepl({ log });
   await run('partition a,b|c, d,e');
@@ -279,7 +279,7 @@ test('prompt: faults', async (t) => {
   t.deepEqual((await run('status')).slice(0, 2), ['a  running', 'b  down']);
 });
 
-test('prompt: what is wrong with a command is said', async (t) => {
+test('REPL: an invalid command prints a suggestion or its usage', async (t) => {
   const run = openRepl();
   await t.throwsAsync(run('gte k'), { message: /Did you mean `get`/ });
   await t.throwsAsync(run('rm k'), { message: /Did you mean `delete`/ });
@@ -309,7 +309,7 @@ test('REPL: help lists every command within 80 columns', async (t) => {
     );
 });
 
-test('REPL: the JSON results of `partition`, `heal` and `link` do not follow their wording', async (t) => {
+test('REPL: the JSON results of `partition`, `heal` and `link` stay backward compatible', async (t) => {
   const { execute } = createRepl(createTarget());
   t.is((await execute('partition a|b')).result, 'links cut');
   t.is((await execute('heal')).result, 'links healed');

@@ -1,4 +1,4 @@
-/** The parts of `ringlet sim`: plans, sums, sweeps and replays. The runs are invented by the tests. */
+/** Tests the plans, totals, sweeps and replays of `ringlet sim`, using fake simulation runs. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import { storyLink } from '../../../lib/page/story-link.ts';
@@ -32,7 +32,7 @@ const lostWrite: Violation = {
   story: ['1.000 ms  nemesis: crash, a', 'Error: x\n    at y'],
 };
 
-/** An invented result of a plan. */
+/** Returns a fake report for a plan. */
 function reportOf(plan: Plan, fields: Partial<SeedReport> = {}): SeedReport {
   return {
     plan,
@@ -80,7 +80,7 @@ function recordOutput(isJson: boolean) {
 
 // ------------------------------------------------------------------------------------------ plans
 
-test('a plan is what the seed draws, but for what was changed', (t) => {
+test('sim: --set and --off override the plan generated from the seed', (t) => {
   t.deepEqual(planOf(7, unchanged), drawPlan(7));
   const seed = 5;
   const changes = parseChanges(
@@ -116,12 +116,12 @@ const badChanges: [off: string[], set: string[], message: RegExp][] = [
 ];
 
 for (const [off, set, message] of badChanges) {
-  test(`bad change: ${[...off, ...set]}`, (t) => {
+  test(`sim: an invalid --set or --off value is rejected: ${[...off, ...set]}`, (t) => {
     t.throws(() => parseChanges(off, set), { code: 'RINGLET_OPTION_INVALID', message });
   });
 }
 
-test('what is out of range, or no field, the plan refuses', (t) => {
+test('sim: --set rejects out-of-range values and unknown fields', (t) => {
   const plan = (set: string) => () => planOf(1, parseChanges([], [set]));
   t.throws(plan('nodes=0'), { message: /nodes: got 0/ });
   t.throws(plan('nods=1'), { message: /Did you mean `nodes`/ });
@@ -153,7 +153,7 @@ const overrides = fc.record(
 );
 
 testProp(
-  'the command and the link of a plan lead to that plan [slow]',
+  'sim: the printed command and link reproduce the same simulation plan [slow]',
   [fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }), overrides],
   (t, seed, fields) => {
     const plan = planOf(seed, { fields: { threads: 1, ...fields }, off: [], on: [] });
@@ -164,7 +164,7 @@ testProp(
   },
 );
 
-test('the command says no more than it has to', (t) => {
+test('sim: the reproduce command lists only the options that differ from those of the seed', (t) => {
   const drawn = [...Array(50).keys()].map((seed) => drawPlan(seed));
   const plan = drawn.find(({ faults }) => faults.length > 2 && faults.length < 10)!;
   const command = `npx ringlet sim --seed ${plan.seed}`;
@@ -180,7 +180,7 @@ test('the command says no more than it has to', (t) => {
 
 // ------------------------------------------------------------------------------------------- text
 
-test('words fill lines; details go as far as there is room', (t) => {
+test('sim: output is word-wrapped, and details that do not fit are omitted', (t) => {
   const lines = wrapWords(new Array(40).fill('word'), '  ');
   t.true(lines.every((line) => line.startsWith('  word') && line.length <= 100));
   t.is(lines.join(' ').match(/word/g)?.length, 40);
@@ -189,7 +189,7 @@ test('words fill lines; details go as far as there is room', (t) => {
   t.is(fitParts(['abcdefg'], 8), '');
 });
 
-test('sums keep apart what was promised to survive and what was not', (t) => {
+test('sim: totals separate lost writes that violate a guarantee from permitted losses', (t) => {
   const tally = new RunTotals();
   const add = (isWithinModel: boolean, lostWrites: number, lostToLaterWriter: number) => {
     const report = reportOf(drawPlan(1, { isWithinModel }), { lostWrites, lostToLaterWriter });
@@ -211,7 +211,7 @@ test('sums keep apart what was promised to survive and what was not', (t) => {
   t.like(tally.summary(), { lostWrites: 1, lostWritesNotPromised: { lastWriterWins: 8 } });
 });
 
-test('the fingerprint of one run is its own, that of several does not depend on their order', (t) => {
+test('sim: the combined fingerprint of several runs does not depend on their order', (t) => {
   const fingerprintOf = (...seeds: number[]) => {
     const tally = new RunTotals();
     for (const seed of seeds) {
@@ -276,7 +276,7 @@ async function runSweep(given: SweepCase) {
   };
 }
 
-test('a sweep runs every seed once, on as many threads as it has', async (t) => {
+test('sim: a sweep runs every seed once, using all its threads', async (t) => {
   const { status, plans, runningMax, closeCount, result, lines } = await runSweep({
     from: 5,
     run: (plan) => reportOf(plan),
@@ -292,7 +292,7 @@ test('a sweep runs every seed once, on as many threads as it has', async (t) => 
   t.is(lines[0], 'seeds     5 to 14, on 3 threads');
 });
 
-test('a sweep lists what failed by seed, with its command, and goes on', async (t) => {
+test('sim: a sweep reports each failed seed with its reproduce command and continues', async (t) => {
   const { status, result, remarks } = await runSweep({
     changes: parseChanges(['all'], []),
     run: (plan) => reportOf(plan, { violation: plan.seed % 4 === 3 ? lostWrite : null }),
@@ -327,7 +327,7 @@ test('a sweep lists what failed by seed, with its command, and goes on', async (
   ]);
 });
 
-test('of many failures the first are told, and all are counted', async (t) => {
+test('sim: a sweep prints the first five failures and counts all of them', async (t) => {
   const { remarks, result } = await runSweep({
     seeds: 30,
     run: (plan) => reportOf(plan, { violation: lostWrite }),
@@ -338,7 +338,7 @@ test('of many failures the first are told, and all are counted', async (t) => {
   t.is(result.failed.length, 30);
 });
 
-test('a run whose thread dies is a failure of its seed', async (t) => {
+test('sim: a worker thread crash is reported as a failure of its seed', async (t) => {
   const { status, result } = await runSweep({
     run: (plan) => {
       if (plan.seed === 4) throw new Error('out of memory');
@@ -354,7 +354,7 @@ test('a run whose thread dies is a failure of its seed', async (t) => {
   });
 });
 
-test('a change that does not suit a seed ends the sweep and names the seed', async (t) => {
+test('sim: an override that is invalid for a seed aborts the sweep and reports that seed', async (t) => {
   const { error, closeCount } = await runSweep({
     changes: parseChanges([], ['w=9']),
     run: (plan) => reportOf(plan),
@@ -367,7 +367,7 @@ test('a change that does not suit a seed ends the sweep and names the seed', asy
   t.is(closeCount, 1);
 });
 
-test('an interrupt ends a sweep with what was done so far', async (t) => {
+test('sim: an interrupted sweep reports its partial results', async (t) => {
   const controller = new AbortController();
   const { error, result, closeCount } = await runSweep({
     seeds: 1e6,
@@ -389,7 +389,7 @@ function lastWriterLoses(plan: Plan): SeedReport {
   return reportOf(plan, { lostWrites: lostToLaterWriter, lostToLaterWriter });
 }
 
-test('last writer wins: each seed on both kinds of bucket, what was lost side by side', async (t) => {
+test('sim: a last-writer-wins sweep runs each seed with and without siblings and compares lost writes', async (t) => {
   const { status, plans, result } = await runSweep({
     seeds: 6,
     lastWriterWins: true,
@@ -438,7 +438,7 @@ function almostAllSeen(plan: Plan): SeedReport {
   return reportOf(plan, { sometimes: Object.fromEntries(seen) });
 }
 
-test('a state that is never seen fails a full sweep, and only that [slow]', async (t) => {
+test('sim: an unreached coverage condition fails only a full sweep without overrides [slow]', async (t) => {
   const small = await runSweep({ seeds: 10, run: almostAllSeen });
   t.is(small.status, ExitStatus.Ok);
   t.deepEqual(small.result.neverSeen, [unseen]);
@@ -486,16 +486,16 @@ function runFailing(...checkers: (string | null)[]) {
   return run(brittlePlan, { runSeed, runSeedTwice: runSeed }).report.violation;
 }
 
-test('a run collects stacks only to tell of a failed assertion', (t) => {
+test('sim: stack traces are collected only for failed assertions', (t) => {
   t.deepEqual(runFailing('I1 lost write', 'I1 lost write')?.story, ['Error: x']);
   t.regex(runFailing('assertion', 'assertion')!.story[0]!, /\n +at /);
 });
 
-test('a failed assertion is reported even if the second run does not fail', (t) => {
+test('sim: a failed assertion is reported even if the rerun passes', (t) => {
   t.is(runFailing('assertion', null)?.checker, 'assertion');
 });
 
-test('a replay prints the plan, the report and how it failed', async (t) => {
+test('sim: replaying a seed prints its plan, statistics and failure', async (t) => {
   const { output, lines, remarks, results } = recordOutput(false);
   const options = { plan: brittlePlan, trace: null, breakAtStep: null, shrink: true };
   t.is(await replay(options, { output, signal: never }, brittle), ExitStatus.Failed);
@@ -511,7 +511,7 @@ test('a replay prints the plan, the report and how it failed', async (t) => {
   });
 });
 
-test('shrinking prints the smallest options that fail, as a command', async (t) => {
+test('sim: shrinking prints a command for the smallest failing plan', async (t) => {
   const { output, lines, results } = recordOutput(false);
   const options = { plan: brittlePlan, trace: null, breakAtStep: null, shrink: true };
   await replay(options, { output, signal: never }, brittle);
@@ -523,7 +523,7 @@ test('shrinking prints the smallest options that fail, as a command', async (t) 
   t.not(brittle.runSeed(smallest).violation, null);
 });
 
-test('there is nothing to shrink where nothing fails', async (t) => {
+test('sim: shrinking is skipped if the seed passes', async (t) => {
   const { output, lines, results } = recordOutput(false);
   const plan = { ...brittlePlan, faults: [] };
   const options = { plan, trace: null, breakAtStep: null, shrink: true };
@@ -532,7 +532,7 @@ test('there is nothing to shrink where nothing fails', async (t) => {
   t.false('shrunk' in results[0]!);
 });
 
-test('an interrupt ends the shrinking with the smallest so far', async (t) => {
+test('sim: interrupted shrinking reports the smallest failing plan so far', async (t) => {
   const controller = new AbortController();
   let count = 0;
   const engine: SeedRunner = {

@@ -77,7 +77,7 @@ function failuresOf(slo: string, model: StepModel): readonly Failure[] {
   return recorder.verdict(notStarted).failures;
 }
 
-test('slow, failed and unstarted operations all count as violations', (t) => {
+test('slow, failed and unstarted operations all count as SLO violations', (t) => {
   t.deepEqual(failuresOf('p99.9<300ms', { slow: 10 }), []);
   t.deepEqual(failuresOf('p99.9<300ms', { slow: 11 }), ['latency']);
   t.deepEqual(failuresOf('p99.9<=300ms', { slow: 11 }), []);
@@ -86,13 +86,13 @@ test('slow, failed and unstarted operations all count as violations', (t) => {
   t.deepEqual(failuresOf('p99.9<300ms', { slow: 10, notStarted: 1 }), ['rate']);
 });
 
-test('a step that meets its percentile fails if it has errors or falls behind', (t) => {
+test('SLO search: a load step within the latency limit still fails on errors or a missed target rate', (t) => {
   t.deepEqual(failuresOf('p50<1s', { failed: 10, intervalMs: 1.02 }), []);
   t.deepEqual(failuresOf('p50<1s', { failed: 11 }), ['errors']);
   t.deepEqual(failuresOf('p50<1s', { intervalMs: 1.05 }), ['rate']);
 });
 
-test('a steady mix of fast and slow operations does not count as falling behind', (t) => {
+test('SLO search: a steady mix of fast and slow operations does not count as missing the target rate', (t) => {
   const recorder = new StepRecorder(parseSlo('p99<300ms'), 1000, 2);
   const responses = Array.from({ length: 2000 }, (_, startMs) => {
     const latencyMs = startMs % 2 === 0 ? 1 : 200;
@@ -102,7 +102,7 @@ test('a steady mix of fast and slow operations does not count as falling behind'
   t.deepEqual(recorder.verdict(0).failures, []);
 });
 
-test('a result from short steps has a warning', (t) => {
+test('SLO search: the result has a warning if the load steps were too short', (t) => {
   const result = { rate: 100, failedRate: 105, isConfirmed: true, isInterrupted: false };
   const outcome = {
     ...result,
@@ -116,7 +116,7 @@ test('a result from short steps has a warning', (t) => {
   t.deepEqual(notesOf({ ...outcome, stepSeconds: 5 }), []);
 });
 
-test('a higher percentile needs more operations', (t) => {
+test('SLO search: a higher percentile requires more samples', (t) => {
   const counts = ['p50<1s', 'p99<1s', 'p50<1s,p99.9<1s'].map((slo) =>
     operationsNeeded(parseSlo(slo)),
   );
@@ -126,7 +126,7 @@ test('a higher percentile needs more operations', (t) => {
 const rates = fc.integer({ min: 10, max: 200_000 });
 
 testProp(
-  'the search finds the capacity of a model, even if one step has the wrong outcome',
+  'SLO search: the maximum rate is found even if one load step has the wrong outcome',
   [rates, fc.double({ min: 0.05, max: 20, noNaN: true }), fc.integer({ min: -1, max: 12 })],
   async (t, capacity, guess, wrongStep) => {
     let count = 0;
@@ -141,7 +141,7 @@ testProp(
   { numRuns: 500 },
 );
 
-test('the search gives up after the lowest rate has failed twice', async (t) => {
+test('the SLO search gives up after the lowest rate has failed twice', async (t) => {
   const tried: number[] = [];
   const result = await searchRate({ firstRate: 8000, rateMin: 300 }, async (rate) => {
     tried.push(rate);
@@ -151,7 +151,7 @@ test('the search gives up after the lowest rate has failed twice', async (t) => 
   t.deepEqual(result, { rate: null, failedRate: 300, isConfirmed: true });
 });
 
-test('a search that is interrupted or does not converge has an unconfirmed result', async (t) => {
+test('an SLO search that is interrupted or does not converge has an unconfirmed result', async (t) => {
   const range = { firstRate: 100, rateMin: 1 };
   const interrupted = await searchRate(range, async (rate) => (rate > 200 ? null : true));
   t.deepEqual(interrupted, { rate: 200, failedRate: null, isConfirmed: false });

@@ -16,7 +16,7 @@ import { formatTable } from '../../../lib/terminal/output.ts';
 
 const never = new AbortController().signal;
 
-test('a Node.js that is too old is refused', (t) => {
+test('the CLI rejects Node.js versions older than 22.20', (t) => {
   for (const version of ['20.20.2', '22.19.9', '0.12.0', '', 'x.y']) {
     t.regex(checkNodeVersion(version) ?? '', /needs Node\.js 22\.20 or later/, version);
   }
@@ -25,7 +25,7 @@ test('a Node.js that is too old is refused', (t) => {
   }
 });
 
-test('errors become statuses and single lines', (t) => {
+test('the CLI maps errors to exit codes and one-line messages', (t) => {
   t.is(exitStatusOf(new InputError('x')), ExitStatus.BadInput);
   t.is(exitStatusOf(new RingletError('RINGLET_OPTION_INVALID', 'x')), ExitStatus.BadInput);
   t.is(exitStatusOf(new RingletError('RINGLET_DATADIR_LOCKED', 'x')), ExitStatus.BadInput);
@@ -34,7 +34,7 @@ test('errors become statuses and single lines', (t) => {
   t.is(errorLine(new Error('a\n  b')), 'ringlet: a b');
 });
 
-test('work is left behind when the signal aborts', async (t) => {
+test('untilAborted rejects on abort without waiting for the pending work', async (t) => {
   const controller = new AbortController();
   const work = untilAborted(new Promise(() => {}), controller.signal);
   controller.abort(new InterruptedError());
@@ -42,7 +42,7 @@ test('work is left behind when the signal aborts', async (t) => {
   t.is(await untilAborted(Promise.resolve(1), never), 1);
 });
 
-test('option values', (t) => {
+test('integer, replication and percentage options are parsed and validated', (t) => {
   t.is(integer(1, 5)('5'), 5);
   for (const text of ['', ' ', '0', '6', '1.5', 'x']) t.throws(() => integer(1, 5)(text));
   t.like(parseReplication('3,2,1'), { n: 3, r: 2, w: 1 });
@@ -55,7 +55,7 @@ test('option values', (t) => {
   for (const text of ['', '101%', '-1', 'half']) t.throws(() => parsePercent(text));
 });
 
-test('tables line up', (t) => {
+test('formatTable aligns its columns', (t) => {
   t.deepEqual(
     formatTable([
       ['', 'ab'],
@@ -66,7 +66,7 @@ test('tables line up', (t) => {
   );
 });
 
-test('latencies: percentiles by kind and over all, in milliseconds', (t) => {
+test('latency percentiles are reported in milliseconds, per operation type and overall', (t) => {
   const latencies = new Latencies();
   for (let ms = 1; ms <= 1000; ms++) latencies.record(ms <= 500 ? 'READ' : 'UPDATE', ms, null);
   latencies.record('UPDATE', 5000, new RingletError('RINGLET_TIMEOUT', 'x'));

@@ -48,17 +48,17 @@ async function readLines(file: string): Promise<(string | null)[]> {
 
 const utf16 = (text: string) => Buffer.from(text, 'utf16le');
 
-/** Ways to save a text. */
+/** The encodings to test. */
 const savings: Readonly<Record<string, (text: string) => Uint8Array>> = {
   'UTF-8': (text) => Buffer.from(text),
-  'UTF-8 with a mark': (text) => Buffer.from(`\ufeff${text}`),
+  'UTF-8 with a BOM': (text) => Buffer.from(`\ufeff${text}`),
   'UTF-16': (text) => utf16(`\ufeff${text}`),
-  'UTF-16, the other way round': (text) => utf16(`\ufeff${text}`).swap16(),
-  'UTF-16 without a mark': utf16,
-  'UTF-16 without a mark, the other way round': (text) => utf16(text).swap16(),
+  'UTF-16BE': (text) => utf16(`\ufeff${text}`).swap16(),
+  'UTF-16 without a BOM': utf16,
+  'UTF-16BE without a BOM': (text) => utf16(text).swap16(),
 };
 
-test('text: the same lines, however they were saved [slow]', async (t) => {
+test('the text reader returns the same lines for any encoding, line ending and gzip setting [slow]', async (t) => {
   const line = fc.string({
     unit: fc.constantFrom('a', ' ', ',', 'é', '€', '漢', '🛒'),
     maxLength: 9,
@@ -80,7 +80,7 @@ test('text: the same lines, however they were saved [slow]', async (t) => {
   );
 });
 
-test('text: characters and line ends are whole where pieces of a file meet', async (t) => {
+test('the text reader handles characters and line endings that span chunk boundaries', async (t) => {
   // In one of the two cases a chunk ends within a character.
   for (const length of [5000, 5001]) {
     const lines = ['a'.repeat(length), '🛒'.repeat(80_000), 'b'];
@@ -95,7 +95,7 @@ test('text: characters and line ends are whole where pieces of a file meet', asy
   t.deepEqual(await withFile(Buffer.from(long.join('\r')), readLines), long);
 });
 
-test('text: what is none is told by its line', async (t) => {
+test('the text reader flags only the lines with invalid encoding or NUL bytes', async (t) => {
   const cp1252 = Buffer.from('a\ncafé\nb\n', 'latin1');
   t.deepEqual(await withFile(cp1252, readLines), ['a', null, 'b']);
   t.is(await withFile(cp1252, (file) => readText(file, form, 100)), 'a\ncaf\ufffd\nb');
@@ -110,7 +110,7 @@ test('text: what is none is told by its line', async (t) => {
   t.deepEqual(await withFile(Buffer.of(), readLines), []);
 });
 
-test('text: whatever the bytes are, they are lines or refused [slow]', async (t) => {
+test('the text reader turns random bytes into well-formed lines or an InputError [slow]', async (t) => {
   const start = fc.constantFrom(
     '',
     'a\n',
@@ -132,7 +132,7 @@ test('text: whatever the bytes are, they are lines or refused [slow]', async (t)
   );
 });
 
-test('text: marks in the middle are those of files that were put together', async (t) => {
+test('the text reader strips byte order marks inside concatenated files', async (t) => {
   t.deepEqual(await withFile(Buffer.from('\ufeffa\n\ufeffb\n'), readLines), ['a', 'b']);
 });
 
@@ -160,14 +160,14 @@ const others: [content: Buffer, message: RegExp, name?: string][] = [
 ];
 
 for (const [content, message, name] of others) {
-  test(`text: ${message} is refused by name${name === undefined ? '' : `, ${name}`}`, async (t) => {
+  test(`the text reader rejects an unsupported file type with ${message}${name === undefined ? '' : \`, ${name}\`}`, async (t) => {
     for (const bytes of [content, gzipSync(content)]) {
       await t.throwsAsync(withFile(bytes, readLines, name), { name: 'InputError', message });
     }
   });
 }
 
-test('text: what cannot be unpacked is said', async (t) => {
+test('the text reader explains invalid gzip data and unreadable paths', async (t) => {
   const packed = gzipSync(Buffer.from('a line\n'.repeat(1000)));
   const refuse = (bytes: Uint8Array, message: RegExp) =>
     t.throwsAsync(withFile(bytes, readLines), { name: 'InputError', message });
@@ -181,10 +181,10 @@ test('text: what cannot be unpacked is said', async (t) => {
   await t.throwsAsync(readLines('/nowhere/at/all'), { message: /Cannot read the file: ENOENT/ });
 });
 
-test('text: a line without an end is refused at its limit [slow]', async (t) => {
+test('the text reader enforces its line and file size limits, even for a gzip bomb [slow]', async (t) => {
   const message = /^Line 2 of .* is longer than the limit of 1 MiB\./;
   for (const character of ['x', '\r']) {
-    // Packed, 64 MB are 64 KB.
+    // Gzip compresses these 64 MB to 64 KB.
     const bomb = gzipSync(Buffer.from(`a\n${character.repeat(2 ** 26)}`), { level: 1 });
     await t.throwsAsync(withFile(bomb, readLines), { name: 'InputError', message });
   }

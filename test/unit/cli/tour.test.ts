@@ -5,12 +5,12 @@ import { SiblingStore } from '../../helpers/cluster/sibling-store.ts';
 
 const never = new AbortController().signal;
 
-test('tour: baskets come back from their bytes', (t) => {
+test('tour: shopping baskets round-trip through their codec', (t) => {
   const basket: Basket = new Set([0, 5, 300, 2 ** 40]);
   t.deepEqual(basketCodec.decode(basketCodec.encode(basket)), basket);
 });
 
-test('tour: shoppers meet siblings, and a lost write is found', async (t) => {
+test('tour: the shopping workload resolves siblings and detects a lost write', async (t) => {
   let requests = 0;
   const store = new SiblingStore<Basket>({
     resolve: mergeBaskets,

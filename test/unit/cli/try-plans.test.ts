@@ -4,13 +4,13 @@ import { plansOf } from '../../../lib/try/plans.ts';
 import { linesOfInjected } from '../../../lib/try/reports/console.ts';
 import type { Run } from '../../../lib/try/run.ts';
 
-test('no plan throttles so many requests that tests would time out', (t) => {
+test('ringlet try throttles at most 20% of requests, so that tests do not time out', (t) => {
   const shares = plansOf(null, 1, 100).map(({ faults }) => faults.throttled ?? 0);
   t.is(Math.max(...shares), 0.2);
   t.true(shares.filter((share) => share > 0).length > 50);
 });
 
-test('the report recommends --only just for faults that could affect a request', (t) => {
+test('ringlet try recommends --only just for faults that could affect a recorded request', (t) => {
   const recommended = (request: string) => {
     const faultFree = { asked: [{ request }] } as unknown as Run;
     const outcome = { wanted: plansOf(null, 1, 0), results: [], faultFree, isComplete: true };
