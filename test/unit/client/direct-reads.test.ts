@@ -42,7 +42,7 @@ function share() {
   return { memory, nodes, gate: nodeGate, read, offer, confirm };
 }
 
-test('a direct read needs the same copy at R owners', (t) => {
+test('a shared-memory read requires R replica nodes to have cached the same record', (t) => {
   const { nodes, read, offer } = share();
   t.is(read(1), null);
   offer(1, 1, 2, 3, 4, 5);
@@ -78,7 +78,7 @@ test('a cached digest counts toward R, but one node must have cached the record'
   }
 });
 
-test('the gate is closed while a node closes it or uses another ring', (t) => {
+test('shared-memory reads are disabled while any node blocks them or a replica has a different ring epoch', (t) => {
   const { gate, read, offer } = share();
   for (const node of [0, 1]) offer(node, 7);
   t.deepEqual(read(2), [7, 'at 0']);
@@ -96,7 +96,7 @@ test('the gate is closed while a node closes it or uses another ring', (t) => {
   t.is(read(2), null);
 });
 
-test('the host forbids direct reads while links are watched, and forgets nodes that are gone', (t) => {
+test('shared-memory reads are disabled while links are monitored, and a removed node no longer blocks them', (t) => {
   const { memory, gate, read, offer } = share();
   offer(0, 7);
   t.deepEqual(read(1), [7, 'at 0']);
@@ -111,7 +111,7 @@ test('the host forbids direct reads while links are watched, and forgets nodes t
   t.is(memoryOf(memory.shared, owners[2]!)!.copies, null);
 });
 
-test('a copy that was overwritten is not found', (t) => {
+test('the read cache misses on evicted and oversized records', (t) => {
   const { nodes } = share();
   const [node] = nodes as [ReadCache];
   const hash = hashCacheKey(partition, key);
@@ -132,7 +132,7 @@ test('a copy that was overwritten is not found', (t) => {
   t.is(node.find(hash, partition, key), 0, 'nor one that would take all of it');
 });
 
-test('a cache of any size uses its memory, also when its positions wrap', (t) => {
+test('a read cache of any size uses over 70% of its memory, even when its offsets wrap around', (t) => {
   for (const bytesMax of [73_792, 75_000, 100_000, 147_000]) {
     for (const firstPosition of [0, 2 ** 31 - 2 ** 16, -(2 ** 16)]) {
       const buffer = createReadCache(bytesMax);
@@ -204,7 +204,7 @@ test('a record that was read recently is read again without a message, until it 
   t.is(fixture.sentOf('ClientGet').length, 2, 'all are asked who are to be asked');
 });
 
-test('a loop of direct reads does not starve the event loop', async (t) => {
+test('a loop of shared-memory reads does not starve the event loop', async (t) => {
   const fixture = await open();
   await fixture.putEverywhere('k', 'v');
   for (let count = 0; count < 3; count++) await askedFor(fixture, 'k');
@@ -220,7 +220,7 @@ test('a loop of direct reads does not starve the event loop', async (t) => {
   t.true(isDone);
 });
 
-test('while a node stands in for an owner, reads ask a quorum', async (t) => {
+test('reads bypass the shared-memory cache while hinted handoff is pending', async (t) => {
   const fixture = await open({ nodes: 4, replication: { n: 2, r: 1, w: 2 } });
   await fixture.putEverywhere('k', 'old');
   const { context } = await fixture.settle(fixture.bucket.get('k', { fanout: 'all' }));
@@ -232,7 +232,7 @@ test('while a node stands in for an owner, reads ask a quorum', async (t) => {
     [first, second].map((node) => fixture.valuesAt(node, 'k')),
     [['new'], ['old']],
   );
-  // The second node still shares its copy, and one copy is enough.
+  // The second node still caches the stale value, which would satisfy R=1.
   const [count, value] = await askedFor(fixture, 'k');
   t.true(Number(count) > 0);
   t.is(value, 'new');
@@ -243,7 +243,7 @@ test('while a node stands in for an owner, reads ask a quorum', async (t) => {
   t.deepEqual(await askedFor(fixture, 'k'), [0, 'new']);
 });
 
-test('while links are simulated messages are sent', async (t) => {
+test('reads bypass the shared-memory cache while network faults are injected', async (t) => {
   const fixture = await open();
   await fixture.putEverywhere('k', 'v');
   for (let count = 0; count < 3; count++) await askedFor(fixture, 'k');
