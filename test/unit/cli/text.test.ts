@@ -160,7 +160,7 @@ const others: [content: Buffer, message: RegExp, name?: string][] = [
 ];
 
 for (const [content, message, name] of others) {
-  test(`the text reader rejects an unsupported file type with ${message}${name === undefined ? '' : \`, ${name}\`}`, async (t) => {
+  test(`the text reader rejects an unsupported file type with ${message}${name === undefined ? '' : `, ${name}`}`, async (t) => {
     for (const bytes of [content, gzipSync(content)]) {
       await t.throwsAsync(withFile(bytes, readLines, name), { name: 'InputError', message });
     }
