@@ -1,9 +1,7 @@
 /**
- * The simulator in a browser: it needs nothing of Node.js, and a seed is the same run there, to the
- * last message.
- *
- * The browser is the command that RINGLET_BROWSER names, or a Chromium that is installed. Without
- * one, only what the entry imports is checked.
+ * Tests that the simulator needs no Node.js API, and that a seed produces an identical run in a
+ * browser. The browser is the command in RINGLET_BROWSER, or an installed Chromium. Without a
+ * browser, only the imports of the entry point are checked.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -20,7 +18,7 @@ import { parseSource } from '../helpers/project/tidy-sources.ts';
 import { seedFingerprints } from '../helpers/runner/browser-seeds.ts';
 import { needing } from '../helpers/runner/prerequisites.ts';
 
-/** The entry and all that it imports, directly or not, types aside. */
+/** Returns the entry point and its transitive imports, excluding type imports. */
 function closureOf(entry: string): Map<string, readonly string[]> {
   const closure = new Map<string, readonly string[]>();
   const waiting = [entry];
@@ -38,7 +36,7 @@ function closureOf(entry: string): Map<string, readonly string[]> {
   return closure;
 }
 
-test('the simulator imports nothing of Node.js, no package, and nothing of the threads', (t) => {
+test('the simulator imports no Node.js built-in, no npm package and no worker thread code', (t) => {
   const closure = closureOf('lib/simulator.ts');
   t.true(closure.size > 50, 'it is more than the entry');
   for (const [file, foreign] of closure) {
@@ -60,14 +58,14 @@ try {
 }
 </script>`;
 
-/** Only types go. */
+/** These options only strip types. */
 const compilerOptions: ts.CompilerOptions = {
   module: ts.ModuleKind.ESNext,
   target: ts.ScriptTarget.ESNext,
   verbatimModuleSyntax: true,
 };
 
-/** Serves the page and the sources, and takes the page's answer. */
+/** Serves the page and the sources, and receives the page's result. */
 async function serve(): Promise<{ url: string; answer: Promise<unknown>; close: () => void }> {
   const { promise: answer, resolve } = Promise.withResolvers<unknown>();
   const server = http.createServer((request, response) => {
@@ -100,29 +98,32 @@ async function serve(): Promise<{ url: string; answer: Promise<unknown>; close: 
 
 const browser = findBrowser();
 
-/** Without a browser it is skipped: RINGLET_BROWSER may be the command of one. */
+/** Skips the test if no browser is installed and RINGLET_BROWSER is not set. */
 const testWithBrowser = needing('chromium', browser !== null, test);
 
-testWithBrowser('seeds have the same fingerprints in a browser', async (t) => {
-  t.timeout(120_000);
-  const profile = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-browser-'));
-  const { url, answer, close } = await serve();
-  const child = spawn(browser!, [...browserOptions, `--user-data-dir=${profile}`, url], {
-    stdio: 'ignore',
-    detached: true,
-  });
-  const ended = once(child, 'exit');
-  // The browser and the processes that it started are a group of their own.
-  const stop = () => process.kill(-child.pid!, 'SIGKILL');
-  process.once('exit', stop);
-  try {
-    const gone = ended.then(() => 'the browser ended without an answer');
-    t.deepEqual(await Promise.race([answer, gone]), await seedFingerprints());
-  } finally {
-    close();
-    process.off('exit', stop);
-    if (child.exitCode === null) stop();
-    await ended;
-    fs.rmSync(profile, { recursive: true, force: true, maxRetries: 10 });
-  }
-});
+testWithBrowser(
+  'determinism: a seed produces the same run in a browser as in Node.js',
+  async (t) => {
+    t.timeout(120_000);
+    const profile = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-browser-'));
+    const { url, answer, close } = await serve();
+    const child = spawn(browser!, [...browserOptions, `--user-data-dir=${profile}`, url], {
+      stdio: 'ignore',
+      detached: true,
+    });
+    const ended = once(child, 'exit');
+    // The browser and its child processes form their own process group.
+    const stop = () => process.kill(-child.pid!, 'SIGKILL');
+    process.once('exit', stop);
+    try {
+      const gone = ended.then(() => 'the browser ended without an answer');
+      t.deepEqual(await Promise.race([answer, gone]), await seedFingerprints());
+    } finally {
+      close();
+      process.off('exit', stop);
+      if (child.exitCode === null) stop();
+      await ended;
+      fs.rmSync(profile, { recursive: true, force: true, maxRetries: 10 });
+    }
+  },
+);

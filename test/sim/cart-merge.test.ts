@@ -1,11 +1,11 @@
 /**
- * How to test a merge of one's own, by the example of a shopping cart (Dynamo §4.4): the simulator
- * finds the seed that proves that a merge is wrong, and none where it is right.
+ * Shows how to test a custom merge function, using a shopping cart (Dynamo §4.4). The simulator
+ * finds a failing seed for each incorrect merge, and none for the correct one.
  */
 import test from 'ava';
 import { describeFailure, json, type SimulateReport, simulate } from '../../lib/simulator.ts';
 
-/** By item, its count. */
+/** The quantity of each item. */
 type Cart = Readonly<Record<string, number>>;
 
 type Merge = (siblings: readonly Cart[]) => Cart;
@@ -33,8 +33,7 @@ function combine(siblings: readonly Cart[], join: (a: number, b: number) => numb
 }
 
 /**
- * Users fill one cart from several places while faults happen. At the end it must hold all that was
- * acknowledged.
+ * Fills one cart from several sessions under faults, and checks that no acknowledged item is lost.
  */
 function tryMerge(resolve: Merge, seeds: number): Promise<SimulateReport> {
   const options = { codec: json<Cart>(), resolve };
@@ -52,7 +51,7 @@ function tryMerge(resolve: Merge, seeds: number): Promise<SimulateReport> {
           const item = `item ${index}.${count}`;
           tried.push(item);
           const put = (cart: Cart = {}) => ({ ...cart, [item]: 1 });
-          // A write that fails may have been applied all the same.
+          // A failed write may still have been applied.
           await carts.update('cart:42', put).then(
             () => sure.push(item),
             () => {},
@@ -74,10 +73,10 @@ function tryMerge(resolve: Merge, seeds: number): Promise<SimulateReport> {
 }
 
 for (const [name, merge, finding] of [
-  ['that takes the largest cart', takeLargest, /is lost/],
-  ['that adds up what carts have in common', addUp, /is there \d times/],
+  ['that keeps only the largest sibling', takeLargest, /is lost/],
+  ['that counts shared items twice', addUp, /is there \d times/],
 ] as const) {
-  test(`a seed proves that a merge is wrong ${name}`, async (t) => {
+  test(`the simulator finds a failing seed for a cart merge ${name}`, async (t) => {
     const { failures } = await tryMerge(merge, 20);
     t.is(failures.length, 1);
     const [failure] = failures;
@@ -88,7 +87,7 @@ for (const [name, merge, finding] of [
   });
 }
 
-test('no seed says anything against a merge that is right [slow]', async (t) => {
+test('the simulator finds no failing seed for a correct cart merge [slow]', async (t) => {
   const report = await tryMerge(takeFurthest, 20);
   t.deepEqual(report.failures, []);
   t.is(report.seeds, 20);

@@ -1,6 +1,6 @@
 /**
- * I9: counters under faults, with several writers of one key. Every acknowledged addition counts,
- * and none counts twice.
+ * Tests counters with concurrent writers under faults (invariant I9). Every acknowledged increment
+ * is counted exactly once.
  */
 import test from 'ava';
 import { Counters, describeFailure, simulate } from '../../lib/simulator.ts';
@@ -8,7 +8,7 @@ import { Counters, describeFailure, simulate } from '../../lib/simulator.ts';
 const SEED_COUNT = 20;
 const ADDITION_COUNT = 6;
 
-test('no seed loses an addition or counts one twice [slow]', async (t) => {
+test('counters neither lose nor duplicate an increment under random faults [slow]', async (t) => {
   const report = await simulate({
     seeds: SEED_COUNT,
     nodes: 5,

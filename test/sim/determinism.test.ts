@@ -1,6 +1,6 @@
 /**
- * I16: the same seed gives the same run, with or without observers. If two runs differ, the first
- * different step is named.
+ * Tests that a seed always produces the same run, with or without observers (invariant I16). If two
+ * runs diverge, the first differing step is reported.
  */
 import test from 'ava';
 import { drawPlan } from '../../lib/sim/plan/draw-plan.ts';
@@ -10,10 +10,10 @@ import type { World } from '../../lib/sim/world/world.ts';
 
 /** Quick seeds that together have nearly all kinds of faults, and 3 to 15 nodes. */
 const SEEDS = [8, 17, 18, 19, 29];
-/** So that each seed has all its faults, and can be run many times. */
+/** Short runs keep all faults of a seed, and are cheap to repeat. */
 const short = { durationMs: 1000, rounds: 1 };
 
-test('a seed has the same fingerprint and the same report each time, and if somebody looks on [slow]', (t) => {
+test('determinism: a seed produces the same fingerprint and report with and without observers [slow]', (t) => {
   const fingerprints = new Set<string>();
   for (const seed of SEEDS) {
     const plan = drawPlan(seed, short);
@@ -40,7 +40,7 @@ test('a seed has the same fingerprint and the same report each time, and if some
   t.is(fingerprints.size, SEEDS.length);
 });
 
-test('a run ends before the step that is asked for', (t) => {
+test('breakAtStep stops a simulation just before the given step', (t) => {
   const plan = drawPlan(19, short);
   const whole = runSeed(plan);
   const part = runSeed(plan, { breakAtStep: 500 });
@@ -49,7 +49,7 @@ test('a run ends before the step that is asked for', (t) => {
   t.true(whole.stepCount > 500);
 });
 
-test('the first step in which two runs differ is named', (t) => {
+test('determinism: the first step at which two runs of a seed diverge is reported', (t) => {
   const plan = drawPlan(19, short);
   let runCount = 0;
   // This run has a bug on purpose: it depends on how many runs there were before.

@@ -253,7 +253,7 @@ test('writes stay direct while a node is down, count once, and reach it after it
   t.deepEqual(new Set(keys.map((key) => fixture.itemAt(a, key))), new Set(['v']));
 });
 
-test('a returning node catches up from either holder, and resurrects no deleted item', async (t) => {
+test('a restarted node catches up from either of the other replicas, and resurrects no deleted item', async (t) => {
   for (const holder of [b, c]) {
     const fixture = await Fixture.open({ background: { collectMs: 100 } });
     const { world, cluster, map } = fixture;
@@ -347,7 +347,7 @@ test('a clean shutdown waits until the deferred replicas have fsynced the last w
   t.true(fixture.isDirect);
 });
 
-test('simulator runs take the direct path, and meet its failures [slow]', (t) => {
+test('simulator runs cover direct writes and their fallback to a coordinator [slow]', (t) => {
   const plan: Partial<Plan> = {
     nodes: 5,
     n: 3,

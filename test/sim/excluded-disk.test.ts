@@ -11,7 +11,9 @@ import { listOf } from '../helpers/runner/list-of.ts';
 
 const strict = { strict: true };
 
-/** A cluster that has written `old` with all nodes, and `new` without these. */
+/**
+ * Opens a cluster that has written `old` to all nodes, and `new` while the `gone` nodes were down.
+ */
 async function openAfterWrites(
   gone: readonly ActorAddress[],
   options: Partial<FixtureOptions> = {},

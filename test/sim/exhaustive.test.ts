@@ -1,7 +1,7 @@
 /**
- * The coordinator of a request dies at every step, with every choice of which of its messages still
- * arrive, in several orders of events. The cluster is so small that all cases can be tried. What
- * the client was told must be true of what is read afterwards.
+ * Crashes a request's coordinator at every step, with every subset of its messages lost, under
+ * several schedulers. The cluster is small enough to try every case. Later reads must be consistent
+ * with the outcome that the client received.
  */
 import test from 'ava';
 import { type ActorAddress, nodeAddress } from '../../lib/core/base/address.ts';
@@ -19,13 +19,10 @@ import { bytesOf, keyOf } from '../helpers/store/store-fixture.ts';
 
 const TIMEOUT_MS = 500;
 
-/** Long after every request has ended. */
+/** Long enough for every request to complete. */
 const REST_MS = 5_000;
 
-/**
- * Links take no time, so after this time nodes only wait for deadlines. A node that dies later dies
- * while it waits.
- */
+/** Links have no latency, so after this time the nodes only wait for timeouts. */
 const MESSAGES_MS = 10;
 
 /** No background work: it could repair what a bug has broken, and would take steps. */
@@ -51,10 +48,10 @@ type Outcome =
   | { readonly type: 'read'; readonly values: readonly string[] }
   | { readonly type: 'failed'; readonly isDefinite: boolean };
 
-/** Three nodes on threads of their own, each with a copy of one key. */
+/** Three nodes on separate threads, each with a replica of one key. */
 class Rig {
   readonly world: World;
-  /** How requests ended, in order. */
+  /** The outcomes of the requests, in order. */
   readonly outcomes: Outcome[] = [];
   /** The node that got the last request of a client. */
   coordinator: ActorAddress = a;
@@ -135,14 +132,14 @@ class Rig {
     this.outcomes.push({ type: 'failed', isDefinite: definite });
   };
 
-  /** Runs until all is at rest. @returns the outcomes since the last time */
+  /** Runs until the cluster is idle, and returns the outcomes since the previous call. */
   rest(): Outcome[] {
     const { world } = this;
     world.runUntil(world.nowMs + REST_MS, () => world.isAtRest);
     return this.outcomes.splice(0);
   }
 
-  /** @returns `false` if all that messages bring about was done before so many steps */
+  /** Runs `count` steps. Returns `false` if all messages were processed in fewer steps. */
   takeSteps(count: number): boolean {
     const { world } = this;
     const end = world.stepCount + count;
@@ -168,7 +165,7 @@ class Rig {
     if (!this.world.isUp(node)) this.world.restart(node);
   }
 
-  /** What each node holds. */
+  /** Returns the values that each node stores. */
   held(): string[][] {
     return this.world.recordsOf(partitionOf(this.world.ring, KEY), KEY).map(({ record }) => {
       if (record === CORRUPT) throw new Error('nothing rots here');
@@ -200,7 +197,7 @@ const orders: readonly Order[] = [
   { seed: 4, scheduler: 'priority' },
 ];
 
-/** No request takes so many steps. */
+/** An upper bound on the steps of one request. */
 const STEP_COUNT_MAX = 200;
 
 /** When a coordinator dies, and which of its messages arrive. */
@@ -225,16 +222,15 @@ class Findings {
 }
 
 /**
- * Runs `check` for every order, every subset of `targets` as lost, and 0, 1, 2, … steps until it
- * says that all was done by then.
+ * Runs `check` for every event order and every subset of `targets` as lost. The crash moves one
+ * step later each time, until `check` reports that the request completed before it.
  */
 function forEveryDeath(
   targets: readonly ActorAddress[],
   check: (death: Death, findings: Findings) => boolean,
 ): string[] {
   const findings = new Findings();
-  // A world forbids globals each time it runs. To do so once for all of them halves the time of
-  // this test.
+  // A world disables nondeterministic globals on every run. Doing that once halves the test time.
   withForbiddenGlobals(() => {
     for (const order of orders) {
       for (const lost of subsetsOf(targets)) {
@@ -253,7 +249,7 @@ function forEveryDeath(
 for (const w of [1, 2, 3]) {
   for (const down of [null, c]) {
     const title = down === null ? `W=${w}` : `W=${w}, one replica down`;
-    test(`a write whose coordinator dies is where its outcome says: ${title} [slow]`, (t) => {
+    test(`a write's reported outcome matches the replicas if its coordinator crashes at any step: ${title} [slow]`, (t) => {
       const seen = new Set<string>();
       const targets = down === null ? [b, c] : [b];
       const found = forEveryDeath(targets, ({ seed, scheduler, steps, lost }, findings) => {
@@ -295,7 +291,7 @@ for (const w of [1, 2, 3]) {
   }
 }
 
-test('a read repair whose coordinator dies loses nothing, and the next read completes it [slow]', (t) => {
+test('read repair: a coordinator crash at any step loses no data, and the next read completes the repair [slow]', (t) => {
   const seen = new Set<string>();
   const found = forEveryDeath([a, b, c], ({ seed, scheduler, steps, lost }, findings) => {
     const rig = new Rig(seed, scheduler);
@@ -326,12 +322,12 @@ test('a read repair whose coordinator dies loses nothing, and the next read comp
     return !hasDied;
   });
   t.deepEqual(found, []);
-  // One that has the write and one that lacks it. The node that wrote last is busier than both.
+  // One coordinator has the write and one has missed it. The last writer is too busy to be chosen.
   const possible = [b, c].map((node) => `read at ${node}`);
   t.deepEqual([...seen].sort(), possible);
 });
 
-test('a coordinator that dies between its commit and what it sends has the write, and no one was told that it has not', (t) => {
+test('a write fails with an indefinite error but survives if its coordinator crashes between commit and replication', (t) => {
   for (const { seed, scheduler } of orders) {
     for (const w of [1, 2, 3]) {
       const label = `${scheduler} ${seed} W=${w}`;

@@ -1,7 +1,7 @@
 /**
- * Values expire while nodes crash, links lose messages and clocks differ. A value can be read until
- * its time is over and never after that. Nothing that it replaced comes back. In the end all copies
- * are gone.
+ * Tests expiry under node crashes, message loss and clock skew. A value is readable until it
+ * expires and never afterward, and the values that it replaced never reappear. All of its replicas
+ * are eventually garbage-collected.
  */
 import test, { type ExecutionContext } from 'ava';
 import type { Bucket } from '../../lib/api/bucket/bucket.ts';
@@ -14,8 +14,7 @@ const KEY_COUNT = 12;
 const DURATION_MS = 60_000;
 const LONG_MS = 30_000;
 /**
- * The last value expires, then a minute passes, for clocks may differ, and then the pause between
- * two looks.
+ * The longest TTL, plus one minute of allowed clock skew, plus the interval between expiry scans.
  */
 const COLLECT_MS = LONG_MS + 60_000 + 240_000;
 const SKEW_MS_MAX = 25_000;
@@ -30,7 +29,7 @@ const transientCodes: readonly ErrorCode[] = [
 ];
 
 for (const seed of seeds) {
-  test(`seed ${seed}: what has expired is gone, with all that it had replaced`, async (t) => {
+  test(`TTL: expired values and the values that they replaced never reappear under faults (seed ${seed})`, async (t) => {
     const { cluster, bucket, random } = open(seed);
     const isOver = () => cluster.nowMs >= DURATION_MS;
     const keys = Array.from({ length: KEY_COUNT }, (_, index) => new Key(bucket, `key ${index}`));
@@ -67,7 +66,7 @@ class Key {
   readonly name: string;
   checkedCount = 0;
   private readonly bucket: Bucket<string>;
-  /** By value, when it expires. */
+  /** The expiry time of each value. */
   private readonly expiries = new Map<string, number>();
   /** Values whose writes failed and may have been applied. */
   private readonly uncertain = new Set<string>();

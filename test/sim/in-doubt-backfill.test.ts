@@ -4,7 +4,7 @@ import { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
 
 for (const process of ['the same process', 'the next process']) {
-  test(`a query finds an in-doubt item that appears in ${process}`, async (t) => {
+  test(`an index query finds an in-doubt write that a restarted node reveals to ${process}`, async (t) => {
     const cluster = SimulatedCluster.open({ seed: 1, nodes: 3, partitions: 8 });
     const [a, b, c] = [cluster.node('a'), cluster.node('b'), cluster.node('c')];
     const first = replaceSequencer(cluster);

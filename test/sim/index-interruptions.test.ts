@@ -1,4 +1,4 @@
-/** Indexes of maps while nodes are away, while others are quicker, and at their limits, in virtual time. */
+/** Tests map indexes under outages, under races and at their limits, in virtual time. */
 
 import test from 'ava';
 import { structured } from '../../lib/adapters/structured.ts';
@@ -19,7 +19,7 @@ interface Value {
 }
 
 const INVALID = { code: 'RINGLET_OPTION_INVALID' };
-/** The entries of all indexes of the map begin with it. */
+/** The key prefix of all index entries of the map. */
 const ENTRIES = indexPrefix('m', 0).slice(0, -2);
 const settings = settingsOf({ n: 3, r: 2, w: 2 });
 
@@ -42,7 +42,7 @@ async function open() {
   return {
     ...{ cluster, plain, declare, list, ...sequencer },
     listed: (map = plain, index = 'v') => cluster.settle(list(map, index)),
-    /** The entries that the nodes hold, whether their items agree or not. */
+    /** Counts the index entries on the nodes, including stale ones. */
     async countEntries() {
       await cluster.run(20);
       return (await cluster.settle(listOf(scanRecords(sequencer.environment, scan, settings))))
@@ -51,7 +51,7 @@ async function open() {
   };
 }
 
-/** The same with a whole index `v`. */
+/** Opens the same map with a fully built index `v`. */
 async function openIndexed() {
   const opened = await open();
   await opened.listed(opened.declare());
@@ -60,7 +60,7 @@ async function openIndexed() {
 
 // ------------------------------------------------------------------------------- outages
 
-test('an index that an outage interrupts is made for the next question', async (t) => {
+test('an index backfill that an outage interrupts is completed by the next query', async (t) => {
   const ends = await atEachMoment(async (interrupt, moment) => {
     const { cluster, declare, list, listed } = await open();
     const map = declare();
@@ -70,7 +70,7 @@ test('an index that an outage interrupts is made for the next question', async (
   t.true(ends.size > 1);
 });
 
-test('a map that was opened during an outage gets its index with the first write after it', async (t) => {
+test('a map that was opened during an outage builds its index on the first write afterward', async (t) => {
   const { cluster, declare, countEntries } = await open();
   let map!: ClusterMap<Value>;
   await outage(cluster, async () => {
@@ -82,7 +82,7 @@ test('a map that was opened during an outage gets its index with the first write
   t.is(await countEntries(), 3);
 });
 
-test('the removal of an index that an outage interrupts is finished by the next call', async (t) => {
+test('an index removal that an outage interrupts is completed by the next removeIndex()', async (t) => {
   const ends = await atEachMoment(async (interrupt, moment) => {
     const { cluster, plain, countEntries } = await openIndexed();
     const removal = plain.removeIndex('v');
@@ -98,13 +98,13 @@ test('the removal of an index that an outage interrupts is finished by the next 
   t.true(ends.size > 1);
 });
 
-test('an index has an item as it is after an outage in its change, and no entry is left over', async (t) => {
+test('an index matches its item and keeps no stale entry if an outage interrupts a write', async (t) => {
   const ends = await atEachMoment(async (interrupt, moment) => {
     const { cluster, plain, listed, countEntries } = await openIndexed();
     const written = plain.set('a', { v: 3 });
     const end = await interrupt(cluster, written);
     const isChanged = (await cluster.settle(plain.get('a')))!.v === 3;
-    // An entry that is in doubt changes no item.
+    // An in-doubt write of an index entry does not change the item.
     if (end !== 'ok') await written.catch(({ definite }) => t.is(definite, !isChanged, moment));
     t.deepEqual(await listed(), isChanged ? ['b 2', 'a 3'] : ['a 1', 'b 2'], moment);
     t.is(await countEntries(), 2, `the question removes what is wrong, ${moment}`);
@@ -112,9 +112,9 @@ test('an index has an item as it is after an outage in its change, and no entry 
   t.true(ends.size > 1);
 });
 
-// ------------------------------------------------------------------------------- somebody is quicker
+// ------------------------------------------------------------------------------- races
 
-test('a new index waits for a write that is on its way to the nodes', async (t) => {
+test('an index backfill waits for a write that is in flight', async (t) => {
   const { cluster, plain, declare, listed, delays } = await open();
   delays.request = (key) => (key.endsWith('late') ? 100 : 0);
   const written = plain.set('late', { v: 3 });
@@ -124,7 +124,7 @@ test('a new index waits for a write that is on its way to the nodes', async (t) 
   t.deepEqual(await listed(), ['a 1', 'b 2', 'late 3']);
 });
 
-test('a new index waits for a write that is in doubt', async (t) => {
+test('an index backfill waits for an in-doubt write', async (t) => {
   const { cluster, plain, declare, listed } = await open();
   await cluster.network.rule('lose', { kinds: ['ClientPut', 'ReplicaPut'] }, { type: 'drop' });
   const written = plain.set('late', { v: 3 }, { timeoutMs: 20 });
@@ -135,7 +135,7 @@ test('a new index waits for a write that is in doubt', async (t) => {
   t.deepEqual(await listed(), ['a 1', 'b 2', 'late 3']);
 });
 
-test('a question leaves the entry of an item that is being written', async (t) => {
+test('an index query does not remove the entry of an item whose write is in flight', async (t) => {
   const { cluster, plain, listed, delays, countEntries } = await openIndexed();
   delays.request = (key) => (key.startsWith(ENTRIES) ? 0 : 100);
   const written = plain.set('a', { v: 3 });
@@ -146,7 +146,7 @@ test('a question leaves the entry of an item that is being written', async (t) =
   t.deepEqual(await listed(), ['b 2', 'a 3']);
 });
 
-test('the late removal of an entry leaves the entry that the item has again', async (t) => {
+test('the delayed removal of an old index entry does not delete the same entry of a newer write', async (t) => {
   for (const isWrittenHere of [true, false]) {
     const { cluster, plain, listed, delays } = await openIndexed();
     if (isWrittenHere) for (const v of [0, 1]) await cluster.settle(plain.set('a', { v }));
@@ -162,7 +162,7 @@ test('the late removal of an entry leaves the entry that the item has again', as
   }
 });
 
-test('an index that is declared while another one is made has all items too', async (t) => {
+test('an index that is declared during the backfill of another index contains all items', async (t) => {
   await atEachMoment(async (interrupt, moment) => {
     const { cluster, declare, list, listed } = await open();
     const other = () => listed(declare({ w: 'v' }), 'w');
@@ -172,7 +172,7 @@ test('an index that is declared while another one is made has all items too', as
   });
 });
 
-test('an index that is removed while it is made stays away', async (t) => {
+test('an index that is removed during its backfill stays removed', async (t) => {
   await atEachMoment(async (interrupt, moment) => {
     const { cluster, plain, declare, list, listed } = await open();
     const map = declare();
@@ -182,7 +182,7 @@ test('an index that is removed while it is made stays away', async (t) => {
   }, 4);
 });
 
-test('a list ends with an error if its index is replaced by another of its name', async (t) => {
+test('an index query fails if its index is removed and recreated while it runs', async (t) => {
   const { cluster, plain, declare } = await openIndexed();
   const list = async () => {
     for await (const key of plain.keys({ index: 'v' })) {
@@ -194,7 +194,7 @@ test('a list ends with an error if its index is replaced by another of its name'
   await t.throwsAsync(cluster.settle(list()), INVALID);
 });
 
-test('an index gets the items that are written as bytes of its codec, at any moment', async (t) => {
+test('an index covers an item that is written as raw bytes at any point of the backfill', async (t) => {
   const codec = structured<Value>();
   await atEachMoment(async (interrupt, moment) => {
     const { cluster, plain, list, listed } = await open();
@@ -204,15 +204,15 @@ test('an index gets the items that are written as bytes of its codec, at any mom
     const write = () =>
       cluster.settle(cluster.map('m', { codec: bytes }).set('a', codec.encode({ v: 1 })));
     await interrupt(cluster, list(map), write);
-    // The next process has to learn it too.
+    // The item must also be indexed for the next process.
     replaceSequencer(cluster);
     t.deepEqual(await listed(cluster.map<Value>('m', { codec })), ['a 1', 'b 2'], moment);
   });
 });
 
-// ------------------------------------------------------------------------------- what is taken is given back
+// ------------------------------------------------------------------------------- cleanup
 
-test('entries go with the values that they were for, without a question', async (t) => {
+test('overwrites, deletes and expiry remove old index entries without waiting for a query', async (t) => {
   const { cluster, plain, countEntries } = await openIndexed();
   const both = [
     [plain, 'a'],
@@ -231,7 +231,7 @@ test('entries go with the values that they were for, without a question', async 
   }
 });
 
-test('an entry lasts as long as its item', async (t) => {
+test('an index entry expires with its item, also after the TTL is extended or removed', async (t) => {
   const { cluster, plain, declare, listed, countEntries } = await open();
   await cluster.settle(plain.set('old', { v: 3 }, { ttlMs: 300 }));
   await listed(declare());
@@ -245,7 +245,7 @@ test('an entry lasts as long as its item', async (t) => {
   t.is(await countEntries(), 3);
 });
 
-test('a question removes the entry of an item whose end was brought forward', async (t) => {
+test('an index query removes the entry of an item that expired after its TTL was shortened', async (t) => {
   const { cluster, plain, listed, countEntries } = await openIndexed();
   await cluster.settle(plain.set('a', { v: 1 }, { ttlMs: 10 }));
   await cluster.run(20);
@@ -253,7 +253,7 @@ test('a question removes the entry of an item whose end was brought forward', as
   t.is(await countEntries(), 1);
 });
 
-test('a later process finishes the removal of an index, and leaves the other indexes', async (t) => {
+test('the next process completes an interrupted index removal and keeps the other indexes', async (t) => {
   const { cluster, declare, listed, items, countEntries } = await open();
   await listed(declare({ v: 'v', w: 'v', x: 'v' }));
   for (const name of ['v', 'x']) await cluster.settle(items.indexes.drop('m', name, settings));
@@ -272,7 +272,7 @@ test('a later process finishes the removal of an index, and leaves the other ind
 
 // ------------------------------------------------------------------------------- limits
 
-test('a map has 32 indexes, and room for another one once one is removed', async (t) => {
+test('a map is limited to 32 indexes, and removing one makes room for another', async (t) => {
   const { cluster, plain, declare, listed } = await open();
   const many = (count: number) =>
     Object.fromEntries(Array.from({ length: count }, (_, index) => [`i${index}`, 'none']));
@@ -290,7 +290,7 @@ test('a map has 32 indexes, and room for another one once one is removed', async
   t.notThrows(() => declare({ v: Array(8).fill('v') }));
 });
 
-test('an item has 100 entries in an index, and one with more that is older has none', async (t) => {
+test('an item with more than 100 index entries is rejected on write and skipped by a backfill', async (t) => {
   const { cluster, plain, declare, listed, countEntries } = await open();
   const listOf = (length: number) => ({ v: Array.from({ length }, (_, index) => index) });
   await cluster.settle(plain.set('older', listOf(101)));
@@ -300,7 +300,7 @@ test('an item has 100 entries in an index, and one with more that is older has n
   t.is(await countEntries(), 102);
 });
 
-test('an index is made, listed and removed with more items than are handled at once', async (t) => {
+test('an index with more items than fit in one batch can be built, queried and removed', async (t) => {
   const { cluster, plain, declare, listed, countEntries } = await open();
   await cluster.settle(plain.setMany(Array.from({ length: 63 }, (_, v) => [`k${v}`, { v }])));
   t.is((await listed(declare())).length, 65);
@@ -308,11 +308,11 @@ test('an index is made, listed and removed with more items than are handled at o
   t.is(await countEntries(), 0);
 });
 
-test('numbers of indexes begin again after the last one that fits into two bytes', (t) => {
+test('index IDs wrap around after 65,535', (t) => {
   t.deepEqual([0, 0xfffe, 0xffff].map(nextId), [1, 0xffff, 1]);
 });
 
-test('a list of keys has no item whose newest write is a delete', async (t) => {
+test('keys() omits an item whose newest sibling is a tombstone', async (t) => {
   const { cluster, plain, environment } = await open();
   const all = {
     from: '\0' as RecordKey,
@@ -325,7 +325,7 @@ test('a list of keys has no item whose newest write is a delete', async (t) => {
   const { key, partition, record } = records.find((found) => found.key.endsWith('ma'))!;
   const old = findItem(record, true);
   await cluster.settle(plain.delete('a'));
-  // The first write comes once more, late, and stands beside the delete.
+  // A delayed duplicate of the first write becomes a sibling of the tombstone.
   const write = {
     value: siblingValueOf(old),
     context: [],

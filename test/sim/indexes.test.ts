@@ -1,4 +1,6 @@
-/** Indexes of maps, in virtual time. `lib/sim/checkers/index-entries.ts` judges them while nodes fail. */
+/**
+ * Tests map indexes in virtual time. `lib/sim/checkers/index-entries.ts` checks them under faults.
+ */
 import test from 'ava';
 import { Prng } from '../../lib/core/base/prng.ts';
 import type { ClusterMap } from '../../lib/index.ts';
@@ -17,7 +19,7 @@ function open(seed = 3) {
   return SimulatedCluster.open({ seed, nodes: 5, partitions: 16, links: { latencyMs: 1 } });
 }
 
-test('an index that is declared while items change has all of them [slow]', async (t) => {
+test('an index that is built during concurrent writes contains every item [slow]', async (t) => {
   for (let seed = firstSeed; seed < firstSeed + 8; seed++) {
     const cluster = open(seed);
     const random = new Prng(seed);
@@ -65,7 +67,7 @@ async function wait(map: ClusterMap<Job>): Promise<void> {
   for (let count = 0; count < 5; count++) await map.get('a');
 }
 
-test('a question that waits for an index ends by its own signal or time', async (t) => {
+test('a query that waits for an index backfill honors its own abort signal and timeout', async (t) => {
   const cluster = open();
   const map = cluster.map<Job>('jobs');
   const entries = Array.from(

@@ -112,7 +112,7 @@ test('counts and ranges are exact although every replica has missed writes', asy
   }
 });
 
-test('a tombstone on a confirming node hides the value of a node that differs', async (t) => {
+test('a scan honors a tombstone on one replica if the second has no record and the third has the old value', async (t) => {
   const { fixture, cluster } = await open(0);
   const { bucket, world, nodes } = fixture;
   const keys = Array.from({ length: 40 }, (_, index) => keyOf(index));
@@ -165,7 +165,7 @@ async function openOverwritten(length = VALUE_LENGTH, readsDirectly = false) {
   return { fixture, values, revert, range };
 }
 
-test('a range fetches its values with one request for each node', async (t) => {
+test('a range scan fetches its values with one request per node', async (t) => {
   const { fixture, values, range } = await openOverwritten();
   t.deepEqual(await range(), values);
   const targets = fixture.sent
@@ -178,7 +178,7 @@ test('a range fetches its values with one request for each node', async (t) => {
   t.is(fixture.sentOf('ClientGet').length, 0);
 });
 
-test('a bucket range reads the values that exceed a reply with strict quorums', async (t) => {
+test('a bucket range scan uses strict quorum reads for values that do not fit in one response', async (t) => {
   const { fixture, values, range } = await openOverwritten(40_000);
   t.deepEqual(await range(), values);
   const gets = fixture.sentOf('ClientGet');
@@ -186,7 +186,7 @@ test('a bucket range reads the values that exceed a reply with strict quorums', 
   t.true(gets.every(({ message }) => message.kind === MessageKind.ClientGet && message.isStrict));
 });
 
-test('a range merges the records of replicas that differ', async (t) => {
+test('a range scan merges the records of divergent replicas', async (t) => {
   const { fixture, values, revert, range } = await openOverwritten();
   for (const node of fixture.nodes) {
     const store = fixture.world.store(node);
@@ -199,7 +199,7 @@ test('a range merges the records of replicas that differ', async (t) => {
 });
 
 for (const fault of ['reverts', 'crashes', 'pauses'] as const) {
-  test(`a range reads from a quorum if a node ${fault} after it has listed the keys`, async (t) => {
+  test(`a range scan falls back to quorum reads if a node ${fault} after it has listed the keys`, async (t) => {
     const { fixture, values, revert, range } = await openOverwritten();
     const { cluster, world, nodes } = fixture;
     const client = world.clients[0]!;
@@ -219,7 +219,7 @@ for (const fault of ['reverts', 'crashes', 'pauses'] as const) {
   });
 }
 
-test('a range in a healthy cluster reads its first pages with one request for each node', async (t) => {
+test('a range scan in a healthy cluster reads its first pages with one request per node', async (t) => {
   const { fixture, cluster, map, entries } = await open(100, true);
   for (const reverse of [false, true]) {
     fixture.forget();
@@ -231,7 +231,7 @@ test('a range in a healthy cluster reads its first pages with one request for ea
 });
 
 for (const length of [20, VALUE_LENGTH]) {
-  test(`direct pages that differ are read again by a coordinator (${length} bytes)`, async (t) => {
+  test(`a direct range scan falls back to a coordinator if the replicas differ (${length} bytes)`, async (t) => {
     const { fixture, values, revert, range } = await openOverwritten(length, true);
     revert(fixture.nodes[0]!);
     t.deepEqual(await range(), values);
@@ -239,7 +239,7 @@ for (const length of [20, VALUE_LENGTH]) {
 }
 
 for (const fault of ['crash', 'pause'] as const) {
-  test(`direct pages are not read from a stale node alone after a ${fault} of another`, async (t) => {
+  test(`a direct range scan does not rely on a single stale replica after a ${fault} of another node`, async (t) => {
     for (const id of ['b', 'c']) {
       const { fixture, values, revert, range } = await openOverwritten(VALUE_LENGTH, true);
       revert(fixture.nodes[0]!);
@@ -255,7 +255,7 @@ for (const fault of ['crash', 'pause'] as const) {
   });
 }
 
-test('direct pages of nodes that have lost their data do not count', async (t) => {
+test('a direct range scan ignores the pages of nodes that have lost their data', async (t) => {
   const { fixture, cluster, map, entries } = await open(100, true);
   const { world } = fixture;
   // The client has chosen the nodes just before they are wiped.
@@ -268,7 +268,7 @@ test('direct pages of nodes that have lost their data do not count', async (t) =
   t.deepEqual(await cluster.settle(listOf(map.entries({ limit: 4 }))), entries.slice(0, 4));
 });
 
-test('a client with an outdated ring gets no direct pages', async (t) => {
+test('nodes reject direct range scans from a client with an outdated ring', async (t) => {
   const { fixture, cluster, map, entries } = await open(100, true);
   const { world, nodes } = fixture;
   const client = world.clients[0]!;
@@ -287,7 +287,7 @@ test('a client with an outdated ring gets no direct pages', async (t) => {
   );
 });
 
-test('on two disks, a range reads direct pages only from replicas on both', async (t) => {
+test('with two disks, a range scan bypasses the coordinator only if it reads replicas on both', async (t) => {
   const fixture = openOnDisks('xyx', { partitions: 8, readsDirectly: true });
   const { cluster, world, bucket, nodes } = fixture;
   const range = async (r: number) => {
@@ -311,7 +311,7 @@ test('on two disks, a range reads direct pages only from replicas on both', asyn
 });
 
 for (const content of ['inline-values', 'values'] as const) {
-  test(`a batched request for ${content} shares one timeout with its fallback`, async (t) => {
+  test(`a batched scan request for ${content} shares one timeout with its fallback`, async (t) => {
     const { fixture } = await openOverwritten(VALUE_LENGTH, true);
     const { world, bucket, nodes } = fixture;
     const client = world.clients[0]!;

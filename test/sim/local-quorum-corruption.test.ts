@@ -21,13 +21,13 @@ async function openWithCorruptZone(n: number) {
 }
 
 for (const n of [3, 6]) {
-  test(`with N=${n}, a delete also removes the value that only other zones have`, async (t) => {
+  test(`local quorum with N=${n}: a delete removes the value in other zones if all local replicas are corrupt`, async (t) => {
     const { cluster, notes, finalValues } = await openWithCorruptZone(n);
     await cluster.settle(notes.delete('key'));
     t.deepEqual(await finalValues(), []);
   });
 
-  test(`with N=${n}, a set also replaces the value that only other zones have`, async (t) => {
+  test(`local quorum with N=${n}: a set replaces the value in other zones if all local replicas are corrupt`, async (t) => {
     const { cluster, notes, finalValues } = await openWithCorruptZone(n);
     await cluster.settle(notes.set('key', 'new'));
     t.deepEqual(await finalValues(), ['new']);

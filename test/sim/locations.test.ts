@@ -38,7 +38,7 @@ async function open(seed = 1) {
   return { cluster, mapAt, bucketAt, outcomesOf };
 }
 
-test('every map request on the minority side fails immediately and definitely', async (t) => {
+test('network partition: every map request on the minority side fails immediately with a definite error', async (t) => {
   const { cluster, mapAt, outcomesOf } = await open();
   for (const map of [mapAt('zone-1'), mapAt('d')]) {
     const requests = () => [
@@ -91,7 +91,7 @@ test('requests succeed as soon as the partition heals', async (t) => {
   }
 });
 
-test('bucket writes succeed on both sides and become siblings', async (t) => {
+test('network partition: bucket writes succeed on both sides and become siblings', async (t) => {
   for (const location of ['zone-1', 'a']) {
     const { cluster, bucketAt, outcomesOf } = await open();
     const [minority, majority] = [bucketAt(location), bucketAt('zone-2')];
@@ -111,7 +111,7 @@ test('bucket writes succeed on both sides and become siblings', async (t) => {
   }
 });
 
-test('a write that is cut off in flight does not block the majority side', async (t) => {
+test('network partition: an in-flight write from the minority side does not block the majority side', async (t) => {
   const { cluster, mapAt, outcomesOf } = await open();
   const inFlight = mapAt('zone-1').set('k0', 1);
   await cluster.run(LATENCY_MS / 2);
@@ -127,7 +127,7 @@ test('a write that is cut off in flight does not block the majority side', async
   t.is(await cluster.settle(mapAt('zone-3').get('k0')), 1 + KEYS.length);
 });
 
-test('a client fails over inside its zone, and never leaves it', async (t) => {
+test('failover: a client switches to other nodes in its zone, but never to another zone', async (t) => {
   const { cluster, mapAt, bucketAt, outcomesOf } = await open();
   const [map, bucket] = [mapAt('zone-1'), bucketAt('zone-1')];
   const requests = () =>
@@ -145,7 +145,7 @@ test('a client fails over inside its zone, and never leaves it', async (t) => {
   t.is(await cluster.settle(mapAt(null).get('k0')), 2);
 });
 
-test('a client at a node pays for its links, also for keys that the node does not store', async (t) => {
+test("a client located at a node incurs the latency of that node's links for every key", async (t) => {
   const { cluster, mapAt, bucketAt } = await open();
   for (const id of cluster.nodeIds.slice(1))
     await cluster.network.link('a', id).set({ latencyMs: 200 });
@@ -163,7 +163,7 @@ test('a client at a node pays for its links, also for keys that the node does no
   t.is((await cluster.settle(bucketAt('a').page({ limit: 5 }))).items.length, 5);
 });
 
-test('links that are blocked in one direction or lose everything cut a location off', async (t) => {
+test("one-way link failures and 100% message loss isolate a client's location like a partition", async (t) => {
   const { cluster, mapAt, outcomesOf } = await open();
   const others = cluster.nodeIds.slice(1);
   await cluster.network.block(others, ['a']);
@@ -174,7 +174,7 @@ test('links that are blocked in one direction or lose everything cut a location 
   );
 });
 
-test('a counter stays linearizable while its clients are cut off in turn', async (t) => {
+test('linearizability: a counter stays linearizable while random zones are partitioned', async (t) => {
   for (const seed of [1, 2, 3]) {
     const { cluster, mapAt } = await open(seed);
     const random = new Prng(seed);
@@ -211,7 +211,7 @@ test('a counter stays linearizable while its clients are cut off in turn', async
   }
 });
 
-test('an invalid location is rejected with the choices', async (t) => {
+test('an invalid location is rejected with a list of the valid ones', async (t) => {
   const { cluster, mapAt, bucketAt } = await open();
   const message = /Unknown location "zone-4".*zone-1, zone-2, zone-3.*a, b, c/s;
   t.throws(() => mapAt('zone-4'), { code: 'RINGLET_OPTION_INVALID', message });

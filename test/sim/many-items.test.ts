@@ -12,7 +12,7 @@ function* numbered(count: number): Generator<[string, number]> {
   for (let index = 0; index < count; index++) yield [`k${index}`, index];
 }
 
-test('many items are written, read and counted', async (t) => {
+test('setMany(), getMany() and count() write, read and count items in bulk', async (t) => {
   const { cluster, map } = open();
   await cluster.settle(map.setMany(numbered(500)));
   t.is(await cluster.settle(map.count()), 500);
@@ -32,7 +32,7 @@ test('many items are written, read and counted', async (t) => {
   t.deepEqual(await cluster.settle(map.getMany([])), []);
 });
 
-test('an error names the entry, and ends the rest', async (t) => {
+test('setMany() and getMany() stop at the first error and report the index of its entry', async (t) => {
   const { cluster, map } = open();
   const cases: [string, () => Promise<unknown>][] = [
     [
@@ -77,7 +77,7 @@ test('an error names the entry, and ends the rest', async (t) => {
   t.regex(error!.message, /^entries\[\d+\]: /);
 });
 
-test('an error is definite only if nothing of the call may be done', async (t) => {
+test('a bulk operation fails with a definite error only if none of its writes can have been applied', async (t) => {
   const { cluster, map } = open();
   const certaintyOf = async (call: Promise<unknown>) => {
     const error = await t.throwsAsync<RingletError>(cluster.settle(call, 60_000));
@@ -96,7 +96,7 @@ test('an error is definite only if nothing of the call may be done', async (t) =
   for (const node of ['a', 'b']) cluster.node(node).crash();
   t.false(await certaintyOf(clearing));
   await changes.return();
-  // With two of its owners down an item cannot be written, but others can.
+  // An item with two replica nodes down cannot be written, but other items can.
   t.false(await certaintyOf(map.setMany(numbered(200))));
   for (const node of ['c', 'd', 'e']) cluster.node(node).crash();
   t.true(await certaintyOf(map.setMany([['a', 1]])));

@@ -55,7 +55,7 @@ test('an update sees the expiry time of an item, and can keep or change it', asy
   t.is(await endOf('a'), first);
   await cluster.settle(map.update('a', (value) => value!));
   t.true((await endOf('a'))! > first!);
-  // The same value with another end is another item.
+  // Changing only the expiry time creates a new version.
   const moveTo = (expiresMs: number | null) =>
     cluster.settle(
       cluster.transaction(

@@ -76,7 +76,7 @@ test('concurrent updates of a key are applied in order, in batches of a limited 
   t.is(state.writeCount, 3);
 });
 
-test('each combined change has its own result and version, and a watch sees each', async (t) => {
+test('changes that are combined into one write each get their own result, version and watch event', async (t) => {
   const { cluster, map, state, outcomesOf } = await open();
   const watch = map.watch();
   const [first, second, ...others] = await outcomesOf([
@@ -118,7 +118,7 @@ test('a combined write does not overflow the buffer of a watch that keeps up', a
 });
 
 for (const fault of ['definite', 'indefinite'] as const) {
-  test(`no outcome reveals a combined write that failed: ${fault} error`, async (t) => {
+  test(`no call returns a result that depends on a combined write that failed: ${fault} error`, async (t) => {
     const { map, faults, outcomesOf } = await open();
     faults.set(2, fault);
     const outcomes = await outcomesOf([
@@ -142,14 +142,14 @@ test('a read does not return a combined write that is not durable yet', async (t
   t.deepEqual(await outcomesOf([...updates, read]), [1, 2, 3, 1]);
 });
 
-test('the changes of a superseded write are applied again', async (t) => {
+test('combined updates are retried if a newer write supersedes theirs', async (t) => {
   const { map, faults, outcomesOf } = await open();
   faults.set(2, 'superseded');
   t.deepEqual(await outcomesOf(range(3).map(() => map.update('hot', increment))), [1, 2, 3]);
   t.deepEqual(await outcomesOf([map.get('hot')]), [3]);
 });
 
-test('a deadline or a signal ends only its own call', async (t) => {
+test('a timeout or abort fails only its own call among the combined updates of a hot key', async (t) => {
   const { map, time, outcomesOf, updateSlowly } = await open();
   const controller = new AbortController();
   void time.sleep(1.5 * WRITE_MS).then(() => controller.abort());
@@ -182,7 +182,7 @@ test('a slow callback runs again if the value that it received was not stored', 
   t.deepEqual(await outcomesOf(calls), [true, 'RINGLET_ABORTED true', 2]);
 });
 
-test('transactions that share one item are combined', async (t) => {
+test('concurrent transactions on one hot key are combined into few writes', async (t) => {
   const { cluster, map, items, state, outcomesOf } = await open();
   const order = (id: number) =>
     transact(

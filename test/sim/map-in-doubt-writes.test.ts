@@ -19,7 +19,7 @@ async function firstOf(values: AsyncIterable<number>): Promise<number | undefine
   return undefined;
 }
 
-/** Each way to learn what an item is. */
+/** Every operation that reveals the state of an item. */
 const ways: Record<string, (map: Numbers, cluster: SimulatedCluster) => Promise<unknown>> = {
   get: (map) => map.get('tea'),
   has: async (map) => ((await map.has('tea')) ? 1 : undefined),
@@ -97,7 +97,7 @@ for (const nodes of [3, 5]) {
   });
 }
 
-/** Lets time pass until a promise has ended, which may take its caller thousands of steps. */
+/** Advances virtual time until the promise settles, which can take thousands of steps. */
 async function whileRunning<T>(cluster: SimulatedCluster, promise: Promise<T>): Promise<T> {
   let hasEnded = false;
   const ended = promise.finally(() => {
@@ -211,7 +211,7 @@ test('an in-doubt change completes without another request, however long the out
 });
 
 test('recovery applies any number of transactions that a process left behind', async (t) => {
-  // One more than are read at once, and some.
+  // This is more than recovery reads in one batch.
   const count = 70;
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const own = environmentOf(cluster);
@@ -264,7 +264,7 @@ test('consecutive transactions reuse an intent record', async (t) => {
   t.true(records.size <= 2, `${records.size} records`);
 });
 
-test('a scan returns one item more than a page, also while in-doubt writes are being resolved', async (t) => {
+test('a scan returns all items across a page boundary, even while in-doubt writes are being resolved', async (t) => {
   const count = 1025;
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const own = environmentOf(cluster);

@@ -21,7 +21,7 @@ interface Fixture {
   readonly map: Numbers;
 }
 
-/** Tells whether an option has had its effect. */
+/** Returns whether an option has taken effect. */
 type Effect = (fixture: Fixture) => Promise<boolean>;
 
 async function listOf<T>(values: AsyncIterable<T>): Promise<T[]> {
@@ -36,7 +36,7 @@ const codeOf = (request: Promise<unknown>) =>
     (error: { code: string }) => error.code,
   );
 
-/** The item is gone after its time, and was there before. */
+/** Returns whether the item exists now and is gone after its TTL. */
 async function expires({ cluster, map }: Fixture, key: string): Promise<boolean> {
   const before = await cluster.settle(map.has(key));
   await cluster.run(2000);
@@ -46,7 +46,7 @@ async function expires({ cluster, map }: Fixture, key: string): Promise<boolean>
 const isStale = async (request: Promise<unknown>) =>
   (await codeOf(request)) === 'RINGLET_CONTEXT_STALE';
 
-/** Nobody answers, so the request ends when the option says so. */
+/** Pauses all nodes, so that only the option can end the request. */
 async function endsEarly(
   { cluster }: Fixture,
   begin: (options: { timeoutMs?: number; signal?: AbortSignal }) => Promise<unknown>,
@@ -63,7 +63,7 @@ async function endsEarly(
   return code === expected && cluster.nowMs - beganMs < 1000;
 }
 
-/** Only a node of the cluster can take a request. */
+/** Returns whether the request is rejected because its coordinator is unknown. */
 const isNamed = async ({ cluster }: Fixture, request: Promise<unknown>) =>
   (await cluster.settle(codeOf(request))) === 'RINGLET_NODE_UNKNOWN';
 const coordinator = 'nobody';
@@ -152,7 +152,7 @@ const ofDelete: Record<keyof typeof removeOptionNames, Effect> = {
   coordinator: (on) => isNamed(on, on.map.delete('a', { coordinator })),
 };
 
-/** With most nodes down one copy is all that can be read. */
+/** Stops all nodes but one, so that only a single-replica read can succeed. */
 const readsCopy = async ({ cluster, map }: Fixture, read: (map: Numbers) => Promise<unknown>) => {
   for (const id of cluster.nodeIds.slice(1)) cluster.node(id).kill();
   return (await cluster.settle(codeOf(read(map)))) === null;
@@ -184,7 +184,7 @@ const ofList: Record<keyof typeof listOptionNames, Effect> = {
   reverse: lists([4, 3, 2, 1], { reverse: true }),
 };
 
-/** Deletes some items, and tells whether the others are left. */
+/** Clears a range, and returns whether exactly the expected items remain. */
 const clears =
   (left: readonly number[], options: Parameters<Numbers['clear']>[0]): Effect =>
   async ({ cluster, map }) => {
@@ -213,7 +213,7 @@ const effects: Record<string, Record<string, Effect>> = {
 };
 
 for (const [call, options] of Object.entries(effects)) {
-  test(`each option of ${call} has an effect`, async (t) => {
+  test(`maps: every ${call} option takes effect`, async (t) => {
     for (const [option, hasEffect] of Object.entries(options)) {
       const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
       const map = cluster.map<number>('m');

@@ -42,7 +42,7 @@ test('a burst of reads succeeds after a crash while a node is down', async (t) =
   t.deepEqual(counts, { succeeded: READ_COUNT, failed: 0 });
 });
 
-test('the waiting reads fail together if no node responds', async (t) => {
+test('a burst of queued reads fails together if no node responds', async (t) => {
   const cluster = await openCluster(true);
   for (const id of ['a', 'b']) cluster.node(id).pause();
   const counts = startReads(cluster);

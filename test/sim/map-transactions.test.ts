@@ -12,13 +12,13 @@ import { RingletError } from '../../lib/core/errors.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 import { rotRecord } from '../helpers/store/rot-record.ts';
 
-/** Time enough to collect what was deleted. */
+/** Long enough for tombstone GC to complete. */
 const COLLECTION_MS = 900_000;
 
 /** A write to the item `slow` waits this long. */
 const SLOW_MS = 1000;
 
-/** A process whose writes are counted, delayed, refused or lost. */
+/** Starts a process whose writes can be counted, delayed, rejected or lost. */
 function startProcess(cluster: SimulatedCluster) {
   const own = Reflect.get(cluster.bucket('b'), 'environment') as ClusterEnvironment;
   const state = { isDead: false, isSilent: false, silentCount: 0, refusalCount: 0, intentCount: 0 };
@@ -68,7 +68,7 @@ test('a transaction that follows another writes only its intent and its items', 
   t.is(state.intentCount, 11, 'the last intent is removed');
 });
 
-test('a clean shutdown removes the last intent', async (t) => {
+test('a clean shutdown removes the intent record of the last transaction', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const { state, items, write } = startProcess(cluster);
   await cluster.settle(write('a', 'b', 1));
@@ -76,7 +76,7 @@ test('a clean shutdown removes the last intent', async (t) => {
   t.is(state.intentCount, 2);
 });
 
-test('a delete fails without effect until the intent that names its item can be removed', async (t) => {
+test('a delete fails without effect while an old transaction intent for its item cannot be removed', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const { state, map, write } = startProcess(cluster);
   await cluster.settle(Promise.all([map.set('other', 1), write('a', 'b', 1)]));
@@ -99,7 +99,7 @@ test('a transaction that deletes the items of the previous one needs no extra wr
   t.is(state.intentCount, 2);
 });
 
-test('transactions that delete the items of both applied intents do not deadlock', async (t) => {
+test('two transactions that each delete items of two earlier transactions do not deadlock', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const { map, write } = startProcess(cluster);
   await cluster.settle(Promise.all([write('a', 'b', 1), write('c', 'd', 1)]));
@@ -137,7 +137,7 @@ test('an item that the nodes lose during its transaction is not cached', async (
 
 type Process = ReturnType<typeof startProcess>;
 
-/** Ways to end the items `a` and `c`, which two intents name. */
+/** Ways to remove the items `a` and `c`, which two intents refer to. */
 const endings: Record<string, (process: Process) => Promise<unknown>> = {
   'a delete': ({ map }) => Promise.all([map.delete('a'), map.delete('c')]),
   'an expiry': ({ map }) => Promise.all(['a', 'c'].map((key) => map.set(key, 2, { ttlMs: 1000 }))),

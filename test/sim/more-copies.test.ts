@@ -1,7 +1,7 @@
 /**
- * A bucket gets more copies while nodes crash and links lose messages: some write to it with N=2,
- * others read and write it with N=5. Once each key was read at all owners, whichever of them is
- * asked has it, and what was deleted meanwhile stays so.
+ * Tests raising a bucket's replication factor under node crashes and message loss. One session
+ * writes with N=2 while another reads and writes with N=5. After a key has been read from all of
+ * its replica nodes, each of them has it, and deleted keys stay deleted.
  */
 import test from 'ava';
 import { string } from '../../lib/core/base/codecs.ts';
@@ -17,7 +17,9 @@ const openNarrow = (from: SimulatedSession) =>
 const openWide = (from: SimulatedSession | SimulatedCluster, r = 3) =>
   from.bucket('b', { codec: string, replication: { n: 5, r, w: 3 } });
 
-/** Tries again until it succeeds: for writes with a context, which replace each other. */
+/**
+ * Retries until `work` succeeds. This is safe for writes with a context, which replace each other.
+ */
 async function insist(session: SimulatedSession, work: () => Promise<unknown>): Promise<void> {
   for (;;) {
     try {
@@ -30,7 +32,7 @@ async function insist(session: SimulatedSession, work: () => Promise<unknown>): 
   }
 }
 
-test('a bucket gets more copies while things go wrong', async (t) => {
+test("raising a bucket's replication factor under faults loses no write and resurrects no deleted key", async (t) => {
   const report = await simulate({
     seeds: SEED_COUNT,
     nodes: 6,
@@ -51,7 +53,7 @@ test('a bucket gets more copies while things go wrong', async (t) => {
         }
       })();
       for (const [index, key] of keys.entries()) {
-        // A write that fails brings no context, and may have been applied.
+        // A failed write returns no context, and may have been applied.
         const put = await narrow.put(key, 'old').catch(() => null);
         if (put === null) continue;
         written.set(key, 'old');
@@ -72,7 +74,7 @@ test('a bucket gets more copies while things go wrong', async (t) => {
     async check(cluster, written) {
       const bucket = openWide(cluster);
       for await (const key of bucket.keys({ r: 5 })) await bucket.get(key, { r: 5 });
-      // A read with R = 1 asks a random owner.
+      // A read with R=1 goes to a random replica.
       for (let round = 0; round < 3; round++) {
         for (const [key, value] of written) {
           const { siblings } = await bucket.get(key, { r: 1 });

@@ -69,7 +69,7 @@ test("a read waits for its key's pending hint", async (t) => {
   t.is(await read(), 'waiting');
 });
 
-test('a pending write is remembered while many other keys are written', async (t) => {
+test("a read still waits for its key's pending fsync after many other keys are written", async (t) => {
   const { fixture, cluster, world, write, read, stall } = await open(1, 1);
   stall(a);
   write('k');
@@ -96,7 +96,7 @@ test('an fsync releases only the acknowledgments of the commits that it covers',
   t.deepEqual(acknowledged, ['first']);
 });
 
-test('a read takes no time while all disks are slow and other keys are being written', async (t) => {
+test('a read is not delayed by slow fsyncs of writes to other keys', async (t) => {
   const { fixture, cluster, world, bucket, acknowledged, write } = await open(5, 3);
   for (const node of world.nodes) world.slowDisk(node, 200);
   for (let index = 0; index < 200; index++) {

@@ -1,10 +1,10 @@
 /**
- * A member joins, and another one leaves. At every step on the way each node that has a part in it
- * dies once, after its commit and before it has sent anything of it, and starts again. Small enough
- * to try all: whenever it was, the change comes to its end, and every record is at its owners and
- * nowhere else.
+ * Tests crashes during a join and a leave. At each step, each participating node crashes once,
+ * after its commit and before it sends any message, and then restarts. The change must always
+ * complete, with every record on its replica nodes and on no others.
  *
- * `npm run verify -- ring-crashes` tries every step; without `--all` it is one in {@link STRIDE}.
+ * `npm run verify -- ring-crashes` tries every step. Without `--all`, one step in {@link STRIDE} is
+ * tried.
  */
 import test from 'ava';
 import { type ActorAddress, nodeAddress } from '../../lib/core/base/address.ts';
@@ -67,7 +67,9 @@ function isDone(world: World): boolean {
   );
 }
 
-/** Makes the change. @returns the steps that it took; `null` if it did not end */
+/**
+ * Applies the change. Returns the number of steps that it took, or `null` if it did not complete.
+ */
 function play(
   request: ChangeRequest,
   crash: { readonly step: number; readonly victim: ActorAddress } | null,
@@ -75,8 +77,8 @@ function play(
   const world = openWorld(3);
   if (request.type === 'join') world.addNode(request.member.id);
   const firstStep = world.stepCount;
-  // The member that was asked may die before it has told any other. So the change is asked for
-  // again, with the same id: it is made once.
+  // The member that receives the request may crash before it gossips the change. The request is
+  // therefore retried with the same ID, which makes it idempotent.
   const ask = () => {
     world.clients[0]!.startChangeRing([{ id: 7, request }], settings, () => {}, ask);
   };
@@ -105,11 +107,11 @@ const changes: readonly (readonly [string, ChangeRequest, readonly ActorAddress[
 ];
 
 for (const [name, request, victims] of changes) {
-  test(`${name}: a crash at any step leaves nothing lost and nothing stuck [slow]`, (t) => {
+  test(`rebalancing: a ${name} completes without data loss if a node crashes at any step [slow]`, (t) => {
     const stepCount = play(request, null);
     if (stepCount === null) return t.fail('it does not end without a crash');
     const stuck: string[] = [];
-    // Once for all worlds, because each would do it every time it runs.
+    // Disabling the globals once is faster than doing so on every run of every world.
     withForbiddenGlobals(() => {
       for (const victim of victims) {
         for (let step = 1 + victim; step < stepCount; step += STRIDE) {

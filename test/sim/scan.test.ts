@@ -1,7 +1,7 @@
 /**
- * Scans while nodes crash, links lose messages, keys come and go, and the ring changes. Some keys
- * are not touched meanwhile. Each scan must have every one of them once, in order, and with its
- * last acknowledged value, because reads and writes are strict and R + W > N.
+ * Tests scans under node crashes, message loss, concurrent writes and ring changes. Each scan must
+ * return every unmodified key exactly once, in order, and with its last acknowledged value, because
+ * quorums are strict and R + W > N.
  */
 import test, { type ExecutionContext } from 'ava';
 import type { Bucket } from '../../lib/api/bucket/bucket.ts';
@@ -33,7 +33,7 @@ const transientCodes: readonly ErrorCode[] = [
 ];
 
 for (const seed of seeds) {
-  test(`seed ${seed}: what nobody touches comes once, in order, as it was last written [slow]`, async (t) => {
+  test(`a scan under faults returns each unmodified key once, in order, with its latest value (seed ${seed}) [slow]`, async (t) => {
     const fixture = new Fixture(seed);
     const { cluster } = fixture;
     await cluster.settle(fixture.write());
@@ -44,7 +44,7 @@ for (const seed of seeds) {
       hasEnded = true;
     });
     all.catch(() => {});
-    // Not `settle`, which gives up when the cluster is at rest: sometimes all users sleep.
+    // `settle` would give up when the cluster is idle, which happens when all clients sleep.
     while (!hasEnded && cluster.nowMs < LIMIT_MS) await cluster.run(100);
     t.true(hasEnded, 'it comes to an end');
     await all;
@@ -53,7 +53,7 @@ for (const seed of seeds) {
   });
 }
 
-test('no value travels for a listing of keys', async (t) => {
+test('a keys-only scan transfers no values', async (t) => {
   let sentBytes = 0;
   const cluster = SimulatedCluster.open({
     partitions: 8,
@@ -77,7 +77,7 @@ test('no value travels for a listing of keys', async (t) => {
   t.true(sentBytes < value.length, `${sentBytes} bytes for ${keys.length} keys`);
 });
 
-test('the first item of a queue needs the same messages after a thousand others', async (t) => {
+test('reading the first item of a group stays cheap behind 950 tombstones', async (t) => {
   let sentBytes = 0;
   const cluster = SimulatedCluster.open({
     nodes: 3,
@@ -102,7 +102,7 @@ test('the first item of a queue needs the same messages after a thousand others'
   t.true(after < 5 * before, `${before} bytes, then ${after}`);
 });
 
-test('an owner that has missed deletes brings nothing back [slow]', async (t) => {
+test('a scan does not resurrect keys from a replica that missed their deletes [slow]', async (t) => {
   const fixture = new VirtualFixture({
     seed: 1,
     nodes: 3,
@@ -127,13 +127,13 @@ test('an owner that has missed deletes brings nothing back [slow]', async (t) =>
   cluster.node('c').restart();
   await cluster.run(1000);
   for (const [name, record] of old) {
-    // Where a delete was collected no copy can be late.
+    // No replica can be stale for a key whose tombstone was garbage-collected.
     if (fixture.recordAt(nodes[0]!, name) === null) continue;
     const { partition, key } = fixture.locate(name);
     world.cell(late).store.put(partition, key, record);
   }
   fixture.forget();
-  // Two of the three owners answer, and which ones differs.
+  // A varying pair of the three replicas responds.
   for (let count = 0; count < 8; count++) {
     t.deepEqual(await cluster.settle(list()), keys.slice(350));
   }
@@ -196,7 +196,7 @@ class Fixture {
     }
   }
 
-  /** A whole scan. After an error it continues where it failed. */
+  /** Runs a complete scan, and resumes after the last key if it fails. */
   private async scan(reverse: boolean, keysOnly: boolean): Promise<Found[]> {
     const found: Found[] = [];
     let last: string | undefined;

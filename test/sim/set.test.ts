@@ -1,6 +1,6 @@
 /**
- * `set` while messages are lost and nodes stop: no value that was acknowledged before it began is
- * ever read beside its own.
+ * Tests `set` under message loss and node failures. A value that was acknowledged before a `set`
+ * began is never read as a sibling of the new value.
  */
 import test from 'ava';
 import { json } from '../../lib/core/base/json.ts';
@@ -12,7 +12,7 @@ interface Interval {
   readonly endedMs: number;
 }
 
-/** Writes that were acknowledged, by their values, and reads. */
+/** The acknowledged writes, by value, and the reads. */
 interface Log {
   readonly writes: Map<string, Interval>;
   readonly reads: (Interval & { readonly siblings: readonly string[] })[];
@@ -21,7 +21,7 @@ interface Log {
 const keys = ['x', 'y'];
 const replication = { n: 3, r: 2, w: 2, strict: true };
 
-test('an acknowledged set leaves nothing that was acknowledged before it', async (t) => {
+test('bucket.set() replaces every previously acknowledged value under faults', async (t) => {
   let overlapCount = 0;
   const { failures, seeds } = await simulate({
     seeds: 12,

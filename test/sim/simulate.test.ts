@@ -1,4 +1,6 @@
-/** `simulate`: what it runs, what it finds, and that failures can be reproduced. */
+/**
+ * Tests which runs `simulate` executes, which failures it detects, and that they are reproducible.
+ */
 import test from 'ava';
 import { string } from '../../lib/core/base/codecs.ts';
 import { isRingletError } from '../../lib/core/errors.ts';
@@ -31,7 +33,7 @@ async function keepBusy({ sessions }: SimulateScope): Promise<void> {
   await Promise.all(sessions.map(run));
 }
 
-test('runs every seed from the first one on, each as often as it is asked to', async (t) => {
+test('simulate() runs the requested range of seeds with the requested number of sessions', async (t) => {
   const seen: [number, string][] = [];
   const report = await simulate({
     seeds: 4,
@@ -53,7 +55,7 @@ test('runs every seed from the first one on, each as often as it is asked to', a
   t.deepEqual(report.failures, []);
 });
 
-test('only what is asked for goes wrong', async (t) => {
+test('simulate() injects only the requested kinds of faults', async (t) => {
   const run = async (faults: SimulateOptions['faults']) => {
     const given = faults === undefined ? {} : { faults };
     const workload: SimulateOptions['workload'] = (_, scope) => keepBusy(scope);
@@ -66,7 +68,7 @@ test('only what is asked for goes wrong', async (t) => {
   t.true((await run(undefined)).length > faultKinds.length / 3);
 });
 
-test('what the workload, the check and a node throw is found where it is thrown', async (t) => {
+test('simulate() reports an error with the phase that threw it: workload, check or node', async (t) => {
   const broken = () => {
     throw new Error('broken');
   };
@@ -99,7 +101,7 @@ test('what the workload, the check and a node throw is found where it is thrown'
   }
 });
 
-test('a seed that fails fails again by itself, at the same step [slow]', async (t) => {
+test('a failing seed fails at the same step when it is rerun alone [slow]', async (t) => {
   const options: SimulateOptions<number> = {
     seeds: 6,
     stopAtFirst: false,
@@ -127,7 +129,7 @@ test('a seed that fails fails again by itself, at the same step [slow]', async (
   }
 });
 
-test('a workload that depends on more than its seed is told so', async (t) => {
+test('simulate() reports the failure of a nondeterministic workload as not reproducible', async (t) => {
   let count = 0;
   const { failures } = await simulate({
     seeds: 1,
@@ -142,11 +144,11 @@ test('a workload that depends on more than its seed is told so', async (t) => {
   t.regex(describeFailure(failures[0]!), /Not reproducible/);
 });
 
-test('the oracle sees a write that is lost, though nobody asks for it', async (t) => {
+test('the oracle detects a lost write even if the workload never reads it', async (t) => {
   const workload: SimulateOptions['workload'] = async (cluster) => {
-    // On all nodes: a copy that is still on its way would come after what follows.
+    // W=3 ensures that no replica write is still in flight when the nodes are wiped.
     await cluster.client(0).bucket('b', { codec: string }).put('k', 'v', { w: 3 });
-    // Wiped directly in the world: the fault model would allow only one copy to be lost.
+    // The nodes are wiped directly, because the fault model allows only one replica to be lost.
     for (const id of cluster.nodeIds) cluster.node(id).wipe();
   };
   const options = { seeds: 1, nodes: 3, faults: [], workload };
@@ -157,7 +159,7 @@ test('the oracle sees a write that is lost, though nobody asks for it', async (t
   t.deepEqual((await simulate({ ...options, oracle: false })).failures, []);
 });
 
-test('the oracle has nothing to say of any kind of bucket, nor of equal values [slow]', async (t) => {
+test('the oracle reports no false violation for any bucket configuration or for repeated values [slow]', async (t) => {
   const run = async ({ bucket, random, sleep }: SimulatedSession) => {
     const buckets = [
       bucket('plain', { codec: string }),
@@ -190,7 +192,7 @@ test('the oracle has nothing to say of any kind of bucket, nor of equal values [
   t.deepEqual(failures.map(describeFailure), []);
 });
 
-test('a node that is gone for good leaves the ring, even if the faults end just then [slow]', async (t) => {
+test('a permanently lost node is removed from the ring even if the fault phase ends at that moment [slow]', async (t) => {
   const { failures, faults } = await simulate({
     seeds: 16,
     faults: ['remove', 'pause'],
@@ -210,7 +212,7 @@ test('a node that is gone for good leaves the ring, even if the faults end just 
   t.true(faults.remove! > 0);
 });
 
-test('a cluster in which things go wrong can be forked as well [slow]', async (t) => {
+test('a simulated cluster can be forked while faults are being injected [slow]', async (t) => {
   const forks: SimulatedCluster[] = [];
   const { failures } = await simulate({
     seeds: 3,
@@ -230,14 +232,14 @@ test('a cluster in which things go wrong can be forked as well [slow]', async (t
   t.deepEqual(failures.map(describeFailure), []);
   t.is(forks.length, 3);
   for (const fork of forks) {
-    // Nobody writes in the fork, but what is wrong there goes on.
+    // The fork has no workload, but its faults remain active.
     await fork.run(200);
     fork.healFaults();
     await fork.runUntilQuiet();
   }
 });
 
-test('time stands still in a cluster while its workload lets it pass in a fork [slow]', async (t) => {
+test('advancing the virtual time of a fork does not advance the original cluster [slow]', async (t) => {
   const { failures, simulatedMs } = await simulate({
     seeds: 3,
     workload: async (cluster) => {
@@ -253,7 +255,7 @@ test('time stands still in a cluster while its workload lets it pass in a fork [
   t.true(simulatedMs < 3 * 5000);
 });
 
-test('options are checked', async (t) => {
+test('simulate() rejects invalid and unknown options', async (t) => {
   const workload = ignored;
   const code = 'RINGLET_OPTION_INVALID';
   await t.throwsAsync(simulate({ seeds: 0, workload }), { code });

@@ -51,7 +51,7 @@ test('a transaction accepts array literals as values', async (t) => {
   t.deepEqual(await cluster.settle(sale), [sold, { lines: ['tea'], state: 'open' }]);
 });
 
-test('the timeout of the first change includes the scan for remaining intents', async (t) => {
+test("the timeout of a process's first write includes the recovery scan for transaction intents", async (t) => {
   const begin = async (requestTimeoutMs: number) => {
     const links = { latencyMs: 50 };
     const cluster = SimulatedCluster.open({ seed: 3, nodes: 5, links, requestTimeoutMs });
@@ -75,7 +75,7 @@ test('the timeout of the first change includes the scan for remaining intents', 
   t.true(late.tookMs < 1.5 * tookMs, `failed after ${late.tookMs} ms, not ${tookMs}`);
 });
 
-test('values that are queued behind other writes to their key have a byte limit', async (t) => {
+test('backpressure: writes that queue for one key are rejected above a byte limit', async (t) => {
   const limits = { clientHeldBytesMax: 2000 };
   const cluster = SimulatedCluster.open({ seed: 3, nodes: 3, links: { latencyMs: 5 }, limits });
   const map = cluster.map<string>('m');

@@ -133,7 +133,7 @@ for (const [name, condition] of Object.entries(conditions)) {
     t.is(countDuplicates(), 0);
   });
 
-  test(`${name}: a hint is delivered (seed ${seed})${tier}`, (t) => {
+  test(`${name}: hinted handoff delivers a hint (seed ${seed})${tier}`, (t) => {
     const { world, partition, run, has, put, slowDown, reaches, countDuplicates } = open(
       condition,
       1e9,
@@ -184,7 +184,7 @@ for (const [name, condition] of Object.entries(conditions)) {
     t.is(countDuplicates(), 0);
   });
 
-  test(`${name}: a tombstone is collected (seed ${seed})${tier}`, (t) => {
+  test(`${name}: a tombstone is garbage-collected (seed ${seed})${tier}`, (t) => {
     const { world, run, has, put, slowDown, reaches } = open(condition);
     put();
     run(2000);
@@ -195,7 +195,7 @@ for (const [name, condition] of Object.entries(conditions)) {
   });
 }
 
-test(`a lost batch is requested again within seconds (seed ${seed})`, (t) => {
+test(`rebalancing: a lost batch is requested again within seconds (seed ${seed})`, (t) => {
   const { world, run, has, put, reaches, replace } = open({ valueBytes: 10_000 });
   put();
   const filter = { sources: null, targets: null, kinds: [MessageKind.TransferReadReply] };

@@ -1,6 +1,6 @@
 /**
- * The swarm: seeds that were chosen for their faults, and some that a sweep replaces by others.
- * Whatever a seed draws, no promise is broken.
+ * Swarm tests: every invariant must hold for any configuration and faults that a seed generates.
+ * Some seeds are fixed for their faults, and a sweep varies the others.
  */
 import test from 'ava';
 import { drawPlan } from '../../lib/sim/plan/draw-plan.ts';
@@ -9,12 +9,12 @@ import { runSeed } from '../../lib/sim/swarm/run-seed.ts';
 import { seed as sweepSeed } from '../helpers/runner/seed.ts';
 import { describeViolation } from '../helpers/runner/swarm.ts';
 
-/** With few and with nearly all kinds of faults, and with up to 29 nodes: more take long. */
+/** These seeds range from few to nearly all kinds of faults, with up to 29 nodes to stay fast. */
 const FIXED_SEEDS = [5, 6, 8, 9, 12, 14];
 
 const DRAWN_SEED_COUNT = 4;
 
-test(`no promise is broken: seeds ${FIXED_SEEDS.join(', ')}`, (t) => {
+test(`all invariants hold under random faults with the fixed seeds ${FIXED_SEEDS.join(', ')}`, (t) => {
   const reports = FIXED_SEEDS.map((seed) => runSeed(drawPlan(seed)));
   for (const report of reports) t.is(describeViolation(report), null);
   const sum = (field: 'acknowledgedWrites' | 'reads' | 'messageCount') =>
@@ -24,7 +24,7 @@ test(`no promise is broken: seeds ${FIXED_SEEDS.join(', ')}`, (t) => {
   t.true(sum('messageCount') > 5_000, 'hardly anything was sent');
 });
 
-test('no promise is broken: seeds that a sweep replaces [slow]', (t) => {
+test('all invariants hold under random faults with the seeds of the current sweep [slow]', (t) => {
   const from = sweepSeed * 1_000;
   t.log(`${DRAWN_SEED_COUNT} seeds from ${from}`);
   for (let count = 0; count < DRAWN_SEED_COUNT; count++) {
@@ -32,7 +32,7 @@ test('no promise is broken: seeds that a sweep replaces [slow]', (t) => {
   }
 });
 
-test('no promise is broken while whole disks fail: two disks, and three [slow]', (t) => {
+test('all invariants hold when entire disks fail in clusters with two and three disks [slow]', (t) => {
   const load = { nodes: 4, n: 3, r: 2, w: 2, mapSessions: 3, operationsPerSecond: 100, rounds: 1 };
   const faults = {
     durationMs: 4_000,
@@ -63,7 +63,7 @@ test('the invariants hold with zones, zone latency and local quorums [slow]', (t
   }
 });
 
-test('no store believes that it has lost something while only links fail and nodes are slow [slow]', (t) => {
+test('network faults and slow nodes never make a node falsely detect data loss [slow]', (t) => {
   const ofLinks = ['loss', 'duplication', 'reordering', 'delay', 'clog', 'swizzle'] as const;
   const ofReach = ['partition', 'one-way', 'bridge', 'pause', 'slow-disk', 'slow-node'] as const;
   const plan = { faultsPerSecond: 2, durationMs: 5000, rounds: 1, buckets: 1 };
@@ -77,7 +77,7 @@ test('no store believes that it has lost something while only links fail and nod
   }
 });
 
-test('writes that a last writer replaced are counted, and nothing else is lost [slow]', (t) => {
+test('the only lost writes are those that last-writer-wins discards, and they are counted [slow]', (t) => {
   const faults = ['partition', 'clock-skew', 'crash'] as const;
   const overrides = {
     nodes: 5,
@@ -102,7 +102,7 @@ test('writes that a last writer replaced are counted, and nothing else is lost [
   t.true(lastWriterLost > 10, `only ${lastWriterLost} writes lost`);
 });
 
-test('buckets of different N, R and W beside each other keep what each of them promises [slow]', (t) => {
+test('buckets with different N, R and W in one cluster each keep their guarantees [slow]', (t) => {
   const overrides = { nodes: 5, n: 4, buckets: 3, keys: 6, ownQuorumShare: 0.2, partitions: 8 };
   let acknowledged = 0;
   for (let seed = 1; seed <= 10; seed++) {

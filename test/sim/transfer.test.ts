@@ -1,7 +1,4 @@
-/**
- * Nodes join a cluster that has records, while faults hit them and the nodes that they copy from
- * (Dynamo §4.9).
- */
+/** Tests rebalancing while the joining nodes and their sources fail (Dynamo §4.9). */
 import test, { type ExecutionContext } from 'ava';
 import {
   type ActorAddress,
@@ -75,7 +72,7 @@ class JoinFixture {
     }
   }
 
-  /** The node has got some records, but not all. */
+  /** Runs until the node has received some of its records, but not all. */
   untilFilling(node: ActorAddress): void {
     const { transfers } = this.world.node(node);
     const hasBegun = () => transfers.counters.transferRecordCount > 0;
@@ -83,7 +80,7 @@ class JoinFixture {
     assert(hasBegun() && !transfers.isIdle, 'there is more to come');
   }
 
-  /** All members act by a ring after the first one, and no change is under way. */
+  /** Runs until all members use a new ring and no change is in progress. */
   untilSettled(): void {
     const { world } = this;
     const isSettled = (node: ActorAddress) =>
@@ -91,7 +88,7 @@ class JoinFixture {
     this.runUntil(() => world.nodes.every(isSettled));
   }
 
-  /** Every owner of every key has a record of it. */
+  /** Asserts that every key is stored on all of its replica nodes. */
   checkCopies(t: ExecutionContext): void {
     const { world } = this;
     const lacking = this.keys.filter((key) => {
@@ -104,7 +101,7 @@ class JoinFixture {
   }
 }
 
-test('a node that joins is filled by transfers; comparing finds nothing that they left out [slow]', (t) => {
+test('rebalancing: a joining node receives all of its records by transfer, without anti-entropy [slow]', (t) => {
   const fixture = new JoinFixture(8000);
   const joining = fixture.join('e');
   fixture.untilSettled();
@@ -114,7 +111,7 @@ test('a node that joins is filled by transfers; comparing finds nothing that the
   t.is(syncReceivedCount, 0);
 });
 
-test('a node that crashes while it is filled begins again', (t) => {
+test('rebalancing: a joining node that crashes during a transfer completes it after a restart', (t) => {
   const fixture = new JoinFixture(2000);
   const joining = fixture.join('e');
   fixture.untilFilling(joining);
@@ -125,7 +122,7 @@ test('a node that crashes while it is filled begins again', (t) => {
   fixture.checkCopies(t);
 });
 
-test('owners that crash while others are filled from them only take time', (t) => {
+test('rebalancing: a join completes after its source nodes crash and restart', (t) => {
   const fixture = new JoinFixture(2000);
   const joining = fixture.join('e');
   fixture.untilFilling(joining);
@@ -139,7 +136,7 @@ test('owners that crash while others are filled from them only take time', (t) =
   fixture.checkCopies(t);
 });
 
-test('where an owner is gone for good all others come to own more, and fill each other', (t) => {
+test('rebalancing: the remaining nodes restore all replicas after a lost node is removed', (t) => {
   const fixture = new JoinFixture(2000);
   const { world } = fixture;
   const [first] = world.nodes;
@@ -152,7 +149,7 @@ test('where an owner is gone for good all others come to own more, and fill each
   t.true(counts.some((count) => count > 0));
 });
 
-test('two nodes that join one after the other are both filled once', (t) => {
+test('rebalancing: two nodes that join in quick succession each receive their records once', (t) => {
   const fixture = new JoinFixture(2000);
   const joining = [fixture.join('e')];
   fixture.world.runUntil(fixture.world.nowMs + 30);

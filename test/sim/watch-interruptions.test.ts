@@ -1,4 +1,4 @@
-/** Watches while nodes are away, while others are quicker, and at their limits, in virtual time. */
+/** Tests watches under outages, under races and at their limits, in virtual time. */
 
 import { getEventListeners } from 'node:events';
 import test from 'ava';
@@ -22,7 +22,7 @@ function open(limits: object = {}) {
   return { cluster, ...replaceSequencer(cluster, limits), map: cluster.map<number>('m') };
 }
 
-/** Reads a watch. `told` has `a is 1` for an item that was there, and `a: 1 2` for a change. */
+/** Consumes a watch. `told` gets `a is 1` for an initial item, and `a: 1 2` for a change. */
 function follow(changes: ItemChanges<number>) {
   const told: string[] = [];
   const read = async () => {
@@ -41,7 +41,7 @@ function setAll(map: ClusterMap<number>, keys: readonly string[]): Promise<void>
 
 // ------------------------------------------------------------------------------- outages
 
-test('an item that expires during an outage is told when the nodes are back', async (t) => {
+test('a watch reports an item that expired during an outage once the nodes are back', async (t) => {
   const { cluster, map } = open();
   await cluster.settle(map.set('a', 1, { ttlMs: 200 }));
   const { told } = follow(map.watch());
@@ -50,7 +50,7 @@ test('an item that expires during an outage is told when the nodes are back', as
   t.deepEqual(told, ['a: 1 undefined']);
 });
 
-test('a watch that begins during an outage learns when its items expire', async (t) => {
+test('a watch that starts during an outage still reports the expiry of existing items', async (t) => {
   const { cluster, map } = open();
   await cluster.settle(map.set('during', 1, { ttlMs: 200 }));
   await cluster.settle(map.set('after', 2, { ttlMs: 10_000 }));
@@ -60,7 +60,7 @@ test('a watch that begins during an outage learns when its items expire', async 
   t.deepEqual(told, ['during: 1 undefined', 'after: 2 undefined']);
 });
 
-test('a change that an outage interrupts is told once if it has taken effect', async (t) => {
+test('a watch reports a write that an outage interrupted exactly once, and only if it was applied', async (t) => {
   const ends = await atEachMoment(async (interrupt, moment) => {
     const { cluster, map } = open();
     await cluster.settle(setAll(map, ['a', 'b', 'c']));
@@ -83,7 +83,7 @@ test('a change that an outage interrupts is told once if it has taken effect', a
   t.true(ends.size > 1);
 });
 
-test('a list that an outage interrupts ends its watch, and the next watch lists all', async (t) => {
+test('a watch fails if an outage interrupts its initial listing, and a new watch lists all items', async (t) => {
   const keys = keysOf(6);
   const listed = keys.map((key) => `${key} is 1`);
   const ends = await atEachMoment(async (interrupt, moment) => {
@@ -103,9 +103,9 @@ test('a list that an outage interrupts ends its watch, and the next watch lists 
   t.true(ends.size > 1);
 });
 
-// ------------------------------------------------------------------------------- somebody is quicker
+// ------------------------------------------------------------------------------- races
 
-test('an item that is stored but not acknowledged yet is listed once it is', async (t) => {
+test('the initial listing of a watch includes an in-flight write once it is acknowledged', async (t) => {
   const { cluster, map, delays } = open();
   await cluster.settle(map.set('a', 1));
   delays.answer = () => 50;
@@ -117,7 +117,7 @@ test('an item that is stored but not acknowledged yet is listed once it is', asy
   t.deepEqual(told, ['a is 2', 'a: 2 3']);
 });
 
-test('a delete that is stored but not acknowledged yet is no news for a list without its item', async (t) => {
+test('a watch does not report an in-flight delete of an item that its initial listing omitted', async (t) => {
   for (const isTogether of [true, false]) {
     const { cluster, map, delays } = open();
     const keys = keysOf(8);
@@ -137,7 +137,7 @@ test('a delete that is stored but not acknowledged yet is no news for a list wit
   }
 });
 
-test('a watch learns the ends itself if the watch that was reading them ends first', async (t) => {
+test('a watch takes over the scan for expiry times if the watch that started it closes', async (t) => {
   const { cluster, map } = open();
   await cluster.settle(map.set('a', 1, { ttlMs: 200 }));
   const first = follow(map.watch());
@@ -147,11 +147,11 @@ test('a watch learns the ends itself if the watch that was reading them ends fir
   t.deepEqual(told, ['a: 1 undefined']);
 });
 
-test('an end is told although an earlier watch has found none among these keys', async (t) => {
-  // The write comes after that watch has read the keys, or while its pages are on their way.
+test('a watch reports an expiry even if an earlier watch found no expiring item in its range', async (t) => {
+  // The write happens after that watch has scanned the keys, or while its pages are in flight.
   for (const pageMs of [0, 50]) {
     const { cluster, map, delays } = open();
-    // Without it no watch would have to read the keys.
+    // Without an expiring item, no watch would scan the keys.
     await cluster.settle(map.set('other', 1, { ttlMs: 60_000 }));
     delays.pageMs = pageMs;
     const earlier = follow(map.watch({ key: 'a' }));
@@ -165,7 +165,7 @@ test('an end is told although an earlier watch has found none among these keys',
   }
 });
 
-test('an item that gets more time while its end is read is told at its new end', async (t) => {
+test('a watch uses the new expiry time of an item whose TTL is extended during the expiry scan', async (t) => {
   const { cluster, map, delays } = open();
   await cluster.settle(map.set('a', 1, { ttlMs: 100 }));
   delays.pageMs = 50;
@@ -178,7 +178,7 @@ test('an item that gets more time while its end is read is told at its new end',
   t.deepEqual(told, ['a: 1 2', 'a: 2 undefined']);
 });
 
-test('an item that expires while it is listed is shown, and then its end', async (t) => {
+test('a watch reports an item that expires during the initial listing, and then its expiry', async (t) => {
   const { cluster, map, delays } = open();
   await cluster.settle(map.set('a', 1, { ttlMs: 20 }));
   delays.pageMs = 50;
@@ -187,7 +187,7 @@ test('an item that expires while it is listed is shown, and then its end', async
   t.deepEqual(told, ['a is 1', 'a: 1 undefined']);
 });
 
-test('callers that wait for the same watch each get a change of their own', async (t) => {
+test('concurrent next() calls on one watch each receive a different change', async (t) => {
   const { cluster, map } = open();
   const changes = map.watch();
   const both = Promise.all([changes.next(), changes.next()]);
@@ -198,7 +198,7 @@ test('callers that wait for the same watch each get a change of their own', asyn
   );
 });
 
-test('the ends that a watch knows do not count for a watch of further keys', async (t) => {
+test('a watch reports expiries in its range while other watches cover different ranges', async (t) => {
   const { cluster, map } = open();
   const keys = ['a', 'c'];
   for (const key of keys) {
@@ -213,7 +213,7 @@ test('the ends that a watch knows do not count for a watch of further keys', asy
   }
 });
 
-test('a watch tells the ends that an earlier process has written, with and without a list', async (t) => {
+test('a watch reports the expiry of items from an earlier process, with or without an initial listing', async (t) => {
   for (const initial of [false, true]) {
     const { cluster, map, items } = open();
     await cluster.settle(map.set('gone', 1, { ttlMs: 10 }));
@@ -231,9 +231,9 @@ test('a watch tells the ends that an earlier process has written, with and witho
   }
 });
 
-// ------------------------------------------------------------------------------- what is taken is given back
+// ------------------------------------------------------------------------------- cleanup
 
-test('a watch leaves nothing behind, however it ends', async (t) => {
+test('a watch releases its listeners and stops its background work, however it is closed', async (t) => {
   const { cluster, map, items, counts } = open({ watchBytesMax: 1000 });
   const ways: Record<
     string,
@@ -280,7 +280,7 @@ test('the sequencer and its watches retain no state of closed watches and comple
   await cluster.settle(write(REMOVAL));
   await outage(cluster, () => void write(REMOVAL));
   await cluster.settle(write({ ...REMOVAL, value: Uint8Array.of(1), ttlMs: 60_000 }));
-  // This one reads the keys, because a value expires now.
+  // This watch scans the keys, because the map now has an expiring value.
   const other = { ...range, from: mapPrefix('m') as RecordKey };
   const reading = watches.open({ ...other, isInitial: false, isLatestOnly: false }, settings);
   await cluster.run(20);
@@ -291,7 +291,7 @@ test('the sequencer and its watches retain no state of closed watches and comple
   t.is(Reflect.get(watches, 'expiries').queue.size, 0);
 });
 
-test('a watch that ends during an outage does not ask for ends any more', async (t) => {
+test('a watch that is closed during an outage stops scanning for expiry times', async (t) => {
   const { cluster, map, counts } = open();
   await cluster.settle(map.set('a', 1, { ttlMs: 60_000 }));
   await outage(cluster, async () => {
@@ -303,7 +303,7 @@ test('a watch that ends during an outage does not ask for ends any more', async 
   t.is(counts.scan, 0);
 });
 
-test('the end of one watch leaves the ends of items to the others', async (t) => {
+test('closing one watch does not stop expiry events for the others', async (t) => {
   const { cluster, map } = open();
   const [first, second] = [follow(map.watch()), follow(map.watch())];
   await cluster.settle(map.set('a', 1, { ttlMs: 100 }));
@@ -312,7 +312,7 @@ test('the end of one watch leaves the ends of items to the others', async (t) =>
   t.deepEqual(second.told, ['a: undefined 1', 'a: 1 undefined']);
 });
 
-test('a cluster that closes ends its watches, and refuses new ones', async (t) => {
+test('closing a cluster ends its watches and rejects new ones', async (t) => {
   const { cluster, map, items } = open();
   const { ended } = follow(map.watch());
   await cluster.settle(map.set('a', 1));
@@ -324,7 +324,7 @@ test('a cluster that closes ends its watches, and refuses new ones', async (t) =
 
 // ------------------------------------------------------------------------------- limits
 
-test('a list of more than a watch has room for waits for its reader', async (t) => {
+test('backpressure: an initial listing that exceeds the watch buffer waits for its consumer', async (t) => {
   const { cluster, map, counts } = open({ watchBytesMax: 2000 });
   const keys = keysOf(60);
   await cluster.settle(setAll(map, keys));
@@ -342,7 +342,7 @@ test('a list of more than a watch has room for waits for its reader', async (t) 
   t.is(counts.scan, 0, 'the list of a watch that has ended does not go on');
 });
 
-test('of more ends than a watch remembers each is told', async (t) => {
+test('a watch reports every expiry even if there are more than watchExpiryCountMax', async (t) => {
   for (const count of [9, 40]) {
     const { cluster, map, counts } = open({ watchExpiryCountMax: 8 });
     const readers = [follow(map.watch()), follow(map.watch())];
@@ -363,7 +363,7 @@ test('of more ends than a watch remembers each is told', async (t) => {
   }
 });
 
-test('keys without ends are read once, until 64 other ranges have been', async (t) => {
+test('watches cache up to 64 key ranges without expiring items, and do not rescan them', async (t) => {
   const { cluster, map, counts } = open();
   await cluster.settle(map.set('other', 1, { ttlMs: 60_000 }));
   const isRead = async (key: string) => {
@@ -380,7 +380,7 @@ test('keys without ends are read once, until 64 other ranges have been', async (
   t.true(await isRead(first!));
 });
 
-test('ends are told in each of more maps than are remembered', async (t) => {
+test('watches report expiries even if more than 1,024 maps have expiring items', async (t) => {
   const cluster = openSmallCluster({ nodes: 1 });
   const maps = keysOf(1026).map((name) => cluster.map<number>(name));
   await cluster.settle(Promise.all(maps.map((map) => map.set('a', 1, { ttlMs: 200 }))));

@@ -19,7 +19,7 @@ function open(seed = 3, limits = {}, jitterMs = 0) {
   });
 }
 
-/** Collects what is told, until the stream ends. */
+/** Collects changes until the stream ends. */
 async function collect(changes: ItemChanges<number>, told: Change[]): Promise<string> {
   try {
     for await (const change of changes) told.push(change);
@@ -32,7 +32,7 @@ async function collect(changes: ItemChanges<number>, told: Change[]): Promise<st
 const texts = (told: readonly Change[]) =>
   told.map(({ key, before, value }) => `${key}: ${before} ${value}`);
 
-test('changes of an item come in order, with what it was before', async (t) => {
+test('a watch reports the changes of an item in order, with the previous value', async (t) => {
   const cluster = open();
   const map = cluster.map<number>('m');
   const other = cluster.map<number>('other');
@@ -62,7 +62,7 @@ test('changes of an item come in order, with what it was before', async (t) => {
   t.is(told.length, expected.length);
 });
 
-test('a delete in the first millisecond of a watch is told', async (t) => {
+test('a watch reports a delete that happens in its first millisecond', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 3, nodes: 1 });
   const map = cluster.map<number>('m');
   await cluster.settle(map.set('a', 1));
@@ -73,7 +73,7 @@ test('a delete in the first millisecond of a watch is told', async (t) => {
   t.like(value, { key: 'a', before: 1, value: undefined });
 });
 
-test('an item that expires is told once, at its end', async (t) => {
+test('a watch reports each expiry once, at the expiry time', async (t) => {
   const cluster = open();
   const map = cluster.map<number>('m');
   await cluster.settle(map.set('early', 1, { ttlMs: 1000 }));
@@ -97,7 +97,7 @@ test('an item that expires is told once, at its end', async (t) => {
   t.deepEqual(times, [1, 3, 5]);
 });
 
-test('an item that expires while it is changed is told as the change has found it', async (t) => {
+test('if an update races with expiry, a watch reports the same previous value that the update saw', async (t) => {
   const cluster = open();
   const map = cluster.map<number>('m');
   const keys = Array.from({ length: 20 }, (_, index) => `k${index}`);
@@ -125,20 +125,20 @@ test('an item that expires while it is changed is told as the change has found i
   }
 });
 
-test('a value that replaces an expired one is told after the end of that', async (t) => {
+test('a watch reports the expiry of an item before the write that replaces it', async (t) => {
   const cluster = open();
   const map = cluster.map<number>('m');
   const told: Change[] = [];
   void collect(map.watch(), told);
   await cluster.settle(map.set('a', 1, { ttlMs: 100 }));
-  // Nobody has looked at it yet when its time is over.
+  // The item expires before its expiry has been processed.
   await cluster.run(99);
   await cluster.settle(map.set('a', 2));
   await cluster.run(1000);
   t.deepEqual(texts(told), ['a: undefined 1', 'a: 1 undefined', 'a: undefined 2']);
 });
 
-/** Changes items of a map for a while, as chance wants. */
+/** Applies random changes to a map. */
 async function changeSome(map: ClusterMap<number>, cluster: SimulatedCluster, random: Prng) {
   for (let count = 0; count < 60; count++) {
     const key = `k${random.int(40)}`;
@@ -159,9 +159,9 @@ async function changeSome(map: ClusterMap<number>, cluster: SimulatedCluster, ra
   }
 }
 
-test('a reader that begins at any moment knows the whole map in the end [slow]', async (t) => {
+test("a watch with an initial listing converges to the map's contents under concurrent writes [slow]", async (t) => {
   for (let seed = firstSeed; seed < firstSeed + 12; seed++) {
-    // With uneven links a list can find a write before its writer has the answer.
+    // With jitter, a listing can see a write before its writer receives the acknowledgment.
     const cluster = open(seed, {}, 4);
     const random = new Prng(seed);
     const map = cluster.map<number>('m');
@@ -192,7 +192,7 @@ test('a reader that begins at any moment knows the whole map in the end [slow]',
   }
 });
 
-test('a reader that is too slow gets an error, or the last change of each item', async (t) => {
+test('a slow watch consumer gets RINGLET_WATCH_BEHIND, or only the latest changes with latestOnly', async (t) => {
   const cluster = open(3, { watchBytesMax: 5000 });
   const map = cluster.map<number>('m');
   const [all, latest] = [map.watch(), map.watch({ latestOnly: true })];
@@ -204,7 +204,7 @@ test('a reader that is too slow gets an error, or the last change of each item',
   await t.throwsAsync(latest.next(), { code: 'RINGLET_WATCH_BEHIND' });
 });
 
-test('a signal ends a watch with an error', async (t) => {
+test('aborting the signal of a watch ends it with RINGLET_ABORTED', async (t) => {
   const cluster = open();
   const aborter = new AbortController();
   const end = collect(cluster.map<number>('m').watch({ signal: aborter.signal }), []);
@@ -214,7 +214,7 @@ test('a signal ends a watch with an error', async (t) => {
   await t.throwsAsync(late.next(), { code: 'RINGLET_ABORTED' });
 });
 
-test('the keys of a map are read only if something may expire, and once for all watches', async (t) => {
+test('watches share one scan for expiry times, and skip it if no item can expire', async (t) => {
   let readCount = 0;
   const observer: WorldObserver = {
     onMessage: ({ message }) => {

@@ -7,7 +7,7 @@ import { VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
 const READ_COUNT = 12_000;
 const IN_FLIGHT = 12;
 
-/** How much each node works for random reads. */
+/** Returns the load of each node under random reads. */
 async function workOf(weights: readonly number[], threads: number): Promise<number[]> {
   const nodes = weights.map((weight, index) => ({ id: `n${index}`, weight }));
   const fixture = new VirtualFixture({ seed: 3, nodes, threads });
@@ -25,7 +25,7 @@ async function workOf(weights: readonly number[], threads: number): Promise<numb
 }
 
 for (const threads of [1, 3]) {
-  test(`on ${threads} thread(s) a node of weight 2 does about twice as much as the others [slow]`, async (t) => {
+  test(`a node of weight 2 serves about twice the read load of the others, on ${threads} thread(s) [slow]`, async (t) => {
     const [heavy, ...others] = await workOf([2, 1, 1, 1, 1, 1], threads);
     t.log(`${heavy} ${others}`);
     const mean = others.reduce((sum, work) => sum + work, 0) / others.length;

@@ -76,7 +76,7 @@ test('a slow peer in another zone is healthy again after its link has healed', a
 });
 
 for (const location of ['zone-2', 'b', undefined]) {
-  test(`a local quorum takes less than one crossing, with the location ${location}`, async (t) => {
+  test(`a local quorum incurs no cross-zone latency, with the location ${location}`, async (t) => {
     const cluster = open({ replication: { n: 6 } });
     const notes = localBucket(cluster, location);
     for (const key of keys) {

@@ -57,7 +57,7 @@ export const fsyncMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    test: { file: pendingFsyncs, title: 'a pending write is remembered' },
+    test: { file: pendingFsyncs, title: 'after many other keys are written' },
     seedCountMax: 0,
   },
   {

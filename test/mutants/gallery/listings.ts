@@ -94,7 +94,7 @@ export const listingMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    test: { file: 'test/sim/listing-digests.test.ts', title: 'a tombstone on a confirming node' },
+    test: { file: 'test/sim/listing-digests.test.ts', title: 'a scan honors a tombstone' },
     seedCountMax: 0,
   },
   {
@@ -125,7 +125,7 @@ export const listingMutants: readonly Mutant[] = [
         by: '? other : placeholder',
       },
     ],
-    test: { file: 'test/sim/listing-digests.test.ts', title: 'a range merges the records' },
+    test: { file: 'test/sim/listing-digests.test.ts', title: 'a range scan merges the records' },
     seedCountMax: 0,
   },
   {
@@ -139,7 +139,7 @@ export const listingMutants: readonly Mutant[] = [
         by: 'false',
       },
     ],
-    test: { file: 'test/sim/listing-digests.test.ts', title: 'direct pages that differ' },
+    test: { file: 'test/sim/listing-digests.test.ts', title: 'if the replicas differ' },
     seedCountMax: 0,
   },
   {
@@ -165,7 +165,7 @@ export const listingMutants: readonly Mutant[] = [
     ],
     test: {
       file: 'test/sim/listing-digests.test.ts',
-      title: 'direct pages of nodes that have lost',
+      title: 'pages of nodes that have lost',
     },
     seedCountMax: 0,
   },

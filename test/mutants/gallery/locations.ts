@@ -25,7 +25,7 @@ export const locationMutants: readonly Mutant[] = [
         by: '[]',
       },
     ],
-    test: { file, title: 'a write that is cut off in flight' },
+    test: { file, title: 'an in-flight write from the minority side' },
     seedCountMax: 0,
   },
   {
@@ -49,7 +49,7 @@ export const locationMutants: readonly Mutant[] = [
     changes: [
       { file: 'lib/api/client/requests.ts', replace: 'dueMs: nowMs + delayMs', by: 'dueMs: nowMs' },
     ],
-    test: { file, title: 'a client at a node pays' },
+    test: { file, title: 'a client located at a node' },
     seedCountMax: 0,
   },
 ];

@@ -6,7 +6,7 @@ import { never, range, SimulatedJobs } from '../../helpers/jobs/simulated-proces
 
 const replace = { id: 'a', replace: true } as const;
 
-test('a batch has at most 256 jobs and 256 KiB', async (t) => {
+test('concurrently added jobs are sent in batches of at most 256 jobs and 256 KiB', async (t) => {
   const batchSizesOf = async (count: number, task: string) => {
     const jobs = new SimulatedJobs<string>();
     const sizes: number[] = [];
@@ -59,7 +59,7 @@ test('a due job keeps its position when it is replaced, also in a batch or a tra
   t.deepEqual(jobs.begun, ['last', 'other']);
 });
 
-test('the last task that replaces a running job runs after it', async (t) => {
+test('if a running job is replaced several times, only the last replacement runs after it', async (t) => {
   const jobs = new SimulatedJobs<number>();
   for (const _ of range(2)) jobs.work(() => jobs.cluster.sleep(2000));
   await jobs.add(0, replace);
@@ -79,7 +79,7 @@ test('the late success of a replaced task does not complete the new one', async 
   t.like(await jobs.get('a'), { task: 'new', state: 'delayed', attempts: 0, problem: undefined });
 });
 
-test('replace requires an ID, and does not end a schedule', async (t) => {
+test('the replace option requires a job ID, and does not replace a recurring job', async (t) => {
   const jobs = new SimulatedJobs<string>();
   await t.throwsAsync(jobs.queue.add('x', { replace: true }), { message: /requires an `id`/ });
   await jobs.settle(jobs.queue.repeat('a', 'recurring', { everyMs: 1000 }));
@@ -87,7 +87,7 @@ test('replace requires an ID, and does not end a schedule', async (t) => {
   t.like(await jobs.get('a'), { task: 'recurring' });
 });
 
-test('a successor displaces progress, and fails alone if it is still too large', async (t) => {
+test('replacing a running job drops its progress to make room, and an oversized replacement fails only its own call', async (t) => {
   const jobs = new SimulatedJobs<string>({}, { limits: { valueBytesMax: 4000 } });
   const { queue } = jobs;
   jobs.work((_, { progress }) => {

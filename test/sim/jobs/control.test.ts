@@ -6,7 +6,7 @@ import test from 'ava';
 import { JobQueue, type JobState, jobMetrics } from '../../../lib/adapters/jobs.ts';
 import { listed, never, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 
-/** A queue with a job in each state, whose id is the name of the state. */
+/** Opens a queue with one job in each state. Each job's ID is the name of its state. */
 async function openAllStates(): Promise<SimulatedJobs<string>> {
   const jobs = new SimulatedJobs<string>({ retryMs: 3_600_000 });
   await jobs.add('dead', { id: 'dead' });
@@ -122,7 +122,7 @@ test('result() waits for a job, whose result is kept for keepMs', async (t) => {
   });
   await jobs.drain();
   await t.throwsAsync(result('unkept'), { code: 'RINGLET_JOB_UNKNOWN' });
-  // Neither the result nor the death of an earlier job of the id counts.
+  // The result or failure of an earlier job with the same ID is ignored.
   await jobs.add('b', { id: 'bad', keepMs: 20_000 });
   t.is(await result('bad'), 'B');
   await jobs.add('bad', { id: 'a', keepMs: 20_000 });
@@ -247,7 +247,7 @@ test('the options of job queues are validated', async (t) => {
   });
 });
 
-test('a selection by state skips a job that has since left that state', async (t) => {
+test('remove() and cancel() by state skip a job that has concurrently left that state', async (t) => {
   for (const change of ['remove', 'cancel'] as const) {
     const jobs = new SimulatedJobs<number>();
     await jobs.settle(Promise.all(range(100).map((task) => jobs.queue.add(task))));
@@ -265,7 +265,7 @@ test('a selection by state skips a job that has since left that state', async (t
   }
 });
 
-test('a selection by state and ID changes the job only in that state', async (t) => {
+test('remove() by state and ID removes the job only if it is in that state', async (t) => {
   const jobs = await openAllStates();
   await jobs.add('again', { id: 'dead' });
   t.is(await jobs.settle(jobs.queue.remove({ state: 'running', id: 'dead' })), 0);

@@ -15,7 +15,7 @@ function lose(): never {
   throw new RingletError('RINGLET_TIMEOUT', 'lost', { definite: false });
 }
 
-test('a job takes one request, whose outcome and next claim are written together without a read', async (t) => {
+test('a worker needs one request per job, which stores the outcome and claims the next job without a read', async (t) => {
   const jobs = new SimulatedJobs<number>();
   // The queue's index is created first, because filling it would evict jobs from the cache.
   await jobs.run(500);
@@ -205,7 +205,7 @@ test('no job is claimed for an idle worker that has stopped responding', async (
   t.deepEqual(jobs.begun, ['a', 'b', 'c']);
 });
 
-test('idle workers get jobs in turn', async (t) => {
+test('jobs are distributed evenly among idle workers', async (t) => {
   const jobs = new SimulatedJobs<number>();
   await jobs.settle(jobs.queue.pause());
   await jobs.settle(Promise.all(range(4).map((task) => jobs.queue.add(task))));
@@ -232,7 +232,7 @@ test('a pause applies to the next claim, even if the watch of the dispatcher lag
   t.deepEqual(jobs.begun, [0, 1]);
 });
 
-test('a dispatcher ends with its last worker', async (t) => {
+test('a job dispatcher shuts down when its last worker is gone', async (t) => {
   const jobs = new SimulatedJobs<string>();
   const [stopping, killed] = [jobs.work(), jobs.work()];
   await jobs.run(500);
@@ -243,7 +243,7 @@ test('a dispatcher ends with its last worker', async (t) => {
   t.is(jobs.producer.sequencer.watchCount, 0);
 });
 
-test('workers with different options each apply their own', async (t) => {
+test('workers of one queue that have different options each use their own limits', async (t) => {
   const jobs = new SimulatedJobs<number>({ runningMax: 1 });
   await jobs.settle(Promise.all(range(4).map((task) => jobs.queue.add(task))));
   jobs.work(never, { concurrency: 2 });

@@ -87,7 +87,7 @@ test('a job keeps the stack, code and causes of its last error, and result() rep
   });
 });
 
-test('no kind of error loses its cause', (t) => {
+test('a job failure records the cause of aggregate, cross-realm and long-stack errors', (t) => {
   const refused = Object.assign(new Error('connect failed'), { code: 'ECONNREFUSED' });
   t.like(failureOf(new AggregateError([refused])), {
     problem: 'connect failed',
@@ -103,7 +103,7 @@ test('no kind of error loses its cause', (t) => {
   t.notRegex(JSON.stringify(failureOf(new Error('', { cause: response }))), /secret/);
 });
 
-test('any thrown value is described', (t) => {
+test('a job failure has a readable message for any thrown value', (t) => {
   const cycle: Record<string, unknown> = {};
   cycle.self = cycle;
   const hostile = {

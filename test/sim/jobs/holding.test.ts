@@ -37,7 +37,7 @@ test('the jobs of a killed worker are reassigned immediately, also under concurr
   t.deepEqual(attempts, [2, 1]);
 });
 
-test('the job of a worker that was killed with its sequencer is reassigned, whenever a node fails [slow]', async (t) => {
+test('failover: a job is reassigned after its worker and sequencer are killed, even if a node crashes at any point [slow]', async (t) => {
   await atEachMoment(async (interrupt, moment) => {
     const jobs = new SimulatedJobs<string>({ leaseMs: 600_000 });
     const { process } = jobs.work(never);
@@ -48,7 +48,7 @@ test('the job of a worker that was killed with its sequencer is reassigned, when
     const begun = Promise.withResolvers<void>();
     jobs.work(() => begun.resolve());
     await interrupt(jobs.cluster, begun.promise, () => {
-      // From now on the keeper gives new versions to the items that it reads.
+      // From now on, the sequencer assigns new versions to the items that it reads.
       jobs.cluster.node('c').crash();
       return jobs.run(3000);
     });
@@ -326,7 +326,7 @@ test('a released job stays ahead of the other jobs with its concurrency key', as
   await jobs.run(500);
   const { process } = jobs.work();
   await jobs.run(500);
-  // It then hears of the free key while the change of the job still waits behind others.
+  // The worker then learns of the free key while the job's own change is still queued.
   process.suspend();
   for (const _ of range(3))
     await jobs.settle(Promise.all(range(40).map(() => jobs.queue.add('later', { delayMs: 1e9 }))));

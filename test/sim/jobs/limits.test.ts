@@ -14,7 +14,7 @@ import { range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 const waiting = { task: null, state: 'waiting', dueMs: 0, attempts: 0, priority: 0 } as const;
 const placeOf = (index: number) => String(index).padStart(6, '0');
 
-test('times and counts have upper limits', async (t) => {
+test('job options reject times and counts above their upper limits', async (t) => {
   const { queue } = new SimulatedJobs<string>();
   const calls = {
     delayMs: () => queue.add('x', { delayMs: 1e12 }),
@@ -67,7 +67,7 @@ test('the record of a rate limit does not grow with the rate', (t) => {
   t.true(gate.starts.length <= 61);
 });
 
-test('a worker that cannot store outcomes stops claiming jobs, and retries every second', async (t) => {
+test('backpressure: a worker that cannot store outcomes stops claiming jobs, and retries every second', async (t) => {
   const jobs = new SimulatedJobs<number>();
   await jobs.settle(Promise.all(range(10).map((task) => jobs.queue.add(task))));
   let isFailing = true;

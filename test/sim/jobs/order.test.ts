@@ -113,7 +113,7 @@ test('a worker finds due jobs behind many that are delayed or blocked by their c
   t.deepEqual(begun, ['ann', 'bob', ...range(30).map((n) => `later ${29 - n}`)]);
 });
 
-/** Runs jobs of 100 ms in three workers. @returns the most that ran at the same time, for each key */
+/** Runs 100 ms jobs on three workers, and returns the peak concurrency of each key. */
 async function mostAtOnce(jobs: SimulatedJobs<[string, number]>): Promise<Record<string, number>> {
   const [running, most] = [{}, {}] as [Record<string, number>, Record<string, number>];
   const count = (key: string, step: number) => {
@@ -265,7 +265,7 @@ test('a worker ignores items that are not jobs', async (t) => {
   t.deepEqual(jobs.begun, ['job']);
 });
 
-test('dispatchers that contend for the same jobs shard them', async (t) => {
+test('competing dispatchers divide the jobs between them, with few conflicting claims', async (t) => {
   const jobs = new SimulatedJobs<number>();
   jobs.hasOwnDispatchers = true;
   await jobs.settle(Promise.all(range(200).map((task) => jobs.queue.add(task))));
@@ -276,6 +276,6 @@ test('dispatchers that contend for the same jobs shard them', async (t) => {
     jobs.begun.toSorted((a, b) => a - b),
     range(200),
   );
-  // Each job needs one step that takes it, and one that ends it.
+  // Each job needs one request to claim it and one to complete it.
   t.true(stepCount < 2.6 * 200);
 });

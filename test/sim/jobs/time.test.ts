@@ -162,7 +162,7 @@ test('a daily cron schedule runs once a day across both daylight saving transiti
     '10-25T01:00',
     '10-25T02:00',
   ]);
-  // A clock that goes back by a minute does not bring the same time again.
+  // Setting the clock back by a minute does not repeat a scheduled run.
   const lastMs = Date.parse('2026-01-01T03:00Z');
   t.is(
     nextTime({ cron: '0 3 * * *', timeZone: 'UTC' }, lastMs, lastMs - 60_000),

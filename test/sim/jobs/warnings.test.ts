@@ -8,7 +8,7 @@ import { backgroundWarnings } from '../../../workers/system/background-warnings.
 import { SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 import { nextWarning } from '../../helpers/runner/next-warning.ts';
 
-test('a long outage is reported, but several short ones are not', async (t) => {
+test('a job worker warns about a long outage, but not about several short ones', async (t) => {
   const jobs = new SimulatedJobs<string>({ leaseMs: 2000 }, { requestTimeoutMs: 500 });
   const { process } = jobs.work(() => jobs.cluster.sleep(1000));
   const failingAfter = async (outageMs: number) => {
@@ -25,7 +25,7 @@ test('a long outage is reported, but several short ones are not', async (t) => {
   ]);
 });
 
-test('a request that fails in every new session is reported', async (t) => {
+test('a job worker warns if its requests keep failing after every reconnect', async (t) => {
   const jobs = new SimulatedJobs<string>();
   const { process } = jobs.work();
   process.onRequest = (request) => {
@@ -36,7 +36,7 @@ test('a request that fails in every new session is reported', async (t) => {
   t.deepEqual([...process.failing], ['Calling the dispatcher in the queue "jobs"']);
 });
 
-test('a worker that completes jobs between lost connections is not reported', async (t) => {
+test('a job worker does not warn about lost connections if it completes jobs between them', async (t) => {
   const jobs = new SimulatedJobs<string>();
   const { process } = jobs.work();
   for (let round = 0; round < 5; round++) {
@@ -47,7 +47,7 @@ test('a worker that completes jobs between lost connections is not reported', as
   t.deepEqual([...process.failing], []);
 });
 
-test('a dispatcher that cannot read its queue is reported', async (t) => {
+test('a job dispatcher warns if it cannot read its queue', async (t) => {
   const jobs = new SimulatedJobs<string>();
   const raw = jobs.cluster.map('jobs', { codec: bytes });
   await jobs.add('task');
@@ -58,7 +58,7 @@ test('a dispatcher that cannot read its queue is reported', async (t) => {
   t.deepEqual([...process.host.failing], ['Reading jobs in the queue "jobs"']);
 });
 
-test('a warning has its cause, and is repeated only after a minute', async (t) => {
+test('a background failure warning includes its cause, and is repeated at most once a minute', async (t) => {
   let nowMs = 0;
   const warn = backgroundWarnings(() => nowMs);
   const cause = new Error('The disk is full.');
@@ -69,7 +69,7 @@ test('a warning has its cause, and is repeated only after a minute', async (t) =
   t.regex(warning.message, /for 60 s.* The disk is full/);
 });
 
-test('a watch that is interrupted only rarely is not reported', (t) => {
+test('a watch that is interrupted only rarely causes no warning', (t) => {
   const durations: number[] = [];
   const host = { nowMs: 0, onKeepsFailing: (_: string, ms: number) => durations.push(ms) };
   const failures = new FailureStreak(host, 'Watching');
