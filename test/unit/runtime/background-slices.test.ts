@@ -55,7 +55,7 @@ function runThread({ isSaturated = false, hasSteps = true, backlog = 'none' as B
   return { ...seen, stepShare, storeShare: seen.storeMs / RUN_MS };
 }
 
-test('all nodes of a thread share half of its time equally, in slices of about 1 ms', (t) => {
+test("background work gets half of a thread's time, shared equally among its nodes in slices of about 1 ms", (t) => {
   const { stepShare, stepMs, lastStepMs } = runThread({});
   t.true(Math.abs(stepShare - 0.5) < 0.01, `${stepShare}`);
   t.true(Math.min(...stepMs) > 0.9 * Math.max(...stepMs));

@@ -23,7 +23,9 @@ function nodesOf(changes: readonly Change[], disks = 'xyx'): NodeCondition[] {
   }));
 }
 
-/** A cover that has seen whole nodes, and then these, a second apart. */
+/**
+ * Returns a tracker that has observed healthy nodes, and then each of these states a second apart.
+ */
 function coverAfter(...looks: readonly (readonly Change[])[]): DiskRedundancy {
   const cover = new DiskRedundancy({ alone: [] });
   for (const [index, changes] of [[{}, {}, {}], ...looks].entries()) {

@@ -1,7 +1,4 @@
-/**
- * The load that nodes report, how the asking side estimates it, and the better of two random
- * choices.
- */
+/** Tests load reports, the sender's load estimates, and power-of-two-choices load balancing. */
 import test from 'ava';
 import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
 import { AssertionError } from '../../../lib/core/base/assert.ts';
@@ -29,14 +26,14 @@ function choose(
   return counts;
 }
 
-/** The load that the asking side reads from a report. */
+/** Returns the load that a sender decodes from a report. */
 function heard(report: number): number {
   const load = new LoadEstimates();
   load.onReply(a, report);
   return load.of(a);
 }
 
-test('a node reports what it did in the last half minute, and more if requests wait', (t) => {
+test("a node's load report covers its last 30 seconds of work, and rises with queued requests", (t) => {
   const own = new OwnLoad();
   t.is(heard(own.report(0)), 1);
   for (let nowMs = 0; nowMs < 90_000; nowMs += 100) own.add(nowMs, 2);
@@ -54,7 +51,7 @@ test('a node that has just started reports the same load as others with the same
   t.is(heard(own.report(502_000)), 601);
 });
 
-test('a report fits 16 bits, and is exact within a thousandth', (t) => {
+test('a load report fits in 16 bits with an error below 0.1%', (t) => {
   let before = 0;
   for (let work = 1; work < 1e9; work = Math.ceil(work * 1.3)) {
     const own = new OwnLoad();
@@ -66,7 +63,7 @@ test('a report fits 16 bits, and is exact within a thousandth', (t) => {
   }
 });
 
-test('an estimate is the last report and the requests sent since', (t) => {
+test("a node's estimated load is its last report plus the requests sent to it since", (t) => {
   const load = new LoadEstimates();
   load.onSent(a);
   load.onSent(a);
@@ -82,35 +79,35 @@ test('an estimate is the last report and the requests sent since', (t) => {
   t.is(load.of(a), 0);
 });
 
-test('equal nodes share the load evenly', (t) => {
+test('load balancing: identical nodes receive equal shares of the requests', (t) => {
   const load = new LoadEstimates();
   const work = [0, 0, 0];
   const counts = choose(3000, load, (node) => load.onReply(node, 100 + ++work[node]!));
   t.true(Math.max(...counts) - Math.min(...counts) < 100, `${counts}`);
 });
 
-test('a node with other work gets less, until all have done the same', (t) => {
+test('load balancing: a busier node receives fewer requests until the loads are equal', (t) => {
   const load = new LoadEstimates();
   const work = [400, 100, 100];
   choose(900, load, (node) => load.onReply(node, ++work[node]!));
   t.true(Math.max(...work) - Math.min(...work) < 30, `${work}`);
 });
 
-test('a node that does not reply is chosen less and less', (t) => {
+test('load balancing: an unresponsive node is rarely chosen', (t) => {
   const load = new LoadEstimates();
   for (const node of nodes) load.onReply(node, 100);
   const counts = choose(3000, load, (node) => node !== c && load.onReply(node, 100));
   t.true(counts[c]! < 150, `${counts}`);
 });
 
-test('a node that was busy once is asked again', (t) => {
+test('load balancing: a node that once reported a high load is tried again', (t) => {
   const load = new LoadEstimates();
   load.onReply(c, 2000);
   const counts = choose(1000, load, (node) => load.onReply(node, 100));
   t.true(counts[c]! > 200, `${counts}`);
 });
 
-test('a slow node gets less, and one that is a little slower does not', (t) => {
+test('load balancing: a much slower node receives fewer requests, but a slightly slower one does not', (t) => {
   for (const [latencyMs, min, max] of [
     [1.5, 900, 1100],
     [6, 10, 500],
@@ -125,7 +122,7 @@ test('a slow node gets less, and one that is a little slower does not', (t) => {
   }
 });
 
-test('one node is always chosen from a list of one, and an empty list is a bug', (t) => {
+test('load balancing: a single candidate is always chosen, and an empty list fails an assertion', (t) => {
   const load = new LoadEstimates();
   const random = new Prng(3);
   load.onReply(b, 1000);
@@ -133,7 +130,7 @@ test('one node is always chosen from a list of one, and an empty list is a bug',
   t.throws(() => load.choose([], random), { instanceOf: AssertionError });
 });
 
-test('nodes on another thread are asked only if those on the same thread are clearly busier', (t) => {
+test('load balancing: nodes on the same thread are preferred unless they are clearly busier', (t) => {
   const needsOtherThread = (node: ActorAddress) => node === c;
   const load = new LoadEstimates();
   const report = (workOfC: number) => () => {

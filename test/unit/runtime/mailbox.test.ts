@@ -1,4 +1,4 @@
-/** The mailbox: lanes, limits, order. */
+/** Tests the priority lanes of a mailbox, their limits and their order. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import {
@@ -36,7 +36,7 @@ function drain(mailbox: Mailbox): Message[] {
   return messages;
 }
 
-test('control goes first, each lane in the order of arrival', (t) => {
+test('a mailbox delivers control messages first, and each lane in FIFO order', (t) => {
   const mailbox = new Mailbox(limits);
   for (const message of [data(1), control(2), data(3), control(4)]) {
     t.true(mailbox.offer(source, message, 1, 0));
@@ -46,7 +46,7 @@ test('control goes first, each lane in the order of arrival', (t) => {
   t.is(mailbox.next(false), null);
 });
 
-test("other nodes' reads and answers go before copies of writes, and these before requests of clients", (t) => {
+test('a mailbox delivers replica reads before replica writes, and client requests last', (t) => {
   const mailbox = new Mailbox(limits);
   const read = samples.ReplicaGet;
   t.true(mailbox.offer(clientAddress(0), data(9), 1, 0));
@@ -55,7 +55,7 @@ test("other nodes' reads and answers go before copies of writes, and these befor
   t.deepEqual(drain(mailbox), [control(2), read, data(1), data(9)]);
 });
 
-test("reads do not overtake the collector's question that begins their epoch", (t) => {
+test('reads do not overtake the tombstone GC check that starts their epoch', (t) => {
   const mailbox = new Mailbox(limits);
   const question = samples.CollectCheck;
   const read = samples.ReplicaGet;
@@ -63,7 +63,7 @@ test("reads do not overtake the collector's question that begins their epoch", (
   t.deepEqual(drain(mailbox), [question, read, data(1)]);
 });
 
-test('endless reads delay copies of writes only for a limited time', (t) => {
+test('a continuous stream of reads delays replica writes by at most about 100 ms', (t) => {
   const mailbox = new Mailbox(limits);
   const read = samples.ReplicaGet;
   t.true(mailbox.offer(source, data(1), 1, 0));
@@ -81,7 +81,7 @@ test('endless reads delay copies of writes only for a limited time', (t) => {
   t.deepEqual(drain(mailbox), [data(1), read]);
 });
 
-test("clients' requests go last, and leave room for other nodes", (t) => {
+test('client requests have the lowest priority, and cannot crowd out messages from other nodes', (t) => {
   const mailbox = new Mailbox(limits);
   const client = clientAddress(0);
   while (mailbox.offer(client, data(9), 1, 0));
@@ -90,7 +90,7 @@ test("clients' requests go last, and leave room for other nodes", (t) => {
   t.deepEqual(drain(mailbox), [control(2), data(1), data(9), data(9), data(9)]);
 });
 
-test('a lane refuses what exceeds its count, and counts it', (t) => {
+test('backpressure: a mailbox lane rejects and counts messages above its count limit', (t) => {
   const mailbox = new Mailbox(limits);
   const taken = [1, 2, 3, 4, 5].map((id) => mailbox.offer(source, data(id), 1, 0));
   t.deepEqual(taken, [true, true, true, false, false]);
@@ -98,7 +98,7 @@ test('a lane refuses what exceeds its count, and counts it', (t) => {
   t.deepEqual(drain(mailbox), [data(1), data(2), data(3)]);
 });
 
-test('a full data lane leaves room for control, and the other way round', (t) => {
+test('a full data lane does not block control messages, and vice versa', (t) => {
   const mailbox = new Mailbox(limits);
   while (mailbox.offer(source, data(1), 1, 0));
   t.true(mailbox.offer(source, control(2), 1, 0));
@@ -110,7 +110,7 @@ test('a full data lane leaves room for control, and the other way round', (t) =>
   t.true(other.offer(source, data(2), 1, 0));
 });
 
-test('a lane refuses what exceeds its bytes, and takes it again once there is room', (t) => {
+test('backpressure: a mailbox lane rejects messages above its byte limit until it has room again', (t) => {
   const mailbox = new Mailbox(limits);
   t.true(mailbox.offer(source, data(1), 60, 0));
   t.true(mailbox.offer(source, data(2), 40, 0));
@@ -121,7 +121,7 @@ test('a lane refuses what exceeds its bytes, and takes it again once there is ro
   t.true(mailbox.offer(source, data(3), 60, 0));
 });
 
-test('a message larger than the limit passes an empty lane, alone', (t) => {
+test('a message above the byte limit is accepted only into an empty mailbox lane', (t) => {
   const mailbox = new Mailbox(limits);
   t.true(mailbox.offer(source, data(1), 1_000, 0));
   t.false(mailbox.offer(source, data(2), 1, 0));
@@ -130,13 +130,13 @@ test('a message larger than the limit passes an empty lane, alone', (t) => {
   t.false(mailbox.offer(source, data(3), 1_000, 0));
 });
 
-test('taking from an empty lane is a bug', (t) => {
+test('reading from an empty mailbox lane fails an assertion', (t) => {
   t.throws(() => new Lane().shift(), { instanceOf: AssertionError });
   t.throws(() => new Lane().nextArrivalMs, { instanceOf: AssertionError });
 });
 
 testProp(
-  'a lane is a queue, however far it grows and wherever its ring begins',
+  'a mailbox lane stays a FIFO queue as its ring buffer grows and wraps around',
   [fc.array(fc.oneof(fc.constant(null), fc.nat(200)), { maxLength: 300 })],
   (t, steps) => {
     const lane = new Lane();

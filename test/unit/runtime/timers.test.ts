@@ -1,4 +1,4 @@
-/** Timers: order, ties, cancelling, bounds. */
+/** Tests the order, cancellation and memory use of timers. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import type { RequestId } from '../../../lib/core/base/address.ts';
@@ -35,7 +35,7 @@ test('timers fire when due, the earliest first', (t) => {
   t.is(timers.dueMs, Number.POSITIVE_INFINITY);
 });
 
-test('timers due at once fire in the order in which they were set', (t) => {
+test('timers with the same due time fire in the order in which they were set', (t) => {
   const timers = new Timers();
   for (let id = 0; id < 20; id++) timers.schedule(5, message(id));
   t.deepEqual(
@@ -44,7 +44,7 @@ test('timers due at once fire in the order in which they were set', (t) => {
   );
 });
 
-test('a timer set after the given one waits, even if it is due', (t) => {
+test('takeDue() skips a due timer that was set after the given timer ID', (t) => {
   const timers = new Timers();
   const last = timers.schedule(5, message(1));
   timers.schedule(5, message(2));
@@ -53,7 +53,7 @@ test('a timer set after the given one waits, even if it is due', (t) => {
   t.deepEqual(takeAll(timers, 5), [message(2)]);
 });
 
-test('a cancelled timer neither fires nor is named as the next', (t) => {
+test('a canceled timer neither fires nor determines the next due time', (t) => {
   const timers = new Timers();
   const first = timers.schedule(1, message(1));
   const second = timers.schedule(2, message(2));
@@ -81,33 +81,37 @@ const step = fc.oneof(
   fc.record({ do: fc.constant('wait' as const), delayMs: fc.nat(10) }),
 );
 
-testProp('timers fire as in a sorted list', [fc.array(step, { maxLength: 120 })], (t, steps) => {
-  const timers = new Timers();
-  t.is(timers.count, 0);
-  const ids: TimerId[] = [];
-  let model: { dueMs: number; id: TimerId; message: Message }[] = [];
-  let nowMs = 0;
-  for (const [index, each] of steps.entries()) {
-    if (each.do === 'set') {
-      const dueMs = nowMs + each.delayMs;
-      const id = timers.schedule(dueMs, message(index));
-      ids.push(id);
-      model.push({ dueMs, id, message: message(index) });
-    } else if (each.do === 'cancel') {
-      const id = ids[each.index];
-      if (id !== undefined) timers.cancel(id);
-      model = model.filter((timer) => timer.id !== id);
-    } else {
-      nowMs += each.delayMs;
-      const due = model.filter(({ dueMs }) => dueMs <= nowMs);
-      model = model.filter(({ dueMs }) => dueMs > nowMs);
-      due.sort((a, b) => a.dueMs - b.dueMs || a.id - b.id);
-      t.deepEqual(
-        takeAll(timers, nowMs),
-        due.map((timer) => timer.message),
-      );
+testProp(
+  'timers match a sorted-list model under random scheduling and cancellation',
+  [fc.array(step, { maxLength: 120 })],
+  (t, steps) => {
+    const timers = new Timers();
+    t.is(timers.count, 0);
+    const ids: TimerId[] = [];
+    let model: { dueMs: number; id: TimerId; message: Message }[] = [];
+    let nowMs = 0;
+    for (const [index, each] of steps.entries()) {
+      if (each.do === 'set') {
+        const dueMs = nowMs + each.delayMs;
+        const id = timers.schedule(dueMs, message(index));
+        ids.push(id);
+        model.push({ dueMs, id, message: message(index) });
+      } else if (each.do === 'cancel') {
+        const id = ids[each.index];
+        if (id !== undefined) timers.cancel(id);
+        model = model.filter((timer) => timer.id !== id);
+      } else {
+        nowMs += each.delayMs;
+        const due = model.filter(({ dueMs }) => dueMs <= nowMs);
+        model = model.filter(({ dueMs }) => dueMs > nowMs);
+        due.sort((a, b) => a.dueMs - b.dueMs || a.id - b.id);
+        t.deepEqual(
+          takeAll(timers, nowMs),
+          due.map((timer) => timer.message),
+        );
+      }
+      t.is(timers.count, model.length);
+      t.is(timers.dueMs, Math.min(...model.map(({ dueMs }) => dueMs)));
     }
-    t.is(timers.count, model.length);
-    t.is(timers.dueMs, Math.min(...model.map(({ dueMs }) => dueMs)));
-  }
-});
+  },
+);

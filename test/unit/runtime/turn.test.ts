@@ -1,6 +1,6 @@
 /**
- * The turn: nothing leaves before the commit, a failure stops only its own node, and work is shared
- * fairly.
+ * Tests turns, the batches in which nodes process messages. No message is sent before the commit, a
+ * failure stops only its own node, and the nodes share the thread fairly.
  */
 import test from 'ava';
 import {
@@ -57,7 +57,7 @@ class ScriptedActor implements Actor {
 
 interface Rig {
   readonly runner: TurnRunner;
-  /** Commits, messages that left and failures, in order. */
+  /** Commits, sent messages and failures, in order. */
   readonly log: Log;
   readonly sent: { source: ActorAddress; target: ActorAddress; message: Message }[];
   add(address: ActorAddress, script: Receive, overrides?: Overrides): ScriptedActor;
@@ -66,7 +66,7 @@ interface Rig {
 /** Methods of a store to replace. The commit numbers follow from them. */
 type Overrides = Omit<Partial<PartitionStore>, 'commitNumber' | 'durableNumber'>;
 
-/** A runner that gets the messages between its own nodes back, as on a thread. */
+/** Creates a runner that routes messages between its own nodes, as a worker thread does. */
 function createRig(turnCountMax = 64): Rig {
   const log: Log = [];
   const sent: Rig['sent'] = [];
@@ -96,7 +96,7 @@ function createRig(turnCountMax = 64): Rig {
   };
 }
 
-/** A store in memory that logs its commits and its end, with some methods replaced. */
+/** Returns an in-memory store that logs commits and discards, with some methods overridden. */
 function loggingStore(address: ActorAddress, log: Log, overrides: Overrides): PartitionStore {
   const store = openMemoryStore({ incarnation: 1 });
   const [commit, discard] = [store.commit.bind(store), store.discard.bind(store)];
@@ -134,7 +134,7 @@ function data(id: number): Message {
   return { ...samples.ReplicaGet, requestId: id as RequestId };
 }
 
-test('all stores commit before anything leaves', (t) => {
+test('all stores of a thread commit before any message of the turn is sent', (t) => {
   const { runner, log, add } = createRig();
   add(a, pong);
   add(b, pong);
@@ -144,7 +144,7 @@ test('all stores commit before anything leaves', (t) => {
   t.deepEqual(log, ['0 commits', '1 commits', '0 sends', '1 sends']);
 });
 
-test('a node whose commit throws sends nothing and stops; the others go on', (t) => {
+test('a node whose commit throws stops without sending, and the other nodes keep running', (t) => {
   const { runner, log, sent, add } = createRig();
   add(a, pong, {
     commit() {
@@ -167,7 +167,7 @@ test('a node whose commit throws sends nothing and stops; the others go on', (t)
   t.false(runner.deliver(client, a, numbered(3), 1, 0));
 });
 
-test('a node whose handler throws sends nothing and stops; the others go on', (t) => {
+test('a node whose message handler throws stops without sending, and the other nodes keep running', (t) => {
   const { runner, log, sent, add } = createRig();
   add(a, (context, source, message) => {
     pong(context, source, message);
@@ -183,7 +183,7 @@ test('a node whose handler throws sends nothing and stops; the others go on', (t
   t.is(runner.get(a), undefined);
 });
 
-test('records put in a failed turn are not in the store', (t) => {
+test('the writes of a turn are rolled back if its handler throws', (t) => {
   for (const isFailing of [false, true]) {
     const { runner, add } = createRig();
     const image = createMemoryImage();
@@ -200,7 +200,7 @@ test('records put in a failed turn are not in the store', (t) => {
   }
 });
 
-test("if the disk is full at the commit, the turn's writes are definitely refused and nothing else leaves", (t) => {
+test('if a commit finds the disk full, its writes are rejected with disk-full and no other message is sent', (t) => {
   const { runner, log, sent, add } = createRig();
   const id = (value: number) => value as RequestId;
   const partition = 0 as PartitionId;
@@ -235,7 +235,7 @@ test("if the disk is full at the commit, the turn's writes are definitely refuse
   t.is(runner.get(a), undefined);
 });
 
-test('only the writes of the failed turn are refused, not those of earlier turns', (t) => {
+test('a full disk rejects only the writes of the failed commit, not earlier ones', (t) => {
   const { runner, sent, add } = createRig();
   let isFull = false;
   add(a, silent, {
@@ -259,7 +259,7 @@ test('only the writes of the failed turn are refused, not those of earlier turns
   );
 });
 
-test('a message to a node of the same thread is input of a later turn', (t) => {
+test('a message to a node on the same thread is processed in a later turn', (t) => {
   const { runner, add } = createRig();
   add(a, (context, _source, message) => {
     if (message.kind === MessageKind.ReplicaGet) context.send(b, numbered(1));
@@ -273,7 +273,7 @@ test('a message to a node of the same thread is input of a later turn', (t) => {
   t.deepEqual(receiver.received, [numbered(1)]);
 });
 
-test("a turn's limit is shared among the nodes, and each node may take a minimum", (t) => {
+test('the message limit of a turn is divided among the nodes, with a minimum for each', (t) => {
   for (const [limit, share] of [
     [120, 40],
     [60, 32],
@@ -296,7 +296,7 @@ test("a turn's limit is shared among the nodes, and each node may take a minimum
   }
 });
 
-test('every node has its turn even where there are more nodes than messages allowed', (t) => {
+test('no node is starved if a thread has more nodes than its message limit per turn', (t) => {
   const { runner, add } = createRig(1);
   const actors = [a, b, c].map((address) => add(address, silent));
   for (const address of [a, b, c]) runner.deliver(client, address, data(1), 1, 0);
@@ -307,7 +307,7 @@ test('every node has its turn even where there are more nodes than messages allo
   );
 });
 
-test('a full mailbox refuses requests with a reply, and drops what expects none', (t) => {
+test('backpressure: a full mailbox rejects requests as overloaded, and drops messages that expect no reply', (t) => {
   const { runner, sent, add } = createRig();
   add(a, silent);
   const put = (id: number) => ({ ...samples.ReplicaPut, requestId: id as RequestId });
@@ -327,7 +327,7 @@ test('a full mailbox refuses requests with a reply, and drops what expects none'
   ]);
 });
 
-test('a request that has waited for half of its time is definitely refused', (t) => {
+test('load shedding: a request that has queued for half of its timeout is rejected as overloaded', (t) => {
   const { runner, sent, add } = createRig();
   const actor = add(a, silent);
   const get = { ...samples.ClientGet, requestId: 7 as RequestId };
@@ -339,7 +339,7 @@ test('a request that has waited for half of its time is definitely refused', (t)
   t.is(sent.length, 1);
 });
 
-test('a paused node does nothing; its mail and timers wait', (t) => {
+test('a paused node processes no messages or timers until it resumes', (t) => {
   const { runner, add } = createRig();
   const actor = add(a, (context, _source, message) => {
     if (message.kind === MessageKind.Ping) context.schedule(5, coordinatorTimeout());
@@ -359,7 +359,7 @@ test('a paused node does nothing; its mail and timers wait', (t) => {
   t.deepEqual(actor.received.slice(1), [coordinatorTimeout(), numbered(2)]);
 });
 
-test('an actor that waits takes only control messages; the others stay in its mailbox', (t) => {
+test('an actor in the waiting state processes only control messages, and leaves the others queued', (t) => {
   const { runner, add } = createRig();
   const actor = add(a, () => {});
   runner.run(0, 0);
@@ -386,7 +386,7 @@ test('a timer without delay fires in the next turn, not in the one that set it',
   t.is(actor.received.length, 2);
 });
 
-test('time is the same in a whole turn, and each node has its own wall clock', (t) => {
+test('the clock is constant during a turn, and each node has its own wall clock skew', (t) => {
   const { runner, add } = createRig();
   const times: [number, number][] = [];
   for (const address of [a, b]) add(address, ({ nowMs, wallMs }) => times.push([nowMs, wallMs]));
@@ -412,7 +412,7 @@ test('a node starts once, before its first message', (t) => {
   t.deepEqual(order, ['start', 'message', 'message']);
 });
 
-test('background work runs one slice a turn until it is done', (t) => {
+test('store maintenance runs one slice per turn until it is done', (t) => {
   const { runner, add } = createRig();
   let rest = 5;
   const slices: number[] = [];
@@ -441,13 +441,13 @@ test('background work that throws stops its node', (t) => {
 
 const replyTo = ({ requestId }: Ping): Message => ({ ...samples.PingReply, requestId });
 
-/** True if the turn's messages have left. */
+/** Returns whether the turn's messages have been sent. */
 const isSent = (rig: Rig) => rig.sent.some(({ message }) => message.kind !== MessageKind.NodeDelay);
 
 /**
- * A node that stores a record for each ping and answers it. The test decides when its syncs end.
- *
- * @param answerTo By default a reply to the ping.
+ * Adds a node that stores a record for each ping and responds. The test controls when its fsyncs
+ * complete.
+ * @param answerTo Creates the response, which is a ping reply by default.
  */
 function addLaggingNode(rig: Rig, address: ActorAddress, answerTo = replyTo) {
   let durableNumber = 0;
@@ -474,7 +474,7 @@ function addLaggingNode(rig: Rig, address: ActorAddress, answerTo = replyTo) {
   };
 }
 
-test('messages are held until their commit is durable, and new ones gather meanwhile', (t) => {
+test('group commit: replies wait for their fsync, and messages that arrive during it form one batch', (t) => {
   const rig = createRig();
   const [asker, target] = [nodeAddress(0), nodeAddress(1)];
   const node = addLaggingNode(rig, target);
@@ -504,7 +504,7 @@ test('messages are held until their commit is durable, and new ones gather meanw
   );
 });
 
-test('late answers wait for a sync, but the next turn does not wait for them', (t) => {
+test('deferred acknowledgments wait for an fsync without blocking the next turn', (t) => {
   const rig = createRig();
   const [asker, target] = [nodeAddress(0), nodeAddress(1)];
   const requestId = 1 as RequestId;
@@ -522,7 +522,7 @@ test('late answers wait for a sync, but the next turn does not wait for them', (
   t.is(node.cell.store.commitNumber, 2);
   t.false(isSent(rig));
 
-  // Nobody else needs a sync, so it begins when the first commit has waited for long enough.
+  // Nothing else needs an fsync, so it starts when the first commit has waited long enough.
   t.is(rig.runner.dueMs, 105);
   t.false(rig.runner.hasWork(104));
   rig.runner.run(104, 0);
@@ -539,7 +539,7 @@ test('late answers wait for a sync, but the next turn does not wait for them', (
   t.is(rig.runner.dueMs, Number.POSITIVE_INFINITY);
 });
 
-test('late acknowledgments to a client share one fsync for 50 ms, unless a node waits for one too', (t) => {
+test('deferred acknowledgments to a client share one fsync for 50 ms, unless a node also waits for one', (t) => {
   const rig = createRig();
   const [client, peer, target] = [clientAddress(0), nodeAddress(0), nodeAddress(1)];
   const late = { ...samples.ReplicaPutReply, answer: 'late' } as const;
@@ -566,7 +566,7 @@ test('late acknowledgments to a client share one fsync for 50 ms, unless a node 
   t.is(rig.runner.dueMs, 215);
 });
 
-test('a late answer leaves with the first sync that somebody else waits for', (t) => {
+test('a deferred acknowledgment is sent after the first fsync that another reply requires', (t) => {
   const rig = createRig();
   const [asker, target] = [nodeAddress(0), nodeAddress(1)];
   const late = { ...samples.ReplicaPutReply, answer: 'late' } as const;
@@ -586,7 +586,7 @@ test('a late answer leaves with the first sync that somebody else waits for', (t
   );
 });
 
-test("answers given before a turn's first write do not wait for its sync", (t) => {
+test("replies produced before a turn's first write do not wait for its fsync", (t) => {
   const rig = createRig();
   const [asker, target] = [nodeAddress(0), nodeAddress(1)];
   const node = addLaggingNode(rig, target);
@@ -602,7 +602,7 @@ test("answers given before a turn's first write do not wait for its sync", (t) =
   t.deepEqual(sent(), [1, 0]);
 });
 
-test('messages without an unsynced commit leave at once; the next turn begins when all syncs have ended', (t) => {
+test('a node without a pending fsync replies immediately, but the next turn waits for all fsyncs', (t) => {
   const rig = createRig();
   const asker = nodeAddress(0);
   const [slow, quick] = [nodeAddress(1), nodeAddress(2)];
@@ -624,7 +624,7 @@ test('messages without an unsynced commit leave at once; the next turn begins wh
   t.deepEqual(sources(), [slow, quick]);
 });
 
-test('a node that was killed or paused, or failed, while its sync was under way is not waited for', (t) => {
+test('a thread stops waiting for a node that is killed, is paused or fails during its fsync', (t) => {
   for (const stop of ['kill', 'pause', 'fail'] as const) {
     const rig = createRig();
     const [slow, quick] = [nodeAddress(1), nodeAddress(2)];
@@ -647,7 +647,7 @@ test('a node that was killed or paused, or failed, while its sync was under way 
   }
 });
 
-test('a reply that depends on an unsynced commit waits too', (t) => {
+test("a reply that may expose a commit waits for that commit's fsync", (t) => {
   const rig = createRig();
   const [asker, target] = [nodeAddress(0), nodeAddress(1)];
   const node = addLaggingNode(rig, target);
@@ -660,7 +660,7 @@ test('a reply that depends on an unsynced commit waits too', (t) => {
   t.is(rig.sent.length, 1);
 });
 
-test('a failed sync stops the node, and its held messages do not leave', (t) => {
+test('a failed fsync stops the node and discards its pending messages', (t) => {
   const rig = createRig();
   const target = nodeAddress(1);
   const node = addLaggingNode(rig, target);
@@ -673,7 +673,7 @@ test('a failed sync stops the node, and its held messages do not leave', (t) => 
   t.true(rig.log.includes(`${target} failed: the disk is gone`));
 });
 
-test('a paused node sends nothing, even if a sync ends', (t) => {
+test('a paused node sends nothing when its fsync completes', (t) => {
   const rig = createRig();
   const target = nodeAddress(1);
   const node = addLaggingNode(rig, target);
@@ -687,7 +687,7 @@ test('a paused node sends nothing, even if a sync ends', (t) => {
   t.is(rig.sent.length, 1);
 });
 
-test('a killed node sends nothing when its sync ends', (t) => {
+test('a killed node sends nothing when its fsync completes', (t) => {
   const rig = createRig();
   const target = nodeAddress(1);
   const node = addLaggingNode(rig, target);
@@ -724,7 +724,7 @@ test("a node waits at most 2 ms for another node's fsync, and not at all for a s
   t.false(isSent(rig));
 });
 
-test('a read does not wait for the next batch', (t) => {
+test('a read is processed immediately while another node on its thread waits for an fsync', (t) => {
   const { rig, other, runWith } = createStalledThread();
   runWith(b, samples.ClientGet, 0.1);
   t.is(other.received.length, 1);
