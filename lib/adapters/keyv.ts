@@ -7,10 +7,10 @@ import { string } from '../core/base/codecs.ts';
 import { requestEach } from '../core/base/lists.ts';
 import { TTL_MS_MAX } from '../core/config/durations.ts';
 import { indefinite, RingletError } from '../core/errors.ts';
-import type { MapStore } from '../index.ts';
-import { type BucketSource, deleteRange, lastValues } from './last-values.ts';
+import type { BucketSource, MapStore } from '../index.ts';
+import { deleteRange, lastValues } from './last-values.ts';
 
-export type { BucketSource } from './last-values.ts';
+export type { BucketSource } from '../index.ts';
 
 /** An entry that Keyv passes to {@link RingletStore.setMany}. */
 export interface StoreEntry {

@@ -7,15 +7,7 @@
  */
 import type { Codec } from '../core/base/codec.ts';
 import { indefinite } from '../core/errors.ts';
-import type { BatchOperation, Bucket, BucketOptions, ScanOptions } from '../index.ts';
-
-/** An object that can open buckets: a cluster, or a client in another thread. */
-export interface BucketSource {
-  /**
-   * Opens a bucket. It takes the same arguments and throws the same errors as `cluster.bucket()`.
-   */
-  bucket<T>(name: string, options: BucketOptions<T>): Bucket<T>;
-}
+import type { BatchOperation, Bucket, BucketSource, ScanOptions } from '../index.ts';
 
 /** The maximum number of deletes in one batch. */
 const DELETE_COUNT_MAX = 256;

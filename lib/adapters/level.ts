@@ -15,10 +15,10 @@ import {
 import { binaryStringOf } from '../core/base/bytes.ts';
 import { bytes } from '../core/base/codecs.ts';
 import type { Key } from '../core/base/key.ts';
-import type { Bucket, ScanOptions } from '../index.ts';
-import { type BucketSource, deleteRange, lastValues, writeAll } from './last-values.ts';
+import type { Bucket, BucketSource, ScanOptions } from '../index.ts';
+import { deleteRange, lastValues, writeAll } from './last-values.ts';
 
-export type { BucketSource } from './last-values.ts';
+export type { BucketSource } from '../index.ts';
 
 /** The range options that `abstract-level` passes to an iterator or to `clear()`. */
 interface LevelRange {
