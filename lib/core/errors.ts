@@ -12,6 +12,7 @@ import { errorCodes } from './error-codes.ts';
 /** The `code` of a {@link RingletError}, such as `'RINGLET_TIMEOUT'`. */
 export type ErrorCode = keyof typeof errorCodes;
 
+/** The options of the {@link RingletError} constructor. */
 interface RingletErrorOptions {
   /** @default true if the code's entry in {@link errorCodes} has `definite: true`, otherwise false */
   readonly definite?: boolean;

@@ -68,7 +68,10 @@ export interface SimulatedClusterHooks {
    * @default all lines
    */
   readonly traceFilter?: string | undefined;
-  /** Receives structured events as they happen in the simulation. It must not call the cluster. */
+  /**
+   * For internal use. Receives structured events as they happen in the simulation. It must not call
+   * the cluster.
+   */
   readonly observer?: WorldObserver | undefined;
 }
 
@@ -153,8 +156,8 @@ export class SimulatedCluster extends MapAccess {
    */
   readonly events = new ClusterEvents();
   /**
-   * The underlying simulation engine, for inspection only. Changes made directly to it are not
-   * recorded, so the cluster can no longer be forked after one.
+   * For internal use. The underlying simulation engine, for inspection only. Changes made directly
+   * to it are not recorded, so the cluster can no longer be forked after one.
    */
   readonly world: World;
   private readonly options: SimulatedClusterOptions;
@@ -192,9 +195,9 @@ export class SimulatedCluster extends MapAccess {
   }
 
   /**
-   * Creates a simulated cluster that can also inject random faults and check Ringlet's consistency
-   * guarantees as it runs. `simulate` and the web UI use this. Applications should use
-   * {@link open}.
+   * For internal use. Creates a simulated cluster that can also inject random faults and check
+   * Ringlet's consistency guarantees as it runs. `simulate` and the web UI use this. Applications
+   * should use {@link open}.
    */
   static openWith(
     options: SimulatedClusterOptions,

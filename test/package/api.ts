@@ -6,6 +6,8 @@
 import path from 'node:path';
 import ts from 'typescript';
 import { referencePages } from '../helpers/docs/api-reference.ts';
+import { entryPoints } from '../helpers/docs/entry-points.ts';
+import { isOwn, resolveAlias } from '../helpers/docs/public-declarations.ts';
 
 /** A generated file. */
 interface Surface {
@@ -14,75 +16,18 @@ interface Surface {
   readonly text: string;
 }
 
-const entries = [
-  { name: 'ringlet', file: 'dist/lib/index.d.ts', record: 'test/package/ringlet.api.md' },
-  {
-    name: 'ringlet/keyv',
-    file: 'dist/lib/adapters/keyv.d.ts',
-    record: 'test/package/keyv.api.md',
-  },
-  {
-    name: 'ringlet/level',
-    file: 'dist/lib/adapters/level.d.ts',
-    record: 'test/package/level.api.md',
-  },
-  {
-    name: 'ringlet/session',
-    file: 'dist/lib/adapters/session.d.ts',
-    record: 'test/package/session.api.md',
-  },
-  {
-    name: 'ringlet/simulator',
-    file: 'dist/lib/simulator.d.ts',
-    record: 'test/package/simulator.api.md',
-  },
-  {
-    name: 'ringlet/opentelemetry',
-    file: 'dist/lib/adapters/opentelemetry.d.ts',
-    record: 'test/package/opentelemetry.api.md',
-  },
-  {
-    name: 'ringlet/jobs',
-    file: 'dist/lib/adapters/jobs.d.ts',
-    record: 'test/package/jobs.api.md',
-  },
-  {
-    name: 'ringlet/dynamodb',
-    file: 'dist/lib/table/table-store.d.ts',
-    record: 'test/package/dynamodb.api.md',
-  },
-  {
-    name: 'ringlet/structured',
-    file: 'dist/lib/adapters/structured.d.ts',
-    record: 'test/package/structured.api.md',
-  },
-  { name: 'ringlet/serve', file: 'dist/lib/serve/serve.d.ts', record: 'test/package/serve.api.md' },
-  { name: 'ringlet/page', file: 'dist/lib/page/entry.d.ts', record: 'test/package/page.api.md' },
-  {
-    name: 'ringlet/testing',
-    file: 'dist/lib/testing/testing.d.ts',
-    record: 'test/package/testing.api.md',
-  },
-  {
-    name: 'ringlet/bench',
-    file: 'dist/lib/adapters/bench.d.ts',
-    record: 'test/package/bench.api.md',
-  },
-];
-
 /** Generates the records and the API reference for the package in `folder`. */
 export function describeSurfaces(folder: string): Surface[] {
   const program = ts.createProgram(
-    entries.map(({ file }) => path.join(folder, file)),
+    entryPoints.map(({ file }) => path.join(folder, file)),
     { module: ts.ModuleKind.NodeNext, types: [], lib: ['lib.es2024.d.ts'] },
   );
   const checker = program.getTypeChecker();
-  const resolve = (symbol: ts.Symbol): ts.Symbol =>
-    symbol.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol;
-  const modules = entries.map(({ name, file, record }) => {
-    const source = program.getSourceFile(path.join(folder, file))!;
+  const resolve = (symbol: ts.Symbol): ts.Symbol => resolveAlias(symbol, checker);
+  const modules = entryPoints.map((entryPoint) => {
+    const source = program.getSourceFile(path.join(folder, entryPoint.file))!;
     const exported = checker.getExportsOfModule(checker.getSymbolAtLocation(source)!).map(resolve);
-    return { name, record, exported };
+    return { ...entryPoint, exported };
   });
   const records = modules.map(({ name, record, exported }) => ({
     record,
@@ -166,12 +111,4 @@ function textOf(declaration: ts.Node): string {
 function isHidden(node: ts.Node): boolean {
   if (!ts.isClassElement(node) || ts.isConstructorDeclaration(node)) return false;
   return (ts.getCombinedModifierFlags(node) & ts.ModifierFlags.Private) !== 0;
-}
-
-/** Returns true for a symbol that the package itself declares, other than a type parameter. */
-function isOwn({ flags, declarations = [] }: ts.Symbol): boolean {
-  if (flags & ts.SymbolFlags.TypeParameter) return false;
-  return declarations.some((node) =>
-    /\/dist\/(?:lib|actors|workers)\//.test(node.getSourceFile().fileName),
-  );
 }

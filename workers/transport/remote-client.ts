@@ -84,8 +84,8 @@ export class RemoteClient extends MapAccess {
   private isClosed = false;
 
   /**
-   * Connects to a cluster through a port from `cluster.client()`. The port may have been
-   * transferred to this thread.
+   * For internal use. Connects to a cluster through a port from `cluster.client()`. The port may
+   * have been transferred to this thread.
    *
    * @param timeoutMs How long to wait for the cluster, in milliseconds. Defaults to 20000.
    * @throws {RingletError} RINGLET_OPTION_INVALID if `port` is not a MessagePort or was already

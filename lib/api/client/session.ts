@@ -228,7 +228,8 @@ export class Session {
   }
 
   /**
-   * Internal. Marks the start of a request for a key. The caller must call {@link end} afterward.
+   * For internal use. Marks the start of a request for a key. The caller must call {@link end}
+   * afterward.
    *
    * @throws {RingletError} RINGLET_SESSION_FULL, RINGLET_CONTEXT_TOO_LARGE
    */

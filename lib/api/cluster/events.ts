@@ -210,7 +210,7 @@ export class ClusterEvents {
     emit(event, this.logged, this.followers);
   }
 
-  /** Records an event and passes it to the listeners. For internal use. */
+  /** For internal use. Records an event and passes it to the listeners. */
   publish(event: ClusterEvent): void {
     emit(event, this.latest, this.listeners);
     this.log(event);

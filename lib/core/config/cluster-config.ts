@@ -12,7 +12,9 @@ import type { Replication } from './replication.ts';
 
 /**
  * The resolved configuration of a cluster: its {@link ClusterOptions}, validated and with all
- * defaults applied, as frozen plain data.
+ * defaults applied, as frozen plain data. `nodes` is an array of {@link NodeConfig}, whose racks
+ * replace `zones`. `dataDir` is `null` for a temporary directory, `location` is `null` if there is
+ * none, `hedgeAfterMs` is -1 for `'auto'`, and `onMigrationProgress` is omitted.
  */
 export interface ClusterConfig {
   /** The path of the data directory, or `null` if the cluster uses a temporary one. */

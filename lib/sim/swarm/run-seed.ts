@@ -131,9 +131,9 @@ export interface SeedReport {
  * happens in the run.
  */
 export interface RunHooks {
-  /** Receives structured events as they happen in the simulation. */
+  /** For internal use. Receives structured events as they happen in the simulation. */
   readonly observer?: WorldObserver;
-  /** Called with the simulation engine before its first step. */
+  /** For internal use. Called with the simulation engine before its first step. */
   readonly onWorld?: (world: World) => void;
   /** Stops the run just before the step with this number. */
   readonly breakAtStep?: number;

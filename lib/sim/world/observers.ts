@@ -23,8 +23,8 @@ export type NodeEvent =
   | { readonly type: 'refused'; readonly node: ActorAddress; readonly error: unknown };
 
 /**
- * Receives events from a simulation. Its methods must not call the world, or runs with and without
- * the observer would differ.
+ * For internal use. Receives events from a simulation. Its methods must not call the world, or runs
+ * with and without the observer would differ.
  */
 export interface WorldObserver {
   /** Called at the start of each simulation step. */

@@ -131,9 +131,9 @@ const READ_CACHE_BYTES = 0;
 const WALL_START_MS = 1_767_225_600_000;
 
 /**
- * The low-level simulation engine behind {@link SimulatedCluster}: a cluster in one thread with a
- * virtual clock. It runs Ringlet's real node, ring and client code, and simulates only threads,
- * clocks and disks.
+ * For internal use. The low-level simulation engine behind {@link SimulatedCluster}: a cluster in
+ * one thread with a virtual clock. It runs Ringlet's real node, ring and client code, and simulates
+ * only threads, clocks and disks.
  */
 export class World {
   /** The cluster's options, with defaults filled in. */

@@ -1,110 +1,147 @@
-/** Generates the API reference from the declarations and doc comments of the package's entry points. */
+/**
+ * Generates a reference page for each entry point from its public declarations and their doc
+ * comments. Each declaration is described once. Other entry points that export it, and other types
+ * that inherit it, link to that description.
+ */
 import ts from 'typescript';
 import { descriptionOf, tagsOf } from './doc-comments.ts';
-import { anchorOf } from './markdown.ts';
+import type { EntryPoint } from './entry-points.ts';
+import { anchorOf, listOf } from './markdown.ts';
+import { isInternal, nameOf, PublicDeclarations } from './public-declarations.ts';
 
-interface EntryPoint {
-  readonly name: string;
+interface Module extends EntryPoint {
   readonly exported: readonly ts.Symbol[];
 }
 
-const SIMULATOR = 'ringlet/simulator';
+/** The configuration page describes the members of these interfaces. */
+const configurationTypes = ['ClusterOptions', 'ClusterConfig', 'Background', 'Limits'];
 
-/** The members of these interfaces are listed in the configuration reference. */
-const configurationTypes = ['ClusterOptions', 'Background', 'Limits'];
+/** A page lists its re-exported types by name only if there are at most this many. */
+const REEXPORT_COUNT_MAX = 10;
 
-/** The reference omits longer types, which are easier to read in an editor. */
-const TYPE_LENGTH_MAX = 240;
-
-/**
- * Returns the reference pages. A name that several entry points export is described under the first
- * one.
- */
 export function referencePages(
-  entryPoints: readonly EntryPoint[],
+  modules: readonly Module[],
   checker: ts.TypeChecker,
 ): { record: string; text: string }[] {
-  const described = new Set<ts.Symbol>();
-  const page = (title: string, introduction: string, own: readonly EntryPoint[]): string => {
-    const sections = own.map(({ name, exported }) => {
-      const symbols = exported.filter((symbol) => !described.has(symbol));
-      for (const symbol of symbols) described.add(symbol);
-      return describeEntryPoint(name, symbols, checker);
-    });
-    const contents = own.map(({ name }) => `[${name}](#${anchorOf(`Module ${name}`)})`);
-    const notice = '<!-- Generated from the doc comments by `npm run docs`. -->';
-    return `${[`# ${title}`, notice, introduction, contents.join(' ·\n'), ...sections].join('\n\n')}\n`;
-  };
-  const main = page(
-    'API reference',
-    'This page lists every export of the package, except for [those of the simulator](api-simulator.md).\nMost applications start with [`Cluster`](#cluster) and [`ClusterMap`](#clustermap).',
-    entryPoints.filter(({ name }) => name !== SIMULATOR),
-  );
-  const simulator = page(
-    'Simulator API reference',
-    'The simulator also exports the maps, buckets, codecs and errors of the [main API](api.md).\nStart with the [simulator guide](simulator.md).',
-    entryPoints.filter(({ name }) => name === SIMULATOR),
-  );
-  return [
-    { record: 'docs/api.md', text: main },
-    { record: 'docs/api-simulator.md', text: simulator },
-  ];
+  const reference = new Reference(modules, checker);
+  return modules.map((module) => ({
+    record: `docs/${module.page}`,
+    text: reference.describeModule(module),
+  }));
 }
 
-function describeEntryPoint(
-  name: string,
-  symbols: readonly ts.Symbol[],
-  checker: ts.TypeChecker,
-): string {
-  const sorted = symbols.toSorted((a, b) => (a.name.toLowerCase() < b.name.toLowerCase() ? -1 : 1));
-  const values = sorted.filter(({ flags }) => flags & ts.SymbolFlags.Value);
-  const types = sorted.filter((symbol) => !values.includes(symbol));
-  const sections = [...values, ...types].map((symbol) => describeExport(symbol, checker));
-  const contents = values.map((symbol) => `[\`${symbol.name}\`](#${anchorOf(symbol.name)})`);
-  return [`## Module ${name}`, contents.join(', '), ...sections].join('\n\n');
-}
+class Reference {
+  private readonly declarations: PublicDeclarations;
+  /** The page of each symbol, which is that of the first entry point to export or mention it. */
+  private readonly pages = new Map<ts.Symbol, string>();
+  /** The type under which each member is described. */
+  private readonly owners = new Map<ts.Declaration, ts.Symbol>();
 
-function describeExport(symbol: ts.Symbol, checker: ts.TypeChecker): string {
-  const paragraphs = symbol.declarations!.flatMap((node) => [headOf(node), commentOf(node)]);
-  const members = configurationTypes.includes(symbol.name)
-    ? ['See the [configuration reference](configuration.md).']
-    : membersOf(symbol, checker).map((node) => `- ${code(node)}  \n  ${commentOf(node)}`.trimEnd());
-  return [`### ${symbol.name}`, ...paragraphs, members.join('\n')]
-    .filter((text) => text !== '')
-    .join('\n\n');
-}
-
-/**
- * Returns the declaration without its members, or an empty string if it adds nothing to the
- * heading.
- */
-function headOf(node: ts.Declaration): string {
-  if (ts.isClassDeclaration(node) || ts.isInterfaceDeclaration(node)) return '';
-  const text = code(node);
-  return ts.isFunctionDeclaration(node) || text.length <= TYPE_LENGTH_MAX ? text : '';
-}
-
-/**
- * Returns the public members of a class or interface, including those inherited from Ringlet's own
- * types.
- */
-function membersOf(symbol: ts.Symbol, checker: ts.TypeChecker): ts.Declaration[] {
-  const isClass = (symbol.flags & ts.SymbolFlags.Class) !== 0;
-  if (!isClass && !(symbol.flags & ts.SymbolFlags.Interface)) return [];
-  const members = [
-    ...(isClass ? checker.getTypeOfSymbol(symbol).getProperties() : []),
-    symbol.members?.get(ts.InternalSymbolName.Constructor),
-    ...checker.getDeclaredTypeOfSymbol(symbol).getProperties(),
-  ];
-  const hidden = ts.ModifierFlags.Private | ts.ModifierFlags.Protected;
-  return members
-    .flatMap((member) => member?.declarations ?? [])
-    .filter((node) => /\/dist\/(?:lib|actors|workers)\//.test(node.getSourceFile().fileName))
-    .filter((node) => (ts.getCombinedModifierFlags(node) & hidden) === 0)
-    .filter(
-      (node) =>
-        !node.getText().startsWith('#') && !descriptionOf(node).startsWith('For internal use'),
+  constructor(modules: readonly Module[], checker: ts.TypeChecker) {
+    this.declarations = new PublicDeclarations(
+      checker,
+      modules.flatMap(({ exported }) => exported),
     );
+    for (const { page, exported } of modules) this.place(sorted(exported), page);
+    // The loop also visits the types that it adds to the map.
+    for (const [symbol, page] of this.pages) {
+      const members = this.declarations.membersOf(symbol);
+      for (const node of [...symbol.declarations!, ...members]) {
+        this.place(this.declarations.signatureOf(node).types, page);
+      }
+      for (const member of members) {
+        const isDeclaredHere = symbol.declarations!.some((node) => node === member.parent);
+        if (isDeclaredHere || !this.owners.has(member)) this.owners.set(member, symbol);
+      }
+    }
+  }
+
+  describeModule({ name, page, exported }: Module): string {
+    const symbols = sorted([...this.pages.keys()].filter((one) => this.pages.get(one) === page));
+    const own = symbols.filter((symbol) => exported.includes(symbol));
+    const values = own.filter(isValue);
+    const section = (head: string, members: readonly ts.Symbol[]): string[] =>
+      members.length === 0 ? [] : [head, ...members.map((one) => this.describeSymbol(one, page))];
+    return `${paragraphs([
+      `# API of \`${name}\``,
+      '<!-- Generated from the doc comments by `npm run docs`. -->',
+      ['[All entry points](api.md)', ...values.map((one) => this.link(one, page))].join(' ·\n'),
+      this.describeReexports(
+        sorted(exported).filter((symbol) => this.pages.has(symbol) && !own.includes(symbol)),
+        page,
+      ),
+      ...section('## Classes, functions and constants', values),
+      ...section(
+        '## Types',
+        own.filter((symbol) => !isValue(symbol)),
+      ),
+      ...section(
+        '## Supporting types\n\nThe signatures above use these types, which cannot be imported by name.',
+        symbols.filter((symbol) => !own.includes(symbol)),
+      ),
+    ])}\n`;
+  }
+
+  private place(symbols: readonly ts.Symbol[], page: string): void {
+    for (const symbol of symbols) {
+      if (this.pages.has(symbol) || symbol.declarations!.some(isInternal)) continue;
+      this.pages.set(symbol, page);
+    }
+  }
+
+  private describeReexports(symbols: readonly ts.Symbol[], page: string): string {
+    if (symbols.length === 0) return '';
+    const listed = symbols.length > REEXPORT_COUNT_MAX ? symbols.filter(isValue) : symbols;
+    const links = listed.map((symbol) => this.link(symbol, page));
+    if (listed.length < symbols.length) links.push('related types');
+    return `This entry point also exports ${listOf(links)}.`;
+  }
+
+  private describeSymbol(symbol: ts.Symbol, page: string): string {
+    return paragraphs([
+      `### ${symbol.name}`,
+      ...symbol.declarations!.flatMap((node) => [this.code(node), commentOf(node)]),
+      configurationTypes.includes(symbol.name)
+        ? 'See the [configuration reference](configuration.md).'
+        : this.describeMembers(symbol, page),
+    ]);
+  }
+
+  private describeMembers(symbol: ts.Symbol, page: string): string {
+    const groups = Map.groupBy(this.declarations.membersOf(symbol), (one) => this.owners.get(one)!);
+    const own = (groups.get(symbol) ?? []).map((node) =>
+      `- ${this.code(node)}  \n  ${commentOf(node)}`.trimEnd(),
+    );
+    groups.delete(symbol);
+    const inherited = [...groups].map(([owner, members]) => {
+      const names = new Set(members.map((node) => `\`${nameOf(node)}\``));
+      return `- For ${listOf([...names])}, see ${this.link(owner, page)}.`;
+    });
+    return [...own, ...inherited].join('\n');
+  }
+
+  private link(symbol: ts.Symbol, from: string): string {
+    const page = this.pages.get(symbol)!;
+    return `[\`${symbol.name}\`](${page === from ? '' : page}#${anchorOf(symbol.name)})`;
+  }
+
+  private code(node: ts.Declaration): string {
+    const { text } = this.declarations.signatureOf(node);
+    if (text === '') return '';
+    return text.includes('`') ? `\`\` ${text} \`\`` : `\`${text}\``;
+  }
+}
+
+function isValue({ flags }: ts.Symbol): boolean {
+  return (flags & ts.SymbolFlags.Value) !== 0;
+}
+
+function sorted(symbols: readonly ts.Symbol[]): ts.Symbol[] {
+  return symbols.toSorted((a, b) => (a.name.toLowerCase() < b.name.toLowerCase() ? -1 : 1));
+}
+
+function paragraphs(texts: readonly string[]): string {
+  return texts.filter((text) => text !== '').join('\n\n');
 }
 
 function commentOf(node: ts.Declaration): string {
@@ -119,16 +156,4 @@ function commentOf(node: ts.Declaration): string {
   ]
     .join(' ')
     .trim();
-}
-
-const printer = ts.createPrinter({ removeComments: true });
-
-/** Formats a declaration as one line of inline code. */
-function code(node: ts.Declaration): string {
-  const text = printer
-    .printNode(ts.EmitHint.Unspecified, node, node.getSourceFile())
-    .replace(/\s+/g, ' ')
-    .replace(/^(?:export |declare |readonly )+|;$/g, '')
-    .replace(/(\?: .*) \| undefined$/, '$1');
-  return text.includes('`') ? `\`\` ${text} \`\`` : `\`${text}\``;
 }

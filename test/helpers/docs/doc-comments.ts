@@ -21,7 +21,11 @@ export function tagsOf(node: ts.Node, name: string): string[] {
 }
 
 function markdownOf(comment: ts.JSDoc['comment']): string {
-  return (ts.getTextOfJSDocComment(comment) ?? '')
-    .replace(/\{@link\s+([^}]*?)\s*\}/g, '`$1`')
-    .replace(/\s+/g, ' ');
+  return (
+    (ts.getTextOfJSDocComment(comment) ?? '')
+      // In some tags, TypeScript drops the space after a link.
+      .replace(/(\{@link[^}]*\})(?=\w\w)/g, '$1 ')
+      .replace(/\{@link\s+([^}]*?)\s*\}/g, '`$1`')
+      .replace(/\s+/g, ' ')
+  );
 }

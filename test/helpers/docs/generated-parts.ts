@@ -5,20 +5,30 @@
 import ts from 'typescript';
 import { errorCodes } from '../../../lib/core/error-codes.ts';
 import type { ErrorCode } from '../../../lib/core/errors.ts';
-import { runBriefly } from '../command/command.ts';
 import { readText } from '../project/project-files.ts';
 import { layerTable } from '../project/tidy-layers.ts';
 import { parseSource, walk } from '../project/tidy-sources.ts';
+import { cliSections, replHelp } from './cli-reference.ts';
 import { descriptionOf, tagsOf } from './doc-comments.ts';
-import { anchorOf } from './markdown.ts';
+
+/** The cluster options that most applications set, which the configuration page lists first. */
+const commonOptions = [
+  'dataDir',
+  'nodes',
+  'replication',
+  'durability',
+  'requestTimeoutMs',
+  'shared',
+];
 
 const parts: Readonly<Record<string, () => string | Promise<string>>> = {
   background: () => memberTable('Option', 'Background'),
   cli: cliSections,
+  common: () => memberTable('Option', 'ClusterOptions', (name) => commonOptions.includes(name)),
   errors: errorSections,
   layers: layerTable,
   limits: () => memberTable('Limit', 'Limits'),
-  options: () => memberTable('Option', 'ClusterOptions'),
+  options: () => memberTable('Option', 'ClusterOptions', (name) => !commonOptions.includes(name)),
   repl: replHelp,
 };
 
@@ -40,44 +50,6 @@ export async function regenerate(document: string): Promise<string> {
   return result;
 }
 
-/** Returns a table of contents and the help screen of every command and subcommand. */
-async function cliSections(): Promise<string> {
-  const screens = await helpScreens([]);
-  const contents = screens.slice(1).map(({ command }) => `[${command}](#${anchorOf(command)})`);
-  const sections = screens.map(({ command, text }) => `## ${command}\n\n${textBlock(text)}`);
-  return [contents.join(' ·\n'), ...sections].join('\n\n');
-}
-
-async function helpScreens(words: readonly string[]): Promise<{ command: string; text: string }[]> {
-  const stdout = await outputOf([...words, '--help']);
-  const screens = [{ command: ['ringlet', ...words].join(' '), text: stdout }];
-  if (!stdout.includes('[command]\n')) return screens;
-  // Commands are listed between the options and the examples, under one heading or several.
-  const [, commands] = stdout.match(/^Options:$([\s\S]*?)^Examples?:$/m) ?? [];
-  if (commands === undefined) throw new Error(`Cannot find the commands in this help:\n${stdout}`);
-  for (const [, name] of commands.matchAll(/^ {2}(\w+)/gm)) {
-    if (name !== 'help') screens.push(...(await helpScreens([...words, name!])));
-  }
-  return screens;
-}
-
-async function replHelp(): Promise<string> {
-  const args = ['start', '--nodes', '3', '--threads', '1', '--durability', 'memory'];
-  const output = await outputOf(args, 'help');
-  // The first line is dropped, because it describes the cluster and is not part of the help.
-  return textBlock(output.slice(output.indexOf('\n')));
-}
-
-async function outputOf(args: readonly string[], input = ''): Promise<string> {
-  const { status, stdout, stderr } = await runBriefly(args, { input });
-  if (status !== 0) throw new Error(`ringlet ${args.join(' ')} failed: ${stderr}`);
-  return stdout;
-}
-
-function textBlock(text: string): string {
-  return `\`\`\`text\n${text.trim()}\n\`\`\``;
-}
-
 /** Returns a section for each error code. `error.help` links to these sections. */
 function errorSections(): string {
   const file = 'lib/core/error-codes.ts';
@@ -97,8 +69,13 @@ function errorSections(): string {
 }
 
 /** Returns a Markdown table of the members of an interface in `lib/core/config/`. */
-function memberTable(head: string, interfaceName: string): string {
-  const rows = configMembers(interfaceName).map(({ name, byDefault, meaning }) => [
+function memberTable(
+  head: string,
+  interfaceName: string,
+  isListed: (name: string) => boolean = () => true,
+): string {
+  const members = configMembers(interfaceName).filter(({ name }) => isListed(name));
+  const rows = members.map(({ name, byDefault, meaning }) => [
     `\`${name}\``,
     // `8388608 (8 MiB)` is shortened to `8 MiB`.
     byDefault.replace(/^\d+ \((.+)\)$/, '$1'),

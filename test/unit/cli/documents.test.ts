@@ -74,7 +74,8 @@ test('pages that the source refers to exist, in error messages and help as well 
 
 test('the README links to every page of the manual', (t) => {
   const readme = readText('README.md');
-  const pages = documents.filter((name) => name.startsWith('docs/'));
+  // The index of the API reference links to the pages of the entry points.
+  const pages = documents.filter((name) => /^docs\/(?!api-)/.test(name));
   t.deepEqual(
     pages.filter((name) => !readme.includes(`](${name})`)),
     [],
@@ -105,9 +106,11 @@ test('commands and flags that the prose mentions exist', (t) => {
       .filter((screen) => new RegExp(`^ringlet ${name}\\b`).test(screen))
       .join('');
     const flags = words.filter((word) => /^--?[a-z]/i.test(word));
-    return (
-      help !== '' && flags.every((flag) => new RegExp(`^ +(-\\w, )?${flag}[ ,]`, 'm').test(help))
-    );
+    // A command's section either describes a flag or names it as a common option.
+    const isListed = (flag: string): boolean =>
+      flag === '--help' ||
+      new RegExp(`^ +(-\\w, )?${flag}[ ,]|#common-options.*\`${flag}\``, 'm').test(help);
+    return help !== '' && flags.every(isListed);
   };
   t.deepEqual(['bench --clients 8', 'bench --ui', 'migrate'].map(isKnown), [true, false, false]);
   for (const name of documents) {

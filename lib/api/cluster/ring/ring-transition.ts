@@ -88,8 +88,8 @@ export class RingTransition {
   }
 
   /**
-   * Returns a transition for all changes in progress, or `null` if there are none. For internal
-   * use; call `cluster.transition()` instead.
+   * For internal use. Returns a transition for all changes in progress, or `null` if there are
+   * none. Applications call `cluster.transition()` instead.
    *
    * @param last The previous result. It is returned again if the set of changes is the same.
    */
@@ -116,8 +116,8 @@ export class RingTransition {
   }
 
   /**
-   * Sends the requested membership changes to one of the cluster's nodes. For internal use; call
-   * `plan.commit()` instead.
+   * For internal use. Sends the requested membership changes to one of the cluster's nodes.
+   * Applications call `plan.commit()` instead.
    */
   async ask(changes: readonly ProposedChange[]): Promise<void> {
     const { host, client, config } = this.scope;

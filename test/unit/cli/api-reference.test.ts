@@ -1,0 +1,93 @@
+/**
+ * Checks that the API reference shows each public declaration once, and nothing internal.
+ * `test/package/package.test.ts` checks that these pages match the package.
+ */
+import test from 'ava';
+import { entryPoints } from '../../helpers/docs/entry-points.ts';
+import { documents } from '../../helpers/docs/markdown.ts';
+import { readText } from '../../helpers/project/project-files.ts';
+
+const texts = entryPoints.map(({ page }) => readText(`docs/${page}`));
+const reference = texts.join('\n');
+
+function repeated(items: readonly string[]): string[] {
+  return items.filter((item, index) => items.indexOf(item) !== index);
+}
+
+test('API reference: each entry point has one page, and the index links to it', (t) => {
+  t.deepEqual(
+    documents.filter((name) => name.startsWith('docs/api-')).sort(),
+    entryPoints.map(({ page }) => `docs/${page}`).sort(),
+  );
+  for (const { name, page } of entryPoints) {
+    t.true(readText('docs/api.md').includes(`[\`${name}\`](${page})`), name);
+  }
+});
+
+test('API reference: every export has a section, except for the internal simulation engine', (t) => {
+  const names = entryPoints.flatMap(({ record }) => {
+    const [exported] = readText(record).split('\n## ');
+    return exported!.match(
+      /(?<=^(?:export )?(?:declare )?(?:class|const|function|interface|type) )\w+/gm,
+    )!;
+  });
+  t.deepEqual(
+    names.filter((name) => !reference.includes(`\n### ${name}\n`)),
+    ['World', 'WorldObserver'],
+  );
+});
+
+test('API reference: no page shows an import path, an inspect hook or an internal member', (t) => {
+  const internal = /import\(['"]|\[inspect\]|internal use|\binternal\.|applications should use/i;
+  t.deepEqual(
+    reference.split('\n').filter((line) => internal.test(line)),
+    [],
+  );
+});
+
+test('API reference: public signatures use only approved types that are not exported', (t) => {
+  const names = texts.flatMap(
+    (text) => text.split('\n## Supporting types\n')[1]?.match(/(?<=^### ).+/gm) ?? [],
+  );
+  t.deepEqual(
+    names.sort(),
+    [
+      'BatchKey',
+      'BatchValue',
+      'EventOf',
+      'Failure',
+      'Fixed',
+      'Given',
+      'GroupOptions',
+      'Labels',
+      'NodeClock',
+      'OpenReport',
+      'RingletErrorOptions',
+      'TestServer',
+      'VersionVector',
+      'VersionVectorEntry',
+      'WorkCounts',
+    ],
+    'Export the new type, or start the comment of the member that uses it with "For internal use".',
+  );
+});
+
+test('API reference: no declaration is printed twice', (t) => {
+  // Pagination and the web UI have unrelated types with this name.
+  t.deepEqual(repeated(reference.match(/(?<=^### ).+/gm)!), ['PageOptions']);
+  // Unrelated members can have the same one-line description, such as "The node's id."
+  const members = repeated(reference.match(/^- `.*\n {2}.{120,}/gm)!);
+  // Maps and buckets each declare this option, in the same words.
+  t.deepEqual(
+    members.map((member) => member.split('`')[1]),
+    ['signal?: AbortSignal'],
+  );
+});
+
+test('API reference: no page repeats a description from the configuration page', (t) => {
+  const descriptions = readText('docs/configuration.md').match(/(?<=\| )[^|\n]{120,}(?= \|$)/gm)!;
+  t.deepEqual(
+    descriptions.filter((description) => reference.includes(description)),
+    [],
+  );
+});
