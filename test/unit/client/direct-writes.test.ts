@@ -37,7 +37,7 @@ test('a write is acknowledged after W replies, and counts once in the metrics', 
   t.is(direct.client.pendingCount, 0);
 });
 
-test('the writes of one round share one message for each node', (t) => {
+test('direct writes from one event loop iteration are batched into one message per node', (t) => {
   const direct = new DirectWriteClient();
   for (const key of ['x', 'y', 'z']) direct.write(key);
   direct.runRounds();
@@ -45,7 +45,7 @@ test('the writes of one round share one message for each node', (t) => {
   for (const node of [a, b, c]) t.deepEqual(direct.keysTo(node), ['x', 'y', 'z']);
 });
 
-test('a write waits for a second disk', (t) => {
+test('in a multi-disk cluster, a direct write is acknowledged only after it reaches a second disk', (t) => {
   const direct = new DirectWriteClient({ disks: 'xxy' });
   direct.write('k');
   direct.runRounds();
@@ -56,7 +56,7 @@ test('a write waits for a second disk', (t) => {
   t.is(direct.outcomes.get('k'), 'stored');
 });
 
-test('the only replica on the second disk is never deferred', (t) => {
+test('a direct write is sent immediately to the only replica on the second disk', (t) => {
   const direct = new DirectWriteClient({ disks: 'xxy' });
   direct.startSteadyStream();
   direct.write('k');
@@ -65,7 +65,7 @@ test('the only replica on the second disk is never deferred', (t) => {
   t.is(direct.inFlight.find(({ node }) => node === c)?.message.answer, 'synced');
 });
 
-test('a write that the second disk rejects goes to a coordinator', (t) => {
+test('a direct write falls back to a coordinator if the second disk rejects it', (t) => {
   const direct = new DirectWriteClient({ disks: 'xxy' });
   direct.write('k');
   direct.runRounds();
@@ -78,7 +78,7 @@ test('a write that the second disk rejects goes to a coordinator', (t) => {
 // ------------------------------------------------------------------ Falling back to a coordinator
 
 for (const status of ['moved', 'overloaded', 'disk-full', 'superseded'] as const) {
-  test(`a coordinator gets the same record if two nodes reply "${status}"`, (t) => {
+  test(`a direct write falls back to a coordinator if two replicas reply "${status}"`, (t) => {
     const { direct, record } = withWriteInFlight();
     direct.reply(a, status);
     direct.reply(b, status);
@@ -91,14 +91,14 @@ for (const status of ['moved', 'overloaded', 'disk-full', 'superseded'] as const
   });
 }
 
-test('a coordinator takes over before the timeout if two nodes do not reply', (t) => {
+test('a direct write falls back to a coordinator before its timeout if two replicas do not reply', (t) => {
   const { direct } = withWriteInFlight({ timeoutMs: 10_000 });
   direct.reply(c);
   direct.advance(5000);
   t.is(direct.relayed[0]?.node, c);
 });
 
-test('a large record goes to a coordinator', (t) => {
+test('a large record is written through a coordinator instead of directly to the replicas', (t) => {
   const { direct } = withWriteInFlight({ valueBytes: 1_000_000 });
   t.deepEqual([direct.inFlight.length, direct.relayed.length], [0, 1]);
 });
@@ -226,7 +226,7 @@ test('a write that is already aborted is not sent', (t) => {
   t.deepEqual(direct.inFlight, []);
 });
 
-test('the send window limits the writes in flight, and the rest follow in order', (t) => {
+test('backpressure: the send window limits the writes in flight, and the rest follow in order', (t) => {
   const direct = new DirectWriteClient({ limits: { clientSentCountMax: 8 } });
   const keys = Array.from({ length: 50 }, (_, index) => `k${index}`);
   for (const key of keys) direct.write(key);
@@ -291,7 +291,7 @@ test('a deferred write keeps its GC epoch when a later write learns a newer one'
 
 // --------------------------------------------------------------- Deferred and missed replicas
 
-test('a deferred replica is sent without any further write', (t) => {
+test('a deferred write to the third replica is flushed even if no further write follows', (t) => {
   const direct = withDeferredReplica();
   t.deepEqual(direct.keysTo(c), []);
   direct.replyToAll();
@@ -301,7 +301,7 @@ test('a deferred replica is sent without any further write', (t) => {
   t.deepEqual(direct.keysTo(c), ['k']);
 });
 
-test('a deferred replica is sent immediately if the quorum needs it', (t) => {
+test('a deferred write to the third replica is sent immediately if the quorum needs it', (t) => {
   const direct = withDeferredReplica();
   direct.reply(a, 'overloaded');
   t.is(direct.inFlight.find(({ node }) => node === c)?.message.answer, 'synced');
@@ -309,7 +309,7 @@ test('a deferred replica is sent immediately if the quorum needs it', (t) => {
   t.is(direct.outcomes.get('k'), 'stored');
 });
 
-test('draining sends the deferred replicas, and waits for their replies', (t) => {
+test('draining the client flushes deferred replica writes and waits for their replies', (t) => {
   const direct = withDeferredReplica();
   direct.replyToAll();
   let isDrained = false;
@@ -365,7 +365,7 @@ test('a write that all nodes have stored needs no repair', (t) => {
   t.deepEqual(direct.repairers, []);
 });
 
-test('the commit that a node has acknowledged is passed on to the other nodes', (t) => {
+test("the client piggybacks each node's acknowledged commit number on writes to the other nodes", (t) => {
   const { direct } = withWriteInFlight();
   const commitNumber = direct.reply(a);
   direct.replyToAll();

@@ -12,7 +12,7 @@ async function open(lastWriterWins = false): Promise<VirtualFixture> {
 }
 
 for (const fault of ['crash', 'pause'] as const) {
-  test(`reads in flight survive a ${fault} of their coordinator, even with a short timeout`, async (t) => {
+  test(`failover: reads in flight survive a ${fault} of their coordinator, even with a short timeout`, async (t) => {
     const fixture = await open();
     const options = { timeoutMs: 300 };
     const reads = Promise.all(keys.map(() => fixture.bucket.get('k', options)));
@@ -20,7 +20,7 @@ for (const fault of ['crash', 'pause'] as const) {
     for (const { value } of await fixture.settle(reads)) t.is(value, 'old');
   });
 
-  test(`counters count each increment once across a ${fault}`, async (t) => {
+  test(`failover: each counter increment is applied exactly once across a coordinator ${fault}`, async (t) => {
     const fixture = await open();
     const counters = new Counters(fixture.cluster, 'c');
     const added = Promise.all(keys.map((key) => counters.add(key)));
@@ -55,7 +55,7 @@ test('a read is hedged if its coordinator freezes right after it has answered an
 });
 
 for (const lastWriterWins of [false, true]) {
-  test(`a resumed node does not apply the writes that were withdrawn (lastWriterWins: ${lastWriterWins})`, async (t) => {
+  test(`failover: a resumed node does not apply the writes that were withdrawn (lastWriterWins: ${lastWriterWins})`, async (t) => {
     const fixture = await open(lastWriterWins);
     const { bucket, world } = fixture;
     const options = { timeoutMs: 60_000 };
@@ -82,7 +82,7 @@ test('a write whose coordinator has a hung disk succeeds without a sibling', asy
   t.deepEqual(fixture.valuesEverywhere('new'), [['once'], ['once'], ['once']]);
 });
 
-test('a put that its coordinator has started is not repeated', async (t) => {
+test('failover: a put that its coordinator has started is not repeated on another node', async (t) => {
   const fixture = await open();
   const written = fixture.bucket.put('new', 'once');
   await fixture.cluster.run(0);
@@ -92,7 +92,7 @@ test('a put that its coordinator has started is not repeated', async (t) => {
   t.deepEqual((await fixture.settle(fixture.bucket.get('new'))).siblings, ['once']);
 });
 
-test('a delete survives a crash of its coordinator, and its duplicate deletes no later value', async (t) => {
+test('failover: a delete survives a coordinator crash, and its retry does not delete a later value', async (t) => {
   const fixture = await open();
   const { bucket, cluster } = fixture;
   const deleted = bucket.delete('k');

@@ -1,4 +1,4 @@
-/** Which node a client sends a request to, as the ring and what it hears of the nodes change. */
+/** Tests how a client selects a coordinator as the ring and the health of the nodes change. */
 import test from 'ava';
 import {
   ISOLATED_MS,
@@ -31,7 +31,10 @@ function open(ring = ringOf([1, 1, 1])): NodeSelector {
   return new NodeSelector({ ring, random: new Prng(1), link: { threadOf: (node) => node } });
 }
 
-/** The share of reads that each node gets, if all answer at once and report the work that they did. */
+/**
+ * Returns the fraction of reads that each node receives if all respond immediately and report their
+ * load.
+ */
 function sharesOf(choice: NodeSelector, nowMs = 0): number[] {
   const counts = [0, 0, 0];
   for (let done = 0; done < 3000; done++) {
@@ -43,7 +46,7 @@ function sharesOf(choice: NodeSelector, nowMs = 0): number[] {
   return counts.map((count) => count / 3000);
 }
 
-test('a node of more weight gets more requests, also when a later ring gives it the weight', (t) => {
+test('a node with a higher weight receives more requests, including after a ring update', (t) => {
   const ring = ringOf([1, 1, 1]);
   const isLarger = ([ofA, ofB, ofC]: number[]) => ofA! > 1.4 * ofB! && ofA! > 1.4 * ofC!;
   t.false(isLarger(sharesOf(open(ring))));
@@ -59,7 +62,7 @@ test('a node of more weight gets more requests, also when a later ring gives it 
   t.is(choice.lists.ring, other, 'nodes that lost a ring may agree on another of its epoch');
 });
 
-test('nodes that are down, silent or cut off are left out while there are others', (t) => {
+test('coordinator selection avoids down, unresponsive and partitioned nodes while others are available', (t) => {
   const leaveOut: Record<string, (choice: NodeSelector, node: ActorAddress) => void> = {
     down: (choice, node) => choice.onMemberStatus(node, 'down'),
     silent: (choice, node) => choice.health.onSent(node, 0),
@@ -78,7 +81,7 @@ test('nodes that are down, silent or cut off are left out while there are others
   }
 });
 
-test('nodes that are cut off come before one that is silent', (t) => {
+test('coordinator selection prefers a partitioned node to an unresponsive one', (t) => {
   const choice = open();
   choice.health.onSent(c, 0);
   for (const node of [a, b, c]) choice.health.onIsolated(node, UNRESPONSIVE_MS);
@@ -86,7 +89,7 @@ test('nodes that are cut off come before one that is silent', (t) => {
   t.is(choice.coordinator('get', partition, replication, null, [a, b], UNRESPONSIVE_MS), c);
 });
 
-test('a node that is asked by its name must be a member and up', (t) => {
+test('a coordinator selected by ID must be a ring member and up', (t) => {
   const choice = open();
   t.is(choice.memberById('n1'), b);
   t.is(choice.memberById('n7'), null);
@@ -96,7 +99,7 @@ test('a node that is asked by its name must be a member and up', (t) => {
   t.is(choice.memberById('n1'), b);
 });
 
-test('a read waits for an owner that starts again, and leaves nodes alone that lack its writes', (t) => {
+test('a read waits for a restarting replica node instead of using a fallback that lacks its writes', (t) => {
   const ring = ringOf([1, 1, 1, 1]);
   const choice = open(ring);
   const [first, second, third] = choice.lists.of(partition, 3);
@@ -111,9 +114,9 @@ test('a read waits for an owner that starts again, and leaves nodes alone that l
   t.is(ask('get'), third!);
 });
 
-// --- silence -------------------------------------------------------------------------------------
+// --- Unresponsive nodes --------------------------------------------------------------------------
 
-test('a node is silent while its oldest request has no answer for too long', (t) => {
+test('a node is marked unresponsive when its oldest request goes unanswered for too long', (t) => {
   const silence = new NodeHealth();
   silence.onSent(a, 100);
   silence.onSent(a, 300);
@@ -124,7 +127,7 @@ test('a node is silent while its oldest request has no answer for too long', (t)
   t.false(silence.isUnresponsive(a, 100 + UNRESPONSIVE_MS));
 });
 
-test('a node that stays silent is tried again and again', (t) => {
+test('an unresponsive node is periodically probed with a read', (t) => {
   const silence = new NodeHealth();
   silence.onSent(a, 0);
   let tryCount = 0;
@@ -138,7 +141,7 @@ test('a node that stays silent is tried again and again', (t) => {
   t.false(silence.isHealthy(a, 60_000, WRITE_RETRY_MS), 'reads try it, so that writes need not');
 });
 
-test('without reads, a write tries the node again, after a longer time', (t) => {
+test('without reads, a single write probes an unresponsive node after a longer interval', (t) => {
   const silence = new NodeHealth();
   silence.onSent(a, 0);
   t.false(silence.isHealthy(a, WRITE_RETRY_MS - 1, WRITE_RETRY_MS));
@@ -147,7 +150,7 @@ test('without reads, a write tries the node again, after a longer time', (t) => 
   t.false(silence.isHealthy(a, WRITE_RETRY_MS, WRITE_RETRY_MS), 'one write, not all');
 });
 
-test('a node that is cut off is tried again after a while, and answers its own copy meanwhile', (t) => {
+test('a partitioned node is avoided temporarily but is not marked unresponsive', (t) => {
   const silence = new NodeHealth();
   silence.onIsolated(a, 100);
   t.false(silence.isHealthy(a, 99 + ISOLATED_MS, WRITE_RETRY_MS));

@@ -1,6 +1,5 @@
 /**
- * A client with more requests than the nodes can handle: which ones it sends, holds back, sends
- * again and refuses.
+ * Tests client backpressure and failover: which requests are sent, queued, retried and rejected.
  */
 import test from 'ava';
 import {
@@ -35,7 +34,7 @@ import { settingsOf } from '../../helpers/cluster/request-settings.ts';
 import { equalMembers } from '../../helpers/protocol/ring-members.ts';
 import { samples } from '../../helpers/protocol/samples.ts';
 
-/** The greatest and the first size of the send window. */
+/** The maximum size of the send window. `WINDOW` is its initial size. */
 const SENT_COUNT_MAX = defaultLimits.clientSentCountMax;
 const WINDOW = SENT_COUNT_MAX / 4;
 const TIMEOUT_MS = 1000;
@@ -63,7 +62,7 @@ interface SentScan {
 class Fixture {
   nowMs = 0;
   readonly scans: SentScan[] = [];
-  /** For each request that has ended whether it counts as failed. */
+  /** Whether each finished request counted as failed. */
   readonly failures: boolean[] = [];
   /** Messages that no node has answered yet. */
   readonly sent: Sent[] = [];
@@ -127,7 +126,7 @@ class Fixture {
     return value;
   }
 
-  /** Begins a scan. Its number tells how it ended. */
+  /** Starts a scan, whose outcome is recorded under `number`. */
   scan(number: number): SentScan {
     const onDone = () => this.ends.set(number, 'read');
     const onFailed = ({ code }: RingletError) => this.ends.set(number, code);
@@ -168,7 +167,7 @@ function numberOf({ message: { value } }: Sent): number {
   return new DataView(value!.buffer, value!.byteOffset).getUint32(0);
 }
 
-test('requests that do not fit the window are held back and sent in order', (t) => {
+test('backpressure: requests beyond the send window are queued and sent in order', (t) => {
   const fixture = new Fixture();
   const count = 5000;
   fixture.putAll(count);
@@ -188,7 +187,7 @@ test('requests that do not fit the window are held back and sent in order', (t) 
   t.is(fixture.client.pendingCount, 0);
 });
 
-test('requests beyond the limit of held ones are refused, and definite', (t) => {
+test('backpressure: requests beyond the queue limit are rejected with RINGLET_OVERLOADED', (t) => {
   for (const clientHeldCountMax of [0, 10]) {
     const fixture = new Fixture({ clientHeldCountMax });
     fixture.putAll(WINDOW + clientHeldCountMax + 1);
@@ -197,7 +196,7 @@ test('requests beyond the limit of held ones are refused, and definite', (t) => 
   }
 });
 
-test('values beyond the limit of held bytes are refused, and definite', (t) => {
+test('backpressure: a value that exceeds the byte limit of the queue is rejected with RINGLET_OVERLOADED', (t) => {
   const fixture = new Fixture({ clientHeldBytesMax: 100 });
   fixture.putAll(WINDOW);
   fixture.put(1, {}, 90);
@@ -206,13 +205,13 @@ test('values beyond the limit of held bytes are refused, and definite', (t) => {
   t.deepEqual([...fixture.ends], [[2, 'RINGLET_OVERLOADED definite']]);
 });
 
-test('held requests count toward the limit of the client', (t) => {
+test('backpressure: queued requests count toward clientCountMax', (t) => {
   const fixture = new Fixture({ clientCountMax: WINDOW + 5 });
   fixture.putAll(WINDOW + 6);
   t.deepEqual([...fixture.ends], [[WINDOW + 5, 'RINGLET_OVERLOADED definite']]);
 });
 
-test('large values are sent a few at a time', (t) => {
+test('backpressure: link credit limits how many large values are in flight', (t) => {
   const fixture = new Fixture({ linkCreditBytes: 40_000 });
   for (let number = 0; number < 10; number++) fixture.put(number, {}, 4000);
   t.is(fixture.sent.length, 2);
@@ -223,7 +222,7 @@ test('large values are sent a few at a time', (t) => {
   t.is(fixture.endsOf('stored').length, 11, 'one that is larger than all room as well');
 });
 
-test('the timeout of a request counts from when it is sent', (t) => {
+test('the default timeout of a request starts when it is sent, not when it is queued', (t) => {
   const fixture = new Fixture();
   const last = 20_000;
   fixture.putAll(last + 1);
@@ -240,7 +239,7 @@ test('the timeout of a request counts from when it is sent', (t) => {
   t.is(fixture.endsOf('stored').length, last + 1);
 });
 
-test('a held request ends when no node has answered any request for three times its timeout', (t) => {
+test('a queued request fails if no node responds to any request for three times its timeout', (t) => {
   const fixture = new Fixture();
   fixture.putAll(WINDOW + 3);
   fixture.pass(TIMEOUT_MS * 0.9);
@@ -259,7 +258,7 @@ test('a held request ends when no node has answered any request for three times 
   t.deepEqual([...silent.ends], [[1, 'RINGLET_TIMEOUT definite']]);
 });
 
-test('a timeout that counts from the call also ends held requests', (t) => {
+test('a timeout that includes queueing time can expire before the request is sent', (t) => {
   const fixture = new Fixture();
   fixture.putAll(WINDOW);
   fixture.put(WINDOW, { countsWaiting: true, timeoutMs: 100 });
@@ -272,7 +271,7 @@ test('a timeout that counts from the call also ends held requests', (t) => {
   t.true(fixture.sent.at(-1)!.message.timeoutMs <= 100, 'the nodes have what is left');
 });
 
-test('aborting a held request ends it at once, and the next one takes its place', (t) => {
+test('aborting a queued request fails it immediately, and the next one is sent instead', (t) => {
   const fixture = new Fixture();
   const controller = new AbortController();
   fixture.putAll(WINDOW);
@@ -284,7 +283,7 @@ test('aborting a held request ends it at once, and the next one takes its place'
   t.is(numberOf(fixture.sent.at(-1)!), WINDOW + 1);
 });
 
-test('closing ends all requests; those that were not sent are definite', (t) => {
+test('closing the client fails all requests, with an unknown outcome only for those already sent', (t) => {
   const fixture = new Fixture();
   fixture.putAll(WINDOW + 7);
   fixture.client.close();
@@ -294,7 +293,7 @@ test('closing ends all requests; those that were not sent are definite', (t) => 
   t.is(fixture.ends.get(1), 'RINGLET_CLOSED definite');
 });
 
-test('a put has its value when it was held back, and when it is sent again', (t) => {
+test('a put keeps its value while it is queued and when it is retried', (t) => {
   const fixture = new Fixture();
   fixture.putAll(WINDOW);
   fixture.put(WINDOW);
@@ -305,7 +304,7 @@ test('a put has its value when it was held back, and when it is sent again', (t)
   t.is(numberOf(fixture.sent[0]!), WINDOW);
 });
 
-test('constantly late answers do not shrink the window to one request [slow]', (t) => {
+test('backpressure: persistently slow responses do not shrink the send window below 64 [slow]', (t) => {
   const fixture = new Fixture();
   fixture.putAll(40_000);
   for (let turn = 0; turn < 100; turn++) {
@@ -315,7 +314,7 @@ test('constantly late answers do not shrink the window to one request [slow]', (
   t.is(fixture.sent.length, 64);
 });
 
-test('large values are sent one at a time if several overload the node', (t) => {
+test('backpressure: large values are sent one at a time while responses are slow', (t) => {
   const fixture = new Fixture({ linkCreditBytes: 160_000 });
   for (let number = 0; number < 40; number++) fixture.put(number, {}, 10_000);
   t.is(fixture.sent.length, 4);
@@ -326,7 +325,7 @@ test('large values are sent one at a time if several overload the node', (t) => 
   t.is(fixture.sent.length, 1);
 });
 
-test('a refused request is sent again until its timeout, and its error is definite', (t) => {
+test('backpressure: a request rejected as overloaded is retried with a delay until its timeout', (t) => {
   const fixture = new Fixture();
   fixture.put(1);
   for (let again = 0; again < 5; again++) {
@@ -346,7 +345,7 @@ test('a refused request is sent again until its timeout, and its error is defini
   t.deepEqual([...quick.ends], [[1, 'RINGLET_OVERLOADED definite']]);
 });
 
-test('a refused request waits as long as the node answers others', (t) => {
+test('a request rejected as overloaded is retried past its timeout while other requests succeed', (t) => {
   const fixture = new Fixture();
   fixture.put(0);
   for (let number = 1; fixture.nowMs < 3 * TIMEOUT_MS; number++) {
@@ -367,7 +366,7 @@ test('a refused request waits as long as the node answers others', (t) => {
   t.is(fixture.ends.get(0), 'stored');
 });
 
-test('a request that is redirected while the ring changes is sent on until its timeout', (t) => {
+test('a request that is redirected during rebalancing is retried until its timeout', (t) => {
   const fixture = new Fixture({ clientHeldCountMax: 0 });
   fixture.put(1);
   fixture.put(2);
@@ -385,7 +384,7 @@ test('a request that is redirected while the ring changes is sent on until its t
   t.is(fixture.endsOf('RINGLET_UNAVAILABLE definite').length, 1);
 });
 
-test('the window shrinks while nodes refuse or are late, and grows again when they keep up [slow]', (t) => {
+test('backpressure: the send window shrinks on rejections or slow responses, and grows after recovery [slow]', (t) => {
   const fixture = new Fixture();
   fixture.putAll(40_000);
   const underWay = () => fixture.sent.length;
@@ -405,7 +404,7 @@ test('the window shrinks while nodes refuse or are late, and grows again when th
   t.true(underWay() > SENT_COUNT_MAX * 0.4 && underWay() < SENT_COUNT_MAX * 0.7, `${underWay()}`);
 });
 
-test('a stopped node ends the requests that it worked on, not those that it refused', (t) => {
+test('when a node stops, its in-flight writes fail, and those that it had rejected are retried', (t) => {
   const fixture = new Fixture();
   fixture.put(1);
   fixture.put(2);
@@ -418,7 +417,7 @@ test('a stopped node ends the requests that it worked on, not those that it refu
   t.is(numberOf(fixture.sent.at(-1)!), 1);
 });
 
-test('a request waits for nodes that start again, and no longer than its timeout', (t) => {
+test('a request waits for restarting nodes, but no longer than its timeout', (t) => {
   const fixture = new Fixture({ clientHeldCountMax: 2 });
   const [a, b, c] = ring.members.map(({ address }) => address) as [
     ActorAddress,
@@ -465,7 +464,7 @@ test('a request waits for nodes that start again, and no longer than its timeout
   t.is(fixture.client.pendingCount, 0);
 });
 
-test('a write that nodes always refuse ends although they answer others', (t) => {
+test('a write that is always rejected as overloaded eventually fails, even while others succeed', (t) => {
   const fixture = new Fixture();
   fixture.put(0);
   while (fixture.nowMs < 20 * TIMEOUT_MS && !fixture.ends.has(0)) {
@@ -479,9 +478,9 @@ test('a write that nodes always refuse ends although they answer others', (t) =>
   t.true(fixture.nowMs > 5 * TIMEOUT_MS, 'others are waited for');
 });
 
-// ------------------------------------------------------------------------------- a coordinator that is cut off
+// --- Coordinator failover ------------------------------------------------------------------------
 
-/** The coordinator of the oldest message says that nobody answers it. */
+/** Makes the coordinator of the oldest message report that no replica responds. */
 function stall(fixture: Fixture): Sent {
   const sent = fixture.sent.shift()!;
   const { requestId } = sent.message;
@@ -491,7 +490,7 @@ function stall(fixture: Fixture): Sent {
   return sent;
 }
 
-test('a write that a coordinator could not bring to others goes to another one, as it was made', (t) => {
+test('failover: a write whose coordinator is partitioned moves to another node with the same version', (t) => {
   const fixture = new Fixture();
   fixture.put(1);
   const { target } = stall(fixture);
@@ -509,7 +508,7 @@ test('a write that a coordinator could not bring to others goes to another one, 
   );
 });
 
-test('a write that a full node refuses goes to another, and fails for certain if all are full', (t) => {
+test('a write rejected for a full disk tries other nodes, and fails with RINGLET_DISK_FULL if none accepts it', (t) => {
   const outcomes: [PutStatus[], string][] = [
     [['disk-full', 'disk-full', 'stored'], 'stored'],
     [['disk-full', 'disk-full', 'disk-full'], 'RINGLET_DISK_FULL definite'],
@@ -528,7 +527,7 @@ test('a write that a full node refuses goes to another, and fails for certain if
   }
 });
 
-test('a write that a node refuses as it stops is not risked on other nodes of its disk', (t) => {
+test('a write rejected by a node that stops on a full disk is not retried on the same disk', (t) => {
   const fixture = new Fixture();
   fixture.put(1);
   const { target, message } = fixture.sent.shift()!;
@@ -536,7 +535,7 @@ test('a write that a node refuses as it stops is not risked on other nodes of it
   t.is(fixture.ends.get(1), 'RINGLET_DISK_FULL definite');
 });
 
-test('a write that a node refuses as it stops goes to another disk, if there is one', (t) => {
+test('a write rejected by a node that stops on a full disk is retried on another disk', (t) => {
   const members = ring.members.map((member) => ({ ...member, rack: `disk:${member.address % 2}` }));
   for (const { address } of members) {
     const fixture = new Fixture();
@@ -548,7 +547,7 @@ test('a write that a node refuses as it stops goes to another disk, if there is 
   }
 });
 
-test('a strict request without excused owners does not count once they are back', (t) => {
+test('a response from a reduced strict quorum is not accepted once the excluded replicas are back', (t) => {
   const fixture = new Fixture();
   const tell = (status: NodeStatus) => {
     for (const { address } of ring.members.slice(1)) fixture.client.onMemberStatus(address, status);
@@ -580,7 +579,7 @@ test('a strict request without excused owners does not count once they are back'
   t.is(fixture.scans.length, 1, 'the scan is made again');
 });
 
-test('once a write is made, no refusal ends it, and its failure is indefinite', (t) => {
+test('failover: a write that one coordinator has stored outlasts rejections and times out with an unknown outcome', (t) => {
   for (const status of ['unavailable', 'disk-full', 'overloaded', 'moved'] as const) {
     const fixture = new Fixture();
     fixture.put(1);
@@ -596,7 +595,7 @@ test('once a write is made, no refusal ends it, and its failure is indefinite', 
   }
 });
 
-test('if all coordinators are cut off, the first one that gets on answers', (t) => {
+test('failover: if all coordinators are partitioned, the first to succeed completes the write', (t) => {
   const fixture = new Fixture();
   fixture.put(1);
   const first = stall(fixture);
@@ -610,7 +609,7 @@ test('if all coordinators are cut off, the first one that gets on answers', (t) 
   t.is(fixture.ends.get(1), 'stored');
 });
 
-test('a scan goes on at its second coordinator when the first one gives up', (t) => {
+test('failover: a scan completes on its second coordinator after the first one fails', (t) => {
   const fixture = new Fixture();
   const first = fixture.scan(1);
   const { requestId } = first;
@@ -624,14 +623,14 @@ test('a scan goes on at its second coordinator when the first one gives up', (t)
   t.deepEqual(fixture.failures, [false]);
 });
 
-test('a scan that ends with an error counts as failed', (t) => {
+test('a scan that returns an error counts as failed in the metrics', (t) => {
   const fixture = new Fixture();
   fixture.answerScan(fixture.scan(1), 'quorum-unmet');
   t.is(fixture.ends.get(1), 'RINGLET_QUORUM_UNMET');
   t.deepEqual(fixture.failures, [true]);
 });
 
-test('if the last coordinator stops, the answer of an earlier one counts', (t) => {
+test('failover: if the second coordinator stops, the response of the first one is used', (t) => {
   for (const status of ['stored', 'timeout'] as const) {
     const fixture = new Fixture();
     fixture.put(1);
@@ -644,7 +643,7 @@ test('if the last coordinator stops, the answer of an earlier one counts', (t) =
   }
 });
 
-test('a write that is withdrawn too late for a retry times out, definitely only if confirmed', (t) => {
+test('a write canceled too late for a retry times out, with an unknown outcome unless the node confirmed the cancellation', (t) => {
   for (const isConfirmed of [true, false]) {
     const fixture = new Fixture();
     fixture.put(1);
@@ -656,7 +655,7 @@ test('a write that is withdrawn too late for a retry times out, definitely only 
   }
 });
 
-test('the failure of the last coordinator does not end what an earlier one still works on', (t) => {
+test('failover: an error from a later coordinator does not fail a write that the first is still processing', (t) => {
   for (const status of ['timeout', 'quorum-unmet', 'unavailable'] as const) {
     const fixture = new Fixture();
     fixture.put(1);
@@ -670,7 +669,7 @@ test('the failure of the last coordinator does not end what an earlier one still
   }
 });
 
-test('a request ends at once when the last of its coordinators stops', (t) => {
+test('failover: a request fails immediately when the last of its coordinators stops', (t) => {
   for (const isFirstLast of [false, true]) {
     const fixture = new Fixture();
     fixture.put(1);
@@ -683,7 +682,7 @@ test('a request ends at once when the last of its coordinators stops', (t) => {
   }
 });
 
-test('a write that may be applied twice goes to a second node if the first is silent, others do not', (t) => {
+test('only idempotent writes are hedged to a second node when the first is unresponsive', (t) => {
   const fixture = new Fixture();
   fixture.put(1, {}, 8, true);
   fixture.put(2);
@@ -694,7 +693,7 @@ test('a write that may be applied twice goes to a second node if the first is si
   t.not(again[1]!.target, first!.target);
   t.is(fixture.sent.filter(({ message }) => message === other!.message).length, 1);
 
-  // The first node may have stored it, so the refusal of the second one says nothing.
+  // The first node may have stored the write, so a rejection by the second proves nothing.
   const reply = { ...samples.ClientPutReply, requestId: first!.message.requestId };
   fixture.client.receive(again[1]!.target, { ...reply, status: 'unavailable' });
   fixture.client.receive(again[1]!.target, { ...reply, status: 'overloaded' });
@@ -703,7 +702,7 @@ test('a write that may be applied twice goes to a second node if the first is si
   t.is(fixture.ends.get(1), 'stored');
 });
 
-test('the second node is another one, also if all are silent', (t) => {
+test('a hedged write goes to a different node, even if all nodes are unresponsive', (t) => {
   const fixture = new Fixture();
   const count = 30;
   for (let number = 0; number < count; number++) fixture.put(number, {}, 8, true);
@@ -714,7 +713,7 @@ test('the second node is another one, also if all are silent', (t) => {
   }
 });
 
-test('a write that went to a second node is in doubt, even if that node refuses it', (t) => {
+test('a hedged write has an unknown outcome even if the second node rejects it', (t) => {
   const fixture = new Fixture();
   fixture.put(1, {}, 8, true);
   fixture.pass(UNRESPONSIVE_MS);
@@ -724,29 +723,29 @@ test('a write that went to a second node is in doubt, even if that node refuses 
   t.regex(fixture.ends.get(1)!, / indefinite$/);
 });
 
-// ------------------------------------------------------------------------------- what is taken is given back
+// --- Releasing capacity --------------------------------------------------------------------------
 
 /** The ways in which a request that was sent can end. */
 const ends: Readonly<Record<string, (fixture: Fixture, abort: () => void) => void>> = {
   stored: (fixture) => fixture.answer(),
-  'failed for certain': (fixture) => fixture.answer('too-many-siblings'),
-  'short of copies': (fixture) => fixture.answer('quorum-unmet'),
-  'late at its coordinator': (fixture) => fixture.answer('timeout'),
+  rejected: (fixture) => fixture.answer('too-many-siblings'),
+  'short of a quorum': (fixture) => fixture.answer('quorum-unmet'),
+  'timed out by their coordinator': (fixture) => fixture.answer('timeout'),
   aborted: (fixture, abort) => {
     fixture.sent.shift();
     abort();
   },
-  'passed on': (fixture) => {
+  'failed over': (fixture) => {
     stall(fixture);
     // The next coordinator has it now, behind what was sent before.
     fixture.sent.unshift(fixture.sent.pop()!);
     fixture.answer();
   },
-  'without an answer': (fixture) => {
+  'never answered': (fixture) => {
     fixture.sent.shift();
     fixture.pass(TIMEOUT_MS);
   },
-  'without a coordinator': (fixture) => {
+  'interrupted by a coordinator crash': (fixture) => {
     const { target } = fixture.sent.shift()!;
     fixture.client.onMemberStatus(target, 'down');
     fixture.client.onMemberStatus(target, 'up');
@@ -754,8 +753,8 @@ const ends: Readonly<Record<string, (fixture: Fixture, abort: () => void) => voi
 };
 
 for (const [how, end] of Object.entries(ends)) {
-  test(`requests that end ${how} leave all room to the next ones`, (t) => {
-    // A window of one request, so that any that is not given back would stop all others.
+  test(`backpressure: requests that are ${how} release their send window and queue capacity`, (t) => {
+    // The window holds one request, so a single leaked slot would block all others.
     const limits = { clientSentCountMax: 4, clientHeldCountMax: 10, clientHeldBytesMax: 80 };
     const fixture = new Fixture({ ...limits, clientCountMax: 11 });
     for (let round = 0; round < 10; round++) {
@@ -777,7 +776,7 @@ for (const [how, end] of Object.entries(ends)) {
   });
 }
 
-test('a write that the preferred node refuses is offered to others too', (t) => {
+test('a write that the preferred node rejects is retried on other nodes', (t) => {
   const fixture = new Fixture();
   const preferred = ring.members[1]!.address;
   fixture.preferred = preferred;

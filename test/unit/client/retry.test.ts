@@ -1,4 +1,4 @@
-/** Retries: after which errors, with which pauses, and which error is thrown in the end. */
+/** Tests retries: which errors are retried, the backoff, and which error is finally thrown. */
 import test from 'ava';
 import { type RetrySettings, retry } from '../../../lib/api/client/retry.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
@@ -40,13 +40,13 @@ async function play({ outcomes, attemptMs = 0, ...settings }: Script) {
   return { result, timeouts, waits, endMs: time.nowMs };
 }
 
-test('passing errors are retried until an attempt succeeds', async (t) => {
+test('transient errors are retried until an attempt succeeds', async (t) => {
   const { result, waits } = await play({ outcomes: [busy(), busy(), busy(), 'done'] });
   t.is(result, 'done');
   t.is(waits.length, 3);
 });
 
-test('there are no more attempts than asked for', async (t) => {
+test('the number of retries does not exceed the retries option', async (t) => {
   const error = busy();
   for (const retries of [0, 1, 5]) {
     const { result, timeouts, waits } = await play({ outcomes: [error], retries });
@@ -56,7 +56,7 @@ test('there are no more attempts than asked for', async (t) => {
   }
 });
 
-test('all attempts together have the time of two requests, and share what is left', async (t) => {
+test('all retry attempts share a budget of twice the request timeout', async (t) => {
   const { endMs, timeouts } = await play({ outcomes: [busy()], timeoutMs: 1000, attemptMs: 300 });
   t.true(endMs <= 2000 + 300, `${endMs}`);
   t.is(timeouts[0], 1000);
@@ -67,7 +67,7 @@ test('all attempts together have the time of two requests, and share what is lef
   );
 });
 
-test('pauses are random and grow to a second', async (t) => {
+test('retry backoff is jittered and grows up to one second', async (t) => {
   const { waits } = await play({ outcomes: [busy()], retries: 200, timeoutMs: 1e6 });
   t.true(waits[0]! <= 10 && waits[1]! <= 20 && waits[2]! <= 40);
   t.true(Math.max(...waits) <= 1000 && Math.max(...waits) > 900);
@@ -82,7 +82,7 @@ const lasting: readonly ErrorCode[] = [
   'RINGLET_ABORTED',
 ];
 
-test('lasting errors are not retried', async (t) => {
+test('permanent errors are not retried', async (t) => {
   const lastingErrors = lasting.map((code) => new RingletError(code, 'no', { definite: true }));
   for (const error of [...lastingErrors, new RangeError('sold out')]) {
     const { result, timeouts } = await play({ outcomes: [error, 'done'] });
@@ -97,7 +97,7 @@ test('an indefinite failure is retried only if the operation is idempotent', asy
   t.is((await play({ outcomes: [unsure, 'done'], idempotent: true })).result, 'done');
 });
 
-test('a definite error does not hide an earlier indefinite one', async (t) => {
+test('retries report an earlier unknown outcome even if the last attempt definitely failed', async (t) => {
   const unsure = busy(false);
   const refused = new RingletError('RINGLET_DISK_FULL', 'no');
   for (const last of [busy(), refused]) {
@@ -106,7 +106,7 @@ test('a definite error does not hide an earlier indefinite one', async (t) => {
   }
 });
 
-test('aborting ends the pause', async (t) => {
+test('an abort interrupts the retry backoff', async (t) => {
   const controller = new AbortController();
   const { signal } = controller;
   const aborted = new RingletError('RINGLET_ABORTED', 'aborted', { definite: true });

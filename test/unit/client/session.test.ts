@@ -1,6 +1,4 @@
-/**
- * Sessions: their guarantees across coordinators, failures and removed deletes, and their tokens.
- */
+/** Tests session guarantees across coordinators, failures and tombstone GC, and session tokens. */
 import test from 'ava';
 import type { Bucket } from '../../../lib/api/bucket/bucket.ts';
 import { Session } from '../../../lib/api/client/session.ts';
@@ -43,7 +41,7 @@ async function putAtOne(
   return fixture.lastCoordinator('ClientPut');
 }
 
-test('a session reads its own writes, whoever coordinates', async (t) => {
+test('read-your-writes: a session sees its own write through any coordinator', async (t) => {
   for (const seed of [1, 2, 3, 4]) {
     const fixture = openFixture({ seed });
     const session = openSession(fixture);
@@ -56,7 +54,7 @@ test('a session reads its own writes, whoever coordinates', async (t) => {
   }
 });
 
-test('without a session, such reads may miss the write', async (t) => {
+test('without a session, an R=1 read can miss a W=1 write', async (t) => {
   const fixture = openFixture();
   await putAtOne(fixture, 'v');
   const values = new Set<string | undefined>();
@@ -66,7 +64,7 @@ test('without a session, such reads may miss the write', async (t) => {
   t.true(values.has(undefined));
 });
 
-test('a session never reads less than before, or gets an error', async (t) => {
+test('monotonic reads: a session gets RINGLET_SESSION_BEHIND instead of an older value', async (t) => {
   const fixture = openFixture();
   const { cluster, world, bucket } = fixture;
   const session = openSession(fixture);
@@ -90,7 +88,7 @@ test('a session never reads less than before, or gets an error', async (t) => {
   t.is((await fixture.settle(bucket.get('k', { session }))).value, 'v');
 });
 
-test('a session finds a write that only a fallback has', async (t) => {
+test('a session finds its write on a fallback node before hinted handoff completes', async (t) => {
   const fixture = openFixture();
   const { cluster, world, bucket } = fixture;
   const session = openSession(fixture);
@@ -141,7 +139,7 @@ test('a session need not read a deleted key before it writes', async (t) => {
   t.deepEqual((await fixture.settle(bucket.get('k', { session }))).siblings, ['2']);
 });
 
-test('a session that wrote beside unseen siblings must read before it writes again', async (t) => {
+test('a session whose write created a sibling must read the key before writing it again', async (t) => {
   const fixture = openFixture({ replication: { n: 3, r: 2, w: 2 } });
   const { bucket } = fixture;
   const session = openSession(fixture);
@@ -158,7 +156,7 @@ test('a session that wrote beside unseen siblings must read before it writes aga
   t.deepEqual((await fixture.settle(bucket.get('k'))).siblings, ['both']);
 });
 
-test('update and delete are part of a session', async (t) => {
+test('read-your-writes also holds for update and delete in a session', async (t) => {
   const fixture = openFixture();
   const { bucket } = fixture;
   const session = openSession(fixture);
@@ -171,7 +169,7 @@ test('update and delete are part of a session', async (t) => {
   }
 });
 
-test('a key whose delete was collected is gone for a session too, and later writes are seen', async (t) => {
+test('after tombstone GC, a session reads the key as missing and sees later writes', async (t) => {
   const background = { ...requestsAlone, collectMs: 100, antiEntropyMs: 100, handoffMs: 10 };
   const fixture = openFixture({ replication: { n: 3, r: 2, w: 2 }, background });
   const { cluster, world, bucket } = fixture;
@@ -204,7 +202,7 @@ test('a key whose delete was collected is gone for a session too, and later writ
   t.is(searches(), before, 'it has learned that its past is gone');
 });
 
-test('while a member is down, a session is not told that a key is gone', async (t) => {
+test('a session cannot confirm that a key was garbage-collected while any node is down', async (t) => {
   const fixture = openFixture({ replication: { n: 3, r: 2, w: 2 } });
   const { cluster, world, bucket } = fixture;
   const session = openSession(fixture);
@@ -224,7 +222,7 @@ test('while a member is down, a session is not told that a key is gone', async (
   t.is((await fixture.settle(bucket.get('k', { session }))).value, undefined);
 });
 
-test('a member that stays silent makes no session wait longer than its deadline', async (t) => {
+test('a session read fails by its deadline if the node with its write is unresponsive', async (t) => {
   const fixture = openFixture({ replication: { n: 3, r: 1, w: 1 } });
   const { cluster, world, bucket } = fixture;
   const session = openSession(fixture);
@@ -240,7 +238,7 @@ test('a member that stays silent makes no session wait longer than its deadline'
   );
 });
 
-test('a token restores the session', async (t) => {
+test('a session restored from its token keeps the contexts of its keys', async (t) => {
   const fixture = openFixture({ replication: { n: 3, r: 2, w: 2 } });
   const { cluster, world, bucket } = fixture;
   const options = { ring: world.ring, limits: cluster.config.limits };
@@ -263,7 +261,7 @@ test('a token restores the session', async (t) => {
   t.not(copy.token, token);
 });
 
-test('a session is full at its limit, and empty when it is cleared', async (t) => {
+test('a session rejects new keys beyond sessionKeyCountMax until it is cleared', async (t) => {
   const fixture = openFixture({ limits: { sessionKeyCountMax: 2 } });
   const { bucket } = fixture;
   const session = openSession(fixture);
@@ -279,7 +277,7 @@ test('a session is full at its limit, and empty when it is cleared', async (t) =
   t.is(session.keyCount, 1);
 });
 
-test('requests of one session may overlap', async (t) => {
+test('concurrent requests in one session lose no writes', async (t) => {
   const fixture = openFixture({ limits: { sessionKeyCountMax: 3 } });
   const { bucket } = fixture;
   const session = openSession(fixture);

@@ -9,7 +9,7 @@ function turnOf(signal: AbortSignal | null = null): QueuedWrite {
   return { operation: 'set', timeoutMs: 1000, signal, bytes: 1 };
 }
 
-test('aborting a request that has just begun does not disturb those behind it', async (t) => {
+test('aborting a write just as it leaves the queue does not block later writes', async (t) => {
   const queue = new WriteQueue({ nowMs: 0, sleep: async () => {} });
   const controller = new AbortController();
   const first = Promise.withResolvers<string>();
@@ -29,7 +29,7 @@ test('aborting a request that has just begun does not disturb those behind it', 
   t.is(await Promise.race([ends[2], late]), 'third');
 });
 
-test('values of running requests count toward the limit like those of waiting ones', async (t) => {
+test('backpressure: in-flight writes count toward the byte limit of the write queue', async (t) => {
   const queue = new WriteQueue({ nowMs: 0, sleep: async () => {} }, 2);
   const first = Promise.withResolvers<void>();
   const run = (name: string) => queue.run(name as RecordKey, turnOf(), () => first.promise);
@@ -40,7 +40,7 @@ test('values of running requests count toward the limit like those of waiting on
   await t.notThrowsAsync(run('c'));
 });
 
-test('requests that end in any way leave their room in the queue', async (t) => {
+test('completed, failed and aborted writes all release their write queue capacity', async (t) => {
   const queue = new WriteQueue({ nowMs: 0, sleep: async () => {} }, 4);
   const ends: (() => Promise<unknown>)[] = [
     async () => 'done',
