@@ -1,4 +1,4 @@
-/** Context tokens: each way in which one can be wrong has its error. */
+/** Tests the encoding and validation of context tokens. */
 import test from 'ava';
 import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
 import { createHashSeed, hashBytes, hashKey } from '../../../lib/core/base/hash.ts';
@@ -15,7 +15,7 @@ const vector: VersionVector = [
 const token = encodeContextToken({ vector, preferred, keyHash });
 const BYTES_MAX = 16 * 1024;
 
-test('a token brings back its vector and preferred node', (t) => {
+test('a context token round-trips its version vector and preferred node', (t) => {
   t.deepEqual(decodeContextToken(token, keyHash, BYTES_MAX), { vector, preferred });
   t.regex(token, /^[A-Za-z0-9_-]+$/);
   const last = 0xffff as ActorAddress;
@@ -23,7 +23,7 @@ test('a token brings back its vector and preferred node', (t) => {
   t.deepEqual(decodeContextToken(empty, keyHash, BYTES_MAX), { vector: [], preferred: last });
 });
 
-test('base64url is as Node.js has it', (t) => {
+test('context tokens use the same base64url encoding as Node.js', (t) => {
   // Vectors of one to three more bytes make every length modulo three.
   for (const counter of [1, 200, 20_000, 2 ** 21]) {
     const text = encodeContextToken({
@@ -38,7 +38,7 @@ test('base64url is as Node.js has it', (t) => {
   }
 });
 
-test('what is no token is invalid', (t) => {
+test('a malformed context token is rejected with RINGLET_CONTEXT_INVALID', (t) => {
   const damaged = Buffer.from(token, 'base64url');
   damaged[10]! ^= 1;
   const inputs: readonly unknown[] = [
@@ -70,7 +70,7 @@ test('what is no token is invalid', (t) => {
   }
 });
 
-test('a change of any one character is found', (t) => {
+test('changing any single character invalidates a context token', (t) => {
   for (let index = 0; index < token.length; index++) {
     const other = token[index] === 'A' ? 'B' : 'A';
     const changed = token.slice(0, index) + other + token.slice(index + 1);
@@ -80,7 +80,7 @@ test('a change of any one character is found', (t) => {
   }
 });
 
-test('a sound checksum does not make a sound token', (t) => {
+test('a context token with a valid checksum is still rejected for a wrong version or length', (t) => {
   const bytes = Buffer.from(token, 'base64url');
   const otherVersion = Buffer.from(bytes);
   otherVersion[4] = 2;
@@ -97,7 +97,7 @@ test('a sound checksum does not make a sound token', (t) => {
   }
 });
 
-test('a token of another key, bucket or cluster is a mismatch', (t) => {
+test('a context token from another key, bucket or cluster is rejected with RINGLET_CONTEXT_MISMATCH', (t) => {
   for (const otherHash of [
     hashKey('\x05cartscart:43', createHashSeed(1)),
     hashKey('\x05cardscart:42', createHashSeed(1)),
@@ -113,7 +113,7 @@ test('a token of another key, bucket or cluster is a mismatch', (t) => {
   }
 });
 
-test('a token over the limit is too large, whatever it holds', (t) => {
+test('an oversized context token is rejected regardless of its content', (t) => {
   for (const input of [token, 'A'.repeat(token.length), ' '.repeat(token.length)]) {
     t.throws(() => decodeContextToken(input, keyHash, token.length - 1), {
       instanceOf: RingletError,

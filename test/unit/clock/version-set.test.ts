@@ -1,4 +1,7 @@
-/** Version sets: worked examples, and stories of how other stores lost or multiplied values. */
+/**
+ * Tests version sets with worked examples, including cases in which other databases lost values or
+ * accumulated siblings.
+ */
 import test from 'ava';
 import { AssertionError } from '../../../lib/core/base/assert.ts';
 import {
@@ -42,7 +45,7 @@ function valuesOf(set: VersionSet): (string | null)[] {
     .sort();
 }
 
-test('version evolution of an object over time (Dynamo §4.4, Figure 3)', (t) => {
+test('version vectors diverge and reconcile as in Dynamo §4.4, Figure 3', (t) => {
   // 1. A client writes a new object; Sx handles the write, then an update of it.
   const d1 = updateVersionSet(emptyVersionSet(false, 3), noContext, x, written('D1'));
   t.deepEqual(contextOf(d1), [{ actor: x, counter: 1 }]);
@@ -93,7 +96,7 @@ test('two clients that interleave on one node leave two siblings, not one for ea
   t.deepEqual(valuesOf(final), ['resolved']);
 });
 
-test('clients that each know their own last write only leave one sibling each', (t) => {
+test('two clients that reuse the context of their own last write leave one sibling each', (t) => {
   let stored = emptyVersionSet(false, 3);
   let reads: [VersionVector, VersionVector] = [noContext, noContext];
   for (let round = 0; round < 100; round++) {
@@ -106,7 +109,7 @@ test('clients that each know their own last write only leave one sibling each', 
   t.deepEqual(valuesOf(stored), ['first 99', 'second 99']);
 });
 
-test('a blind write replaces nothing', (t) => {
+test('a blind write adds a sibling and replaces no existing value', (t) => {
   const one = updateVersionSet(emptyVersionSet(false, 3), noContext, y, written('one'));
   const two = updateVersionSet(one, noContext, y, written('two'));
   const three = updateVersionSet(two, noContext, x, written('three'));
@@ -123,7 +126,7 @@ test('a blind write replaces nothing', (t) => {
   t.deepEqual(valuesOf(four), ['four', 'one', 'three', 'two']);
 });
 
-test('a write replaces what its context covers and keeps what came after', (t) => {
+test('a write replaces the versions that its context covers and keeps later ones', (t) => {
   const one = updateVersionSet(emptyVersionSet(false, 3), noContext, x, written('one'));
   const two = updateVersionSet(one, noContext, x, written('two'));
   const three = updateVersionSet(two, noContext, x, written('three'));
@@ -131,7 +134,7 @@ test('a write replaces what its context covers and keeps what came after', (t) =
   t.deepEqual(valuesOf(next), ['next', 'three']);
 });
 
-test('a context may know more than the coordinator', (t) => {
+test('a write supersedes versions in its context that the coordinator has not received yet', (t) => {
   const old = updateVersionSet(emptyVersionSet(false, 3), noContext, x, written('old'));
   const newer = updateVersionSet(old, contextOf(old), x, written('newer'));
   // Sy has only the old value; the writer has read the newer one.
@@ -144,7 +147,7 @@ test('a context may know more than the coordinator', (t) => {
   t.is(mergeVersionSets(newer, next), next);
 });
 
-test('a tombstone is a sibling, and a later write replaces it', (t) => {
+test('a tombstone coexists with a concurrent write, and a later write replaces it', (t) => {
   const value = updateVersionSet(emptyVersionSet(false, 3), noContext, x, written('value'));
   const tombstone = { value: null, timestamp: 0 };
   const deleted = updateVersionSet(value, contextOf(value), y, tombstone);
@@ -155,7 +158,7 @@ test('a tombstone is a sibling, and a later write replaces it', (t) => {
   t.deepEqual(valuesOf(mergeVersionSets(again, deleted)), ['again']);
 });
 
-test('a merge is an argument itself where that is the result', (t) => {
+test('merging version sets returns the dominating argument without copying it', (t) => {
   const empty = emptyVersionSet(false, 3);
   const one = updateVersionSet(empty, noContext, x, written('one'));
   const same = updateVersionSet(empty, noContext, x, written('one'));
@@ -168,7 +171,7 @@ test('a merge is an argument itself where that is the result', (t) => {
   t.is(mergeVersionSets(two, one), two);
 });
 
-test('the last writer wins, and a slow clock cannot undo what its writer had read', (t) => {
+test('last-writer-wins: a write from a slow clock still supersedes the value that it read', (t) => {
   const empty = emptyVersionSet(true, 3);
   const early = updateVersionSet(empty, noContext, z, written('early', 100));
   const fast = updateVersionSet(empty, noContext, x, written('fast', 200));
@@ -176,8 +179,8 @@ test('the last writer wins, and a slow clock cannot undo what its writer had rea
   const slow = updateVersionSet(empty, contextOf(fast), y, written('slow', 50));
   t.is(timestampOf(slow), 201);
 
-  // Had `slow` kept its 50, it would replace `fast` and lose to `early`, while `fast` beats `early`: a circle, so that
-  // the winner depends on the order of the merges.
+  // If `slow` kept timestamp 50, it would replace `fast` but lose to `early`, which loses to
+  // `fast`. That cycle would make the winner depend on the merge order.
   const sets = [early, fast, slow];
   for (const [first, second, third] of [
     [0, 1, 2],
@@ -197,7 +200,7 @@ test('the last writer wins, and a slow clock cannot undo what its writer had rea
   }
 });
 
-test('of equal timestamps the greater actor wins', (t) => {
+test('last-writer-wins: the greater actor ID breaks a timestamp tie', (t) => {
   const empty = emptyVersionSet(true, 3);
   const lesser = updateVersionSet(empty, noContext, x, written('lesser', 100));
   const greater = updateVersionSet(empty, noContext, y, written('greater', 100));
@@ -205,7 +208,7 @@ test('of equal timestamps the greater actor wins', (t) => {
   t.deepEqual(valuesOf(mergeVersionSets(greater, lesser)), ['greater']);
 });
 
-test('a blind write where the last writer wins replaces what its coordinator holds', (t) => {
+test("last-writer-wins: a blind write replaces the coordinator's value even with an older clock", (t) => {
   const fast = updateVersionSet(emptyVersionSet(true, 3), noContext, x, written('fast', 200));
   const next = updateVersionSet(fast, noContext, y, written('next', 50));
   t.deepEqual(valuesOf(next), ['next']);
@@ -213,7 +216,7 @@ test('a blind write where the last writer wins replaces what its coordinator hol
   t.is(timestampOf(emptyVersionSet(true, 3)), 0);
 });
 
-test('when a set of each kind meet, the last writer wins', (t) => {
+test('merging a last-writer-wins record with a record that has siblings keeps only the last write', (t) => {
   const plain = updateVersionSet(emptyVersionSet(false, 3), noContext, x, written('plain'));
   const siblings = updateVersionSet(plain, noContext, y, written('another'));
   const timed = updateVersionSet(emptyVersionSet(true, 3), noContext, z, written('timed', 100));
@@ -224,14 +227,14 @@ test('when a set of each kind meet, the last writer wins', (t) => {
   }
 });
 
-test('a counter cannot leave the safe range', (t) => {
+test('a version counter cannot exceed Number.MAX_SAFE_INTEGER', (t) => {
   const context = [{ actor: x, counter: Number.MAX_SAFE_INTEGER }];
   t.throws(() => updateVersionSet(emptyVersionSet(false, 3), context, x, written('a')), {
     instanceOf: AssertionError,
   });
 });
 
-test('equality looks at dots and values', (t) => {
+test('version sets differ if their versions, values, expiry times or conflict modes differ', (t) => {
   const empty = emptyVersionSet(false, 3);
   const one = updateVersionSet(empty, noContext, x, written('one'));
   const different = [
@@ -252,7 +255,7 @@ test('equality looks at dots and values', (t) => {
   t.false(isEqualVersionSet(empty, emptyVersionSet(true, 3)));
 });
 
-test('what has expired is gone as if somebody had replaced it', (t) => {
+test('an expired sibling is dropped, and a merge does not resurrect it', (t) => {
   const empty = emptyVersionSet(false, 3);
   const early = updateVersionSet(empty, noContext, x, { ...written('early'), expiresMs: 10 });
   const both = updateVersionSet(early, noContext, y, { ...written('late'), expiresMs: 20 });
@@ -267,7 +270,7 @@ test('what has expired is gone as if somebody had replaced it', (t) => {
   t.is(expiryOf(updateVersionSet(both, contextOf(early), z, deletion)), 20);
 });
 
-test('a set of one sibling is encoded compactly, and decoded without a copy', (t) => {
+test('a version set with one sibling is encoded compactly and decoded without copying', (t) => {
   const one = updateVersionSet(emptyVersionSet(false, 3), noContext, x, written('v'.repeat(100)));
   const bytes = encodeVersionSet(one);
   t.is(bytes.length, 109);
@@ -276,7 +279,7 @@ test('a set of one sibling is encoded compactly, and decoded without a copy', (t
   t.is(siblingsOf(decoded)[0]!.value!.buffer, bytes.buffer);
 });
 
-test('a malformed set is refused', (t) => {
+test('decoding a malformed version set throws MalformedError', (t) => {
   for (const [bytes, message] of [
     [[], /unexpected end of data/],
     [[0x0f, 0, 0], /unknown format/],
@@ -302,7 +305,7 @@ test('a malformed set is refused', (t) => {
   }
 });
 
-test('an encoded set gets the N of its bucket as a merge would give it, and never a smaller one', (t) => {
+test('the replication factor of an encoded version set can be raised but never lowered', (t) => {
   const set = updateVersionSet(emptyVersionSet(false, 3), noContext, x, written('v'));
   const bytes = encodeVersionSet(set);
   const before = bytes.slice();

@@ -26,7 +26,7 @@ function vector(...numbers: number[]): VersionVector {
   return entries;
 }
 
-test('an actor id holds a node and an incarnation', (t) => {
+test('an actor ID packs a node number and an incarnation, and rejects out-of-range values', (t) => {
   t.is(createActorId(0, 0), 0 as ActorId);
   t.is(createActorId(2 ** 16 - 1, 2 ** 37 - 1), (2 ** 53 - 1) as ActorId);
   for (const [node, incarnation] of [
@@ -63,7 +63,7 @@ const orders: readonly [a: VersionVector, b: VersionVector, order: '=' | '>' | '
   [vector(1, 2, 3, 4), vector(1, 2, 2, 9, 3, 4), '<'],
 ];
 
-test('vectors are ordered by what they know', (t) => {
+test('version vectors compare as equal, ancestor, descendant or concurrent', (t) => {
   for (const [a, b, order] of orders) {
     const name = `${JSON.stringify(a)} ${order} ${JSON.stringify(b)}`;
     t.is(descends(a, b), order === '=' || order === '>', name);
@@ -72,7 +72,7 @@ test('vectors are ordered by what they know', (t) => {
   }
 });
 
-test('a join knows what either knows, and is an argument where it can be', (t) => {
+test('joining version vectors takes the pointwise maximum and reuses a dominating argument', (t) => {
   for (const [a, b, order] of orders) {
     const joined = joinVectors(a, b);
     t.true(descends(joined, a) && descends(joined, b));
@@ -85,7 +85,7 @@ test('a join knows what either knows, and is an argument where it can be', (t) =
   );
 });
 
-test('a counter is read, raised and never lowered', (t) => {
+test('a version vector counter can be raised but never lowered', (t) => {
   const before = vector(1, 2, 5, 9);
   t.is(counterOf(before, 5 as ActorId), 9);
   t.is(counterOf(before, 3 as ActorId), 0);
@@ -101,7 +101,7 @@ function encode(entries: VersionVector): Uint8Array {
   return writer.take();
 }
 
-test('a vector survives encoding', (t) => {
+test('a version vector round-trips through its encoding', (t) => {
   for (const entries of [vector(), vector(0, 1), vector(1, 2, 2 ** 53 - 1, 2 ** 53 - 1)]) {
     const reader = new ByteReader(encode(entries));
     t.deepEqual(readVector(reader), entries);
@@ -117,7 +117,7 @@ function encodeUnchecked(count: number, ...numbers: number[]): Uint8Array {
   return writer.take();
 }
 
-test('a malformed vector is refused', (t) => {
+test('decoding a malformed version vector throws MalformedError', (t) => {
   const tooMany = Array.from({ length: VECTOR_COUNT_MAX + 1 }, (_, index) => [index, 1]).flat();
   for (const [bytes, message] of [
     [encodeUnchecked(2, 2, 1, 1, 1), /out of order/],
