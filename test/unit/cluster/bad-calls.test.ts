@@ -1,5 +1,5 @@
 /**
- * Calls that cannot be carried out: wrong faults of links, too few nodes, a full disk, a closed
+ * Tests calls that must fail: invalid network faults, too few nodes, a full disk and a closed
  * cluster. See `test/helpers/cluster/bad-input.ts`.
  */
 import test from 'ava';
@@ -40,40 +40,42 @@ checkRows(
     badLink('a latency of NaN', /latencyMs: got NaN/, ({ cluster }) =>
       cluster.network.setDefault({ latencyMs: Number.NaN }),
     ),
-    badLink('a latency as text', /latencyMs: got "5"/, ({ cluster }) =>
+    badLink('a latency given as a string', /latencyMs: got "5"/, ({ cluster }) =>
       cluster.network.setDefault({ latencyMs: wrong('5') }),
     ),
     badLink('a misspelled setting', /Did you mean `latencyMs`/, ({ cluster }) =>
       cluster.network.link('a', 'b').set(wrong({ latency: 5 })),
     ),
-    badLink('no settings', /got undefined, expected an object/, ({ cluster }) =>
+    badLink('missing link settings', /got undefined, expected an object/, ({ cluster }) =>
       cluster.network.link('a', 'b').set(wrong(undefined)),
     ),
-    badLink('a link of an unknown node', /has no node "z"/, ({ cluster }) =>
+    badLink('a link to an unknown node', /has no node "z"/, ({ cluster }) =>
       cluster.network.link('a', 'z'),
     ),
-    badLink('a link to itself', /from a node to itself/, ({ cluster }) =>
+    badLink('a link from a node to itself', /from a node to itself/, ({ cluster }) =>
       cluster.network.link('a', 'a').hold(),
     ),
-    badLink('a partition of an unknown node', /has no node "bb"/, ({ cluster }) =>
+    badLink('a partition with an unknown node', /has no node "bb"/, ({ cluster }) =>
       cluster.network.partition([['a'], ['bb']]),
     ),
     badLink('a partition with a node twice', /each node in only one group/, ({ cluster }) =>
       cluster.network.partition([['a', 'b'], ['b']]),
     ),
-    badLink('a partition of names', /got "a", expected an array of node ids/, ({ cluster }) =>
-      cluster.network.partition(wrong(['a', 'b'])),
+    badLink(
+      'a partition given as a flat array of node IDs',
+      /got "a", expected an array of node ids/,
+      ({ cluster }) => cluster.network.partition(wrong(['a', 'b'])),
     ),
-    badLink('a block from nowhere', /expected a non-empty array/, ({ cluster }) =>
+    badLink('a block without source nodes', /expected a non-empty array/, ({ cluster }) =>
       cluster.network.block([], ['a']),
     ),
-    badLink('a rule with a misspelled verdict', /Did you mean `drop`/, ({ cluster }) =>
+    badLink('a rule with a misspelled action', /Did you mean `drop`/, ({ cluster }) =>
       cluster.network.rule('r', {}, wrong({ type: 'dorp' })),
     ),
-    badLink('a rule with a misspelled kind', /Did you mean `ReplicaPut`/, ({ cluster }) =>
+    badLink('a rule with a misspelled message kind', /Did you mean `ReplicaPut`/, ({ cluster }) =>
       cluster.network.rule('r', { kinds: [wrong('ReplicaPot')] }, { type: 'drop' }),
     ),
-    badLink('a rule with a certainty of 2', /probability: got 2/, ({ cluster }) =>
+    badLink('a rule with a probability of 2', /probability: got 2/, ({ cluster }) =>
       cluster.network.rule('r', {}, { type: 'drop' }, { probability: 2 }),
     ),
     badLink('a rule without a name', /id: got ""/, ({ cluster }) =>
@@ -82,37 +84,40 @@ checkRows(
   ],
 );
 
-// --- Nodes that are not there --------------------------------------------------------------------
+// --- Unavailable nodes ---------------------------------------------------------------------------
 
-test.serial('RINGLET_UNAVAILABLE: a quorum that the nodes that are up cannot make', async (t) => {
-  const { text } = createWorld(cluster, '');
-  const greedy = cluster.bucket('greedy', { codec: string, replication: { n: 4, w: 4 } });
-  await refused(t, {
-    code: 'RINGLET_UNAVAILABLE',
-    message: /\(3 of 3\), and the request needs 4 nodes/,
-    act: () => greedy.put('k', SECRET),
-  });
+test.serial(
+  'RINGLET_UNAVAILABLE: a request fails if too few nodes are up for its quorum',
+  async (t) => {
+    const { text } = createWorld(cluster, '');
+    const greedy = cluster.bucket('greedy', { codec: string, replication: { n: 4, w: 4 } });
+    await refused(t, {
+      code: 'RINGLET_UNAVAILABLE',
+      message: /\(3 of 3\), and the request needs 4 nodes/,
+      act: () => greedy.put('k', SECRET),
+    });
 
-  await text.put('lonely', 'before', { w: 3 });
-  await cluster.node('b').kill();
-  const three = { code: 'RINGLET_UNAVAILABLE', message: /\(2 of 3\).* needs 3 / } as const;
-  await refused(t, { ...three, act: () => text.put('lonely', SECRET, { w: 3 }) });
-  await refused(t, { ...three, act: () => text.get('lonely', { r: 3 }) });
-  await cluster.node('c').kill();
-  const two = { code: 'RINGLET_UNAVAILABLE', message: /\(1 of 3\).* needs 2 / } as const;
-  await refused(t, { ...two, act: () => text.put('lonely', SECRET) });
-  await refused(t, { ...two, act: () => text.delete('lonely') });
-  t.is((await text.get('lonely', { r: 1 })).value, 'before', 'one replica still answers one');
-  await cluster.node('b').restart();
-  await cluster.node('c').restart();
-  t.deepEqual((await text.get('lonely', { fanout: 'all' })).siblings, ['before']);
-});
+    await text.put('lonely', 'before', { w: 3 });
+    await cluster.node('b').kill();
+    const three = { code: 'RINGLET_UNAVAILABLE', message: /\(2 of 3\).* needs 3 / } as const;
+    await refused(t, { ...three, act: () => text.put('lonely', SECRET, { w: 3 }) });
+    await refused(t, { ...three, act: () => text.get('lonely', { r: 3 }) });
+    await cluster.node('c').kill();
+    const two = { code: 'RINGLET_UNAVAILABLE', message: /\(1 of 3\).* needs 2 / } as const;
+    await refused(t, { ...two, act: () => text.put('lonely', SECRET) });
+    await refused(t, { ...two, act: () => text.delete('lonely') });
+    t.is((await text.get('lonely', { r: 1 })).value, 'before', 'one replica still answers one');
+    await cluster.node('b').restart();
+    await cluster.node('c').restart();
+    t.deepEqual((await text.get('lonely', { fanout: 'all' })).siblings, ['before']);
+  },
+);
 
-test('RINGLET_DISK_FULL: writes to nodes whose stores take none; reads go on', async (t) => {
+test('RINGLET_DISK_FULL: writes fail while all disks are full, and reads still succeed', async (t) => {
   const full = SimulatedCluster.open({ seed: 34, nodes: 3 });
   const bucket = full.bucket('b', { codec: string });
   const { context } = await full.settle(bucket.put('k', 'before', { w: 3 }));
-  // What a store on disk does until there is room again.
+  // An on-disk store behaves like this while its disk is full.
   const stores = [0, 1, 2].map((index) => full.world.cell(nodeAddress(index)).store);
   const puts = stores.map((store) => store.put);
   for (const store of stores) store.put = () => false;
@@ -136,41 +141,45 @@ test('RINGLET_DISK_FULL: writes to nodes whose stores take none; reads go on', a
   t.deepEqual(full.failures, []);
 });
 
-// --- The end -------------------------------------------------------------------------------------
+// --- Closing -------------------------------------------------------------------------------------
 
-test.serial('RINGLET_CLOSED: requests after the end, and while it comes', async (t) => {
-  const ending = await Cluster.open({ nodes: 2, threads: 1, durability: 'memory' });
-  const bucket = ending.bucket('b', { codec: string });
-  await bucket.put('k', 'v');
-  const underWay = bucket.put('k', SECRET).then(
-    () => null,
-    (error: unknown) => error,
-  );
-  const closing = ending.close();
-  const code = 'RINGLET_CLOSED';
-  const requests = [
-    () => bucket.get('k'),
-    () => bucket.put('k', SECRET),
-    () => bucket.update('k', () => SECRET),
-    () => bucket.delete('k'),
-    () => ending.bucket('other').get('k'),
-  ];
-  for (const act of requests) await refused(t, { code, message: /[Tt]he cluster is closed/, act });
-  const error = await underWay;
-  t.true(error === null || (error instanceof RingletError && !error.definite), String(error));
-  await closing;
-  const others = [
-    () => ending.node('a').kill(),
-    () => ending.node('a').restart(),
-    () => ending.node('a').stats(),
-    () => ending.stats(),
-    () => ending.network.heal(),
-    () => ending.network.counters(),
-    () => ending.client(),
-    () => ending.verify(),
-  ];
-  for (const act of [...requests, ...others]) {
-    await refused(t, { code, message: /[Tt]he cluster is closed/, act });
-  }
-  await ending.close();
-});
+test.serial(
+  'RINGLET_CLOSED: calls fail while the cluster is closing and after it has closed',
+  async (t) => {
+    const ending = await Cluster.open({ nodes: 2, threads: 1, durability: 'memory' });
+    const bucket = ending.bucket('b', { codec: string });
+    await bucket.put('k', 'v');
+    const underWay = bucket.put('k', SECRET).then(
+      () => null,
+      (error: unknown) => error,
+    );
+    const closing = ending.close();
+    const code = 'RINGLET_CLOSED';
+    const requests = [
+      () => bucket.get('k'),
+      () => bucket.put('k', SECRET),
+      () => bucket.update('k', () => SECRET),
+      () => bucket.delete('k'),
+      () => ending.bucket('other').get('k'),
+    ];
+    for (const act of requests)
+      await refused(t, { code, message: /[Tt]he cluster is closed/, act });
+    const error = await underWay;
+    t.true(error === null || (error instanceof RingletError && !error.definite), String(error));
+    await closing;
+    const others = [
+      () => ending.node('a').kill(),
+      () => ending.node('a').restart(),
+      () => ending.node('a').stats(),
+      () => ending.stats(),
+      () => ending.network.heal(),
+      () => ending.network.counters(),
+      () => ending.client(),
+      () => ending.verify(),
+    ];
+    for (const act of [...requests, ...others]) {
+      await refused(t, { code, message: /[Tt]he cluster is closed/, act });
+    }
+    await ending.close();
+  },
+);

@@ -1,5 +1,6 @@
 /**
- * Options and surroundings with which no cluster opens: see `test/helpers/cluster/bad-input.ts`.
+ * Tests options and environments that prevent a cluster from opening. See
+ * `test/helpers/cluster/bad-input.ts`.
  */
 import fs from 'node:fs';
 import os from 'node:os';
@@ -12,7 +13,7 @@ import { assertUnbundled, explainMissingFile } from '../../../workers/thread/ass
 import { refused, wrong } from '../../helpers/cluster/bad-input.ts';
 
 function badCluster(title: string, code: ErrorCode, message: RegExp, options: unknown): void {
-  test(`open, ${code}: ${title}`, async (t) => {
+  test(`${code}: Cluster.open rejects ${title}`, async (t) => {
     const act = () => Cluster.open(wrong(options));
     await refused(t, { code, message, act });
   });
@@ -24,15 +25,15 @@ for (const [title, id] of Object.entries({
   '300 letters': 'x'.repeat(300),
   'upper case': 'A',
   'not ASCII': 'ä',
-  'the folder above': '../..',
-  'a way up': '../a',
+  'a parent directory path': '../..',
+  'a path traversal': '../a',
   'a NUL byte': 'a\0',
   'a line feed at the end': 'a\n',
   'a number': 5,
   none: undefined,
 })) {
   badCluster(
-    `a node’s id: ${title}`,
+    `an invalid node ID (${title})`,
     'RINGLET_NODE_ID',
     /Invalid node ID: got .*, expected 1 to 63 lowercase/,
     {
@@ -40,26 +41,26 @@ for (const [title, id] of Object.entries({
     },
   );
 }
-badCluster('two nodes of one name', 'RINGLET_NODE_ID', /"a" appears twice/, {
+badCluster('duplicate node IDs', 'RINGLET_NODE_ID', /"a" appears twice/, {
   nodes: [{ id: 'a' }, { id: 'b' }, { id: 'a' }],
 });
 for (const partitions of [0, 4, 100, 2 ** 17, -8, 8.5, Number.NaN, '256', null]) {
   const shown = typeof partitions === 'string' ? `"${partitions}"` : `${partitions}`;
   badCluster(
-    `${typeof partitions} ${partitions} partitions`,
+    `a partition count of ${partitions} (${typeof partitions})`,
     'RINGLET_RING_SIZE',
     new RegExp(`partitions: got ${shown}, expected a power of two from 8 to 65536`),
     { partitions },
   );
 }
 badCluster('N of 0', 'RINGLET_OPTION_N', /n: got 0/, { replication: { n: 0 } });
-badCluster('W over N', 'RINGLET_QUORUM_IMPOSSIBLE', /w=4 is greater than .* n=3/, {
+badCluster('W greater than N', 'RINGLET_QUORUM_IMPOSSIBLE', /w=4 is greater than .* n=3/, {
   replication: { w: 4 },
 });
-badCluster('no time', 'RINGLET_OPTION_DEADLINE', /requestTimeoutMs: got 0/, {
+badCluster('a request timeout of 0', 'RINGLET_OPTION_DEADLINE', /requestTimeoutMs: got 0/, {
   requestTimeoutMs: 0,
 });
-badCluster('a misspelled name', 'RINGLET_OPTION_UNKNOWN', /Did you mean `durability`/, {
+badCluster('a misspelled option', 'RINGLET_OPTION_UNKNOWN', /Did you mean `durability`/, {
   durabilty: 'normal',
 });
 badCluster('a misspelled limit', 'RINGLET_OPTION_UNKNOWN', /Did you mean `keyBytesMax`/, {
@@ -74,22 +75,26 @@ badCluster(
   },
 );
 badCluster('null', 'RINGLET_OPTION_INVALID', /options: got null/, null);
-badCluster('no nodes', 'RINGLET_OPTION_INVALID', /nodes: got 0/, { nodes: 0 });
-badCluster('a path that is none', 'RINGLET_OPTION_INVALID', /dataDir: got 5/, { dataDir: 5 });
+badCluster('a node count of 0', 'RINGLET_OPTION_INVALID', /nodes: got 0/, { nodes: 0 });
+badCluster('a dataDir that is not a string', 'RINGLET_OPTION_INVALID', /dataDir: got 5/, {
+  dataDir: 5,
+});
 
 for (const [title, dataDir] of Object.entries({
   empty: '',
   'a NUL byte': 'a\0b',
   'a space at the end': '/tmp/ringlet-test ',
   'a URI': 'file:data?vfs=unix-none',
-  'a name of SQLite': ':memory:',
-  'what only a shell knows': '~/data',
+  'the SQLite name :memory:': ':memory:',
+  'an unexpanded tilde': '~/data',
 })) {
   const quoted = JSON.stringify(dataDir).replace(/[\\?.]/g, '\\$&');
-  badCluster(`a folder’s name: ${title}`, 'RINGLET_DATADIR_NAME', new RegExp(quoted), { dataDir });
+  badCluster(`an invalid dataDir (${title})`, 'RINGLET_DATADIR_NAME', new RegExp(quoted), {
+    dataDir,
+  });
 }
 
-test.serial('RINGLET_DATADIR_NAME: SQLITE_USE_URI in the environment', async (t) => {
+test.serial('RINGLET_DATADIR_NAME: Cluster.open fails if SQLITE_USE_URI is set', async (t) => {
   process.env.SQLITE_USE_URI = '1';
   try {
     const act = () => Cluster.open({ nodes: 1 });
@@ -99,7 +104,7 @@ test.serial('RINGLET_DATADIR_NAME: SQLITE_USE_URI in the environment', async (t)
   }
 });
 
-test('RINGLET_SQLITE_VERSION: a SQLite that loses data', (t) => {
+test('RINGLET_SQLITE_VERSION: a SQLite version with a known data loss bug is rejected', (t) => {
   return refused(t, {
     code: 'RINGLET_SQLITE_VERSION',
     message: /SQLite 3\.51\.2 .* requires 3\.51\.3 or later/,
@@ -107,7 +112,7 @@ test('RINGLET_SQLITE_VERSION: a SQLite that loses data', (t) => {
   });
 });
 
-test('RINGLET_BUNDLED: a thread that looks for its files where the bundle is', (t) => {
+test('RINGLET_BUNDLED: a worker entry file that a bundler has lost is reported with advice', (t) => {
   const missing = (file: string) =>
     Object.assign(new Error(`Cannot find module '${file}'\nRequire stack:`), {
       code: 'MODULE_NOT_FOUND',
@@ -127,7 +132,7 @@ test('RINGLET_BUNDLED: a thread that looks for its files where the bundle is', (
   }
 });
 
-test('RINGLET_BUNDLED: a program in one file', async (t) => {
+test('RINGLET_BUNDLED: running from a single-file bundle is rejected', async (t) => {
   assertUnbundled();
   for (const url of ['file:///srv/program.mjs', null]) {
     await refused(t, {
@@ -138,7 +143,7 @@ test('RINGLET_BUNDLED: a program in one file', async (t) => {
   }
 });
 
-test('RINGLET_FILES_MISSING: a copy of the package without the files of its threads', async (t) => {
+test('RINGLET_FILES_MISSING: an installation without its worker files is rejected', async (t) => {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-copied-'));
   t.teardown(() => fs.rmSync(folder, { recursive: true }));
   const copy = path.join(folder, 'node_modules/ringlet');

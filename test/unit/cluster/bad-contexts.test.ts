@@ -1,4 +1,4 @@
-/** Context tokens and sessions that are refused: see `test/helpers/cluster/bad-input.ts`. */
+/** Tests invalid context tokens and sessions. See `test/helpers/cluster/bad-input.ts`. */
 import test from 'ava';
 import { Session } from '../../../lib/api/client/session.ts';
 import { bucketPrefix, nodeAddress, recordKey } from '../../../lib/core/base/address.ts';
@@ -46,13 +46,13 @@ function badContext(
   };
   return [
     {
-      title: `put with a context: ${title}`,
+      title: `put rejects a context that is ${title}`,
       code,
       message,
       act: act(({ text, key }, options) => text.put(key, SECRET, options)),
     },
     {
-      title: `delete with a context: ${title}`,
+      title: `delete rejects a context that is ${title}`,
       code,
       message,
       act: act(({ text, key }, options) => text.delete(key, options)),
@@ -103,26 +103,35 @@ checkRows(
     })),
     ...badContext('empty', invalidContext, /unexpected end of data/, () => ''),
     ...badContext('prose', invalidContext, /not base64url/, () => `${SECRET}!`),
-    ...badContext('cut off', invalidContext, /./, (context) => context.slice(0, -1)),
-    ...badContext('cut in half', invalidContext, /./, (context) => context.slice(0, 8)),
-    ...badContext('with more at the end', invalidContext, /./, (context) => `${context}AAAA`),
-    ...badContext('one letter changed', invalidContext, /checksum/, (context) =>
+    ...badContext('truncated by one character', invalidContext, /./, (context) =>
+      context.slice(0, -1),
+    ),
+    ...badContext('truncated to eight characters', invalidContext, /./, (context) =>
+      context.slice(0, 8),
+    ),
+    ...badContext(
+      'followed by extra characters',
+      invalidContext,
+      /./,
+      (context) => `${context}AAAA`,
+    ),
+    ...badContext('corrupted', invalidContext, /checksum/, (context) =>
       context.replace(/.{4}$/, (end) => (end === 'AAAA' ? 'BAAA' : 'AAAA')),
     ),
     ...badContext(
-      'of another key',
+      'from another key',
       'RINGLET_CONTEXT_MISMATCH',
       /another key, bucket or cluster/,
       async (_, { text }) => (await text.get('another')).context,
     ),
     ...badContext(
-      'of another bucket',
+      'from another bucket',
       'RINGLET_CONTEXT_MISMATCH',
       /another key, bucket or cluster/,
       async (_, { cluster, key }) => (await cluster.bucket('c').get(key)).context,
     ),
     ...badContext(
-      'of another cluster',
+      'from another cluster',
       'RINGLET_CONTEXT_MISMATCH',
       /another key, bucket or cluster/,
       (_, { key }) => contextElsewhere(key),
@@ -134,19 +143,19 @@ checkRows(
       (context) => context.padEnd(16_385, 'A'),
     ),
     ...badContext(
-      'one write ahead of its node',
+      'forged to be one write ahead of its node',
       'RINGLET_CONTEXT_UNKNOWN_DOT',
       /an earlier write that the coordinator node has no record of/,
       (context, world) => forge(context, world, (known) => known + 1),
     ),
     ...badContext(
-      'with a counter far beyond any',
+      'forged with a huge counter',
       'RINGLET_CONTEXT_UNKNOWN_DOT',
       /an earlier write that the coordinator node has no record of/,
       (context, world) => forge(context, world, () => Number.MAX_SAFE_INTEGER),
     ),
     ...badContext(
-      'of as many actors as fit, none of which ever was',
+      'forged with the maximum number of nonexistent actors',
       'RINGLET_CONTEXT_UNKNOWN_DOT',
       /an earlier write that the coordinator node has no record of/,
       (_, world) => forgeActors(world),
@@ -155,7 +164,7 @@ checkRows(
 );
 
 test.serial(
-  'RINGLET_TOO_MANY_SIBLINGS: more blind writes than a key may have siblings',
+  'RINGLET_TOO_MANY_SIBLINGS: a blind write is rejected at the sibling limit',
   async (t) => {
     const { text } = createWorld(cluster, '');
     const values = Array.from({ length: SIBLING_COUNT_MAX }, (_, index) => `${SECRET} ${index}`);
@@ -202,14 +211,14 @@ checkRows(
     badToken('null', /token: got object, expected a string/, () => null),
     badToken('nothing', /corrupt \(unexpected end of data\)/, () => ''),
     badToken('text', /not base64url/, () => `${SECRET}!`),
-    badToken('cut off', /corrupt|not base64url/, (token) => token.slice(0, -3)),
-    badToken('one letter changed', /corrupt \(wrong checksum\)/, (token) => {
+    badToken('truncated', /corrupt|not base64url/, (token) => token.slice(0, -3)),
+    badToken('corrupted', /corrupt \(wrong checksum\)/, (token) => {
       const middle = token.length >> 1;
       return `${token.slice(0, middle)}${token[middle] === 'A' ? 'B' : 'A'}${token.slice(middle + 1)}`;
     }),
     badToken('endless', /is 1000000 bytes long, but the limit is/, () => 'A'.repeat(1_000_000)),
     {
-      title: 'session: the token of another cluster',
+      title: 'a session token from another cluster is rejected',
       code: 'RINGLET_SESSION_INVALID',
       message: /another cluster/,
       act: async ({ cluster }) => {
@@ -219,7 +228,7 @@ checkRows(
       },
     },
     {
-      title: 'session: one of another cluster',
+      title: 'a session object from another cluster is rejected',
       code: 'RINGLET_SESSION_INVALID',
       message: /another cluster/,
       act: ({ cluster, text, key }) => {
@@ -228,7 +237,7 @@ checkRows(
       },
     },
     {
-      title: 'session: more keys than it may have',
+      title: 'a session rejects keys beyond its limit',
       code: 'RINGLET_SESSION_FULL',
       message: /already tracks 2 keys, and .* is 2/,
       act: async ({ cluster, text, key }) => {
@@ -239,7 +248,7 @@ checkRows(
       },
     },
     {
-      title: 'session: a write beside what it has not read',
+      title: 'a session rejects a write to a key with unread siblings',
       code: 'RINGLET_CONFLICT',
       message: /Read the key with this session/,
       act: async ({ cluster, text, key }) => {

@@ -1,5 +1,5 @@
 /**
- * Folders that are refused, and stores that are not as their nodes left them: see
+ * Tests invalid data directories and externally modified stores. See
  * `test/helpers/cluster/bad-input.ts`.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -33,8 +33,8 @@ async function readBack(folder: string): Promise<string | undefined> {
 }
 
 /**
- * Of files that a refusal must not change. The stores of other nodes may have been opened and
- * closed.
+ * Returns checksums of the files that a failed open must not change. The stores of other nodes may
+ * have been opened and closed.
  */
 function checksums(folder: string): number[] {
   return ['a.db', 'cluster.json'].map((name) => crc32(fs.readFileSync(path.join(folder, name))));
@@ -161,7 +161,7 @@ function setFormat(file: string, format: number, former: number): { undo: () => 
 }
 
 test.serial(
-  'folders that are not a cluster’s, or not as they were, are refused and kept [slow]',
+  'an invalid, foreign or mismatched data directory is rejected and left unchanged [slow]',
   async (t) => {
     const folder = await createData(t);
     for (const { title, code, message, spoil, options } of folderRows) {
@@ -197,7 +197,7 @@ async function kill(child: ChildProcess): Promise<void> {
 }
 
 test.serial(
-  'RINGLET_DATADIR_LOCKED: a folder that another process has open; killed, its writes are there, log or no log [slow]',
+  'RINGLET_DATADIR_LOCKED: another process holds the directory until killed, and its writes survive a deleted WAL [slow]',
   async (t) => {
     const folder = await createData(t);
     const program = `
@@ -224,30 +224,33 @@ test.serial(
   },
 );
 
-test.serial('RINGLET_STORE_ROLLED_BACK: a single node whose log was removed [slow]', async (t) => {
-  const folder = path.join(temporaryFolder(t), 'data');
-  const alone: ClusterOptions = { nodes: 1, dataDir: folder };
-  const program = `
+test.serial(
+  'RINGLET_STORE_ROLLED_BACK: a single-node cluster does not open after its log was deleted [slow]',
+  async (t) => {
+    const folder = path.join(temporaryFolder(t), 'data');
+    const alone: ClusterOptions = { nodes: 1, dataDir: folder };
+    const program = `
     import { Cluster, string } from ${JSON.stringify(ENTRY)};
     const cluster = await Cluster.open(${JSON.stringify(alone)});
     await cluster.bucket('b', { codec: string }).put('k', 'acknowledged');
     process.stdout.write('stored');
     setInterval(() => {}, 1000);`;
-  const child = await startProgram(program);
-  await kill(child);
-  const log = path.join(folder, 'a.db-log0');
-  const content = fs.readFileSync(log);
-  fs.rmSync(log);
-  await refused(t, {
-    code: 'RINGLET_STORE_ROLLED_BACK',
-    message:
-      /a\.db" has lost commits .*: the file ends at commit \d+, but commit \d+ was completed/,
-    act: () => Cluster.open(alone),
-  });
-  fs.writeFileSync(log, content);
-  await using cluster = await Cluster.open(alone);
-  t.is((await cluster.bucket('b', { codec: string }).get('k')).value, 'acknowledged');
-});
+    const child = await startProgram(program);
+    await kill(child);
+    const log = path.join(folder, 'a.db-log0');
+    const content = fs.readFileSync(log);
+    fs.rmSync(log);
+    await refused(t, {
+      code: 'RINGLET_STORE_ROLLED_BACK',
+      message:
+        /a\.db" has lost commits .*: the file ends at commit \d+, but commit \d+ was completed/,
+      act: () => Cluster.open(alone),
+    });
+    fs.writeFileSync(log, content);
+    await using cluster = await Cluster.open(alone);
+    t.is((await cluster.bucket('b', { codec: string }).get('k')).value, 'acknowledged');
+  },
+);
 
 interface TamperRow {
   readonly title: string;
@@ -282,7 +285,7 @@ const tamperRows: readonly TamperRow[] = [
 ];
 
 test.serial(
-  'a store that is not as its node left it is reported, kept, and served from the others',
+  'a rolled-back or corrupt store is reported, and reads are served by the other replicas',
   async (t) => {
     const folder = await createData(t);
     const file = path.join(folder, 'a.db');

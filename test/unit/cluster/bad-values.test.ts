@@ -1,5 +1,5 @@
 /**
- * Keys and values that a bucket refuses, and odd ones that it keeps: see
+ * Tests keys and values that a bucket rejects, and unusual ones that it accepts. See
  * `test/helpers/cluster/bad-input.ts`.
  */
 import test from 'ava';
@@ -24,9 +24,14 @@ test.after.always(() => cluster.close());
 
 function badKey(title: string, code: ErrorCode, message: RegExp, key: unknown): Row[] {
   return [
-    { title: `get of a key: ${title}`, code, message, act: ({ text }) => text.get(wrong(key)) },
     {
-      title: `put to a key: ${title}`,
+      title: `get rejects an invalid key (${title})`,
+      code,
+      message,
+      act: ({ text }) => text.get(wrong(key)),
+    },
+    {
+      title: `put rejects an invalid key (${title})`,
       code,
       message,
       act: ({ text }) => text.put(wrong(key), SECRET),
@@ -41,12 +46,12 @@ checkRows(
   () => cluster,
   [
     ...badKey(
-      'empty text',
+      'an empty string',
       'RINGLET_KEY_EMPTY',
       /key is empty\. Pass a key of 1 to 1024 bytes/,
       '',
     ),
-    ...badKey('no bytes', 'RINGLET_KEY_EMPTY', /key is empty/, new Uint8Array()),
+    ...badKey('an empty byte array', 'RINGLET_KEY_EMPTY', /key is empty/, new Uint8Array()),
     ...badKey('detached', 'RINGLET_KEY_EMPTY', /key is empty/, detached()),
     ...badKey(
       '1025 letters',
@@ -54,7 +59,7 @@ checkRows(
       /is 1025 .*limit is 1024/,
       SECRET.padEnd(1025),
     ),
-    ...badKey('513 letters of two bytes', 'RINGLET_KEY_TOO_LARGE', /1026 .*1024/, 'é'.repeat(513)),
+    ...badKey('513 two-byte characters', 'RINGLET_KEY_TOO_LARGE', /1026 .*1024/, 'é'.repeat(513)),
     ...badKey('1025 bytes', 'RINGLET_KEY_TOO_LARGE', /1025 .*1024/, new Uint8Array(1025)),
     ...badKey('100 MB', 'RINGLET_KEY_TOO_LARGE', /100000000 .*1024/, SECRET.padEnd(100_000_000)),
     ...badKey('a lone high surrogate', 'RINGLET_KEY_ENCODING', /lone surrogate/, `${SECRET}\ud800`),
@@ -66,11 +71,11 @@ checkRows(
     ...badKey('a symbol', 'RINGLET_KEY_TYPE', /got symbol/, Symbol(SECRET)),
     ...badKey('a function', 'RINGLET_KEY_TYPE', /got function/, () => SECRET),
     ...badKey('an object', 'RINGLET_KEY_TYPE', /got Object/, { toString: () => SECRET }),
-    ...badKey('a list', 'RINGLET_KEY_TYPE', /got Array/, [SECRET]),
+    ...badKey('an array', 'RINGLET_KEY_TYPE', /got Array/, [SECRET]),
     ...badKey('a boxed string', 'RINGLET_KEY_TYPE', /got String/, new String(SECRET)),
     ...badKey('an ArrayBuffer', 'RINGLET_KEY_TYPE', /got ArrayBuffer/, utf8(SECRET).buffer),
-    ...badKey('other numbers', 'RINGLET_KEY_TYPE', /got Uint16Array/, new Uint16Array(4)),
-    ...badKey('a counterfeit', 'RINGLET_KEY_TYPE', /got/, Object.create(Uint8Array.prototype)),
+    ...badKey('a Uint16Array', 'RINGLET_KEY_TYPE', /got Uint16Array/, new Uint16Array(4)),
+    ...badKey('a fake Uint8Array', 'RINGLET_KEY_TYPE', /got/, Object.create(Uint8Array.prototype)),
     ...badKey('a proxy of bytes', 'RINGLET_KEY_TYPE', /got/, new Proxy(utf8(SECRET), {})),
     ...badKey('a revoked proxy', 'RINGLET_KEY_TYPE', /got object/, revoked.proxy),
   ],
@@ -102,7 +107,7 @@ function cyclic(): unknown {
 
 function badData(title: string, code: ErrorCode, message: RegExp, value: unknown): Row {
   return {
-    title: `put of JSON: ${title}`,
+    title: `put rejects an invalid JSON value (${title})`,
     code,
     message,
     act: ({ data, key }) => data.put(key, value),
@@ -111,7 +116,7 @@ function badData(title: string, code: ErrorCode, message: RegExp, value: unknown
 
 function badBytes(title: string, code: ErrorCode, message: RegExp, value: unknown): Row {
   return {
-    title: `put of bytes: ${title}`,
+    title: `put rejects an invalid byte value (${title})`,
     code,
     message,
     act: ({ raw, key }) => raw.put(key, wrong(value)),
@@ -140,12 +145,17 @@ checkRows(
       -Infinity,
     ),
     badData(
-      'a map',
+      'a Map',
       'RINGLET_VALUE_TYPE',
       /value as JSON: it is an instance of Map/,
       new Map([[SECRET, SECRET]]),
     ),
-    badData('a hole', 'RINGLET_VALUE_TYPE', /value\[0\] as JSON: it is undefined/, new Array(3)),
+    badData(
+      'a sparse array',
+      'RINGLET_VALUE_TYPE',
+      /value\[0\] as JSON: it is undefined/,
+      new Array(3),
+    ),
     badData(
       'a throwing getter',
       'RINGLET_VALUE_TYPE',
@@ -156,26 +166,41 @@ checkRows(
         },
       },
     ),
-    badData('a strange name', 'RINGLET_VALUE_TYPE', /value\["a\\n b"\] as JSON: it is a bigint/, {
-      'a\n b': 1n,
-    }),
+    badData(
+      'a bigint under an unusual property name',
+      'RINGLET_VALUE_TYPE',
+      /value\["a\\n b"\] as JSON: it is a bigint/,
+      {
+        'a\n b': 1n,
+      },
+    ),
     badData(
       'a revoked proxy',
       'RINGLET_VALUE_TYPE',
       /threw an error while encoding/,
       revoked.proxy,
     ),
-    badData('a cycle', 'RINGLET_VALUE_DEPTH', /circular, or nested deeper than 64/, cyclic()),
-    badData('65 levels', 'RINGLET_VALUE_DEPTH', /deeper than 64/, nested(65)),
-    badData('20,000 levels', 'RINGLET_VALUE_DEPTH', /deeper than 64/, nested(20_000)),
+    badData(
+      'a circular reference',
+      'RINGLET_VALUE_DEPTH',
+      /circular, or nested deeper than 64/,
+      cyclic(),
+    ),
+    badData('65 levels of nesting', 'RINGLET_VALUE_DEPTH', /deeper than 64/, nested(65)),
+    badData('20,000 levels of nesting', 'RINGLET_VALUE_DEPTH', /deeper than 64/, nested(20_000)),
     badBytes(
       'text',
       'RINGLET_VALUE_TYPE',
       /needs a Uint8Array, but the value is of type string/,
       SECRET,
     ),
-    badBytes('a list', 'RINGLET_VALUE_TYPE', /of type Array/, [1, 2]),
-    badBytes('a counterfeit', 'RINGLET_VALUE_TYPE', /of type/, Object.create(Uint8Array.prototype)),
+    badBytes('an array', 'RINGLET_VALUE_TYPE', /of type Array/, [1, 2]),
+    badBytes(
+      'a fake Uint8Array',
+      'RINGLET_VALUE_TYPE',
+      /of type/,
+      Object.create(Uint8Array.prototype),
+    ),
     badBytes(
       'detached',
       'RINGLET_VALUE_BUFFER',
@@ -190,19 +215,19 @@ checkRows(
       new Uint8Array(new ArrayBuffer(8, { maxByteLength: 16 })),
     ),
     badBytes(
-      'one byte too many',
+      'one byte over the limit',
       'RINGLET_VALUE_TOO_LARGE',
       /is 8388609 bytes, but the limit is 8388608/,
       new Uint8Array(8 * 1024 * 1024 + 1),
     ),
     {
-      title: 'put of text with a lone surrogate',
+      title: 'put rejects a string with a lone surrogate',
       code: 'RINGLET_VALUE_TYPE',
       message: /lone surrogate/,
       act: ({ text, key }) => text.put(key, `${SECRET}\ud800`),
     },
     {
-      title: 'a codec that throws',
+      title: 'put fails if the codec throws',
       code: 'RINGLET_VALUE_TYPE',
       message: /codec "mine" threw an error while encoding/,
       act: ({ cluster, key }) => {
@@ -213,7 +238,7 @@ checkRows(
       },
     },
     {
-      title: 'a codec that promises bytes',
+      title: 'put fails if the codec returns a Promise',
       code: 'RINGLET_VALUE_TYPE',
       message: /codec "mine" returned a value of type Promise/,
       act: ({ cluster, key }) => {
@@ -224,25 +249,25 @@ checkRows(
       },
     },
     {
-      title: 'get with another codec than the one that wrote',
+      title: 'get fails on a value written with an incompatible codec',
       code: 'RINGLET_VALUE_UNREADABLE',
       message: /codec "json" cannot decode .* in bucket "b"/,
       act: ({ data, key }) => data.get(key),
     },
     {
-      title: 'update without a function',
+      title: 'update rejects a missing callback',
       code: 'RINGLET_OPTION_INVALID',
       message: /change: got undefined, expected a function/,
       act: ({ text, key }) => text.update(key, wrong(undefined)),
     },
     {
-      title: 'update to nothing',
+      title: 'update rejects a callback that returns undefined',
       code: 'RINGLET_VALUE_TYPE',
       message: /update\(\): the callback returned undefined/,
       act: ({ text, key }) => text.update(key, () => wrong(undefined)),
     },
     {
-      title: 'update by an asynchronous function',
+      title: 'update rejects an async callback',
       code: 'RINGLET_VALUE_TYPE',
       message: /must be synchronous, but it returned a Promise/,
       act: ({ text, key }) => text.update(key, () => wrong(Promise.resolve(SECRET))),
@@ -266,7 +291,7 @@ const oddKeys: Record<string, string> = {
   '1024 bytes': 'é'.repeat(512),
 };
 
-test.serial('odd keys are keys, each its own', async (t) => {
+test.serial('keys with special characters are accepted and do not collide', async (t) => {
   const { text } = createWorld(cluster, '');
   for (const [title, key] of Object.entries(oddKeys)) await text.put(key, title);
   for (const [title, key] of Object.entries(oddKeys)) {
@@ -275,13 +300,16 @@ test.serial('odd keys are keys, each its own', async (t) => {
   }
 });
 
-test.serial('names that mean something to JavaScript are plain data in a value', async (t) => {
-  const { data } = createWorld(cluster, '');
-  const source = '{"__proto__":{"isAdmin":true},"constructor":{"prototype":{"isAdmin":true}}}';
-  await data.put('proto', JSON.parse(source));
-  const { value } = await data.get('proto');
-  t.is(JSON.stringify(value), source);
-  t.is(Object.getPrototypeOf(value), Object.prototype);
-  t.is((value as { isAdmin?: boolean }).isAdmin, undefined);
-  t.is(({} as { isAdmin?: boolean }).isAdmin, undefined);
-});
+test.serial(
+  '__proto__ and constructor in a value are stored as data, without prototype pollution',
+  async (t) => {
+    const { data } = createWorld(cluster, '');
+    const source = '{"__proto__":{"isAdmin":true},"constructor":{"prototype":{"isAdmin":true}}}';
+    await data.put('proto', JSON.parse(source));
+    const { value } = await data.get('proto');
+    t.is(JSON.stringify(value), source);
+    t.is(Object.getPrototypeOf(value), Object.prototype);
+    t.is((value as { isAdmin?: boolean }).isAdmin, undefined);
+    t.is(({} as { isAdmin?: boolean }).isAdmin, undefined);
+  },
+);

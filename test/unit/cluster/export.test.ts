@@ -21,7 +21,7 @@ async function linesOf(
   return lines;
 }
 
-test('with `r` of 1 one node is enough, for maps too', async (t) => {
+test('an export with r=1 reads a map while only one node is up', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 5, nodes: 3 });
   const own = Reflect.get(cluster.bucket('b'), 'environment') as ClusterEnvironment;
   const users = new ClusterMap<number>('users', {}, { ...own, items: openItems(own) });
@@ -33,7 +33,7 @@ test('with `r` of 1 one node is enough, for maps too', async (t) => {
   t.deepEqual(lines, ['{"map":"users","key":"ann","json":1}']);
 });
 
-test('an export of all replicas fails if hints are stuck, but not if delivery is slow', async (t) => {
+test('an export of all replicas fails if hinted handoff is stuck, but not if it is slow', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 5, nodes: 3 });
   const own = Reflect.get(cluster.bucket('b'), 'environment') as ClusterEnvironment;
   const stuck = () => [0, 2, 0];
@@ -48,7 +48,7 @@ test('an export of all replicas fails if hints are stuck, but not if delivery is
   t.deepEqual(await cluster.settle(linesOf(own, {}, slow)), []);
 });
 
-/** How the next process looks at the items. */
+/** The ways in which the next process can read the items. */
 const ways: Record<string, (own: ClusterEnvironment) => Promise<unknown[]>> = {
   exported: async (own) => (await linesOf(own)).map((line) => JSON.parse(line).json),
   listed: async (own) => {
@@ -61,11 +61,11 @@ const ways: Record<string, (own: ClusterEnvironment) => Promise<unknown[]>> = {
 };
 
 for (const [name, look] of Object.entries(ways)) {
-  test(`a transaction that a dead process has left is ${name} as a whole`, async (t) => {
+  test(`a transaction left half-applied by a crashed process is ${name} with all its writes`, async (t) => {
     const cluster = SimulatedCluster.open({ seed: 5, nodes: 3 });
     const own = Reflect.get(cluster.bucket('b'), 'environment') as ClusterEnvironment;
 
-    // This process gets no further than to the record of the transaction and the first item.
+    // This process writes only the intent record and the first item.
     const written: string[] = [];
     const startPut: ClusterEnvironment['client']['startPut'] = (partition, key, ...rest) => {
       if (splitRecordKey(key).kind === 'map' && written.push(key) > 1) return 0 as never;

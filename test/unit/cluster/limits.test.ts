@@ -19,7 +19,7 @@ const refusals: readonly [limit: string, code: ErrorCode, given: Given][] = [
 ];
 
 for (const [name, code, { key = 'k', value = 'v', ...options }] of refusals) {
-  test(`${name} applies`, async (t) => {
+  test(`a configured ${name} limit is enforced`, async (t) => {
     const fixture = new VirtualFixture({ seed: 1, nodes: 1, limits: { [name]: BYTES_MAX } });
     await fixture.settle(fixture.bucket.put('k', 'v'.repeat(BYTES_MAX)));
     t.is((await fixture.errorOf(fixture.bucket.put(key, value, options))).code, code);

@@ -1,6 +1,4 @@
-/**
- * Requests that name the node that takes them, as if a load balancer had chosen it (Dynamo §4.5).
- */
+/** Tests requests that specify their coordinator, as a load balancer would (Dynamo §4.5). */
 import test from 'ava';
 import { string } from '../../../lib/core/base/codecs.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
@@ -24,7 +22,7 @@ function open() {
   return { cluster, bucket, routeOf };
 }
 
-test('a node that owns the key coordinates the request', async (t) => {
+test('the node given in the coordinator option coordinates the request if it is a replica of the key', async (t) => {
   const { cluster, bucket, routeOf } = open();
   const owners = cluster.preferenceList(bucket, 'k').slice(0, 3);
   for (const coordinator of owners) {
@@ -36,7 +34,7 @@ test('a node that owns the key coordinates the request', async (t) => {
   }
 });
 
-test('a node that does not own the key sends the request on to the first owner that is up', async (t) => {
+test('a requested coordinator that is not a replica forwards the request to the first live replica node', async (t) => {
   const { cluster, bucket, routeOf } = open();
   const owners = cluster.preferenceList(bucket, 'k').slice(0, 3);
   const coordinator = ['a', 'b', 'c', 'd', 'e'].find((id) => !owners.includes(id))!;
@@ -55,7 +53,7 @@ test('a node that does not own the key sends the request on to the first owner t
   t.deepEqual(await routeOf(() => bucket.delete('k', { coordinator })), routeTo(second!, 'get'));
 });
 
-test('a node that is down, or that there is not, is named in the error', async (t) => {
+test('a requested coordinator that is down or unknown is reported in the error', async (t) => {
   const { cluster, bucket } = open();
   cluster.node('c').crash();
   await cluster.run(100);
@@ -81,7 +79,7 @@ test('a node that is down, or that there is not, is named in the error', async (
   t.is((await cluster.settle(bucket.get('k'))).value, undefined, 'nothing was written');
 });
 
-test('a change of a map goes through the node that it names', async (t) => {
+test('a map update goes through the requested coordinator', async (t) => {
   const { cluster, routeOf } = open();
   const map = cluster.map<number>('m');
   await cluster.settle(map.set('k', 1));
@@ -94,7 +92,7 @@ test('a change of a map goes through the node that it names', async (t) => {
   await t.throwsAsync(async () => both(), { code: 'RINGLET_OPTION_INVALID' });
 });
 
-test('a node that was named and is cut off is not replaced by another', async (t) => {
+test('a request with an explicit coordinator does not fail over when that node is partitioned', async (t) => {
   const { cluster, bucket } = open();
   const [coordinator] = cluster.preferenceList(bucket, 'k');
   await cluster.network.partition([[coordinator!]]);

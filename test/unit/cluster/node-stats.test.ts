@@ -20,7 +20,7 @@ test('each write is coordinated once and stored on every replica', async (t) => 
   }
 });
 
-test('a paused node accepts as many requests as its mailbox holds, and rejects the rest', async (t) => {
+test('backpressure: a paused node accepts as many requests as its mailbox holds, and rejects the rest', async (t) => {
   const limits = { mailboxCountMax: 16, clientHeldCountMax: 0 };
   const cluster = SimulatedCluster.open({ nodes: 1, seed: 1, limits });
   const bucket = cluster.bucket('b', { codec: string });

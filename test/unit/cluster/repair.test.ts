@@ -31,7 +31,7 @@ const done = {
 
 const undamaged = { damagedKeys: [], damagedItems: [], damagedTransactionCount: 0 };
 
-/** A client that answers as it is told, and what it was asked. */
+/** Creates a fake client that returns scripted responses and records its requests. */
 function createClient(
   answer: (partition: number) => ClientRepairResult | ErrorCode,
   stores: FakeHost = { records: [] },
@@ -53,7 +53,7 @@ function createClient(
   return { client: { repair, outageCount: 0 }, time, verifyScope, config, requests };
 }
 
-test('all partitions are compared one after the other, and counted together', async (t) => {
+test('repair processes all partitions in order, and reports progress and totals', async (t) => {
   const environment = createClient(() => done);
   const progress: RepairProgress[] = [];
   const result = await repairPartitions(environment, {
@@ -83,7 +83,7 @@ test('all partitions are compared one after the other, and counted together', as
   });
 });
 
-test('one map is repaired by itself', async (t) => {
+test('repair can be limited to one map, but not to both a map and a bucket', async (t) => {
   const environment = createClient(() => done);
   await repairPartitions(environment, { partition: 7, map: 'users' });
   t.is(environment.requests[0]!.prefix, 'Eusers');
@@ -94,7 +94,7 @@ test('one map is repaired by itself', async (t) => {
   });
 });
 
-test('one partition, one bucket, a deadline and a signal are passed on', async (t) => {
+test('repair honors its partition, bucket, timeoutMs and signal options', async (t) => {
   const environment = createClient(() => done);
   const { signal } = new AbortController();
   await repairPartitions(environment, { partition: 7, bucket: 'carts', timeoutMs: 9, signal });
@@ -110,7 +110,7 @@ test('one partition, one bucket, a deadline and a signal are passed on', async (
   ]);
 });
 
-test('keys without a sound copy are listed', async (t) => {
+test('repair lists the keys that have no intact replica', async (t) => {
   const damagedKeys = [
     ...['\x05cartsk1', '\x01bk2'],
     ...['Fordersa\0\xffb', 'Fordersann\0\x01\0'],
@@ -132,7 +132,7 @@ test('keys without a sound copy are listed', async (t) => {
   t.false(result.isComplete);
 });
 
-test('partitions that cannot be reached are skipped, and the result is not complete', async (t) => {
+test('repair skips unreachable partitions and reports an incomplete result', async (t) => {
   for (const code of [
     'RINGLET_UNAVAILABLE',
     'RINGLET_TIMEOUT',
@@ -153,7 +153,7 @@ test('partitions that cannot be reached are skipped, and the result is not compl
   }
 });
 
-test('a repair that is aborted, or whose cluster closes, ends', async (t) => {
+test('repair stops when it is aborted or the cluster closes', async (t) => {
   for (const code of ['RINGLET_ABORTED', 'RINGLET_CLOSED', 'RINGLET_INTERRUPTED'] as const) {
     const environment = createClient((partition) => (partition === 2 ? code : done));
     await t.throwsAsync(repairPartitions(environment, {}), { code });
@@ -161,7 +161,7 @@ test('a repair that is aborted, or whose cluster closes, ends', async (t) => {
   }
 });
 
-test('what `onProgress` throws ends a repair and passes through', async (t) => {
+test('an exception from `onProgress` stops a repair and propagates', async (t) => {
   const environment = createClient(() => done);
   const onProgress = () => {
     throw new RangeError('enough');
@@ -216,7 +216,7 @@ for (const [name, stores] of Object.entries(problems)) {
   });
 }
 
-test('a repair is incomplete if its own check makes a node stop', async (t) => {
+test('a repair is incomplete if a node stops during its final verification', async (t) => {
   const down = new Set<ActorAddress>();
   const onList = (node: ActorAddress, partition: number) => {
     if (node === nodeAddress(1) && partition === 7) down.add(node);
@@ -234,7 +234,7 @@ test('a repair gives up on a node that keeps restarting', async (t) => {
   t.false((await repairPartitions(environment, {})).isComplete);
 });
 
-test('a repair waits for a hint, and then repairs the write that it delivered', async (t) => {
+test('a repair waits for hinted handoff, and then replicates the delivered write', async (t) => {
   const records: Row[][] = [[], [], []];
   const hints = [[], [], [], [row]];
   const environment = createClient(

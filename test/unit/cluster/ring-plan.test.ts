@@ -1,13 +1,11 @@
-/**
- * Plans to change the ring: what they refuse at once, what a preview shows, and what a commit does.
- */
+/** Tests the validation, preview and commit of ring change plans. */
 import test from 'ava';
 import type { RingPlan } from '../../../lib/api/cluster/ring/ring-plan.ts';
 import { nodeAddress } from '../../../lib/core/base/address.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { PlannedRing, planFor } from '../../helpers/protocol/ring-plan-fixture.ts';
 
-test('a join takes copies from all others, and moves few more than necessary', async (t) => {
+test('rebalancing: a join moves a bounded number of partition replicas and leaves the ring balanced', async (t) => {
   const preview = await planFor(4).join('e').preview();
   const joined = preview.members.at(-1)!;
   t.like(joined, { id: 'e', before: 0 });
@@ -20,7 +18,7 @@ test('a join takes copies from all others, and moves few more than necessary', a
   t.deepEqual([preview.problems, preview.waitsFor], [[], []]);
 });
 
-test('a wrong name or number is refused at once', (t) => {
+test('a ring plan immediately rejects invalid node IDs, weights and racks', (t) => {
   const plan = planFor(4);
   const cases: [string, RegExp, () => unknown][] = [
     ['RINGLET_NODE_ID', /Invalid node ID: got "B"/, () => plan.join('B')],
@@ -35,7 +33,7 @@ test('a wrong name or number is refused at once', (t) => {
   for (const [code, message, act] of cases) t.throws(act, { code, message });
 });
 
-test('a preview says why a plan is impossible, and its commit is refused', async (t) => {
+test('the preview of an impossible ring plan explains the problem, and its commit is rejected', async (t) => {
   const problemsOf = async (plan: RingPlan) => (await plan.preview()).problems.join('; ');
   t.regex(
     await problemsOf(planFor(3).leave('a')),
@@ -55,13 +53,13 @@ test('a preview says why a plan is impossible, and its commit is refused', async
   });
 });
 
-test('a plan waits for members that are down, unless it removes them', async (t) => {
+test('a ring plan waits for members that are down, unless it removes them', async (t) => {
   const down = { down: [nodeAddress(1)] };
   t.deepEqual((await planFor(5, down).join('f').preview()).waitsFor, ['b']);
   t.deepEqual((await planFor(5, down).remove('b').preview()).waitsFor, []);
 });
 
-test('nodes that are still to get a copy do not count when others are removed', async (t) => {
+test('a ring plan reports data loss if it removes the last replica before re-replication has finished', async (t) => {
   const pending = [0, 1].map((index) => ({ type: 'remove', address: nodeAddress(index) }) as const);
   const problemsOf = async (plan: RingPlan) => (await plan.preview()).problems;
   const [problem, ...others] = await problemsOf(planFor(7, { pending }).remove('c'));
@@ -74,7 +72,7 @@ test('nodes that are still to get a copy do not count when others are removed', 
   t.deepEqual(await problemsOf(planFor(7, { pending: pending.slice(1) }).remove('c')), []);
 });
 
-test('plans that are committed at the same time take turns', async (t) => {
+test('concurrent commits of ring plans are serialized', async (t) => {
   const ring = new PlannedRing(4);
   const plans = ['e', 'f', 'e'].map((id) => ring.plan().join(id));
   const results = await Promise.allSettled(plans.map((plan) => plan.commit()));
@@ -87,7 +85,7 @@ test('plans that are committed at the same time take turns', async (t) => {
   t.deepEqual(ring.log, ['add e', 'add f']);
 });
 
-test('a plan that was refused is corrected and committed again', async (t) => {
+test('a rejected ring plan can be corrected and committed again', async (t) => {
   const ring = new PlannedRing(3);
   const plan = ring.plan().leave('a');
   await t.throwsAsync(plan.commit(), { message: /too few for N=3/ });
@@ -102,7 +100,7 @@ test('a plan that was refused is corrected and committed again', async (t) => {
   await t.throwsAsync(plan.commit(), { message: /already been committed/ });
 });
 
-test('a plan with too many changes is refused', async (t) => {
+test('a ring plan with more than 256 changes is rejected', async (t) => {
   const plan = planFor(4);
   for (let count = 0; count < 256; count++) plan.setWeight('a', 1 + (count % 2));
   t.deepEqual((await plan.preview()).problems, []);
@@ -112,7 +110,7 @@ test('a plan with too many changes is refused', async (t) => {
   );
 });
 
-test('members that do not answer are asked again to let a node in, and it can be let in later', async (t) => {
+test('a join is retried if the members do not respond, and can be resubmitted after it fails', async (t) => {
   const ring = new PlannedRing(4);
   const { answer } = ring;
   const answers: (string | null)[] = [];

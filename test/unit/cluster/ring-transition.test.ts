@@ -1,4 +1,4 @@
-/** Changes of the ring that are cancelled: in time, too late, and just as a node leaves. */
+/** Tests canceling a ring change: in time, too late, and concurrently with a node's departure. */
 import test from 'ava';
 import { nodeAddress } from '../../../lib/core/base/address.ts';
 import { PlannedRing } from '../../helpers/protocol/ring-plan-fixture.ts';
@@ -7,7 +7,7 @@ const departure = (index: number) =>
   ({ id: 1000, request: { type: 'depart', address: nodeAddress(index) } }) as const;
 const hasLeft = { code: 'RINGLET_RING_CHANGE', message: /^cancel\(\): node d has already left/ };
 
-test('cancelling a paused change resumes it', async (t) => {
+test('canceling a paused ring change resumes rebalancing so that it can roll back', async (t) => {
   const ring = new PlannedRing(4);
   const change = await ring.plan().join('e').commit();
   await change.pause();
@@ -20,7 +20,7 @@ test('cancelling a paused change resumes it', async (t) => {
   await t.throwsAsync(change.cancel(), { message: /already been canceled/ });
 });
 
-test('a node that has asked to leave cannot be kept', async (t) => {
+test('a leave cannot be canceled once the node has announced its departure', async (t) => {
   const ring = new PlannedRing(4);
   const change = await ring.plan().leave('d').commit();
   ring.membership = ring.take([departure(3)]);
@@ -29,7 +29,7 @@ test('a node that has asked to leave cannot be kept', async (t) => {
   await change.done;
 });
 
-test('a node may leave before it hears that it is to stay', async (t) => {
+test('canceling a leave fails if the node departs before it receives the cancellation', async (t) => {
   const ring = new PlannedRing(4);
   const change = await ring.plan().leave('d').commit();
   const { answer } = ring;
@@ -42,7 +42,7 @@ test('a node may leave before it hears that it is to stay', async (t) => {
   await t.throwsAsync(change.done, hasLeft);
 });
 
-test('a departure that no member knew of makes `done` reject', async (t) => {
+test('`done` of a canceled leave rejects if the node turns out to have departed first', async (t) => {
   const ring = new PlannedRing(4);
   const change = await ring.plan().leave('d').commit();
   await change.cancel();
@@ -52,7 +52,7 @@ test('a departure that no member knew of makes `done` reject', async (t) => {
   await t.throwsAsync(change.done, hasLeft);
 });
 
-test('a change that is done cannot be cancelled', async (t) => {
+test('a finished ring change cannot be canceled', async (t) => {
   const ring = new PlannedRing(4);
   const change = await ring.plan().setWeight('d', 2).commit();
   ring.settle();
@@ -63,7 +63,7 @@ test('a change that is done cannot be cancelled', async (t) => {
   });
 });
 
-test('a node that was leaving before the change leaves when that is cancelled', async (t) => {
+test('canceling a weight change does not cancel an earlier leave of the same node', async (t) => {
   const ring = new PlannedRing(5);
   await ring.plan().leave('d').commit();
   const change = await ring.plan().setWeight('d', 2).commit();

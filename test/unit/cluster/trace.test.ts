@@ -1,6 +1,4 @@
-/**
- * Traces in virtual time: what they show of some histories, and that other requests are not traced.
- */
+/** Tests the spans of request traces in virtual time, and that other requests are not traced. */
 import test from 'ava';
 import type { Trace } from '../../../lib/api/cluster/trace.ts';
 import type { TraceOptions } from '../../../lib/api/cluster/tracing.ts';
@@ -29,7 +27,7 @@ function spansOf(trace: Trace<unknown>): string[] {
   });
 }
 
-test('a read is a tree: its coordinator asks as many as the quorum needs', async (t) => {
+test('the trace of a read shows the coordinator querying only as many replicas as the quorum needs', async (t) => {
   const { cluster, bucket } = open();
   await cluster.settle(bucket.put('k', 'v', { w: 3 }));
   const trace = await cluster.settle(cluster.trace(() => bucket.get('k')));
@@ -47,7 +45,7 @@ test('a read is a tree: its coordinator asks as many as the quorum needs', async
   );
 });
 
-test('a write goes to a fallback with a hint, which is handed over when its owner is back', async (t) => {
+test('a trace shows a write to a fallback node and its hinted handoff after the replica restarts', async (t) => {
   const { cluster, bucket } = open();
   t.deepEqual(cluster.preferenceList(bucket, 'k'), ['b', 'a', 'd']);
   cluster.node('a').crash();
@@ -72,7 +70,7 @@ test('a write goes to a fallback with a hint, which is handed over when its owne
   t.deepEqual(other.spans, []);
 });
 
-test('a trace tells its progress, and a signal ends its wait for a node that stays down', async (t) => {
+test('a trace reports progress, and an abort signal stops it from waiting for a down node', async (t) => {
   const { cluster, bucket } = open();
   cluster.node('a').crash();
   await cluster.run(100);
@@ -105,7 +103,7 @@ test('a trace tells its progress, and a signal ends its wait for a node that sta
   }
 });
 
-test('a trace shows read repair and a cut link', async (t) => {
+test('a trace shows a message dropped by a network partition and the later read repair', async (t) => {
   const { cluster, bucket } = open();
   await cluster.network.partition([['a']]);
   const write = await cluster.settle(cluster.trace(() => bucket.put('k', 'v', { strict: true })));
@@ -124,7 +122,7 @@ test('a trace shows read repair and a cut link', async (t) => {
   ]);
 });
 
-test('concurrent requests for one key have separate spans, and a fork of the cluster equals it', async (t) => {
+test('concurrent requests for one key get separate trace spans, and the simulation still replays identically', async (t) => {
   const { cluster, bucket } = open();
   await cluster.settle(bucket.put('k', 'v'));
   const read = () => bucket.get('k', { fanout: 'all' });
@@ -163,7 +161,7 @@ test('requests that fail are traced too', async (t) => {
   await cluster.settle(first);
 });
 
-test('tracing breaks no guarantee, whatever fails [slow]', async (t) => {
+test('all simulator invariants hold with tracing enabled under random faults [slow]', async (t) => {
   let spanCount = 0;
   const report = await simulate({
     seeds: 6,

@@ -22,17 +22,37 @@ const live = recordOf(value);
 const unpruned = recordOf(value, NO_EXPIRY, [1, 2]);
 
 const cases = [
-  ['a partly collected tombstone is no difference', [tombstone, null, tombstone], 0, 0],
   [
-    'a partly collected expired value is no difference',
+    'verify does not count a partly garbage-collected tombstone as divergence',
+    [tombstone, null, tombstone],
+    0,
+    0,
+  ],
+  [
+    'verify does not count a partly garbage-collected expired value as divergence',
     [recordOf(value, NOW_MS), null, null],
     0,
     0,
   ],
-  ['a partly pruned version vector is no difference', [live, unpruned, live], 0, 0],
-  ['a replica that missed a delete is a difference', [tombstone, null, live], 1, 1],
-  ['a missing value with a TTL is a difference', [recordOf(value, NOW_MS + 1), null, null], 1, 2],
-  ['a missing value with an unpruned vector is a difference', [unpruned, unpruned, null], 1, 1],
+  [
+    'verify does not count a partly pruned version vector as divergence',
+    [live, unpruned, live],
+    0,
+    0,
+  ],
+  ['verify reports a replica that missed a delete as diverged', [tombstone, null, live], 1, 1],
+  [
+    'verify reports a missing value with an unexpired TTL as diverged',
+    [recordOf(value, NOW_MS + 1), null, null],
+    1,
+    2,
+  ],
+  [
+    'verify reports a missing value with an unpruned version vector as diverged',
+    [unpruned, unpruned, null],
+    1,
+    1,
+  ],
 ] as const;
 
 for (const [title, records, divergedCount, missingCount] of cases) {

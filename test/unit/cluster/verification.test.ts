@@ -1,4 +1,4 @@
-/** `cluster.verify`: what it counts, for nodes that hold what a test gives them. */
+/** Tests what `cluster.verify` reports, using fake nodes with given records. */
 import test from 'ava';
 import { type VerifyReport, verifyReplicas } from '../../../lib/api/cluster/verification.ts';
 import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
@@ -27,7 +27,7 @@ const full: readonly Row[] = [
   [4, 'd', 'w'],
 ];
 
-test('equal copies at all owners are in order, whatever pages they come in', async (t) => {
+test('verify reports no problems if all replicas are equal', async (t) => {
   t.deepEqual(await verifyReplicas(scopeOf({ records: [full, full, full, []] })), {
     ...clean,
     keyCount: 4,
@@ -37,47 +37,47 @@ test('equal copies at all owners are in order, whatever pages they come in', asy
 
 const cases: [name: string, host: FakeHost, expected: Partial<VerifyReport>][] = [
   [
-    'a copy differs',
+    'verify counts a key with a different replica as diverged',
     { records: [full, full, full.with(1, [0, 'b', 'other']), []] },
     { keyCount: 4, divergedCount: 1 },
   ],
   [
-    'the first copies are missing',
+    'verify counts missing replicas at the start of a partition',
     { records: [full, full.slice(1), full.slice(2), []] },
     { keyCount: 4, divergedCount: 2, missingCount: 3 },
   ],
   [
-    'a copy is damaged',
+    'verify counts a corrupt replica',
     { records: [full.with(3, [4, 'd', null]), full, full, []] },
     { keyCount: 4, divergedCount: 1, damagedCount: 1 },
   ],
   [
-    'all copies are damaged',
+    'verify counts a key whose replicas are all corrupt',
     { records: Array.from({ length: 3 }, () => [[0, 'a', null]] as const) },
     { keyCount: 1, divergedCount: 1, damagedCount: 3 },
   ],
   [
-    'a node holds what is not its own',
+    'verify counts a record on a non-replica node as stray',
     { records: [full, full, full, [[4, 'd', 'w']]] },
     { keyCount: 4, strayCount: 1 },
   ],
   [
-    'only a node that does not own the key holds it',
+    'verify reports three missing replicas for a key that exists only on a non-replica node',
     { records: [[], [], [], [[0, 'a', 'x']]] },
     { keyCount: 1, divergedCount: 1, missingCount: 3, strayCount: 1 },
   ],
   [
-    'records of fewer copies',
+    'verify counts the third replica of an N=2 record as stray',
     { records: [[[0, 'a', '2:x']], [[0, 'a', '2:x']], [[0, 'a', '2:x']]] },
     { keyCount: 1, strayCount: 1 },
   ],
   [
-    'the greatest number of copies counts',
+    'verify uses the highest N if replicas disagree on the replication factor',
     { records: [[[0, 'a', '2:x']], [[0, 'a', '3:x']]] },
     { keyCount: 1, divergedCount: 1, missingCount: 1 },
   ],
   [
-    'hints wait',
+    'verify counts undelivered and corrupt hints',
     {
       records: [full, full, full, []],
       hints: [
@@ -94,7 +94,7 @@ const cases: [name: string, host: FakeHost, expected: Partial<VerifyReport>][] =
     { keyCount: 4, hintCount: 3, damagedCount: 1 },
   ],
   [
-    'a node that is down is left out',
+    'verify skips a node that is down and reports it',
     { records: [full, full, full.slice(2), []], down: new Set([nodeAddress(2)]) },
     { keyCount: 4, downCount: 1 },
   ],
@@ -106,7 +106,7 @@ for (const [name, host, expected] of cases) {
   });
 }
 
-test('a node that goes down meanwhile no longer counts', async (t) => {
+test('verify skips a node that goes down during the run', async (t) => {
   const down = new Set<ActorAddress>();
   const report = await verifyReplicas(
     scopeOf({
@@ -120,7 +120,7 @@ test('a node that goes down meanwhile no longer counts', async (t) => {
   t.deepEqual(report, { ...clean, keyCount: 4, downCount: 1 });
 });
 
-test('progress reaches the end, and empty partitions are skipped', async (t) => {
+test('verify skips empty partitions and still reports complete progress', async (t) => {
   const asked = new Set<number>();
   const seen: number[] = [];
   const scope = scopeOf({
@@ -137,7 +137,7 @@ test('progress reaches the end, and empty partitions are skipped', async (t) => 
   t.deepEqual([...asked], [0, 4]);
 });
 
-test('a signal ends it between two partitions', async (t) => {
+test('verify stops between partitions when it is aborted', async (t) => {
   const controller = new AbortController();
   const seen: number[] = [];
   const verifying = verifyReplicas(scopeOf({ records: [full, full, full] }), {
@@ -151,7 +151,7 @@ test('a signal ends it between two partitions', async (t) => {
   t.deepEqual(seen, [1]);
 });
 
-test('other errors of the host pass through', async (t) => {
+test('verify propagates unexpected host errors', async (t) => {
   const onList = () => {
     throw new RingletError('RINGLET_CLOSED', 'the cluster is closed');
   };
