@@ -1,4 +1,4 @@
-/** `cluster.json` of each format is read, and a damaged one is refused as such. */
+/** Every format of `cluster.json` can be read, and a corrupt file is rejected. */
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
@@ -42,7 +42,7 @@ function pathsIn(value: unknown): string[][] {
   ]);
 }
 
-test('with any member of cluster.json replaced by nonsense, it is read or refused by name', (t) => {
+test('an invalid value in any field of cluster.json is tolerated or reported as RINGLET_STORE_CORRUPT', (t) => {
   const folder = temporaryFolder(t);
   const text = archived(CLUSTER_FORMAT_VERSION).replaceAll('"/disk', `"${folder}/disk`);
   let refusedCount = 0;

@@ -31,7 +31,7 @@ function edit(directory: string, change: Partial<ClusterFile>): void {
   writeCluster(directory, { ...findCluster(directory)!, ...change });
 }
 
-test('the highest generation counts, and within it the highest revision', async (t) => {
+test('if data directories disagree, the cluster.json with the highest generation and revision wins', async (t) => {
   const { a, b, c } = await createCluster(t);
   edit(a, { generation: 0, revision: 90 });
   edit(b, { generation: 1, revision: 5 });
@@ -53,7 +53,7 @@ test('a replaced directory stays out of the cluster, even with a higher revision
   t.deepEqual(statuses, [undefined, undefined, 'foreign']);
 });
 
-test('a recovery starts a new generation, even if it replaces no directory', async (t) => {
+test('recovery increments the generation in cluster.json, even if it replaces no directory', async (t) => {
   const { a, b } = await createCluster(t);
   await acceptLosses(a, { cluster: findCluster(a)!, lost: ['a'], foreign: [], moves: new Map() });
   t.is(findCluster(b)!.generation, 1);
@@ -72,7 +72,7 @@ test('one directory in a newer format is enough to reject the cluster', async (t
   t.throws(() => searchCluster([a, b, c]), { code: 'RINGLET_FORMAT_NEWER' });
 });
 
-test('a disk has diverged if it ran alone and the latest state does not know that', async (t) => {
+test('split brain: a disk has diverged if it ran alone and the newest cluster.json has no record of that', async (t) => {
   const { a } = await createCluster(t);
   const state = (commitNumber: number, ...times: number[]): ClusterFile => ({
     ...findCluster(a)!,

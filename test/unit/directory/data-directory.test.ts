@@ -1,4 +1,6 @@
-/** The data folder: its names, links and lock, and the settings that are fixed in it. */
+/**
+ * Tests the data directory: its names, links and lock, and the settings that are fixed at creation.
+ */
 
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -37,7 +39,7 @@ const options: ShapeOptions = {
   asked: [],
 };
 
-test('a new folder is private, and remembers its cluster', (t) => {
+test('a new data directory has owner-only permissions and persists its cluster ID and settings', (t) => {
   const folder = path.join(temporaryFolder(t), 'some', 'data');
   const first = openDataDirectory(folder, options);
   t.is(first.shape.seed, 42);
@@ -66,7 +68,7 @@ test('a new folder is private, and remembers its cluster', (t) => {
   again.close();
 });
 
-test('a folder that another process makes at the same moment is opened', (t) => {
+test('opening a data directory tolerates another process creating it concurrently', (t) => {
   const { mkdirSync } = fs;
   const folder = path.join(temporaryFolder(t), 'some', 'data');
   const made: unknown[] = [];
@@ -82,7 +84,7 @@ test('a folder that another process makes at the same moment is opened', (t) => 
   t.is(made.length, 2);
 });
 
-test('a temporary folder is removed when it is closed', (t) => {
+test('a temporary data directory is removed on close', (t) => {
   const directory = openDataDirectory(null, options);
   fs.writeFileSync(directory.filesOf('a').storePath, 'x');
   t.true(fs.existsSync(directory.path));
@@ -90,7 +92,7 @@ test('a temporary folder is removed when it is closed', (t) => {
   t.false(fs.existsSync(directory.path));
 });
 
-test('the temporary folder of a killed process can be removed by others', async (t) => {
+test('the temporary directory of a killed process is cleaned up by another process', async (t) => {
   const parent = temporaryFolder(t);
   const module = new URL('../../../workers/directory/held-directory.ts', import.meta.url);
   const program = `
@@ -105,7 +107,7 @@ test('the temporary folder of a killed process can be removed by others', async 
   t.deepEqual(fs.readdirSync(parent), []);
 });
 
-test('temporary folders without a process are removed, unless they are open or were opened by name', async (t) => {
+test('cleanup removes only temporary directories that are unlocked and whose process has exited', async (t) => {
   const parent = temporaryFolder(t);
   const open = (name: string) => openDataDirectory(path.join(parent, name), options);
   const label = (name: string, text: string) =>
@@ -139,7 +141,7 @@ test('temporary folders without a process are removed, unless they are open or w
   await t.notThrowsAsync(removeAbandonedDirectories(path.join(parent, 'nowhere')));
 });
 
-test('a temporary folder that is opened by its name is kept', async (t) => {
+test('cleanup keeps a temporary directory that was later opened by its path', async (t) => {
   const parent = temporaryFolder(t);
   const directory = path.join(parent, 'ringlet-killed');
   fs.mkdirSync(directory);
@@ -150,7 +152,7 @@ test('a temporary folder that is opened by its name is kept', async (t) => {
 });
 
 test.serial(
-  'a temporary folder is kept that is opened by its name just before its removal locks it',
+  'cleanup keeps a temporary directory that is opened by its path just before cleanup locks it',
   async (t) => {
     const parent = temporaryFolder(t);
     const directory = path.join(parent, 'ringlet-killed');
@@ -174,7 +176,7 @@ test.serial(
   },
 );
 
-test('a process that opens a folder while it is removed keeps what it writes', async (t) => {
+test('a process that opens a temporary directory during its cleanup does not lose its files', async (t) => {
   const parent = temporaryFolder(t);
   const directory = path.join(parent, 'ringlet-killed');
   openDataDirectory(directory, options).close();
@@ -205,11 +207,11 @@ const badNames = {
   'a space at the end': '/tmp/ringlet ',
   'a line feed at the start': '\n/tmp/ringlet',
   'a URI': 'file:data?vfs=unix-none',
-  'a name of SQLite': ':memory:',
+  'the SQLite name :memory:': ':memory:',
 };
 
 for (const [title, name] of Object.entries(badNames)) {
-  test(`a name is refused: ${title}`, (t) => {
+  test(`an invalid data directory name is rejected: ${title}`, (t) => {
     const error = t.throws(() => openDataDirectory(name, options), {
       code: 'RINGLET_DATADIR_NAME',
     });
@@ -217,7 +219,7 @@ for (const [title, name] of Object.entries(badNames)) {
   });
 }
 
-test.serial('no folder is opened while SQLite reads names as URIs', (t) => {
+test.serial('opening a data directory fails if SQLITE_USE_URI is set', (t) => {
   process.env.SQLITE_USE_URI = '1';
   try {
     t.throws(() => openDataDirectory(null, options), { code: 'RINGLET_DATADIR_NAME' });
@@ -226,7 +228,7 @@ test.serial('no folder is opened while SQLite reads names as URIs', (t) => {
   }
 });
 
-test('the error names a path that is no folder, or where none can be created', (t) => {
+test('a data path that is a file or cannot be created is reported in the error', (t) => {
   const file = path.join(temporaryFolder(t), 'file');
   fs.writeFileSync(file, '');
   for (const name of [file, path.join(file, 'below'), '/proc/ringlet/data']) {
@@ -235,7 +237,7 @@ test('the error names a path that is no folder, or where none can be created', (
   }
 });
 
-test('a folder that may not be written to is refused', (t) => {
+test('a read-only data directory is rejected', (t) => {
   const folder = temporaryFolder(t);
   fs.chmodSync(folder, 0o500);
   try {
@@ -247,7 +249,7 @@ test('a folder that may not be written to is refused', (t) => {
   }
 });
 
-test('a folder can be opened through a link, and counts as the same folder', (t) => {
+test('a data directory opened through a symbolic link shares the lock of its real path', (t) => {
   const folder = fs.realpathSync(temporaryFolder(t));
   const data = path.join(folder, 'data');
   fs.mkdirSync(data);
@@ -266,7 +268,7 @@ test('a folder can be opened through a link, and counts as the same folder', (t)
   });
 });
 
-test('all files of a temporary folder are marked as used', (t) => {
+test('touchFiles refreshes the access time of every file in a temporary directory', (t) => {
   const directory = temporaryFolder(t);
   fs.mkdirSync(path.join(directory, 'marks'));
   const files = ['a.db', 'marks/a.mark'].map((name) => path.join(directory, name));
@@ -278,7 +280,7 @@ test('all files of a temporary folder are marked as used', (t) => {
   for (const file of [...files, directory]) t.true(fs.statSync(file).atimeMs > 1e12);
 });
 
-test('where there has to be a cluster, no folder and no cluster is made', async (t) => {
+test('with create: false, opening a missing cluster fails and creates nothing', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const missing = {
     code: 'RINGLET_DATADIR',
@@ -297,7 +299,7 @@ test('where there has to be a cluster, no folder and no cluster is made', async 
   t.notThrows(() => openDataDirectory(dataDir, { ...options, create: false }).close());
 });
 
-test('links in a folder are refused', (t) => {
+test('symbolic and hard links inside a data directory are rejected', (t) => {
   const folder = temporaryFolder(t);
   const data = path.join(folder, 'data');
   openDataDirectory(data, options).close();
@@ -316,7 +318,7 @@ test('links in a folder are refused', (t) => {
   t.notThrows(() => openDataDirectory(data, options).close());
 });
 
-test('a process can open a folder only once', (t) => {
+test('a process cannot open a data directory twice at the same time', (t) => {
   const folder = temporaryFolder(t);
   const first = openDataDirectory(folder, options);
   for (let attempt = 0; attempt < 2; attempt++) {
@@ -329,7 +331,7 @@ test('a process can open a folder only once', (t) => {
   openDataDirectory(folder, options).close();
 });
 
-test('the error names the process that has the folder open, and the lock disappears with it', async (t) => {
+test("the lock error reports the owner's PID, and the lock is released when that process dies", async (t) => {
   const folder = temporaryFolder(t);
   const module = new URL('../../../workers/directory/data-directory.ts', import.meta.url).href;
   const program = `
@@ -351,7 +353,7 @@ test('the error names the process that has the folder open, and the lock disappe
   t.notThrows(() => openDataDirectory(folder, options).close());
 });
 
-test('settings that differ from those of the folder are refused', (t) => {
+test('a seed, partition count or node list that differs from the stored one is rejected', (t) => {
   const folder = temporaryFolder(t);
   openDataDirectory(folder, options).close();
   const asked = ['seed', 'partitions', 'nodes'] as const;
@@ -372,7 +374,7 @@ test('settings that differ from those of the folder are refused', (t) => {
   openDataDirectory(folder, { ...options, asked }).close();
 });
 
-test('an unreadable or newer cluster.json is refused and kept', (t) => {
+test('a corrupt or newer cluster.json is rejected and left unchanged', (t) => {
   const folder = temporaryFolder(t);
   const file = path.join(folder, 'cluster.json');
   openDataDirectory(folder, options).close();
@@ -395,7 +397,7 @@ test('an unreadable or newer cluster.json is refused and kept', (t) => {
   t.notThrows(() => openDataDirectory(folder, options).close());
 });
 
-test('a lost cluster.json is not replaced while stores are there', (t) => {
+test('a missing cluster.json is not recreated while store files exist', (t) => {
   const folder = temporaryFolder(t);
   const file = path.join(folder, 'cluster.json');
   openDataDirectory(folder, options).close();
@@ -411,7 +413,7 @@ test('a lost cluster.json is not replaced while stores are there', (t) => {
   t.notThrows(() => openDataDirectory(folder, options).close());
 });
 
-/** Opens what a loss of power would leave of a folder. */
+/** Opens the directory as it would be after a power loss. */
 function openSurvivor(t: ExecutionContext, files: SyncedFiles, name: string): DataDirectory {
   const disk = path.join(temporaryFolder(t), 'disk');
   writeImage(files.namedImage(), disk);
@@ -433,7 +435,7 @@ test.serial('cluster.json is durable once it has been created or saved', async (
   directory.close();
 });
 
-test('a copy that is finished, and files that are set aside or removed, stay so', (t) => {
+test('a finished backup, and the renaming or removal of store files, survive a power loss', (t) => {
   const parent = temporaryFolder(t);
   const files = new SyncedFiles(t, parent);
   const directory = openDataDirectory(path.join(parent, 'data'), options);
@@ -460,7 +462,7 @@ test('a copy that is finished, and files that are set aside or removed, stay so'
   directory.close();
 });
 
-test('a new mark is on the disk with its first sync', (t) => {
+test('a new high-water mark file survives a power loss after its first fsync', (t) => {
   const folder = temporaryFolder(t);
   const files = new SyncedFiles(t, folder);
   const mark = new HighWaterMarkFile(path.join(folder, 'a.mark'));

@@ -50,16 +50,19 @@ function createSystem(t: ExecutionContext) {
   };
 }
 
-linuxTest('partitions, volumes, arrays and subvolumes are traced to their disks', (t) => {
-  const disksOf = createSystem(t);
-  t.deepEqual(disksOf('8:1'), ['disk sda']);
-  t.deepEqual(disksOf('253:1'), ['disk sda']);
-  t.deepEqual(disksOf('9:0'), ['disk sdb', 'disk sdc']);
-  t.deepEqual(disksOf('0:44', 'btrfs', '/dev/mapper/group-volume'), ['disk sda', 'disk sdc']);
-  t.deepEqual(disksOf('0:44', 'btrfs', '/dev/sdc'), ['disk sda', 'disk sdc']);
-  t.deepEqual(disksOf('0:45', 'zfs', 'tank/shop'), ['pool tank']);
-  t.deepEqual(disksOf('0:46', 'tmpfs', 'none'), []);
-});
+linuxTest(
+  'disk partitions, LVM volumes, RAID arrays and subvolumes are resolved to their physical disks',
+  (t) => {
+    const disksOf = createSystem(t);
+    t.deepEqual(disksOf('8:1'), ['disk sda']);
+    t.deepEqual(disksOf('253:1'), ['disk sda']);
+    t.deepEqual(disksOf('9:0'), ['disk sdb', 'disk sdc']);
+    t.deepEqual(disksOf('0:44', 'btrfs', '/dev/mapper/group-volume'), ['disk sda', 'disk sdc']);
+    t.deepEqual(disksOf('0:44', 'btrfs', '/dev/sdc'), ['disk sda', 'disk sdc']);
+    t.deepEqual(disksOf('0:45', 'zfs', 'tank/shop'), ['pool tank']);
+    t.deepEqual(disksOf('0:46', 'tmpfs', 'none'), []);
+  },
+);
 
 test('without `/proc` and `/sys`, the device number identifies the disk', (t) => {
   const root = temporaryFolder(t);

@@ -1,6 +1,6 @@
 /**
- * The lock of a data folder. Others are kept out even if the operating system's lock is lost, and
- * nobody is kept out without a reason.
+ * The data directory lock excludes other processes even if the operating system's lock is lost, and
+ * a stale lock blocks nobody.
  */
 
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
@@ -74,7 +74,7 @@ function sign(directory: string, ...rows: number[]): void {
 
 const locked = { code: 'RINGLET_DATADIR_LOCKED' } as const;
 
-test('a process that copies its folder keeps the lock, and the copy has none', async (t) => {
+test('a process keeps its lock after copying its data directory, and the copy is unlocked', async (t) => {
   const directory = usedDirectory(t);
   const copy = path.join(temporaryFolder(t), 'copy');
   const owner = await runProcess(
@@ -97,7 +97,7 @@ const linuxTest = needing('Linux', isLinux, test);
 const containerTest = needing('unshare as root', hasContainers(), test);
 
 containerTest(
-  'a process of another container keeps a folder that it has copied [slow]',
+  'a process in another container keeps its lock after copying its data directory [slow]',
   async (t) => {
     const directory = usedDirectory(t);
     const copy = path.join(temporaryFolder(t), 'copy');
@@ -113,8 +113,8 @@ containerTest(
     // By now it has locked the folder again.
     t.throws(() => lockDirectory(directory, { exitedOwner: departed }), locked);
     await kill(owner);
-    // Nobody sees that it has gone. So it takes a while, and then the folder is free.
-    // The process in the container ends a little later than the one that has started it.
+    // Its exit is not visible from here, so the directory becomes free only after a delay. The
+    // process in the container also exits slightly later than its parent.
     const gone = await askUntil(() => awaitOwnerExit(directory));
     t.like(gone, { pid: 1 });
     t.notThrows(() => lockDirectory(directory, { exitedOwner: gone }).close());
@@ -122,7 +122,7 @@ containerTest(
   },
 );
 
-test('an owner notices that another process has taken its folder, and touches it no more', async (t) => {
+test('the lock holder detects that another process has taken over its data directory', async (t) => {
   const directory = usedDirectory(t);
   const file = path.join(directory, 'ringlet.lock');
   const lock = lockDirectory(directory);
@@ -136,7 +136,7 @@ test('an owner notices that another process has taken its folder, and touches it
   t.notThrows(() => lockDirectory(directory).close());
 });
 
-test('an owner locks its folder again if somebody has deleted the lock file [slow]', async (t) => {
+test('the lock holder recreates a deleted lock file [slow]', async (t) => {
   const directory = usedDirectory(t);
   const file = path.join(directory, 'ringlet.lock');
   await runProcess(
@@ -149,19 +149,22 @@ test('an owner locks its folder again if somebody has deleted the lock file [slo
   t.throws(() => lockDirectory(directory), locked);
 });
 
-linuxTest('a process that has a store open keeps a folder without a lock file', async (t) => {
-  const directory = fs.realpathSync(temporaryFolder(t));
-  const log = JSON.stringify(path.join(directory, 'a.db-wal'));
-  const owner = await runProcess(t, `fs.openSync(${log}, 'w');`);
-  await t.throwsAsync(awaitOwnerExit(directory), {
-    ...locked,
-    message: new RegExp(`process ${owner.pid}\\.`),
-  });
-  await kill(owner);
-  t.is(await awaitOwnerExit(directory), null);
-});
+linuxTest(
+  'without a lock file, a directory counts as locked while a process has a store file open',
+  async (t) => {
+    const directory = fs.realpathSync(temporaryFolder(t));
+    const log = JSON.stringify(path.join(directory, 'a.db-wal'));
+    const owner = await runProcess(t, `fs.openSync(${log}, 'w');`);
+    await t.throwsAsync(awaitOwnerExit(directory), {
+      ...locked,
+      message: new RegExp(`process ${owner.pid}\\.`),
+    });
+    await kill(owner);
+    t.is(await awaitOwnerExit(directory), null);
+  },
+);
 
-test('the name of a running process that does not have the folder open keeps nobody out', async (t) => {
+test('a stale lock is ignored if its PID belongs to a process that does not have the directory open', async (t) => {
   const directory = usedDirectory(t);
   const other = await runProcess(t, '');
   // The names that older versions wrote, and the name of a process whose pid was reused.
@@ -173,7 +176,7 @@ test('the name of a running process that does not have the folder open keeps nob
   t.is(findOwner(directory), null);
 });
 
-test('an owner that wrote only its pid keeps others out, even after its lock is lost', async (t) => {
+test('a legacy PID-only lock excludes other processes even after the OS lock is lost', async (t) => {
   const directory = usedDirectory(t);
   const file = JSON.stringify(path.join(directory, 'ringlet.lock'));
   const owner = await runProcess(
@@ -199,7 +202,7 @@ test('an owner that wrote only its pid keeps others out, even after its lock is 
   t.notThrows(() => lockDirectory(directory).close());
 });
 
-test('a thread keeps out the others of its process until it ends', async (t) => {
+test('a directory locked by a worker thread excludes other threads until that worker exits', async (t) => {
   const directory = usedDirectory(t);
   const code = `import(${JSON.stringify(module)}).then(({ lockDirectory }) => {
     globalThis.lock = lockDirectory(${JSON.stringify(directory)});
@@ -212,7 +215,7 @@ test('a thread keeps out the others of its process until it ends', async (t) => 
   t.notThrows(() => lockDirectory(directory).close());
 });
 
-test('another copy of the package in this process is kept out', async (t) => {
+test('the directory lock excludes a second instance of the package in the same process', async (t) => {
   const directory = usedDirectory(t);
   const lock = lockDirectory(directory);
   const other = await import('../../../workers/directory/directory-lock.ts?other' as string);
@@ -223,7 +226,7 @@ test('another copy of the package in this process is kept out', async (t) => {
   forget();
 });
 
-test('a damaged lock file is replaced, and a process that has locked it keeps the lock', async (t) => {
+test('a corrupt lock file is replaced, unless a running process holds the lock', async (t) => {
   const directory = usedDirectory(t);
   const file = path.join(directory, 'ringlet.lock');
   const contents = ['nothing of SQLite'.repeat(100), fs.readFileSync(file).subarray(0, 4096)];
@@ -239,7 +242,7 @@ test('a damaged lock file is replaced, and a process that has locked it keeps th
   t.notThrows(() => lockDirectory(directory).close());
 });
 
-test('taking the lock again needs no space', (t) => {
+test('reacquiring the directory lock needs no free disk space', (t) => {
   const directory = usedDirectory(t);
   const file = path.join(directory, 'ringlet.lock');
   const before = fs.statSync(file);
@@ -250,7 +253,7 @@ test('taking the lock again needs no space', (t) => {
   lock.close();
 });
 
-posixTest('`ps` tells the start time of a process too', (t) => {
+posixTest('the start time of a process is read from `ps`, and is null for an unknown PID', (t) => {
   const start = startTimeOf(process.pid);
   t.true(start === null || Math.abs(Date.parse(`${start} UTC`) - performance.timeOrigin) < 60_000);
   t.is(startTimeOf(2 ** 22 + 1), null);

@@ -4,7 +4,7 @@ import test from 'ava';
 import { randomBytes, randomNumber } from '../../../workers/system/random.ts';
 import { sha256 } from '../../../workers/system/sha256.ts';
 
-test('sha256 is that of node:crypto, whatever the length', (t) => {
+test('sha256 matches node:crypto for inputs of 0 to 199 characters', (t) => {
   for (let length = 0; length < 200; length++) {
     const text = 'aé0 '.repeat(length).slice(0, length);
     const expected = createHash('sha256').update(text).digest('hex');
@@ -12,7 +12,7 @@ test('sha256 is that of node:crypto, whatever the length', (t) => {
   }
 });
 
-test('random numbers are whole, below their limit, and differ', (t) => {
+test('randomNumber returns distinct integers below 2^47', (t) => {
   const numbers = Array.from({ length: 1000 }, randomNumber);
   t.true(numbers.every((number) => Number.isSafeInteger(number) && number >= 0));
   // A probability of 2^-1000 that all are in the lower half.
