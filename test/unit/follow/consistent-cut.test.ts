@@ -44,7 +44,7 @@ function openJournal(t: ExecutionContext) {
   return { files, log, commit, follow, readFrom, change: () => log.rotate(log.commitNumber) };
 }
 
-test('a consistent cut that includes a commit also includes the earlier commits of other nodes', (t) => {
+test('continuous backup: a consistent cut that includes a commit also includes the earlier commits of other nodes', (t) => {
   const [first, second] = [openJournal(t), openJournal(t)];
   const logs = [first.follow(start), second.follow(start)];
   const { tail } = logs[1]!;
@@ -62,7 +62,7 @@ test('a consistent cut that includes a commit also includes the earlier commits 
   );
 });
 
-test('a tail continues in the other log file, and detects a file that was reused too early', (t) => {
+test('continuous backup follows a WAL rotation, and detects a log file that was reused before it was read', (t) => {
   const { commit, change, readFrom } = openJournal(t);
   const early = readFrom(start)!;
   commit();
@@ -77,7 +77,7 @@ test('a tail continues in the other log file, and detects a file that was reused
   t.is(readFrom(late)?.commitNumber, 4);
 });
 
-test('a tail continues with a new incarnation only if its last row is still at the same offset', (t) => {
+test('continuous backup follows a new store incarnation only if the last WAL record read is still in place', (t) => {
   const { files, commit, change, readFrom } = openJournal(t);
   const before = readFrom(start)!;
   change();
@@ -88,7 +88,7 @@ test('a tail continues with a new incarnation only if its last row is still at t
   t.is(readFrom({ ...before, incarnation: 2 })?.commitNumber, 2);
 });
 
-test('a corrupt row is not mistaken for the end of the log', (t) => {
+test('continuous backup does not mistake a corrupt record for the end of the WAL', (t) => {
   const { files, log, commit, readFrom } = openJournal(t);
   const before = readFrom(start)!;
   commit();

@@ -28,34 +28,40 @@ function renameLikeWindows(t: ExecutionContext, fails = (_from: string) => false
   });
 }
 
-test.serial('a junction is switched without a rename over it', (t) => {
-  const { link, latest, copies, a, b } = junctionIn(newTarget(t));
-  renameLikeWindows(t);
-  link.checkSupport();
-  for (const copy of [a, b, a]) {
-    link.pointTo(copy);
-    t.is(fs.realpathSync(latest), copy);
-  }
-  t.deepEqual(fs.readdirSync(copies), ['a', 'b']);
-});
+test.serial(
+  'on Windows, the `latest` backup junction is switched without renaming over it',
+  (t) => {
+    const { link, latest, copies, a, b } = junctionIn(newTarget(t));
+    renameLikeWindows(t);
+    link.checkSupport();
+    for (const copy of [a, b, a]) {
+      link.pointTo(copy);
+      t.is(fs.realpathSync(latest), copy);
+    }
+    t.deepEqual(fs.readdirSync(copies), ['a', 'b']);
+  },
+);
 
-test.serial('the old junction returns after a failed or interrupted switch', (t) => {
-  const { link, latest, a, b } = junctionIn(newTarget(t));
-  link.pointTo(a);
-  let failing = /new-link$/;
-  renameLikeWindows(t, (from) => failing.test(from));
-  t.throws(() => link.pointTo(b));
-  t.is(fs.realpathSync(latest), a);
-  // If the rollback fails too, the files are as they would be after a kill.
-  failing = /-link$/;
-  t.throws(() => link.pointTo(b));
-  t.false(fs.existsSync(latest));
-  failing = /^$/;
-  link.recover();
-  t.is(fs.realpathSync(latest), a);
-});
+test.serial(
+  'the `latest` backup junction is restored after a failed or interrupted switch',
+  (t) => {
+    const { link, latest, a, b } = junctionIn(newTarget(t));
+    link.pointTo(a);
+    let failing = /new-link$/;
+    renameLikeWindows(t, (from) => failing.test(from));
+    t.throws(() => link.pointTo(b));
+    t.is(fs.realpathSync(latest), a);
+    // If the rollback fails too, the files are as they would be after a kill.
+    failing = /-link$/;
+    t.throws(() => link.pointTo(b));
+    t.false(fs.existsSync(latest));
+    failing = /^$/;
+    link.recover();
+    t.is(fs.realpathSync(latest), a);
+  },
+);
 
-test('a junction is repaired after the target was moved', (t) => {
+test('the `latest` backup junction is repaired after the backup directory was moved', (t) => {
   const target = newTarget(t);
   const { link, b } = junctionIn(target);
   link.pointTo(b);
