@@ -22,7 +22,7 @@ function addBackup(target: string, timeMs: number, text: string, file = 'cluster
   return backup;
 }
 
-test('backups of another or an unknown cluster are neither deleted nor counted', async (t) => {
+test('retention neither deletes nor counts backups of another or an unknown cluster', async (t) => {
   const target = quickFolder(t);
   const texts = [OWN, OWN, OTHER, '', '{}', OWN];
   const backups = texts.map((text, at) => addBackup(target, 1000 * at, text));
@@ -35,7 +35,7 @@ test('backups of another or an unknown cluster are neither deleted nor counted',
   t.deepEqual(timedNames(target), names.slice(1));
 });
 
-test('an incomplete backup is deleted after a day, and only if it names the cluster', async (t) => {
+test('retention deletes an incomplete backup after a day, and only if it belongs to this cluster', async (t) => {
   const target = quickFolder(t);
   addBackup(target, 0, OWN, '_unfinished.db');
   addBackup(target, 1000, OTHER, '_unfinished.db');
@@ -68,7 +68,7 @@ test('a backup behind a symbolic link is not deleted', async (t) => {
   t.deepEqual(fs.readdirSync(moved), ['cluster.json']);
 });
 
-test('a failed deletion is reported with its cause, and does not stop the others', async (t) => {
+test('retention reports a failed deletion with its cause and still deletes the other old backups', async (t) => {
   const target = quickFolder(t);
   const backups = [0, 1000, 2000].map((timeMs) => addBackup(target, timeMs, OWN));
   fs.mkdirSync(path.join(backups[0]!, '_unfinished.db'));
@@ -107,7 +107,7 @@ test('cluster.backup() with keep deletes old backups, except one that is open', 
   t.deepEqual([...markers], [clusterId]);
 });
 
-test('a backup that was written to or has other files is neither deleted nor counted', async (t) => {
+test('retention neither deletes nor counts a backup that was modified or has extra files', async (t) => {
   const target = quickFolder(t);
   await using cluster = await Cluster.open({ dataDir: quickFolder(t), nodes: 1, threads: 0 });
   const backUp = async () => (await cluster.backup(target, { keep: 9 })).path;

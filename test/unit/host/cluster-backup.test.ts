@@ -48,7 +48,7 @@ function openSlowHost(deadThread: number | null = null) {
 
 const allEndSteps = ['endBackup 0', 'endBackup 1', 'endBackup 0', 'endBackup 1', 'discard a,b'];
 
-test('an aborted backup ends the copies of all threads before it deletes the files', async (t) => {
+test('an aborted backup stops copying on all threads before it deletes its files', async (t) => {
   const { host, endSteps } = openSlowHost();
   const controller = new AbortController();
   const backup = backUpCluster(host, 'copy', {
@@ -59,7 +59,7 @@ test('an aborted backup ends the copies of all threads before it deletes the fil
   t.deepEqual(endSteps(), allEndSteps);
 });
 
-test('a backup whose cluster closes ends the copies before it deletes the files', async (t) => {
+test('closing the cluster stops a running backup before its files are deleted', async (t) => {
   const { host, phase, endSteps } = openSlowHost();
   let reportCount = 0;
   const onProgress = () => {
@@ -70,7 +70,7 @@ test('a backup whose cluster closes ends the copies before it deletes the files'
   t.deepEqual(endSteps(), allEndSteps);
 });
 
-test('a failed backup waits for the copies of one thread although another has ended', async (t) => {
+test('a failed backup waits for the surviving thread to stop copying after another thread has exited', async (t) => {
   const { host, endSteps } = openSlowHost(0);
   const onProgress = () => {
     throw new Error('mine');
@@ -79,7 +79,10 @@ test('a failed backup waits for the copies of one thread although another has en
   t.deepEqual(endSteps(), ['endBackup 1', 'endBackup 1', 'discard a,b']);
 });
 
-/** A host with one thread that has nothing left to copy. The thread goes on by itself in the first cuts. */
+/**
+ * Creates a host whose thread has nothing left to copy. The thread resumes too early in the first
+ * `missedCount` snapshot attempts.
+ */
 function openHost(missedCount: number) {
   let cutCount = 0;
   const finished: unknown[] = [];
@@ -104,13 +107,13 @@ function openHost(missedCount: number) {
   return { host: host as never, finished };
 }
 
-test('a backup ends with the commits of a moment at which all threads stood still', async (t) => {
+test('a backup retries until all threads pause together, and uses that consistent snapshot', async (t) => {
   const { host, finished } = openHost(9);
   await backUpCluster(host, 'copy', {});
   t.deepEqual(finished, [new Map([[0, 10]])]);
 });
 
-test('a backup fails if its threads never stand still together', async (t) => {
+test('a backup fails after ten attempts to pause all threads for a consistent snapshot', async (t) => {
   const { host, finished } = openHost(10);
   await t.throwsAsync(backUpCluster(host, 'copy', {}), { code: 'RINGLET_OVERLOADED' });
   t.deepEqual(finished, []);

@@ -18,7 +18,7 @@ function lossMax(nodeCount: number, n: number, w: number): number {
   return lostCount;
 }
 
-test('nodes that lost their files start with empty stores as long as the others can have everything', (t) => {
+test('nodes that lost their files restart empty only if the others may still hold every acknowledged write', (t) => {
   t.is(lossMax(3, 3, 2), 1);
   t.is(lossMax(3, 3, 1), 2);
   t.is(lossMax(3, 3, 3), 2);
@@ -27,7 +27,7 @@ test('nodes that lost their files start with empty stores as long as the others 
   t.is(lossMax(4, 1, 1), 0);
 });
 
-test('on several disks the nodes of one may be lost, unless it has writes alone', (t) => {
+test('a multi-disk cluster can start after losing a disk, unless some writes exist only on that disk', (t) => {
   const racks = [1, 1, 2, 2, 3, 3].map((number) => `disk:${number}`);
   const members = createMembers(racks.map((rack, index) => ({ id: `n${index}`, weight: 1, rack })));
   const hashSeed = createHashSeed(7);
@@ -43,7 +43,7 @@ test('on several disks the nodes of one may be lost, unless it has writes alone'
   t.false(canLose([0, 2]));
 });
 
-test('a disk that has writes alone may lose one of its two owners', (t) => {
+test('with W=2, a disk that holds the only replicas of some writes can lose one of its two nodes', (t) => {
   const racks = ['disk:1', 'disk:1', 'disk:2'];
   const members = createMembers(racks.map((rack, index) => ({ id: `n${index}`, weight: 1, rack })));
   const hashSeed = createHashSeed(7);
@@ -55,7 +55,7 @@ test('a disk that has writes alone may lose one of its two owners', (t) => {
   t.false(canHaveAllWrites(ring, { n: 3, w: 2 }, left.slice(1), cover));
 });
 
-test('an open that fails also reports the node that has lost nothing but cannot start', async (t) => {
+test('a failed open reports both the corrupt store and a store that merely could not be opened', async (t) => {
   const members = createMembers([...'ab'].map((id) => ({ id, weight: 1, rack: null })));
   const hashSeed = createHashSeed(7);
   const errors = [

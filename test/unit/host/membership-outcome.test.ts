@@ -4,7 +4,7 @@ import { nodeAddress } from '../../../lib/core/base/address.ts';
 import { learnState } from '../../../workers/host/host-ring.ts';
 import { membershipWith } from '../../helpers/protocol/ring-plan-fixture.ts';
 
-test('a change that one member has not heard of yet is not forgotten before the next ring', (t) => {
+test('the host merges the pending membership changes of all nodes until a newer ring replaces them', (t) => {
   const both = membershipWith(
     4,
     [0, 1].map((index) => ({ type: 'remove', address: nodeAddress(index) })),
