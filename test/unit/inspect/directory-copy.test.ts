@@ -1,4 +1,4 @@
-/** Copies of data folders that are in use: what is said if the disk of the copy is full. */
+/** Tests the error when there is no space for a temporary copy of a data directory. */
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
@@ -7,7 +7,7 @@ import { copyDirectory } from '../../../workers/inspect/directory-copy.ts';
 import { fillFolder } from '../../helpers/store/data-folder.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
-test('a full disk is named that has no room for the copy, not the one with the data', async (t) => {
+test('inspect: a disk-full error reports the location of the temporary copy', async (t) => {
   const parent = quickFolder(t);
   const data = path.join(parent, 'data');
   await fillFolder(data);

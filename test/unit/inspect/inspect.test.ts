@@ -1,7 +1,7 @@
 /**
- * What `ringlet inspect` finds in a folder that is sound, in use, left by a killed process, or
- * damaged in any part. Its forecast of an opening is compared with a real one, and the folder must
- * not change.
+ * Tests `ringlet inspect` on directories that are intact, in use, left by a killed process or
+ * corrupt. Its predicted open result is compared with a real open, and the directory must not
+ * change.
  */
 import fs from 'node:fs';
 import os from 'node:os';
@@ -113,7 +113,7 @@ function openReally(
   });
 }
 
-// --- Sound folders -------------------------------------------------------------------------------------
+// --- Intact directories --------------------------------------------------------------------------
 
 const filledContent = {
   partitionCount: FILLED_PARTITIONS,
@@ -122,7 +122,7 @@ const filledContent = {
   siblingCountMax: 2,
 };
 
-test('a folder that was closed', async (t) => {
+test('inspect reports a cleanly closed directory as intact, with its record counts', async (t) => {
   const report = await inspect(t, copyOf(t, 'clean'));
   t.like(report, { verdict: 'sound', ownerPid: null });
   t.deepEqual(report.problems, []);
@@ -150,7 +150,7 @@ test('a folder that was closed', async (t) => {
   }
 });
 
-test('maps and transactions are counted by themselves', async (t) => {
+test('inspect counts buckets, maps and transactions separately', async (t) => {
   const folder = copyOf(t, 'clean');
   await fillMap(folder);
   const { verdict, nodes } = await inspect(t, folder);
@@ -167,7 +167,7 @@ test('maps and transactions are counted by themselves', async (t) => {
   ]);
 });
 
-test('a folder whose process was killed: the journal and the log count', async (t) => {
+test('inspect includes the records in the write-ahead log after a process was killed', async (t) => {
   const folder = copyOf(t, 'killed');
   const report = await inspect(t, folder);
   t.like(report, { verdict: 'sound', ownerPid: null });
@@ -192,7 +192,7 @@ test('a folder whose process was killed: the journal and the log count', async (
   }
 });
 
-test('a folder in use: its owner is named, and keeps its lock', async (t) => {
+test('inspect reports the PID that holds a directory and does not break its lock', async (t) => {
   const folder = path.join(temporaryFolder(t), 'data');
   const owner = await holdFolder(folder);
   const report = await inspect(t, folder);
@@ -206,7 +206,7 @@ test('a folder in use: its owner is named, and keeps its lock', async (t) => {
   t.is(surveyDirectory(folder)!.ownerPid, null);
 });
 
-test('a folder that is written to: no state of it looks damaged', async (t) => {
+test('inspect reports no false corruption during concurrent writes', async (t) => {
   const folder = path.join(temporaryFolder(t), 'data');
   const owner = await holdFolder(folder, true);
   const seen = new Set<number>();
@@ -220,7 +220,7 @@ test('a folder that is written to: no state of it looks damaged', async (t) => {
   t.is((await inspect(t, folder)).verdict, 'sound');
 });
 
-test('a folder of a cluster that keeps nothing on disk', async (t) => {
+test('inspect reports the directory of an in-memory cluster as intact', async (t) => {
   const folder = path.join(temporaryFolder(t), 'data');
   await fillFolder(folder, ['a', 'b'], 'memory');
   const report = await inspect(t, folder);
@@ -234,12 +234,9 @@ test('a folder of a cluster that keeps nothing on disk', async (t) => {
   );
 });
 
-// --- Damage --------------------------------------------------------------------------------------------
+// --- Corruption ----------------------------------------------------------------------------------
 
-/**
- * Flips a byte of the text at each of its places in the file. One of the places is the one that
- * counts.
- */
+/** Flips a byte in every occurrence of the text, so that the live occurrence is among them. */
 function flipText(file: string, text: string): void {
   const bytes = fs.readFileSync(file);
   let offset = bytes.indexOf(text);
@@ -264,91 +261,91 @@ interface Damage {
 
 const damages: readonly Damage[] = [
   {
-    title: 'a byte of a record',
+    title: 'a flipped byte in a record',
     from: 'clean',
     apply: (folder) => flipText(`${folder}/a.db`, secretOf(3)),
     status: 'opened',
     problems: [/^a: corrupt records: 1 \(carts\/cart%3A3 in partition 3\)$/],
   },
   {
-    title: 'a byte of a hint',
+    title: 'a flipped byte in a hint',
     from: 'clean',
     apply: (folder) => flipText(`${folder}/a.db`, 'hint 1'),
     status: 'opened',
     problems: [/^a: corrupt hints: 1 \(carts\/cart%3A100 in partition 5\)$/],
   },
   {
-    title: 'a row of the journal',
+    title: 'a corrupt write-ahead log record',
     from: 'killed',
     apply: (folder) => flipText(`${folder}/a.db-log1`, 'epoch'),
     status: 'rolled-back',
     problems: [/^a: the journal has 1 corrupt row$/],
   },
   {
-    title: 'the row of meta data',
+    title: 'a corrupt metadata row',
     from: 'clean',
     apply: (folder) => change(`${folder}/a.db`, 'UPDATE meta SET incarnation = incarnation + 1'),
     status: 'quarantined',
     problems: [/^a: the metadata row fails its checksum$/],
   },
   {
-    title: 'a page',
+    title: 'a corrupt SQLite page',
     from: 'clean',
     apply: (folder) => flipByte(`${folder}/a.db`, 2 * 8192),
     status: 'quarantined',
     problems: [/^a: /],
   },
   {
-    title: 'a table that is missing',
+    title: 'a missing table',
     from: 'clean',
     apply: (folder) => change(`${folder}/a.db`, 'DROP TABLE hint'),
     status: 'quarantined',
     problems: [/^a: the file does not have the tables of a Ringlet store$/],
   },
   {
-    title: 'the header of the file',
+    title: 'a corrupt file header',
     from: 'clean',
     apply: (folder) => flipByte(`${folder}/a.db`, 3),
     status: 'quarantined',
     problems: [/^a: the file is not a SQLite database$/],
   },
   {
-    title: 'a file that is cut off',
+    title: 'a truncated store file',
     from: 'clean',
     apply: (folder) => fs.truncateSync(`${folder}/a.db`, 3 * 8192),
     status: 'quarantined',
     problems: [/^a: /],
   },
   {
-    title: 'an empty file',
+    title: 'an empty store file',
     from: 'clean',
     apply: (folder) => fs.truncateSync(`${folder}/a.db`, 0),
     status: 'quarantined',
     problems: [/^a: the file is truncated$/],
   },
   {
-    title: 'the log is cut off',
+    title: 'a truncated write-ahead log',
     from: 'killed',
     apply: (folder) => fs.truncateSync(`${folder}/a.db-log1`, 200),
     status: 'rolled-back',
     problems: [/^a: the file ends at commit \d+, but commit 15 was completed$/],
   },
   {
-    title: 'the log is gone',
+    title: 'a missing write-ahead log',
     from: 'killed',
     apply: (folder) => fs.rmSync(`${folder}/a.db-log1`),
     status: 'rolled-back',
     problems: [/^a: the file ends at commit 8, but commit 15 was completed$/],
   },
   {
-    title: 'the file is gone',
+    title: 'a missing store file',
     from: 'clean',
     apply: (folder) => fs.rmSync(`${folder}/a.db`),
     status: 'rolled-back',
     problems: [/^a: the file is missing$/],
   },
   {
-    title: 'the file is gone, the log is there',
+    title: 'a write-ahead log without its store file',
     from: 'killed',
     apply: (folder) => {
       fs.rmSync(`${folder}/a.db`);
@@ -358,7 +355,7 @@ const damages: readonly Damage[] = [
     problems: [/^a: the file is missing$/],
   },
   {
-    title: 'file and mark are gone',
+    title: 'a missing store file and high-water mark',
     from: 'clean',
     apply: (folder) => {
       fs.rmSync(`${folder}/a.db`);
@@ -368,42 +365,42 @@ const damages: readonly Damage[] = [
     problems: [/^a: the file and its high-water mark are missing$/],
   },
   {
-    title: 'the mark is gone',
+    title: 'a missing high-water mark file',
     from: 'clean',
     apply: (folder) => fs.rmSync(`${folder}/marks/a.mark`),
     status: 'rolled-back',
     problems: [/^a: the high-water mark file, which records the last commit, is missing$/],
   },
   {
-    title: 'the mark is damaged',
+    title: 'a corrupt high-water mark file',
     from: 'clean',
     apply: (folder) => fs.writeFileSync(`${folder}/marks/a.mark`, 'nothing'),
     status: 'rolled-back',
     problems: [/^a: the high-water mark file, which records the last commit, is missing$/],
   },
   {
-    title: 'an older copy was put back',
+    title: 'a store file replaced by an older version',
     from: 'clean',
     apply: (folder) => fs.copyFileSync(`${made.older}/a.db`, `${folder}/a.db`),
     status: 'rolled-back',
     problems: [/^a: the file ends at commit 15, but commit 30 was completed$/],
   },
   {
-    title: 'the file of another node was put there',
+    title: 'a store file from another node',
     from: 'clean',
     apply: (folder) => fs.copyFileSync(`${folder}/b.db`, `${folder}/a.db`),
     status: 'refused',
     problems: [/^a: it belongs to node "b" of cluster "[0-9a-f]{32}"$/],
   },
   {
-    title: 'the file of another cluster was put there',
+    title: 'a store file from another cluster',
     from: 'clean',
     apply: (folder) => fs.copyFileSync(`${made.killed}/a.db`, `${folder}/a.db`),
     status: 'refused',
     problems: [/^a: it belongs to node "a" of cluster "[0-9a-f]{32}"$/],
   },
   {
-    title: 'the file of a node without others is gone',
+    title: 'the missing store file of a single-node cluster',
     from: 'alone',
     apply: (folder) => fs.rmSync(`${folder}/a.db`),
     status: 'refused',
@@ -412,7 +409,7 @@ const damages: readonly Damage[] = [
 ];
 
 for (const { title, from, apply, status, problems } of damages) {
-  test(`damage: ${title}`, async (t) => {
+  test(`inspect detects ${title} and predicts the result of opening the store`, async (t) => {
     const folder = copyOf(t, from);
     apply(folder);
     const report = await inspect(t, folder);
@@ -427,8 +424,7 @@ for (const { title, from, apply, status, problems } of damages) {
       t.is(opening.status, really.status);
       // The message also has file names before and after this text.
       const detail = opening.detail.replace(/^it belongs/, 'belongs');
-      // Damage that only the check of all pages finds is reported in other words when a store meets
-      // it.
+      // A store words corruption differently than the full page check does.
       const isOfPages = detail.startsWith('***');
       t.true(isOfPages || really.detail.includes(detail), `${really.detail} - ${detail}`);
     }
@@ -436,14 +432,15 @@ for (const { title, from, apply, status, problems } of damages) {
 }
 
 const corruptKeys = {
-  'a note in another partition': 'UPDATE note SET partition = 8',
+  'a metadata entry moved to another partition': 'UPDATE note SET partition = 8',
   'a record in an impossible partition': 'UPDATE record SET partition = -1 WHERE partition = 0',
-  'a record under another key': "UPDATE record SET key = x'05c3a9200a' WHERE hex(key) LIKE '%3A37'",
-  'a hint under another key': "UPDATE hint SET key = x'01'",
+  'a record with an altered key':
+    "UPDATE record SET key = x'05c3a9200a' WHERE hex(key) LIKE '%3A37'",
+  'a hint with an altered key': "UPDATE hint SET key = x'01'",
 };
 
 for (const [title, sql] of Object.entries(corruptKeys)) {
-  test(`${title} makes the file corrupt, and accepting the loss quarantines it`, async (t) => {
+  test(`inspect reports ${title} as corruption, and the store is quarantined`, async (t) => {
     const folder = copyOf(t, 'clean');
     change(`${folder}/a.db`, sql);
     const { problems, nodes } = await inspect(t, folder);
@@ -454,7 +451,7 @@ for (const [title, sql] of Object.entries(corruptKeys)) {
   });
 }
 
-test('only the first corrupt records are listed, with printable keys', async (t) => {
+test('inspect lists only the first 20 corrupt records, with escaped keys', async (t) => {
   const folder = copyOf(t, 'clean');
   const { directory, stores } = openFolder(folder);
   for (let index = 0; index < 50; index++) {
@@ -467,7 +464,7 @@ test('only the first corrupt records are listed, with printable keys', async (t)
   t.regex(problems.join(), /^a: corrupt records: 50 \((?:%C3%A9%20%0A[^,]+, ){20}…\)$/);
 });
 
-test('if more nodes are damaged than the others can repair, all of them are refused', async (t) => {
+test('inspect predicts a failed open if more stores are lost than replication can repair', async (t) => {
   const folder = copyOf(t, 'clean');
   const statuses = async () => {
     const { nodes } = await inspect(t, folder);
@@ -499,14 +496,14 @@ test('without cluster.json the stores are inspected, and the missing file is rep
   }
 });
 
-test('a damaged lock file does no harm', async (t) => {
+test('a corrupt lock file affects neither inspect nor opening the directory', async (t) => {
   const folder = copyOf(t, 'clean');
   flipByte(`${folder}/ringlet.lock`, 0);
   t.like(await inspect(t, folder), { verdict: 'sound', isInUse: false, ownerPid: null });
   t.notThrows(() => openFolder(folder, folderNodes, 'full', []).directory.close());
 });
 
-test('a record that is no version set is damaged, whatever its checksum says', async (t) => {
+test('inspect reports an undecodable record as corrupt even if its checksum is valid', async (t) => {
   const folder = path.join(temporaryFolder(t), 'data');
   const { directory, stores } = openFolder(folder);
   stores.get('a')!.put(partitionId(3), filledKey(0), bytesOf('nothing'));
@@ -516,7 +513,7 @@ test('a record that is no version set is damaged, whatever its checksum says', a
   t.deepEqual(problems, ['a: corrupt records: 1 (carts/cart%3A0 in partition 3)']);
 });
 
-test('files that were set aside are listed and do no harm', async (t) => {
+test('inspect lists quarantined files without reporting the directory as corrupt', async (t) => {
   const folder = copyOf(t, 'clean');
   flipByte(`${folder}/b.db`, 3);
   const { directory, stores } = openFolder(folder, folderNodes, 'full', ['b']);
@@ -533,7 +530,7 @@ test('files that were set aside are listed and do no harm', async (t) => {
   t.is(report.verdict, 'sound');
 });
 
-test('a store that SQLite would open for reading only is set aside', async (t) => {
+test('a store whose SQLite header makes it read-only is quarantined', async (t) => {
   const folder = copyOf(t, 'clean');
   // The version in the header by which SQLite decides whether it may write.
   flipByte(`${folder}/a.db`, 18);
@@ -542,14 +539,14 @@ test('a store that SQLite would open for reading only is set aside', async (t) =
   t.is(openReally(folder, folderNodes)[0]!.status, 'quarantined');
 });
 
-test('a store of a newer version is reported as such', async (t) => {
+test('inspect rejects a store in a newer format with RINGLET_FORMAT_NEWER', async (t) => {
   const folder = copyOf(t, 'clean');
   change(`${folder}/b.db`, 'PRAGMA user_version = 99');
   const error = await t.throwsAsync(inspectFolder(folder), { code: 'RINGLET_FORMAT_NEWER' });
   t.true(error!.message.includes(JSON.stringify(`${fs.realpathSync(folder)}/b.db`)));
 });
 
-test('no report contains values', async (t) => {
+test('an inspect report never contains stored values', async (t) => {
   const folder = copyOf(t, 'clean');
   flipText(`${folder}/a.db`, secretOf(3));
   t.notRegex(JSON.stringify(await inspect(t, folder)), /secret/);
@@ -558,7 +555,7 @@ test('no report contains values', async (t) => {
 const files = ['a.db', 'cluster.json', 'ringlet.lock', 'marks/a.mark'] as const;
 
 testProp(
-  'with a byte flipped anywhere, opening has the forecast result, and inspection changes nothing',
+  'after a random byte flip, inspect predicts the result of opening and modifies no file',
   [
     fc.constantFrom('clean', 'killed'),
     fc.constantFrom(...files, 'a.db-wal', 'a.db-log1'),
@@ -597,9 +594,9 @@ testProp(
 
 let flipCount = 0;
 
-// --- What is no data folder ----------------------------------------------------------------------------
+// --- Invalid directories -------------------------------------------------------------------------
 
-test('a folder without files of Ringlet is not a data folder', (t) => {
+test('inspect does not mistake unrelated files for a data directory', (t) => {
   const folder = temporaryFolder(t);
   t.is(surveyDirectory(folder), null);
   fs.writeFileSync(`${folder}/cluster.json`, '{"kind":"another"}');
@@ -610,7 +607,7 @@ test('a folder without files of Ringlet is not a data folder', (t) => {
   t.is(surveyDirectory(folder), null);
 });
 
-test('a folder can be inspected through a link, and a path that is no folder is refused', (t) => {
+test('inspect follows a symbolic link to a directory, and rejects a path that is not a directory', (t) => {
   const folder = copyOf(t, 'clean');
   const link = path.join(path.dirname(folder), 'link');
   fs.symlinkSync(folder, link);
@@ -621,7 +618,7 @@ test('a folder can be inspected through a link, and a path that is no folder is 
   t.false(fs.existsSync(`${folder}/nowhere`), 'nothing is made');
 });
 
-test('links inside are refused, as they are on opening', (t) => {
+test('inspect rejects symbolic links inside a data directory', (t) => {
   const folder = copyOf(t, 'clean');
   for (const name of files) {
     const file = path.join(folder, name);
@@ -633,7 +630,7 @@ test('links inside are refused, as they are on opening', (t) => {
   }
 });
 
-test('a file that may not be read is an error, not damage', async (t) => {
+test('inspect reports an unreadable file as a permission error, not as corruption', async (t) => {
   const folder = copyOf(t, 'clean');
   fs.chmodSync(`${folder}/a.db`, 0o000);
   fs.chmodSync(`${folder}/b.db`, 0o400);
@@ -641,7 +638,7 @@ test('a file that may not be read is an error, not damage', async (t) => {
   else await t.throwsAsync(inspectFolder(folder), { message: /EACCES/ });
 });
 
-test('a folder that may not be written to can be inspected', async (t) => {
+test('inspect works on a read-only directory', async (t) => {
   const folder = copyOf(t, 'killed');
   for (const file of fs.readdirSync(folder)) {
     if (fs.statSync(`${folder}/${file}`).isFile()) fs.chmodSync(`${folder}/${file}`, 0o400);
@@ -653,10 +650,7 @@ test('a folder that may not be written to can be inspected', async (t) => {
 
 // --- Copies --------------------------------------------------------------------------------------------
 
-/**
- * Starts the log anew again and again during the work, as checkpoints do. Each time its header
- * changes.
- */
+/** Repeatedly resets the WAL during the work, as checkpoints do. Each reset changes its header. */
 async function renewLogWhile<T>(log: string, countMax: number, work: Promise<T>): Promise<T> {
   let [isDone, count] = [false, 0];
   const ended = work.finally(() => {
@@ -672,7 +666,7 @@ async function renewLogWhile<T>(log: string, countMax: number, work: Promise<T>)
 /** So large that copying it takes several turns of the event loop. */
 const BIG_BYTES = 16 * 1024 * 1024;
 
-test('a store that changes while it is copied is copied again, a limited number of times', async (t) => {
+test('inspect retries copying a store that changes concurrently, a limited number of times', async (t) => {
   const folder = temporaryFolder(t);
   const source = path.join(folder, 'a.db');
   fs.writeFileSync(source, Buffer.alloc(BIG_BYTES));
@@ -691,7 +685,7 @@ test('a store that changes while it is copied is copied again, a limited number 
   t.like(await copyWhile(Number.POSITIVE_INFINITY), { isConsistent: false });
 });
 
-test('problems in an incomplete copy are not reported as damage', async (t) => {
+test('inspect does not report corruption if it could not take a consistent copy', async (t) => {
   const folder = copyOf(t, 'clean');
   change(`${folder}/a.db`, `INSERT INTO note VALUES (9, x'00', 0, zeroblob(${BIG_BYTES}))`);
   const survey = surveyDirectory(folder)!;
@@ -703,7 +697,7 @@ test('problems in an incomplete copy are not reported as damage', async (t) => {
   t.deepEqual(report.problems, []);
 });
 
-test('an interrupt ends it and removes the copy', async (t) => {
+test('inspect stops and removes its temporary copy when it is interrupted', async (t) => {
   const folder = copyOf(t, 'clean');
   const survey = surveyDirectory(folder)!;
   const reason = new Error('interrupted');
