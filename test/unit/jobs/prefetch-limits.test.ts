@@ -37,7 +37,7 @@ async function nextOf(queue: PrefetchQueue): Promise<Entry | undefined> {
   return undefined;
 }
 
-test('jobs of all priorities neither overfill the cache nor overtake higher priorities [slow]', async (t) => {
+test('the job prefetch cache stays bounded and keeps priority order with 201 priorities [slow]', async (t) => {
   const queue = new PrefetchQueue(prefetchLimits);
   for (let priority = 100; priority >= -100; priority--) {
     for (let index = 1; index <= pageSize + 1; index++) {

@@ -49,7 +49,7 @@ test('a burst of 50,000 jobs caches one page at a time, and all are returned in 
   t.true(positions.every((position, index) => position === index + 1));
 });
 
-test('a dispatcher looks past 100,000 blocked jobs, and no further', async (t) => {
+test('the job dispatcher scans past at most about 100,000 blocked jobs', async (t) => {
   const prefetch = new PrefetchQueue(prefetchLimits);
   prefetch.markUnread(0);
   const { sizeMax } = await take(prefetch, 1, (name) => name === keyLimiterName('k'));
