@@ -1,6 +1,6 @@
 /**
- * Anti-entropy and the scrub, between owners without any other part: what they send, to whom, when,
- * and how much at once.
+ * Tests anti-entropy and the scrub in isolation: which messages replica nodes send, when, and how
+ * much at once.
  */
 
 import test from 'ava';
@@ -16,7 +16,7 @@ import { SyncFixture, type SyncNode } from '../../helpers/protocol/sync-fixture.
 const P = 0 as PartitionId;
 const names = Array.from({ length: 60 }, (_, index) => `k${String(index).padStart(2, '0')}`);
 
-/** The same records at all owners, all trees built, nothing sent yet. */
+/** Stores the same records on all replica nodes, builds their trees, and clears the message log. */
 function fill(fixture: SyncFixture, keyNames: readonly string[] = names, bytes = 10): void {
   for (const name of keyNames) {
     const record = recordOf(9, name.padEnd(bytes, '.'));
@@ -49,7 +49,7 @@ function repliesOf(fixture: SyncFixture): Omit<RepairRangeReply, 'kind' | 'reque
 
 // ------------------------------------------------------------------------------------------ comparing
 
-test('owners that hold the same send each other nothing but roots, and write nothing', (t) => {
+test('anti-entropy: identical replicas exchange only Merkle roots and write nothing', (t) => {
   const fixture = new SyncFixture({ seed: 1 });
   fill(fixture);
   const writeCounts = fixture.nodes.map((node) => node.changes.length);
@@ -79,7 +79,7 @@ test('anti-entropy stops sending records to a node whose transfer has started', 
   t.true(fixture.isConverged);
 });
 
-test('every node asks each of the others in turn, once in a period', (t) => {
+test('anti-entropy: each node contacts one peer per period, in round-robin order', (t) => {
   const fixture = new SyncFixture({ seed: 2, nodeCount: 4, antiEntropyMs: 1000 });
   fill(fixture, ['k']);
   fixture.run(12_000);
@@ -94,7 +94,7 @@ test('every node asks each of the others in turn, once in a period', (t) => {
   }
 });
 
-test('only what differs travels, to who lacks it', (t) => {
+test('anti-entropy: only the records that differ are transferred', (t) => {
   const fixture = new SyncFixture({ seed: 3 });
   fill(fixture);
   const [first, second] = fixture.owners(P);
@@ -119,7 +119,7 @@ test('only what differs travels, to who lacks it', (t) => {
   t.true(named.length <= 12, `of sixty keys ${named.length} were named`);
 });
 
-test('while writes are under way all the time, no keys are compared but those that stay different', (t) => {
+test('anti-entropy: differences caused by in-flight writes do not trigger transfers', (t) => {
   const fixture = new SyncFixture({ seed: 35 });
   fill(fixture);
   const [first, ...others] = fixture.owners(P);
@@ -141,7 +141,7 @@ test('while writes are under way all the time, no keys are compared but those th
   t.deepEqual(distinct(fixture.keysSent()), [lost]);
 });
 
-test('what two owners have differently, both have in the end', (t) => {
+test('anti-entropy: conflicting versions are merged into siblings on all replicas', (t) => {
   const fixture = new SyncFixture({ seed: 4 });
   fill(fixture);
   const [first, second] = fixture.owners(P);
@@ -155,7 +155,7 @@ test('what two owners have differently, both have in the end', (t) => {
   t.true(fixture.seen.has('anti-entropy: two owners have a key differently'));
 });
 
-test('what one owner alone has is found when it asks', (t) => {
+test('anti-entropy: a record on a single replica spreads to the others', (t) => {
   const fixture = new SyncFixture({ seed: 5 });
   fixture.run(100);
   const [, , third] = fixture.owners(P);
@@ -163,7 +163,7 @@ test('what one owner alone has is found when it asks', (t) => {
   t.true(Number.isFinite(fixture.runUntil(() => fixture.isConverged, 3_000)));
 });
 
-test('a node whose tree is being built is asked again later', (t) => {
+test('anti-entropy: a peer that is still building its Merkle tree is retried later', (t) => {
   const fixture = new SyncFixture({ seed: 6 });
   fill(fixture);
   const [first, second] = fixture.owners(P);
@@ -181,7 +181,7 @@ test('a node whose tree is being built is asked again later', (t) => {
   t.is(owed(fixture.nodes), 0);
 });
 
-test('a peer that does not answer is asked again, then given up, then asked anew', (t) => {
+test('anti-entropy: an exchange with an unresponsive peer is retried, abandoned and later restarted', (t) => {
   const fixture = new SyncFixture({ seed: 7, antiEntropyMs: 60_000 });
   fill(fixture);
   const [first] = fixture.owners(P);
@@ -200,7 +200,7 @@ test('a peer that does not answer is asked again, then given up, then asked anew
   t.true(fixture.isConverged);
 });
 
-test('an owner that takes nothing does not keep the others busy', (t) => {
+test('anti-entropy: retries to a replica with a full disk are rate-limited', (t) => {
   const fixture = new SyncFixture({ seed: 8, antiEntropyMs: 60_000 });
   fill(fixture);
   const [first, second] = fixture.owners(P);
@@ -218,7 +218,7 @@ test('an owner that takes nothing does not keep the others busy', (t) => {
   t.is(first!.metadata.syncReason(P), null);
 });
 
-test('records are sent in the later of the two epochs, whoever asks and whoever has news', (t) => {
+test('anti-entropy: replicas converge on the newer tombstone GC epoch, whichever side initiates', (t) => {
   for (const [informed, writer] of [
     [0, 0],
     [0, 1],
@@ -239,7 +239,7 @@ test('records are sent in the later of the two epochs, whoever asks and whoever 
   }
 });
 
-test('records of buckets with fewer copies go to nobody else', (t) => {
+test('anti-entropy: N=1 records are not copied to other nodes', (t) => {
   const fixture = new SyncFixture({ seed: 34 });
   fill(fixture);
   const [first, second, third] = fixture.owners(P);
@@ -254,7 +254,7 @@ test('records of buckets with fewer copies go to nobody else', (t) => {
   }
 });
 
-test('an answer that ends early is followed by a question about the rest', (t) => {
+test('anti-entropy: a truncated response is followed by a request for the remaining keys', (t) => {
   const fixture = new SyncFixture({ seed: 35, antiEntropyMs: 1_000_000, syncCountMax: 2 });
   fixture.run(100);
   const [, second, third] = fixture.owners(P);
@@ -265,7 +265,7 @@ test('an answer that ends early is followed by a question about the rest', (t) =
   t.truthy(third!.read(P, keyOf('the last')));
 });
 
-test('work waits while it is not admitted', (t) => {
+test('anti-entropy pauses while admission control denies background work', (t) => {
   const fixture = new SyncFixture({ seed: 10, antiEntropyMs: 200 });
   fill(fixture);
   fixture.owners(P)[0]!.remove(P, keyOf('k05'));
@@ -279,7 +279,7 @@ test('work waits while it is not admitted', (t) => {
 
 // --------------------------------------------------------------------------------------------- limits
 
-test('no message names more keys or holds more bytes than it may', (t) => {
+test('anti-entropy: messages stay within their key and byte limits', (t) => {
   const fixture = new SyncFixture({ seed: 11, syncCountMax: 16 });
   fill(fixture, [], 0);
   const [first, , third] = fixture.owners(P);
@@ -310,7 +310,7 @@ test('no message names more keys or holds more bytes than it may', (t) => {
   t.true(fixture.seen.has('anti-entropy: an answer ends within the interval'));
 });
 
-test('a partition is compared in steps, each from where the last one ended', (t) => {
+test('anti-entropy: a partition converges when it is compared in batches of two keys', (t) => {
   const fixture = new SyncFixture({ seed: 12, syncCountMax: 2, buggify: 0.2, refusal: 0.2 });
   fill(fixture, []);
   const [first, second] = fixture.owners(P);
@@ -321,7 +321,7 @@ test('a partition is compared in steps, each from where the last one ended', (t)
   t.true(Number.isFinite(fixture.runUntil(() => fixture.isConverged, 60_000)));
 });
 
-test('pages are small where records are large', (t) => {
+test('a background scan reads smaller pages when records are large', (t) => {
   const sizes: number[] = [];
   const entries = Array.from({ length: 400 }, (_, index): StoreEntry => {
     const record = new Uint8Array(index < 200 ? 100 : 50_000);
@@ -344,7 +344,7 @@ test('pages are small where records are large', (t) => {
   t.is(sizes.at(-1), 1);
 });
 
-test('a walk keeps to its interval, its limit and what the visitor says', (t) => {
+test('a background scan stops at the end of its range, at its limit, or when the visitor returns false', (t) => {
   const entries = names.map((name): StoreEntry => ({ key: keyOf(name), record: CORRUPT }));
   const walk = new RecordWalk({
     entries: (_partition, after, countMax) =>
@@ -364,9 +364,9 @@ test('a walk keeps to its interval, its limit and what the visitor says', (t) =>
   t.is(walk.walk(P, { after: keyOf('k59'), through: null }, 10, visit), null);
 });
 
-// ----------------------------------------------------------------------------------------------- owed
+// --- Partitions marked for sync ------------------------------------------------------------------
 
-test('what is owed is compared with all other owners at once, and then settled', (t) => {
+test('anti-entropy: a partition marked for sync is promptly compared with all other replicas', (t) => {
   const fixture = new SyncFixture({ seed: 13, nodeCount: 5, antiEntropyMs: 1_000_000 });
   fill(fixture);
   const [first, second, third] = fixture.owners(P);
@@ -381,7 +381,7 @@ test('what is owed is compared with all other owners at once, and then settled',
   t.deepEqual(distinct(asked), distinct([first!.address, second!.address, third!.address]));
 });
 
-test('an owed partition waits for an owner that is down, quietly', (t) => {
+test('anti-entropy: a pending sync waits for a down replica without sending messages', (t) => {
   const fixture = new SyncFixture({ seed: 14, antiEntropyMs: 1_000_000 });
   fill(fixture);
   const [first, second, third] = fixture.owners(P);
@@ -405,7 +405,7 @@ test('an owed partition waits for an owner that is down, quietly', (t) => {
   );
 });
 
-test('a node that lost everything gets it back, of buckets with more copies too', (t) => {
+test('anti-entropy restores a wiped node, for every replication factor', (t) => {
   const fixture = new SyncFixture({ seed: 15, nodeCount: 6, antiEntropyMs: 1_000_000 });
   fill(fixture, []);
   const lost = fixture.owners(P)[1]!;
@@ -430,7 +430,7 @@ test('a node that lost everything gets it back, of buckets with more copies too'
   }
 });
 
-test('owners that nobody thought of are compared with too before anything is settled', (t) => {
+test('anti-entropy: a sync includes the extra replicas of records with a higher N', (t) => {
   const fixture = new SyncFixture({ seed: 36, nodeCount: 6, antiEntropyMs: 1_000_000 });
   fixture.run(100);
   const owners = fixture.owners(P, 5);
@@ -442,7 +442,7 @@ test('owners that nobody thought of are compared with too before anything is set
   t.truthy(first!.read(P, keyOf('only')));
 });
 
-test('a peer that does not answer is asked nothing more before the others', (t) => {
+test('anti-entropy: an unresponsive peer is skipped instead of being retried for every partition', (t) => {
   const many = { partitionCount: 64, antiEntropyMs: 1_000_000 };
   const fixture = new SyncFixture({ seed: 37, ...many });
   fixture.run(100);
@@ -460,7 +460,7 @@ test('a peer that does not answer is asked nothing more before the others', (t) 
 
 // ---------------------------------------------------------------------------------------- damage, scrub
 
-test('the first pass of the scrub builds all trees', (t) => {
+test('scrub: the first pass builds all Merkle trees', (t) => {
   const fixture = new SyncFixture({ seed: 16, refusal: 0.5, buggify: 0.2, scrubPeriodMs: 20_000 });
   for (const name of names) {
     for (const owner of fixture.owners(P)) owner.put(P, keyOf(name), recordOf(9, name));
@@ -475,7 +475,7 @@ test('the first pass of the scrub builds all trees', (t) => {
   t.is(first!.scrub.progress, null);
 });
 
-test('the scrub reads everything once in a period, and tells how far it is', (t) => {
+test('scrub: every record is read once per period, and progress is reported', (t) => {
   const slow = { antiEntropyMs: 1_000_000, maintainCountMax: 1 };
   const fixture = new SyncFixture({ seed: 17, scrubPeriodMs: 10_000, ...slow });
   fill(fixture);
@@ -495,7 +495,7 @@ test('the scrub reads everything once in a period, and tells how far it is', (t)
   t.is(first!.scrub.counters.scrubPassCount, 5);
 });
 
-test('the scrub finds damage, and the other owners repair it', (t) => {
+test('scrub: corrupt records are detected and repaired from other replicas', (t) => {
   const fixture = new SyncFixture({ seed: 18, scrubPeriodMs: 5_000, antiEntropyMs: 1_000_000 });
   fill(fixture);
   const [first, second] = fixture.owners(P);
@@ -514,7 +514,7 @@ test('the scrub finds damage, and the other owners repair it', (t) => {
   t.is(first!.scrub.counters.scrubBuiltCount, 8, 'a repair needs no scan');
 });
 
-test('an owner that has a record damaged is given it by whoever asks', (t) => {
+test('anti-entropy repairs a corrupt record even if a healthy peer initiates the exchange', (t) => {
   const fixture = new SyncFixture({ seed: 38, antiEntropyMs: 1_000_000 });
   fill(fixture);
   const [first, second] = fixture.owners(P);
@@ -530,7 +530,7 @@ test('an owner that has a record damaged is given it by whoever asks', (t) => {
   t.true(first!.read(P, keyOf('k30')) instanceof Uint8Array);
 });
 
-test('what is damaged at all owners is not asked for again and again', (t) => {
+test('anti-entropy does not keep requesting a record that is corrupt on all replicas', (t) => {
   const fixture = new SyncFixture({ seed: 19, scrubPeriodMs: 5_000, antiEntropyMs: 500 });
   fill(fixture);
   for (const owner of fixture.owners(P)) owner.rot(P, keyOf('k30'));
@@ -550,7 +550,7 @@ test('what is damaged at all owners is not asked for again and again', (t) => {
   );
 });
 
-test('damage that is met while comparing is repaired', (t) => {
+test('anti-entropy repairs corruption that it discovers while comparing keys', (t) => {
   const fixture = new SyncFixture({ seed: 20, antiEntropyMs: 500 });
   fill(fixture);
   const [first, second] = fixture.owners(P);
@@ -567,7 +567,7 @@ test('damage that is met while comparing is repaired', (t) => {
   t.is(owed(fixture.nodes), 0);
 });
 
-test('trees that are not those of the records are counted, replaced, and the partition is owed', (t) => {
+test('scrub: a Merkle tree that does not match its records is rebuilt and triggers anti-entropy', (t) => {
   const fixture = new SyncFixture({ seed: 21, scrubPeriodMs: 5_000, antiEntropyMs: 1_000_000 });
   fill(fixture);
   const [first] = fixture.owners(P);
@@ -581,7 +581,7 @@ test('trees that are not those of the records are counted, replaced, and the par
   t.is(first!.antiEntropy.counters.syncSettledCount, 1);
 });
 
-test('trees that were given up are built again soon', (t) => {
+test('scrub: an invalidated Merkle tree is rebuilt within a second', (t) => {
   const fixture = new SyncFixture({ seed: 22 });
   fill(fixture);
   const [first] = fixture.owners(P);
@@ -593,7 +593,7 @@ test('trees that were given up are built again soon', (t) => {
   t.is(first!.scrub.counters.scrubBuiltCount, 9);
 });
 
-test('the scrub waits while it is not admitted', (t) => {
+test('the scrub pauses while admission control denies background work', (t) => {
   const fixture = new SyncFixture({ seed: 23 });
   fill(fixture);
   const [first] = fixture.owners(P);
@@ -606,7 +606,7 @@ test('the scrub waits while it is not admitted', (t) => {
   t.true(first!.scrub.isIdle);
 });
 
-test('damaged hints are given up, sound ones left alone', (t) => {
+test('scrub: corrupt hints are dropped, and intact hints are kept', (t) => {
   const fixture = new SyncFixture({ seed: 24, scrubPeriodMs: 1_000, maintainCountMax: 1 });
   const [node] = fixture.nodes;
   const { hints } = node!.parts;
@@ -622,7 +622,7 @@ test('damaged hints are given up, sound ones left alone', (t) => {
   t.is(node!.scrub.counters.scrubCorruptCount, damaged.length);
 });
 
-test('records of which a node is no owner are counted and left alone', (t) => {
+test('scrub: records for which the node is not a replica are counted but not deleted', (t) => {
   const slow = { maintainCountMax: 1, scrubPeriodMs: 1_000 };
   const fixture = new SyncFixture({ seed: 25, nodeCount: 5, ...slow });
   const stranger = fixture.owners(P, 4)[3]!;
@@ -641,9 +641,9 @@ test('records of which a node is no owner are counted and left alone', (t) => {
   t.true(stranger.trees.hasStrays(P));
 });
 
-// -------------------------------------------------------------------------------------------- by hand
+// --- Manual repair -------------------------------------------------------------------------------
 
-test('a repair by hand compares with all other owners, and tells what it did', (t) => {
+test('manual repair syncs with all other replicas and reports the records sent and received', (t) => {
   const fixture = new SyncFixture({ seed: 26, antiEntropyMs: 1_000_000 });
   fill(fixture);
   const [first, second, third] = fixture.owners(P);
@@ -660,7 +660,7 @@ test('a repair by hand compares with all other owners, and tells what it did', (
   t.true(reply!.comparedCount >= 2 * (names.length - 1));
 });
 
-test('a repair by hand that trusts the trees reads no keys of what is equal', (t) => {
+test('manual repair in quick mode compares no keys if the Merkle trees match', (t) => {
   const fixture = new SyncFixture({ seed: 36 });
   fill(fixture);
   const [first, second] = fixture.owners(P);
@@ -674,7 +674,7 @@ test('a repair by hand that trusts the trees reads no keys of what is equal', (t
   t.like(other, { status: 'done', sentCount: 1 });
 });
 
-test('a repair by hand that trusts the trees is not done before they are built', (t) => {
+test('manual repair in quick mode reports a partial result until the Merkle trees are built', (t) => {
   const fixture = new SyncFixture({ seed: 37, refusal: 1 });
   const [first] = fixture.owners(P);
   fixture.repair(first!, P, '', 5000, false);
@@ -682,7 +682,7 @@ test('a repair by hand that trusts the trees is not done before they are built',
   t.is(repliesOf(fixture)[0]!.status, 'partial');
 });
 
-test('a repair by hand finds damage of which the trees know nothing', (t) => {
+test('manual repair finds corruption that the Merkle trees do not reflect', (t) => {
   const fixture = new SyncFixture({ seed: 27, antiEntropyMs: 1_000_000 });
   fill(fixture);
   const [first, second] = fixture.owners(P);
@@ -698,7 +698,7 @@ test('a repair by hand finds damage of which the trees know nothing', (t) => {
   for (const node of fixture.nodes) t.deepEqual(node.wrongRanges(8), []);
 });
 
-test('a repair by hand reads what its node owns alone, and names what is damaged', (t) => {
+test('manual repair checks N=1 records and reports the corrupt keys', (t) => {
   const fixture = new SyncFixture({ seed: 34, antiEntropyMs: 1_000_000, refusal: 0.3 });
   const [first] = fixture.owners(P);
   for (const name of names) first!.put(P, keyOf(name), recordOf(9, name, 1));
@@ -716,7 +716,7 @@ test('a repair by hand reads what its node owns alone, and names what is damaged
   );
 });
 
-test('a repair by hand tells lost records from owners that were not compared', (t) => {
+test('manual repair distinguishes unrecoverable records from unreachable replicas', (t) => {
   const fixture = new SyncFixture({ seed: 35, antiEntropyMs: 1_000_000 });
   fill(fixture);
   const [first, second, third] = fixture.owners(P);
@@ -741,7 +741,7 @@ test('a repair by hand tells lost records from owners that were not compared', (
   );
 });
 
-test('a repair by hand keeps to its prefix', (t) => {
+test('manual repair touches only keys with the given prefix', (t) => {
   const fixture = new SyncFixture({ seed: 28, antiEntropyMs: 1_000_000 });
   fill(fixture);
   const [first] = fixture.owners(P);
@@ -756,7 +756,7 @@ test('a repair by hand keeps to its prefix', (t) => {
   t.is(repliesOf(fixture)[0]!.status, 'done');
 });
 
-test('a repair by hand does without an owner that is down, and says so', (t) => {
+test('manual repair skips a down replica and reports a partial result', (t) => {
   const fixture = new SyncFixture({ seed: 29, antiEntropyMs: 1_000_000 });
   fill(fixture);
   const [first, second] = fixture.owners(P);
@@ -768,7 +768,7 @@ test('a repair by hand does without an owner that is down, and says so', (t) => 
   t.is(repliesOf(fixture)[0]!.status, 'partial');
 });
 
-test('a repair by hand is answered by its deadline, whatever happens', (t) => {
+test('manual repair returns a partial result at its deadline if it cannot make progress', (t) => {
   const fixture = new SyncFixture({ seed: 30, antiEntropyMs: 1_000_000 });
   fill(fixture);
   const [first] = fixture.owners(P);
@@ -786,7 +786,7 @@ test('a repair by hand is answered by its deadline, whatever happens', (t) => {
   t.true(first!.antiEntropy.isIdle);
 });
 
-test('repairs by hand wait for each other, so many and no more', (t) => {
+test('backpressure: a node queues 16 manual repairs and rejects further ones', (t) => {
   const fixture = new SyncFixture({ seed: 31, antiEntropyMs: 1_000_000 });
   fill(fixture);
   const [first] = fixture.owners(P);
@@ -797,7 +797,7 @@ test('repairs by hand wait for each other, so many and no more', (t) => {
   t.is(statuses.filter((status) => status === 'done').length, 16);
 });
 
-test('who is no owner has nothing to repair', (t) => {
+test('manual repair on a non-replica node transfers nothing', (t) => {
   const fixture = new SyncFixture({ seed: 32, nodeCount: 5, antiEntropyMs: 1_000_000 });
   fill(fixture);
   const owners = fixture.owners(P);
@@ -808,7 +808,7 @@ test('who is no owner has nothing to repair', (t) => {
   t.deepEqual(fixture.keysSent(), []);
 });
 
-test('answers that repeat, or to questions of before, change nothing', (t) => {
+test('anti-entropy ignores duplicate and outdated responses', (t) => {
   const fixture = new SyncFixture({ seed: 33, repetition: 1 });
   fill(fixture);
   fixture.owners(P)[0]!.remove(P, keyOf('k05'));
@@ -823,7 +823,7 @@ test('answers that repeat, or to questions of before, change nothing', (t) => {
   t.deepEqual(fixture.counts(), {});
 });
 
-test('the interval of a prefix has the keys that begin with it', (t) => {
+test('the key range of a prefix contains every key with that prefix', (t) => {
   const keys = [
     '',
     'a',

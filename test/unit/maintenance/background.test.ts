@@ -55,7 +55,7 @@ const counts: Readonly<Record<Period, { count: Count; others?: Partial<Backgroun
 };
 
 for (const [name, { count, others }] of Object.entries(counts)) {
-  test(`background.${name} is heeded`, async (t) => {
+  test(`a shorter background.${name} makes its background activity more frequent`, async (t) => {
     const [often, seldom] = await Promise.all(
       [100, 100_000].map(async (ms) => count(await liveThroughTrouble({ ...others, [name]: ms }))),
     );
@@ -63,7 +63,10 @@ for (const [name, { count, others }] of Object.entries(counts)) {
   });
 }
 
-/** The least share that background work is granted while requests take 100 ms each. */
+/**
+ * Returns the lowest fraction of its full rate that background work gets while links have 100 ms of
+ * latency.
+ */
 async function leastShare(background: Partial<Background>): Promise<number> {
   const { cluster, nodes, world, bucket } = openFixture(background);
   world.applyNetwork({ type: 'set-default', settings: { latencyMs: 100 } });
@@ -75,7 +78,7 @@ async function leastShare(background: Partial<Background>): Promise<number> {
   return least;
 }
 
-test('background work yields by the latency and the window that are set [slow]', async (t) => {
+test('background work is throttled according to latencyMsMax and latencyWindowMs [slow]', async (t) => {
   t.is(await leastShare({ latencyMsMax: 20 }), FRACTION_MIN);
   t.is(await leastShare({ latencyMsMax: 1000 }), 1);
   t.is(await leastShare({ latencyMsMax: 20, latencyWindowMs: 50 }), 1, 'it is forgotten soon');

@@ -1,4 +1,4 @@
-/** The messages of a collection: repeated, late, lost, or from members that know of a later one. */
+/** Tests tombstone GC with duplicate, late and lost messages, and with members in a newer epoch. */
 import test from 'ava';
 import { NO_REPLY } from '../../../actors/replica/request-ids.ts';
 import { nodeAddress, type RequestId } from '../../../lib/core/base/address.ts';
@@ -17,7 +17,7 @@ import {
 } from '../../helpers/protocol/collecting-members.ts';
 import { copiesIn, putOfCopy } from '../../helpers/protocol/copies.ts';
 
-test('a question is answered once: again with the same words, later with a refusal', (t) => {
+test('tombstone GC: a duplicate check gets the same reply, but is rejected after a restart', (t) => {
   const members = deleted();
   const [question] = members.runUntilAsked(0).filter(({ target }) => target === 1);
   members.deliver(question!);
@@ -32,7 +32,7 @@ test('a question is answered once: again with the same words, later with a refus
   t.like(third!.message, { isClear: false, epoch: 1 });
 });
 
-test('a member that has heard of the epoch before it is asked refuses', (t) => {
+test('tombstone GC: a member rejects a round whose epoch it had already seen', (t) => {
   const members = deleted();
   const questions = members.runUntilAsked(0);
   members.turn(2, (context, { replica }) => t.true(replica.observeEpoch(context, HOME, 1)));
@@ -45,7 +45,7 @@ test('a member that has heard of the epoch before it is asked refuses', (t) => {
   t.is(members.epochAt(0), 2);
 });
 
-test('why it refuses: what it sent since then may be old', (t) => {
+test('tombstone GC: a delayed write sent in the epoch of a pending round cannot resurrect the key', (t) => {
   const members = new Members(5);
   members.write(k, 'old', [0, 1, 2]);
   members.write(k, null, [0, 1]);
@@ -61,7 +61,7 @@ test('why it refuses: what it sent since then may be old', (t) => {
   t.is(members.recordAt(1, k), null);
 });
 
-test('a leader that is told of a later epoch takes one that is later still', (t) => {
+test('tombstone GC: a leader that learns of a newer epoch retries with a higher one', (t) => {
   const members = deleted();
   members.turn(4, (context, { replica }) => t.true(replica.observeEpoch(context, HOME, 7)));
   members.run(0, 10 * COLLECT_MS);
@@ -69,7 +69,7 @@ test('a leader that is told of a later epoch takes one that is later still', (t)
   t.is(members.epochAt(3), 8);
 });
 
-test('without an answer of each member nothing is removed', (t) => {
+test('tombstone GC removes nothing until every member has replied', (t) => {
   const members = deleted();
   for (const { target, ...question } of members.runUntilAsked(0)) {
     if (target !== 4) members.deliver({ ...question, target });
@@ -82,7 +82,7 @@ test('without an answer of each member nothing is removed', (t) => {
   t.is(members.counters(0).collectTimeoutCount, 1);
 });
 
-test('answers that are repeated, late or of strangers do not count', (t) => {
+test('tombstone GC ignores duplicate, late and unsolicited replies', (t) => {
   const members = deleted();
   const questions = members.runUntilAsked(0);
   for (const question of questions.slice(1)) members.deliver(question);
@@ -97,7 +97,7 @@ test('answers that are repeated, late or of strangers do not count', (t) => {
   t.deepEqual(members.mail, []);
 });
 
-test('the leader removes its own when all others have, and asks again who has not', (t) => {
+test('tombstone GC: the leader removes its tombstone last, and retries members that have not confirmed', (t) => {
   const members = deleted();
   for (const question of members.runUntilAsked(0)) members.deliver(question);
   for (const reply of members.take(MessageKind.CollectCheckReply)) members.deliver(reply);
@@ -112,7 +112,7 @@ test('the leader removes its own when all others have, and asks again who has no
   t.is(members.counters(0).collectionCount, 1);
 });
 
-test('an order removes only tombstones that are as they were, at whoever confirmed them', (t) => {
+test('tombstone GC removes only unchanged tombstones, and only on members that know the epoch', (t) => {
   const members = deleted([k, l]);
   const digests = new Uint8Array(16);
   for (const [index, key] of [k, l].entries()) {
@@ -158,7 +158,7 @@ test('an order removes only tombstones that are as they were, at whoever confirm
   send(2);
   t.like(members.mail.pop()?.message, { removedCount: 1 });
 
-  // Never a value, even if it is named.
+  // A live value is never removed, even if the message lists it.
   const value = members.recordAt(1, l) as Uint8Array;
   send(
     1,
@@ -173,7 +173,7 @@ test('an order removes only tombstones that are as they were, at whoever confirm
   t.is(members.recordAt(1, l), value);
 });
 
-test('a key that is written again while it is collected stays', (t) => {
+test('tombstone GC preserves a key that is rewritten concurrently', (t) => {
   const members = deleted();
   const questions = members.runUntilAsked(0);
   members.write(k, 'new', [1]);
@@ -190,7 +190,7 @@ test('a key that is written again while it is collected stays', (t) => {
   t.deepEqual(valuesOf(late.recordAt(2, k)), ['new'], 'it spreads from there');
 });
 
-test('what was under way since before the collection is refused, with the key gone or written again', (t) => {
+test('tombstone GC: a write in flight from an earlier epoch cannot resurrect the deleted value', (t) => {
   const members = new Members(5);
   members.write(k, 'old', [0, 1, 2]);
   const late = members.put(0, 1, k);
@@ -219,7 +219,7 @@ test('what was under way since before the collection is refused, with the key go
   t.is(hints.count, 0);
 });
 
-test('an old question finds a member that is not clear for it, and harms nothing', (t) => {
+test('tombstone GC: a late check from a finished round is rejected', (t) => {
   const members = deleted();
   const digest = digestBytes(k, members.recordAt(0, k) as Uint8Array);
   members.run(0, 5 * COLLECT_MS);

@@ -1,4 +1,4 @@
-/** The collector forgets a deleted key only when nothing can bring it back. */
+/** Tombstone GC removes a deleted key only when nothing can resurrect it. */
 import test from 'ava';
 import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
 import { contextOf, decodeVersionSet } from '../../../lib/core/clock/version-set.ts';
@@ -16,7 +16,7 @@ import {
 } from '../../helpers/protocol/collecting-members.ts';
 import { keyOf, putOf } from '../../helpers/protocol/copies.ts';
 
-test('a key that was deleted everywhere is collected, of either kind', (t) => {
+test('tombstone GC removes a key deleted on all replicas, with or without last-writer-wins', (t) => {
   for (const isLast of [false, true]) {
     const members = deleted([k], isLast);
     t.false(members.nodes[0]!.parts.collector.isIdle);
@@ -34,7 +34,7 @@ test('a key that was deleted everywhere is collected, of either kind', (t) => {
   }
 });
 
-test('a key that has expired is collected when it has by all clocks that are nearly right', (t) => {
+test('GC removes an expired key only after the allowed clock skew has passed', (t) => {
   for (const isLast of [false, true]) {
     const members = new Members(5);
     members.skewsMs.push(20_000, -30_000);
@@ -50,7 +50,7 @@ test('a key that has expired is collected when it has by all clocks that are nea
   }
 });
 
-test('a member whose clock is far behind keeps what has expired, and with it all others', (t) => {
+test('GC of an expired key waits for a member whose clock is far behind', (t) => {
   const members = new Members(5);
   members.skewsMs[1] = -200_000;
   members.write(k, 'v', [0, 1, 2], false, 10_000);
@@ -61,7 +61,7 @@ test('a member whose clock is far behind keeps what has expired, and with it all
   checkGone(t, members);
 });
 
-test('values that expire all the time cost a few reads each, and leave little behind [slow]', (t) => {
+test('GC keeps up with continuously expiring values at under ten reads per value [slow]', (t) => {
   const { members, readCount } = countReads();
   const liveCount = 300;
   const everyMs = 10_000;
@@ -77,7 +77,7 @@ test('values that expire all the time cost a few reads each, and leave little be
   t.true(storedCount < 1.6 * liveCount);
 });
 
-test('where few values expire each record is read about once an hour', (t) => {
+test('if few values expire, GC reads each record about once per hour', (t) => {
   const { members, readCount } = countReads();
   const keptCount = 300;
   for (let index = 0; index < keptCount; index++) members.write(keyOf(index), 'v', [0, 1, 2]);
@@ -106,7 +106,7 @@ function countReads() {
   return { members, readCount: () => count };
 }
 
-test('values, and keys with a value left, are not collected', (t) => {
+test('tombstone GC keeps a key that still has a live sibling', (t) => {
   const members = deleted();
   members.write(l, 'one', [0, 1, 2]);
   members.turn(0, (context, { replica }) => {
@@ -119,7 +119,7 @@ test('values, and keys with a value left, are not collected', (t) => {
   t.true(members.recordAt(1, l) instanceof Uint8Array);
 });
 
-test('writers of which nothing is left go from a vector, and their dots are not made again', (t) => {
+test('GC prunes unused version vector entries, and their counters are never reused', (t) => {
   const members = new Members(5, { spentCountMax: 1 });
   for (const [index, node] of [0, 1, 2, 0].entries()) {
     members.write(k, `${index}`, [node, ...[0, 1, 2].filter((other) => other !== node)]);
@@ -142,13 +142,13 @@ test('writers of which nothing is left go from a vector, and their dots are not 
   );
 });
 
-test('only the first owner of a partition collects', (t) => {
+test('tombstone GC is initiated only by the first replica node of a partition', (t) => {
   const members = deleted();
   for (const node of [1, 2, 3, 4]) members.run(node, 5 * COLLECT_MS);
   checkKept(t, members);
 });
 
-test('a deleted key is left alone for a while', (t) => {
+test('tombstone GC waits for a grace period after a delete', (t) => {
   const members = new Members(5);
   members.run(0, 10 * COLLECT_MS);
   const { collector } = members.nodes[0]!.parts;
@@ -161,7 +161,7 @@ test('a deleted key is left alone for a while', (t) => {
   checkGone(t, members);
 });
 
-test('more keys than one collection takes are collected one after the other', (t) => {
+test('tombstone GC processes many keys in successive batches', (t) => {
   const keys = Array.from({ length: 80 }, (_, index) => keyOf(index));
   const members = deleted(keys);
   members.run(0, 10 * COLLECT_MS);
@@ -169,7 +169,7 @@ test('more keys than one collection takes are collected one after the other', (t
   t.is(members.counters(0).collectionCount, Math.ceil(80 / 3));
 });
 
-test('what needs too long a message is divided', (t) => {
+test('tombstone GC splits a batch that would exceed the message size limit', (t) => {
   const members = new Members(5, { collectCountMax: 1000 });
   const keys = Array.from({ length: 70 }, (_, i) => `${keyOf(i)}${'x'.repeat(1020)}` as RecordKey);
   for (const key of keys) members.write(key, null, [0, 1, 2]);
@@ -178,7 +178,7 @@ test('what needs too long a message is divided', (t) => {
   t.is(members.counters(0).collectionCount, 2);
 });
 
-test('nothing is read without admission', (t) => {
+test('tombstone GC pauses while admission control denies background work', (t) => {
   const members = deleted();
   members.admission.admit = () => false;
   members.run(0, 5 * COLLECT_MS);
@@ -188,16 +188,16 @@ test('nothing is read without admission', (t) => {
   checkGone(t, members);
 });
 
-test('a cluster of one node collects by itself', (t) => {
+test('tombstone GC works in a single-node cluster', (t) => {
   const members = new Members(1);
   members.write(k, null, [0]);
   members.run(0, 5 * COLLECT_MS);
   t.is(members.recordAt(0, k), null);
 });
 
-// ------------------------------------------------------------------------ members that are not clear
+// --- Conditions that block GC --------------------------------------------------------------------
 
-test('with a member down nothing is tried, and the collector is idle', (t) => {
+test('tombstone GC does not start while any member is down', (t) => {
   for (const member of [2, 4]) {
     const members = deleted();
     members.down.add(nodeAddress(member));
@@ -212,7 +212,7 @@ test('with a member down nothing is tried, and the collector is idle', (t) => {
   }
 });
 
-test('a member that goes down ends a collection', (t) => {
+test('tombstone GC aborts a round when a member goes down, and retries later', (t) => {
   const members = deleted();
   t.is(members.runUntilAsked(0).length, 4);
   members.down.add(nodeAddress(3));
@@ -223,7 +223,7 @@ test('a member that goes down ends a collection', (t) => {
   checkGone(t, members);
 });
 
-test('a hint of the partition anywhere stops it, until it is delivered', (t) => {
+test('tombstone GC of a partition waits until its hinted handoff has finished', (t) => {
   for (const holder of [0, 1, 4]) {
     const members = deleted();
     const { hints } = members.nodes[holder]!.parts;
@@ -244,7 +244,7 @@ test('a hint of the partition anywhere stops it, until it is delivered', (t) => 
   }
 });
 
-test('a copy that is behind stops it, and does not take the epoch', (t) => {
+test('tombstone GC waits for a lagging replica to catch up', (t) => {
   for (const member of [0, 2]) {
     const members = deleted();
     members.nodes[member]!.restart(true);
@@ -257,7 +257,7 @@ test('a copy that is behind stops it, and does not take the epoch', (t) => {
   }
 });
 
-test('a full disk, of the leader or of a member, stops it', (t) => {
+test('tombstone GC waits while the disk of any member is full', (t) => {
   for (const member of [0, 2, 4]) {
     const members = deleted();
     members.nodes[member]!.isFull = true;
@@ -269,7 +269,7 @@ test('a full disk, of the leader or of a member, stops it', (t) => {
   }
 });
 
-test('a key of which an owner has another record is kept, and the partition is owed a comparison', (t) => {
+test('tombstone GC keeps a key whose replicas differ, and schedules anti-entropy', (t) => {
   const members = deleted([l]);
   members.write(k, 'v', [0, 1, 2]);
   members.write(k, null, [0, 1]);
@@ -283,7 +283,7 @@ test('a key of which an owner has another record is kept, and the partition is o
   checkGone(t, members);
 });
 
-test('so is one that any other member has, though it is not an owner by the record that the leader has', (t) => {
+test('tombstone GC keeps a key if a node outside its replica set has another version', (t) => {
   const members = deleted();
   members.turn(4, (context, { replica }) => {
     t.is(
@@ -295,7 +295,7 @@ test('so is one that any other member has, though it is not an owner by the reco
   checkKept(t, members);
 });
 
-test('one that an owner has damaged is kept until that is put right', (t) => {
+test('tombstone GC keeps a key until its corrupt replica is repaired', (t) => {
   const members = deleted();
   members.nodes[1]!.damage('records', HOME, k);
   members.run(0, 10 * COLLECT_MS);
@@ -305,14 +305,14 @@ test('one that an owner has damaged is kept until that is put right', (t) => {
   checkGone(t, members);
 });
 
-test('an owner that has nothing of the key confirms it', (t) => {
+test('tombstone GC is not blocked by a replica that never had the key', (t) => {
   const members = new Members(5);
   members.write(k, null, [0, 1]);
   members.run(0, 5 * COLLECT_MS);
   checkGone(t, members);
 });
 
-test('failures are followed by longer and longer pauses, up to a limit', (t) => {
+test('tombstone GC retries failed rounds with capped backoff', (t) => {
   const members = deleted();
   members.nodes[1]!.damage('records', HOME, k);
   const startMs = members.nowMs;
@@ -333,7 +333,7 @@ test('failures are followed by longer and longer pauses, up to a limit', (t) => 
   t.true(pauses.at(-1)! <= 10 && pauses.at(-1)! >= 8, `${pauses}`);
 });
 
-test('while one partition cannot be collected, others are', (t) => {
+test('a partition whose tombstone GC is blocked does not block other partitions', (t) => {
   const members = new Members(2);
   const other = 2 as PartitionId;
   members.write(k, null, [0, 1]);

@@ -66,7 +66,7 @@ interface Sent {
 
 type Status = ReplicaPutReply['status'];
 
-/** A node that holds hints, and others that answer what the test says. */
+/** A node that holds hints. The test scripts the responses of its peers. */
 class Rig extends ReplicaMachine {
   readonly down = new Set<ActorAddress>();
   /** The records that this node's replica was given, and the epochs that it knows. */
@@ -176,7 +176,7 @@ class Rig extends ReplicaMachine {
     return this.sent.splice(0);
   }
 
-  /** For this time, every node that is up answers at once. */
+  /** Runs for `ms` milliseconds, during which every live node responds immediately. */
   run(ms: number, status: Status = 'stored'): void {
     const endMs = this.nowMs + ms;
     let left = 10_000;
@@ -203,7 +203,7 @@ function checkNames(t: ExecutionContext, sent: readonly Sent[], names: readonly 
 
 // ---------------------------------------------------------------------------------------- delivery
 
-test('each target gets the record, and the hint is gone when all have it', (t) => {
+test('hinted handoff: a hint is sent to each target and deleted once all have acknowledged it', (t) => {
   const rig = new Rig();
   const record = recordOf('v');
   rig.epochs.set(home, 3);
@@ -230,14 +230,14 @@ test('each target gets the record, and the hint is gone when all have it', (t) =
   t.deepEqual(rig.sent, []);
 });
 
-test('what is under way is not sent again', (t) => {
+test('hinted handoff: a hint in flight is not resent before its timeout', (t) => {
   const rig = new Rig();
   rig.add(keyOf(0), [first]);
   rig.wait(1_500);
   t.is(rig.sent.length, 1);
 });
 
-test('hints are found after a start, with nothing else to tell of them', (t) => {
+test('hinted handoff resumes from stored hints after a restart', (t) => {
   const rig = new Rig();
   for (let index = 0; index < 40; index++) rig.add(keyOf(index), [first]);
   rig.restart();
@@ -247,7 +247,7 @@ test('hints are found after a start, with nothing else to tell of them', (t) => 
   t.is(rig.hints.count, 0, 'and durably gone');
 });
 
-test('an answer that was not asked for, of another node, or given twice is nobody else’s', (t) => {
+test('hinted handoff ignores unsolicited, duplicate and wrong-node acknowledgments', (t) => {
   const rig = new Rig();
   rig.add(keyOf(0), [first]);
   rig.tick();
@@ -259,7 +259,7 @@ test('an answer that was not asked for, of another node, or given twice is nobod
   t.false(rig.answer(sent!));
 });
 
-test('a hint that grew while it was under way is sent again', (t) => {
+test('hinted handoff: a hint that was updated while in flight is sent again', (t) => {
   const rig = new Rig();
   rig.add(keyOf(0), [first]);
   rig.tick();
@@ -272,7 +272,7 @@ test('a hint that grew while it was under way is sent again', (t) => {
   t.is(rig.hints.count, 0);
 });
 
-test('a table larger than one look is delivered as fast as answers come', (t) => {
+test('hinted handoff: a large backlog drains as acknowledgments arrive, within the in-flight limit', (t) => {
   const rig = new Rig({ handoffCountMax: 8 });
   for (let index = 0; index < 1_000; index++) rig.add(keyOf(index), [owners[index % 3]!]);
   let mostCount = 0;
@@ -287,7 +287,7 @@ test('a table larger than one look is delivered as fast as answers come', (t) =>
   t.is(mostCount, 8);
 });
 
-test('large records are not all under way at once', (t) => {
+test('hinted handoff limits the bytes in flight for large records', (t) => {
   const rig = new Rig();
   const record = recordOf('x'.repeat(1024 * 1024));
   for (let index = 0; index < 12; index++) rig.add(keyOf(index), owners.slice(0, 1), record);
@@ -299,7 +299,7 @@ test('large records are not all under way at once', (t) => {
 
 // --------------------------------------------------------------------------------- targets that are down
 
-test('nothing is sent to a target that is down, and it gets its hints as soon as it is up', (t) => {
+test('hinted handoff skips a down target and delivers as soon as it is up', (t) => {
   const rig = new Rig();
   rig.down.add(first);
   rig.add(keyOf(0), [first, second]);
@@ -317,7 +317,7 @@ test('nothing is sent to a target that is down, and it gets its hints as soon as
   t.is(rig.hints.count, 0);
 });
 
-test('a target that comes up in the middle of a pass does not have to wait for long', (t) => {
+test('hinted handoff promptly serves a target that comes up in the middle of a scan', (t) => {
   const rig = new Rig();
   rig.down.add(first).add(second);
   for (let index = 0; index < 10; index++) rig.add(keyOf(index), [first]);
@@ -329,7 +329,7 @@ test('a target that comes up in the middle of a pass does not have to wait for l
   t.is(rig.hints.count, 590);
 });
 
-test('a hint for a target that is up is work; the first after a time without any asks for a tick', (t) => {
+test('hinted handoff wakes from idle on the first hint for a live target', (t) => {
   const rig = new Rig();
   rig.wait(2_000);
   t.true(rig.handoff.isIdle);
@@ -346,7 +346,7 @@ test('a hint for a target that is up is work; the first after a time without any
   checkNames(t, rig.sent, [`${first} ${keyOf(1)}`, `${first} ${keyOf(2)}`]);
 });
 
-test('a target that does not answer is sent the record again, after longer and longer pauses', (t) => {
+test('hinted handoff retries an unresponsive target with increasing backoff', (t) => {
   const rig = new Rig();
   rig.add(keyOf(0), [first]);
   const times: number[] = [];
@@ -371,7 +371,7 @@ test('a target that does not answer is sent the record again, after longer and l
   t.false(rig.handoff.isIdle);
 });
 
-test('an answer that comes too late counts for nothing', (t) => {
+test('hinted handoff ignores an acknowledgment that arrives after its timeout', (t) => {
   const rig = new Rig();
   rig.add(keyOf(0), [first]);
   rig.tick();
@@ -382,7 +382,7 @@ test('an answer that comes too late counts for nothing', (t) => {
   t.is(rig.hints.count, 1);
 });
 
-test('refusals are followed by pauses that end when the target takes something or comes up', (t) => {
+test('hinted handoff backs off after rejections, and resets when the target accepts a hint or comes up', (t) => {
   for (const status of ['disk-full', 'overloaded'] as const) {
     const rig = new Rig();
     rig.add(keyOf(0), [first]);
@@ -413,7 +413,7 @@ test('refusals are followed by pauses that end when the target takes something o
   }
 });
 
-test('what one target refuses together counts once', (t) => {
+test('hinted handoff: simultaneous rejections from one target increase the backoff only once', (t) => {
   const rig = new Rig({ handoffCountMax: 64 });
   for (let index = 0; index < 10; index++) rig.add(keyOf(index), [first]);
   rig.tick();
@@ -423,13 +423,13 @@ test('what one target refuses together counts once', (t) => {
   t.is(rig.sent.length, 10);
 });
 
-test('targets that stay silent leave room for others', (t) => {
+test('hinted handoff: an unresponsive target does not starve other targets', (t) => {
   const rig = new Rig({ handoffCountMax: 6 });
   for (let index = 0; index < 100; index++) {
     rig.add(keyOf(2 * index), [first]);
     rig.add(keyOf(2 * index + 1), [second]);
   }
-  // Nothing of `first` ever comes back. All is over before it is given up.
+  // `first` never responds. The loop ends before its deliveries time out.
   const endMs = rig.nowMs + 1_800;
   while (rig.nowMs < endMs) {
     const delayMs = rig.tick();
@@ -442,7 +442,7 @@ test('targets that stay silent leave room for others', (t) => {
   t.is(rig.hints.count, 100);
 });
 
-test('records are sent as they are admitted', (t) => {
+test('hinted handoff sends only as many hints as admission control allows', (t) => {
   const rig = new Rig();
   for (let index = 0; index < 10; index++) rig.add(keyOf(index), [first]);
   rig.admittedCount = 3;
@@ -456,7 +456,7 @@ test('records are sent as they are admitted', (t) => {
 
 // --------------------------------------------------------------------------- epochs, owners and damage
 
-test('a record that is refused as stale is sent again in the epoch that the target told', (t) => {
+test("hinted handoff: a hint rejected as stale is resent with the target's GC epoch", (t) => {
   const rig = new Rig();
   rig.add(keyOf(0), [first]);
   rig.tick();
@@ -469,7 +469,7 @@ test('a record that is refused as stale is sent again in the epoch that the targ
   t.is(rig.hints.count, 0);
 });
 
-test('an epoch that a full disk does not take is no reason to hurry', (t) => {
+test('hinted handoff does not spin if a full disk prevents storing a newer GC epoch', (t) => {
   const rig = new Rig();
   rig.add(keyOf(0), [first]);
   rig.isFull = true;
@@ -477,7 +477,7 @@ test('an epoch that a full disk does not take is no reason to hurry', (t) => {
   t.true(rig.counters.handoffStaleCount <= 10, `${rig.counters.handoffStaleCount}`);
 });
 
-test('a hint that a full disk does not let go is no reason to hurry', (t) => {
+test('hinted handoff does not spin if a full disk prevents deleting a delivered hint', (t) => {
   const rig = new Rig();
   rig.add(keyOf(0), [first]);
   rig.isFull = true;
@@ -489,7 +489,7 @@ test('a hint that a full disk does not let go is no reason to hurry', (t) => {
   t.is(rig.hints.count, 0);
 });
 
-test('targets that own the key no more are replaced by its owners', (t) => {
+test('hinted handoff: a hint for a former replica node is redirected to the current ones', (t) => {
   const rig = new Rig();
   const stranger = preferenceLists.fallbacks(home, 3)[1]!;
   rig.add(keyOf(0), [stranger, first]);
@@ -498,7 +498,7 @@ test('targets that own the key no more are replaced by its owners', (t) => {
   t.is(rig.counters.handoffDeliveredCount, 3);
 });
 
-test('a node that has become an owner takes the record itself', (t) => {
+test('hinted handoff: a node that has become a replica applies its own hint locally', (t) => {
   const rig = new Rig();
   const n = preferenceLists.fallbacks(home, 1).indexOf(self) + 2;
   const stranger = preferenceLists.fallbacks(home, n)[0]!;
@@ -513,7 +513,7 @@ test('a node that has become an owner takes the record itself', (t) => {
   t.is(rig.merged.at(-1), keyOf(0));
 });
 
-test('a damaged hint is given up, the owners are told, and the others are delivered', (t) => {
+test('hinted handoff: a corrupt hint is dropped, triggers anti-entropy and does not block other hints', (t) => {
   const rig = new Rig();
   for (const index of [0, 1, 2]) rig.add(keyOf(index), [first]);
   rig.damage('hints', home, keyOf(1));
@@ -529,7 +529,7 @@ test('a damaged hint is given up, the owners are told, and the others are delive
 
 // --------------------------------------------------------------------------------------- rare branches
 
-test('what is sent again at once arrives twice and is settled once', (t) => {
+test('hinted handoff: after a retransmission, only the latest acknowledgment counts', (t) => {
   const rig = new Rig();
   rig.add(keyOf(0), [first]);
   rig.tick();
@@ -542,7 +542,7 @@ test('what is sent again at once arrives twice and is settled once', (t) => {
   t.is(rig.hints.count, 0);
 });
 
-test('a look that is left out comes later', (t) => {
+test('hinted handoff: a skipped scan is made up on the next tick', (t) => {
   const rig = new Rig();
   rig.add(keyOf(0), [first]);
   rig.forced.add('handoff: not now');

@@ -1,4 +1,4 @@
-/** Records that a node does not own any more, where one of them is damaged. */
+/** Tests the handover of a corrupt record that a node no longer owns. */
 import test from 'ava';
 import { RangeTrees } from '../../../actors/replica/range-trees.ts';
 import { RequestIds } from '../../../actors/replica/request-ids.ts';
@@ -11,7 +11,7 @@ import { ReplicaMachine } from '../../helpers/protocol/replica-fixture.ts';
 const partition = 0 as PartitionId;
 const key = 'k' as RecordKey;
 
-test('a stray that is found damaged is left to the scrub if the node may own it', (t) => {
+test('rebalancing: a corrupt record that the node may still own is left to the scrub instead of deleted', (t) => {
   const self = nodeAddress(0);
   // The node owns keys with five copies. This one has three, and was sound when it was scanned.
   const trees = new RangeTrees({ self, ring: { firstFactor: () => 5 }, replicationFactor: 5 });

@@ -4,7 +4,7 @@ import { RecordWalk } from '../../../actors/replica/record-walk.ts';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { wholePartition } from '../../../lib/core/base/key-interval.ts';
 
-test('pages shrink for large records, even if every walk stops at its first record', (t) => {
+test('background scan pages shrink for large records, even if every scan stops at its first record', (t) => {
   let record = new Uint8Array(10);
   const counts: number[] = [];
   const walk = new RecordWalk({

@@ -1,8 +1,8 @@
-/** Nodes with nothing to do take few turns, and are back at work with the first message. */
+/** Idle nodes rarely wake up, and become active with the first message. */
 import test from 'ava';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 
-/** A cluster that had something to do, and has been at rest for a while. */
+/** Returns a cluster that has handled a write and has then been idle for a while. */
 async function restingFixture(): Promise<VirtualFixture> {
   const fixture = new VirtualFixture({ seed: 1, nodes: 5 });
   await fixture.settle(fixture.bucket.put('k', 'v'));
@@ -18,7 +18,7 @@ async function turnsIn({ cluster, world, nodes }: VirtualFixture, durationMs: nu
   return nodes.map((node, index) => world.cell(node).turn - before[index]!);
 }
 
-test('a node at rest takes five turns a second at most', async (t) => {
+test('an idle node wakes up at most five times per second', async (t) => {
   const fixture = await restingFixture();
   fixture.forget();
   const counts = await turnsIn(fixture, 60_000);
@@ -29,14 +29,14 @@ test('a node at rest takes five turns a second at most', async (t) => {
   }
 });
 
-test('a request ends the rest of the nodes that it reaches', async (t) => {
+test('a request wakes its replica nodes from idle polling', async (t) => {
   const fixture = await restingFixture();
   await fixture.settle(fixture.bucket.put('k', 'w'));
   const counts = await turnsIn(fixture, 400);
   for (const node of fixture.replicasOf('k')) t.true(counts[node]! >= 7, `${node}: ${counts}`);
 });
 
-test('a node that hangs at rest is found', async (t) => {
+test('the failure detector finds a hung node in an idle cluster', async (t) => {
   const { cluster, world, nodes } = await restingFixture();
   const [silent, ...others] = nodes;
   world.pause(silent!);

@@ -28,7 +28,7 @@ function reopen({ world }: VirtualFixture, stop: 'shutDown' | 'crash' = 'shutDow
   return world.node(NODE);
 }
 
-test('a clean restart restores the trees, and does not search for tombstones', async (t) => {
+test('a clean restart restores the Merkle trees and does not rescan for tombstones', async (t) => {
   const fixture = await openFilled();
   const { size } = fixture.world.node(NODE).trees;
   const node = reopen(fixture);
@@ -42,7 +42,7 @@ test('a clean restart restores the trees, and does not search for tombstones', a
   t.is(fixture.world.store(NODE).commitNumber, commitNumber, 'an idle node saves nothing');
 });
 
-test('a snapshot is ignored after a later commit', async (t) => {
+test('the Merkle tree snapshot is ignored if the store has a later commit', async (t) => {
   const fixture = await openFilled();
   reopen(fixture);
   await fixture.settle(fixture.bucket.put('later', 'v'));
@@ -53,7 +53,7 @@ test('a snapshot is ignored after a later commit', async (t) => {
 });
 
 for (const note of ['snapshot', 'snapshot 0']) {
-  test(`the trees are rebuilt if the metadata entry "${note}" is corrupt`, async (t) => {
+  test(`the Merkle trees are rebuilt if the metadata entry "${note}" is corrupt`, async (t) => {
     const fixture = await openFilled();
     const { world } = fixture;
     world.shutDown(NODE);
@@ -96,7 +96,7 @@ test('known corrupt records can be overwritten after a clean restart', async (t)
   t.like(node.counters, { recordCount: keys.length, scrubBuiltCount: 0, scrubMismatchCount: 0 });
 });
 
-test('after a crash, trees are built without values, and a pass takes its period', async (t) => {
+test('after a crash, Merkle trees are rebuilt without reading values, and the scrub stays throttled', async (t) => {
   const fixture = await openFilled(LARGE_BYTES);
   const node = reopen(fixture, 'crash');
   await fixture.cluster.run(1000);
@@ -109,7 +109,7 @@ test('after a crash, trees are built without values, and a pass takes its period
 });
 
 for (const stop of ['shutDown', 'crash'] as const) {
-  test(`short runs that end with ${stop} complete a pass together`, async (t) => {
+  test(`scrub progress persists across short runs that end with ${stop}`, async (t) => {
     const fixture = await openFilled(LARGE_BYTES);
     let [readCount, passCount] = [0, 0];
     for (let run = 0; run < 20 && passCount === 0; run++) {
@@ -125,7 +125,7 @@ for (const stop of ['shutDown', 'crash'] as const) {
   });
 }
 
-test('runs that end before the scrub starts still find corruption once a pass is overdue', (t) => {
+test('short-lived processes still find corruption once a scrub pass is overdue', (t) => {
   const machine = new ReplicaMachine({ limits: { maintainCountMax: 4 } });
   const { limits, background, partitions: partitionCount } = machine.config;
   const partition = 1 as PartitionId;
@@ -154,7 +154,7 @@ test('runs that end before the scrub starts still find corruption once a pass is
   t.is(machine.parts.metadata.syncReason(partition), 'missed');
 });
 
-test('a suspect store is scrubbed without pauses', async (t) => {
+test('a store is scrubbed at full speed after an I/O error', async (t) => {
   const fixture = await openFilled(LARGE_BYTES);
   const { world } = fixture;
   const corrupted = corruptSome(fixture);
@@ -166,7 +166,7 @@ test('a suspect store is scrubbed without pauses', async (t) => {
   t.like(world.node(NODE).counters, { scrubPassCount: 1, recordCount });
 });
 
-test('a manual repair finds corrupt values behind intact outlines', async (t) => {
+test('manual repair finds corrupt values whose record metadata is intact', async (t) => {
   const fixture = await openFilled(20, 3);
   const corrupted = corruptSome(fixture);
   await fixture.settle(fixture.cluster.repair());

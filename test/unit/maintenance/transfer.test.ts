@@ -1,5 +1,5 @@
 /**
- * Transfers between a new owner and the present ones, over links that lose, repeat, delay and
+ * Tests partition transfers to a new replica node over links that lose, duplicate, delay and
  * reorder messages.
  */
 import test from 'ava';
@@ -46,9 +46,9 @@ class TransferFixture extends LinkedMachines<TestNode> {
     return isNew && this.ring.firstFactor(partition, NEW_OWNER) <= 3;
   });
   readonly behind = new Set<ActorAddress>();
-  /** The share of work that the present owners grant background work. */
+  /** The fraction of the full background rate that the source nodes allow. */
   share = 0.001;
-  /** The shares that the new owner was told to go by. */
+  /** The fractions that the new node was told to follow. */
   readonly followed: number[] = [];
 
   constructor(faults: Faults = {}) {
@@ -92,7 +92,7 @@ class TransferFixture extends LinkedMachines<TestNode> {
     return Object.assign(machine, { transfers });
   }
 
-  /** Writes a record past the protocol. */
+  /** Writes a record directly to the store, bypassing the protocol. */
   put(node: ActorAddress, partition: PartitionId, name: string, writer: number): void {
     const { store } = this.nodes[node]!.parts;
     store.put(partition, keyOf(name), recordOf(writer, name.padEnd(20, '.')));
@@ -145,14 +145,14 @@ function begin(faults: Faults = {}): TransferFixture {
 
 const links: Readonly<Record<string, Faults>> = {
   sound: {},
-  'repeating and reordering': { repetition: 0.5, delayMs: 50 },
+  'duplicating and reordering': { repetition: 0.5, delayMs: 50 },
   lossy: { loss: 0.2, repetition: 0.2, delayMs: 20 },
-  'so slow that answers come too late at times': { delayMs: 1500 },
+  'slow enough to cause timeouts': { delayMs: 1500 },
   busy: { refusal: 0.5 },
 };
 
 for (const [name, faults] of Object.entries(links)) {
-  test(`new partitions are filled over links that are ${name}`, (t) => {
+  test(`rebalancing transfers every record exactly once over links that are ${name}`, (t) => {
     const fixture = begin(faults);
     t.true(fixture.newPartitions.length >= 4);
     t.true(fixture.missingCount > 0);
@@ -165,7 +165,7 @@ for (const [name, faults] of Object.entries(links)) {
   });
 }
 
-test('few batches are on their way at a time, and each is small', (t) => {
+test('rebalancing limits the number and size of batches in flight', (t) => {
   const fixture = begin({ loss: 1 });
   fixture.run(1000);
   t.is(fixture.sent.length, READ_COUNT_MAX);
@@ -177,7 +177,7 @@ test('few batches are on their way at a time, and each is small', (t) => {
   t.true(Math.max(...sizes) < names.length / 2);
 });
 
-test('a new owner hears what the present ones grant background work, also when they refuse', (t) => {
+test('rebalancing: the new node learns the throttle rate of its sources, even from rejections', (t) => {
   for (const refusal of [0, 1]) {
     const fixture = begin();
     fixture.share = 0.25;
@@ -188,7 +188,7 @@ test('a new owner hears what the present ones grant background work, also when t
   }
 });
 
-test('an owner that goes down, or is behind itself, is replaced by another, which goes on where it ended', (t) => {
+test('rebalancing: a transfer resumes from another replica if its source is down or lagging', (t) => {
   for (const kind of ['down', 'behind'] as const) {
     const fixture = begin();
     fixture.run(11);
@@ -203,7 +203,7 @@ test('an owner that goes down, or is behind itself, is replaced by another, whic
   }
 });
 
-test('without any owner that is up transfers wait, and are at rest', (t) => {
+test('rebalancing: transfers stay idle while all sources are down, and then resume', (t) => {
   const fixture = begin();
   for (const node of [0, 1, 2]) fixture.down.add(nodeAddress(node));
   fixture.run(5000);
@@ -214,7 +214,7 @@ test('without any owner that is up transfers wait, and are at rest', (t) => {
   t.is(fixture.missingCount, 0);
 });
 
-test('what the new owner was given meanwhile is merged with what comes', (t) => {
+test('rebalancing: transferred records are merged with concurrent writes on the new node', (t) => {
   const fixture = begin();
   const [partition] = fixture.newPartitions;
   fixture.put(NEW_OWNER, partition!, 'k07', 9);
@@ -223,7 +223,7 @@ test('what the new owner was given meanwhile is merged with what comes', (t) => 
   t.is(fixture.missingCount, 0);
 });
 
-test('a batch from before a collection is not taken but asked for again', (t) => {
+test('rebalancing: a batch from an older tombstone GC epoch is rejected and requested again', (t) => {
   const fixture = begin({ delayMs: 100 });
   fixture.run(20);
   const { parts, context, transfers } = fixture.owner;
@@ -238,7 +238,7 @@ test('a batch from before a collection is not taken but asked for again', (t) =>
   t.is(fixture.node(source!).parts.replica.epochOf(partition!), 5);
 });
 
-test('a full disk stops nothing for good', (t) => {
+test('rebalancing: a transfer resumes once a full disk has space again', (t) => {
   const fixture = begin();
   fixture.owner.isFull = true;
   fixture.run(1000);
@@ -248,7 +248,7 @@ test('a full disk stops nothing for good', (t) => {
   t.is(fixture.missingCount, 0);
 });
 
-test('a transfer is paused, goes on, is given to another owner, and is canceled by hand', (t) => {
+test('rebalancing: a transfer can be paused, resumed, switched to another source and canceled', (t) => {
   const fixture = begin();
   const { transfers } = fixture.owner;
   const [partition] = fixture.newPartitions;
@@ -274,7 +274,7 @@ test('a transfer is paused, goes on, is given to another owner, and is canceled 
   t.deepEqual(new Set(fixture.states), new Set(['canceled', 'filled'] as const));
 });
 
-test('a larger plan keeps what was filled; a settled ring ends it all', (t) => {
+test('rebalancing: completed transfers survive a plan update and are cleared when the ring change finishes', (t) => {
   const fixture = begin();
   fixture.run(5000);
   const { transfers } = fixture.owner;
