@@ -8,7 +8,7 @@ import { ItemWatch } from '../../../lib/api/map/watch/item-watch.ts';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 
 const BEHIND = { code: 'RINGLET_WATCH_BEHIND' };
-/** A change of a key with one letter, beside its values. */
+/** The size of a change with a one-letter key, excluding its values. */
 const EMPTY_BYTES = 201;
 
 function changeOf(
@@ -31,7 +31,7 @@ function open(bytesMax: number, isLatestOnly = false) {
 for (const isLatestOnly of [false, true]) {
   const which = isLatestOnly ? 'the latest changes' : 'all changes';
 
-  test(`a consumer of ${which} has its full capacity again after it has read the queue`, async (t) => {
+  test(`watch: the buffer for ${which} regains its full capacity after it is read`, async (t) => {
     const { queue, takeKeys } = open(2 * (EMPTY_BYTES + 100), isLatestOnly);
     for (let round = 0; round < 10; round++) {
       t.true(queue.hasRoom);
@@ -42,7 +42,7 @@ for (const isLatestOnly of [false, true]) {
     }
   });
 
-  test(`exceeding the byte limit of a consumer of ${which} by one byte closes its watch once`, async (t) => {
+  test(`backpressure: a watch of ${which} closes exactly once when its buffer is one byte over the limit`, async (t) => {
     for (const tooLarge of [changeOf('a', 61, 40), changeOf('a', 60, 41), changeOf('ab', 60, 40)]) {
       const { queue, ends } = open(EMPTY_BYTES + 100, isLatestOnly);
       queue.add(tooLarge);
@@ -54,7 +54,7 @@ for (const isLatestOnly of [false, true]) {
   });
 }
 
-test('a coalesced change replaces the queued one and keeps its previous value', async (t) => {
+test('watch: a coalesced change replaces the queued one and keeps its previous value', async (t) => {
   const { queue } = open(EMPTY_BYTES + 100, true);
   queue.add({ ...changeOf('a', 10, 40), isInitial: true });
   for (let round = 0; round < 10; round++) queue.add(changeOf('a', 60, 500));
@@ -64,7 +64,7 @@ test('a coalesced change replaces the queued one and keeps its previous value', 
   await t.throwsAsync(queue.take(), BEHIND);
 });
 
-test('latestOnly omits an item that was created and then deleted', async (t) => {
+test('watch: latestOnly omits an item that was created and then deleted', async (t) => {
   const { queue, takeKeys } = open(1000, true);
   for (const change of [changeOf('a', 1), changeOf('b', null, 1), changeOf('a', null, 1)]) {
     queue.add(change);
@@ -72,7 +72,7 @@ test('latestOnly omits an item that was created and then deleted', async (t) => 
   t.deepEqual(await takeKeys(), ['b']);
 });
 
-test('a queued change does not keep a larger buffer alive', async (t) => {
+test('watch: a queued change does not retain a larger backing buffer', async (t) => {
   const part = new Uint8Array(100_000).subarray(0, 10);
   const plain = changeOf('a', 0);
   for (const count of [1, 2]) {
@@ -97,7 +97,7 @@ function openList() {
   return { ...opened, watch, change };
 }
 
-test('a change during the initial scan is reported, skipped or reread, depending on its position', async (t) => {
+test('watch: a change during the initial scan is reported, skipped or reread, depending on the scan position', async (t) => {
   const { watch, change, takeKeys } = openList();
   watch.list(changeOf('b', 1), false);
   change('earlier partition', 0);

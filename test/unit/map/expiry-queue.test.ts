@@ -51,7 +51,7 @@ function open() {
   return { ends, note, runUntil, told, counts };
 }
 
-test('an item is due at its most recently scheduled expiry time', (t) => {
+test('expiry queue: an item fires at its most recently scheduled expiry time', (t) => {
   const { note, runUntil, told } = open();
   for (const key of ['same', 'later', 'earlier', 'never', 'back']) note(key, 100);
   note('same', 100);
@@ -64,7 +64,7 @@ test('an item is due at its most recently scheduled expiry time', (t) => {
   t.deepEqual(told, ['earlier at 50', 'same at 100', 'back at 200', 'later at 300']);
 });
 
-test('expiry times beyond the limit are reloaded, and each fires once and on time', (t) => {
+test('expiry queue: entries beyond its capacity are reloaded, and each fires once and on time', (t) => {
   for (const count of [COUNT_MAX, COUNT_MAX + 1, 5 * COUNT_MAX]) {
     const { ends, note, runUntil, told, counts } = open();
     // 7 shares no factor with the counts, so each number comes once, and out of order.
@@ -79,7 +79,7 @@ test('expiry times beyond the limit are reloaded, and each fires once and on tim
       times.map(([number]) => number),
       Array.from({ length: count }, (_, index) => index),
     );
-    // An end that is asked for again waits for the next alarm.
+    // A reloaded expiry time waits for the next timer.
     t.true(
       times.every(([number, timeMs]) => timeMs >= 10 * number + 10 && timeMs <= 10 * number + 11),
     );
@@ -90,7 +90,7 @@ test('expiry times beyond the limit are reloaded, and each fires once and on tim
   }
 });
 
-test('expiry times that have fired, or were replaced or cleared, free their capacity', (t) => {
+test('expiry queue: fired, replaced and cleared entries free their capacity', (t) => {
   const { ends, note, runUntil, told, counts } = open();
   const fill = (count: number, expiresMs: number) => {
     for (let index = 0; index < count; index++) note(`${expiresMs} ${index}`, expiresMs);
@@ -110,7 +110,7 @@ test('expiry times that have fired, or were replaced or cleared, free their capa
   t.is(counts.forgotten, 0);
 });
 
-test('a cleared item becomes due if it is scheduled again', (t) => {
+test('expiry queue: an item that is rescheduled after clear() still fires', (t) => {
   const { ends, note, runUntil, told } = open();
   note('a', 100);
   ends.clear();

@@ -18,7 +18,7 @@ const index = { name: 'age', id: 1, fields: ['age'], codec: codec.name, isWhole:
 const partition = 0 as PartitionId;
 const prefix = indexPrefix('people', index.id);
 
-test('a limit counts matching items and not stale entries, in both directions', async (t) => {
+test('the limit of an index scan counts matching items, not stale entries, in both directions', async (t) => {
   const items = Array.from({ length: 40 }, (_, age) => ({ key: `p${age + 10}`, age }));
   // Each item has also been a year younger.
   const entries = items

@@ -10,9 +10,10 @@ import { INTENT_PREFIX, type PartitionId, type RecordKey } from '../../../lib/co
 const location = { partition: 0 as PartitionId, recordKey: `${INTENT_PREFIX}0` as RecordKey };
 const noWrites = Uint8Array.of(0);
 
-// A process may carry out half of it and die too. If one owner alone has the record, the next process may not find it.
+// The recovering process may also crash halfway. If only one replica has the intent, the next
+// process might not find it.
 for (const isOnMajority of [true, false]) {
-  test(`an intent that is on ${isOnMajority ? 'a majority' : 'one replica'} is ${isOnMajority ? 'replayed directly' : 'stored again first'}`, (t) => {
+  test(`recovery: a transaction intent on ${isOnMajority ? 'a majority' : 'one replica'} is ${isOnMajority ? 'replayed directly' : 'stored again first'}`, (t) => {
     const found: FoundItem = {
       value: noWrites,
       sequenceNumber: 7,

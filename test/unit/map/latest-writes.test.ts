@@ -9,7 +9,7 @@ const write = (sequenceNumber: number, value: Uint8Array | null): FoundItem => (
 });
 const keyOf = (index: number) => `k${index}` as RecordKey;
 
-test('a cached write can be taken once, with its original bytes', (t) => {
+test('write cache: take() returns the original bytes and removes the entry', (t) => {
   const latest = new LatestWrites({ outageCount: 0 });
   const value = new Uint8Array([1, 2, 3]);
   latest.put(keyOf(1), write(5, value));
@@ -20,7 +20,7 @@ test('a cached write can be taken once, with its original bytes', (t) => {
   t.is(latest.take(keyOf(1)), null);
 });
 
-test('reads hit a cached write until the next change takes it or a node goes down', (t) => {
+test('write cache: reads hit an entry until it is invalidated or a node goes down', (t) => {
   const outages = { outageCount: 0 };
   const latest = new LatestWrites(outages);
   for (const index of [1, 2]) latest.put(keyOf(index), write(5, null));
@@ -31,7 +31,7 @@ test('reads hit a cached write until the next change takes it or a node goes dow
   t.is(latest.peek(keyOf(2)), null);
 });
 
-test('a reader that mutates the bytes of a value does not affect other readers', (t) => {
+test('write cache: a reader that mutates a value does not affect other readers', (t) => {
   const latest = new LatestWrites({ outageCount: 0 });
   for (const length of [1, 5000]) {
     latest.put(keyOf(1), write(5, new Uint8Array(length)));
@@ -40,7 +40,7 @@ test('a reader that mutates the bytes of a value does not affect other readers',
   }
 });
 
-test('a long value is not copied, unless it is part of a larger buffer', (t) => {
+test('write cache: a large value is not copied, unless it is part of a larger buffer', (t) => {
   const latest = new LatestWrites({ outageCount: 0 });
   const buffer = new Uint8Array(100_000).fill(1);
   const part = buffer.subarray(10, 20_000);
@@ -52,7 +52,7 @@ test('a long value is not copied, unless it is part of a larger buffer', (t) => 
   t.is(kept?.buffer.byteLength, part.length);
 });
 
-test('rewriting one key repeatedly does not evict other keys', (t) => {
+test('write cache: rewriting one key repeatedly does not evict other keys', (t) => {
   const latest = new LatestWrites({ outageCount: 0 });
   latest.put(keyOf(0), write(1, Uint8Array.of(1)));
   for (const length of [1024 * 1024, 7]) {
@@ -63,7 +63,7 @@ test('rewriting one key repeatedly does not evict other keys', (t) => {
   t.is(latest.take(keyOf(0))?.sequenceNumber, 1);
 });
 
-test('a later write has its own bytes and version, whether it is longer or shorter', (t) => {
+test('write cache: overwriting an entry with a longer or shorter value does not corrupt any entry', (t) => {
   const latest = new LatestWrites({ outageCount: 0 });
   const lengths = [3, 1, 3, 0, 5000, null, 2, 9000, 9, null, 4, 9];
   for (const [round, length] of lengths.entries()) {
@@ -98,7 +98,7 @@ test('the oldest writes are evicted when the cache is full', (t) => {
   t.is(latest.take(keyOf(0)), null, 'it is too large');
 });
 
-test('the cache is invalidated after a node was down', (t) => {
+test('write cache: all entries are invalidated after a node outage', (t) => {
   const outages = { outageCount: 0 };
   const latest = new LatestWrites(outages);
   // So many that the first ones are in the older half.

@@ -66,27 +66,27 @@ function read(changes: Partial<typeof normal>): unknown[] {
   return log;
 }
 
-test('a read uses the cache only while the nodes would respond', (t) => {
+test('a linearizable read uses the cache only while the nodes are responsive', (t) => {
   t.deepEqual(read({}), ['majority', 'done']);
   t.deepEqual(read({ isCached: true }), ['done']);
   t.deepEqual(read({ isCached: true, areNodesResponsive: false }), ['majority', 'done']);
 });
 
-test('a read locks the item if its newest write is not on a majority', (t) => {
+test('a linearizable read locks the item if its newest write is not on a majority', (t) => {
   t.deepEqual(read({ isAgreed: false }), ['majority', 'lock', 'done']);
 });
 
-test('a read asks all replicas if a node has lost records', (t) => {
+test('a linearizable read queries all replicas if a node has lost records', (t) => {
   t.deepEqual(read({ isWhole: false }), ['majority', 'all', 'done']);
   t.deepEqual(read({ isWhole: false, isAgreed: false }), ['majority', 'all', 'lock', 'done']);
 });
 
-test('a read asks all replicas if an earlier process may have left an in-doubt write', (t) => {
+test('a linearizable read queries all replicas if an earlier process may have left an in-doubt write', (t) => {
   t.deepEqual(read({ mayBeInDoubt: true }), ['all', 'done']);
   t.deepEqual(read({ mayBeInDoubt: true, isAgreed: false }), ['all', 'lock', 'done']);
 });
 
-test('a read waits for recovery and for an unfinished change, even if the item is cached', (t) => {
+test('a linearizable read waits for recovery and for an unfinished write, even if the item is cached', (t) => {
   t.deepEqual(read({ isCached: true, isRecovered: false }), ['recovery', 'majority', 'done']);
   t.deepEqual(read({ isCached: true, isUnfinished: true }), ['lock', 'done']);
 });

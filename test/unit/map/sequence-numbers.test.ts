@@ -76,7 +76,7 @@ test("an unresponsive replica node uses up at most half of the first write's tim
   t.is(storedMs, 600);
 });
 
-test('each version of the reservation record has a higher number, even if the clock stands still', (t) => {
+test('each write of the sequence number reservation has a higher version, even if the clock stalls', (t) => {
   const time = { nowMs: 0, wallMs: 1e12 };
   let stored: FoundItem = findItem(null, true);
   const numbers: number[] = [];

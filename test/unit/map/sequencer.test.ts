@@ -28,7 +28,7 @@ type Fake = SequencerEnvironment['client'];
 const CHANGE_COUNT = 100;
 const ANSWER_MS = 100;
 
-test('any number of changes that wait for recovery cause only a few requests to the nodes', (t) => {
+test('map writes that wait for recovery share its requests instead of each sending their own', (t) => {
   const tasks: (() => void)[] = [];
   const time = {
     sleep: sleepOf((_ms, task) => tasks.push(task)),
@@ -154,21 +154,21 @@ class Fixture {
   }
 }
 
-test('the timeout of the first change includes the time for recovery', (t) => {
+test('the timeout of the first map write includes the time for recovery', (t) => {
   const fixture = new Fixture();
   t.is(fixture.failureOf(fixture.set()), null);
   t.true(fixture.time.nowMs > ANSWER_MS, 'the change had to wait');
   t.is(fixture.endMs, 1000);
 });
 
-test('the first changes do not time out while the application blocks the event loop', (t) => {
+test('the first map write does not time out while the application blocks the event loop', (t) => {
   const fixture = new Fixture();
   const busyMs = 60_000;
   t.is(fixture.failureOf(fixture.set(), busyMs), null);
   t.is(fixture.endMs, busyMs + 1000);
 });
 
-test("a failure before the caller's own write is sent is definite", (t) => {
+test('a map operation that fails before its own write is sent is reported as not applied', (t) => {
   const fixture = new Fixture();
   const { sequencer, location, settings } = fixture;
   fixture.isFailing = true;
@@ -187,7 +187,7 @@ test("a failure before the caller's own write is sent is definite", (t) => {
   t.is(fixture.failureOf(fixture.set()), null);
 });
 
-test('a read writes an item back to a majority before it returns it', (t) => {
+test('linearizability: a read writes an item back to a majority before returning it', (t) => {
   const fixture = new Fixture();
   const { sequencer, location, settings } = fixture;
   const held = Uint8Array.of(7);

@@ -3,7 +3,7 @@ import test from 'ava';
 import { mayHaveKey, SharedKeyMap } from '../../../lib/api/map/shared-key-map.ts';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
 
-test('other threads see each key for as long as it is in the map', (t) => {
+test('SharedKeyMap exposes each key in its shared counting filter until the key is deleted', (t) => {
   const map = new SharedKeyMap<number>();
   const { counters } = map;
   const keys = Array.from({ length: 10_000 }, (_, index) => `key ${index}` as RecordKey);

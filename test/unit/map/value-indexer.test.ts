@@ -12,11 +12,11 @@ function indexOn(path: string): MapIndex {
   return { id: 1, name: 'index', fields: [path], codec: 'json', isWhole: true } as MapIndex;
 }
 
-test('an object without the name of a field is recognized without decoding', (t) => {
+test('the indexer detects that a JSON object lacks a field without decoding it', (t) => {
   t.true(lacksField(encode('{"task":{"prior":1},"state":"waiting"}'), 'priority'));
 });
 
-test('a field is indexed however its name is written', (t) => {
+test('a field is indexed even if its name is nested, escaped or non-ASCII', (t) => {
   const cases = [
     ['{"rank":1}', 'rank'],
     ['{ "a" : { "b" : 1 } }', 'a.b'],
@@ -32,13 +32,13 @@ test('a field is indexed however its name is written', (t) => {
   }
 });
 
-test('raw bytes that are not JSON are rejected even if they lack the field', (t) => {
+test('the indexer rejects raw bytes that are not JSON even if they lack the indexed field', (t) => {
   t.throws(() => indexerOf(bytes, 1024)(encode('{broken'), [indexOn('rank')]), {
     code: 'RINGLET_VALUE_UNREADABLE',
   });
 });
 
-test('a custom codec that is named json decodes every value', (t) => {
+test('the indexer does not use its JSON shortcut for a custom codec named json', (t) => {
   const codec = { name: 'json', encode: () => encode('{}'), decode: () => ({ rank: 1 }) };
   t.is(indexerOf(codec, 1024)(encode('{}'), [indexOn('rank')])?.[0]?.length, 1);
 });
