@@ -1,4 +1,4 @@
-/** The client of DynamoDB's API: what it sends again, and what it never sends elsewhere. */
+/** Tests the DynamoDB API client: retries, pagination and redirects. */
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -26,7 +26,7 @@ function clientOf(url: string, signal = new AbortController().signal): ApiClient
   });
 }
 
-test('move: what may succeed later is sent again, and a mistake is not', async (t) => {
+test('migration: server errors and throttling are retried, but validation errors are not', async (t) => {
   const answers: [status: number, type: string][] = [
     [500, 'InternalServerError'],
     [400, 'ProvisionedThroughputExceededException'],
@@ -45,7 +45,7 @@ test('move: what may succeed later is sent again, and a mistake is not', async (
   await t.throwsAsync(clientOf(url).request('Scan', {}), { name: 'ValidationException' });
 });
 
-test('move: all tables of a server are found, however many pages they need', async (t) => {
+test('migration: ListTables is paginated until all tables are found', async (t) => {
   const names = ['a', 'b', 'c', 'd', 'e'];
   const url = await open(t, async (request, response) => {
     const { ExclusiveStartTableName: after } = (await json(request)) as Record<string, string>;
@@ -57,7 +57,7 @@ test('move: all tables of a server are found, however many pages they need', asy
   t.deepEqual(await listTables(clientOf(url)), names);
 });
 
-test('move: a signed request follows no redirection', async (t) => {
+test('migration: a signed request does not follow redirects', async (t) => {
   let count = 0;
   const other = await open(t, (_request, response) => {
     count++;
@@ -70,7 +70,7 @@ test('move: a signed request follows no redirection', async (t) => {
   t.is(count, 0);
 });
 
-test('move: an abort ends what would be sent again', async (t) => {
+test('migration: an abort stops further retries', async (t) => {
   const controller = new AbortController();
   const url = await open(t, (_request, response) => {
     controller.abort(new Error('enough'));
@@ -80,7 +80,7 @@ test('move: an abort ends what would be sent again', async (t) => {
   await t.throwsAsync(request, { message: 'enough' });
 });
 
-test('move: the size of a write is counted in UTF-8 bytes', async (t) => {
+test('migration: the size of a write is counted in UTF-8 bytes', async (t) => {
   const url = await open(t, (_, response) => response.end('{}'));
   const table = new TableAccess(clientOf(url), 'notes', ['id']);
   const sizeOf = (S: string) =>

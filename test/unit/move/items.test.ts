@@ -1,4 +1,4 @@
-/** What makes two items equal, two tables different, and a request signed. */
+/** Tests item comparison, table definitions, request signing and export files in migrations. */
 
 import fs from 'node:fs';
 import path from 'node:path';
@@ -15,7 +15,7 @@ import {
 } from '../../../lib/move/table-definition.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
-test('move: items are equal whatever the order and the spelling', (t) => {
+test('migration: item comparison ignores attribute order, set order and number formatting', (t) => {
   const equal: [Item, Item][] = [
     [
       { a: { S: 'x' }, b: { NULL: true } },
@@ -44,7 +44,7 @@ test('move: items are equal whatever the order and the spelling', (t) => {
   for (const [one, other] of different) t.not(canonicalText(one), canonicalText(other));
 });
 
-test('move: the signature is the one that the AWS SDK makes', async (t) => {
+test('migration: the request signature matches that of the AWS SDK', async (t) => {
   const accessKeyId = 'AKID';
   const secretAccessKey = 'secret';
   const sessionToken = 'token';
@@ -94,7 +94,7 @@ const orders: TableDescription = {
   ],
 };
 
-test('move: a table is created with its indexes, and compared by them', (t) => {
+test('migration: table creation and schema comparison include secondary indexes', (t) => {
   const { TableStatus, ...settings } = orders;
   t.deepEqual(creationOf(orders), {
     ...settings,
@@ -119,7 +119,7 @@ test('move: a table is created with its indexes, and compared by them', (t) => {
   ]);
 });
 
-test('move: the files for an import leave out local indexes, and the attributes of these', async (t) => {
+test('migration: import files omit local secondary indexes and their attribute definitions', async (t) => {
   const folder = quickFolder(t);
   const byDay = { ...orders.GlobalSecondaryIndexes![0]!, IndexName: 'local' };
   const { GlobalSecondaryIndexes: _, ...plain } = orders;
@@ -131,7 +131,7 @@ test('move: the files for an import leave out local indexes, and the attributes 
   t.false('LocalSecondaryIndexes' in definition);
 });
 
-test('move: exported items are on the disk before the summary says so', async (t) => {
+test('migration: exported data is fsynced before the summary manifest is written', async (t) => {
   const folder = quickFolder(t);
   const root = path.join(folder, 'AWSDynamoDB/orders');
   const synced: number[] = [];
@@ -155,7 +155,7 @@ test('move: exported items are on the disk before the summary says so', async (t
   t.true(synced.includes(fs.statSync(path.join(root, 'data/00000.json.gz')).ino));
 });
 
-test('move: the files of an export that failed are gone, and the next one succeeds', async (t) => {
+test('migration: a failed export removes its files, and the next export succeeds', async (t) => {
   const folder = quickFolder(t);
   const failing = async function* () {
     yield [{ id: { S: 'a' } }];
@@ -169,7 +169,7 @@ test('move: the files of an export that failed are gone, and the next one succee
   t.is(await writeImportFiles(folder, orders, pages()), 1);
 });
 
-test("move: AWS's addresses name the region, and streams have a host of their own", (t) => {
+test('migration: the region and the Streams endpoint are derived from an AWS endpoint URL', (t) => {
   const addresses: [url: string, streams: string, region: string][] = [
     ['http://127.0.0.1:8000', 'http://127.0.0.1:8000/', 'given'],
     [
@@ -199,6 +199,6 @@ test("move: AWS's addresses name the region, and streams have a host of their ow
   }
 });
 
-test('move: keys are shown without characters that control a terminal', (t) => {
+test('migration: terminal control characters in keys are escaped', (t) => {
   t.is(showKey({ id: { S: '\u001b[2J\u009b"' } }), '{"id":{"S":"\\u001b[2J\\u009b\\""}}');
 });

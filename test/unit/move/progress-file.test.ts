@@ -1,4 +1,4 @@
-/** The file that says how far a move has got. */
+/** Tests the file that records the progress of a migration. */
 import fs, { mkdirSync, rmSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import path from 'node:path';
@@ -6,7 +6,7 @@ import test from 'ava';
 import { ProgressFile } from '../../../lib/move/progress-file.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
-test('a move that has ended does not fail because its progress cannot be saved', async (t) => {
+test('a finished migration does not fail because its progress file cannot be saved', async (t) => {
   const folder = path.join(temporaryFolder(t), 'gone');
   mkdirSync(folder);
   const file = ProgressFile.open(path.join(folder, 'progress.json'), 'a', 'b');
@@ -16,7 +16,7 @@ test('a move that has ended does not fail because its progress cannot be saved',
   await saving;
 });
 
-test('progress is on the disk before the file has its name, and then the name is', async (t) => {
+test('migration: the progress file is fsynced before its rename, and its directory afterward', async (t) => {
   const folder = temporaryFolder(t);
   const name = path.join(folder, 'progress.json');
   const synced: string[] = [];
@@ -41,20 +41,23 @@ test('progress is on the disk before the file has its name, and then the name is
   t.deepEqual(synced, [fs.readFileSync(name, 'utf8'), 'folder']);
 });
 
-test.serial('the progress of one move is no beginning of another', async (t) => {
-  const name = path.join(temporaryFolder(t), 'progress.json');
-  const state = { segments: [], itemCount: 7, byteCount: 9, shards: null, sinceSeconds: 1 };
-  await ProgressFile.open(name, 'a', 'b').add('orders', { ...state, sums: null });
-  t.is(ProgressFile.open(name, 'a', 'b').table('orders')?.itemCount, 7);
-  const expected = {
-    name: 'ProgressFileError',
-    message: /migration from "a" to "b"\. Finish that migration/,
-  };
-  for (const [from, to] of [
-    ['a', 'other'],
-    ['other', 'b'],
-    ['b', 'a'],
-  ] as const) {
-    t.throws(() => ProgressFile.open(name, from, to), expected, `${from} to ${to}`);
-  }
-});
+test.serial(
+  'migration: a progress file for a different source or target is rejected',
+  async (t) => {
+    const name = path.join(temporaryFolder(t), 'progress.json');
+    const state = { segments: [], itemCount: 7, byteCount: 9, shards: null, sinceSeconds: 1 };
+    await ProgressFile.open(name, 'a', 'b').add('orders', { ...state, sums: null });
+    t.is(ProgressFile.open(name, 'a', 'b').table('orders')?.itemCount, 7);
+    const expected = {
+      name: 'ProgressFileError',
+      message: /migration from "a" to "b"\. Finish that migration/,
+    };
+    for (const [from, to] of [
+      ['a', 'other'],
+      ['other', 'b'],
+      ['b', 'a'],
+    ] as const) {
+      t.throws(() => ProgressFile.open(name, from, to), expected, `${from} to ${to}`);
+    }
+  },
+);

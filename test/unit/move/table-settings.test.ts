@@ -1,4 +1,4 @@
-/** What a table has beside its items, on servers that take some of it. */
+/** Tests the migration of table settings to servers that support all, some or none of them. */
 import test from 'ava';
 import { ApiClient, ApiError } from '../../../lib/move/api-client.ts';
 import {
@@ -9,7 +9,7 @@ import { copySettings } from '../../../lib/move/table-settings.ts';
 
 type Answers = Readonly<Record<string, (body: Record<string, unknown>) => object>>;
 
-/** Answers by itself. Other operations are unknown to it. */
+/** A client with scripted responses, which rejects other operations as unknown. */
 class ScriptedClient extends ApiClient {
   readonly sent: string[] = [];
   private readonly answers: Answers;
@@ -67,7 +67,7 @@ const rich: Answers = {
   }),
 };
 
-test('a server that takes every setting gets all, protection from deletion last', async (t) => {
+test('migration copies all supported table settings, with deletion protection last', async (t) => {
   let table: object = plain;
   let expiry = {};
   let recovery = 'DISABLED';
@@ -110,7 +110,7 @@ test('a server that takes every setting gets all, protection from deletion last'
   ]);
 });
 
-test('what a server ignores, refuses or does not know is named', async (t) => {
+test('migration reports the table settings that the target ignores, rejects or does not support', async (t) => {
   const to = new ScriptedClient({
     DescribeTable: () => ({ Table: plain }),
     UpdateTable: ({ StreamSpecification: stream }) => {
@@ -134,13 +134,13 @@ test('what a server ignores, refuses or does not know is named', async (t) => {
   ]);
 });
 
-test('a server without settings has none to copy', async (t) => {
+test('migration reports no problems for a source table without settings', async (t) => {
   const answers = { DescribeTable: () => ({ Table: plain }) };
   const clients = { from: new ScriptedClient(answers), to: new ScriptedClient(answers) };
   t.deepEqual(await copySettings(clients, 'orders'), []);
 });
 
-test('an index with all attributes there does for one with some', (t) => {
+test('migration accepts a target index that projects ALL for a KEYS_ONLY source index', (t) => {
   const withIndex = (ProjectionType: string): TableDescription => ({
     ...plain,
     GlobalSecondaryIndexes: [
