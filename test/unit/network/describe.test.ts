@@ -195,27 +195,27 @@ const lines: [Message, string][] = [
 
 for (const [message, line] of lines) test(line, (t) => t.is(describe(message), line));
 
-test('every kind has a line that begins with its name', (t) => {
+test('the log line of every message kind starts with its name', (t) => {
   const described = new Set(lines.map(([message]) => message.kind));
   const byNumber = (a: number, b: number) => a - b;
   t.deepEqual([...described].sort(byNumber), Object.values(MessageKind).sort(byNumber));
   for (const [message] of lines) t.true(describe(message).startsWith(kindName(message.kind)));
 });
 
-test('a message of a kind that is not known is a bug', (t) => {
+test('formatting an unknown message kind throws', (t) => {
   t.throws(() => describe({ kind: 99 } as unknown as Message));
 });
 
-test('addresses', (t) => {
+test('node and client addresses are formatted as short names', (t) => {
   t.is([0, 25, 26].map((index) => describeAddress(nodeAddress(index))).join(), 'a,z,n26');
   t.is(describeAddress(clientAddress(3)), 'client3');
 });
 
-test('keys that are no text stay on their line', (t) => {
+test('non-printable key bytes are percent-encoded in log lines', (t) => {
   t.is(describeKey(recordKey(bucketPrefix('b'), 'a \n%\u00ff')), 'b/a%20%0a%25%ff');
 });
 
-test('keys of maps and of transactions', (t) => {
+test('map, transaction and sequence keys are labeled in log lines', (t) => {
   const keyOf = (key: string) => recordKey(mapPrefix('m'), key);
   t.is(describeKey(keyOf('a b')), 'map m/a%20b');
   t.is(describeKey(keyOf(`a\0\xff${GROUP_SEPARATOR}\0`)), 'map m/a%00/%00');
@@ -223,7 +223,7 @@ test('keys of maps and of transactions', (t) => {
   t.is(describeKey(SEQUENCE_KEY), 'tickets of maps');
 });
 
-test('values: their start, and their size if that is not all', (t) => {
+test('values in log lines are truncated to 16 bytes, followed by their size', (t) => {
   const text = (length: number) => new Uint8Array(length).fill(0x78);
   t.is(describeValue(text(0)), '""');
   t.is(describeValue(text(16)), `"${'x'.repeat(16)}"`);
@@ -232,14 +232,14 @@ test('values: their start, and their size if that is not all', (t) => {
   t.is(describeValue(new Uint8Array(1000)), `0x${'00'.repeat(16)}…1000`);
 });
 
-test('vectors and dots; timestamps by their last digits', (t) => {
+test('timestamps in version vectors are abbreviated to their last digits in log lines', (t) => {
   t.is(describeVector([]), '[]');
   const timestamp = 1_767_225_600_250 * 2048;
   t.is(describeDot({ actor, counter: timestamp }), 'a.3f:~5600250');
   t.is(describeDot({ actor, counter: timestamp + 1 }), 'a.3f:~5600250+1');
 });
 
-test('records: siblings side by side, last writers marked, and what is damaged', (t) => {
+test('a formatted record shows its siblings, its last-writer-wins flag, or that it is malformed', (t) => {
   const both = [actor, createActorId(1, 1)].reduce(
     (set, writer) => updateVersionSet(set, [], writer, { value, timestamp: 0 }),
     emptyVersionSet(false, 3),

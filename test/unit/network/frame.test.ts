@@ -1,5 +1,5 @@
 /**
- * Frames: messages come out as they were put in, a damaged one spoils no other, and garbage throws
+ * Messages round-trip through frames, a corrupt message affects no other, and invalid input throws
  * only `MalformedError`.
  */
 import { isDeepStrictEqual } from 'node:util';
@@ -107,7 +107,7 @@ function bodiesOf(frame: Uint8Array): { start: number; end: number }[] {
 }
 
 testProp(
-  'envelopes come out as they were put in, in order',
+  'messages round-trip through a frame in order',
   [arbitraryEnvelopes, fc.nat()],
   (t, envelopes, acknowledgedBytes) => {
     const frame = frameOf(envelopes, acknowledgedBytes);
@@ -125,7 +125,7 @@ testProp(
 );
 
 testProp(
-  'a builder begins anew after each frame',
+  'a frame builder is reset after each frame',
   [arbitraryEnvelopes, arbitraryEnvelopes],
   (t, first, second) => {
     const builder = new FrameBuilder(0);
@@ -138,7 +138,7 @@ testProp(
 );
 
 testProp(
-  'a damaged message costs itself alone',
+  'a corrupt message does not affect the other messages in its frame',
   [
     fc.array(
       arbitraryEnvelopes.filter((list) => list.length > 0).map((list) => list[0]!),
@@ -166,7 +166,7 @@ testProp(
 );
 
 testProp(
-  'random bytes are read or malformed, nothing else',
+  'parsing random bytes as a frame either succeeds or throws MalformedError',
   [fc.uint8Array({ maxLength: 400 })],
   (t, noise) => {
     t.true(isReadOrMalformed(noise));
@@ -174,7 +174,7 @@ testProp(
 );
 
 testProp(
-  'a frame with random bytes in it is read or malformed, nothing else',
+  'parsing a randomly corrupted frame either succeeds or throws MalformedError',
   [arbitraryEnvelopes, fc.array(fc.tuple(fc.nat(), fc.nat(0xff)), { minLength: 1, maxLength: 8 })],
   (t, envelopes, changes) => {
     const frame = frameOf(envelopes);
@@ -184,7 +184,7 @@ testProp(
 );
 
 testProp(
-  'a frame that was cut is malformed',
+  'a truncated frame is rejected as malformed',
   [arbitraryEnvelopes, fc.nat()],
   (t, envelopes, choice) => {
     const frame = frameOf(envelopes);
@@ -223,7 +223,7 @@ test('a large message that is alone in its frame is not copied', (t) => {
   );
 });
 
-test('a message of a large frame keeps nothing of the frame but itself', (t) => {
+test('messages are copied out of a large frame, so they do not retain its buffer', (t) => {
   const put = (index: number) => {
     const record = new Uint8Array(600_000).fill(index);
     return putOfCopy(index, { record });

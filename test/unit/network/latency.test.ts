@@ -35,14 +35,14 @@ test('uniform jitter fills its range evenly', (t) => {
   }
 });
 
-test('without jitter the latency is constant and nothing is drawn', (t) => {
+test('without jitter, link latency is constant and consumes no random numbers', (t) => {
   const settings = resolveLinkSettings({ latencyMs: 10, jitterDistribution: 'exponential' });
   const random = new Prng(42);
   t.is(drawLatencyMs(settings, random), 10);
   t.is(random.uint32(), new Prng(42).uint32());
 });
 
-test('the size of a message follows its key, its value and its context', (t) => {
+test('the estimated size of a message includes its key, value and context', (t) => {
   const id = 1 as RequestId;
   const partition = 0 as PartitionId;
   const key = 'twelve bytes' as RecordKey;

@@ -19,7 +19,7 @@ import { samples } from '../../helpers/protocol/samples.ts';
 
 const node = nodeAddress(1);
 
-test('every kind has a number of its own, a factory and a row in the table under its name', (t) => {
+test('every message kind has a unique one-byte tag, a factory and an entry in the traits table', (t) => {
   const kinds = Object.values(MessageKind);
   t.is(new Set(kinds).size, kinds.length);
   t.deepEqual(
@@ -33,7 +33,7 @@ test('every kind has a number of its own, a factory and a row in the table under
   }
 });
 
-test('every reply that the table names exists, is called after its request and answers nothing itself', (t) => {
+test('every reply kind is named after its request and expects no reply itself', (t) => {
   for (const { name, reply } of Object.values(messageTraits)) {
     if (reply === null) continue;
     t.is(reply, `${name}Reply` as typeof reply);
@@ -44,7 +44,7 @@ test('every reply that the table names exists, is called after its request and a
   t.is(requests.length, replies.length);
 });
 
-test('what keeps a node alive travels in the control lane, what clients cause in the data lane', (t) => {
+test('only liveness, gossip and timer messages use the control lane of a mailbox', (t) => {
   const control = Object.values(messageTraits).filter(({ lane }) => lane === 'control');
   t.deepEqual(
     control.map(({ name }) => name),
@@ -63,7 +63,7 @@ test('what keeps a node alive travels in the control lane, what clients cause in
   );
 });
 
-test('a full mailbox refuses each request with its reply, under its number', (t) => {
+test('backpressure: a full mailbox rejects each request with a matching "overloaded" reply', (t) => {
   const status = 'overloaded';
   const nothing = { status, received: 0, load: 0 } as const;
   const replies: Partial<Record<SentKindName, Message>> = {
@@ -85,7 +85,7 @@ test('a full mailbox refuses each request with its reply, under its number', (t)
     t.deepEqual(rejectionOf(samples[name as SentKindName], node), reply, name);
 });
 
-test('a full disk is told to writers alone', (t) => {
+test('client and replica writes to a full disk get a "disk-full" reply', (t) => {
   const status = 'disk-full';
   t.deepEqual(diskFullReplyOf(samples.ClientPut), {
     ...samples.ClientPutReply,
@@ -95,7 +95,7 @@ test('a full disk is told to writers alone', (t) => {
   t.deepEqual(diskFullReplyOf(samples.ReplicaPut), { ...samples.ReplicaPutReply, status });
 });
 
-test('what expects no reply gets none', (t) => {
+test('one-way messages get no rejection reply, and wrapped requests are rejected like their payload', (t) => {
   const repair = { ...samples.ReplicaPut, requestId: 0 as RequestId };
   t.is(rejectionOf(repair, node), null);
   t.is(diskFullReplyOf(repair), null);

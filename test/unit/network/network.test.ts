@@ -113,7 +113,7 @@ function put(id: number, valueBytes = 0): Message {
 /** Without a value, the message has the size of its header. */
 const HEADER_BYTES = 32;
 
-test('a quiet network delivers at once and counts nothing', (t) => {
+test('simulated network: without faults, messages are delivered immediately and not counted', (t) => {
   const bench = new Bench();
   bench.sendMany(a, b, 3);
   t.deepEqual(bench.ids(), [1, 2, 3]);
@@ -122,7 +122,7 @@ test('a quiet network delivers at once and counts nothing', (t) => {
   t.is(bench.network.dueMs(), Number.POSITIVE_INFINITY);
 });
 
-test('only envelopes between two nodes are judged', (t) => {
+test('simulated network: faults do not affect client or loopback messages', (t) => {
   const bench = new Bench();
   bench.apply({ type: 'set-default', settings: { loss: 1 } });
   bench.send(clientAddress(0), a);
@@ -133,7 +133,7 @@ test('only envelopes between two nodes are judged', (t) => {
   t.is(bench.arrivals.length, 3);
 });
 
-test('latency delays by exactly that much', (t) => {
+test('simulated network: a message is delayed by exactly the link latency', (t) => {
   const bench = new Bench();
   bench.setLink(a, b, { latencyMs: 40 });
   bench.send(a, b);
@@ -150,7 +150,7 @@ test('latency delays by exactly that much', (t) => {
   t.like(bench.counters(a, b), { sent: 2, delayed: 2, delivered: 2, waiting: 0 });
 });
 
-test('nothing is released before it is due', (t) => {
+test('simulated network: a delayed message is never delivered early', (t) => {
   const bench = new Bench();
   bench.setLink(a, b, { latencyMs: 10 });
   bench.send(a, b);
@@ -161,7 +161,7 @@ test('nothing is released before it is due', (t) => {
 });
 
 for (const jitterDistribution of ['uniform', 'exponential'] as const) {
-  test(`${jitterDistribution} jitter keeps the order of a link`, (t) => {
+  test(`simulated network: ${jitterDistribution} jitter preserves message order on a link`, (t) => {
     const bench = new Bench();
     bench.setLink(a, b, { latencyMs: 10, jitterMs: 50, jitterDistribution });
     for (let sent = 0; sent < 500; sent++) {
@@ -179,7 +179,7 @@ for (const jitterDistribution of ['uniform', 'exponential'] as const) {
   });
 }
 
-test('reordering takes its share of envelopes out of the order', (t) => {
+test('simulated network: the configured fraction of messages is reordered', (t) => {
   const bench = new Bench();
   bench.setLink(a, b, { latencyMs: 1, reordering: 0.3, reorderMs: 5 });
   for (let sent = 0; sent < 1000; sent++) {
@@ -197,7 +197,7 @@ test('reordering takes its share of envelopes out of the order', (t) => {
   );
 });
 
-test('loss drops its share, and the counters say so', (t) => {
+test('simulated network: the configured fraction of messages is dropped and counted', (t) => {
   const bench = new Bench();
   bench.setLink(a, b, { loss: 0.2 });
   bench.sendMany(a, b, 10_000);
@@ -207,7 +207,7 @@ test('loss drops its share, and the counters say so', (t) => {
   t.is(bench.counters(a, b)?.dropped.loss, lost);
 });
 
-test('loss of 1 loses everything, loss of 0 nothing', (t) => {
+test('simulated network: a loss rate of 1 drops every message, and 0 drops none', (t) => {
   const bench = new Bench();
   bench.setLink(a, b, { loss: 1 });
   bench.setLink(a, c, { loss: 0 });
@@ -217,7 +217,7 @@ test('loss of 1 loses everything, loss of 0 nothing', (t) => {
   t.is(bench.arrivals.length, 100);
 });
 
-test('duplication delivers twice, in order', (t) => {
+test('simulated network: duplicated messages are delivered twice, in order', (t) => {
   const bench = new Bench();
   bench.setLink(a, b, { latencyMs: 10, duplication: 1 });
   bench.sendMany(a, b, 2);
@@ -226,7 +226,7 @@ test('duplication delivers twice, in order', (t) => {
   t.like(bench.counters(a, b), { sent: 2, duplicated: 2, delivered: 4, waiting: 0 });
 });
 
-test('bandwidth paces what is sent', (t) => {
+test('simulated network: a bandwidth limit paces messages by their size', (t) => {
   const bench = new Bench();
   // 132 bytes take 132 ms at 1000 bytes a second.
   bench.setLink(a, b, { latencyMs: 5, bandwidthBytesPerSecond: 1000 });
@@ -242,7 +242,7 @@ test('bandwidth paces what is sent', (t) => {
   t.deepEqual(bench.times().at(-1), [1137, 4], 'an idle link saves up nothing');
 });
 
-test('the queue before the bandwidth is bounded', (t) => {
+test('simulated network: a bandwidth-limited link drops messages when its queue is full', (t) => {
   const bench = new Bench();
   bench.setLink(a, b, { bandwidthBytesPerSecond: 1000, queueBytesMax: 300 });
   for (const id of [1, 2, 3, 4]) bench.sendMessage(a, b, put(id, 100 - HEADER_BYTES));
@@ -260,7 +260,7 @@ test('the queue before the bandwidth is bounded', (t) => {
   t.like(bench.counters(a, b)?.dropped, { queue: 2, limit: 0 });
 });
 
-test('an envelope larger than the queue passes when the queue is empty', (t) => {
+test('simulated network: a message larger than the link queue passes if the queue is empty', (t) => {
   const bench = new Bench();
   bench.setLink(a, b, { bandwidthBytesPerSecond: 1000, queueBytesMax: 300 });
   bench.sendMessage(a, b, put(1, 1000 - HEADER_BYTES));
@@ -270,7 +270,7 @@ test('an envelope larger than the queue passes when the queue is empty', (t) => 
 });
 
 for (const set of ['set-link', 'set-default'] as const) {
-  test(`new settings begin with an empty queue: ${set}`, (t) => {
+  test(`simulated network: ${set} resets the bandwidth queue`, (t) => {
     const bench = new Bench();
     const command = set === 'set-link' ? { type: set, source: a, target: b } : { type: set };
     const queueBytesMax = 100;
@@ -286,7 +286,7 @@ for (const set of ['set-link', 'set-default'] as const) {
   });
 }
 
-test('a partition cuts both directions, and nodes in no group form another one', (t) => {
+test('a network partition blocks both directions, and unlisted nodes form their own group', (t) => {
   const bench = new Bench();
   bench.apply({ type: 'partition', groups: [[a, b], [c]] });
   const nodes = [a, b, c, d, e];
@@ -302,7 +302,7 @@ test('a partition cuts both directions, and nodes in no group form another one',
   t.is(bench.counters(a, c)?.dropped.partition, 1);
 });
 
-test('a partition replaces an earlier one, and one without groups ends it', (t) => {
+test('a network partition replaces the previous one, and an empty group list heals it', (t) => {
   const bench = new Bench();
   bench.apply({ type: 'partition', groups: [[a]] });
   bench.apply({ type: 'partition', groups: [[b]] });
@@ -312,7 +312,7 @@ test('a partition replaces an earlier one, and one without groups ends it', (t) 
   t.true(bench.network.canBypass);
 });
 
-test('block cuts one way only, until unblock', (t) => {
+test('simulated network: block drops messages in one direction until unblock', (t) => {
   const bench = new Bench();
   bench.apply({ type: 'block', sources: [a, b], targets: [c] });
   bench.send(a, c);
@@ -327,7 +327,7 @@ test('block cuts one way only, until unblock', (t) => {
   t.deepEqual(bench.ids(), [3, 4, 5]);
 });
 
-test('delayed envelopes arrive although their link is cut', (t) => {
+test('simulated network: messages already in flight arrive despite a new partition', (t) => {
   const bench = new Bench();
   bench.setLink(a, b, { latencyMs: 10 });
   bench.send(a, b);
@@ -337,7 +337,7 @@ test('delayed envelopes arrive although their link is cut', (t) => {
   t.deepEqual(bench.times(), [[10, 1]]);
 });
 
-test('a held link delivers in order when it is released', (t) => {
+test('simulated network: a held link delivers its messages in order on release', (t) => {
   const bench = new Bench();
   bench.apply({ type: 'hold', source: a, target: b });
   bench.sendMany(a, b, 3);
@@ -355,7 +355,7 @@ test('a held link delivers in order when it is released', (t) => {
   t.true(bench.network.canBypass);
 });
 
-test('release affects only its own link', (t) => {
+test('simulated network: releasing one held link does not release others', (t) => {
   const bench = new Bench();
   bench.apply({ type: 'hold', source: a, target: b });
   bench.apply({ type: 'hold', source: a, target: c });
@@ -366,7 +366,7 @@ test('release affects only its own link', (t) => {
   t.false(bench.network.canBypass);
 });
 
-test('held envelopes arrive after those that the link delays', (t) => {
+test('simulated network: released messages do not overtake delayed ones', (t) => {
   const bench = new Bench();
   bench.setLink(a, b, { latencyMs: 50 });
   bench.send(a, b);
@@ -381,7 +381,7 @@ test('held envelopes arrive after those that the link delays', (t) => {
   ]);
 });
 
-test('envelopes that are sent after a reset do not overtake delayed ones', (t) => {
+test('simulated network: messages sent after a link reset do not overtake delayed ones', (t) => {
   const bench = new Bench();
   bench.setLink(a, b, { latencyMs: 50 });
   bench.send(a, b);
@@ -398,7 +398,7 @@ test('envelopes that are sent after a reset do not overtake delayed ones', (t) =
   t.true(bench.network.canBypass);
 });
 
-test('once all delayed envelopes have arrived, later ones arrive at once', (t) => {
+test('simulated network: delivery is immediate once latency is removed and the link has drained', (t) => {
   const bench = new Bench();
   bench.setLink(a, b, { latencyMs: 50 });
   bench.send(a, b);
@@ -411,7 +411,7 @@ test('once all delayed envelopes have arrived, later ones arrive at once', (t) =
   ]);
 });
 
-test('rules single out kinds and leave the order of the others', (t) => {
+test('a network fault rule for one message kind does not affect other kinds', (t) => {
   const bench = new Bench();
   bench.addRule('no-puts', { kinds: [MessageKind.ReplicaPut], verdict: { type: 'drop' } });
   bench.sendMessage(a, b, put(100));
@@ -432,7 +432,7 @@ test('rules single out kinds and leave the order of the others', (t) => {
   t.true(bench.network.canBypass);
 });
 
-test('rules single out sources and targets', (t) => {
+test('a network fault rule applies only to its sources and targets', (t) => {
   const bench = new Bench();
   bench.addRule('1', { sources: [a, b], targets: [c, d], verdict: { type: 'drop' } });
   bench.send(a, c);
@@ -442,7 +442,7 @@ test('rules single out sources and targets', (t) => {
   t.deepEqual(bench.ids(), [3, 4]);
 });
 
-test('the first rule that chooses an envelope decides', (t) => {
+test('the first network fault rule that matches a message wins', (t) => {
   const bench = new Bench();
   bench.addRule('first', { kinds: ['Ping'], verdict: { type: 'deliver' } });
   bench.addRule('second', { verdict: { type: 'drop' } });
@@ -451,7 +451,7 @@ test('the first rule that chooses an envelope decides', (t) => {
   t.deepEqual(bench.ids(), [1]);
 });
 
-test('a rule goes before the link settings, a cut and a hold before the rule', (t) => {
+test('blocks and holds take precedence over fault rules, which take precedence over link settings', (t) => {
   const bench = new Bench();
   bench.setLink(a, b, { loss: 1 });
   bench.addRule('through', { verdict: { type: 'deliver' } });
@@ -466,7 +466,7 @@ test('a rule goes before the link settings, a cut and a hold before the rule', (
   t.is(bench.counters(a, b)?.dropped.partition, 1);
 });
 
-test('a rule that duplicates delivers at once and again', (t) => {
+test('a duplicate rule delivers a message immediately and again after its delay', (t) => {
   const bench = new Bench();
   bench.addRule('twice', { verdict: { type: 'duplicate', delayMs: 30 } });
   bench.send(a, b);
@@ -483,7 +483,7 @@ test('a rule that duplicates delivers at once and again', (t) => {
   ]);
 });
 
-test('removing a rule delivers what it held, in order', (t) => {
+test('removing a network fault rule delivers the messages that it held, in order', (t) => {
   const bench = new Bench();
   bench.addRule('puts', { kinds: ['ReplicaPut'], verdict: { type: 'hold' } });
   bench.sendMessage(a, b, put(100));
@@ -497,7 +497,7 @@ test('removing a rule delivers what it held, in order', (t) => {
   t.deepEqual(bench.ids(), [1, 100, 101, 102]);
 });
 
-test('replacing a rule delivers what it held and keeps its position', (t) => {
+test('replacing a network fault rule delivers its held messages and keeps its priority', (t) => {
   const bench = new Bench();
   bench.addRule('1', { verdict: { type: 'hold' } });
   bench.addRule('2', { verdict: { type: 'drop' } });
@@ -508,14 +508,14 @@ test('replacing a rule delivers what it held and keeps its position', (t) => {
   t.deepEqual(bench.ids(), [1, 2]);
 });
 
-test('a rule with a probability chooses its share', (t) => {
+test('a network fault rule with probability 0.5 affects about half of the messages', (t) => {
   const bench = new Bench();
   bench.addRule('half', { verdict: { type: 'drop' }, probability: 0.5 });
   bench.sendMany(a, b, 1000);
   t.true(bench.arrivals.length > 430 && bench.arrivals.length < 570, `${bench.arrivals.length}`);
 });
 
-test('default settings are for links without their own', (t) => {
+test('simulated network: default settings apply only to links without their own', (t) => {
   const bench = new Bench();
   bench.apply({ type: 'set-default', settings: { latencyMs: 10 } });
   bench.setLink(a, b, {});
@@ -533,7 +533,7 @@ test('default settings are for links without their own', (t) => {
   t.true(bench.network.canBypass);
 });
 
-test('heal ends all faults and delivers what is held; delayed envelopes stay delayed', (t) => {
+test('simulated network: heal removes all faults and delivers held messages, but delayed ones stay delayed', (t) => {
   const bench = new Bench();
   bench.setLink(a, b, { latencyMs: 30 });
   bench.send(a, b);
@@ -565,7 +565,7 @@ test('heal ends all faults and delivers what is held; delayed envelopes stay del
   t.true(bench.network.canBypass);
 });
 
-test('the number of waiting envelopes is bounded, and the newest are dropped', (t) => {
+test('simulated network: new messages are dropped when too many are held or delayed', (t) => {
   const bench = new Bench({ heldCountMax: 3 });
   bench.setLink(a, b, { latencyMs: 10 });
   bench.apply({ type: 'hold', source: a, target: c });
@@ -580,7 +580,7 @@ test('the number of waiting envelopes is bounded, and the newest are dropped', (
   t.deepEqual(bench.ids(), [6, 1, 2, 3]);
 });
 
-test('a release never drops what was held', (t) => {
+test('simulated network: releasing a link at the buffer limit drops no message', (t) => {
   const bench = new Bench({ heldCountMax: 3 });
   bench.setLink(a, b, { latencyMs: 10 });
   bench.send(a, b);
@@ -591,7 +591,7 @@ test('a release never drops what was held', (t) => {
   t.deepEqual(bench.ids(), [1, 2, 3]);
 });
 
-test('rules are bounded', (t) => {
+test('the number of network fault rules is limited', (t) => {
   const bench = new Bench();
   for (let index = 0; index < RULE_COUNT_MAX; index++) {
     bench.addRule(`r${index}`, { verdict: { type: 'deliver' } });
@@ -601,7 +601,7 @@ test('rules are bounded', (t) => {
   t.true(isRingletError(error, 'RINGLET_FAULT_SPEC'));
 });
 
-test('observers see verdicts that they ask for, and end the quiet', (t) => {
+test('a network observer sees the fate of each matching message and disables the fast path', (t) => {
   const bench = new Bench();
   const events: VerdictEvent[] = [];
   const remove = bench.network.observe(
@@ -636,7 +636,7 @@ test('observers see verdicts that they ask for, and end the quiet', (t) => {
   t.true(bench.network.canBypass);
 });
 
-test('standing commands put the same faults on another network', (t) => {
+test('activeFaultCommands reproduces the current faults on another network', (t) => {
   const bench = new Bench();
   bench.apply({ type: 'set-default', settings: { latencyMs: 5 } });
   bench.setLink(a, b, { loss: 1 });
@@ -669,7 +669,7 @@ test('standing commands put the same faults on another network', (t) => {
   t.deepEqual(bench.network.activeFaultCommands(), []);
 });
 
-test('counters are copies, by source and target', (t) => {
+test('link counters are returned as a snapshot, sorted by source and target', (t) => {
   const bench = new Bench();
   bench.setLink(b, a, { loss: 1 });
   bench.send(b, a);
@@ -712,7 +712,7 @@ function arrivalsOfNoise(seed: number, settingsOfAb: Partial<LinkSettings>): [nu
   return ofCd.map(({ timeMs, id }) => [timeMs, id]);
 }
 
-test('the same seed gives the same verdicts, another one others', (t) => {
+test('simulated network: faults are deterministic for a seed and differ between seeds', (t) => {
   t.deepEqual(arrivalsOfNoise(7, noisy), arrivalsOfNoise(7, noisy));
   t.notDeepEqual(arrivalsOfNoise(7, noisy), arrivalsOfNoise(8, noisy));
 });
@@ -721,7 +721,7 @@ test('traffic on one link does not change the random draws of another', (t) => {
   t.deepEqual(arrivalsOfNoise(7, {}), arrivalsOfNoise(7, noisy));
 });
 
-test('a rule without a probability does not change the random draws of other envelopes', (t) => {
+test('a deterministic fault rule does not change the random faults of other messages', (t) => {
   const idsOfPings = (hasPuts: boolean) => {
     const bench = new Bench();
     bench.setLink(a, b, { loss: 0.5 });
@@ -735,7 +735,7 @@ test('a rule without a probability does not change the random draws of other env
   t.deepEqual(idsOfPings(true), idsOfPings(false));
 });
 
-test('two links with the same settings draw differently', (t) => {
+test('two links with the same settings have independent random delays', (t) => {
   const bench = new Bench();
   bench.apply({ type: 'set-default', settings: { latencyMs: 0, jitterMs: 100 } });
   bench.send(a, b);

@@ -1,4 +1,4 @@
-/** Commands to the links: defaults, and all ways in which a command can be wrong. */
+/** Tests the defaults and validation of network fault commands. */
 import test from 'ava';
 import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
@@ -15,7 +15,7 @@ const a = nodeAddress(0);
 const b = nodeAddress(1);
 const unknown = 5 as ActorAddress;
 
-test('settings that are not given have their defaults', (t) => {
+test('omitted link settings get their defaults', (t) => {
   t.deepEqual(resolveLinkSettings({}), defaultLinkSettings);
   t.deepEqual(resolveLinkSettings({ latencyMs: 40, loss: 0.01 }), {
     ...defaultLinkSettings,
@@ -24,14 +24,14 @@ test('settings that are not given have their defaults', (t) => {
   });
 });
 
-test('a rule may name kinds that earlier releases sent', (t) => {
+test('a network fault rule accepts message kinds from earlier releases', (t) => {
   const kinds = ['HeatReport', 'HeatRequest'] as const;
   const command = { type: 'rule', id: 'r', rule: { kinds, verdict: { type: 'drop' } } } as const;
   const resolved = resolveCommand(command, NODE_COUNT);
   t.deepEqual(resolved.type === 'rule' && resolved.rule.kinds?.map(Number), [38, 39]);
 });
 
-test('a resolved rule is complete and names kinds by number', (t) => {
+test('normalizing a network fault rule fills in defaults and converts kind names to numbers', (t) => {
   const rule = { kinds: ['Ping', MessageKind.ReplicaPut], verdict: { type: 'duplicate' } } as const;
   t.deepEqual(resolveCommand({ type: 'rule', id: 'r', rule }, NODE_COUNT), {
     type: 'rule',
@@ -64,7 +64,7 @@ const valid: NetworkCommandOptions[] = [
 ];
 
 for (const command of valid) {
-  test(`resolving twice changes nothing: ${JSON.stringify(command)}`, (t) => {
+  test(`normalizing a network command is idempotent: ${JSON.stringify(command)}`, (t) => {
     const resolved = resolveCommand(command, NODE_COUNT);
     t.is(resolved.type, command.type);
     t.deepEqual(resolveCommand(structuredClone(resolved), NODE_COUNT), resolved);
@@ -98,7 +98,7 @@ const badSettings: [unknown, RegExp][] = [
 ];
 
 for (const [settings, expected] of badSettings) {
-  test(`refuses settings: ${expected.source}`, (t) => {
+  test(`invalid link settings are rejected: ${expected.source}`, (t) => {
     const error = t.throws(() => resolveLinkSettings(settings as Partial<LinkSettings>));
     t.true(isRingletError(error, 'RINGLET_FAULT_SPEC'));
     t.regex(error.message, expected);
@@ -147,7 +147,7 @@ const badCommands: [unknown, RegExp][] = [
 ];
 
 for (const [command, expected] of badCommands) {
-  test(`refuses a command: ${JSON.stringify(command)}`, (t) => {
+  test(`an invalid network command is rejected: ${JSON.stringify(command)}`, (t) => {
     const error = t.throws(() => resolveCommand(command as NetworkCommandOptions, NODE_COUNT));
     t.true(isRingletError(error, 'RINGLET_FAULT_SPEC'));
     t.regex(error.message, expected);
