@@ -1,4 +1,4 @@
-/** The code that the page shows does what the click has done. */
+/** The code snippets that the web UI shows have the same effect as its buttons. */
 import test from 'ava';
 import {
   type ActionTarget,
@@ -8,7 +8,7 @@ import {
   runAction,
 } from '../../../lib/page/actions.ts';
 
-/** Notes each call, with what it was given. */
+/** Records each call with its arguments. */
 function recordCalls(log: string[]): ActionTarget {
   const note =
     (name: string) =>
@@ -53,13 +53,13 @@ const types: readonly ActionType[] = [
   'leave',
 ];
 
-/** Runs a program's text, as a person would who copied it. */
+/** Runs a code snippet, as a user who copied it would. */
 const AsyncFunction = (async () => {}).constructor as new (
   parameter: string,
   body: string,
 ) => (cluster: ActionTarget) => Promise<void>;
 
-test('the code of an action makes the same calls', async (t) => {
+test('web UI: the code snippet for an action makes the same calls as the action', async (t) => {
   const ofZones = [
     { type: 'join', zone: 'zone-2' },
     { type: 'block', groups: [['a'], ['n-27']] },
@@ -80,7 +80,7 @@ test('the code of an action makes the same calls', async (t) => {
   }
 });
 
-test('only actions are taken for actions', (t) => {
+test('web UI: malformed actions are rejected', (t) => {
   t.true(isAction({ type: 'heal', nodes: [] }));
   for (const value of [
     null,

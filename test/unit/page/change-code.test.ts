@@ -1,4 +1,4 @@
-/** The code that the page shows for a change of an item makes that change, whatever the names and the text are. */
+/** The web UI's code snippet for an item change makes that change, for any names and values. */
 import test from 'ava';
 import { bytes, string } from '../../../lib/core/base/codecs.ts';
 import { json } from '../../../lib/core/base/json.ts';
@@ -7,12 +7,12 @@ import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 
 const texts = ["it's", 'a "b"', '\\', "\\'", '`', 'two\nlines', "'); throw 1; ('", '</script>'];
 
-/** Runs a program's text, as a person would who copied it. */
+/** Runs a code snippet, as a user who copied it would. */
 const AsyncFunction = (async () => {}).constructor as new (
   ...parametersAndBody: string[]
 ) => (cluster: SimulatedCluster, ...codecs: unknown[]) => Promise<void>;
 
-test('items with quotes in their names are written, replaced and deleted', async (t) => {
+test('web UI: code snippets write, replace and delete items with quotes in their names', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const run = (change: Omit<ItemChange, 'ttlMs'>) => {
     const program = codeOfChange({ ttlMs: null, ...change });

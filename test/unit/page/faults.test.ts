@@ -1,4 +1,4 @@
-/** What the page is told of the requests that met faults, and the code that sets them. */
+/** Tests the web UI's log of injected faults, and its code snippet for fault settings. */
 
 import test from 'ava';
 import {
@@ -28,7 +28,7 @@ class Server implements FaultInjectingServer {
   }
 }
 
-/** A page that keeps what it has been told, as the real one does. */
+/** Simulates a browser tab that accumulates the log entries it receives. */
 function openPage() {
   let [listed, known]: [readonly string[], number] = [[], 0];
   return async ({ faultsMet }: ReturnType<typeof createFaultCalls>) => {
@@ -40,7 +40,7 @@ function openPage() {
   };
 }
 
-test('each page is told once of each request that met a fault', async (t) => {
+test('web UI: each tab receives each injected fault exactly once', async (t) => {
   const server = new Server();
   const calls = createFaultCalls(server, hostTime);
   const [first, second] = [openPage(), openPage()];
@@ -66,7 +66,7 @@ test('each page is told once of each request that met a fault', async (t) => {
   t.deepEqual(await first(createFaultCalls(next, hostTime)), { listed: 'f g', addedCount: 2 });
 });
 
-test('what no page asks for is refused, and so is a cluster that nobody serves', async (t) => {
+test('web UI: fault calls are rejected for an invalid cursor or without a server', async (t) => {
   const { faultsMet } = createFaultCalls(new Server(), hostTime);
   for (const known of [null, -1, 'all']) {
     await t.throwsAsync(faultsMet(known as number), { code: 'RINGLET_OPTION_INVALID' });
@@ -75,7 +75,7 @@ test('what no page asks for is refused, and so is a cluster that nobody serves',
   await t.throwsAsync(setFaults({}), { code: 'RINGLET_OPTION_INVALID' });
 });
 
-test('the code of faults sets the same', async (t) => {
+test('web UI: the code snippet for fault settings applies the same settings', async (t) => {
   const AsyncFunction = (async () => {}).constructor as new (
     parameter: string,
     body: string,

@@ -1,4 +1,4 @@
-/** The page's calls about items on a simulated cluster, whose time passes only while somebody waits. */
+/** Tests the web UI's item calls on a simulated cluster. */
 
 import test from 'ava';
 import { json } from '../../../lib/core/base/json.ts';
@@ -8,7 +8,7 @@ import { REQUESTS_BUCKET } from '../../../lib/page/own-buckets.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
 
-test('items of a simulated cluster are listed, changed, removed and brought back', async (t) => {
+test('web UI: items can be listed, edited, deleted and restored without extending their TTL', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const calls = createItemCalls(
     {
@@ -51,13 +51,13 @@ test('items of a simulated cluster are listed, changed, removed and brought back
     await cluster.settle(calls.restoreItem(removal));
     t.like(await read(store), { preview: '2' });
   }
-  // The changes have not made them live longer.
+  // The changes have not extended the TTL.
   await cluster.run(31_000);
   for (const store of stores) {
     t.is(await cluster.settle(calls.readItem({ store, key: 'a' })), null, store.kind);
   }
 
-  // While a node is down, nobody can ask all owners how a bucket was opened.
+  // While a node is down, the bucket's settings cannot be read from all replicas.
   const store = { kind: 'bucket', name: 'own' } as const;
   cluster.node('c').kill();
   const list = () => cluster.settle(calls.listItems({ store, filter: [], after: null }));

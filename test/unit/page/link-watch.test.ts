@@ -1,4 +1,4 @@
-/** What the page tells of links: how long answers take, and what is lost, soon after either has changed. */
+/** Tests how the web UI reports the latency and message loss of links. */
 import test from 'ava';
 import type { NamedPeerStats } from '../../../actors/node.ts';
 import type { LinkStats } from '../../../lib/api/cluster/cluster-network.ts';
@@ -49,7 +49,7 @@ function createLinks([from, to]: readonly [string, string] = ['a', 'b']) {
   return { counts, read };
 }
 
-test('a link is slow while its answers are, and not for a single late one', async (t) => {
+test('web UI: a link is shown as slow for sustained latency, but not for one late reply', async (t) => {
   const { read } = createLinks();
   t.like(await read(1, 1), { nodes: ['a', 'b'], isSlow: false, replyMs: 1 });
   t.like(await read(12, 90), { isSlow: false, replyMs: 90 });
@@ -59,13 +59,13 @@ test('a link is slow while its answers are, and not for a single late one', asyn
   t.like(await read(200, 200, { usualMs: 100 }), { isSlow: false });
 });
 
-test('zone latency alone does not make a link slow', async (t) => {
+test('web UI: cross-zone latency alone does not mark a link as slow', async (t) => {
   const { read } = createLinks();
   t.like(await read(82, 82, { zoneMs: 80 }), { isSlow: false, replyMs: 82 });
   t.true((await read(200, 200, { zoneMs: 80 })).isSlow);
 });
 
-test('a link follows a partition at once, and is down again if it does not recover', async (t) => {
+test('web UI: link status follows partition and heal immediately, and reverts to down if the link does not recover', async (t) => {
   const { counts, read } = createLinks();
   t.true((await read(1, 1, { sides: [['a'], ['b', 'c']] })).isCut);
   Object.assign(counts, { sent: 10, lost: 10 });
@@ -78,7 +78,7 @@ for (const direction of [
   ['a', 'b'],
   ['b', 'a'],
 ] as const) {
-  test(`losses from ${direction.join(' to ')} are a share of the last messages, until links count no more`, async (t) => {
+  test(`web UI: the loss rate from ${direction.join(' to ')} covers recent messages and resets when none are counted`, async (t) => {
     const { counts, read } = createLinks(direction);
     t.is((await read(1, 1)).loss, 0);
     for (const lost of [1, 1, 1, 2]) {
@@ -90,7 +90,7 @@ for (const direction of [
   });
 }
 
-test('messages that a rule drops, as for old reads, are no losses of their link', async (t) => {
+test('web UI: messages dropped by a fault rule do not count as link loss', async (t) => {
   const { counts, read } = createLinks();
   await read(1, 1);
   Object.assign(counts, { sent: 100, ruled: 31 });
@@ -99,7 +99,7 @@ test('messages that a rule drops, as for old reads, are no losses of their link'
   t.is((await read(1, 1)).loss, 0.1);
 });
 
-test('a link is cut if its nodes run and do not hear each other', async (t) => {
+test('web UI: a link is shown as down only if both nodes are running but cannot reach each other', async (t) => {
   const { read } = createLinks();
   t.false((await read(1, 1)).isCut);
   t.true((await read(1, 1, { verdict: 'down' })).isCut);

@@ -1,4 +1,6 @@
-/** The story of a seed: what the page shows at a moment is what the world was like then. */
+/**
+ * A recorded simulation, which the web UI replays, matches the actual state at each point in time.
+ */
 import test from 'ava';
 import type { NetworkCommandOptions } from '../../../lib/core/network/rules.ts';
 import { readLinkFaults } from '../../../lib/page/browser/story/link-faults.ts';
@@ -18,7 +20,7 @@ import { World } from '../../../lib/sim/world/world.ts';
 const seeds = [22, 24];
 const PART_COUNT = 5;
 
-/** Everything at once. */
+/** Reads the complete state of the simulation. */
 function readState(world: World, keyLocations: Iterable<KeyLocation>): RunState {
   const state = new RunState();
   state.apply({ type: 'owners', owners: readOwners(world) });
@@ -41,7 +43,7 @@ function inOrder({ nodes, replicas: copies, owners, linkFaults }: RunState) {
 }
 
 for (const seed of seeds) {
-  test(`seed ${seed} is recorded as it was`, (t) => {
+  test(`web UI: the recording of seed ${seed} matches the simulator state at each sampled step`, (t) => {
     const plan = drawPlan(seed, { durationMs: 2000 });
     const { report, moments, changes, keys } = recordSeed(plan);
     t.is(report.fingerprint, runSeed(plan).fingerprint);
@@ -91,7 +93,7 @@ const linkFaults: readonly (readonly [text: string, ...commands: object[]])[] = 
 ];
 
 for (const [text, ...commands] of linkFaults) {
-  test(`faults of links are told in words: ${text}`, (t) => {
+  test(`web UI: a network fault is described as "${text}"`, (t) => {
     const world = new World({ seed: 1, nodes: 4 });
     for (const command of commands) world.applyNetwork(command as NetworkCommandOptions);
     t.deepEqual(

@@ -32,7 +32,7 @@ function totals(atMs: number, counts: readonly [number, number, number], failedC
   return requestTotals(families, atMs);
 }
 
-test('only requests since the earlier moment count', (t) => {
+test('web UI: request rates and percentiles cover only the interval between two samples', (t) => {
   const before = totals(1000, [1000, 1000, 1000], 7);
   const after = totals(3000, [1050, 1100, 1100], 8);
   t.deepEqual(ratesBetween(before, after), {
@@ -43,7 +43,7 @@ test('only requests since the earlier moment count', (t) => {
   });
 });
 
-test('without requests there are no latencies, and beyond the last bound it is the answer', (t) => {
+test('web UI: percentiles are null without requests, and capped at the last histogram bound', (t) => {
   const before = totals(0, [5, 5, 5], 0);
   const none = { perSecond: 0, failedPerSecond: 0, p50Ms: null, p99Ms: null };
   t.deepEqual(ratesBetween(before, totals(1000, [5, 5, 5], 0)), none);

@@ -1,4 +1,7 @@
-/** What the panel "Requests" asks for, of a simulated cluster: it has the same buckets and traces as one on threads. */
+/**
+ * Tests the web UI's Requests panel on a simulated cluster, which has the same buckets and traces
+ * as a real one.
+ */
 import test from 'ava';
 import { string } from '../../../lib/core/base/codecs.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
@@ -16,7 +19,7 @@ const ask = (request: ClientRequest) => cluster.settle(calls.request(request));
 const bucket = cluster.bucket('ringlet-page', { codec: string });
 
 test.serial(
-  'clients that have not read make siblings, and a write with a context resolves them',
+  'web UI: blind writes create siblings, and a write with a context resolves them',
   async (t) => {
     const key = 'siblings';
     t.like(await ask({ type: 'read', key }), { siblings: [], error: null });
@@ -30,7 +33,7 @@ test.serial(
   },
 );
 
-test.serial('a request is followed until the node that was down has its write', async (t) => {
+test.serial('web UI: a write is traced until its hinted handoff completes', async (t) => {
   const key = 'hint';
   const [first, , owner] = cluster.preferenceList(bucket, key);
   cluster.node(owner!).crash();
@@ -59,49 +62,49 @@ test.serial('a request is followed until the node that was down has its write', 
   t.is(await calls.follow(id), null, 'only the last request is followed');
 });
 
-test.serial('the next request does not wait for the hand-over of the last one', async (t) => {
-  const key = 'next';
-  const [, , owner] = cluster.preferenceList(bucket, key);
-  cluster.node(owner!).crash();
-  await cluster.run(100);
-  await ask({ type: 'write', key, value: 'tea' });
-  const { nowMs } = cluster;
-  const both = [ask({ type: 'read', key }), ask({ type: 'read', key })];
-  for (const { siblings } of await Promise.all(both)) t.deepEqual(siblings, ['tea']);
-  t.true(cluster.nowMs - nowMs < 1000);
-  cluster.node(owner!).restart();
-});
-
 test.serial(
-  'messages that do not arrive are told apart, and so are copies that lack a write',
+  'web UI: a request does not wait for the hinted handoff of the previous one',
   async (t) => {
-    const key = 'cut';
-    const [, owner] = cluster.preferenceList(bucket, key);
-    await cluster.network.partition([[owner!]]);
-    const { id } = await ask({ type: 'write', key, value: 'tea' });
-    await cluster.run(100);
-    const { steps } = createSequence((await calls.follow(id))!.spans);
-    const failed = steps.filter(({ hasFailed }) => hasFailed);
-    t.like(failed, [{ to: owner, text: 'replicate: partition', isResponse: false }]);
-
-    const [first, second, third] = await calls.copies(key);
-    t.like(first, { state: 'stored', values: ['tea'], isBehind: false });
-    t.deepEqual(second, { node: owner!, state: 'missing', values: [], isBehind: true });
-    t.like(third, { values: ['tea'], isBehind: false });
+    const key = 'next';
+    const [, , owner] = cluster.preferenceList(bucket, key);
     cluster.node(owner!).crash();
-    t.like((await calls.copies(key))[1], { state: 'down', isBehind: false });
+    await cluster.run(100);
+    await ask({ type: 'write', key, value: 'tea' });
+    const { nowMs } = cluster;
+    const both = [ask({ type: 'read', key }), ask({ type: 'read', key })];
+    for (const { siblings } of await Promise.all(both)) t.deepEqual(siblings, ['tea']);
+    t.true(cluster.nowMs - nowMs < 1000);
     cluster.node(owner!).restart();
-    await cluster.network.heal();
   },
 );
 
-/** Runs a program's text, as a person would who copied it. */
+test.serial('web UI: dropped messages and replicas that missed a write are flagged', async (t) => {
+  const key = 'cut';
+  const [, owner] = cluster.preferenceList(bucket, key);
+  await cluster.network.partition([[owner!]]);
+  const { id } = await ask({ type: 'write', key, value: 'tea' });
+  await cluster.run(100);
+  const { steps } = createSequence((await calls.follow(id))!.spans);
+  const failed = steps.filter(({ hasFailed }) => hasFailed);
+  t.like(failed, [{ to: owner, text: 'replicate: partition', isResponse: false }]);
+
+  const [first, second, third] = await calls.copies(key);
+  t.like(first, { state: 'stored', values: ['tea'], isBehind: false });
+  t.deepEqual(second, { node: owner!, state: 'missing', values: [], isBehind: true });
+  t.like(third, { values: ['tea'], isBehind: false });
+  cluster.node(owner!).crash();
+  t.like((await calls.copies(key))[1], { state: 'down', isBehind: false });
+  cluster.node(owner!).restart();
+  await cluster.network.heal();
+});
+
+/** Runs a code snippet, as a user who copied it would. */
 const AsyncFunction = (async () => {}).constructor as new (
   ...text: string[]
 ) => (...given: unknown[]) => Promise<unknown>;
 
 test.serial(
-  'a request goes through the node that is chosen, and its code does the same',
+  'web UI: a request and its code snippet both use the selected coordinator',
   async (t) => {
     const key = 'through';
     const last = cluster.preferenceList(bucket, key, 5).at(-1)!;
@@ -123,7 +126,7 @@ test.serial(
   },
 );
 
-test.serial('the code of a request does the same', async (t) => {
+test.serial('web UI: the code snippet for a request performs the same read or write', async (t) => {
   const key = `it's "a\\"\nkey`;
   const write = codeOfRequest({ type: 'write', key, value: `'"\\'` });
   await cluster.settle(new AsyncFunction('cluster', 'string', write)(cluster, string));
@@ -140,26 +143,29 @@ test.serial('the code of a request does the same', async (t) => {
   t.deepEqual(await find(), ['milk', 'milk']);
 });
 
-test.serial('wrong requests are refused, and those that fail say why', async (t) => {
-  for (const wrong of [
-    null,
-    'read',
-    {},
-    { type: 'read' },
-    { type: 'delete', key: 'k' },
-    { type: 'write', key: 'k' },
-    { type: 'write', key: 'k', value: 1 },
-    { type: 'write', key: 'k', value: 'v', context: 1 },
-    { type: 'read', key: 'k', coordinator: 1 },
-  ]) {
-    const refused = calls.request(wrong as unknown as ClientRequest);
-    await t.throwsAsync(refused, { code: 'RINGLET_OPTION_INVALID' }, JSON.stringify(wrong));
-  }
-  for (const wrong of [null, 1, '', {}]) {
-    const refused = calls.copies(wrong as unknown as string);
-    await t.throwsAsync(refused, { instanceOf: RingletError }, JSON.stringify(wrong));
-  }
-  t.regex((await ask({ type: 'read', key: '' })).error!, /key/);
-  t.regex((await ask({ type: 'write', key: 'k', value: 'v', context: 'x' })).error!, /context/);
-  t.is(await calls.follow('1' as unknown as number), null);
-});
+test.serial(
+  'web UI: malformed requests are rejected, and failed requests report their error',
+  async (t) => {
+    for (const wrong of [
+      null,
+      'read',
+      {},
+      { type: 'read' },
+      { type: 'delete', key: 'k' },
+      { type: 'write', key: 'k' },
+      { type: 'write', key: 'k', value: 1 },
+      { type: 'write', key: 'k', value: 'v', context: 1 },
+      { type: 'read', key: 'k', coordinator: 1 },
+    ]) {
+      const refused = calls.request(wrong as unknown as ClientRequest);
+      await t.throwsAsync(refused, { code: 'RINGLET_OPTION_INVALID' }, JSON.stringify(wrong));
+    }
+    for (const wrong of [null, 1, '', {}]) {
+      const refused = calls.copies(wrong as unknown as string);
+      await t.throwsAsync(refused, { instanceOf: RingletError }, JSON.stringify(wrong));
+    }
+    t.regex((await ask({ type: 'read', key: '' })).error!, /key/);
+    t.regex((await ask({ type: 'write', key: 'k', value: 'v', context: 'x' })).error!, /context/);
+    t.is(await calls.follow('1' as unknown as number), null);
+  },
+);

@@ -8,7 +8,7 @@ const ids = [...'abcdef'];
 const zones = listZones(ids.map((id, index) => ({ id, rack: `zone-${(index % 3) + 1}` })));
 const linksOf = (text: string) => text.split(' ').map(([from, to]) => ({ from: from!, to: to! }));
 
-test('blocked links form a partition only if no message can cross them', (t) => {
+test('web UI: blocked links are shown as a network partition only if no message can cross them', (t) => {
   const sides = (text: string) =>
     sidesOf(
       [...'abc'],
@@ -19,7 +19,7 @@ test('blocked links form a partition only if no message can cross them', (t) => 
   t.deepEqual(sides('ab ba cb bc'), [['a', 'c'], ['b']]);
 });
 
-test('each sector contains exactly its nodes, for every partition into up to three sides', (t) => {
+test('web UI: each diagram sector contains exactly its nodes, for any network partition with up to three sides', (t) => {
   for (let number = 0; number < 3 ** ids.length; number++) {
     const groups = [
       ...Map.groupBy(ids, (_, index) => Math.floor(number / 3 ** index) % 3).values(),
@@ -38,14 +38,14 @@ test('each sector contains exactly its nodes, for every partition into up to thr
   }
 });
 
-test('isolating a zone moves no node', (t) => {
+test('web UI: isolating a zone moves no node in the diagram', (t) => {
   for (const { nodes } of zones) {
     const sides = [nodes, ids.filter((id) => !nodes.includes(id))];
     t.deepEqual(layOutNodes(ids, zones, sides).positions, layOutNodes(ids, zones, []).positions);
   }
 });
 
-test('links are named by zone and direction', (t) => {
+test('web UI: blocked links are described by zone and direction', (t) => {
   for (const [links, text] of [
     ['ab', 'a → b'],
     ['ab ba ce', 'a ↔ b; c → e'],
