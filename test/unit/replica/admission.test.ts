@@ -1,6 +1,6 @@
 /**
- * Admission control: how the latencies of requests control the share of background work, and how
- * the kinds of work divide it.
+ * Tests admission control: how request latency sets the background share (the fraction of the full
+ * background rate), and how the kinds of work divide it.
  */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
@@ -61,7 +61,7 @@ function grantAll(
 
 // ----------------------------------------------------------------------------------------------- the share
 
-test('a node without requests follows the least share that neighbours told it lately', (t) => {
+test('admission control: an idle node adopts the lowest background rate that its peers recently reported', (t) => {
   const admission = createAdmission();
   admission.follow(0.1, 1000);
   admission.follow(0.5, 1100);
@@ -79,20 +79,20 @@ test('a node without requests follows the least share that neighbours told it la
   t.is(admission.fraction(2700 + CONTROL_MS), 1, 'it has requests of its own, and they are quick');
 });
 
-test('without requests background work has its full speed', (t) => {
+test('admission control: background work runs at full rate without client requests', (t) => {
   const admission = createAdmission();
   t.is(admission.fraction(1_000_000), 1);
   t.true(admission.admit('handoff', 64, 1_000_000));
   t.like(admission.stats(), { latencyMs: 0, share: 1 });
 });
 
-test('fast requests do not slow background work down', (t) => {
+test('admission control: fast requests do not throttle background work', (t) => {
   const admission = createAdmission();
   const nowMs = serve(admission, 0, 10_000, LATENCY_MS_MAX * 0.8);
   t.is(admission.fraction(nowMs), 1);
 });
 
-test('each interval over the limit halves the share, down to a minimum', (t) => {
+test('admission control: each interval over the latency limit halves the background rate, down to a minimum', (t) => {
   const admission = createAdmission();
   let nowMs = 0;
   for (const expected of [
@@ -110,7 +110,7 @@ test('each interval over the limit halves the share, down to a minimum', (t) => 
   }
 });
 
-test('the share stays while only the window is over the limit, then grows step by step', (t) => {
+test('admission control: the background rate recovers only after the windowed p99 is below the limit', (t) => {
   const admission = createAdmission();
   let nowMs = serve(admission, 0, 2 * CONTROL_MS, 500);
   t.is(admission.fraction(nowMs), 0.25);
@@ -121,7 +121,7 @@ test('the share stays while only the window is over the limit, then grows step b
   t.is(admission.fraction(nowMs), 1);
 });
 
-test('the share grows slowly: from the minimum to everything in more than ten seconds', (t) => {
+test('admission control: the background rate takes over ten seconds to recover from its minimum', (t) => {
   const admission = createAdmission();
   let nowMs = serve(admission, 0, 3000, 500);
   t.is(admission.fraction(nowMs), FRACTION_MIN);
@@ -136,7 +136,7 @@ test('the share grows slowly: from the minimum to everything in more than ten se
   t.deepEqual(shares, shares.toSorted());
 });
 
-test('one slow request in two hundred does not reduce the share', (t) => {
+test('admission control: 0.5% slow requests do not throttle background work', (t) => {
   const admission = createAdmission();
   for (let count = 0; count < 20_000; count++) {
     // There are two hundred requests in an interval.
@@ -145,7 +145,7 @@ test('one slow request in two hundred does not reduce the share', (t) => {
   t.is(admission.stats().share, 1);
 });
 
-test('when clients stop sending, the share grows although the window still has slow requests', (t) => {
+test('admission control: the background rate recovers when clients go idle', (t) => {
   const admission = createAdmission();
   const nowMs = serve(admission, 0, 3000, 500);
   t.is(admission.fraction(nowMs + 4000), FRACTION_MIN);
@@ -153,7 +153,7 @@ test('when clients stop sending, the share grows although the window still has s
   t.is(admission.fraction(nowMs + 25_000), 1);
 });
 
-test('slow requests leave the window after its length', (t) => {
+test('admission control: slow requests age out of the latency window', (t) => {
   const admission = createAdmission();
   serve(admission, 0, 1000, 500);
   // A second out of a minute is more than one in a hundred requests.
@@ -165,7 +165,7 @@ test('slow requests leave the window after its length', (t) => {
   t.is(admission.stats().latencyMs, 0);
 });
 
-test('slow requests stay in the window even if no method is called for most of it', (t) => {
+test('admission control: slow requests stay in the latency window during an idle period', (t) => {
   const admission = createAdmission();
   serve(admission, 0, 1000, 500);
   for (const nowMs of [50_000, WINDOW_MS - 1]) {
@@ -177,7 +177,7 @@ test('slow requests stay in the window even if no method is called for most of i
 });
 
 testProp(
-  'the watched latency is the 99th percentile, up to an eighth more',
+  'admission control: the latency estimate is at most 12.5% above the exact p99',
   [fc.array(fc.double({ min: 0, max: 60_000, noNaN: true }), { minLength: 1, maxLength: 400 })],
   (t, latencies) => {
     const admission = createAdmission();
@@ -189,7 +189,7 @@ testProp(
   },
 );
 
-test("latencies beyond the histogram's range count as the longest", (t) => {
+test('admission control: latencies beyond the histogram range go into the last bucket', (t) => {
   const admission = createAdmission();
   admission.onForeground(3_600_000, 0);
   t.true(admission.stats().latencyMs > 60_000);
@@ -225,27 +225,27 @@ function simulateMachine(unitsPerMs: number, seed: number) {
 }
 
 for (const seed of [1, 2, 3]) {
-  test(`on a fast machine background work gets the whole rate (seed ${seed})`, (t) => {
+  test(`admission control: background work gets its full rate on a fast machine (seed ${seed})`, (t) => {
     const { latencyMs, unitsPerSecond } = simulateMachine(2000, seed);
     t.true(latencyMs < LATENCY_MS_MAX);
     t.true(unitsPerSecond > 0.95 * UNITS_PER_SECOND_MAX, `${unitsPerSecond} units/s`);
   });
 
-  test(`background work uses the speed that requests leave over, and latencies stay near the limit (seed ${seed})`, (t) => {
+  test(`admission control: background work uses spare capacity while p99 stays near the limit (seed ${seed})`, (t) => {
     // At the whole rate requests would take more than 200 ms.
     const { latencyMs, unitsPerSecond } = simulateMachine(100, seed);
     t.true(latencyMs < 1.05 * LATENCY_MS_MAX, `${latencyMs} ms`);
     t.true(unitsPerSecond > 0.05 * UNITS_PER_SECOND_MAX, `${unitsPerSecond} units/s`);
   });
 
-  test(`on a machine that any background work slows down, it continues at about the minimum (seed ${seed})`, (t) => {
+  test(`admission control: background work keeps its minimum rate on an overloaded machine (seed ${seed})`, (t) => {
     const { unitsPerSecond } = simulateMachine(1, seed);
     const minimum = FRACTION_MIN * UNITS_PER_SECOND_MAX;
     t.true(unitsPerSecond > 0.95 * minimum && unitsPerSecond < 2 * minimum, `${unitsPerSecond}`);
   });
 }
 
-test('if requests are slow without background work too, it is not held back', (t) => {
+test('admission control stops throttling if requests are slow even without background work', (t) => {
   const admission = createAdmission();
   let nowMs = serve(admission, 0, 2000, 10 * LATENCY_MS_MAX);
   t.is(admission.fraction(nowMs), FRACTION_MIN);
@@ -254,7 +254,7 @@ test('if requests are slow without background work too, it is not held back', (t
   // Latencies that are high even for this machine still reduce the share.
   nowMs = serve(admission, nowMs, 2000, 20 * LATENCY_MS_MAX);
   t.is(admission.fraction(nowMs), FRACTION_MIN);
-  // When the machine is fast again its old latencies are no excuse.
+  // Once the machine is fast again, the configured limit applies again.
   nowMs = serve(admission, nowMs, WINDOW_MS, 1);
   nowMs = serve(admission, nowMs, 2000, 2 * LATENCY_MS_MAX);
   t.is(admission.fraction(nowMs), FRACTION_MIN);
@@ -262,7 +262,7 @@ test('if requests are slow without background work too, it is not held back', (t
 
 // ----------------------------------------------------------------------------------------------- the budget
 
-test('one kind alone gets the whole rate', (t) => {
+test('admission control: a single kind of background work can use the entire budget', (t) => {
   for (const work of works) {
     const granted = grantAll(createAdmission(), [work], 0, 10_000, 10);
     const units = granted[work];
@@ -271,7 +271,7 @@ test('one kind alone gets the whole rate', (t) => {
   }
 });
 
-test('kinds that ask all the time get equal parts', (t) => {
+test('admission control: competing kinds of background work get equal budgets', (t) => {
   const granted = grantAll(createAdmission(), works, 0, 10_000, 10);
   for (const work of works) {
     const share = (granted[work] / total(granted)) * works.length;
@@ -279,7 +279,7 @@ test('kinds that ask all the time get equal parts', (t) => {
   }
 });
 
-test('a kind that asks seldom, or for little, is not starved by the others', (t) => {
+test('admission control: infrequent background work is not starved by other kinds', (t) => {
   const admission = createAdmission();
   const greedy = works.filter((work) => work !== 'scrub');
   for (const [fromMs, isLoaded] of [
@@ -296,7 +296,7 @@ test('a kind that asks seldom, or for little, is not starved by the others', (t)
   }
 });
 
-test('at the minimum share a grant larger than the bucket is paid back', (t) => {
+test('admission control: a grant larger than the token bucket delays later grants until it is repaid', (t) => {
   const admission = createAdmission();
   let nowMs = serve(admission, 0, 2000, 500);
   t.is(admission.fraction(nowMs), FRACTION_MIN);
@@ -308,7 +308,7 @@ test('at the minimum share a grant larger than the bucket is paid back', (t) => 
   t.true(Math.abs(nowMs - startMs - expectedMs) <= 4 * BUCKET_MS, `${nowMs - startMs} ms`);
 });
 
-test('a bucket filled at a small share does not gain when the share grows', (t) => {
+test('admission control: a rate increase does not retroactively add tokens to a bucket', (t) => {
   const admission = createAdmission();
   const nowMs = serve(admission, 0, 2000, 500);
   t.true(admission.admit('scrub', 10, nowMs));
@@ -318,7 +318,7 @@ test('a bucket filled at a small share does not gain when the share grows', (t) 
   t.false(admission.admit('scrub', 1, laterMs));
 });
 
-test('grants and refusals are counted by kind', (t) => {
+test('admission control counts grants and denials for each kind of work', (t) => {
   const admission = createAdmission();
   t.true(admission.admit('handoff', BUCKET_UNITS, 0));
   t.false(admission.admit('handoff', 1, 0));
@@ -342,7 +342,7 @@ const askArbitrary = fc.record({
 });
 
 testProp(
-  'the budget over time is never above the rate, and the share never outside its bounds',
+  'admission control never grants more than its rate and burst allow',
   [fc.array(askArbitrary, { minLength: 1, maxLength: 1000 })],
   (t, asks) => {
     const admission = createAdmission();
@@ -364,7 +364,7 @@ testProp(
   },
 );
 
-test('a cost must be above 0', (t) => {
+test('admission control rejects a cost that is not positive and finite', (t) => {
   const admission = createAdmission();
   for (const cost of [0, -1, Number.NaN, Number.POSITIVE_INFINITY]) {
     t.throws(() => admission.admit('scrub', cost, 0), { instanceOf: AssertionError });

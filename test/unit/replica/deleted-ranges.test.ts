@@ -1,4 +1,4 @@
-/** Pages of a node that passes runs of deleted keys, against all that its store has. */
+/** Tests scans that skip ranges of tombstones, compared with the full contents of the store. */
 import test from 'ava';
 import { DeletedRanges } from '../../../actors/replica/deleted-ranges.ts';
 import type { HintTable } from '../../../actors/replica/hint-table.ts';
@@ -64,7 +64,7 @@ class Machine {
     else this.values.add(key);
   }
 
-  /** Removes a deleted key for good, as a collection does. */
+  /** Removes a tombstone permanently, as tombstone GC does. */
   collect(key: RecordKey): void {
     if (!this.values.has(key)) this.store.remove(HOME, key);
   }
@@ -104,7 +104,7 @@ class Machine {
   }
 }
 
-test('pages have every value, whatever was deleted, written again and collected [slow]', (t) => {
+test('a scan that skips tombstone ranges returns every live key after random deletes, writes and GC [slow]', (t) => {
   const random = new Prng(1);
   const machine = new Machine();
   const count = 400;
@@ -126,7 +126,7 @@ test('pages have every value, whatever was deleted, written again and collected 
   }
 });
 
-test('the first value of a list that is cut at its beginning costs the same for ever', (t) => {
+test('reading the first live key has a bounded cost however many tombstones precede it', (t) => {
   const machine = new Machine();
   const count = 3000;
   for (let index = 0; index < count; index++) machine.write(keyOf(index), new Uint8Array(1));

@@ -1,4 +1,7 @@
-/** The dot floor: what a node still knows of dots after their records are gone. */
+/**
+ * Tests the dot floor, the highest version counter of removed records, which prevents a node from
+ * reusing a counter.
+ */
 import test from 'ava';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import {
@@ -25,7 +28,7 @@ function setOf(
   return updateVersionSet(emptyVersionSet(isLast, 3), [], actor, sibling, counter - 1);
 }
 
-test("keeps the node's greatest counter and the greatest time of any actor, for each partition", (t) => {
+test("the version counter floor tracks the node's highest counter and the highest timestamp per partition", (t) => {
   const { floor } = new ReplicaMachine().parts;
   t.is(floor.of(P, false), 0);
   t.true(floor.raiseTo(P, contextOf(setOf(floor.actor, 5))));
@@ -38,7 +41,7 @@ test("keeps the node's greatest counter and the greatest time of any actor, for 
   t.false(floor.isIncarnationRetired);
 });
 
-test('keeps both, whatever kind of record was removed', (t) => {
+test('removing a record raises the counter and timestamp floors, with or without last-writer-wins', (t) => {
   const { floor } = new ReplicaMachine().parts;
   floor.raise(P, setOf(floor.actor, 7, null, true));
   floor.raise(Q, setOf(floor.actor, 7, null, false));
@@ -46,7 +49,7 @@ test('keeps both, whatever kind of record was removed', (t) => {
   t.deepEqual([floor.of(Q, false), floor.of(Q, true)], [7, 7]);
 });
 
-test('the floor is in the same commit as the removal', (t) => {
+test('only a committed version counter floor survives a restart', (t) => {
   const machine = new ReplicaMachine();
   const { floor } = machine.parts;
   machine.turn(() => floor.raise(P, setOf(floor.actor, 5)));
@@ -55,7 +58,7 @@ test('the floor is in the same commit as the removal', (t) => {
   t.is(machine.parts.floor.of(P, false), 5);
 });
 
-test('a floor that a full disk refused is not assumed to be stored', (t) => {
+test('the version counter floor is not raised in memory if a full disk rejects its write', (t) => {
   const machine = new ReplicaMachine();
   const { floor } = machine.parts;
   machine.isFull = true;
@@ -68,7 +71,7 @@ test('a floor that a full disk refused is not assumed to be stored', (t) => {
   t.is(machine.parts.floor.of(P, false), 5);
 });
 
-test('a damaged floor retires the incarnation', (t) => {
+test('a corrupt version counter floor makes the node switch to a new actor ID', (t) => {
   const machine = new ReplicaMachine();
   machine.turn(({ floor }) => floor.raise(P, setOf(floor.actor, 5)));
   machine.damage('notes', P, 'floor' as RecordKey);
@@ -87,7 +90,7 @@ test('a damaged floor retires the incarnation', (t) => {
   t.is(machine.parts.floor.actor, actor, 'once');
 });
 
-test('a note that a full disk refused is written with the next floor', (t) => {
+test('retiring an actor ID on a full disk is persisted once there is space', (t) => {
   const machine = new ReplicaMachine();
   const { actor } = machine.parts.floor;
   machine.isFull = true;
@@ -99,7 +102,7 @@ test('a note that a full disk refused is written with the next floor', (t) => {
   t.not(machine.parts.floor.actor, actor);
 });
 
-test('handing over a value that this node wrote retires the incarnation', (t) => {
+test('a node switches to a new actor ID after handing off a sibling that it wrote', (t) => {
   const cases = [
     { isLive: true, set: (actor: ActorId) => setOf(actor, 1, 7) },
     { isLive: true, set: (actor: ActorId) => setOf(actor, 1, null) },

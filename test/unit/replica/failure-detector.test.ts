@@ -1,6 +1,6 @@
 /**
- * The failure detector: peers judged by their silence, by comparison and by the host's reports, and
- * which peers are probed when.
+ * Tests the failure detector: timeouts, relative latency, status reports from the host, and probe
+ * scheduling.
  */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
@@ -125,9 +125,9 @@ class Neighbourhood {
   }
 }
 
-// ------------------------------------------------------------------------------------------ down by silence
+// --- Timeouts ------------------------------------------------------------------------------------
 
-test('a dead peer is down after half a second of unanswered requests', (t) => {
+test('failure detector: a peer is marked down after about 500 ms of unanswered requests', (t) => {
   const world = new Neighbourhood(4);
   world.run(2000, () => world.ask(a));
   world.behaviours[a]!.isAlive = false;
@@ -142,7 +142,7 @@ test('a dead peer is down after half a second of unanswered requests', (t) => {
   t.is(world.detector.healthOf(b), 'up');
 });
 
-test('probes find a dead peer that gets no requests', (t) => {
+test('failure detector: probes find a dead peer that receives no requests', (t) => {
   const world = new Neighbourhood(4);
   world.run(3000);
   world.behaviours[a]!.isAlive = false;
@@ -151,7 +151,7 @@ test('probes find a dead peer that gets no requests', (t) => {
   t.is(world.detector.healthOf(b), 'up');
 });
 
-test('a peer that is busy for a tenth of a second stays up', (t) => {
+test('failure detector: a peer that stalls for 100 ms stays up', (t) => {
   const world = new Neighbourhood(4);
   for (let round = 0; round < 50; round++) {
     world.behaviours[a]!.latencyMs = 100;
@@ -163,7 +163,7 @@ test('a peer that is busy for a tenth of a second stays up', (t) => {
   t.true(statsOf(world.detector, a).suspicion < 1);
 });
 
-test('a peer that was down is up with its first message', (t) => {
+test('failure detector: a down peer is marked up on its first message', (t) => {
   const detector = createDetector();
   detector.onSent(a, 0);
   for (let nowMs = 100; nowMs <= 600; nowMs += SWEEP_MS) detector.check(nowMs);
@@ -173,7 +173,7 @@ test('a peer that was down is up with its first message', (t) => {
   t.like(statsOf(detector, a), { verdict: 'up', upCount: 1, slowCount: 0, downCount: 1 });
 });
 
-test('a peer that comes back is noticed within the interval of probes, a sweep and a round trip', (t) => {
+test('failure detector: a recovered peer is noticed within about one probe interval', (t) => {
   for (let restMs = 0; restMs < 600; restMs += 70) {
     const world = new Neighbourhood(4);
     world.behaviours[a]!.isAlive = false;
@@ -188,14 +188,14 @@ test('a peer that comes back is noticed within the interval of probes, a sweep a
   }
 });
 
-test('loss of a third of the messages makes no busy peer down', (t) => {
+test('failure detector: 30% message loss does not mark a busy peer down', (t) => {
   const world = new Neighbourhood(4);
   world.lossRate = 0.3;
   world.run(600_000, () => world.ask(a));
   t.is(world.downCount(a), 0);
 });
 
-test('with a third of the messages lost, idle peers are hardly ever down: the detector learns patience', (t) => {
+test('failure detector: 30% message loss rarely marks an idle peer down', (t) => {
   const world = new Neighbourhood(11);
   world.lossRate = 0.3;
   world.run(600_000);
@@ -208,7 +208,7 @@ for (const [word, latencies] of [
   ['always', [450, 450]],
   ['often', [450, 1]],
 ] as const) {
-  test(`a peer that ${word} takes long is given time, up to a limit`, (t) => {
+  test(`failure detector: a peer that is ${word} slow gets a longer but bounded timeout`, (t) => {
     const world = new Neighbourhood(4);
     for (let second = 0; second < 30; second++) {
       world.behaviours[a]!.latencyMs = latencies[second % 2]!;
@@ -224,7 +224,7 @@ for (const [word, latencies] of [
   });
 }
 
-test('an outage raises the expected time only up to its limit, and is soon forgotten', (t) => {
+test('failure detector: an outage raises the adaptive timeout only temporarily and up to its cap', (t) => {
   for (const [calmMs, detectionMsMax] of [
     [2000, DOWN_SUSPICION * 500],
     [15_000, 500],
@@ -241,7 +241,7 @@ test('an outage raises the expected time only up to its limit, and is soon forgo
   }
 });
 
-test('a pause of this node makes no peer down', (t) => {
+test('failure detector: a local pause does not mark peers down', (t) => {
   const world = new Neighbourhood(4);
   world.run(1000, () => world.ask(a));
   world.ask(a);
@@ -254,9 +254,9 @@ test('a pause of this node makes no peer down', (t) => {
   t.deepEqual(world.changes, []);
 });
 
-// ------------------------------------------------------------------------------------------- the host's word
+// --- Status reports from the host ----------------------------------------------------------------
 
-test('the host\'s "down" stands against late messages and late answers', (t) => {
+test('failure detector: late messages do not revive a peer that the host reported down', (t) => {
   const detector = createDetector();
   detector.onSent(a, 900);
   t.deepEqual(detector.onMemberStatus(a, 'down', 1000), { peer: a, from: 'up', to: 'down' });
@@ -268,7 +268,7 @@ test('the host\'s "down" stands against late messages and late answers', (t) => 
   t.true(detector.isDown(a));
 });
 
-test('an answer to what was asked after the host\'s "down" makes the peer up', (t) => {
+test('failure detector: a reply to a new probe revives a peer that the host reported down', (t) => {
   const detector = createDetector();
   detector.onMemberStatus(a, 'down', 1000);
   t.true(detector.check(1050).probes.includes(a));
@@ -279,7 +279,7 @@ test('an answer to what was asked after the host\'s "down" makes the peer up', (
   t.like(statsOf(detector, a), { verdict: 'up', suspicion: 0 });
 });
 
-test('a peer that the host says to be down is probed at its interval, like others that are down', (t) => {
+test('failure detector: a peer that the host reported down is still probed periodically', (t) => {
   const detector = createDetector();
   t.true(detector.check(1000).probes.includes(a));
   detector.onMemberStatus(a, 'down', 1050);
@@ -287,7 +287,7 @@ test('a peer that the host says to be down is probed at its interval, like other
   t.true(detector.check(1000 + PROBE_MS).probes.includes(a));
 });
 
-test('the host\'s "up" is believed at once, and the peer judged anew', (t) => {
+test('failure detector: an "up" report from the host takes effect immediately and resets the peer\'s statistics', (t) => {
   const detector = createDetector();
   detector.onReply(a, 100, 90);
   detector.check(100);
@@ -308,7 +308,7 @@ test('the host\'s "up" is believed at once, and the peer judged anew', (t) => {
   });
 });
 
-test('when a peer starts, its learned latencies and its slow state are forgotten', (t) => {
+test("failure detector: a peer's latency history and slow status are reset when it restarts", (t) => {
   const world = new Neighbourhood(4);
   world.behaviours[a]!.latencyMs = 450;
   world.run(10_000, () => world.ask(b, c));
@@ -323,7 +323,7 @@ test('when a peer starts, its learned latencies and its slow state are forgotten
 
 // ----------------------------------------------------------------------------------------------------- slow
 
-test('a peer several times slower than the others is slow, and up again when it is not', (t) => {
+test('failure detector: a peer much slower than the others is marked slow until it recovers', (t) => {
   const world = new Neighbourhood(4);
   world.run(3000, () => world.ask(a, b, c));
   t.deepEqual(world.changes, []);
@@ -340,7 +340,7 @@ test('a peer several times slower than the others is slow, and up again when it 
   );
 });
 
-test('a slow peer recovers by probes alone', (t) => {
+test('failure detector: probes alone clear the slow status of a recovered peer', (t) => {
   const world = new Neighbourhood(4);
   world.run(3000, () => world.ask(a, b, c));
   world.behaviours[b]!.latencyMs = 40;
@@ -351,7 +351,7 @@ test('a slow peer recovers by probes alone', (t) => {
   t.is(world.detector.healthOf(b), 'up');
 });
 
-test('no peer is slow if all are equally slow, or if the difference is small', (t) => {
+test('failure detector: no peer is marked slow if the latencies are similar', (t) => {
   const world = new Neighbourhood(4);
   for (const latencies of [
     [60, 60, 60],
@@ -367,7 +367,7 @@ test('no peer is slow if all are equally slow, or if the difference is small', (
   t.deepEqual(world.changes, []);
 });
 
-test('a single peer cannot be slow; one of two can', (t) => {
+test('failure detector: a peer is marked slow only if there is another live peer to compare with', (t) => {
   for (const [nodeCount, isOtherAlive, expected] of [
     [2, false, 'up'],
     [3, false, 'up'],
@@ -384,7 +384,7 @@ test('a single peer cannot be slow; one of two can', (t) => {
   }
 });
 
-test('outliers do not make a peer slow, and its state does not flap', (t) => {
+test('failure detector: latency outliers do not mark a peer slow or cause flapping', (t) => {
   const world = new Neighbourhood(4);
   for (let round = 0; round < 30; round++) {
     world.behaviours[b]!.latencyMs = 300;
@@ -405,7 +405,7 @@ test('outliers do not make a peer slow, and its state does not flap', (t) => {
   );
 });
 
-test('a peer that sends messages but answers none is slow', (t) => {
+test('failure detector: a peer that sends messages but never replies is marked slow', (t) => {
   const world = new Neighbourhood(4);
   world.behaviours[a]!.isAlive = false;
   world.run(5000, () => {
@@ -421,7 +421,7 @@ test('a peer that sends messages but answers none is slow', (t) => {
 
 // --------------------------------------------------------------------------------------------------- probes
 
-test('peers that send messages are not probed', (t) => {
+test('failure detector: peers with recent traffic are not probed', (t) => {
   const world = new Neighbourhood(4);
   for (const peer of [a, b, c]) world.detector.onMessage(peer, 0);
   world.run(5000, () => world.ask(a, b));
@@ -429,7 +429,7 @@ test('peers that send messages are not probed', (t) => {
   t.is(world.probes.length, 4);
 });
 
-test('a node with many silent peers sends no more probes than one with few, and finds a dead one', (t) => {
+test('failure detector: the probe rate stays bounded with 100 idle peers, and a dead one is still found', (t) => {
   const world = new Neighbourhood(101);
   const roundMs = (100 / IDLE_PEER_COUNT) * PROBE_IDLE_MS;
   world.run(2 * roundMs);
@@ -439,7 +439,7 @@ test('a node with many silent peers sends no more probes than one with few, and 
   t.is(world.downCount(a), 1);
 });
 
-test('a suspect is probed with every sweep, a peer that is down at its interval', (t) => {
+test('failure detector: a suspected peer is probed on every check, and a down peer once per probe interval', (t) => {
   const world = new Neighbourhood(4);
   world.run(1000, () => world.ask(a));
   world.run(20);
@@ -453,7 +453,7 @@ test('a suspect is probed with every sweep, a peer that is down at its interval'
   t.deepEqual(probeTimes().slice(before + 4), [1900, 2400, 2900, 3400]);
 });
 
-test('probes per sweep are limited, and every peer has its turn', (t) => {
+test('failure detector: probes per check are limited, and every peer is eventually probed', (t) => {
   const nodeCount = 1000;
   const detector = createDetector(nodeCount);
   const [idle, urgent] = [new Set<ActorAddress>(), new Set<ActorAddress>()];
@@ -481,7 +481,7 @@ test('probes per sweep are limited, and every peer has its turn', (t) => {
 
 // ---------------------------------------------------------------------------------------------- at all times
 
-test('a node does not judge itself, and accepts only addresses of nodes', (t) => {
+test('failure detector: a node does not monitor itself, and rejects client addresses', (t) => {
   const detector = createDetector();
   detector.onSent(self, 0);
   t.is(detector.onMessage(self, 1), null);
@@ -505,7 +505,7 @@ const eventArbitrary = fc.record({
 });
 
 testProp(
-  'every change is returned once, and the verdicts obey what was heard and said',
+  'failure detector: random events give consistent peer states, and each transition is reported once',
   [fc.array(eventArbitrary, { maxLength: 300 })],
   (t, events) => {
     const detector = createDetector();
@@ -562,7 +562,7 @@ testProp(
   },
 );
 
-test('a peer is mute soon after it stops to answer, whatever else it says, and not after a pause of this node', (t) => {
+test('failure detector: a peer that stops replying is soon unresponsive, unless this node was paused', (t) => {
   const detector = createDetector();
   const muteMs = (2 * DOWN_MS) / DOWN_SUSPICION;
   detector.check(0);
@@ -582,7 +582,7 @@ test('a peer is mute soon after it stops to answer, whatever else it says, and n
   t.false(detector.isUnresponsive(a, 60_000), 'answers may be waiting since the last sweep');
 });
 
-test('a sweep is calm if no peer owes an answer, and none is slow or was found to be down', (t) => {
+test('failure detector: a check is stable only if no reply is pending and no peer has timed out', (t) => {
   const detector = createDetector(3);
   t.true(detector.check(100).isStable, 'it has just sent the first probes');
   t.false(detector.check(200).isStable, 'no answers yet');

@@ -55,14 +55,14 @@ function checkCounts(t: ExecutionContext, { parts: { store, hints } }: ReplicaMa
   }
   t.is(hints.count, count);
   t.is(hints.bytes, bytes);
-  // For whom a damaged hint was is not known.
+  // The targets of a corrupt hint are unknown.
   if (hints.counters.hintDroppedCount > 0) return;
   for (const target of [a, b, c]) {
     t.is(hints.countFor(target), targets.filter((other) => other === target).length);
   }
 }
 
-test('a hint has the record that came last and all targets, in order, over restarts', (t) => {
+test('a hint keeps its latest record and all its target nodes across restarts', (t) => {
   const machine = new ReplicaMachine();
   machine.turn(({ hints }) => {
     t.is(hints.get(P, k), null);
@@ -89,7 +89,7 @@ test('storing the same hint again writes nothing', (t) => {
   t.is(machine.parts.store.commitNumber, commitNumber);
 });
 
-test('a target that has the record is removed; a hint without targets is removed', (t) => {
+test('an acknowledgment removes its target from a hint, and the last one deletes the hint', (t) => {
   const machine = new ReplicaMachine();
   const { hints } = machine.parts;
   const { context } = machine;
@@ -104,7 +104,7 @@ test('a target that has the record is removed; a hint without targets is removed
   checkCounts(t, machine);
 });
 
-test('a hint that grew while it was sent stays', (t) => {
+test('acknowledging an older version of a hint does not delete the updated hint', (t) => {
   const machine = new ReplicaMachine();
   const { hints } = machine.parts;
   hints.put(P, k, recordOf(1), a);
@@ -113,7 +113,7 @@ test('a hint that grew while it was sent stays', (t) => {
   t.deepEqual(hints.read(P, k), recordOf(2));
 });
 
-test('targets can be replaced; a hint without targets is removed', (t) => {
+test('a hint can be retargeted, and is deleted if no target remains', (t) => {
   const machine = new ReplicaMachine();
   const { hints } = machine.parts;
   hints.put(P, k, recordOf(1), a);
@@ -126,7 +126,7 @@ test('targets can be replaced; a hint without targets is removed', (t) => {
   checkCounts(t, machine);
 });
 
-test('the floor covers the times of removed hints', (t) => {
+test('deleting a delivered hint raises the timestamp floor of its partition', (t) => {
   const machine = new ReplicaMachine();
   const { hints, floor } = machine.parts;
   hints.put(P, k, recordOf(3), a);
@@ -136,7 +136,7 @@ test('the floor covers the times of removed hints', (t) => {
 
 // ------------------------------------------------------------------------------------------ limits
 
-test('hints beyond the limit are refused', (t) => {
+test('backpressure: hints beyond hintCountMax are rejected', (t) => {
   const machine = new ReplicaMachine({ limits: { hintCountMax: 2 } });
   const { hints } = machine.parts;
   t.is(hints.put(P, k, recordOf(1), a), 'stored');
@@ -150,7 +150,7 @@ test('hints beyond the limit are refused', (t) => {
   t.is(hints.put(P, l, recordOf(1), a), 'stored', 'there is room again');
 });
 
-test("the limit of a partition's bytes is exact", (t) => {
+test('hintBytesMax is enforced exactly, per partition', (t) => {
   const sizeOf = (key: RecordKey, record: Uint8Array) => {
     const machine = new ReplicaMachine();
     machine.parts.hints.put(P, key, record, a);
@@ -177,7 +177,7 @@ test("the limit of a partition's bytes is exact", (t) => {
 
 // ------------------------------------------------------------------------------------ what goes wrong
 
-test('on a full disk nothing changes, and nothing is counted', (t) => {
+test('a full disk leaves the hint table and its counters unchanged', (t) => {
   const machine = new ReplicaMachine();
   const { hints } = machine.parts;
   const { context } = machine;
@@ -221,7 +221,7 @@ function withDamage(isKnown: boolean, options: ReplicaMachineOptions = {}): Repl
   return machine;
 }
 
-test('a damaged hint is given up, and the incarnation is retired', (t) => {
+test("dropping a corrupt hint retires the node's actor ID", (t) => {
   for (const isKnown of [true, false]) {
     const machine = withDamage(isKnown);
     machine.turn(({ hints, floor }) => {
@@ -247,7 +247,7 @@ test('a damaged hint is given up, and the incarnation is retired', (t) => {
   }
 });
 
-test('a damaged hint is replaced, and counts as given up too', (t) => {
+test('overwriting a corrupt hint counts it as dropped', (t) => {
   for (const isKnown of [true, false]) {
     const machine = withDamage(isKnown, { limits: { hintCountMax: 2 } });
     machine.turn(({ hints }) => {
@@ -261,7 +261,7 @@ test('a damaged hint is replaced, and counts as given up too', (t) => {
   }
 });
 
-test('a suspect partition loses all hints but those written since', (t) => {
+test('a possibly rolled-back partition discards its old hints and keeps those written since', (t) => {
   const machine = withDamage(true);
   machine.turn(({ hints, metadata, floor }) => {
     hints.put(P, m, recordOf(4), a);
@@ -277,7 +277,7 @@ test('a suspect partition loses all hints but those written since', (t) => {
   checkCounts(t, machine);
 });
 
-test('a partition that the node does not own is no longer suspect when its hints are gone', (t) => {
+test("a fallback node clears a partition's rollback flag once its hints are delivered", (t) => {
   const machine = new ReplicaMachine();
   machine.turn(({ hints }) => {
     hints.put(FOREIGN, k, recordOf(1), a);
@@ -293,7 +293,7 @@ test('a partition that the node does not own is no longer suspect when its hints
   });
 });
 
-test('hints are found again after a restart, slice by slice', (t) => {
+test('the count and size of 600 hints are restored after a restart', (t) => {
   const machine = new ReplicaMachine();
   machine.turn(({ hints }) => {
     for (let index = 0; index < 600; index++) {

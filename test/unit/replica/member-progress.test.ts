@@ -1,6 +1,4 @@
-/**
- * The progress of stores: what peers remember of a store, and what its node concludes from that.
- */
+/** Peers remember each store's latest commit, which lets its node detect a rollback. */
 import test from 'ava';
 import { MemberProgress } from '../../../actors/replica/member-progress.ts';
 import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
@@ -18,7 +16,7 @@ function commit(store: ReturnType<typeof openMemoryStore>): void {
   store.commit();
 }
 
-test("a node's own progress is that of its last commit", (t) => {
+test('a node reports its current incarnation and last commit number to peers', (t) => {
   const { store, marks } = openMarks();
   const before = marks.own;
   commit(store);
@@ -28,7 +26,7 @@ test("a node's own progress is that of its last commit", (t) => {
   t.is(marks.own.incarnation, 8);
 });
 
-test('the remembered progress of an incarnation never goes back, whatever the order of messages', (t) => {
+test('the recorded commit number of a peer never decreases, even if messages are reordered', (t) => {
   const { marks } = openMarks();
   t.is(marks.of(peer), null);
   marks.observe(peer, { incarnation: 1, commitNumber: 5 });
@@ -43,7 +41,7 @@ test('the remembered progress of an incarnation never goes back, whatever the or
   t.is(marks.of(nodeAddress(2)), null);
 });
 
-test('only the last few incarnations are remembered', (t) => {
+test("commit numbers are remembered only for a peer's last few incarnations", (t) => {
   const { marks } = openMarks();
   for (let incarnation = 1; incarnation <= 5; incarnation++) {
     marks.observe(peer, { incarnation, commitNumber: 100 });
@@ -54,7 +52,7 @@ test('only the last few incarnations are remembered', (t) => {
   t.is(marks.of(peer)?.commitNumber, 1, 'the first one is forgotten');
 });
 
-test('a store is behind if a peer has heard of a later commit of its present incarnation', (t) => {
+test('a node detects a rollback if a peer has seen a later commit of its current incarnation', (t) => {
   const { store, marks } = openMarks();
   commit(store);
   const { commitNumber } = marks.own;

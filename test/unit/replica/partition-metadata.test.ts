@@ -1,5 +1,6 @@
 /**
- * What a node remembers of its partitions: epochs, partitions to compare, and suspect partitions.
+ * Tests partition metadata: GC epochs, pending anti-entropy, and suspect (possibly rolled-back)
+ * partitions.
  */
 import test from 'ava';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
@@ -31,7 +32,7 @@ function withDamagedEpoch(partition: PartitionId): ReplicaMachine {
 
 // ------------------------------------------------------------------------------------------ epochs
 
-test('epochs begin at 0, rise and survive', (t) => {
+test('the GC epoch of a partition starts at 0, only increases, and survives a restart', (t) => {
   const machine = new ReplicaMachine();
   machine.turn(({ metadata }) => {
     t.is(metadata.epochOf(P), 0);
@@ -44,7 +45,7 @@ test('epochs begin at 0, rise and survive', (t) => {
   t.deepEqual([metadata.epochOf(P), metadata.epochOf(Q), metadata.epochOf(FOREIGN)], [3, 0, 1]);
 });
 
-test('an epoch that a full disk does not take is not known', (t) => {
+test('a GC epoch is not raised if a full disk rejects its write', (t) => {
   const machine = new ReplicaMachine();
   machine.isFull = true;
   t.false(machine.parts.metadata.raiseEpoch(P, 3));
@@ -52,7 +53,7 @@ test('an epoch that a full disk does not take is not known', (t) => {
   t.true(machine.parts.metadata.raiseEpoch(P, 0));
 });
 
-test('a damaged epoch makes its partition behind and suspect, and no other', (t) => {
+test('a corrupt GC epoch marks only its own partition as lagging and possibly rolled back', (t) => {
   const machine = withDamagedEpoch(P);
   const { metadata } = machine.parts;
   t.is(metadata.epochOf(P), 0);
@@ -68,7 +69,7 @@ test('a damaged epoch makes its partition behind and suspect, and no other', (t)
 
 // -------------------------------------------------------------------------- partitions to compare
 
-test('an owned partition that missed a record must be compared, over restarts, until that is done', (t) => {
+test('a partition stays marked for anti-entropy across restarts until it is synced', (t) => {
   const machine = new ReplicaMachine();
   machine.turn(({ metadata }) => {
     metadata.requireSync(Q);
@@ -85,7 +86,7 @@ test('an owned partition that missed a record must be compared, over restarts, u
   t.deepEqual(toCompare(machine), [Q]);
 });
 
-test('a store that is new or may have lost something is behind until all its partitions were compared', (t) => {
+test('a new or rolled-back store counts as lagging until all its partitions are synced', (t) => {
   const machine = new ReplicaMachine({ isBehind: true });
   machine.turn(() => {});
   t.deepEqual(toCompare(machine), [0, 1, 2, 3]);
@@ -102,7 +103,7 @@ test('a store that is new or may have lost something is behind until all its par
   t.deepEqual(toCompare(machine), []);
 });
 
-test('notes that a full disk refused are written as soon as there is room', (t) => {
+test('partition metadata that a full disk rejected is saved once there is space', (t) => {
   const machine = new ReplicaMachine();
   machine.isFull = true;
   machine.restart(true);
@@ -125,7 +126,7 @@ test('notes that a full disk refused are written as soon as there is room', (t) 
 
 // ----------------------------------------------------------------------------- suspect partitions
 
-test('a partition stays suspect over restarts, and the keys written since are known', (t) => {
+test("a partition's rollback flag and the keys written since then survive a restart", (t) => {
   const machine = new ReplicaMachine();
   machine.turn(({ metadata }) => {
     metadata.markSuspect(P);
@@ -147,7 +148,7 @@ test('a partition stays suspect over restarts, and the keys written since are kn
   t.false(machine.parts.metadata.suspects.has(P));
 });
 
-test('a suspect partition is compared again if a full disk refused to note the first comparison', (t) => {
+test('a partition is synced again if a full disk prevented clearing its rollback flag', (t) => {
   const machine = new ReplicaMachine({ isBehind: true });
   machine.turn(({ metadata }) => metadata.markSuspect(P));
   machine.turn(({ metadata }) => metadata.save());
@@ -159,7 +160,7 @@ test('a suspect partition is compared again if a full disk refused to note the f
   t.false(machine.parts.metadata.isBehind(P));
 });
 
-test('a partition that was compared is no longer suspect', (t) => {
+test("completing anti-entropy clears a partition's rollback flag", (t) => {
   const machine = new ReplicaMachine();
   machine.turn(({ metadata }) => {
     metadata.markSuspect(P);
@@ -168,7 +169,7 @@ test('a partition that was compared is no longer suspect', (t) => {
   t.false(machine.parts.metadata.suspects.has(P));
 });
 
-test('a partition that becomes suspect again forgets which keys were written since', (t) => {
+test('a second rollback resets the list of keys written since the first', (t) => {
   const { metadata } = new ReplicaMachine().parts;
   metadata.markSuspect(P);
   metadata.markWritten(P, k);
@@ -176,7 +177,7 @@ test('a partition that becomes suspect again forgets which keys were written sin
   t.false(metadata.isWrittenSince(P, k));
 });
 
-test('any number of written keys is forgotten, and no other note', (t) => {
+test('clearing a rollback flag deletes all written-key markers and no other metadata', (t) => {
   const machine = new ReplicaMachine();
   const { metadata, store } = machine.parts;
   metadata.raiseEpoch(P, 4);
@@ -188,7 +189,7 @@ test('any number of written keys is forgotten, and no other note', (t) => {
   t.deepEqual(left, ['epoch', 'missed']);
 });
 
-test('written keys are looked through once, even if a damaged table finds none of them', (t) => {
+test('clearing a rollback flag terminates even if a corrupt table ignores deletes', (t) => {
   const { metadata, store } = new ReplicaMachine().parts;
   metadata.markSuspect(P);
   for (let count = 0; count < 600; count++) metadata.markWritten(P, `\x01b${count}` as RecordKey);
@@ -201,7 +202,7 @@ test('written keys are looked through once, even if a damaged table finds none o
   t.is(removedCount, 601);
 });
 
-test('a partition stays suspect while the disk is full', (t) => {
+test("a partition's rollback flag cannot be cleared while the disk is full", (t) => {
   const machine = new ReplicaMachine();
   const { metadata } = machine.parts;
   metadata.markSuspect(P);

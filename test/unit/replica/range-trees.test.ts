@@ -1,4 +1,4 @@
-/** Hash trees of a node's partitions: what they say of records that the node no longer owns. */
+/** Tests how the Merkle trees track stray records, which the node stores but no longer owns. */
 import test from 'ava';
 import { RangeTrees } from '../../../actors/replica/range-trees.ts';
 import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
@@ -17,7 +17,7 @@ function treesOfOneDamagedRecord(firstFactor: number): RangeTrees {
   return trees;
 }
 
-test('a damaged record of a partition that others own is a stray', (t) => {
+test('a corrupt record in a partition that the node does not own is flagged for handover', (t) => {
   const trees = treesOfOneDamagedRecord(4);
   t.deepEqual(trees.strayPartitions(), [partition]);
   t.false(trees.isEmpty(1));
@@ -26,18 +26,18 @@ test('a damaged record of a partition that others own is a stray', (t) => {
   t.true(trees.isEmpty(1));
 });
 
-test('a damaged record of an owned partition is no stray', (t) => {
+test('a corrupt record in a partition that the node owns is not flagged for handover', (t) => {
   t.deepEqual(treesOfOneDamagedRecord(3).strayPartitions(), []);
 });
 
-test('a damaged record is no stray while the node could own it with a greater N', (t) => {
+test('a corrupt record is not flagged for handover if the node could own it with a higher N', (t) => {
   const trees = treesOfOneDamagedRecord(4);
   const record = encodeVersionSet(emptyVersionSet(false, 4));
   trees.onChange(partition, 'other' as RecordKey, null, record);
   t.deepEqual(trees.strayPartitions(), []);
 });
 
-test('a record of a range that others own is a stray, from its write or from a change of the ring on', (t) => {
+test('a record that the node does not own is flagged for handover on write or after a ring change', (t) => {
   let firstFactor = 3;
   const ring = { firstFactor: () => firstFactor };
   const trees = new RangeTrees({ self: nodeAddress(0), ring, replicationFactor: 3 });

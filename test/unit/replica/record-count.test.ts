@@ -1,4 +1,4 @@
-/** How many records a node says that it has, before and after it has read through its store. */
+/** Tests the record count that a node reports before and after it has scanned its store. */
 import test from 'ava';
 import { RecordCount } from '../../../actors/replica/record-count.ts';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
@@ -45,7 +45,7 @@ class Machine {
   }
 }
 
-test('a node that was closed knows its records when it starts', (t) => {
+test('the record count is exact after a clean restart', (t) => {
   const machine = new Machine();
   t.deepEqual(machine.count.counters, { recordCount: 0, recordBytes: 0, uncountedCount: 0 });
   machine.put('a', 10);
@@ -59,7 +59,7 @@ test('a node that was closed knows its records when it starts', (t) => {
   t.deepEqual(machine.count.counters, exact, 'also if nothing changed');
 });
 
-test('after the death of the process the number is about right, and says so', (t) => {
+test('after a crash, the record count is flagged as approximate until the store is scanned', (t) => {
   const machine = new Machine();
   for (let index = 0; index < 1000; index++) machine.put(`k${index}`, 10);
   machine.restart('killed');
@@ -80,7 +80,7 @@ test('after the death of the process the number is about right, and says so', (t
   t.is(machine.count.counters.uncountedCount, 8, 'a change takes back that the note is exact');
 });
 
-test('a damaged record makes the number doubtful until all is read', (t) => {
+test('overwriting a corrupt record flags the record count as approximate', (t) => {
   const machine = new Machine();
   machine.put('a', 10);
   machine.count.onChange(CORRUPT, record(10));

@@ -1,6 +1,6 @@
 /**
- * The replica: how it makes dots, what it merges and refuses, and how it treats a store that forgot
- * something.
+ * Tests the replica: how it assigns dots, what it merges and rejects, and how it handles a
+ * rolled-back store.
  */
 import test, { type ExecutionContext } from 'ava';
 import { KEEP_MS } from '../../../actors/replica/collected-records.ts';
@@ -40,7 +40,7 @@ const FOREIGN = 9 as PartitionId;
 const [k, l] = ['\x01bk', '\x01bl'] as [RecordKey, RecordKey];
 const [b, c] = [nodeAddress(1), nodeAddress(2)];
 const other = createActorId(1, 77);
-/** The probe's id in a turn that gave up an owner's copy. */
+/** The probe ID for discarding the records of a rolled-back partition. */
 const EMPTIED = 'replica: a partition that fell behind a collection is emptied';
 
 interface WriteOptions extends PutOptions {
@@ -107,9 +107,7 @@ function checkValues(
   t.deepEqual(valuesOf(machine.record(P, key)), values);
 }
 
-/**
- * Puts the store back to an earlier state, so that it has forgotten a collection or something else.
- */
+/** Runs `before`, and then rolls the store back to its earlier state. */
 function putBack(machine: ReplicaMachine, before: () => void): void {
   const image = machine.snapshot();
   before();
@@ -118,7 +116,7 @@ function putBack(machine: ReplicaMachine, before: () => void): void {
 
 // ------------------------------------------------------------------------------------------ writes
 
-test('a write replaces what its context covers, and is a sibling of the rest', (t) => {
+test('a write replaces the versions in its context and becomes a sibling of the others', (t) => {
   const machine = new ReplicaMachine();
   const first = written(machine, 1);
   t.deepEqual(first.dot, { actor: machine.parts.floor.actor, counter: 1 });
@@ -132,7 +130,7 @@ test('a write replaces what its context covers, and is a sibling of the rest', (
   t.is(machine.parts.replica.counters.siblingCountMax, 2);
 });
 
-test('a write drops what has expired from a bucket, and keeps it in a map, where it is newer', (t) => {
+test('a write drops expired siblings from a bucket record but not from a map record', (t) => {
   for (const [prefix, values] of [
     [bucketPrefix('b'), [1]],
     [mapPrefix('m'), [1, 2]],
@@ -145,7 +143,7 @@ test('a write drops what has expired from a bucket, and keeps it in a map, where
   }
 });
 
-test('each change is reported with the earlier record', (t) => {
+test('the replica reports each change with the previous and the new record', (t) => {
   const machine = new ReplicaMachine();
   const { record } = written(machine, 1);
   t.is(merge(machine, record), 'stored');
@@ -161,7 +159,7 @@ test('each change is reported with the earlier record', (t) => {
   ]);
 });
 
-test('too many siblings, and too many actors, are refused before anything is stored', (t) => {
+test('a write with too many siblings or version vector entries is rejected before anything is stored', (t) => {
   const machine = new ReplicaMachine({ limits: { siblingCountMax: 2 } });
   written(machine, 1);
   written(machine, 2);
@@ -175,7 +173,7 @@ test('too many siblings, and too many actors, are refused before anything is sto
   t.is(machine.record(P, l), null);
 });
 
-test('a record has the greater of two N', (t) => {
+test('a record keeps the highest replication factor that it was written with', (t) => {
   const machine = new ReplicaMachine();
   written(machine, 1, { replicationFactor: 2 });
   written(machine, 2, { replicationFactor: 4 });
@@ -198,7 +196,7 @@ test('a bucket that changes to last-writer-wins replaces the earlier values', (t
   checkValues(t, machine, [4]);
 });
 
-test('a context from too far in the future is refused, unless the record or the floor is from there', (t) => {
+test('a context with a far-future timestamp is rejected unless the replica has already stored that timestamp', (t) => {
   const far = { actor: other, counter: (1_700_000_000_000 + 3_600_000) * 2048 };
   const options = { context: [far], lastWriterWins: true };
   const machine = new ReplicaMachine();
@@ -214,7 +212,7 @@ test('a context from too far in the future is refused, unless the record or the 
 
 // ------------------------------------------------------------------------------------- fallbacks
 
-test('a fallback keeps its copy as a hint, and goes on from it', (t) => {
+test('a fallback node stores writes as a hint and merges later writes into it', (t) => {
   const machine = new ReplicaMachine();
   const { after: context } = written(machine, 1, { hintFor: b });
   t.is(machine.record(P, k), null);
@@ -226,7 +224,7 @@ test('a fallback keeps its copy as a hint, and goes on from it', (t) => {
   t.deepEqual(machine.changes, []);
 });
 
-test('a hint that does not fit is refused, whoever writes', (t) => {
+test("a full hint table rejects new hints but not the node's own records", (t) => {
   const machine = new ReplicaMachine({ limits: { hintCountMax: 1 } });
   written(machine, 1, { hintFor: b });
   t.is(write(machine, 1, { hintFor: b, key: l }).status, 'overloaded');
@@ -234,7 +232,7 @@ test('a hint that does not fit is refused, whoever writes', (t) => {
   t.is(write(machine, 1, { key: l }).status, 'stored', 'an own record');
 });
 
-test('a fallback that handed over what it wrote does not cover it with what it writes next', (t) => {
+test("after hinted handoff, a fallback's next blind write does not supersede the delivered value", (t) => {
   const machine = new ReplicaMachine();
   const first = written(machine, 1, { hintFor: b });
   machine.turn(({ hints }, context) => hints.acknowledge(context, P, k, first.record, b));
@@ -244,7 +242,7 @@ test('a fallback that handed over what it wrote does not cover it with what it w
   t.deepEqual(valuesOf(union), [1, 2]);
 });
 
-test('a fallback keeps its incarnation if other nodes have replaced what it handed over', (t) => {
+test('a fallback keeps its actor ID after hinted handoff if its own write was already superseded', (t) => {
   const machine = new ReplicaMachine();
   const { actor } = machine.parts.floor;
   const first = written(machine, 1, { hintFor: b });
@@ -256,7 +254,7 @@ test('a fallback keeps its incarnation if other nodes have replaced what it hand
   t.is(second.dot.counter, 2, 'and makes no dot twice');
 });
 
-test("an owner's copy stays its own if a smaller N makes the node a fallback", (t) => {
+test('a node updates its existing record instead of a hint if a lower N makes it a fallback', (t) => {
   const machine = new ReplicaMachine();
   const { after: context } = written(machine, 1);
   const second = written(machine, 2, { hintFor: b, replicationFactor: 2, context });
@@ -266,7 +264,7 @@ test("an owner's copy stays its own if a smaller N makes the node a fallback", (
   checkValues(t, machine, [2, 3]);
 });
 
-test("a fallback's hint still counts if a greater N makes the node an owner", (t) => {
+test("a write includes the node's existing hint if a higher N makes it a replica", (t) => {
   const machine = new ReplicaMachine();
   const hinted = written(machine, 1, { hintFor: b, replicationFactor: 1 });
   t.is(merge(machine, hinted.record), 'stored', 'no surprise');
@@ -298,9 +296,9 @@ test('a merged record is copied out of the message', (t) => {
   checkValues(t, machine, [1]);
 });
 
-// -------------------------------------------------------------------------------------- collections
+// --- Tombstone GC --------------------------------------------------------------------------------
 
-test("a record of an earlier epoch is refused, and one of a later epoch raises the replica's epoch", (t) => {
+test('a replica rejects a record from an older GC epoch and adopts a newer epoch', (t) => {
   const machine = new ReplicaMachine();
   t.is(merge(machine, setOf(1), { epoch: 3 }), 'stored');
   t.is(machine.parts.replica.epochOf(P), 3);
@@ -314,7 +312,7 @@ test("a record of an earlier epoch is refused, and one of a later epoch raises t
   t.is(machine.parts.replica.epochOf(P), 3);
 });
 
-test('a write that another coordinator passes on is there, also if a collection has begun since', (t) => {
+test('failover: a write from an older GC epoch succeeds only if the replica already has it', (t) => {
   const machine = new ReplicaMachine();
   const { record, dot } = written(new ReplicaMachine({ address: 1 }), 1);
   merge(machine, record);
@@ -328,7 +326,7 @@ test('a write that another coordinator passes on is there, also if a collection 
   t.is(take(l), 'unavailable');
 });
 
-test('a collected key starts again above all its earlier dots', (t) => {
+test('a key rewritten after tombstone GC gets a higher version counter than before', (t) => {
   for (const lastWriterWins of [false, true]) {
     const machine = new ReplicaMachine();
     const first = written(machine, 1, { lastWriterWins });
@@ -348,7 +346,7 @@ test('a collected key starts again above all its earlier dots', (t) => {
   }
 });
 
-test("a collected key starts above other nodes' dots too, if the last writer wins", (t) => {
+test('last-writer-wins: a key rewritten after tombstone GC gets a later timestamp than the tombstone', (t) => {
   const machine = new ReplicaMachine();
   const counter = (machine.wallMs + 30_000) * 2048;
   merge(machine, setOf(null, { isLast: true, counter }));
@@ -359,7 +357,7 @@ test("a collected key starts above other nodes' dots too, if the last writer win
 
 // ------------------------------------------------------------------------------------------ amnesia
 
-test('a node that sees an unknown dot of its own takes a new incarnation, and its partitions become suspect', (t) => {
+test('a node that sees one of its own writes that it has lost takes a new actor ID and resyncs', (t) => {
   type Way = (machine: ReplicaMachine, actor: ActorId) => void;
   const ways: [string, Way][] = [
     ['a record', (machine, actor) => merge(machine, setOf(5, { actor, counter: 5 }))],
@@ -393,7 +391,7 @@ test('a node that sees an unknown dot of its own takes a new incarnation, and it
   }
 });
 
-test('an unknown dot of its own is known once it was merged', (t) => {
+test('a lost write triggers rollback detection only once', (t) => {
   const machine = new ReplicaMachine();
   const { actor } = machine.parts.floor;
   const set = setOf(5, { actor, counter: 5 });
@@ -404,14 +402,14 @@ test('an unknown dot of its own is known once it was merged', (t) => {
   checkValues(t, machine, [6]);
 });
 
-test('a copy that was lost and partly repaired repeats no dot', (t) => {
+test('a node does not reuse version counters after a lost record is partly repaired', (t) => {
   // 1. The key is written three times, and each write is known elsewhere.
   const machine = new ReplicaMachine();
   const records = [1, 2, 3].map((value) => written(machine, value).record);
   // 2. The copy is lost. 3. A replica that has only the first write repairs it.
   machine.turn(({ store }) => store.remove(P, k));
   merge(machine, records[0]!);
-  // 4. The next write has another name than the second and the third one.
+  // 4. The next write gets a different dot than the second and third writes.
   const again = written(machine, 4);
   const union = [...records, again.record]
     .map((record) => decodeVersionSet(record))
@@ -421,7 +419,7 @@ test('a copy that was lost and partly repaired repeats no dot', (t) => {
 
 // ------------------------------------------------------------------------------------ damaged records
 
-test('a damaged record is replaced by a write, under a new incarnation', (t) => {
+test('a write replaces a corrupt record under a new actor ID', (t) => {
   for (const hintFor of [null, b]) {
     const machine = new ReplicaMachine();
     const first = written(machine, 1, { hintFor });
@@ -436,7 +434,7 @@ test('a damaged record is replaced by a write, under a new incarnation', (t) => 
   }
 });
 
-test("another node's copy replaces a damaged record, and the next write has a new incarnation", (t) => {
+test('after a peer repairs a corrupt record, the next write uses a new actor ID', (t) => {
   for (const hintFor of [null, b]) {
     const machine = new ReplicaMachine();
     const first = written(machine, 1, { hintFor });
@@ -449,7 +447,7 @@ test("another node's copy replaces a damaged record, and the next write has a ne
   }
 });
 
-test('a late copy of a collected record is ignored for a while, and other records are not', (t) => {
+test('a late duplicate of a garbage-collected tombstone is ignored for a limited time', (t) => {
   const machine = new ReplicaMachine();
   const { record } = written(machine, null);
   machine.turn(({ removal }, context) => removal.collect(context, P, k));
@@ -462,7 +460,7 @@ test('a late copy of a collected record is ignored for a while, and other record
   t.not(machine.record(P, k), null, 'who has it still must find others that agree');
 });
 
-test('a damaged record stays if a collection meets it', (t) => {
+test('tombstone GC does not remove a corrupt record', (t) => {
   const machine = new ReplicaMachine();
   written(machine, null);
   machine.damage('records', P, k);
@@ -470,7 +468,7 @@ test('a damaged record stays if a collection meets it', (t) => {
   t.is(machine.parts.replica.read(P, k), CORRUPT);
 });
 
-test('a damaged hint or record beside the written copy retires the incarnation too', (t) => {
+test('a write uses a new actor ID if the node also has a corrupt hint or record for the key', (t) => {
   for (const [space, hintFor] of [
     ['hints', null],
     ['records', b],
@@ -484,7 +482,7 @@ test('a damaged hint or record beside the written copy retires the incarnation t
 
 // ----------------------------------------------------------------------------------------- full disks
 
-test('on a full disk nothing is stored, promised or thrown, and all goes on when there is room', (t) => {
+test('a replica with a full disk rejects writes without side effects, and recovers once there is space', (t) => {
   for (const hintFor of [null, b]) {
     const machine = new ReplicaMachine();
     const { record, dot, after: context } = written(machine, 1, { hintFor });
@@ -519,7 +517,7 @@ test('on a full disk nothing is stored, promised or thrown, and all goes on when
   }
 });
 
-test('a node with a full disk that learns of a loss goes on, and renews its incarnation with the next write', (t) => {
+test('a node that detects data loss while its disk is full takes a new actor ID on its next write', (t) => {
   const machine = new ReplicaMachine();
   const { dot } = written(machine, 1);
   machine.isFull = true;
@@ -531,7 +529,7 @@ test('a node with a full disk that learns of a loss goes on, and renews its inca
   t.true(machine.parts.metadata.suspects.has(P));
 });
 
-test('the simulator forces no new incarnation on a full disk', (t) => {
+test('an injected actor ID renewal does not break writes to a full disk', (t) => {
   const machine = new ReplicaMachine();
   machine.forced.add('replica: renew the incarnation');
   const actors = new Set<ActorId>();
@@ -544,7 +542,7 @@ test('the simulator forces no new incarnation on a full disk', (t) => {
 
 // ----------------------------------------------------------------------------- suspect partitions
 
-test('a store that forgot a collection gives up its old records when it hears of the epoch', (t) => {
+test('a store rolled back past a tombstone GC discards its old records when it learns the new epoch', (t) => {
   for (const hintFor of [null, b]) {
     // 1. A key is written, deleted and collected. 2. The store is put back to before that.
     const machine = new ReplicaMachine();
@@ -566,7 +564,7 @@ test('a store that forgot a collection gives up its old records when it hears of
   }
 });
 
-test('records written, merged or confirmed since then are kept, over restarts', (t) => {
+test('a rolled-back store keeps records written or confirmed after the rollback, across restarts', (t) => {
   for (const hintFor of [null, b]) {
     const machine = new ReplicaMachine();
     const keys = ['old', 'known', 'merged', 'written'].map((name) => `\x01b${name}` as RecordKey);
@@ -584,7 +582,7 @@ test('records written, merged or confirmed since then are kept, over restarts', 
   }
 });
 
-test('a new or empty store has no suspect partitions, so a collection takes nothing from it', (t) => {
+test('a new store discards no records when it learns a newer GC epoch', (t) => {
   const machine = new ReplicaMachine({ isBehind: true });
   written(machine, 1);
   machine.restart();
@@ -594,7 +592,7 @@ test('a new or empty store has no suspect partitions, so a collection takes noth
   t.is(machine.parts.replica.counters.emptiedCount, 0);
 });
 
-test('a partition that was compared with all other owners is not suspect', (t) => {
+test('a rolled-back partition keeps its records once anti-entropy has completed', (t) => {
   const machine = new ReplicaMachine();
   written(machine, 1);
   putBack(machine, () => {});
@@ -603,7 +601,7 @@ test('a partition that was compared with all other owners is not suspect', (t) =
   checkValues(t, machine, [1]);
 });
 
-test("a suspect hint is given up like the node's own records", (t) => {
+test('a rolled-back store also discards its old hints when it learns a newer GC epoch', (t) => {
   const machine = new ReplicaMachine();
   merge(machine, setOf(1), { partition: FOREIGN, hintFor: b });
   putBack(machine, () => {});
@@ -611,7 +609,7 @@ test("a suspect hint is given up like the node's own records", (t) => {
   t.is(machine.parts.hints.count, 0);
 });
 
-test('a full disk interrupts this, and the epoch is noted only when all old records are gone', (t) => {
+test('a rolled-back store with a full disk adopts a newer GC epoch only after discarding its old records', (t) => {
   const machine = new ReplicaMachine();
   for (let index = 0; index < 200; index++) {
     merge(machine, setOf(1), { key: `\x01b${index}` as RecordKey });
@@ -628,7 +626,7 @@ test('a full disk interrupts this, and the epoch is noted only when all old reco
   );
 });
 
-test('damaged records are given up too, and the incarnation is retired', (t) => {
+test('a rolled-back store also discards corrupt records and takes a new actor ID', (t) => {
   const machine = new ReplicaMachine();
   written(machine, 1);
   putBack(machine, () => {});
@@ -640,7 +638,7 @@ test('damaged records are given up too, and the incarnation is retired', (t) => 
   t.not(written(machine, 2).dot.actor, actor);
 });
 
-test("the next write does not cover the node's own values that were given up", (t) => {
+test("a blind write does not supersede the node's own values that it discarded after a suspected rollback", (t) => {
   // The epoch is damaged. So the partition is suspect, and the incarnation stays.
   const machine = new ReplicaMachine();
   machine.turn(({ replica }, context) => replica.observeEpoch(context, P, 1));
