@@ -1,6 +1,6 @@
 /**
- * The coordinator under the virtual clock: nodes that stop, start or lose their store, clocks that
- * differ, and what is left behind.
+ * Tests the coordinator in virtual time: crashes, restarts, lost stores, clock skew and idle
+ * behavior.
  */
 import {
   type ActorAddress,
@@ -19,7 +19,7 @@ import test from '../../helpers/runner/serial.ts';
 
 // ------------------------------------------------------------------------------------ members
 
-test('a write that waits for a replica that stops is decided at once', async (t) => {
+test('a write fails immediately when a replica that its quorum needs crashes', async (t) => {
   const fixture = new VirtualFixture({ seed: 20, nodes: 3, replication: { n: 3, r: 2, w: 3 } });
   const { cluster, world, bucket } = fixture;
   const request = bucket.put('k', 'v');
@@ -32,7 +32,7 @@ test('a write that waits for a replica that stops is decided at once', async (t)
   t.true(cluster.nowMs - startMs < 5);
 });
 
-test('a read that waits for a replica that stops asks another one, or fails definitely', async (t) => {
+test('when a queried replica crashes, a read immediately tries another or fails', async (t) => {
   for (const r of [2, 3]) {
     const fixture = new VirtualFixture({ seed: 21, nodes: 3, hedgeAfterMs: 4_000 });
     const { cluster, world, bucket } = fixture;
@@ -53,7 +53,7 @@ test('a read that waits for a replica that stops asks another one, or fails defi
   }
 });
 
-test('a node that starts again takes part in quorums, as coordinator and as replica', async (t) => {
+test('a restarted node takes part in quorums as both coordinator and replica', async (t) => {
   const fixture = new VirtualFixture({ seed: 22, nodes: 3 });
   const { cluster, world, bucket } = fixture;
   for (const again of fixture.nodes) {
@@ -102,7 +102,7 @@ function valuesOfDots(fixture: VirtualFixture): Map<string, Set<string>> {
   return values;
 }
 
-test('a node that lost its store repeats no dot, and no acknowledged write is lost', async (t) => {
+test('a wiped node reuses no version counter, and no acknowledged write is lost', async (t) => {
   for (let seed = 30; seed < 36; seed++) {
     const fixture = new VirtualFixture({ seed, nodes: 3 });
     const { cluster, world, bucket } = fixture;
@@ -158,9 +158,9 @@ test('replicas of a last-writer-wins bucket agree on the newest value, whatever 
   }
 });
 
-// ------------------------------------------------------------------------------------ rest
+// --- Idle nodes ----------------------------------------------------------------------------------
 
-test('without requests the coordinator does nothing', async (t) => {
+test('an idle cluster sends only pings, gossip and anti-entropy messages', async (t) => {
   const fixture = new VirtualFixture({ seed: 50, nodes: 5 });
   await fixture.putEverywhere('k', 'v');
   await fixture.settle(fixture.bucket.get('k', { fanout: 'all' }));
@@ -175,7 +175,7 @@ test('without requests the coordinator does nothing', async (t) => {
   );
 });
 
-test('only reads wake their coordinator more often than every 20 ms', async (t) => {
+test('the coordinator timer fires every 20 ms for writes, and sooner to hedge a read', async (t) => {
   const fixture = new VirtualFixture({ seed: 52, nodes: 3, hedgeAfterMs: 5 });
   const { cluster, world, bucket, nodes } = fixture;
   world.applyNetwork({ type: 'set-default', settings: { latencyMs: 50 } });
@@ -197,7 +197,7 @@ test('only reads wake their coordinator more often than every 20 ms', async (t) 
   await checkIdle(t, fixture);
 });
 
-test('a ping is answered with the load', async (t) => {
+test("a ping reply includes the node's current load", async (t) => {
   const fixture = new VirtualFixture({ seed: 51, nodes: 3 });
   const { cluster, world, bucket, nodes } = fixture;
   world.applyNetwork({ type: 'set-default', settings: { latencyMs: 50 } });

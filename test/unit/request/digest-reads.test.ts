@@ -32,7 +32,7 @@ async function read(fixture: VirtualFixture, options: object = {}): Promise<unkn
   return [value, ...replies.sort()];
 }
 
-test('replicas that agree with the coordinator do not read their values', async (t) => {
+test('digest reads: replicas whose digest matches do not read their values', async (t) => {
   const fixture = await open();
   fixture.world.cell(b).store.get = () => t.fail('a value was read');
   t.deepEqual(await read(fixture), [OLD, 'found', 'found']);
@@ -43,7 +43,7 @@ for (const [role, stale, firstReply] of [
   ['coordinator', a, 'found with record'],
   ['replica', b, 'found'],
 ] as const) {
-  test(`a read finds a stale ${role} in one round trip, and repairs it`, async (t) => {
+  test(`read repair: a digest read detects a stale ${role} in one round trip and updates it`, async (t) => {
     const fixture = await open();
     const { bucket, world } = fixture;
     const { context } = await fixture.settle(bucket.get('k'));
@@ -62,7 +62,7 @@ test('a coordinator with a corrupt value fetches complete records, and is repair
   t.deepEqual(fixture.valuesAt(a, 'k'), [OLD]);
 });
 
-test('a read of all replicas repairs a corrupt value behind a matching digest', async (t) => {
+test('read repair: a read of all replicas fixes a corrupt value whose digest still matches', async (t) => {
   for (const [readRepairSample, fanout] of [
     [0, 'all'],
     [1, 'quorum'],
@@ -75,7 +75,7 @@ test('a read of all replicas repairs a corrupt value behind a matching digest', 
   }
 });
 
-test('the read caches hold one copy of each value', async (t) => {
+test("each value is stored in only one of its replicas' read caches", async (t) => {
   // The simulator's three caches have 42 KiB of usable space, which is too little for two copies.
   const fixture = new VirtualFixture({ seed: 1, nodes: 3, readsDirectly: true });
   const { bucket } = fixture;

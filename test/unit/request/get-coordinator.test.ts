@@ -8,7 +8,7 @@ import { checkError, checkIdle, requestsAlone } from '../../helpers/cluster/requ
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 import test from '../../helpers/runner/serial.ts';
 
-test('a read asks R replicas, the coordinator among them, and no more', async (t) => {
+test('a read queries exactly R replicas, including the coordinator', async (t) => {
   for (const r of [1, 2, 3]) {
     const fixture = new VirtualFixture({ seed: r, nodes: 5 });
     await fixture.putEverywhere('k', 'v');
@@ -19,7 +19,7 @@ test('a read asks R replicas, the coordinator among them, and no more', async (t
   }
 });
 
-test('equal reads that arrive together ask the replicas once, and each client gets an answer', async (t) => {
+test('identical concurrent reads are coalesced into one replica request', async (t) => {
   const fixture = new VirtualFixture({ seed: 1, nodes: 3 });
   const { bucket, world } = fixture;
   await fixture.putEverywhere('k', 'v');
@@ -40,7 +40,7 @@ test('equal reads that arrive together ask the replicas once, and each client ge
   await checkIdle(t, fixture);
 });
 
-test('a read does not join one of an earlier turn: a write may have been acknowledged since', async (t) => {
+test('a read is not coalesced with one already in flight, which could return a stale value', async (t) => {
   const fixture = new VirtualFixture({ seed: 2, nodes: 3, replication: { strict: true } });
   const { bucket, cluster, world } = fixture;
   await fixture.putEverywhere('k', 'old');
@@ -58,7 +58,7 @@ test('a read does not join one of an earlier turn: a write may have been acknowl
   await fixture.settle(Promise.all(before));
 });
 
-test('a read with fanout `all`, and a sampled one, asks all N', async (t) => {
+test('a read queries all N replicas with fanout `all` or when it is sampled for read repair', async (t) => {
   for (const readRepairSample of [0, 1]) {
     const fixture = new VirtualFixture({ seed: 1, nodes: 5, readRepairSample });
     await fixture.putEverywhere('k', 'v');
@@ -69,7 +69,7 @@ test('a read with fanout `all`, and a sampled one, asks all N', async (t) => {
   }
 });
 
-test('a slow replica is passed over after the hedge delay, and its late reply changes nothing', async (t) => {
+test('a hedged read bypasses a slow replica and ignores its late reply', async (t) => {
   const fixture = new VirtualFixture({ seed: 4, nodes: 3, hedgeAfterMs: 10 });
   const { cluster, world, bucket } = fixture;
   await fixture.putEverywhere('k', 'v');
@@ -97,7 +97,7 @@ test('a slow replica is passed over after the hedge delay, and its late reply ch
   await checkIdle(t, fixture);
 });
 
-test('replicas that answer in time are not hedged', async (t) => {
+test('a read is not hedged if the replicas respond in time', async (t) => {
   const fixture = new VirtualFixture({ seed: 5, nodes: 3, hedgeAfterMs: 100 });
   const { world, bucket } = fixture;
   world.applyNetwork({ type: 'set-default', settings: { latencyMs: 20, jitterMs: 20 } });
@@ -105,7 +105,7 @@ test('replicas that answer in time are not hedged', async (t) => {
   for (const node of fixture.nodes) t.is(world.node(node).counters.hedgeCount, 0);
 });
 
-test('the automatic hedge delay learns how long replies take', async (t) => {
+test('the automatic hedge delay adapts to the observed latency', async (t) => {
   const fixture = new VirtualFixture({ seed: 6, nodes: 3 });
   const { world, bucket } = fixture;
   world.applyNetwork({ type: 'set-default', settings: { latencyMs: 15 } });
@@ -119,7 +119,7 @@ test('the automatic hedge delay learns how long replies take', async (t) => {
   t.true(hedgeCount() - before <= 15, 'later few replies are late');
 });
 
-test('a replica that missed a write while it was down gets it from a read', async (t) => {
+test('read repair updates a replica that missed a write while it was down', async (t) => {
   const replication = { strict: true };
   const fixture = new VirtualFixture({ seed: 7, nodes: 5, replication, background: requestsAlone });
   const { cluster, world, bucket } = fixture;
@@ -136,7 +136,7 @@ test('a replica that missed a write while it was down gets it from a read', asyn
   t.deepEqual(fixture.recordAt(missing!, 'k'), fixture.recordAt(fixture.replicasOf('k')[0]!, 'k'));
 });
 
-test('a coordinator that missed a write repairs itself', async (t) => {
+test('read repair updates a coordinator that missed a write', async (t) => {
   const fixture = new VirtualFixture({ seed: 8, nodes: 3, background: requestsAlone });
   const { cluster, world, bucket } = fixture;
   for (const stale of fixture.nodes) {
@@ -152,7 +152,7 @@ test('a coordinator that missed a write repairs itself', async (t) => {
   }
 });
 
-test('late replies count for read repair too', async (t) => {
+test('read repair also uses replies that arrive after the quorum', async (t) => {
   const background = requestsAlone;
   const fixture = new VirtualFixture({ seed: 9, nodes: 3, hedgeAfterMs: 1_000, background });
   const { cluster, world, bucket } = fixture;
@@ -166,7 +166,7 @@ test('late replies count for read repair too', async (t) => {
     id: 'late',
     rule: { sources: [stale], verdict: { type: 'delay', delayMs: 200 } },
   });
-  // Blocks comparisons, so that only the read can bring the missed write.
+  // Blocks anti-entropy, so that only read repair can deliver the missed write.
   const rule = { kinds: ['SyncRoots'], verdict: { type: 'drop' } } as const;
   world.applyNetwork({ type: 'rule', id: 'apart', rule });
   let lateCount = 0;
@@ -181,7 +181,7 @@ test('late replies count for read repair too', async (t) => {
   t.true(lateCount > 0);
 });
 
-test('a read writes nothing if the replicas agree', async (t) => {
+test('read repair writes nothing if the replicas agree', async (t) => {
   const fixture = new VirtualFixture({ seed: 10, nodes: 5 });
   const { cluster, bucket } = fixture;
   await fixture.putEverywhere('one', 'v');
@@ -204,7 +204,7 @@ test('a read writes nothing if the replicas agree', async (t) => {
   await checkIdle(t, fixture);
 });
 
-test('answered reads that wait for late replies take no room from new ones', async (t) => {
+test('completed reads that await late replies do not count toward the coordinator limit', async (t) => {
   const fixture = new VirtualFixture({ seed: 11, nodes: 3, limits: { coordinatorCountMax: 4 } });
   const { cluster, world, bucket } = fixture;
   await fixture.putEverywhere('k', 'v');
@@ -217,7 +217,7 @@ test('answered reads that wait for late replies take no room from new ones', asy
   await checkIdle(t, fixture);
 });
 
-test('a damaged record counts as no answer, and its holder is not named as the fastest', async (t) => {
+test('a corrupt replica does not count toward R and is not preferred for the next write', async (t) => {
   const fixture = new VirtualFixture({ seed: 12, nodes: 3 });
   const { world, bucket } = fixture;
   await fixture.putEverywhere('k', 'v');
@@ -233,7 +233,7 @@ test('a damaged record counts as no answer, and its holder is not named as the f
   await checkError(t, fixture, bucket.get('k', { r: 3 }), 'RINGLET_RECORD_CORRUPT', true);
 });
 
-test('a replica that cannot answer is replaced at once, and is not the fastest', async (t) => {
+test('a read immediately skips corrupt replicas, and the next write goes to the intact one', async (t) => {
   const fixture = new VirtualFixture({ seed: 13, nodes: 3, hedgeAfterMs: 4_000 });
   const { cluster, world, bucket } = fixture;
   await fixture.putEverywhere('k', 'v');

@@ -1,4 +1,4 @@
-/** Reads of one turn, whose questions and answers travel together. */
+/** Tests the batching of replica reads and their replies. */
 import { nodeAddress } from '../../../lib/core/base/address.ts';
 import { type Message, MessageKind } from '../../../lib/core/protocol/messages.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
@@ -20,7 +20,7 @@ function sum(counts: readonly number[]): number {
   return counts.reduce((total, count) => total + count, 0);
 }
 
-test('all reads of a turn ask a node with one message, and get one answer', async (t) => {
+test('concurrent reads are batched into one request and one reply per replica node', async (t) => {
   const fixture = new VirtualFixture({ seed: 1, nodes: 3 });
   for (const key of keys) await fixture.settle(fixture.bucket.put(key, `value of ${key}`));
   await fixture.cluster.run(1_000);
@@ -38,7 +38,7 @@ test('all reads of a turn ask a node with one message, and get one answer', asyn
   await checkIdle(t, fixture);
 });
 
-test('long records come in several answers, each of which is of use at once', async (t) => {
+test('the reply to a batch of large reads is split into several messages', async (t) => {
   const fixture = new VirtualFixture({ seed: 2, nodes: 3, hedgeAfterMs: 4_000 });
   const { bucket, cluster, world } = fixture;
   const value = 'x'.repeat(100_000);
@@ -66,7 +66,7 @@ test('long records come in several answers, each of which is of use at once', as
   await checkIdle(t, fixture);
 });
 
-test('a damaged record among others fails alone', async (t) => {
+test('a corrupt record fails only its own read in a batch', async (t) => {
   const fixture = new VirtualFixture({ seed: 3, nodes: 3 });
   const { bucket, cluster, world } = fixture;
   for (const key of keys) await fixture.settle(bucket.put(key, 'v'));

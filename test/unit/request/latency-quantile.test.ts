@@ -4,7 +4,7 @@ import { LatencyQuantile } from '../../../actors/request/latency-quantile.ts';
 import { AssertionError } from '../../../lib/core/base/assert.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 
-test('settles near the true quantile of a steady distribution', (t) => {
+test('the latency quantile estimate converges on a steady distribution', (t) => {
   const quantile = new LatencyQuantile(0.95, 5);
   const random = new Prng(1);
   let sum = 0;
@@ -16,7 +16,7 @@ test('settles near the true quantile of a steady distribution', (t) => {
   t.true(mean > 90 && mean < 99, `${mean} is not near 95`);
 });
 
-test('follows latencies that rise and fall again', (t) => {
+test('the latency quantile estimate tracks rising and falling latencies', (t) => {
   const quantile = new LatencyQuantile(0.95, 5);
   for (let count = 0; count < 500; count++) quantile.add(200);
   t.true(quantile.value > 190);
@@ -24,13 +24,13 @@ test('follows latencies that rise and fall again', (t) => {
   t.true(quantile.value < 3);
 });
 
-test('one outlier moves it little', (t) => {
+test('a single outlier barely moves the latency quantile estimate', (t) => {
   const quantile = new LatencyQuantile(0.95, 10);
   quantile.add(1_000_000);
   t.true(quantile.value < 10.5);
 });
 
-test('stays above zero, so that it can grow again', (t) => {
+test('the latency quantile estimate stays above zero, so that it can grow again', (t) => {
   const quantile = new LatencyQuantile(0.95, 5);
   for (let count = 0; count < 100_000; count++) quantile.add(0);
   t.true(quantile.value > 0);
@@ -38,7 +38,7 @@ test('stays above zero, so that it can grow again', (t) => {
   t.true(quantile.value > 9);
 });
 
-test('refuses a quantile outside of 0 to 1', (t) => {
+test('the latency quantile estimator rejects an invalid quantile or initial value', (t) => {
   for (const [quantile, startMs] of [
     [0, 1],
     [1, 1],

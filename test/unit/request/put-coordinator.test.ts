@@ -12,7 +12,7 @@ import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 import { copiesIn } from '../../helpers/protocol/copies.ts';
 import test from '../../helpers/runner/serial.ts';
 
-test('every N, R and W works, more copies than nodes included', async (t) => {
+test('with R + W = N + 1, a write is readable and stored on exactly N nodes, for N from 1 to 5', async (t) => {
   for (let n = 1; n <= 5; n++) {
     for (let quorum = 1; quorum <= n; quorum++) {
       const replication = { n, r: n - quorum + 1, w: quorum };
@@ -29,7 +29,7 @@ test('every N, R and W works, more copies than nodes included', async (t) => {
   }
 });
 
-test('with fewer nodes than N each has a copy, and a larger quorum is definitely refused', async (t) => {
+test('with fewer nodes than N, every node is a replica and a larger quorum is rejected', async (t) => {
   const fixture = new VirtualFixture({ seed: 1, nodes: 3, replication: { n: 5, r: 3, w: 3 } });
   const { bucket } = fixture;
   await fixture.putEverywhere('k', 'v');
@@ -40,7 +40,7 @@ test('with fewer nodes than N each has a copy, and a larger quorum is definitely
   t.deepEqual(fixture.valuesEverywhere('other'), [undefined, undefined, undefined]);
 });
 
-test('a write is acknowledged when W nodes have it, and DW of them have synced it', async (t) => {
+test('a write is acknowledged when W nodes have it and DW of them have fsynced it', async (t) => {
   for (const dw of [1, 2, 3]) {
     const syncedCounts = new Set<number>();
     for (let seed = 0; seed < 20; seed++) {
@@ -67,7 +67,7 @@ test('a write is acknowledged when W nodes have it, and DW of them have synced i
   }
 });
 
-test('copies of a turn share a message, unless they are long', async (t) => {
+test('concurrent replica writes are batched into one message, up to a size limit', async (t) => {
   for (const [length, countMax] of [
     [100, 20],
     [100_000, 3],
@@ -87,7 +87,7 @@ test('copies of a turn share a message, unless they are long', async (t) => {
   }
 });
 
-test('while writes follow each other, copies that no answer waits for are late', async (t) => {
+test('under a steady write load, replicas outside the quorum defer their acknowledgment', async (t) => {
   // Each key has two or three owners on one of the threads.
   const fixture = new VirtualFixture({ seed: 1, nodes: 4, threads: 2, syncMs: 1 });
   const { cluster, bucket } = fixture;
@@ -118,7 +118,7 @@ test('while writes follow each other, copies that no answer waits for are late',
   await checkIdle(t, fixture);
 });
 
-test('if a node loses everything with its thread, no copy is late', async (t) => {
+test('with memory durability, no replica defers its acknowledgment', async (t) => {
   const options = { seed: 1, nodes: 4, threads: 2, durability: 'memory' } as const;
   const fixture = new VirtualFixture(options);
   for (let count = 0; count < 40; count++) {
@@ -129,7 +129,7 @@ test('if a node loses everything with its thread, no copy is late', async (t) =>
   t.true(copies.every((copy) => copy.kind === MessageKind.ReplicaPut && copy.answer === 'synced'));
 });
 
-test('a cluster of one node', async (t) => {
+test('a single-node cluster serves put, get and delete, and keeps its tombstone across a crash', async (t) => {
   const fixture = new VirtualFixture({ seed: 1, nodes: 1 });
   const { bucket } = fixture;
   t.is((await fixture.settle(bucket.get('k'))).value, undefined);
@@ -144,7 +144,7 @@ test('a cluster of one node', async (t) => {
   await checkIdle(t, fixture);
 });
 
-test('a write that cannot reach W replicas is definitely refused and stored nowhere', async (t) => {
+test('a strict write that cannot reach W replicas is rejected and stored nowhere', async (t) => {
   const replication = { n: 3, r: 2, w: 3, strict: true };
   const fixture = new VirtualFixture({ seed: 2, nodes: 5, replication });
   const { cluster, world, bucket } = fixture;
@@ -160,7 +160,7 @@ test('a write that cannot reach W replicas is definitely refused and stored nowh
   await checkIdle(t, fixture);
 });
 
-test('a coordinator that hears of a crash before the client does refuses before it stores anything', async (t) => {
+test('a coordinator that knows the quorum is unreachable rejects a write before storing it', async (t) => {
   const fixture = new VirtualFixture({ seed: 3, nodes: 3, replication: { n: 3, r: 2, w: 3 } });
   const { cluster, world, bucket } = fixture;
   // The client has not yet heard of the crash when it sends. The coordinator has heard of it when
@@ -205,7 +205,7 @@ test('a replica that acknowledges a write and its retransmission counts once', a
   t.true(fixture.sentOf('ReplicaPutReply').length >= 2);
 });
 
-test('duplicated messages change nothing', async (t) => {
+test('replication is idempotent under duplicated and reordered messages', async (t) => {
   const fixture = new VirtualFixture({ seed: 5, nodes: 3 });
   const { cluster, world, bucket } = fixture;
   world.applyNetwork({
@@ -224,7 +224,7 @@ test('duplicated messages change nothing', async (t) => {
   await checkIdle(t, fixture);
 });
 
-test('requests whose messages are lost end by their deadline, and say whether they definitely failed', async (t) => {
+test('if all messages are lost, requests time out on schedule, and only writes have an unknown outcome', async (t) => {
   for (const [request, definite] of [
     [(bucket: Bucket<string>) => bucket.put('k', 'v'), false],
     [(bucket: Bucket<string>) => bucket.get('k'), true],
@@ -257,7 +257,7 @@ test('a client does not wait for a stuck coordinator beyond its deadline', async
   await checkIdle(t, fixture);
 });
 
-test('a put whose coordinator crashes before the replicas have it is indefinite, and may appear later', async (t) => {
+test('a put whose coordinator crashes before replicating has an unknown outcome and may appear later', async (t) => {
   const fixture = new VirtualFixture({ seed: 8, nodes: 3 });
   const { cluster, world, bucket } = fixture;
   world.applyNetwork({
@@ -280,7 +280,7 @@ test('a put whose coordinator crashes before the replicas have it is indefinite,
   await checkIdle(t, fixture);
 });
 
-test('a put whose coordinator crashes before its commit is nowhere, although its client cannot know', async (t) => {
+test('a put whose coordinator crashes before committing reports an unknown outcome and is not stored', async (t) => {
   const fixture = new VirtualFixture({ seed: 9, nodes: 3 });
   const { cluster, world, bucket } = fixture;
   const request = bucket.put('k', 'v');
@@ -292,7 +292,7 @@ test('a put whose coordinator crashes before its commit is nowhere, although its
   t.deepEqual(fixture.valuesEverywhere('k'), Array(3).fill(undefined));
 });
 
-test('a put whose coordinator crashes after the replicas have it is indefinite and stays', async (t) => {
+test('a put whose coordinator crashes after replicating reports an unknown outcome and is preserved', async (t) => {
   const fixture = new VirtualFixture({ seed: 10, nodes: 3 });
   const { cluster, world, bucket } = fixture;
   world.applyNetwork({
@@ -315,7 +315,7 @@ test('a put whose coordinator crashes after the replicas have it is indefinite a
   await checkIdle(t, fixture);
 });
 
-test('a node whose commit fails stops, and the write has reached no other node', async (t) => {
+test('a coordinator whose commit fails stops without replicating the write', async (t) => {
   const fixture = new VirtualFixture({ seed: 11, nodes: 3 });
   const { cluster, world, bucket } = fixture;
   const request = bucket.put('k', 'v');
@@ -332,7 +332,7 @@ test('a node whose commit fails stops, and the write has reached no other node',
   t.is((await fixture.settle(bucket.get('k', { r: 3 }))).value, 'w');
 });
 
-test('a full disk definitely refuses writes at the coordinator, and counts as a failed copy elsewhere', async (t) => {
+test('a full disk gives RINGLET_DISK_FULL on the coordinator and RINGLET_QUORUM_UNMET on a required replica', async (t) => {
   const fixture = new VirtualFixture({ seed: 12, nodes: 3, replication: { n: 3, r: 2, w: 3 } });
   const { cluster, world, bucket } = fixture;
   const full = nodeAddress(1);
@@ -359,7 +359,7 @@ test('a full disk definitely refuses writes at the coordinator, and counts as a 
   await checkIdle(t, fixture);
 });
 
-test("requests beyond the coordinator's limit are definitely refused", async (t) => {
+test("backpressure: requests beyond the coordinator's limit are rejected and not applied", async (t) => {
   const limits = { coordinatorCountMax: 2, clientHeldCountMax: 0 };
   const fixture = new VirtualFixture({ seed: 13, nodes: 3, limits });
   const { cluster, world, bucket } = fixture;
@@ -378,7 +378,7 @@ test("requests beyond the coordinator's limit are definitely refused", async (t)
   await checkIdle(t, fixture);
 });
 
-test('more siblings than allowed are refused until a write resolves them', async (t) => {
+test('blind writes at the sibling limit are rejected until a write resolves the conflict', async (t) => {
   const fixture = new VirtualFixture({ seed: 14, nodes: 3, limits: { siblingCountMax: 3 } });
   const { bucket } = fixture;
   for (const value of ['x', 'y', 'z']) await fixture.putEverywhere('k', value);

@@ -67,7 +67,7 @@ class Fixture {
   }
 }
 
-test('what a turn has for a node travels in one message for each group', (t) => {
+test('replica requests are batched into one message per node and group', (t) => {
   const fixture = new Fixture();
   t.false(fixture.batches.hasPending);
   fixture.add(a, '1');
@@ -83,7 +83,7 @@ test('what a turn has for a node travels in one message for each group', (t) => 
   t.deepEqual(fixture.endTurn(), [['6']]);
 });
 
-test('a message that is long takes no further items', (t) => {
+test('a batch is split when it reaches its size limit', (t) => {
   const fixture = new Fixture();
   for (const item of ['1', '2', '3', '4', '5']) {
     fixture.add(a, item, fixture.request(), 0, 100_000);
@@ -94,7 +94,7 @@ test('a message that is long takes no further items', (t) => {
   ]);
 });
 
-test('a traced request has messages of its own, with its trace id', (t) => {
+test('a traced request is sent unbatched, with its trace ID', (t) => {
   const fixture = new Fixture();
   fixture.add(a, '1');
   fixture.ids.withTrace(7, () => fixture.add(a, '2'));
@@ -105,7 +105,7 @@ test('a traced request has messages of its own, with its trace id', (t) => {
   t.deepEqual(fixture.endTurn(), [['2'], ['1', '3']]);
 });
 
-test('an answer counts once, and only from the node that was asked', (t) => {
+test('a batch reply is accepted only once, and only from the queried node', (t) => {
   const fixture = new Fixture();
   const requests = [fixture.request(), fixture.request()];
   for (const request of requests) fixture.add(a, 'x', request);
@@ -123,7 +123,7 @@ test('an answer counts once, and only from the node that was asked', (t) => {
   t.is(fixture.batches.matchReply(fixture, a, reply), null);
 });
 
-test('a message that is answered in parts is known until its requests have ended', (t) => {
+test('a batch accepts partial replies until all its requests have finished', (t) => {
   const fixture = new Fixture();
   const requests = [fixture.request(), fixture.request(), fixture.request()];
   for (const request of requests) fixture.add(a, 'x', request);

@@ -21,7 +21,7 @@ test('a second disk has fsynced a write before it is acknowledged, regardless of
   }
 });
 
-test('a write does not wait for racks that are not disks', async (t) => {
+test('a write does not wait for a second rack if the racks do not represent disks', async (t) => {
   const nodes = nodesOn('xyx').map(({ id, rack }) => ({ id, rack: rack.at(-1)! }));
   const fixture = new VirtualFixture({ seed: 1, nodes });
   fixture.world.pause(b);
@@ -29,7 +29,7 @@ test('a write does not wait for racks that are not disks', async (t) => {
   t.true(fixture.cluster.nowMs < 100);
 });
 
-test("the replica on the coordinator's disk is deferred, so a write awaits no more replicas than on one disk", async (t) => {
+test("a write waits for the replica on the other disk and defers the one on the coordinator's disk", async (t) => {
   for (const disks of ['xyx', 'xxy']) {
     const fixture = openOnDisks(disks, { syncMs: 1 });
     await fixture.settle(fixture.bucket.put('first', 'v', atA));
@@ -106,7 +106,7 @@ test('the fallback for a replica node is on a disk that has no replica yet', asy
   }
 });
 
-test('a hint on the second disk does not count if its target is on the first disk', async (t) => {
+test('a hint does not satisfy two-disk durability if its target is on the first disk', async (t) => {
   const fixture = openOnDisks('xyxy', { threads: 4 });
   const { world, bucket } = fixture;
   const keys = Array.from({ length: 40 }, (_, index) => `k${index}`);

@@ -1,6 +1,6 @@
 /**
- * Fallbacks at the coordinator: which one stands in for which owner, when, and what happens if
- * there is none (Dynamo §4.6).
+ * Tests sloppy quorums: which fallback replaces which replica node, when, and what happens if there
+ * is none (Dynamo §4.6).
  */
 import test, { type ExecutionContext } from 'ava';
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
@@ -49,7 +49,7 @@ function replacedOwners(fixture: VirtualFixture): ActorAddress[] {
   return [...new Set(hinted)].toSorted((a, b) => a - b);
 }
 
-/** The list of nodes that give up copies from now on. It grows as they do. */
+/** Returns a live array of the nodes that mark a partition for anti-entropy from now on. */
 function watchOwed(fixture: VirtualFixture): ActorAddress[] {
   const owed: ActorAddress[] = [];
   for (const node of fixture.nodes.filter((each) => fixture.world.isUp(each))) {
@@ -78,7 +78,7 @@ function putThrough(fixture: VirtualFixture, coordinator: ActorAddress, key: str
 
 // ------------------------------------------------------------------------------------------- writes
 
-test('a fallback replaces an owner that stays silent, and W is met', async (t) => {
+test('sloppy quorum: fallback nodes replace unresponsive replicas to meet W', async (t) => {
   const fixture = openFixture({ replication: { n: 3, r: 2, w: 3 } });
   const { cluster, world } = fixture;
   const [first, second, third] = fixture.replicasOf('k');
@@ -93,7 +93,7 @@ test('a fallback replaces an owner that stays silent, and W is met', async (t) =
   );
 });
 
-test('if fallbacks are silent too, the next fallbacks are asked', async (t) => {
+test('sloppy quorum: unresponsive fallbacks are replaced by the next ones', async (t) => {
   const fixture = openFixture({ nodes: 8, replication: { n: 3, r: 2, w: 2 } });
   const { cluster, world } = fixture;
   const [first, ...owners] = fixture.replicasOf('k');
@@ -105,7 +105,7 @@ test('if fallbacks are silent too, the next fallbacks are asked', async (t) => {
   t.true(targetsAt(fixture, z!, 'k').length > 0);
 });
 
-test('the delay before a silent owner is replaced follows the usual latency [slow]', async (t) => {
+test('sloppy quorum: the delay before using a fallback adapts to the observed latency [slow]', async (t) => {
   const fixture = openFixture({ replication: { n: 3, r: 2, w: 3 } });
   const { world, bucket } = fixture;
   world.applyNetwork({ type: 'set-default', settings: { latencyMs: 30 } });
@@ -117,7 +117,7 @@ test('the delay before a silent owner is replaced follows the usual latency [slo
   t.is(after - before, 0);
 });
 
-test('a silent owner is replaced although the write was acknowledged long before', async (t) => {
+test('sloppy quorum: an unresponsive replica gets a hint even after the write was acknowledged', async (t) => {
   const fixture = openFixture({ replication: { n: 3, r: 2, w: 1 } });
   const { cluster, world } = fixture;
   const [first, second, third] = fixture.replicasOf('k');
@@ -135,7 +135,7 @@ test('a silent owner is replaced although the write was acknowledged long before
   t.deepEqual(owed, []);
 });
 
-test('an owner that refuses is replaced at once', async (t) => {
+test('sloppy quorum: a replica that rejects a write is immediately replaced by a fallback', async (t) => {
   const fixture = openFixture({ replication: { n: 3, r: 2, w: 3 } });
   const { cluster, world } = fixture;
   const [first, second] = fixture.replicasOf('k');
@@ -146,7 +146,7 @@ test('an owner that refuses is replaced at once', async (t) => {
   t.deepEqual(replacedOwners(fixture), [second!]);
 });
 
-test('an owner that stops while it is waited for is replaced at once', async (t) => {
+test('sloppy quorum: a replica that crashes during a write is immediately replaced by a fallback', async (t) => {
   const fixture = openFixture({ replication: { n: 3, r: 2, w: 3 } });
   const { cluster, world } = fixture;
   const [first, second] = fixture.replicasOf('k');
@@ -160,7 +160,7 @@ test('an owner that stops while it is waited for is replaced at once', async (t)
   t.deepEqual(replacedOwners(fixture), [second!]);
 });
 
-test('an owner that answers after it was replaced still counts', async (t) => {
+test('sloppy quorum: a late acknowledgment from a replaced primary still counts toward PW', async (t) => {
   const fixture = openFixture({ nodes: 4, replication: { n: 3, r: 2, w: 3, pw: 3 } });
   const { cluster, world } = fixture;
   const [first, second] = fixture.replicasOf('k');
@@ -173,7 +173,7 @@ test('an owner that answers after it was replaced still counts', async (t) => {
   t.deepEqual(replacedOwners(fixture), [second!], 'a fallback had it meanwhile');
 });
 
-test('a strict write uses no fallbacks: it is refused at once, or fails for lack of copies', async (t) => {
+test('a strict write fails instead of using fallback nodes', async (t) => {
   const fixture = openFixture({ replication: { n: 3, r: 2, w: 3, strict: true } });
   const { cluster, world, bucket } = fixture;
   const [first, second] = fixture.replicasOf('k');
@@ -189,7 +189,7 @@ test('a strict write uses no fallbacks: it is refused at once, or fails for lack
   t.deepEqual(replacedOwners(fixture), []);
 });
 
-test('PW and PR count owners alone', async (t) => {
+test('sloppy quorum: only primary replicas count toward PW and PR', async (t) => {
   const fixture = openFixture();
   const { cluster, world, bucket } = fixture;
   const [first, second] = fixture.replicasOf('k');
@@ -209,7 +209,7 @@ test('PW and PR count owners alone', async (t) => {
   else await checkError(t, fixture, request, 'RINGLET_QUORUM_UNMET', false);
 });
 
-test('if no fallback is left, the partition must be compared with its other owners', async (t) => {
+test('sloppy quorum: if no fallback is available, the partition is marked for anti-entropy', async (t) => {
   const fixture = openFixture({ nodes: 4, replication: { n: 3, r: 2, w: 2 } });
   const { cluster, world } = fixture;
   const [first, second] = fixture.replicasOf('k');
@@ -223,7 +223,7 @@ test('if no fallback is left, the partition must be compared with its other owne
   t.deepEqual(owed, [first!]);
 });
 
-test('a coordinating fallback keeps hints for the owners that got no copy', async (t) => {
+test('sloppy quorum: a coordinating fallback stores hints for all unreachable primaries', async (t) => {
   const fixture = openFixture({ nodes: 4, replication: { n: 3, r: 1, w: 1 } });
   const { cluster, world, bucket } = fixture;
   const owners = fixture.replicasOf('k');
@@ -240,7 +240,7 @@ test('a coordinating fallback keeps hints for the owners that got no copy', asyn
   t.is(fixture.recordAt(fallback!, 'k'), null);
 });
 
-test('a context that a fallback gave leads back to it only while no owner is up', async (t) => {
+test('sloppy quorum: a context from a fallback routes writes to it only while all primaries are down', async (t) => {
   const fixture = openFixture({ replication: { n: 3, r: 1, w: 1 } });
   const { cluster, world, bucket } = fixture;
   const owners = fixture.replicasOf('k');
@@ -256,7 +256,7 @@ test('a context that a fallback gave leads back to it only while no owner is up'
   t.is(fixture.lastCoordinator('ClientPut'), owners[2]!);
 });
 
-test('a record refused for its old collection epoch is read and sent again', async (t) => {
+test('a replica write rejected for an old GC epoch is resent with the new epoch', async (t) => {
   const fixture = openFixture({ replication: { n: 3, r: 2, w: 3 } });
   const { world } = fixture;
   const [first, second] = fixture.replicasOf('k');
@@ -270,7 +270,7 @@ test('a record refused for its old collection epoch is read and sent again', asy
 
 // ------------------------------------------------------------------------------------------- reads
 
-test('a read finds a write that only a fallback holds', async (t) => {
+test('sloppy quorum: a read finds a write that only fallback nodes hold', async (t) => {
   const fixture = openFixture({ replication: { n: 3, r: 3, w: 3 } });
   const { cluster, world, bucket } = fixture;
   const owners = fixture.replicasOf('k');
@@ -286,7 +286,7 @@ test('a read finds a write that only a fallback holds', async (t) => {
   t.is((await fixture.settle(bucket.get('k', { strict: true, r: 1 }))).value, 'v');
 });
 
-test('a read repairs an incomplete hint, and makes no new one', async (t) => {
+test('read repair updates a stale hint but creates no new hints', async (t) => {
   const fixture = openFixture({ nodes: 5, replication: { n: 3, r: 2, w: 1 } });
   const { cluster, world, bucket } = fixture;
   const [first, second, third] = fixture.replicasOf('k');
@@ -315,7 +315,7 @@ test('a read repairs an incomplete hint, and makes no new one', async (t) => {
   }
 });
 
-test('an empty reply of a fallback does not make up for a damaged record', async (t) => {
+test('sloppy quorum: an empty reply from a fallback does not hide corrupt replicas', async (t) => {
   const fixture = openFixture();
   const { cluster, world, bucket } = fixture;
   await fixture.putEverywhere('k', 'v');
@@ -332,7 +332,7 @@ test('an empty reply of a fallback does not make up for a damaged record', async
   await checkError(t, fixture, bucket.get('k'), 'RINGLET_RECORD_CORRUPT', true);
 });
 
-test('a node that does not answer is found to be down, and reads go on without it', async (t) => {
+test('reads stop waiting for partitioned nodes once they are detected as down', async (t) => {
   const fixture = openFixture();
   const { cluster, world, bucket } = fixture;
   await fixture.putEverywhere('k', 'v');
