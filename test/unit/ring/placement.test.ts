@@ -1,6 +1,5 @@
 /**
- * Placement of partitions on nodes: the cases that are hard to place, and the paper's claim on
- * failed nodes.
+ * Tests partition placement: difficult cases, and the paper's claim about the load of failed nodes.
  */
 import test from 'ava';
 import { placePartitions } from '../../../lib/core/ring/placement.ts';
@@ -42,7 +41,7 @@ interface Case {
   readonly weights: readonly number[];
   readonly partitionCount: number;
   readonly replicationFactor: number;
-  /** Partitions by number of nodes that own so many, largest first. */
+  /** The number of partitions per node, in descending order. */
   readonly counts: readonly number[];
   /** The least number of partitions that come too soon after another one of their owner. */
   readonly crowded?: number;
@@ -50,35 +49,35 @@ interface Case {
 
 const cases: readonly Case[] = [
   {
-    name: '5 nodes, 16 partitions',
+    name: 'placement spreads 16 partitions evenly over 5 nodes',
     weights: equalWeights(5),
     partitionCount: 16,
     replicationFactor: 3,
     counts: [4, 3, 3, 3, 3],
   },
   {
-    name: '4 nodes, 32 partitions',
+    name: 'placement spreads 32 partitions evenly over 4 nodes',
     weights: equalWeights(4),
     partitionCount: 32,
     replicationFactor: 3,
     counts: [8, 8, 8, 8],
   },
   {
-    name: '5 nodes, 32 partitions',
+    name: 'placement spreads 32 partitions evenly over 5 nodes',
     weights: equalWeights(5),
     partitionCount: 32,
     replicationFactor: 3,
     counts: [7, 7, 6, 6, 6],
   },
   {
-    name: 'weights 1:1:2, two copies',
+    name: 'placement follows the weights 1:1:2 with N=2',
     weights: [1, 1, 2],
     partitionCount: 32,
     replicationFactor: 2,
     counts: [16, 8, 8],
   },
   {
-    name: 'weights 1:1:2, three copies: each node has one, whatever it weighs',
+    name: 'placement ignores the weights 1:1:2 with N=3, because every node is a replica',
     weights: [1, 1, 2],
     partitionCount: 32,
     replicationFactor: 3,
@@ -86,21 +85,21 @@ const cases: readonly Case[] = [
     crowded: 2,
   },
   {
-    name: 'a giant is capped at a third, the rest go to the others',
+    name: 'placement caps a very heavy node at one third of the partitions with N=3',
     weights: [1, 1, 100, 1, 1, 1],
     partitionCount: 256,
     replicationFactor: 3,
     counts: [85, 35, 34, 34, 34, 34],
   },
   {
-    name: 'as many nodes as copies, and they divide the ring',
+    name: 'placement is exactly even if there are N nodes and N divides the partition count',
     weights: equalWeights(4),
     partitionCount: 256,
     replicationFactor: 4,
     counts: [64, 64, 64, 64],
   },
   {
-    name: 'as many nodes as copies, and they do not',
+    name: 'placement has one spacing violation if there are N nodes and N does not divide the partition count',
     weights: equalWeights(3),
     partitionCount: 256,
     replicationFactor: 3,
@@ -108,70 +107,70 @@ const cases: readonly Case[] = [
     crowded: 1,
   },
   {
-    name: 'fewer nodes than copies take turns',
+    name: 'placement alternates between the nodes if there are fewer than N',
     weights: equalWeights(2),
     partitionCount: 16,
     replicationFactor: 3,
     counts: [8, 8],
   },
   {
-    name: 'one node',
+    name: 'placement assigns all partitions to a single node',
     weights: [3],
     partitionCount: 8,
     replicationFactor: 3,
     counts: [8],
   },
   {
-    name: 'one copy: no cap',
+    name: 'placement does not cap a heavy node with N=1',
     weights: [1, 7],
     partitionCount: 8,
     replicationFactor: 1,
     counts: [7, 1],
   },
   {
-    name: 'more nodes than partitions',
+    name: 'placement leaves some nodes empty if there are more nodes than partitions',
     weights: equalWeights(10),
     partitionCount: 8,
     replicationFactor: 3,
     counts: [1, 1, 1, 1, 1, 1, 1, 1, 0, 0],
   },
   {
-    name: 'more copies than partitions',
+    name: 'placement gives each node at most one partition if N exceeds the partition count',
     weights: equalWeights(16),
     partitionCount: 8,
     replicationFactor: 16,
     counts: [...equalWeights(8), ...new Array<number>(8).fill(0)],
   },
   {
-    name: 'a node of weight 0 owns nothing',
+    name: 'placement assigns no partition to a node of weight 0',
     weights: [1, 0, 1, 1],
     partitionCount: 9,
     replicationFactor: 3,
     counts: [3, 3, 3, 0],
   },
   {
-    name: 'weights of very different size',
+    name: 'placement assigns no partition to nodes of negligible weight',
     weights: [1e9, 1e-9, 1e9, 1e-9],
     partitionCount: 64,
     replicationFactor: 2,
     counts: [32, 32, 0, 0],
   },
   {
-    name: '300 nodes, 1024 partitions',
+    name: 'placement spreads 1024 partitions evenly over 300 nodes',
     weights: equalWeights(300),
     partitionCount: 1024,
     replicationFactor: 3,
     counts: [...new Array<number>(124).fill(4), ...new Array<number>(176).fill(3)],
   },
   {
-    name: '1000 nodes, 1024 partitions',
+    name: 'placement spreads 1024 partitions evenly over 1000 nodes',
     weights: equalWeights(1000),
     partitionCount: 1024,
     replicationFactor: 3,
     counts: [...new Array<number>(24).fill(2), ...equalWeights(976)],
   },
   {
-    name: '7 nodes, the largest ring, the most copies that leave room',
+    name: 'placement spreads 65,536 partitions evenly over 7 nodes with N=6',
     weights: equalWeights(7),
     partitionCount: 65_536,
     replicationFactor: 6,
@@ -196,12 +195,12 @@ for (const { name, weights, partitionCount, replicationFactor, counts, crowded }
   });
 }
 
-test('among equals the first nodes own more, else the heavier ones', (t) => {
+test('placement gives leftover partitions to heavier nodes, or to the first nodes in a tie', (t) => {
   t.deepEqual(partitionCounts(place([1, 1, 1], 8, 1), 3), [3, 3, 2]);
   t.deepEqual(partitionCounts(place([1, 2, 3], 8, 3), 3), [2, 3, 3]);
 });
 
-test('partitions are crowded by the next one of their owner, wrap-around included', (t) => {
+test('countCrowded counts partitions that are too close to another of the same node, including wraparound', (t) => {
   t.is(countCrowded(Uint16Array.of(0, 1, 2, 3), 4), 0);
   t.is(countCrowded(Uint16Array.of(0, 1, 2, 0), 2), 1);
   t.is(countCrowded(Uint16Array.of(0, 1, 0, 2, 3), 2), 0);
@@ -222,7 +221,7 @@ test('the load of a failed node is dispersed across the remaining ones (Dynamo Â
   }
 });
 
-test('a ring of impossible arguments is refused', (t) => {
+test('placement rejects invalid weights, node counts, partition counts and replication factors', (t) => {
   t.throws(() => place([], 8, 3), { message: 'a ring has a node' });
   t.throws(() => place([0, 0], 8, 3), { message: 'a ring has a node' });
   t.throws(() => place([1, -1], 8, 3), { message: 'weight' });

@@ -1,4 +1,4 @@
-/** Preference lists: the walk on rings small enough to read, and the table that remembers it. */
+/** Tests preference lists on small rings, and their cache. */
 import test from 'ava';
 import type { PartitionId } from '../../../lib/core/base/address.ts';
 import {
@@ -25,7 +25,7 @@ function listOf(ring: Ring, partition: number, count: number): readonly number[]
   return preferenceList(ring, partition as PartitionId, count);
 }
 
-test('the walk goes clockwise, wraps around and takes each node once', (t) => {
+test('a preference list walks the ring clockwise, wraps around and includes each node once', (t) => {
   const ring = ringOf([0, 1, 2, 3, 0, 2, 1, 3]);
   t.deepEqual(listOf(ring, 0, 3), [0, 1, 2]);
   t.deepEqual(listOf(ring, 3, 3), [3, 0, 2]);
@@ -37,14 +37,14 @@ test('the walk goes clockwise, wraps around and takes each node once', (t) => {
   t.deepEqual(listOf(crowded, 7, 3), [2, 0, 1]);
 });
 
-test('a list is as long as there are nodes that own something', (t) => {
+test('a preference list includes only nodes that own a partition', (t) => {
   t.deepEqual(listOf(ringOf([0, 0]), 1, 3), [0]);
   t.deepEqual(listOf(ringOf([0, 1, 0, 1]), 1, 3), [1, 0]);
   t.deepEqual(listOf(ringOf([0, 2, 0, 2], 4), 1, 4), [2, 0]);
   t.deepEqual(listOf(ringOf([0, 1]), 0, 0), []);
 });
 
-test('a preference list of impossible arguments is refused', (t) => {
+test('a preference list rejects an invalid partition or replica count', (t) => {
   const ring = ringOf([0, 1, 2, 3]);
   const lists = new PreferenceLists(ring);
   t.throws(() => listOf(ring, 4, 3), { message: 'partition' });
@@ -57,7 +57,7 @@ test('a preference list of impossible arguments is refused', (t) => {
   t.throws(() => lists.fallbacks(4 as PartitionId, 3), { message: 'partition' });
 });
 
-test('the table remembers lists, frozen', (t) => {
+test('preference lists are cached and frozen', (t) => {
   const ring = ringOf([0, 1, 2, 3, 0, 2, 1, 3]);
   const lists = new PreferenceLists(ring);
   const partition = 4 as PartitionId;
@@ -74,7 +74,7 @@ test('the table remembers lists, frozen', (t) => {
   t.deepEqual(lists.fallbacks(partition, 16), []);
 });
 
-test('the table forgets fallbacks when it holds too many, and finds them again [slow]', (t) => {
+test('cached fallback lists are evicted at the size limit and recomputed on demand [slow]', (t) => {
   const ring = createRing({
     members: equalMembers(1000),
     partitionCount: 2048,

@@ -1,7 +1,4 @@
-/**
- * The next ring: which partitions change hands when members join, leave or get other weights or
- * racks.
- */
+/** Tests which partitions move when members join, leave, or change their weights or racks. */
 import test from 'ava';
 import { placePartitions } from '../../../lib/core/ring/placement.ts';
 import { countCrowded } from '../../../lib/core/ring/spacing.ts';
@@ -13,7 +10,7 @@ interface Case {
   readonly after: readonly number[];
   /** A letter for each node's rack. */
   readonly racks?: string;
-  /** Partitions that change hands, and the fewest that could for the same numbers of partitions. */
+  /** The number of partitions that move. `least` is the minimum for the same final counts. */
   readonly moves: number;
   readonly least: number;
 }
@@ -22,7 +19,7 @@ const equal = (count: number): number[] => new Array<number>(count).fill(1);
 
 const cases: readonly Case[] = [
   {
-    name: 'a fourth node takes a quarter',
+    name: 'rebalancing: adding a fourth node moves a quarter of the partitions',
     partitionCount: 256,
     before: equal(3),
     after: equal(4),
@@ -30,7 +27,7 @@ const cases: readonly Case[] = [
     least: 64,
   },
   {
-    name: 'a sixth node takes a sixth',
+    name: 'rebalancing: adding a sixth node moves a sixth of the partitions',
     partitionCount: 256,
     before: equal(5),
     after: equal(6),
@@ -38,7 +35,7 @@ const cases: readonly Case[] = [
     least: 42,
   },
   {
-    name: 'a node among hundreds',
+    name: 'rebalancing: adding a node to 300 moves the minimum number of partitions',
     partitionCount: 4096,
     before: equal(300),
     after: equal(301),
@@ -46,7 +43,7 @@ const cases: readonly Case[] = [
     least: 13,
   },
   {
-    name: 'one of ten leaves',
+    name: 'rebalancing: removing one of ten nodes moves only its partitions',
     partitionCount: 256,
     before: equal(10),
     after: [1, 1, 1, 0, 1, 1, 1, 1, 1, 1],
@@ -54,7 +51,7 @@ const cases: readonly Case[] = [
     least: 26,
   },
   {
-    name: 'one replaces another: it takes what that one had',
+    name: 'rebalancing: replacing a node moves only its partitions',
     partitionCount: 256,
     before: [...equal(5), 0],
     after: [1, 1, 0, 1, 1, 1],
@@ -62,7 +59,7 @@ const cases: readonly Case[] = [
     least: 51,
   },
   {
-    name: 'all weights are doubled',
+    name: 'rebalancing: doubling all weights moves no partition',
     partitionCount: 256,
     before: equal(5),
     after: [2, 2, 2, 2, 2],
@@ -70,7 +67,7 @@ const cases: readonly Case[] = [
     least: 0,
   },
   {
-    name: 'more racks than copies',
+    name: 'rebalancing keeps replicas on distinct racks if there are more racks than N',
     partitionCount: 256,
     before: equal(10),
     after: equal(11),
@@ -79,7 +76,7 @@ const cases: readonly Case[] = [
     least: 23,
   },
   {
-    name: 'fewer racks than copies',
+    name: 'rebalancing alternates between racks if there are fewer racks than N',
     partitionCount: 256,
     before: equal(6),
     after: equal(7),
@@ -88,7 +85,7 @@ const cases: readonly Case[] = [
     least: 32,
   },
   {
-    name: 'five of sixteen partitions: no two of three are one node’s',
+    name: 'rebalancing 16 partitions onto five nodes needs one extra move to keep replicas apart',
     partitionCount: 16,
     before: equal(4),
     after: equal(5),
@@ -96,7 +93,7 @@ const cases: readonly Case[] = [
     least: 3,
   },
   {
-    name: 'from five to four nodes there is little room, and more has to move',
+    name: 'rebalancing from five to four nodes needs extra moves to keep replicas apart',
     partitionCount: 256,
     before: equal(5),
     after: [1, 1, 1, 1, 0],
@@ -104,7 +101,7 @@ const cases: readonly Case[] = [
     least: 51,
   },
   {
-    name: 'a node that becomes a giant needs every third partition',
+    name: 'rebalancing: doubling one of five weights needs extra moves to give that node every third partition',
     partitionCount: 256,
     before: equal(5),
     after: [2, 1, 1, 1, 1],

@@ -21,7 +21,7 @@ function openRing(weights: readonly number[], partitionCount: number): Ring {
   });
 }
 
-test('a new ring is of the first epoch and does not change', (t) => {
+test('a new ring has epoch 1 and is immutable', (t) => {
   const weights = [1, 1, 2, 1];
   const ring = openRing(weights, 64);
   weights[2] = 5;
@@ -35,18 +35,18 @@ test('a new ring is of the first epoch and does not change', (t) => {
   t.true(Object.isFrozen(ring) && Object.isFrozen(ring.members));
 });
 
-test('a ring is plain data', (t) => {
+test('a ring survives structuredClone', (t) => {
   const ring = openRing([1, 1, 2, 1], 64);
   t.deepEqual(structuredClone(ring), ring);
 });
 
-test('the number of partitions is a power of two', (t) => {
+test('a ring rejects a partition count that is not a power of two from 2 to 65,536', (t) => {
   for (const partitionCount of [0, 1, 3, 24, 131_072]) {
     t.throws(() => openRing([1, 1, 1], partitionCount), { message: /number of partitions/ });
   }
 });
 
-test('the top bits of a hash name its partition', (t) => {
+test('the top bits of a hash select its partition', (t) => {
   const rows: readonly [partitionCount: number, hashHigh: number, partition: number][] = [
     [2, 0, 0],
     [2, 0x7fffffff, 0],
@@ -69,7 +69,7 @@ test('a key belongs to the partition of its hash', (t) => {
   }
 });
 
-test('clusters with other seeds spread the same keys otherwise', (t) => {
+test('clusters with different seeds assign the same keys to different partitions', (t) => {
   const ring = openRing([1, 1, 1], 1024);
   const other = createRing({
     members: weightedMembers([1, 1, 1]),
@@ -84,7 +84,7 @@ test('clusters with other seeds spread the same keys otherwise', (t) => {
   t.true(sameCount < 10, `${sameCount} of 1024 keys, 1 expected`);
 });
 
-test('balance compares what nodes own with what their weights entitle them to', (t) => {
+test("ring balance is the highest ratio of owned partitions to a node's weighted fair share", (t) => {
   t.deepEqual(ringBalance(openRing([1, 1, 1, 1], 64)), {
     partitionCounts: [16, 16, 16, 16],
     maxToMean: 1,

@@ -1,6 +1,6 @@
 /**
- * Exchanges of partitions, which earlier versions asked for: a node's store may have one that is
- * not in force yet, and the history of a ring may list some.
+ * Earlier releases could swap the owners of two partitions. A store may still contain a pending
+ * swap, and a ring's history may list some.
  */
 import test from 'ava';
 import { describeRing } from '../../../lib/api/cluster/ring/ring-status.ts';
@@ -14,7 +14,7 @@ import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 const storedRing =
   '0108019b958eaf06e28e9db70702000161000000000000f03f00010162000000000000f03f00010001000000000001000100000000000107000000000000408f4005000200020001000000010100000000';
 
-test('a stored exchange of partitions is read, comes into force, and is in the history', async (t) => {
+test('a pending partition swap stored by an earlier release is applied and appears in the ring history', async (t) => {
   const replication = { n: 1, r: 1, w: 1 };
   const { cluster, world, nodes } = new VirtualFixture({
     seed: 1,
