@@ -21,7 +21,7 @@ const open = 'a quoted field is not closed';
 const misquoted = 'a field contains an unescaped quote';
 
 const cases: [title: string, text: string, expected: string[]][] = [
-  ['nothing', '', []],
+  ['empty input', '', []],
   ['plain lines', 'a,b\nc,d\n', ['1: a|b', '2: c|d']],
   ['a missing final newline', 'a,b\nc,d', ['1: a|b', '2: c|d']],
   ['empty fields', 'a,\n"","b"\n', ['1: a|', '2: |b']],

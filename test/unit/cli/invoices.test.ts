@@ -131,7 +131,7 @@ test('invoices: invalid values are reported with their line numbers', async (t) 
 });
 
 const refused: [title: string, content: string | Uint8Array, message: RegExp][] = [
-  ['nothing', '', /the file is empty\. Pass a CSV file/],
+  ['no content', '', /the file is empty\. Pass a CSV file/],
   ['only a header', HEADER, /has a header but no invoice lines\.$/],
   ['unrelated columns', 'a,b\n1,2', /line 1 \("a,b"\), has no column InvoiceNo or Invoice, /],
   [

@@ -109,7 +109,7 @@ const tickCases: [
   values: number[],
   labels: string[],
 ][] = [
-  ['shares', 'linear', [0.52, 0.99], ['0.5', '0.6', '0.7', '0.8', '0.9', '1.0']],
+  ['fractions', 'linear', [0.52, 0.99], ['0.5', '0.6', '0.7', '0.8', '0.9', '1.0']],
   [
     'a range that ends on ticks',
     'linear',

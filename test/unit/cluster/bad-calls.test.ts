@@ -25,7 +25,7 @@ test.before(async () => {
 test.after.always(() => cluster.close());
 
 function badLink(title: string, message: RegExp, act: Row['act']): Row {
-  return { title: `network: ${title}`, code: 'RINGLET_FAULT_SPEC', message, act };
+  return { title: `fault injection rejects ${title}`, code: 'RINGLET_FAULT_SPEC', message, act };
 }
 
 checkRows(

@@ -74,7 +74,7 @@ badCluster(
     limits: { threadHeapBytesMax: 1 },
   },
 );
-badCluster('null', 'RINGLET_OPTION_INVALID', /options: got null/, null);
+badCluster('null as its options', 'RINGLET_OPTION_INVALID', /options: got null/, null);
 badCluster('a node count of 0', 'RINGLET_OPTION_INVALID', /nodes: got 0/, { nodes: 0 });
 badCluster('a dataDir that is not a string', 'RINGLET_OPTION_INVALID', /dataDir: got 5/, {
   dataDir: 5,

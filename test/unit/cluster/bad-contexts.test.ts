@@ -102,7 +102,7 @@ checkRows(
       context: SECRET,
     })),
     ...badContext('empty', invalidContext, /unexpected end of data/, () => ''),
-    ...badContext('prose', invalidContext, /not base64url/, () => `${SECRET}!`),
+    ...badContext('not base64url', invalidContext, /not base64url/, () => `${SECRET}!`),
     ...badContext('truncated by one character', invalidContext, /./, (context) =>
       context.slice(0, -1),
     ),
@@ -197,7 +197,7 @@ async function sessionToken({ cluster, text, key }: World): Promise<string> {
 
 function badToken(title: string, message: RegExp, spoil: (token: string) => unknown): Row {
   return {
-    title: `session: ${title}`,
+    title: `cluster.session rejects a token that is ${title}`,
     code: 'RINGLET_SESSION_INVALID',
     message,
     act: async (world) => world.cluster.session(wrong(spoil(await sessionToken(world)))),
@@ -209,14 +209,14 @@ checkRows(
   [
     badToken('a number', /token: got number, expected a string/, () => 5),
     badToken('null', /token: got object, expected a string/, () => null),
-    badToken('nothing', /corrupt \(unexpected end of data\)/, () => ''),
-    badToken('text', /not base64url/, () => `${SECRET}!`),
+    badToken('empty', /corrupt \(unexpected end of data\)/, () => ''),
+    badToken('not base64url', /not base64url/, () => `${SECRET}!`),
     badToken('truncated', /corrupt|not base64url/, (token) => token.slice(0, -3)),
     badToken('corrupted', /corrupt \(wrong checksum\)/, (token) => {
       const middle = token.length >> 1;
       return `${token.slice(0, middle)}${token[middle] === 'A' ? 'B' : 'A'}${token.slice(middle + 1)}`;
     }),
-    badToken('endless', /is 1000000 bytes long, but the limit is/, () => 'A'.repeat(1_000_000)),
+    badToken('too long', /is 1000000 bytes long, but the limit is/, () => 'A'.repeat(1_000_000)),
     {
       title: 'a session token from another cluster is rejected',
       code: 'RINGLET_SESSION_INVALID',

@@ -45,9 +45,9 @@ interface FolderRow {
   readonly code: ErrorCode;
   readonly message: RegExp;
   /**
-   * Spoils a sound folder.
+   * Corrupts an intact directory.
    *
-   * @returns a function that undoes it, and the folder to open if it is another one
+   * @returns a function that undoes it, and the directory to open if it is another one
    */
   readonly spoil: (folder: string) => { readonly dataDir?: string; readonly undo: () => void };
   readonly options?: ClusterOptions;

@@ -26,25 +26,25 @@ revoked.revoke();
 function badRequest(title: string, code: ErrorCode, message: RegExp, options: unknown): Row[] {
   return [
     {
-      title: `get: ${title}`,
+      title: `get rejects ${title}`,
       code,
       message,
       act: ({ text, key }) => text.get(key, wrong(options)),
     },
     {
-      title: `put: ${title}`,
+      title: `put rejects ${title}`,
       code,
       message,
       act: ({ text, key }) => text.put(key, SECRET, wrong(options)),
     },
     {
-      title: `update: ${title}`,
+      title: `update rejects ${title}`,
       code,
       message,
       act: ({ text, key }) => text.update(key, () => SECRET, wrong(options)),
     },
     {
-      title: `delete: ${title}`,
+      title: `delete rejects ${title}`,
       code,
       message,
       act: ({ text, key }) => text.delete(key, wrong(options)),
@@ -54,7 +54,7 @@ function badRequest(title: string, code: ErrorCode, message: RegExp, options: un
 
 function badBucket(title: string, code: ErrorCode, message: RegExp, options: unknown): Row {
   return {
-    title: `bucket: ${title}`,
+    title: `cluster.bucket rejects ${title}`,
     code,
     message,
     act: ({ cluster }) => cluster.bucket('b', wrong<BucketOptions<string>>(options)),
@@ -163,13 +163,18 @@ checkRows(
       },
     ),
     ...badRequest(
-      '__proto__',
+      'an option named __proto__',
       'RINGLET_OPTION_UNKNOWN',
       /"__proto__"/,
       JSON.parse('{"__proto__": {"n": 1}}'),
     ),
-    ...badRequest('null', 'RINGLET_OPTION_INVALID', /options: got null, expected a plain/, null),
-    ...badRequest('text', 'RINGLET_OPTION_INVALID', /options: got "x"/, 'x'),
+    ...badRequest(
+      'null as its options',
+      'RINGLET_OPTION_INVALID',
+      /options: got null, expected a plain/,
+      null,
+    ),
+    ...badRequest('a string as its options', 'RINGLET_OPTION_INVALID', /options: got "x"/, 'x'),
     ...badRequest(
       'an array as its options',
       'RINGLET_OPTION_INVALID',
@@ -341,7 +346,7 @@ checkRows(
     badBucket('a misspelled option', 'RINGLET_OPTION_UNKNOWN', /Did you mean `resolve`/, {
       reslove: () => 1,
     }),
-    badBucket('null', 'RINGLET_OPTION_INVALID', /bucket options: got null/, null),
+    badBucket('null as its options', 'RINGLET_OPTION_INVALID', /bucket options: got null/, null),
     badBucket('an uncalled codec factory', 'RINGLET_OPTION_INVALID', /codec: got a function/, {
       codec: json,
     }),
@@ -391,7 +396,7 @@ test.serial(
 
 function badRepair(title: string, code: ErrorCode, message: RegExp, options: unknown): Row {
   return {
-    title: `repair: ${title}`,
+    title: `repair rejects ${title}`,
     code,
     message,
     act: ({ cluster }) => cluster.repair(wrong(options)),
@@ -407,7 +412,7 @@ checkRows(
     ...badRequest('a null session', 'RINGLET_OPTION_INVALID', /session: got null/, {
       session: null,
     }),
-    badRepair('text', 'RINGLET_OPTION_INVALID', /repair options: got "x"/, 'x'),
+    badRepair('a string as its options', 'RINGLET_OPTION_INVALID', /repair options: got "x"/, 'x'),
     badRepair('a misspelled option', 'RINGLET_OPTION_UNKNOWN', /Did you mean `partition`/, {
       partitions: 1,
     }),

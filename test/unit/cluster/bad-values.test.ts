@@ -64,7 +64,7 @@ checkRows(
     ...badKey('100 MB', 'RINGLET_KEY_TOO_LARGE', /100000000 .*1024/, SECRET.padEnd(100_000_000)),
     ...badKey('a lone high surrogate', 'RINGLET_KEY_ENCODING', /lone surrogate/, `${SECRET}\ud800`),
     ...badKey('a lone low surrogate', 'RINGLET_KEY_ENCODING', /lone surrogate/, `\udc00${SECRET}`),
-    ...badKey('none', 'RINGLET_KEY_TYPE', /got undefined/, undefined),
+    ...badKey('undefined', 'RINGLET_KEY_TYPE', /got undefined/, undefined),
     ...badKey('null', 'RINGLET_KEY_TYPE', /got null/, null),
     ...badKey('a number', 'RINGLET_KEY_TYPE', /got number/, 5),
     ...badKey('a bigint', 'RINGLET_KEY_TYPE', /got bigint/, 5n),
@@ -128,7 +128,7 @@ const custom = { name: 'mine', decode: () => SECRET };
 checkRows(
   () => cluster,
   [
-    badData('nothing', 'RINGLET_VALUE_TYPE', /value as JSON: it is undefined/, undefined),
+    badData('undefined', 'RINGLET_VALUE_TYPE', /value as JSON: it is undefined/, undefined),
     badData('a function', 'RINGLET_VALUE_TYPE', /value\.a\.b as JSON: it is a function/, {
       a: { b: () => SECRET },
     }),

@@ -144,7 +144,7 @@ function begin(faults: Faults = {}): TransferFixture {
 }
 
 const links: Readonly<Record<string, Faults>> = {
-  sound: {},
+  healthy: {},
   'duplicating and reordering': { repetition: 0.5, delayMs: 50 },
   lossy: { loss: 0.2, repetition: 0.2, delayMs: 20 },
   'slow enough to cause timeouts': { delayMs: 1500 },

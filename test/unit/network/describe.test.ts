@@ -193,7 +193,9 @@ const lines: [Message, string][] = [
   ],
 ];
 
-for (const [message, line] of lines) test(line, (t) => t.is(describe(message), line));
+for (const [message, line] of lines) {
+  test(`a protocol message is formatted as: ${line}`, (t) => t.is(describe(message), line));
+}
 
 test('the log line of every message kind starts with its name', (t) => {
   const described = new Set(lines.map(([message]) => message.kind));
