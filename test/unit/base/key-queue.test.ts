@@ -7,7 +7,7 @@ import { sleepOf } from '../../../lib/core/base/time.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 
-/** A clock whose timers fire a little early, as those of Node.js do. */
+/** A clock whose timers fire slightly early, as Node.js timers do. */
 class EarlyTimers {
   nowMs = 0.9;
   private tasks: { readonly atMs: number; readonly task: () => void }[] = [];
