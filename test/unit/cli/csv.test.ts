@@ -10,7 +10,7 @@ function parse(text: string, columnCount: number, separator = ','): CsvItem[] {
   return [...lines.flatMap((line) => parser.push(line)), ...parser.end()];
 }
 
-/** Items in short: `line: field|field` or `line! problem`. */
+/** Formats items as `line: field|field` or `line! problem`. */
 function brief(items: readonly CsvItem[]): string[] {
   return items.map((item) =>
     'problem' in item ? `${item.line}! ${item.problem}` : `${item.line}: ${item.fields.join('|')}`,

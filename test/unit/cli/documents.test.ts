@@ -144,7 +144,7 @@ test('every error code has a section in docs/errors.md with its description and 
     t.true(section.includes(advice), code);
     const { help } = new RingletError(code as ErrorCode, '');
     const [file, anchor] = help.split('#');
-    // The path leads there from the folder of a program that has installed the package.
+    // The path is relative to the directory of an application that has installed the package.
     t.is(file, 'node_modules/ringlet/docs/errors.md');
     t.true(anchorsOf(readText('docs/errors.md')).includes(anchor!), code);
   }
