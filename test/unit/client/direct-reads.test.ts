@@ -177,7 +177,7 @@ test('a pending fsync keeps only the records that it covers out of the cache', (
 
 const shared = { readsDirectly: true, seed: 1 };
 
-/** Reads a key, and counts the messages that it takes. */
+/** Reads a key, and counts the messages that the read sends. */
 async function askedFor(fixture: VirtualFixture, name: string) {
   fixture.forget();
   const { siblings } = await fixture.settle(fixture.bucket.get(name));

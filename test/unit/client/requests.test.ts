@@ -66,7 +66,7 @@ class Fixture {
   readonly failures: boolean[] = [];
   /** Messages that no node has answered yet. */
   readonly sent: Sent[] = [];
-  /** How requests ended: `stored`, or the error's code and whether it is definite. */
+  /** The outcome of each request: `stored`, or the error code and whether it is definite. */
   readonly ends = new Map<number, string>();
   readonly client: Client;
   /** The node that writes prefer. */

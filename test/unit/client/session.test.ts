@@ -26,7 +26,7 @@ function openSession({ cluster, world }: VirtualFixture): Session {
   return new Session({ ring: world.ring, limits: cluster.config.limits });
 }
 
-/** Writes to one owner only: its messages to the others are lost. */
+/** Writes to a single replica node by dropping its messages to the others. */
 async function putAtOne(
   fixture: VirtualFixture,
   value: string,
@@ -74,7 +74,8 @@ test('monotonic reads: a session gets RINGLET_SESSION_BEHIND instead of an older
   }
   world.crash(holder);
   await cluster.run(10);
-  // The reads may have repaired another owner. Then the session still sees the value.
+  // Read repair may have copied the value to another replica, where the session would still find
+  // it.
   for (const node of fixture.replicasOf('k')) {
     if (node === holder || fixture.valuesAt(node, 'k') === undefined) continue;
     world.crash(node);
@@ -96,7 +97,7 @@ test('a session finds its write on a fallback node before hinted handoff complet
   for (const node of owners) world.crash(node);
   await cluster.run(10);
   await fixture.settle(bucket.put('k', 'v', { session }));
-  // The owners return, but get no hints.
+  // The replica nodes restart, but hinted handoff is blocked.
   const rule = { kinds: ['ReplicaPut'], verdict: { type: 'drop' } } as const;
   world.applyNetwork({ type: 'rule', id: 'no handoff', rule });
   for (const node of owners) world.restart(node);
