@@ -17,7 +17,7 @@ import {
   writeVector,
 } from '../../../lib/core/clock/version-vector.ts';
 
-/** `vector(1, 5, 3, 2)` knows five writes of actor 1 and two of actor 3. */
+/** `vector(1, 5, 3, 2)` covers five writes of actor 1 and two of actor 3. */
 function vector(...numbers: number[]): VersionVector {
   const entries = [];
   for (let index = 0; index < numbers.length; index += 2) {
