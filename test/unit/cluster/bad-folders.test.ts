@@ -18,7 +18,7 @@ import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 /** A small cluster that opens quickly and has files. */
 const withFiles: ClusterOptions = { nodes: 3, threads: 1, partitions: 8, durability: 'normal' };
 
-/** A folder in which a cluster was opened, written to and closed properly. */
+/** Returns the directory of a cluster that was opened, written to and closed cleanly. */
 async function createData(t: ExecutionContext): Promise<string> {
   const folder = path.join(temporaryFolder(t), 'data');
   const opened = await Cluster.open({ ...withFiles, dataDir: folder });

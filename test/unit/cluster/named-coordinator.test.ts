@@ -14,7 +14,7 @@ function open() {
     replication: { n: 3, r: 2, w: 2 },
   });
   const bucket = cluster.bucket('carts', { codec: string });
-  /** The first two messages of some work: who sent what to whom. */
+  /** Returns the source, target and type of the first two messages that `work` sends. */
   const routeOf = async (work: () => Promise<unknown>) => {
     const { spans } = await cluster.settle(cluster.trace(work));
     return spans.slice(0, 2).map(({ from, to, type }) => `${from ?? 'client'} > ${to} ${type}`);

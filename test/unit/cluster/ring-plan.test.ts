@@ -12,7 +12,7 @@ test('rebalancing: a join moves a bounded number of partition replicas and leave
   t.true(preview.moves.every(({ from, to }) => from !== null && to !== from));
   t.true(preview.moveCountMin >= joined.after && preview.moves.length >= preview.moveCountMin);
   t.true(preview.moves.length < 64, `${preview.moves.length} moves`);
-  // Each node has 48 copies of partitions, and 300 records in them.
+  // Each node has 48 partition replicas, which hold 300 records.
   t.is(preview.recordCount, Math.round((preview.moves.length * 300) / 48));
   t.true(preview.balance.after < 1.1);
   t.deepEqual([preview.problems, preview.waitsFor], [[], []]);

@@ -139,7 +139,7 @@ test('concurrent requests for one key get separate trace spans, and the simulati
     '0 b > d read: found',
     '2 b > a copy: stored',
     '2 b > d copy: stored',
-    // The write had come to one of them already.
+    // The write had already reached one of the replicas.
     '1 a > d repair: sent',
   ]);
   t.is(cluster.fork().fingerprint, cluster.fingerprint);
