@@ -1,4 +1,4 @@
-/** Which `cluster.json` counts when the data directories of a cluster disagree. */
+/** Tests which `cluster.json` wins when the data directories of a cluster disagree. */
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';

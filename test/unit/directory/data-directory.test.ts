@@ -159,7 +159,7 @@ test.serial(
     const label = path.join(directory, LABEL_FILE);
     openDataDirectory(directory, options).close();
     fs.writeFileSync(label, `ringlet-killed ${2 ** 31 - 1} 1`);
-    // The folder is opened and closed right after the removal has read its label.
+    // The directory is opened and closed right after the cleanup has read its label.
     const { readFileSync } = fs;
     t.teardown(() => Object.assign(fs, { readFileSync }));
     const readThenOpen = (...given: Parameters<typeof readFileSync>) => {

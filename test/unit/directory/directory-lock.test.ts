@@ -30,7 +30,7 @@ const require = createRequire(import.meta.url);
 const module = new URL('../../../workers/directory/directory-lock.ts', import.meta.url).href;
 const isLinux = process.platform === 'linux';
 
-/** A folder that has been open before, so that it has a lock file. */
+/** Returns a directory that has been opened before, so that it has a lock file. */
 function usedDirectory(t: ExecutionContext): string {
   const directory = fs.realpathSync(temporaryFolder(t));
   lockDirectory(directory).close();
@@ -110,7 +110,7 @@ containerTest(
     t.throws(() => lockDirectory(directory), { ...locked, message: /in another container/ });
     const departed = await awaitOwnerExit(directory);
     t.is(departed, null);
-    // By now it has locked the folder again.
+    // By now the owner has locked the directory again.
     t.throws(() => lockDirectory(directory, { exitedOwner: departed }), locked);
     await kill(owner);
     // Its exit is not visible from here, so the directory becomes free only after a delay. The
