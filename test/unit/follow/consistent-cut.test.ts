@@ -35,7 +35,7 @@ function openJournal(t: ExecutionContext) {
     const node = { id: 'a', incarnation: 1, formerIncarnation: 1, logBytes: 0, salt: 1, position };
     return { id: 'a', tail, appender: new LogAppender(new CopiedStore(folder, 'c', 'a'), node) };
   };
-  /** @returns how far it got; `null` if the journal is broken */
+  /** @returns the position reached, or `null` if the log cannot be continued */
   const readFrom = (position: TailPosition) => {
     const followed = follow(position);
     return readToConsistentCut([followed]).status === 'found' ? followed.tail.position : null;
