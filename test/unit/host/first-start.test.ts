@@ -1,4 +1,7 @@
-/** How many nodes may lose their files while the others can still have every acknowledged write. */
+/**
+ * Tests how many nodes can lose their files while the others may still hold every acknowledged
+ * write.
+ */
 import test from 'ava';
 import { createHashSeed } from '../../../lib/core/base/hash.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
