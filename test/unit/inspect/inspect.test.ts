@@ -47,13 +47,13 @@ const signal = new AbortController().signal;
 const isRoot = process.getuid?.() === 0;
 
 /**
- * Folders that tests copy: one that was closed in good order, one that was filled twice, one that
- * was left by a killed process, and one with a single node.
+ * Template directories that the tests copy: cleanly closed, an older state of that one, left by a
+ * killed process, and single-node.
  */
 const made = { clean: '', older: '', killed: '', alone: '' };
 
 test.before(async () => {
-  // Inspection makes all its copies in this folder.
+  // Inspection creates its temporary copies in this directory.
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-test-'));
   process.env.TMPDIR = folder;
   for (const name of Object.keys(made) as (keyof typeof made)[]) made[name] = `${folder}/${name}`;
@@ -77,7 +77,7 @@ function copyOf(t: ExecutionContext, name: keyof typeof made): string {
   return folder;
 }
 
-/** Inspects a folder, and fails if the folder changes. */
+/** Inspects a directory, and fails if that modifies it. */
 async function inspect(t: ExecutionContext, folder: string): Promise<DirectoryReport> {
   const before = snapshotOf(folder);
   const report = await inspectFolder(folder);
@@ -92,7 +92,7 @@ async function inspectFolder(folder: string): Promise<DirectoryReport> {
   return combineReports(survey, nodes);
 }
 
-/** Opens the stores. Gives the result for each node, and whether every record is there. */
+/** Opens the stores. Returns each node's result, and whether it has every record. */
 function openReally(
   folder: string,
   nodeIds: readonly string[],
@@ -253,7 +253,7 @@ function change(file: string, sql: string): void {
 interface Damage {
   readonly title: string;
   readonly from: keyof typeof made;
-  /** Damages node a, or the folder. */
+  /** Corrupts node a, or the directory. */
   readonly apply: (folder: string) => void;
   readonly status: Opening['status'];
   readonly problems: readonly RegExp[];
