@@ -458,7 +458,7 @@ test('anti-entropy: an unresponsive peer is skipped instead of being retried for
   t.true(Number.isFinite(fixture.runUntil(() => node!.metadata.owedCount === 0, 10_000)));
 });
 
-// ---------------------------------------------------------------------------------------- damage, scrub
+// --- Corruption and the scrub --------------------------------------------------------------------
 
 test('scrub: the first pass builds all Merkle trees', (t) => {
   const fixture = new SyncFixture({ seed: 16, refusal: 0.5, buggify: 0.2, scrubPeriodMs: 20_000 });
@@ -540,7 +540,7 @@ test('anti-entropy does not keep requesting a record that is corrupt on all repl
   const builtCounts = fixture.nodes.map(({ scrub }) => scrub.counters.scrubBuiltCount);
   fixture.run(1_900);
   t.deepEqual(Object.keys(fixture.counts()).sort(), ['SyncRoots', 'SyncRootsReply']);
-  // Another key that differs leads the comparison past the damaged one, which is known already.
+  // Another differing key makes anti-entropy read the record that is already known to be corrupt.
   fixture.owners(P)[0]!.remove(P, keyOf('k31'));
   fixture.run(3_000);
   t.truthy(fixture.owners(P)[0]!.read(P, keyOf('k31')));

@@ -1,7 +1,4 @@
-/**
- * Each setting of background work has an effect: nodes go through the same faults with a short
- * period and with a long one.
- */
+/** Each background setting takes effect. The same faults are run with a short and a long period. */
 import test from 'ava';
 import type { NodeCounters } from '../../../actors/node.ts';
 import { FRACTION_MIN } from '../../../actors/replica/admission.ts';
@@ -15,7 +12,7 @@ function openFixture(background: Partial<Background>): VirtualFixture {
   return new VirtualFixture({ seed: 1, nodes: 4, partitions: 8, steward: 'off', background });
 }
 
-/** Writes keys, cuts one node off for a while, and deletes the keys. */
+/** Writes keys while one node is partitioned, heals the network, and deletes the keys. */
 async function liveThroughTrouble(background: Partial<Background>): Promise<VirtualFixture> {
   const fixture = openFixture(background);
   const { cluster, world, bucket } = fixture;

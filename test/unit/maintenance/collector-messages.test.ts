@@ -25,7 +25,7 @@ test('tombstone GC: a duplicate check gets the same reply, but is rejected after
   const [first, second] = members.take(MessageKind.CollectCheckReply);
   t.deepEqual(second!.message, first!.message);
   t.like(first!.message, { isClear: true, epoch: 1, confirmed: new Uint8Array([1]) });
-  // After a restart the member does not know what it had said, only that it knew the epoch.
+  // After a restart, the member remembers the epoch but not its reply.
   members.nodes[1]!.restart();
   members.deliver(question!);
   const [third] = members.take(MessageKind.CollectCheckReply);

@@ -92,7 +92,7 @@ test('if few values expire, GC reads each record about once per hour', (t) => {
   t.true(members.counters(0).collectedCount > 60 * (hours - 2));
 });
 
-/** Members, and how many records the collector of the first one has read. */
+/** Returns a cluster, and a count of the records that the first node's collector has read. */
 function countReads() {
   const members = new Members(3, { collectCountMax: 100 });
   const { store } = members.nodes[0]!.parts;

@@ -1,6 +1,6 @@
 /**
- * Hinted handoff: every hint is delivered once its target can take it, and is removed only then. No
- * target holds up another.
+ * Hinted handoff delivers every hint once its target accepts it, and deletes it only then. No
+ * target blocks another.
  */
 import test, { type ExecutionContext } from 'ava';
 import { HintedHandoff } from '../../../actors/maintenance/hinted-handoff.ts';
@@ -43,7 +43,7 @@ const ring = createRing({
 });
 const preferenceLists = new PreferenceLists(ring);
 const partitions = Array.from({ length: PARTITION_COUNT }, (_, index) => index as PartitionId);
-/** A partition, its owners, and the tested node, which is no owner. */
+/** A partition, its replica nodes, and the node under test, which is a fallback. */
 const home = partitions[0]!;
 const owners = preferenceLists.of(home, 3);
 const self = preferenceLists.fallbacks(home, 3)[0]!;
@@ -76,7 +76,7 @@ class Rig extends ReplicaMachine {
   admittedCount = Number.POSITIVE_INFINITY;
   override nowMs = 1000;
   sent: Sent[] = [];
-  /** The owners that were told to compare a partition. */
+  /** The replica nodes that were asked to run anti-entropy on a partition. */
   told: [ActorAddress, PartitionId][] = [];
   private readonly ids = new RequestIds();
   hints!: HintTable;
@@ -141,7 +141,7 @@ class Rig extends ReplicaMachine {
     return this.handoff.tick(this.context);
   }
 
-  /** Ticks, each when it is due, until `ms` have passed; nobody answers. */
+  /** Runs the ticks that are due in the next `ms` milliseconds. No peer responds. */
   wait(ms: number): void {
     const endMs = this.nowMs + ms;
     for (let delayMs = this.tick(); this.nowMs + delayMs <= endMs; delayMs = this.tick()) {
