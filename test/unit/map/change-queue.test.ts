@@ -85,7 +85,7 @@ test('watch: a queued change does not retain a larger backing buffer', async (t)
   }
 });
 
-/** A watch that is listing partition 1. */
+/** Returns a watch whose initial scan is in partition 1. */
 function openList() {
   const opened = open(1_000_000);
   const watch = new ItemWatch('z' as RecordKey, opened.queue, false);

@@ -69,9 +69,9 @@ class Fixture {
       if (!isIdle) this.after(ms, task);
     }),
   };
-  /** When the last request would have ended without an answer. */
+  /** The latest deadline of any request. */
   endMs = 0;
-  /** Writes of the item fail, and nobody knows whether they were stored. */
+  /** If true, writes of the item fail with an unknown outcome. */
   isFailing = false;
   /** The nodes' answer to a read of the item. */
   record: Uint8Array | null = null;
