@@ -6,7 +6,7 @@ import { LinkWatch } from '../../../lib/page/link-watch.ts';
 
 const ids = ['a', 'b', 'c'];
 
-/** Links between three nodes. Those of `a` take as long as it is told. */
+/** Creates links between three nodes. The test sets the latency of the links of `a`. */
 function createLinks([from, to]: readonly [string, string] = ['a', 'b']) {
   const counts = { sent: 0, lost: 0, ruled: 0 };
   const counters = async () => {

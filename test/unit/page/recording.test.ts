@@ -16,7 +16,7 @@ import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
 import { runSeed, watchSeed } from '../../../lib/sim/swarm/run-seed.ts';
 import { World } from '../../../lib/sim/world/world.ts';
 
-/** Few nodes, many kinds of faults, and changes of the ring. */
+/** These seeds have few nodes, many kinds of faults, and ring changes. */
 const seeds = [22, 24];
 const PART_COUNT = 5;
 
