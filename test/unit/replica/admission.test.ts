@@ -26,9 +26,7 @@ function createAdmission(): Admission {
   return new Admission({ latencyMsMax: LATENCY_MS_MAX, windowMs: WINDOW_MS });
 }
 
-/**
- * Ends client requests of equal latency, one every {@link STEP_MS}. @returns the time at the end
- */
+/** Records a client request every {@link STEP_MS}. @returns the time at the end */
 function serve(admission: Admission, fromMs: number, durationMs: number, latencyMs: number) {
   for (let nowMs = fromMs; nowMs < fromMs + durationMs; nowMs += STEP_MS) {
     admission.onForeground(latencyMs, nowMs);
@@ -40,7 +38,7 @@ function total(granted: Readonly<Record<BackgroundWork, number>>): number {
   return works.reduce((sum, work) => sum + granted[work], 0);
 }
 
-/** The units granted to kinds of work that ask all the time. */
+/** Returns the units granted to kinds of work that request them continuously. */
 function grantAll(
   admission: Admission,
   asking: readonly BackgroundWork[],

@@ -207,8 +207,8 @@ test('a full disk leaves the hint table and its counters unchanged', (t) => {
 });
 
 /**
- * A machine with a sound hint and a damaged one. `isKnown`: the machine read the hint before the
- * damage.
+ * Returns a node with an intact and a corrupt hint. With `isKnown`, it read the hint before the
+ * corruption.
  */
 function withDamage(isKnown: boolean, options: ReplicaMachineOptions = {}): ReplicaMachine {
   const machine = new ReplicaMachine(options);

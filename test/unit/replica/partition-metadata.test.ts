@@ -21,7 +21,7 @@ function toCompare({ parts: { metadata } }: ReplicaMachine): number[] {
   return owed;
 }
 
-/** A machine whose partition has epoch 5, with a damaged note of it. */
+/** Returns a node whose partition has epoch 5 in a corrupt metadata entry. */
 function withDamagedEpoch(partition: PartitionId): ReplicaMachine {
   const machine = new ReplicaMachine();
   machine.turn(({ metadata }) => metadata.raiseEpoch(partition, 5));

@@ -8,7 +8,7 @@ import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 const PARTITION_COUNT = 8;
 const record = (size: number) => new Uint8Array(size).fill(1);
 
-/** A node that starts over and over with the same store. */
+/** A node that can be restarted with the same store. */
 class Machine {
   /** What its hash trees have read of the store. */
   readonly trees = { size: { count: 0, bytes: 0 }, completeCount: 0 };
@@ -25,7 +25,7 @@ class Machine {
     return new RecordCount({ store, trees, partitionCount: PARTITION_COUNT });
   }
 
-  /** Puts a record of so many bytes in a turn of its own. */
+  /** Writes and commits a record of `size` bytes. */
   put(key: string, size: number): void {
     const place = [0 as PartitionId, key as RecordKey] as const;
     const before = this.store.get(...place);

@@ -417,7 +417,7 @@ test('a node does not reuse version counters after a lost record is partly repai
   t.deepEqual(valuesOf(union), [1, 2, 3, 4]);
 });
 
-// ------------------------------------------------------------------------------------ damaged records
+// --- Corrupt records -----------------------------------------------------------------------------
 
 test('a write replaces a corrupt record under a new actor ID', (t) => {
   for (const hintFor of [null, b]) {
@@ -544,15 +544,16 @@ test('an injected actor ID renewal does not break writes to a full disk', (t) =>
 
 test('a store rolled back past a tombstone GC discards its old records when it learns the new epoch', (t) => {
   for (const hintFor of [null, b]) {
-    // 1. A key is written, deleted and collected. 2. The store is put back to before that.
+    // 1. A key is written, deleted and garbage-collected. 2. The store is rolled back to before the
+    // delete.
     const machine = new ReplicaMachine();
     const { after: context } = written(machine, 1, { hintFor });
     putBack(machine, () => {
       written(machine, null, { hintFor, context });
       machine.turn(({ replica }, turn) => replica.observeEpoch(turn, P, 1));
     });
-    // 3. The node hears of the epoch from any message, and gives up its old value. 4. That happens
-    //    once.
+    // 3. The node learns the epoch from any message, and discards its old value. 4. That happens
+    // only once.
     t.is(merge(machine, setOf(9), { key: l, epoch: 1 }), 'stored');
     t.is(machine.record(P, k), null);
     t.is(machine.hint(P, k), null);
@@ -639,7 +640,7 @@ test('a rolled-back store also discards corrupt records and takes a new actor ID
 });
 
 test("a blind write does not supersede the node's own values that it discarded after a suspected rollback", (t) => {
-  // The epoch is damaged. So the partition is suspect, and the incarnation stays.
+  // The epoch is corrupt, so the partition becomes suspect while the incarnation is unchanged.
   const machine = new ReplicaMachine();
   machine.turn(({ replica }, context) => replica.observeEpoch(context, P, 1));
   const first = written(machine, 1);
