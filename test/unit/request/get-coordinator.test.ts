@@ -1,7 +1,4 @@
-/**
- * Reads at their coordinator, under the virtual clock: which nodes they ask, what they answer, and
- * what they repair.
- */
+/** Tests the read coordinator in virtual time: replica selection, hedging and read repair. */
 import { nodeAddress } from '../../../lib/core/base/address.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import { checkError, checkIdle, requestsAlone } from '../../helpers/cluster/request-checks.ts';

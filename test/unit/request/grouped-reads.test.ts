@@ -8,7 +8,7 @@ import test from '../../helpers/runner/serial.ts';
 
 const keys = Array.from({ length: 40 }, (_, index) => `k${index}`);
 
-/** The questions or answers in each message. */
+/** Returns the number of reads or results in each message. */
 function countsIn(messages: readonly Message[]): number[] {
   return messages.flatMap((message) => {
     if (message.kind === MessageKind.ReplicaGet) return [message.questions.length];
@@ -57,7 +57,7 @@ test('the reply to a batch of large reads is split into several messages', async
   t.true(Math.max(...answers) <= 3, 'few long records in a message');
   await checkIdle(t, fixture);
 
-  // Only what was in the lost messages has to be asked of others.
+  // Only the reads whose replies were lost are retried on other nodes.
   const rule = { sources: [nodeAddress(0)], kinds: ['ReplicaGetReply'] } as const;
   world.applyNetwork({ type: 'rule', id: 'lost', rule: { ...rule, verdict: { type: 'drop' } } });
   const again = await fixture.settle(Promise.all(keys.map((key) => bucket.get(key))));

@@ -1,6 +1,6 @@
 /**
- * Quorums and writes at their coordinator, under the virtual clock: what is stored where, and what
- * is certain after a failure.
+ * Tests the write coordinator in virtual time: quorums, replica placement, and outcomes after
+ * failures.
  */
 
 import type { Bucket } from '../../../lib/api/bucket/bucket.ts';
@@ -108,7 +108,8 @@ test('under a steady write load, replicas outside the quorum defer their acknowl
   for (const kind of ['ReplicaPut', 'ReplicaPutReply'] as const) {
     const answers = answersOf(kind);
     const lateCount = answers.filter((answer) => answer === 'late').length;
-    // Late answers to earlier copies are among them. A few nodes had nothing to write for a while.
+    // The count includes deferred replies to earlier writes. Nodes that were briefly idle do not
+    // defer.
     t.true(answers.length >= 80 && answers.length < 84, `${answers.length} messages`);
     t.true(lateCount > 30 && lateCount < 44, `${lateCount} late copies`);
   }

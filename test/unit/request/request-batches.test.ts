@@ -1,4 +1,4 @@
-/** The batches of reads and writes: what shares a message, and which answers count. */
+/** Tests how replica requests are batched, and which replies are accepted. */
 import test from 'ava';
 import { FailureDetector } from '../../../actors/replica/failure-detector.ts';
 import { RequestIds } from '../../../actors/replica/request-ids.ts';

@@ -49,7 +49,7 @@ test('a write skips the second disk only once the host knows that it is down', a
     stopped: ({ world }) => world.crash(b),
     hanging: ({ world }) => world.pause(b),
     refusing: ({ world }) => {
-      // A store that finds its disk full in the background goes on, read-only.
+      // A store that detects a full disk in the background continues read-only.
       world.disk(b).isFull = true;
       world.store(b).maintain(1);
     },
