@@ -19,9 +19,7 @@ function partitionCounts(owners: Uint16Array, nodeCount: number): number[] {
   return counts;
 }
 
-/**
- * How many of the node's partitions each other node stands in for, first in line, when it fails.
- */
+/** Counts the partitions of a failed node for which each other node is the first fallback. */
 function standIns(owners: Uint16Array, failed: number, replicationFactor: number): number[] {
   const counts = new Map<number, number>();
   for (let partition = 0; partition < owners.length; partition++) {
@@ -43,7 +41,7 @@ interface Case {
   readonly replicationFactor: number;
   /** The number of partitions per node, in descending order. */
   readonly counts: readonly number[];
-  /** The least number of partitions that come too soon after another one of their owner. */
+  /** The minimum number of partitions that are too close to another one of the same node. */
   readonly crowded?: number;
 }
 
