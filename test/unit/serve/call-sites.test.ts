@@ -23,5 +23,6 @@ const lines: Readonly<Record<string, string | null>> = {
 };
 
 for (const [line, place] of Object.entries(lines)) {
-  test(line.trim(), (t) => t.is(callSiteIn(line), place));
+  test(`${place === null ? 'no' : 'a'} call site is parsed from the stack trace line "${line.trim()}"`, (t) =>
+    t.is(callSiteIn(line), place));
 }

@@ -1,4 +1,4 @@
-/** What `--like alternator` refuses: what Alternator lacks, and nothing that it has. */
+/** Tests that `--like alternator` rejects exactly the features that Alternator does not support. */
 import test from 'ava';
 import { checkAlternatorSupport } from '../../../lib/serve/dynamo/alternator.ts';
 
@@ -7,7 +7,7 @@ const [TableName, IndexName] = ['a'.repeat(192), 'b'.repeat(28)];
 const tooLong = (index: string, max: number) =>
   `The total length of table name ('${TableName}') and index name ('${index}') cannot exceed ${max} characters`;
 
-test("serve: Alternator's gaps have its errors", (t) => {
+test("serve --like alternator rejects unsupported features with Alternator's error messages", (t) => {
   const refused: [name: string, request: unknown, message: string][] = [
     ['TransactWriteItems', {}, 'Unsupported operation TransactWriteItems'],
     ['', {}, 'Unsupported operation '],
@@ -47,7 +47,7 @@ test("serve: Alternator's gaps have its errors", (t) => {
     ['CreateTable', { TableName, GlobalSecondaryIndexes: [{ IndexName: `${IndexName}b` }] }],
     ['CreateTable', { TableName, LocalSecondaryIndexes: [{ IndexName }] }],
     ['GetRecords', {}],
-    // What is no request at all is refused later, as always.
+    // Malformed requests pass this check, and are rejected by the normal validation.
     ['PutItem', null],
     ['UpdateTable', 'text'],
   ];

@@ -1,4 +1,4 @@
-/** Backups of tables and what is made of them, and settings that are kept for the tools that compare them. */
+/** Tests DynamoDB backups and restores, and the settings that are stored for deployment tools. */
 import test from 'ava';
 import { copyItems } from '../../../lib/serve/dynamo/operations/backups.ts';
 import {
@@ -17,7 +17,7 @@ const index = (IndexName: string) => ({
   Projection: { ProjectionType: 'ALL' },
 });
 
-/** A table with more items than are copied at the same time. */
+/** Creates a table with more items than a backup copies concurrently. */
 async function fillTable(call: Call) {
   const request = tableRequest('users', {
     GlobalSecondaryIndexes: [index('byTeam'), index('other')],
@@ -50,7 +50,7 @@ interface Details {
   readonly BackupStatus: string;
 }
 
-test('a backup outlives its table, and becomes a new one [slow]', async (t) => {
+test('DynamoDB: a backup survives the deletion of its table, and can be restored as a new table [slow]', async (t) => {
   const call = openSimulatedService();
   await fillTable(call);
   const named = { TableName: 'users', BackupName: 'daily' };
@@ -87,7 +87,7 @@ test('a backup outlives its table, and becomes a new one [slow]', async (t) => {
   t.is(await countOf(call, 'again'), 150);
 });
 
-test('a copy that fails ends once no write is under way', async (t) => {
+test('DynamoDB: a failed table copy rejects only after its in-flight writes have completed', async (t) => {
   async function* items() {
     for (const at of [1, 2, 3]) yield { at: { N: `${at}` } };
   }
@@ -101,7 +101,7 @@ test('a copy that fails ends once no write is under way', async (t) => {
   t.deepEqual(ended, ['2', '3']);
 });
 
-test('backups are listed by table and time, in pages', async (t) => {
+test('DynamoDB: ListBackups filters by table and time, and paginates', async (t) => {
   const call = openSimulatedService();
   for (const TableName of ['users', 'others']) {
     await call('CreateTable', tableRequest(TableName));
@@ -127,7 +127,7 @@ test('backups are listed by table and time, in pages', async (t) => {
   t.deepEqual((await list({ BackupType: 'SYSTEM' })).names, []);
 });
 
-test('of recovery to a point in time there is the latest one [slow]', async (t) => {
+test('DynamoDB: point-in-time recovery supports only the latest restorable time [slow]', async (t) => {
   const call = openSimulatedService();
   await fillTable(call);
   const latest = {
@@ -149,7 +149,7 @@ test('of recovery to a point in time there is the latest one [slow]', async (t) 
   t.is(await countOf(call, 'again', 'other'), 75);
 });
 
-test('policies of tables and streams are kept', async (t) => {
+test('DynamoDB: resource policies of tables and streams can be stored, read and deleted', async (t) => {
   const call = openSimulatedService();
   const { TableDescription: table } = await call<{
     TableDescription: { TableArn: string; LatestStreamArn: string };
@@ -186,7 +186,7 @@ test('policies of tables and streams are kept', async (t) => {
   await t.throwsAsync(get(ResourceArn), { name });
 });
 
-test('Contributor Insights are on where a tool has switched them on', async (t) => {
+test('DynamoDB: the Contributor Insights setting can be enabled, listed and disabled', async (t) => {
   const call = openSimulatedService();
   await fillTable(call);
   const named = { TableName: 'users', IndexName: 'byTeam' };

@@ -1,4 +1,4 @@
-/** Requests take place within limits of memory. */
+/** Tests the memory limits for DynamoDB requests and responses. */
 import { once } from 'node:events';
 import { PassThrough } from 'node:stream';
 import test from 'ava';
@@ -13,7 +13,7 @@ const open = (bodies: RequestBodies) => {
   return { request, response, body: bodies.read(request, response) };
 };
 
-test('bodies of all connections have a limit together, until they are answered', async (t) => {
+test('backpressure: request bodies of all connections share one memory limit until their responses close', async (t) => {
   const bodies = new RequestBodies(new MemoryBudget(20 * KB));
   const first = open(bodies);
   first.request.end(Buffer.alloc(10 * KB));
@@ -28,7 +28,7 @@ test('bodies of all connections have a limit together, until they are answered',
   t.is((await third.body).length, 16 * KB);
 });
 
-test('a request that is cut off or too large frees its memory', async (t) => {
+test('an aborted or oversized request releases its memory', async (t) => {
   const bodies = new RequestBodies(new MemoryBudget(20 * 1024 * 1024));
   const large = open(bodies);
   large.request.end(Buffer.alloc(16 * 1024 * 1024 + 1));
@@ -44,7 +44,7 @@ test('a request that is cut off or too large frees its memory', async (t) => {
   t.is((await next.body).length, 15 * 1024 * 1024);
 });
 
-test('requests without a body take memory too, and give it back', async (t) => {
+test('requests without a body also count toward the memory limit until their responses close', async (t) => {
   const bodies = new RequestBodies(new MemoryBudget(10 * KB));
   const all = [open(bodies), open(bodies), open(bodies)];
   for (const { request } of all) request.end();
@@ -57,7 +57,7 @@ test('requests without a body take memory too, and give it back', async (t) => {
   t.is(String(await next.body), 'a');
 });
 
-test('requests begin while there is room for what they may read, in their order', async (t) => {
+test('backpressure: requests start in FIFO order as the memory budget has room for their reads', async (t) => {
   const memory = new MemoryBudget(100);
   const begun: string[] = [];
   const begin = (name: string, size: number) => {
@@ -87,12 +87,14 @@ test('requests begin while there is room for what they may read, in their order'
   t.is(begun.at(-1), 'e', 'one always begins, whatever answers hold');
   t.false(memory.hold(1));
   memory.change(-100);
-  // More than there is counts as all there is.
+  // A reservation above the budget is capped at the budget.
   await end(100);
   t.is(begun.at(-1), 'f');
 });
 
-/** A service whose answers are larger than the budget. Tells what a client gets, and then holds. */
+/**
+ * Opens a service whose responses exceed the budget. `ask` returns the status and the bytes held.
+ */
 function openService(memory: MemoryBudget) {
   const calls: string[] = [];
   const service = {
@@ -125,7 +127,7 @@ function openService(memory: MemoryBudget) {
   return { ask, calls };
 }
 
-test('a write does not begin while clients have not read the answers of others', async (t) => {
+test('backpressure: a write is rejected with 503 while unread responses exceed the memory budget', async (t) => {
   const memory = new MemoryBudget(100);
   const { ask, calls } = openService(memory);
   const first = await ask('DeleteItem', {});
@@ -151,7 +153,7 @@ test('a request that fails or is rejected releases the memory that it reserved',
   checkFree();
 });
 
-test('without room for its answer a read is refused, and a write that took place is not', async (t) => {
+test('a read is rejected if its response exceeds the memory budget, but an applied write still responds', async (t) => {
   const memory = new MemoryBudget(100);
   const { ask } = openService(memory);
   const statusOf = async (operation: string, request: object) => {
@@ -179,7 +181,7 @@ test('without room for its answer a read is refused, and a write that took place
   }
 });
 
-test('a request may read as much as its items can have', (t) => {
+test('DynamoDB: a request reserves memory for the maximum size of the items that it can read', (t) => {
   const item = 400 * KB;
   const MB = 1024 * KB;
   for (const [operation, request, size] of [

@@ -1,6 +1,6 @@
 /**
- * Capacity as the service's developer guide counts it, example by example: sections "Read and write
- * operations" and "Secondary indexes".
+ * Tests consumed capacity against the examples in the DynamoDB developer guide, in the sections
+ * "Read and write operations" and "Secondary indexes".
  */
 import test from 'ava';
 import {
@@ -21,7 +21,7 @@ import { PageSize } from '../../../lib/serve/dynamo/values/page-size.ts';
 
 const KB = 1024;
 
-test('reads count 4 KB a unit, half if they may be stale', (t) => {
+test('DynamoDB: a read consumes one unit per 4 KB, or half if it is eventually consistent', (t) => {
   const examples: [kilobytes: number, consistent: number, stale: number][] = [
     [0, 1, 0.5],
     [0.5, 1, 0.5],
@@ -41,7 +41,7 @@ test('reads count 4 KB a unit, half if they may be stale', (t) => {
   t.is(readUnits(1.5 * KB, true) + readUnits(6.5 * KB, true), 3);
 });
 
-test('writes count 1 KB a unit, of the larger item before and after', (t) => {
+test('DynamoDB: a write consumes one unit per KB of the larger of the old and the new item', (t) => {
   t.is(writeUnits(0, 0), 1);
   t.is(writeUnits(0, 0.5 * KB), 1);
   t.is(writeUnits(0, 1.5 * KB), 2);
@@ -49,7 +49,7 @@ test('writes count 1 KB a unit, of the larger item before and after', (t) => {
   t.is(writeUnits(20 * KB, 0), 20);
 });
 
-test('items count the names and the values of their attributes', (t) => {
+test('DynamoDB: the size of an item includes its attribute names and values', (t) => {
   t.is(itemSize({ id: { S: 'tea' } }), 5);
   t.is(itemSize({ id: { S: 'thé' } }), 6);
   t.is(itemSize({ on: { BOOL: true } }), 3);
@@ -59,7 +59,7 @@ test('items count the names and the values of their attributes', (t) => {
   t.is(itemSize({ l: { L: [{ S: 'a' }] } }), 6);
 });
 
-test('an index costs what changes in it', (t) => {
+test('DynamoDB: a write consumes index capacity only for the index entries that it changes', (t) => {
   const byTeam: SecondaryIndex = {
     name: 'byTeam',
     id: 'x',
@@ -105,7 +105,7 @@ const byDay: SecondaryIndex = {
   keys: { ...localKeys, sort: { name: 'day', type: 'S' } },
 };
 
-test('an item collection has its items and their entries in local indexes', async (t) => {
+test('DynamoDB: the size of an item collection includes its local index entries', async (t) => {
   const sizeOf = (item: Item, kind: SecondaryIndex['kind']) => {
     const items = async function* () {
       yield* [item, item];
@@ -123,7 +123,7 @@ test('an item collection has its items and their entries in local indexes', asyn
   ]);
 });
 
-test('a batch tells nothing of collections that it left unprocessed', async (t) => {
+test('DynamoDB: BatchWriteItem returns no item collection metrics for unprocessed items', async (t) => {
   const parts = ['a', 'b'].map((id) => ({ DeleteRequest: { Key: { id: { S: id } } } }));
   const items = { async *query() {} };
   const table = { record: { keys: localKeys, indexes: [byDay] }, items };
@@ -136,7 +136,7 @@ test('a batch tells nothing of collections that it left unprocessed', async (t) 
   t.like(answer, { ItemCollectionMetrics: { users: sizes } });
 });
 
-test('a page is full where that of the service is', (t) => {
+test('DynamoDB: a page reaches its 1 MB limit at the same item as on AWS', (t) => {
   const countOf = (item: Item) => {
     const size = new PageSize('at');
     let count = 0;
@@ -150,7 +150,7 @@ test('a page is full where that of the service is', (t) => {
     [name]: { S: 'e'.repeat(length) },
     ...more,
   });
-  // The service has a 26th item in such a page if it has room for 25 and a byte.
+  // AWS returns a 26th item if the page has room for 25 items and one more byte.
   t.is(countOf(item('01', 41_645)), 26);
   t.is(countOf(item('01', 41_646)), 25);
   t.is(countOf(item('000001', 41_582, { c: { S: 'abcde' } })), 26);

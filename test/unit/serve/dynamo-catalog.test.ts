@@ -9,7 +9,7 @@ import {
   type TableRecord,
 } from '../../../lib/serve/dynamo/tables/table-record.ts';
 
-test('a table that is deleted while it is looked for does not stay known', async (t) => {
+test('DynamoDB: the catalog does not cache a table that is deleted during its lookup', async (t) => {
   const record = {
     id: 'first',
     name: 'users',
@@ -35,7 +35,7 @@ test('a table that is deleted while it is looked for does not stay known', async
   t.is(await early, undefined);
 });
 
-test('a table that is deleted before its creation is answered does not become known', async (t) => {
+test('DynamoDB: the catalog does not cache a table that is deleted before its creation returns', async (t) => {
   const added = Promise.withResolvers<boolean>();
   const map = { add: () => added.promise, get: async () => undefined };
   const cluster = { map: () => map, transaction: async () => [] } as unknown as DynamoCluster;
@@ -48,7 +48,7 @@ test('a table that is deleted before its creation is answered does not become kn
   t.is(await catalog.find('users'), undefined);
 });
 
-test('tables of an earlier run are emptied too', async (t) => {
+test('DynamoDB: clearing the catalog also empties the tables of an earlier process', async (t) => {
   let record = {
     id: 'first',
     name: 'users',
@@ -74,7 +74,7 @@ test('tables of an earlier run are emptied too', async (t) => {
   t.is(record.id, id, 'nothing was written');
 });
 
-test('streams that were switched off go after a day, and the oldest of a hundred', (t) => {
+test('DynamoDB: disabled streams are retained for 24 hours, up to 100 per table', (t) => {
   const view = 'KEYS_ONLY';
   const ended = (label: string, hoursAgo: number): EndedStream => ({
     view,

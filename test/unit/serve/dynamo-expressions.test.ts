@@ -1,4 +1,4 @@
-/** Expressions of DynamoDB: what they mean, and what the service says about mistakes. */
+/** Tests the evaluation of DynamoDB expressions, and the error messages for invalid ones. */
 import test from 'ava';
 import { applyUpdate } from '../../../lib/serve/dynamo/expressions/apply-update.ts';
 import { readCondition } from '../../../lib/serve/dynamo/expressions/condition.ts';
@@ -43,7 +43,7 @@ const item: Item = {
   nested: { M: { flag: { BOOL: true }, name: { S: 'b' } } },
 };
 
-test('conditions', (t) => {
+test('DynamoDB: condition expressions evaluate comparisons, functions and boolean operators', (t) => {
   const met = [
     '#n <> :a AND begins_with(#n, :a)',
     'contains(#n, :b) and contains(letters, :a) AND contains(parts, :a)',
@@ -69,7 +69,7 @@ test('conditions', (t) => {
   for (const text of unmet) t.false(matchesCondition(condition(text), item), text);
 });
 
-test('mistakes in conditions', (t) => {
+test('DynamoDB: invalid condition expressions are rejected with the same messages as on AWS', (t) => {
   const syntaxError = (token: string, near: string) =>
     `Syntax error; token: "${token}", near: "${near}"`;
   const mistakes = [
@@ -140,7 +140,7 @@ test('mistakes in conditions', (t) => {
   }
 });
 
-test('long and deep expressions are refused soon', (t) => {
+test('DynamoDB: expressions that are too long or too deeply nested are rejected', (t) => {
   const deep = `${'('.repeat(2000)}a = :a${')'.repeat(2000)}`;
   t.throws(() => condition(deep), { message: /redundant parentheses/ });
   t.throws(() => condition(`${'NOT '.repeat(1000)}a = :a`), { message: /too many operators/ });
@@ -150,7 +150,7 @@ test('long and deep expressions are refused soon', (t) => {
 const update = (text: string, old: Item = item) =>
   applyUpdate(old, readUpdate(text, createPlaceholders()));
 
-test('updates', (t) => {
+test('DynamoDB: update expressions apply SET, REMOVE, ADD and DELETE to a copy of the item', (t) => {
   const before = structuredClone(item);
   const changes = [
     ['SET a = #n, #n = :a', { a: { S: 'abc' }, name: { S: 'a' } }],
@@ -187,7 +187,7 @@ test('updates', (t) => {
   t.is(without.letters, undefined);
 });
 
-/** Attributes have no order, so they are compared in that of their names. */
+/** Sorts attributes by name, because their order is not significant. */
 function sorted(content: unknown): unknown {
   if (Array.isArray(content)) return content.map(sorted);
   if (typeof content !== 'object' || content === null) return content;
@@ -195,7 +195,7 @@ function sorted(content: unknown): unknown {
   return Object.fromEntries(entries.map(([name, value]) => [name, sorted(value)]));
 }
 
-test('mistakes in updates', (t) => {
+test('DynamoDB: invalid update expressions are rejected with the same messages as on AWS', (t) => {
   const mistakes = [
     ['SET a = :a SET b = :b', /"SET" section can only be used once/],
     ['SET a = :a, a.b = :b', /overlap with each other; .* path one: \[a\], path two: \[a, b\]/],
@@ -217,7 +217,7 @@ test('mistakes in updates', (t) => {
   }
 });
 
-test('paths have up to 32 parts', (t) => {
+test('DynamoDB: a document path is limited to 32 levels', (t) => {
   const path = `a${'.b'.repeat(31)}`;
   t.is(readProjection(path, createPlaceholders())[0]!.length, 32);
   t.throws(() => readProjection(`${path}.b`, createPlaceholders()), {
@@ -226,7 +226,7 @@ test('paths have up to 32 parts', (t) => {
   });
 });
 
-test('projections', (t) => {
+test('DynamoDB: a projection expression selects nested paths and skips missing ones', (t) => {
   const text = 'parts[2], parts[1].weight, nested.#n, absent, #n.a';
   t.is(
     JSON.stringify(project(item, readProjection(text, createPlaceholders()))),
@@ -234,7 +234,7 @@ test('projections', (t) => {
   );
 });
 
-test('key conditions', (t) => {
+test('DynamoDB: key conditions are parsed and validated against the key schema', (t) => {
   const keys = { partition: { name: 'id', type: 'S' }, sort: { name: 'at2', type: 'N' } } as const;
   const read = (text: string) =>
     toKeyCondition(
@@ -258,7 +258,7 @@ test('key conditions', (t) => {
   for (const [text, message] of mistakes) t.throws(() => read(text), { message }, text);
 });
 
-test('conditions for a key with several attributes of a kind', (t) => {
+test('DynamoDB: key conditions on multi-attribute keys are parsed and validated', (t) => {
   const attributes = ['shop', 'town', 'shelf', 'lane', 'slot'].map(
     (name) => ({ name, type: 'S' }) as const,
   );
@@ -301,7 +301,7 @@ test('conditions for a key with several attributes of a kind', (t) => {
   for (const [text, message] of mistakes) t.throws(() => read(text), { message }, text);
 });
 
-test('placeholders must be defined well, and used', (t) => {
+test('DynamoDB: malformed or unused expression attribute names and values are rejected', (t) => {
   const create = (given: object, text: string | undefined) =>
     new Placeholders(given, { ConditionExpression: text });
   const mistakes = [

@@ -1,4 +1,4 @@
-/** What DynamoDB's operations answer, without HTTP. */
+/** Tests the responses of DynamoDB operations, without the HTTP layer. */
 import test from 'ava';
 import { prepareBatchGet } from '../../../lib/serve/dynamo/operations/batches.ts';
 import { faultFree } from '../../../lib/serve/dynamo/request-faults.ts';
@@ -11,7 +11,7 @@ import { openSimulatedService, tableRequest } from '../../helpers/serve/simulate
 
 const KB = 1024;
 
-test('a batch returns up to 16 MB, and leaves the rest to be asked for again', async (t) => {
+test('DynamoDB: BatchGetItem returns at most 16 MB, and the rest as UnprocessedKeys', async (t) => {
   const keys = Array.from({ length: 100 }, (_, index) => ({ id: { S: String(index) } }));
   const text = { S: 'x'.repeat(399 * KB) };
   let underWay = 0;
@@ -56,7 +56,7 @@ test('a batch returns up to 16 MB, and leaves the rest to be asked for again', a
 const Key = { id: { S: 'a' }, at: { N: '1' } };
 const values = { ':v': { SS: ['x'] } };
 
-test('an update that only removes does nothing to an item that does not exist', async (t) => {
+test('DynamoDB: an update with only REMOVE or DELETE actions does not create a missing item', async (t) => {
   const call = openSimulatedService();
   await call('CreateTable', tableRequest('users'));
   const updates = [
@@ -76,7 +76,7 @@ test('an update that only removes does nothing to an item that does not exist', 
   });
 });
 
-test('older updates say what does not fit in their own words', async (t) => {
+test('DynamoDB: legacy AttributeUpdates report a type mismatch with their own error message', async (t) => {
   const call = openSimulatedService();
   await call('CreateTable', tableRequest('users'));
   await call('PutItem', { TableName: 'users', Item: { ...Key, text: { S: 'a' }, n: { N: '1' } } });
@@ -92,7 +92,7 @@ test('older updates say what does not fit in their own words', async (t) => {
   }
 });
 
-test('answers about tables have what those of the service have', async (t) => {
+test('DynamoDB: TagResource, UntagResource and DeleteTable return the same fields as on AWS', async (t) => {
   const call = openSimulatedService();
   const { TableDescription: created } = await call<{
     readonly TableDescription: { readonly TableArn: string };
@@ -106,7 +106,7 @@ test('answers about tables have what those of the service have', async (t) => {
   t.deepEqual(missing.sort(), ['AttributeDefinitions', 'CreationDateTime', 'KeySchema']);
 });
 
-test('a key whose parts are one attribute lacks a definition', async (t) => {
+test('DynamoDB: CreateTable rejects a key schema with a repeated or undefined attribute', async (t) => {
   const call = openSimulatedService();
   const keyOf = (...names: string[]) =>
     names.map((AttributeName, index) => ({
@@ -121,7 +121,7 @@ test('a key whose parts are one attribute lacks a definition', async (t) => {
   }
 });
 
-test('a mistake is named also if the table does not exist', async (t) => {
+test('DynamoDB: a validation error takes precedence over a missing table', async (t) => {
   const call = openSimulatedService();
   const TableName = 'nowhere';
   const large = { ...Key, text: { S: 'x'.repeat(400 * KB) } };
@@ -162,7 +162,7 @@ test('a mistake is named also if the table does not exist', async (t) => {
   }
 });
 
-test('of several mistakes that of a value comes first, then that of an expression', async (t) => {
+test('DynamoDB: an invalid attribute value is reported before an invalid expression', async (t) => {
   const call = openSimulatedService();
   const TableName = 'nowhere';
   const wrong = { id: { N: 'x' } };
@@ -212,7 +212,7 @@ test('of several mistakes that of a value comes first, then that of an expressio
   }
 });
 
-test('a transaction that reads says which key does not fit its table', async (t) => {
+test('DynamoDB: TransactGetItems reports which key does not match the schema', async (t) => {
   const call = openSimulatedService();
   await call('CreateTable', tableRequest('users'));
   const get = (Key: object) => ({ Get: { TableName: 'users', Key } });
@@ -238,7 +238,7 @@ const mismatch = 'The provided key element does not match the schema';
 const emptyKey =
   'One or more parameter values are not valid. The AttributeValue for a key attribute cannot contain an empty string value. Key: id';
 
-test('a transaction that writes is cancelled by an item that does not fit its table', async (t) => {
+test('DynamoDB: TransactWriteItems is canceled if an item does not match the schema', async (t) => {
   const call = openSimulatedService();
   await call('CreateTable', usersBySize);
   const TableName = 'users';
@@ -299,7 +299,7 @@ test('a transaction that writes is cancelled by an item that does not fit its ta
   t.deepEqual((await call('Scan', { TableName })).Items, []);
 });
 
-test('a batch says the same of a wrong key in an item as of one by itself', async (t) => {
+test('DynamoDB: BatchWriteItem reports the same key mismatch error for puts and deletes', async (t) => {
   const call = openSimulatedService();
   await call('CreateTable', tableRequest('users'));
   for (const request of [
@@ -319,7 +319,7 @@ test('a batch says the same of a wrong key in an item as of one by itself', asyn
   });
 });
 
-test('an update gives no key of an index an empty text', async (t) => {
+test('DynamoDB: an update cannot set an index key to an empty string', async (t) => {
   const call = openSimulatedService();
   const GlobalSecondaryIndexes = [
     {
@@ -369,7 +369,7 @@ const usersBySize = tableRequest('users', {
   ],
 });
 
-test('a local index fetches from its table what it lacks, which costs a read for each item', async (t) => {
+test('DynamoDB: a local index query fetches non-projected attributes from the table, at one read per item', async (t) => {
   const call = openSimulatedService();
   await call('CreateTable', usersBySize);
   const text = { S: 'x'.repeat(3 * KB) };
@@ -409,7 +409,7 @@ test('a local index fetches from its table what it lacks, which costs a read for
   }
 });
 
-test('a request that reads a whole table for its index ends when its client has gone', async (t) => {
+test('DynamoDB: a Query or Scan of a local index stops reading when its client disconnects', async (t) => {
   const cluster = SimulatedCluster.open({ nodes: 1 });
   const service = new DynamoService(cluster, noFaults);
   const call = (
@@ -442,7 +442,7 @@ test('a request that reads a whole table for its index ends when its client has 
   }
 });
 
-test('a table and its global index are read by a Query and a Scan', async (t) => {
+test('DynamoDB: Query and Scan work on a table and on its global secondary index', async (t) => {
   const call = openSimulatedService();
   const KeySchema = [{ AttributeName: 'at', KeyType: 'HASH' }];
   const Projection = { ProjectionType: 'ALL' };
@@ -457,7 +457,7 @@ test('a table and its global index are read by a Query and a Scan', async (t) =>
   const read = { TableName: 'users' };
   t.deepEqual((await call('Query', { ...read, ...equal('id', Key.id) })).Items, [Key]);
   t.deepEqual((await call('Scan', read)).Items, [Key]);
-  // The index follows its table, so only its answer is looked at.
+  // The index is eventually consistent, so only the shape of the response is checked.
   const ofIndex = { ...read, IndexName: 'byAt' };
   t.true(Array.isArray((await call('Query', { ...ofIndex, ...equal('at', Key.at) })).Items));
   t.true(Array.isArray((await call('Scan', ofIndex)).Items));
@@ -465,7 +465,7 @@ test('a table and its global index are read by a Query and a Scan', async (t) =>
   t.false('GlobalSecondaryIndexes' in (deleted as object));
 });
 
-test('deployment tools find the settings that they have made, and nothing that is not there', async (t) => {
+test('DynamoDB: describe operations return the stored settings, and not-found errors for missing resources', async (t) => {
   const call = openSimulatedService();
   await call('CreateTable', tableRequest('users'));
   const named = { TableName: 'users' };
@@ -522,7 +522,7 @@ test('deployment tools find the settings that they have made, and nothing that i
   }
 });
 
-test('an operation that is not there is refused by its name, with another way if there is one', (t) => {
+test('DynamoDB: the error for an unsupported operation names it, and suggests an alternative if one exists', (t) => {
   t.is(unsupported('').message, '');
   t.is(unsupported('CreateGlobalTable').message, 'CreateGlobalTable is not supported by Ringlet');
   t.regex(unsupported('ImportTable').message, /^ImportTable is not .*: use `ringlet import`/);
@@ -543,7 +543,7 @@ const indexBy = (name: string, more: object = {}) => ({
   ...more,
 });
 
-test('an update of a table makes one kind of change, and says which is in the way', async (t) => {
+test('DynamoDB: UpdateTable rejects changes that cannot be combined, and reports the conflict', async (t) => {
   const call = openSimulatedService();
   const alone = (what: string) => invalid(`${what} must be the only operation in the request`);
   const sse = { SSESpecification: { Enabled: true } };
@@ -599,7 +599,7 @@ test('an update of a table makes one kind of change, and says which is in the wa
   t.like(table, { BillingModeSummary: onDemand, ...stream });
 });
 
-test('tables and indexes are refused in the words of the service', async (t) => {
+test('DynamoDB: invalid table and index definitions are rejected with the same messages as on AWS', async (t) => {
   const call = openSimulatedService();
   const create = (more: object) => call('CreateTable', tableRequest('users', more));
   const view = (StreamEnabled: boolean, StreamViewType?: string) => ({
@@ -713,7 +713,7 @@ test('tables and indexes are refused in the words of the service', async (t) => 
   await t.throwsAsync(update(stream), { message: again });
 });
 
-test('a set stays sorted when members are added', async (t) => {
+test('DynamoDB: a number set stays sorted when ADD inserts members', async (t) => {
   const call = openSimulatedService();
   await call('CreateTable', tableRequest('sets'));
   const add = (NS: readonly string[]) =>
@@ -728,8 +728,8 @@ test('a set stays sorted when members are added', async (t) => {
   t.like(await add(['20', '4']), { Attributes: { sizes: { NS: ['4', '10', '20', '30'] } } });
 });
 
-// The service once answered both otherwise, with AccessDeniedException and with "Invalid ResourceArn".
-test('tags of what is no table are refused as the service does it now', async (t) => {
+// AWS formerly responded with AccessDeniedException and "Invalid ResourceArn" in these cases.
+test('DynamoDB: tag operations reject an ARN that is not that of a table or stream', async (t) => {
   const call = openSimulatedService();
   const name = 'ValidationException';
   const Tags = [{ Key: 'team', Value: 'shop' }];

@@ -1,4 +1,4 @@
-/** PartiQL statements: what they become, and what the service says about mistakes. */
+/** Tests the parsing of PartiQL statements, and the error messages for invalid ones. */
 import test from 'ava';
 import { readStatement, type Statement } from '../../../lib/serve/dynamo/partiql/statement.ts';
 
@@ -9,7 +9,7 @@ const valueIn = (literal: string) => {
   return (statement as Extract<Statement, { kind: 'INSERT' }>).item.a;
 };
 
-test('literals', (t) => {
+test('PartiQL: literals are parsed into attribute values', (t) => {
   const literals: [string, object][] = [
     ["'it''s -- no /* comment */ ?'", { S: "it's -- no /* comment */ ?" }],
     ['.5e1', { N: '5' }],
@@ -24,7 +24,7 @@ test('literals', (t) => {
   t.is(JSON.stringify(valueIn("{'__proto__': 1}")), '{"M":{"__proto__":{"N":"1"}}}');
 });
 
-test('statements become conditions and updates', (t) => {
+test('PartiQL: statements are parsed into conditions and update actions', (t) => {
   const select = read(
     'select "a b".c[1], d from users -- a comment\n where not (a = ? or b in (1, ?)) order by d desc;',
     { N: '5' },
@@ -71,7 +71,7 @@ test('statements become conditions and updates', (t) => {
   } as never);
 });
 
-test('mistakes of grammar', (t) => {
+test("PartiQL: syntax errors are rejected with DynamoDB's messages", (t) => {
   const mistakes: [string, string][] = [
     ['SELEC * FROM users', 'Expected data manipulation'],
     ['UPDATE my-users SET a = 1', 'Expected data manipulation'],
@@ -106,7 +106,7 @@ test('mistakes of grammar', (t) => {
   }
 });
 
-test('other mistakes', (t) => {
+test("PartiQL: semantic errors and unsupported features are rejected with DynamoDB's messages", (t) => {
   const where = (condition: string) => `SELECT * FROM users WHERE ${condition}`;
   const mistakes: [string, string][] = [
     [where('a = ?'), "Number of parameters in request and statement don't match."],

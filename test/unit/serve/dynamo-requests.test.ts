@@ -1,4 +1,4 @@
-/** Shapes of DynamoDB's requests: the same members as in the AWS SDK, and the service's messages. */
+/** Tests DynamoDB request schemas against the AWS SDK, and their validation messages. */
 import * as sdk from '@aws-sdk/client-dynamodb';
 import test from 'ava';
 import type { Condition } from '../../../lib/serve/dynamo/expressions/condition-nodes.ts';
@@ -10,10 +10,12 @@ import * as tableRequests from '../../../lib/serve/dynamo/requests/table-request
 import * as toolRequests from '../../../lib/serve/dynamo/requests/tool-requests.ts';
 import type { Item } from '../../../lib/serve/dynamo/values/attribute-value.ts';
 
-/** A schema of the SDK has the names of the members, the required ones first, and the number of these. */
+/**
+ * An SDK schema lists the member names, required ones first, and the number of required members.
+ */
 type SdkSchema = readonly [unknown, unknown, string, unknown, string[], unknown, number?];
 
-test('requests have the members that the SDK knows', (t) => {
+test('DynamoDB: request schemas have the same members as those of the AWS SDK', (t) => {
   const shapes = [
     [tableRequests.createTable, sdk.CreateTableInput$],
     [tableRequests.namedTable, sdk.DescribeTableInput$],
@@ -65,7 +67,7 @@ test('requests have the members that the SDK knows', (t) => {
   }
 });
 
-test('types are checked before limits, and of these at most ten are named', (t) => {
+test('DynamoDB: type errors precede constraint violations, of which at most ten are reported', (t) => {
   const { createTable } = tableRequests;
   const key = { AttributeName: '', KeyType: 'KEY' };
   const request = { TableName: 'a', AttributeDefinitions: [], KeySchema: Array(9).fill(key) };
@@ -77,7 +79,7 @@ test('types are checked before limits, and of these at most ten are named', (t) 
   t.is(error.message.split('; ').length, 10);
 });
 
-test('limits are told in the words of the service', (t) => {
+test('DynamoDB: constraint violations are reported with the same messages as on AWS', (t) => {
   const { createTable, namedTable, listTables } = tableRequests;
   const { batchGetItem, batchWriteItem, getItem, putItem, query, scan } = itemRequests;
   const broken = (...problems: string[]) =>
@@ -194,14 +196,14 @@ test('limits are told in the words of the service', (t) => {
   }
 });
 
-test('a message shows the beginning of a value, however long that is', (t) => {
+test('DynamoDB: a validation message truncates a very long value', (t) => {
   const KeySchema = Array(100_000).fill({ AttributeName: 'x'.repeat(100), KeyType: 'HASH' });
   const request = { TableName: 'users', AttributeDefinitions: [], KeySchema };
   const { message } = t.throws(() => readRequest(tableRequests.createTable, request));
   t.true(message.length < 11_000);
 });
 
-test('more names or elements than fit into an item are refused before they are read', (t) => {
+test('DynamoDB: a map or list with too many elements for an item is rejected before they are parsed', (t) => {
   const names = Object.fromEntries(Array.from({ length: 150_001 }, (_, index) => [index, 0]));
   for (const value of [{ M: names }, { L: Array(400 * 1024 + 1).fill(0) }]) {
     const request = { TableName: 'users', Item: { value } };
@@ -217,7 +219,7 @@ const condition = (ComparisonOperator: string, ...AttributeValueList: object[]) 
 });
 const a = { S: 'a' };
 
-test('older operators meet all types, and attributes that are missing', (t) => {
+test('DynamoDB: legacy comparison operators handle every attribute type and missing attributes', (t) => {
   const item: Item = {
     text: { S: 'open' },
     number: { N: '5' },
@@ -269,7 +271,7 @@ test('older operators meet all types, and attributes that are missing', (t) => {
   }
 });
 
-test('mistakes in older parameters', (t) => {
+test('DynamoDB: invalid legacy parameters are rejected with the same messages as on AWS', (t) => {
   const invalid = (problem: string) => `One or more parameter values were invalid: ${problem}`;
   const mixed = (older: string, expressions: string) =>
     `Can not use both expression and non-expression parameters in the same request: Non-expression parameters: {${older}} Expression parameters: {${expressions}}`;

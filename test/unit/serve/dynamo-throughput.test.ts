@@ -1,4 +1,4 @@
-/** Throughput of tables, by a clock that stands still until a test moves it. */
+/** Tests the throughput limits of tables with a manual clock. */
 import test from 'ava';
 import type { SecondaryIndex } from '../../../lib/serve/dynamo/tables/secondary-index.ts';
 import type { Table } from '../../../lib/serve/dynamo/tables/table.ts';
@@ -17,7 +17,7 @@ const tableOf = (more: object = {}) => {
   return { record: { name: TableName, indexes: [], ...units, ...more } } as unknown as Table;
 };
 
-/** Sends requests, and counts how many go through before one is refused. */
+/** Returns helpers that send requests and count how many succeed before one is throttled. */
 function openTable(options: FaultOptions, table = tableOf()) {
   let timeMs = 1000;
   const send = (
@@ -41,7 +41,7 @@ function openTable(options: FaultOptions, table = tableOf()) {
   return { send, countWrites, wait };
 }
 
-test('a table takes its units each second, and saves up those of as many seconds as are allowed', (t) => {
+test("throttling: a table's capacity refills every second, and accumulates for up to burstSeconds", (t) => {
   for (const [burstSeconds, saved] of [
     [0, 5],
     [0.5, 5],
@@ -58,14 +58,14 @@ test('a table takes its units each second, and saves up those of as many seconds
   }
 });
 
-test('a request may cost more than there is, and those after it wait', (t) => {
+test('throttling: a request can overdraw the capacity, and later ones are throttled until it refills', (t) => {
   const { send, countWrites, wait } = openTable({ burstSeconds: 0 });
   t.is(send('Write', { CapacityUnits: 20 }), null);
   wait(3);
   t.is(countWrites(), 0);
   wait(1);
   t.is(countWrites(), 5);
-  // Reads have a bucket of their own.
+  // Reads have their own token bucket.
   t.is(send('Read', { CapacityUnits: 0.5 }), null);
   t.is(send('Read', { CapacityUnits: 0.5 }), null);
   t.deepEqual(send('Read'), {
@@ -74,7 +74,7 @@ test('a request may cost more than there is, and those after it wait', (t) => {
   });
 });
 
-test('a global index has units of its own, which writes to its table need too', (t) => {
+test('throttling: a global index has its own capacity, and throttles table writes when it is exhausted', (t) => {
   const table = tableOf({ indexes: [indexOf('byDay', 1), indexOf('unlimited', 0)] });
   const { send, wait } = openTable({ burstSeconds: 0 }, table);
   const without = { CapacityUnits: 1 };
@@ -96,7 +96,7 @@ test('a global index has units of its own, which writes to its table need too', 
   t.is(send('Read', without), null, 'the table has its own');
 });
 
-test('a table on demand and its indexes are limited to their maximums', (t) => {
+test('throttling: an on-demand table and its indexes are limited to their maximum throughput', (t) => {
   const onDemand = { MaxReadRequestUnits: -1, MaxWriteRequestUnits: 3 };
   const byDay = { ...indexOf('byDay', 0), onDemand: { MaxReadRequestUnits: 1 } };
   const table = tableOf({ billingMode: 'PAY_PER_REQUEST', onDemand, indexes: [byDay] });
@@ -108,11 +108,11 @@ test('a table on demand and its indexes are limited to their maximums', (t) => {
   const readThrice = (index?: string) => [1, 2, 3].map(() => send('Read', undefined, index)).at(-1);
   t.is(readThrice(), null, '-1 takes a maximum away');
   t.is(readThrice('byDay')?.reason, 'IndexReadMaxOnDemandThroughputExceeded');
-  // A table keeps its maximums when it is provisioned again, and they count no more.
+  // A table keeps its on-demand maximums in provisioned mode, but they no longer apply.
   t.is(openTable({ burstSeconds: 0 }, tableOf({ onDemand })).countWrites(), 5);
 });
 
-test('tables on demand without maximums have no limit, and without the option none has', (t) => {
+test('throttling: no limit applies to on-demand tables without maximums, or without burstSeconds', (t) => {
   const table = tableOf({ billingMode: 'PAY_PER_REQUEST' });
   t.is(openTable({ burstSeconds: 0 }, table).countWrites(), 10_000);
   t.is(CapacityCharge.begin('Write', {}), null);

@@ -18,7 +18,7 @@ import { keyBytes } from '../../../lib/serve/dynamo/values/key-bytes.ts';
 
 const nines = '9'.repeat(38);
 
-test('a number has one form, however it was written', (t) => {
+test('DynamoDB: numbers are normalized to one canonical form', (t) => {
   const forms = [
     ['1.50E2', '150'],
     ['-0', '0'],
@@ -37,7 +37,7 @@ test('a number has one form, however it was written', (t) => {
   }
 });
 
-test('numbers that do not fit are refused, also as sums', (t) => {
+test('DynamoDB: malformed numbers, and numbers or sums beyond the range or precision, are rejected', (t) => {
   const refused = [
     ['', 'The parameter cannot be converted to a numeric value'],
     ['one', 'The parameter cannot be converted to a numeric value: one'],
@@ -59,7 +59,7 @@ test('numbers that do not fit are refused, also as sums', (t) => {
   t.throws(() => sum('1E50', '1'), { message: /^Number overflow/ });
 });
 
-test('values are checked and brought into one form', (t) => {
+test('DynamoDB: attribute values are validated and normalized', (t) => {
   t.deepEqual(readAttributeValue({ NS: ['1.0', '2'] }), { NS: ['1', '2'] });
   for (const value of [{ S: '' }, { B: '' }, { SS: ['', 'a'] }, { BS: ['', 'YQ=='] }]) {
     t.deepEqual(readAttributeValue({ ...value, N: null }), value as never);
@@ -91,7 +91,7 @@ test('values are checked and brought into one form', (t) => {
   }
 });
 
-test('the members of sets are sorted: text and bytes as they are, numbers by their size', (t) => {
+test('DynamoDB: string and binary sets are sorted bytewise, and number sets numerically', (t) => {
   const [smaller, greater] = [`${nines.slice(1)}8`, nines];
   const sets = [
     [{ SS: ['tea', 'Milk', 'bread'] }, { SS: ['Milk', 'bread', 'tea'] }],
@@ -101,7 +101,7 @@ test('the members of sets are sorted: text and bytes as they are, numbers by the
   for (const [given, sorted] of sets) t.deepEqual(readAttributeValue(given), sorted);
 });
 
-test('values are nested in up to 32 levels, and deeper ones do not fill the stack', (t) => {
+test('DynamoDB: values nested deeper than 32 levels are rejected without a stack overflow', (t) => {
   const nested = (depth: number): unknown => {
     let value: unknown = { S: 'a' };
     for (let level = 0; level < depth; level++) value = { L: [value] };
@@ -113,13 +113,13 @@ test('values are nested in up to 32 levels, and deeper ones do not fill the stac
   t.throws(() => checkValueTypes(nested(100_000)), { message: /Nesting Levels/ });
 });
 
-test('`__proto__` is a name like others', (t) => {
+test('DynamoDB: `__proto__` is an ordinary attribute name', (t) => {
   const item = readItem(JSON.parse('{"__proto__":{"M":{"__proto__":{"S":"a"}}}}'));
   t.is(JSON.stringify(item), '{"__proto__":{"M":{"__proto__":{"S":"a"}}}}');
   t.is(Object.getPrototypeOf(item), null);
 });
 
-test('sizes are counted as the service does', (t) => {
+test('DynamoDB: item sizes are calculated as on AWS', (t) => {
   const sizes = [
     [{ a: { S: 'é' } }, 3],
     [{ a: { N: '100' } }, 3],
@@ -133,7 +133,7 @@ test('sizes are counted as the service does', (t) => {
   for (const [item, size] of sizes) t.is(itemSize(item), size, JSON.stringify(item));
 });
 
-test('values are equal and in order by their meaning', (t) => {
+test('DynamoDB: sets compare without order, numbers numerically, and strings by their UTF-8 bytes', (t) => {
   t.true(equalValues({ SS: ['a', 'b'] }, { SS: ['b', 'a'] }));
   t.false(equalValues({ SS: ['1'] }, { NS: ['1'] }));
   t.true(equalValues({ M: { a: { L: [{ N: '1' }] } } }, { M: { a: { L: [{ N: '1' }] } } }));
@@ -145,7 +145,7 @@ test('values are equal and in order by their meaning', (t) => {
   t.true(compareValues({ B: 'gA==' }, { B: 'fw==' })! > 0);
 });
 
-test('keys are in order also where one begins like another', (t) => {
+test('DynamoDB: encoded number keys sort numerically even if one is a prefix of another', (t) => {
   const numbers = [
     '-100.5',
     '-100',
@@ -163,7 +163,7 @@ test('keys are in order also where one begins like another', (t) => {
   t.deepEqual(keys.toSorted(Buffer.compare), keys);
 });
 
-test('a stream has no change of an item whose attributes are only in another order', (t) => {
+test('DynamoDB: a write that only reorders attributes or set members produces no stream record', (t) => {
   const item = { id: { S: 'ann' }, tags: { SS: ['a', 'b'] } };
   t.is(changeOf(item, { tags: { SS: ['b', 'a'] }, id: { S: 'ann' } }, false), null);
   t.is(changeOf(undefined, undefined, false), null);

@@ -21,7 +21,7 @@ async function drawOften(
 
 const countOf = (draws: readonly boolean[]) => draws.filter(Boolean).length;
 
-test('ten requests for an item get faults at the configured rate, whatever the seed', async (t) => {
+test('fault injection: every ten requests for an item fail at exactly the configured rate, for any seed', async (t) => {
   for (let seed = 0; seed < 50; seed++) {
     for (const share of [0, 0.1, 0.5, 0.7, 1]) {
       const draws = await drawOften('throttled', { throttled: share }, seed, 30);
@@ -34,14 +34,14 @@ test('ten requests for an item get faults at the configured rate, whatever the s
   }
 });
 
-test('the first five requests for an item reflect a rate of one half, whatever the seed', async (t) => {
+test('fault injection: a 50% rate affects two or three of the first five requests, for any seed', async (t) => {
   for (let seed = 0; seed < 50; seed++) {
     const count = countOf(await drawOften('lostAnswers', { lostAnswers: 0.5 }, seed, 5));
     t.true(count === 2 || count === 3, `seed ${seed}: ${count}`);
   }
 });
 
-test('the draws for one fault do not affect those for another', async (t) => {
+test('fault injection: enabling one fault does not change which requests get another', async (t) => {
   const alone = await drawOften('lostAnswers', { lostAnswers: 0.3 }, 7, 50);
   const faults = new Faults(cluster, 7);
   await faults.set({ lostAnswers: 0.3, throttled: 0.5 });
@@ -52,7 +52,7 @@ test('the draws for one fault do not affect those for another', async (t) => {
   t.deepEqual(together, alone);
 });
 
-test('requests for other items do not affect the faults of an item', async (t) => {
+test('fault injection: requests for other items do not change the faults of an item', async (t) => {
   const alone = await drawOften('throttled', { throttled: 0.3 }, 7, 50);
   const faults = new Faults(cluster, 7);
   await faults.set({ throttled: 0.3 });
@@ -101,7 +101,7 @@ test('injected faults are counted and listed, also after faults are turned off',
   faults.log.requestCount += 3;
   const request = faults.begin('GetItem', 'x'.repeat(400));
   t.true(request.draw('throttled'));
-  // It may have found the last value all the same.
+  // A stale read is not counted here, because it may still return the latest value.
   t.true(request.draw('staleReads'));
   t.deepEqual(faults.met.counts, { latencyMs: 3, throttled: 1 });
   for (let index = 0; index < 3000; index++)

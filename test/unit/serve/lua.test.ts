@@ -1,4 +1,4 @@
-/** What a script may become, and what ends it. */
+/** Tests the sandbox and the resource limits of Lua scripts. */
 import test from 'ava';
 import fc from 'fast-check';
 import { Prng } from '../../../lib/core/base/prng.ts';
@@ -34,7 +34,7 @@ const words = fc.constantFrom(
   ],
 );
 
-/** Words of JavaScript that the translation writes, members of the operators, and its own variables. */
+/** The keywords, operator members and variables that the compiler itself emits. */
 const allowed = new Set([
   ...'use strict return let if else while for break undefined true false o k g w none line slice function yield'.split(
     ' ',
@@ -43,7 +43,7 @@ const allowed = new Set([
   ...Object.keys(new Operators(new Table())),
 ]);
 
-test('translated scripts consist of what the translation writes', (t) => {
+test('Lua sandbox: no identifier or string from a script appears in the compiled JavaScript', (t) => {
   let count = 0;
   const property = fc.property(
     fc.array(words, { maxLength: 25 }),
@@ -101,14 +101,14 @@ const endless: [script: string, problem: RegExp][] = [
 ];
 
 for (const [script, problem] of endless) {
-  test(`a script ends: ${script}`, (t) => {
+  test(`Lua: a runaway script is stopped by a resource limit: ${script}`, (t) => {
     const reply = run(script);
     t.true(reply instanceof ReplyError);
     t.regex((reply as ReplyError).message, problem);
   });
 }
 
-test('an assignment decides what it changes first, and a walk goes on after a removal', (t) => {
+test('Lua: multiple assignment evaluates its targets first, and next() continues after a key is removed', (t) => {
   t.deepEqual(run('local t, i = {}, 1 t[i], i = 20, i + 1 return { t[1], i }') as unknown, [
     20n,
     2n,
@@ -119,7 +119,7 @@ test('an assignment decides what it changes first, and a walk goes on after a re
   t.regex((run('return next({}, "a")') as ReplyError).message, /invalid key to 'next'/);
 });
 
-test('scripts share nothing', (t) => {
+test('Lua sandbox: scripts cannot modify globals or reach JavaScript prototypes', (t) => {
   for (const source of ['string.len = nil', 'x = 1', 'redis.call = 1', 'KEYS = 1', '_G.x = 1']) {
     t.regex((run(source) as ReplyError).message, /readonly/, source);
   }
@@ -133,7 +133,7 @@ test('scripts share nothing', (t) => {
   }
 });
 
-test('each script has all steps and all memory, whatever earlier ones have used', (t) => {
+test('Lua: the step and memory budgets are reset for each script', (t) => {
   const operators = new Operators(new Table());
   for (let round = 0; round < 3; round++) {
     operators.begin();
@@ -148,7 +148,7 @@ test('each script has all steps and all memory, whatever earlier ones have used'
   }
 });
 
-test('of more than a thousand scripts the one goes that was loaded least recently', (t) => {
+test('Lua: the cache of 1,000 scripts evicts the least recently loaded one', (t) => {
   const scripts = new Scripts(() => null);
   const load = (number: number) => Buffer.from(scripts.load(Buffer.from(`return ${number}`)).name);
   const names = Array.from({ length: 1000 }, (_, number) => load(number));
@@ -159,7 +159,7 @@ test('of more than a thousand scripts the one goes that was loaded least recentl
   t.deepEqual(missing(), [1]);
 });
 
-test('a script has 1 MiB', (t) => {
+test('Lua: a script is limited to 1 MiB', (t) => {
   const load = (size: number) => new Scripts(() => null).load(Buffer.from('--'.padEnd(size, 'x')));
   t.notThrows(() => load(1024 * 1024));
   t.throws(() => load(1024 * 1024 + 1), { message: /script exceeds the size limit/ });

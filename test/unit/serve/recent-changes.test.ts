@@ -1,8 +1,8 @@
-/** Reads that miss the last changes. */
+/** Tests injected stale reads, which miss recent writes. */
 import test from 'ava';
 import { RecentChanges, ReplicationLag } from '../../../lib/serve/dynamo/changes/recent-changes.ts';
 
-test('an index still misses what a read of its table has learned', (t) => {
+test('stale reads: an index still lags after a read of its table has caught up', (t) => {
   const changes = new RecentChanges(() => 60_000);
   changes.record({ partition: Buffer.from('ann'), sort: null }, undefined, null);
   const read = (source: string) => {

@@ -1,4 +1,4 @@
-/** What commands of Redis leave of the time at which a key ends. */
+/** Tests how Redis commands affect the expiry time of a key. */
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import type { ConnectionCommand, KeyCommand } from '../../../lib/serve/redis/commands/command.ts';
@@ -11,7 +11,7 @@ const END_MS = 5000;
 
 const requestOf = (text: string) => text.split(' ').map((word) => Buffer.from(word));
 
-/** Carries out commands on the key `k`, which does not exist, and returns when it ends in a database; -1: never. */
+/** Runs commands on a new key `k`, and returns its expiry time in a database, or -1 for none. */
 function endAfter(commands: readonly string[], database = 0): unknown {
   const settings = {
     nowMs: 1000,
@@ -31,7 +31,7 @@ function endAfter(commands: readonly string[], database = 0): unknown {
     );
   };
   let replies: readonly Reply[] | undefined;
-  // Each round learns of further items, such as the parts of a large hash.
+  // Each round discovers more items to read, such as the parts of a large hash.
   for (let round = 0; round < 20 && replies === undefined; round++) {
     try {
       replies = decide();
@@ -51,7 +51,7 @@ const sortedSet = 'zadd k 1 a 2 b';
 const fieldsOf = (count: number) => Array.from({ length: count }, (_, index) => `f${index}`);
 const withFields = (count: number) => `hset k ${fieldsOf(count).join(' 1 ')} 1`;
 const largeHash = withFields(130);
-/** A key of another name or database takes the end along. */
+/** A key that is renamed or copied keeps its expiry time. */
 const travels = [
   'rename k other, rename other k',
   'renamenx k other, renamenx other k',
@@ -134,11 +134,11 @@ const ending: typeof keeping = {
 };
 
 for (const [what, table, endMs] of [
-  ['changes a value keeps its end', keeping, END_MS],
-  ['replaces a value lets it last', replacing, -1],
-  ['names an end replaces the old one', ending, 9000],
+  ['modifies a value in place keeps the TTL', keeping, END_MS],
+  ['replaces or persists a key clears the TTL', replacing, -1],
+  ['sets an expiry time replaces the old TTL', ending, 9000],
 ] as const) {
-  test(`Redis: what ${what}`, (t) => {
+  test(`Redis: a command that ${what}`, (t) => {
     for (const [creation, cases] of Object.entries(table)) {
       for (const commands of cases) {
         const found = endAfter([creation, `pexpireat k ${END_MS}`, ...commands.split(', ')]);
@@ -148,7 +148,7 @@ for (const [what, table, endMs] of [
   });
 }
 
-test('Redis: a key keeps its end in another database', (t) => {
+test('Redis: MOVE and COPY to another database keep the TTL', (t) => {
   const end = `pexpireat k ${END_MS}`;
   for (const command of ['move k 1', 'copy k k db 1']) {
     for (const creation of [string, largeHash, sortedSet]) {
@@ -157,7 +157,7 @@ test('Redis: a key keeps its end in another database', (t) => {
   }
 });
 
-test('Redis: each command that writes a key is tried with a key that ends', (t) => {
+test('Redis: the TTL tests cover every command that writes a key', (t) => {
   const cases = [keeping, replacing, ending].flatMap((table) => Object.values(table).flat());
   const tried = cases.flatMap((commands) => commands.split(', ')).map((text) => text.split(' ')[0]);
   const list = requestOf('command');

@@ -1,4 +1,4 @@
-/** Redis's commands while nodes are away, while others are quicker, and at their limits. */
+/** Tests Redis commands under outages, under races and at their limits. */
 import test from 'ava';
 import { bytes } from '../../../lib/index.ts';
 import type { KeyCommand } from '../../../lib/serve/redis/commands/command.ts';
@@ -19,11 +19,11 @@ const MB = 1024 * 1024;
 const namesOf = (count: number, start = 'k') =>
   Array.from({ length: count }, (_, index) => `${start}${index}`);
 const requestOf = (command: string) => command.split(' ').map((word) => Buffer.from(word));
-/** Makes a hash that is divided into parts. */
+/** Returns a command that creates a hash large enough to be split into parts. */
 const largeHash = (key: string, value = '1') =>
   `HSET ${key} ${namesOf(130, 'f').join(` ${value} `)} ${value}`;
 
-/** Carries out a command of one key without a connection, which would wait for the event loop. */
+/** Runs a single-key command without a connection, which would wait for the event loop. */
 function begin({ keyspace }: Redis, text: string): Promise<unknown> {
   const request = requestOf(text);
   const command = findCommand(text.split(' ')[0]!.toLowerCase(), request) as KeyCommand;
@@ -37,7 +37,7 @@ async function textOf({ cluster }: Redis, reply: Promise<unknown>): Promise<stri
   return Buffer.from((await cluster.settle(reply)) as Uint8Array).toString();
 }
 
-/** All that a server holds for its clients. */
+/** Returns the resources that a server holds for its clients. */
 function heldBy({ memory, keyspace, clients, pubSub }: Redis) {
   return {
     bytes: Reflect.get(memory, 'held'),
@@ -54,7 +54,7 @@ function countParts({ cluster }: Redis): Promise<number> {
   return cluster.settle(cluster.map(otherMapOf('redis'), { codec: bytes }).count());
 }
 
-// ------------------------------------------------------------------------------- what is taken is given back
+// ------------------------------------------------------------------------------- cleanup
 
 const commands = [
   ...['SET a 1', 'SET b 1', 'INCR a', 'INCR a', 'GET a', 'HGET a f', 'MSET c 1 d 2', 'MGET a b c'],
@@ -74,7 +74,7 @@ const commands = [
   ...['EVAL return(redis.call("incr",KEYS[1])) 1 a', 'DEL a h', 'FLUSHALL'],
 ];
 
-test('Redis: commands give back all that they took, whether they succeed or nodes are away [slow]', async (t) => {
+test('Redis: commands release all of their resources, both on success and during an outage [slow]', async (t) => {
   const redis = openSimulatedRedis();
   const client = redis.connect();
   const idle = { ...NOTHING_HELD, clientCount: 1 };
@@ -88,7 +88,7 @@ test('Redis: commands give back all that they took, whether they succeed or node
   t.deepEqual(heldBy(redis), idle);
 });
 
-test('Redis: a client that hangs up leaves nothing, whatever it has begun', async (t) => {
+test("Redis: a disconnect releases all of a client's resources, in any state", async (t) => {
   const redis = openSimulatedRedis();
   const beginnings = [
     ['WATCH a', 'MULTI', 'SET a 1'],
@@ -109,7 +109,7 @@ test('Redis: a client that hangs up leaves nothing, whatever it has begun', asyn
   }
 });
 
-test('Redis: what waits for EXEC counts as memory of its client', async (t) => {
+test("Redis: watched keys and queued MULTI commands count toward the client's memory", async (t) => {
   const redis = openSimulatedRedis();
   const client = redis.connect();
   await client.ask(`WATCH ${'k'.repeat(500)}`);
@@ -118,7 +118,7 @@ test('Redis: what waits for EXEC counts as memory of its client', async (t) => {
   t.true(heldBy(redis).bytes >= 5500);
 });
 
-test('Redis: a channel is forgotten with its last subscriber, not before', async (t) => {
+test('Redis: a pub/sub channel is removed only when its last subscriber leaves', async (t) => {
   const redis = openSimulatedRedis();
   const [first, second, sender] = [redis.connect(), redis.connect(), redis.connect()];
   for (const client of [first, second]) await client.ask('SUBSCRIBE news');
@@ -132,7 +132,7 @@ test('Redis: a channel is forgotten with its last subscriber, not before', async
 
 // ------------------------------------------------------------------------------- outages
 
-test('Redis: a key can be written again after an outage in its writes', async (t) => {
+test('Redis: a key can be written again after an outage interrupts its writes', async (t) => {
   const ends = await atEachMoment(async (interrupt, moment) => {
     const redis = openSimulatedRedis();
     const { cluster } = redis;
@@ -147,7 +147,7 @@ test('Redis: a key can be written again after an outage in its writes', async (t
   t.true(ends.size > 1);
 });
 
-test('Redis: a WATCH that an outage has refused stops one transaction, and not the next', async (t) => {
+test('Redis: a WATCH that failed during an outage aborts only the next transaction', async (t) => {
   const { cluster, connect } = openSimulatedRedis();
   const client = connect();
   await outage(cluster, async () => t.regex(await client.ask('WATCH a'), /^-/));
@@ -156,7 +156,7 @@ test('Redis: a WATCH that an outage has refused stops one transaction, and not t
   t.is(await client.ask(...increment), '+OK +OK +QUEUED *1 :1');
 });
 
-test('Redis: parts of a hash that an outage has left go with the next sweep', async (t) => {
+test('Redis: the next sweep removes the parts of a deleted hash that an outage left behind', async (t) => {
   await atEachMoment(async (interrupt, moment) => {
     const redis = openSimulatedRedis();
     const { cluster, keyspace } = redis;
@@ -173,14 +173,14 @@ test('Redis: parts of a hash that an outage has left go with the next sweep', as
   });
 });
 
-// ------------------------------------------------------------------------------- somebody is quicker
+// ------------------------------------------------------------------------------- races
 
-test('Redis: a field of a large hash is found while the hash is replaced', async (t) => {
+test('Redis: HGET finds a field of a large hash that is concurrently replaced', async (t) => {
   const redis = openSimulatedRedis();
   const { cluster, keyspace } = redis;
   const client = redis.connect();
   await client.ask(largeHash('h'), largeHash('next', '2'));
-  // The key is read, and its part only after the other client has had its turn.
+  // The key is read now, but its part only after the other client's command.
   const databases = Reflect.get(keyspace, 'databases');
   const get = databases.get.bind(databases);
   const { promise, resolve } = Promise.withResolvers<void>();
@@ -195,7 +195,7 @@ test('Redis: a field of a large hash is found while the hash is replaced', async
   t.is(await textOf(redis, found), '2');
 });
 
-test('Redis: a sweep leaves a hash that is renamed meanwhile', async (t) => {
+test('Redis: the sweep for orphaned hash parts keeps a hash that is concurrently renamed', async (t) => {
   await atEachMoment(async (interrupt, moment) => {
     const redis = openSimulatedRedis();
     const client = redis.connect();
@@ -208,7 +208,7 @@ test('Redis: a sweep leaves a hash that is renamed meanwhile', async (t) => {
   });
 });
 
-test('Redis: a key that has changed stays changed when it is watched again', async (t) => {
+test('Redis: a second WATCH of a modified key does not prevent EXEC from aborting', async (t) => {
   const { connect } = openSimulatedRedis();
   const [client, other] = [connect(), connect()];
   await client.ask('WATCH a');
@@ -216,7 +216,7 @@ test('Redis: a key that has changed stays changed when it is watched again', asy
   t.is(await client.ask('WATCH a', 'MULTI', 'INCR a', 'EXEC'), '+OK +OK +QUEUED *-1');
 });
 
-test('Redis: a transaction of several steps goes on after it has changed a watched key', async (t) => {
+test('Redis: a transaction that is split into batches is not aborted by its own write to a watched key', async (t) => {
   const client = openSimulatedRedis().connect();
   // A step has a hundred keys, so the watched key is written in the first of two.
   const writeAll = `MSET ${namesOf(101).join(' 1 ')} 1`;
@@ -224,7 +224,7 @@ test('Redis: a transaction of several steps goes on after it has changed a watch
   t.is(await client.ask('DBSIZE'), ':101');
 });
 
-test('Redis: a write stays behind those that have joined an earlier one', async (t) => {
+test('Redis: a write does not overtake earlier writes to its key that were batched together', async (t) => {
   await atEachMoment(async (interrupt, moment) => {
     const redis = openSimulatedRedis();
     const { cluster } = redis;
@@ -242,7 +242,7 @@ test('Redis: a write stays behind those that have joined an earlier one', async 
 
 // ------------------------------------------------------------------------------- limits
 
-test('Redis: a subscriber is cut off when 32 MiB wait for it, and not if it reads them', async (t) => {
+test('Redis: a subscriber is disconnected only when it has 32 MiB of unread messages', async (t) => {
   const redis = openSimulatedRedis();
   const [reader, idler] = [redis.connect(), redis.connect()];
   for (const client of [reader, idler]) await client.ask('SUBSCRIBE news');
@@ -259,7 +259,7 @@ test('Redis: a subscriber is cut off when 32 MiB wait for it, and not if it read
   t.true(reader.socket.destroyed, 'messages that were not sent yet count too');
 });
 
-test('Redis: a connection has 256 requests or 1 MiB of them under way, and the others follow', async (t) => {
+test('Redis backpressure: a connection is paused at 256 requests or 1 MiB in flight', async (t) => {
   const cases = [
     [300, 'v', 256],
     [10, 'v'.repeat(MB / 4), 4],
@@ -278,7 +278,7 @@ test('Redis: a connection has 256 requests or 1 MiB of them under way, and the o
   }
 });
 
-test('Redis: requests wait while 1 MiB of replies is unread, and go on when it is read', async (t) => {
+test('Redis backpressure: requests wait until the client reads 1 MiB of pending replies', async (t) => {
   const { connect, totals } = openSimulatedRedis();
   const client = connect();
   client.setReading(false);
@@ -289,7 +289,7 @@ test('Redis: requests wait while 1 MiB of replies is unread, and go on when it i
   t.true((await client.ask()).endsWith('+PONG'));
 });
 
-test('Redis: a client watches 150 keys, each counted once', async (t) => {
+test('Redis: a client can watch at most 150 distinct keys', async (t) => {
   const client = openSimulatedRedis().connect();
   const watchAll = `WATCH ${namesOf(150).join(' ')}`;
   const increment = ['MULTI', 'INCR a', 'EXEC'];
@@ -297,7 +297,7 @@ test('Redis: a client watches 150 keys, each counted once', async (t) => {
   t.regex(await client.ask(watchAll, 'WATCH last', ...increment), /^\+OK -ERR .* \*-1$/);
 });
 
-test('Redis: a step has 256 items', async (t) => {
+test('Redis: one atomic batch is limited to 256 items', async (t) => {
   const { cluster, keyspace } = openSimulatedRedis();
   const change = (count: number) =>
     cluster.settle(keyspace.change(namesOf(count, '\0'), () => 'OK'));
@@ -305,7 +305,7 @@ test('Redis: a step has 256 items', async (t) => {
   await t.throwsAsync(change(257), { instanceOf: TooManyItems });
 });
 
-test('Redis: a transaction has 10,000 commands and 16 MiB', (t) => {
+test('Redis: a transaction is limited to 10,000 commands and 16 MiB', (t) => {
   const ping = requestOf('PING');
   const command = findCommand('ping', ping);
   const tooLarge = { message: /transaction exceeds the limit/ };
@@ -319,7 +319,7 @@ test('Redis: a transaction has 10,000 commands and 16 MiB', (t) => {
   t.throws(() => large.add(command, ping), tooLarge);
 });
 
-test('Redis: a transaction is one step with 100 keys, and two with 101', async (t) => {
+test('Redis: a transaction with 100 keys is one atomic batch, and one with 101 is split in two', async (t) => {
   const { connect, keyspace } = openSimulatedRedis();
   const change = keyspace.change.bind(keyspace);
   let sizes: number[] = [];
@@ -342,7 +342,7 @@ function pageOf(size: number): Page {
   return { range, keys: [{ key: Buffer.from('a'), type: null }], bytes: size, isLast: false };
 }
 
-test('Redis: the oldest of more than 4,096 cursors is forgotten', (t) => {
+test('Redis: the oldest SCAN cursor is evicted when there are more than 4,096', (t) => {
   const cursors = new Cursors();
   const position = { lastKey: Buffer.from('a'), page: pageOf(1), index: 0 };
   const [first, second] = Array.from({ length: 4096 }, () => cursors.add(position));
@@ -352,7 +352,7 @@ test('Redis: the oldest of more than 4,096 cursors is forgotten', (t) => {
   for (const cursor of [second!, last]) t.is(cursors.find(cursor), position);
 });
 
-test('Redis: keys that were read ahead have 8 MiB, and dropped ones give their room back', (t) => {
+test('Redis: prefetched SCAN pages are limited to 8 MiB, and evicted pages free their memory', (t) => {
   const cursors = new Cursors();
   for (let round = 0; round < 3; round++) {
     const pages = [4 * MB, 4 * MB, 1].map(pageOf);
@@ -366,7 +366,7 @@ test('Redis: keys that were read ahead have 8 MiB, and dropped ones give their r
   }
 });
 
-test('Redis: a thousand hashes wait for their removal, and leave their room to the next ones', async (t) => {
+test('Redis: the cleanup queue holds at most 1,000 deleted hashes, and accepts more once it drains', async (t) => {
   let lookCount = 0;
   const change = async () => {
     lookCount++;

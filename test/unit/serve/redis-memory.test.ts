@@ -1,4 +1,4 @@
-/** What a server for Redis's clients holds in memory while many read large values. */
+/** Tests the memory budget of the Redis server while many clients read large values. */
 import { once } from 'node:events';
 import { Duplex } from 'node:stream';
 import test from 'ava';
@@ -11,7 +11,7 @@ import { PubSub } from '../../../lib/serve/redis/pub-sub.ts';
 
 const MB = 1024 * 1024;
 
-/** Reads that end when the test says so. */
+/** Creates reads that complete under the control of the test. */
 function openReads(budget: MemoryBudget) {
   const ends: (() => void)[] = [];
   let begunCount = 0;
@@ -21,7 +21,7 @@ function openReads(budget: MemoryBudget) {
     await new Promise<void>((end) => ends.push(end));
     budget.release(reservedBytes);
   };
-  /** Ends the oldest, of so many bytes. */
+  /** Completes the oldest read with a value of the given size. */
   const endOne = async (bytes: number) => {
     budget.observeSize(bytes);
     ends.shift()!();
@@ -30,7 +30,7 @@ function openReads(budget: MemoryBudget) {
   return { read, endOne, begun: () => begunCount, waiting: () => ends.length };
 }
 
-test('what is being read has room before it is there, and waits for it', async (t) => {
+test('backpressure: a read reserves memory before it starts, and waits if the budget is exhausted', async (t) => {
   const budget = new MemoryBudget(32 * MB, 8 * MB);
   const reads = openReads(budget);
   const all = Promise.all(Array.from({ length: 20 }, () => reads.read()));
@@ -44,7 +44,7 @@ test('what is being read has room before it is there, and waits for it', async (
   t.is(reads.begun(), 20);
 });
 
-test('small values are read side by side once they are known to be small', async (t) => {
+test('the memory budget admits more concurrent reads once values have proved to be small', async (t) => {
   const budget = new MemoryBudget(32 * MB, 8 * MB);
   const reads = openReads(budget);
   const all = Promise.all(Array.from({ length: 2000 }, () => reads.read()));
@@ -55,7 +55,7 @@ test('small values are read side by side once they are known to be small', async
   await all;
 });
 
-test('a read goes on alone if clients hold all memory, and others begin when they give it back', async (t) => {
+test('backpressure: reads run one at a time while clients hold the entire memory budget', async (t) => {
   const budget = new MemoryBudget(32 * MB, 8 * MB);
   const reads = openReads(budget);
   t.true(budget.change(32 * MB));
@@ -72,7 +72,7 @@ test('a read goes on alone if clients hold all memory, and others begin when the
   await all;
 });
 
-test('a listing gives its memory back, also if nobody reads it to its end', async (t) => {
+test('Redis: a key listing releases its memory if it is abandoned early', async (t) => {
   const memory = new MemoryBudget(32 * MB, 8 * MB);
   const map = {
     get: async () => undefined,
@@ -137,7 +137,7 @@ function talk(keyspace: unknown, memory: MemoryBudget, text: string): Promise<st
   return closed;
 }
 
-test('a write that has begun is answered, and one that there is no room for does not begin', async (t) => {
+test('Redis: under memory pressure a started write gets its reply, and one that does not fit never starts', async (t) => {
   const memory = new MemoryBudget(1000);
   memory.change(900);
   let writeCount = 0;
@@ -148,7 +148,7 @@ test('a write that has begun is answered, and one that there is no room for does
   t.is(await talk(keyspace, memory, 'INCR a\r\n'), ':2\r\n', 'nothing is left behind');
 });
 
-test('a write under way is answered although its client sends more than there is room for', async (t) => {
+test('Redis: an in-flight write gets its reply even if its client then exceeds the memory budget', async (t) => {
   const memory = new MemoryBudget(1000);
   const { promise, resolve } = Promise.withResolvers<number>();
   const { socket, closed } = connect({ keyBytesMax: 1000, write: () => promise }, memory);
@@ -190,7 +190,7 @@ function openLargeKeys() {
   return { memory, items, keyspace: new Keyspace(cluster as never, 'redis', { memory }) };
 }
 
-test('a write takes effect only if there is room for its reply', async (t) => {
+test('Redis: a write fails with OOM and has no effect if its reply exceeds the memory budget', async (t) => {
   for (const command of ['GETDEL a', 'GETSET a 1', 'SET a 1 GET']) {
     const { memory, items, keyspace } = openLargeKeys();
     memory.change(20_000);
@@ -203,7 +203,7 @@ test('a write takes effect only if there is room for its reply', async (t) => {
   }
 });
 
-test('of writes that are decided together only those without room for their replies are refused', async (t) => {
+test('Redis: among batched writes, only those whose replies exceed the memory budget fail with OOM', async (t) => {
   const { memory, items, keyspace } = openLargeKeys();
   const commands = [`GETSET a ${'w'.repeat(100)}`, 'GETSET a 1', 'INCR a'];
   memory.change(20_000);
@@ -215,7 +215,7 @@ test('of writes that are decided together only those without room for their repl
   t.is(items.get('a')!.length, LARGE.length + 1);
 });
 
-test('a transaction takes effect only if there is room for all its replies', async (t) => {
+test('Redis: a transaction is applied only if all of its replies fit in the memory budget', async (t) => {
   const { memory, items, keyspace } = openLargeKeys();
   const both = await talk(keyspace, memory, 'MULTI\r\nSET c 1\r\nGETDEL a\r\nGETDEL b\r\nEXEC\r\n');
   t.regex(both, /QUEUED\r\n-OOM /);
@@ -225,7 +225,7 @@ test('a transaction takes effect only if there is room for all its replies', asy
   t.deepEqual([...items.keys()], ['b', 'c']);
 });
 
-test('a transaction in several steps says which of them have taken effect', async (t) => {
+test('Redis: a split transaction that runs out of memory reports which commands were applied', async (t) => {
   const { memory, items, keyspace } = openLargeKeys();
   memory.change(-70_000);
   items.set('b', Buffer.alloc(90_000));
@@ -238,7 +238,7 @@ test('a transaction in several steps says which of them have taken effect', asyn
   t.true(items.has('b'));
 });
 
-test('WAIT ends when its time is over, although copies are late', async (t) => {
+test('Redis: WAIT returns at its timeout if replicas are lagging', async (t) => {
   let lookCount = 0;
   const replicaCount = async () => {
     lookCount++;

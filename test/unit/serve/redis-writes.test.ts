@@ -1,4 +1,6 @@
-/** Writes of one key of Redis at the same time: what they find, and how often the key is stored. */
+/**
+ * Tests the results of concurrent Redis writes to one key, and how many times the key is stored.
+ */
 import test from 'ava';
 import type { Snapshot } from '../../../lib/serve/redis/items.ts';
 import { Keyspace, type KeyWrite } from '../../../lib/serve/redis/keyspace.ts';
@@ -6,9 +8,8 @@ import { Keyspace, type KeyWrite } from '../../../lib/serve/redis/keyspace.ts';
 const LASTING = Number.POSITIVE_INFINITY;
 
 /**
- * A cluster with one map, whose requests wait for {@link next}.
- *
- * @param areAnswersLate The answers to transactions wait for it too.
+ * Mocks a cluster with one map, whose requests wait for {@link next}.
+ * @param areAnswersLate Whether the responses to transactions also wait for it.
  */
 function openCluster(areAnswersLate = false) {
   const items = new Map<string, Uint8Array>();
@@ -45,7 +46,7 @@ function openCluster(areAnswersLate = false) {
       if (areAnswersLate) await inOrder();
     },
   };
-  /** Lets the oldest request go on, and all that follows from it. */
+  /** Resumes the oldest request, and waits for its consequences. */
   const next = async () => {
     waiting.shift()!();
     await new Promise(setImmediate);
@@ -55,7 +56,7 @@ function openCluster(areAnswersLate = false) {
 
 const name = '\0k';
 
-/** Appends a letter to the key, after a look at other items. */
+/** Returns a write that reads the `needed` items and appends a letter to the key. */
 function append(letter: string, ...needed: string[]): KeyWrite {
   const decide = (snapshot: Snapshot) => {
     snapshot.need(needed);
@@ -75,7 +76,7 @@ function set(text: string): KeyWrite {
   return { decide, value };
 }
 
-test('writes that wait for a key are decided together, each after the one before', async (t) => {
+test('Redis: queued writes to one key are applied in order and stored together', async (t) => {
   const { keyspace, next, stored, waiting } = openCluster();
   const replies = [set('a'), append('b'), set('c'), append('d')].map((write) =>
     keyspace.write(name, write),
@@ -89,7 +90,7 @@ test('writes that wait for a key are decided together, each after the one before
   t.deepEqual(stored, ['a', 'cd']);
 });
 
-test('a write that has to begin again stays before those that come later', async (t) => {
+test('Redis: a retried write stays ahead of later writes to its key', async (t) => {
   const { keyspace, next, stored } = openCluster();
   const first = keyspace.write(name, append('a', '\0other'));
   await new Promise(setImmediate);
@@ -100,12 +101,12 @@ test('a write that has to begin again stays before those that come later', async
   t.deepEqual(stored, ['bc']);
 });
 
-test('the end of a write leaves the group that waits behind it open for others', async (t) => {
+test('Redis: writes can still join a queued batch after the preceding write completes', async (t) => {
   for (const first of [set('a'), append('a')]) {
     const { keyspace, next, stored, waiting } = openCluster(true);
     const replies = [keyspace.write(name, first)];
     await new Promise(setImmediate);
-    // This one is decided, and waits for its answer.
+    // This write has been applied, and waits for its response.
     if (first.value === null) await next();
     replies.push(keyspace.write(name, append('b')));
     await next();
@@ -117,7 +118,7 @@ test('the end of a write leaves the group that waits behind it open for others',
   }
 });
 
-test('writes that together need more items than a step has are carried out one by one', async (t) => {
+test('Redis: writes run separately if their batch would exceed the item limit', async (t) => {
   const { keyspace, next, stored, waiting } = openCluster();
   const needing = (letter: string) =>
     append(letter, ...Array.from({ length: 200 }, (_, index) => `\0${letter}${index}`));

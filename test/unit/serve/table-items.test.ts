@@ -1,9 +1,9 @@
-/** The items of a table, over a map whose writes end on command. */
+/** Tests the items of a table over a mock map whose writes the test completes. */
 import test from 'ava';
 import { TableItems } from '../../../lib/serve/dynamo/tables/table-items.ts';
 import { atOnce } from '../../helpers/runner/ask-until.ts';
 
-test('a log has begun only when all writes have ended that it lacks', async (t) => {
+test("DynamoDB: a table's change log starts only after all earlier in-flight writes have completed", async (t) => {
   const ends: (() => void)[] = [];
   const map = { set: () => new Promise<void>((end) => ends.push(end)) };
   const items = new TableItems({ cluster: { map: () => map }, lagMs: () => 0 } as never, '', false);
@@ -25,7 +25,7 @@ test('a log has begun only when all writes have ended that it lacks', async (t) 
   }
 });
 
-test('writes that have failed do not delay the start of a log', async (t) => {
+test("DynamoDB: failed writes do not delay the start of a table's change log", async (t) => {
   const fail = () => Promise.reject(new Error('no quorum'));
   const cluster = { map: () => ({ set: fail }), transaction: fail };
   const items = new TableItems({ cluster, lagMs: () => 0 } as never, '', false);

@@ -18,7 +18,7 @@ const led = {
   RINGLET_TESTING: '1.0 http://127.0.0.1:1 redis://127.0.0.1:2',
 };
 
-test('clients find the test server, and only dummy credentials', (t) => {
+test('ringlet/testing points clients at the test server, and replaces real credentials with dummy ones', (t) => {
   const env = {
     HOME: '/users/ann',
     AWS_REGION: 'eu-west-1',
@@ -32,7 +32,7 @@ test('clients find the test server, and only dummy credentials', (t) => {
     AWS_ROLE_ARN: 'arn:aws:iam::1:role/real',
     AWS_IGNORE_CONFIGURED_ENDPOINT_URLS: 'true',
     AWS_USE_FIPS_ENDPOINT: 'true',
-    // An SDK takes an empty address for none.
+    // SDKs treat an empty endpoint as unset.
     AWS_ENDPOINT_URL_DYNAMODB: '',
     REDIS_URL: '',
   };
@@ -63,7 +63,7 @@ test('a child process of a test uses the same server as the test', (t) => {
   const other = { url: 'http://127.0.0.1:4', redisUrl: 'redis://127.0.0.1:5' };
   t.deepEqual(redirectClients(env, other, '2.0'), []);
   t.deepEqual(env, before);
-  // The same thread has a new server, and what it has set before is of the old one.
+  // The same thread now has a new server, so its earlier settings are outdated.
   t.deepEqual(redirectClients(env, other, '1.0'), []);
   t.like(env, { AWS_ENDPOINT_URL_DYNAMODB: other.url, REDIS_URL: other.redisUrl });
 });

@@ -50,7 +50,7 @@ test('a failed reset fails the test that has just ended', async (t) => {
   await t.notThrowsAsync(runs.begin('b'));
 });
 
-test('items are kept until the end of the file', async (t) => {
+test('with keepsItems, the test server is reset only at the end of the test file', async (t) => {
   const { calls, runs } = record();
   runs.keepsItems = true;
   await runs.begin('a');

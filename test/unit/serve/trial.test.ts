@@ -67,7 +67,7 @@ test('test files are recognized by their paths', (t) => {
   for (const file of programs) t.false(isInTest(`${file}:3:1`), file);
 });
 
-test('--test-code overrides the usual names, and its last match wins', (t) => {
+test('--test-code overrides the default test file patterns, and its last match wins', (t) => {
   const patterns = ['harness', '**/*.check.ts', '!scripts/**', '!harness/app.ts'];
   const files = [
     'harness/db.ts',
@@ -109,7 +109,7 @@ test('a request is attributed to the innermost call site that is not a wrapper',
   );
 });
 
-test('a stale read misses the writes of the same call into the application', (t) => {
+test('by default, an injected stale read misses only the writes of the same application call', (t) => {
   const trial = new Trial(options);
   const read = trial.begin('GetItem', 'a', senderAt(['src/a.ts:9:1', 'cart.test.ts:7:3']), 0);
   const writer = (place: string, more = {}) => senderAt(['src/a.ts:5:1', place], more);
@@ -153,7 +153,7 @@ test('faults are injected only into the selected requests', (t) => {
   t.false(may('PutItem', 'src/cart.ts:4:9', 'lostAnswers', { test: 'another' }));
 });
 
-test('only 20,000 of 100,000 distinct kinds of request are recorded [slow]', (t) => {
+test('ringlet try records at most 20,000 distinct kinds of request [slow]', (t) => {
   const trial = new Trial(options);
   for (let index = 0; index < 100_000; index++) {
     trial.begin('PutItem', `table${index} {}`, null, 0);
