@@ -1,6 +1,6 @@
 /**
- * The simulated disk: what crashes and faults leave on it, and how the store reports that when it
- * is opened.
+ * Tests the state of a simulated disk after crashes and faults, and the status with which its store
+ * reopens.
  */
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
@@ -26,7 +26,7 @@ function numbersTo(count: number): number[] {
   return Array.from({ length: count }, (_, index) => index);
 }
 
-// --- Deaths ----------------------------------------------------------------------------------------
+// --- Crashes ---------------------------------------------------------------------------------------
 
 const deaths = [
   { durability: 'full', bootId: 'boot-1', status: 'recovered' },
@@ -37,7 +37,7 @@ const deaths = [
 ] as const;
 
 for (const { durability, bootId, status } of deaths) {
-  test(`a process that died with durability ${durability}, opened in ${bootId}: ${status}`, (t) => {
+  test(`after a crash in boot-1 with durability ${durability}, a simulated store reopens in ${bootId} as ${status}`, (t) => {
     const disk = createDisk(durability);
     const store = openDisk(disk);
     t.is(store.openReport.status, 'created');
@@ -57,7 +57,7 @@ for (const { durability, bootId, status } of deaths) {
   });
 }
 
-test('one store at a time is open on a disk', (t) => {
+test('a simulated disk allows only one open store at a time', (t) => {
   const disk = createDisk();
   const store = openDisk(disk);
   t.throws(() => openDisk(disk));
@@ -66,7 +66,7 @@ test('one store at a time is open on a disk', (t) => {
   t.notThrows(() => openDisk(disk));
 });
 
-test('power that goes takes any suffix of what was not synced, and nothing of what was', (t) => {
+test('a simulated power loss drops a suffix of the unsynced commits, and no fsynced commit', (t) => {
   const lostCounts = new Set<number>();
   for (let seed = 0; seed < 200; seed++) {
     const disk = createDisk('full');
@@ -95,7 +95,7 @@ test('power that goes takes any suffix of what was not synced, and nothing of wh
   t.deepEqual([...lostCounts].sort(), [0, 1, 2, 3, 4]);
 });
 
-test('with durability normal power takes the last commits of many, and the store says so', (t) => {
+test('with durability normal, a power loss drops only recent commits, and the store reopens as rolled-back', (t) => {
   for (let seed = 0; seed < 20; seed++) {
     const disk = createDisk('normal');
     const store = openDisk(disk);
@@ -113,7 +113,7 @@ test('with durability normal power takes the last commits of many, and the store
   }
 });
 
-test('the mark is synced when a store is opened and when it is closed', (t) => {
+test('the high-water mark is fsynced when a simulated store opens and closes', (t) => {
   for (let seed = 0; seed < 20; seed++) {
     for (const isClosed of [true, false]) {
       const disk = createDisk();
@@ -134,7 +134,7 @@ test('the mark is synced when a store is opened and when it is closed', (t) => {
   }
 });
 
-test('a loss of power during a session is undone to the records that were there before it', (t) => {
+test('a power loss that drops all commits since the store opened restores the earlier records', (t) => {
   const disk = createDisk('normal');
   const store = openDisk(disk);
   fill(store, 5);
@@ -151,7 +151,7 @@ test('a loss of power during a session is undone to the records that were there 
   t.is(textAt(third, 'k1'), 'value 1');
 });
 
-test('a renewed incarnation survives the power, and so does its mark', (t) => {
+test('a simulated store recovers without a rollback after renewIncarnation() and a power loss', (t) => {
   const statuses = new Set<string>();
   for (let seed = 0; seed < 20; seed++) {
     const disk = createDisk('full');
@@ -171,7 +171,7 @@ test('a renewed incarnation survives the power, and so does its mark', (t) => {
 
 // --- Syncs -----------------------------------------------------------------------------------------
 
-test('one sync at a time; the next covers all commits since; the owner hears of each', (t) => {
+test('group commit: fsyncs run one at a time, cover all earlier commits, and each call onDurable', (t) => {
   const disk = createDisk();
   const syncs = new Syncs();
   const store = openDisk(disk, { startSync: syncs.start });
@@ -193,7 +193,7 @@ test('one sync at a time; the next covers all commits since; the owner hears of 
   t.deepEqual(heard.length, 2);
 });
 
-test('nothing but durability full asks for syncs', (t) => {
+test('a simulated store requests fsyncs only with durability full', (t) => {
   for (const durability of ['normal', 'memory'] as const) {
     const syncs = new Syncs();
     const store = openDisk(createDisk(durability), { startSync: syncs.start });
@@ -203,7 +203,7 @@ test('nothing but durability full asks for syncs', (t) => {
   }
 });
 
-test('a sync that fails ends the store; what it would have covered is at the mercy of the power', (t) => {
+test('a failed fsync fails the simulated store, is not retried, and leaves its commits unsynced', (t) => {
   const disk = createDisk();
   const syncs = new Syncs();
   const store = openDisk(disk, { startSync: syncs.start });
@@ -223,7 +223,7 @@ test('a sync that fails ends the store; what it would have covered is at the mer
   t.is(disk.durableCount, 3, 'an open syncs');
 });
 
-test('a sync that outlives its process makes durable what the power then leaves', (t) => {
+test('an fsync that completes after its process has crashed still makes its commits durable', (t) => {
   const disk = createDisk();
   const syncs = new Syncs();
   const store = openDisk(disk, { startSync: syncs.start });
@@ -236,7 +236,7 @@ test('a sync that outlives its process makes durable what the power then leaves'
   t.is(disk.losePower(new Prng(1)), 0);
 });
 
-test('a sync that ends after the power went says nothing of what was committed since', (t) => {
+test('an fsync that began before a power loss does not make later commits durable', (t) => {
   const disk = createDisk();
   const syncs = new Syncs();
   const store = openDisk(disk, { startSync: syncs.start });
@@ -255,7 +255,7 @@ test('a sync that ends after the power went says nothing of what was committed s
 
 // --- A full disk and failing commits -----------------------------------------------------------------
 
-test('a full disk: a commit fails and never happened; the next store is read-only until there is space', (t) => {
+test('full disk: a commit fails without effect, and the reopened store is read-only until space is freed', (t) => {
   const disk = createDisk();
   const store = openDisk(disk);
   fill(store, 3);
@@ -283,7 +283,7 @@ test('a full disk: a commit fails and never happened; the next store is read-onl
   t.is(openDisk(disk).openReport.status, 'opened');
 });
 
-test('a full disk: what a store opened on it serves is not lost any more', (t) => {
+test('full disk: the data that a read-only store has served survives a power loss', (t) => {
   for (let seed = 0; seed < 20; seed++) {
     const disk = createDisk('full');
     const syncs = new Syncs();
@@ -301,7 +301,7 @@ test('a full disk: what a store opened on it serves is not lost any more', (t) =
   }
 });
 
-test('a full disk: background work makes a store read-only before a commit fails', (t) => {
+test('full disk: background maintenance makes a store read-only before a commit fails', (t) => {
   const disk = createDisk();
   const store = openDisk(disk);
   fill(store, 2);
@@ -314,7 +314,7 @@ test('a full disk: background work makes a store read-only before a commit fails
   t.is(openDisk(disk).openReport.status, 'recovered', 'it could not say that it was closed');
 });
 
-test('a full disk takes no new store, and no new incarnation for good', (t) => {
+test('full disk: a store cannot be created, and a rollback is reported until it can be recorded', (t) => {
   const disk = createDisk();
   disk.isFull = true;
   t.throws(() => openDisk(disk), { code: 'RINGLET_DISK_FULL' });
@@ -332,7 +332,7 @@ test('a full disk takes no new store, and no new incarnation for good', (t) => {
   t.is(openDisk(disk).openReport.status, 'rolled-back', 'as long as it could not be written down');
 });
 
-test('a commit that fails with an I/O error keeps nothing', (t) => {
+test('a commit that fails with an I/O error stores none of its writes', (t) => {
   const disk = createDisk();
   const store = openDisk(disk);
   const committed: (readonly CommittedPut[])[] = [];
@@ -351,7 +351,7 @@ test('a commit that fails with an I/O error keeps nothing', (t) => {
 });
 
 for (const durability of ['full', 'memory'] as const) {
-  test(`a process that dies between commit and send, durability ${durability}`, (t) => {
+  test(`a crash between commit and send keeps the commit only if the store is on disk (durability ${durability})`, (t) => {
     const disk = createDisk(durability);
     const syncs = new Syncs();
     const store = openDisk(disk, { startSync: syncs.start });
@@ -366,7 +366,7 @@ for (const durability of ['full', 'memory'] as const) {
   });
 }
 
-test('an injected failure of a sync hits the one that covers its commit', (t) => {
+test('an injected fsync error fails the fsync that covers the selected commit', (t) => {
   const disk = createDisk();
   const syncs = new Syncs();
   const store = openDisk(disk, { startSync: syncs.start });
@@ -382,7 +382,7 @@ test('an injected failure of a sync hits the one that covers its commit', (t) =>
   t.deepEqual(keysFound(openDisk(disk)), [0, 1, 2], 'the process died, not the machine');
 });
 
-test('an injected failure of a sync where none follows a commit', (t) => {
+test('an injected fsync error fails the commit itself if the store has no asynchronous fsyncs', (t) => {
   for (const durability of ['full', 'normal'] as const) {
     const disk = createDisk(durability);
     const store = openDisk(disk);
@@ -395,7 +395,7 @@ test('an injected failure of a sync where none follows a commit', (t) => {
   }
 });
 
-test('what breaks a disk does not hurt a store in memory', (t) => {
+test('disk faults do not affect an in-memory store', (t) => {
   const disk = createDisk('memory');
   const store = openDisk(disk);
   disk.isFull = true;
@@ -412,9 +412,9 @@ test('what breaks a disk does not hurt a store in memory', (t) => {
   t.is(openDisk(disk).openReport.status, 'created');
 });
 
-// --- Damage ----------------------------------------------------------------------------------------
+// --- Corruption ------------------------------------------------------------------------------------
 
-test('a damaged record is reported until it is put again, over crashes and restarts', (t) => {
+test('a corrupt record is reported as corrupt across restarts until it is overwritten', (t) => {
   const disk = createDisk();
   t.is(disk.rotRecord(new Prng(1)), null);
   let store = openDisk(disk);
@@ -449,7 +449,7 @@ test('a damaged record is reported until it is put again, over crashes and resta
   t.is(textAt(openDisk(disk), hit.key), 'new');
 });
 
-test('any record may be damaged', (t) => {
+test('injected corruption can hit any record in any partition', (t) => {
   const hits = new Set<string>();
   for (let seed = 0; seed < 100; seed++) {
     const disk = createDisk();
@@ -464,7 +464,7 @@ test('any record may be damaged', (t) => {
   t.deepEqual([...hits].sort(), ['1a', '1b', '7a', '7b']);
 });
 
-test('damage hits the space that it is asked for', (t) => {
+test('corruption that is injected into hints leaves records and metadata intact', (t) => {
   const disk = createDisk();
   const store = openDisk(disk);
   fill(store, 3);
@@ -483,7 +483,7 @@ test('damage hits the space that it is asked for', (t) => {
   t.is(textOf(again.hints.get(p1, keyOf('h'))), 'CORRUPT', 'the removal was not committed');
 });
 
-test('a simulated store whose session ended with an error is suspect, and begins a new incarnation', (t) => {
+test('a simulated store reopens as suspect with a new incarnation after an I/O error', (t) => {
   const disk = createDisk();
   const store = openDisk(disk);
   fill(store, 4);
@@ -508,7 +508,7 @@ test('a simulated store whose session ended with an error is suspect, and begins
   t.is(openDisk(disk, { isSuspect: true }).openReport.status, 'rolled-back');
 });
 
-test('removals come back with the commits that are lost', (t) => {
+test('removed records reappear if the commits that removed them are lost', (t) => {
   const lostCounts = new Set<number>();
   for (let seed = 0; seed < 40; seed++) {
     for (const how of ['power', 'hole'] as const) {
@@ -539,7 +539,7 @@ test('removals come back with the commits that are lost', (t) => {
   t.deepEqual([...lostCounts].sort(), [0, 1, 2, 3]);
 });
 
-test('a journal that was cut off is noticed by the mark', (t) => {
+test('the high-water mark detects a truncated journal', (t) => {
   const lostCounts = new Set<number>();
   for (let seed = 0; seed < 100; seed++) {
     const disk = createDisk();
@@ -559,7 +559,7 @@ test('a journal that was cut off is noticed by the mark', (t) => {
   t.deepEqual([...lostCounts].sort(), [1, 2, 3, 4, 5]);
 });
 
-test('a journal with a hole keeps what came after it, and says so once', (t) => {
+test('a journal with a corrupt commit keeps the later commits, and reports the loss once', (t) => {
   for (let seed = 0; seed < 20; seed++) {
     const disk = createDisk();
     const store = openDisk(disk);
@@ -591,7 +591,7 @@ test('a journal with a hole keeps what came after it, and says so once', (t) => 
   }
 });
 
-test('of many commits the journal has the last ones', (t) => {
+test('truncating the simulated journal loses fewer than 256 of the latest commits', (t) => {
   for (let count = 250; count < 260; count++) {
     const disk = createDisk();
     const store = openDisk(disk);
@@ -609,7 +609,7 @@ test('of many commits the journal has the last ones', (t) => {
   }
 });
 
-test('a store that was closed has no journal to damage', (t) => {
+test('journal corruption does not affect a store that was closed cleanly', (t) => {
   const disk = createDisk();
   const store = openDisk(disk);
   fill(store, 5);
@@ -621,7 +621,7 @@ test('a store that was closed has no journal to damage', (t) => {
   t.deepEqual(keysFound(again), numbersTo(5));
 });
 
-test('a file whose meta data is damaged is set aside', (t) => {
+test('a simulated store with corrupt metadata is quarantined', (t) => {
   const disk = createDisk();
   const store = openDisk(disk);
   fill(store, 5);
@@ -639,9 +639,9 @@ test('a file whose meta data is damaged is set aside', (t) => {
   t.is(third.incarnation, again.incarnation);
 });
 
-// --- Files that come and go --------------------------------------------------------------------------
+// --- Deleted and restored files ----------------------------------------------------------------------
 
-test('files that are gone: both, the file, the mark', (t) => {
+test('a store reopens as rolled-back if its file or high-water mark is missing, and as new if both are', (t) => {
   const statuses = (['directory', 'file', 'mark'] as const).map((what) => {
     const disk = createDisk();
     const store = openDisk(disk);
@@ -656,7 +656,7 @@ test('files that are gone: both, the file, the mark', (t) => {
   t.deepEqual(statuses, ['created', 'rolled-back', 'rolled-back']);
 });
 
-test('a damaged file is set aside although there is no space for another', (t) => {
+test('a corrupt store is quarantined even if the disk is too full to create a new one', (t) => {
   const disk = createDisk();
   openDisk(disk).close();
   disk.rotMeta();
@@ -666,7 +666,7 @@ test('a damaged file is set aside although there is no space for another', (t) =
   t.is(openDisk(disk).openReport.status, 'rolled-back');
 });
 
-test('an image is durable, whatever of it was not when it was taken', (t) => {
+test('a restored disk image is fully durable even if it contained unsynced commits', (t) => {
   const disk = createDisk('normal');
   const store = openDisk(disk);
   fill(store, 3);
@@ -676,7 +676,7 @@ test('an image is durable, whatever of it was not when it was taken', (t) => {
   t.is(disk.durableCount, 3);
 });
 
-test('an older image with its mark is taken for what it was, without its mark it is noticed', (t) => {
+test('restoring an old store file is detected as a rollback, unless its high-water mark is also restored', (t) => {
   for (const what of ['directory', 'file'] as const) {
     const disk = createDisk();
     const store = openDisk(disk);
@@ -698,7 +698,7 @@ test('an older image with its mark is taken for what it was, without its mark it
   }
 });
 
-test('an image of another node is refused and left as it is', (t) => {
+test('the disk image of another node is rejected and left unchanged', (t) => {
   const other = createDisk('full', 'b');
   fill(openDisk(other), 3);
   const disk = createDisk('full', 'a');
@@ -712,7 +712,7 @@ test('an image of another node is refused and left as it is', (t) => {
   t.is(openDisk(disk).openReport.status, 'created');
 });
 
-test('an image of an empty disk, and one of a disk in the middle of a turn', (t) => {
+test('a disk image can be taken of an empty disk, but not with uncommitted writes', (t) => {
   const disk = createDisk();
   const empty = disk.takeImage();
   const store = openDisk(disk);
@@ -724,7 +724,7 @@ test('an image of an empty disk, and one of a disk in the middle of a turn', (t)
   t.is(openDisk(disk).openReport.status, 'created');
 });
 
-test('without peers a store that lost something is refused, until it is put back', (t) => {
+test('without peers, a rolled-back store fails to open until its data is restored', (t) => {
   const disk = createDisk();
   const store = openDisk(disk, { hasPeers: false });
   fill(store, 5);
@@ -747,9 +747,9 @@ test('without peers a store that lost something is refused, until it is put back
   t.is(openDisk(disk, { hasPeers: false }).openReport.status, 'created');
 });
 
-// --- Looking in --------------------------------------------------------------------------------------
+// --- Inspection --------------------------------------------------------------------------------------
 
-test('commits are told with their puts, and everything is listed in order', (t) => {
+test('a simulated store reports the writes of each commit, and lists its records in key order', (t) => {
   const store = openDisk(createDisk());
   const committed: string[][] = [];
   store.onCommitted = (puts) => {

@@ -15,7 +15,7 @@ const key = recordKey(bucketPrefix('b'), 'k');
 const replication = { n: 1, r: 1, w: 1 };
 const ignore = (): void => {};
 
-test('a set replaces a write whose value is corrupt behind an intact outline', (t) => {
+test('the oracle counts a write as replaced by set() if its value is corrupt but its version is intact', (t) => {
   const oracle = new Oracle({
     lastWriterWins: () => false,
     report: ({ message }) => t.fail(message),

@@ -1,6 +1,6 @@
 /**
- * The fault model: how many copies may be hurt, when they count as repaired, and what is waived if
- * there were too many.
+ * Tests how many replicas the fault model allows to be damaged, when they count as repaired, and
+ * which guarantees are waived beyond that limit.
  */
 import test from 'ava';
 import { nodeAddress, type PartitionId } from '../../../lib/core/base/address.ts';
@@ -16,7 +16,7 @@ const [a, b, c, d] = [0, 1, 2, 3].map(nodeAddress) as [
 const first = 0 as PartitionId;
 const second = 1 as PartitionId;
 
-/** Copies of partition 0 may be at a, b and c; those of partition 1 at b, c and d. */
+/** Partition 0 has replicas on a, b and c, and partition 1 on b, c and d. */
 function createModel(writeQuorum: number, isWithinModel = true, otherQuorum = writeQuorum) {
   const beyond: PartitionId[] = [];
   const model = new FaultModel({
@@ -30,7 +30,7 @@ function createModel(writeQuorum: number, isWithinModel = true, otherQuorum = wr
   return { model, beyond };
 }
 
-test('with W = 1 no copy may be hurt', (t) => {
+test('fault model: with W=1, no replica may lose data', (t) => {
   const { model } = createModel(1);
   t.deepEqual(
     [a, b, c, d].map((node) => model.mayDegrade(node)),
@@ -38,7 +38,7 @@ test('with W = 1 no copy may be hurt', (t) => {
   );
 });
 
-test('W - 1 copies of each partition may be hurt, one of them as often as you like', (t) => {
+test('fault model: up to W - 1 replicas of a partition may lose data, any number of times', (t) => {
   const { model, beyond } = createModel(2);
   t.true(model.mayDegrade(a));
   model.recordDegraded(a);
@@ -51,7 +51,7 @@ test('W - 1 copies of each partition may be hurt, one of them as often as you li
   t.deepEqual(beyond, []);
 });
 
-test('with W = 3 two copies of three may be hurt', (t) => {
+test('fault model: with W=3, two of three replicas may lose data', (t) => {
   const { model, beyond } = createModel(3);
   model.recordDegraded(b);
   t.true(model.mayDegrade(c));
@@ -61,7 +61,7 @@ test('with W = 3 two copies of three may be hurt', (t) => {
   t.deepEqual(beyond, []);
 });
 
-test('each partition goes by its own W', (t) => {
+test("fault model: the limit on damaged replicas depends on each partition's own W", (t) => {
   const { model, beyond } = createModel(2, true, 1);
   t.deepEqual(
     [a, b, c, d].map((node) => model.mayDegrade(node)),
@@ -71,7 +71,7 @@ test('each partition goes by its own W', (t) => {
   t.deepEqual(beyond, [second]);
 });
 
-test('a damaged record hurts one copy of one partition; elsewhere it is nothing', (t) => {
+test('fault model: a corrupt record counts only against its own replica and partition', (t) => {
   const { model, beyond } = createModel(2);
   model.recordCorruption(d, first);
   model.recordCorruption(a, 7 as PartitionId);
@@ -85,7 +85,7 @@ test('a damaged record hurts one copy of one partition; elsewhere it is nothing'
   t.deepEqual(beyond, [first]);
 });
 
-test('a repair makes all good, whatever it was', (t) => {
+test('fault model: a repair marks all replicas as intact again', (t) => {
   const { model } = createModel(2);
   model.recordDegraded(a);
   model.recordCorruption(d, second);
@@ -99,7 +99,7 @@ test('a repair makes all good, whatever it was', (t) => {
   t.true(model.mayDegrade(b));
 });
 
-test('beyond the model all may be hurt, and each partition that is says so once', (t) => {
+test('fault model: without limits, each partition that loses too many replicas is reported once', (t) => {
   const { model, beyond } = createModel(2, false);
   t.true(model.mayDegradeAll);
   model.recordDegraded(a);
@@ -114,13 +114,13 @@ test('beyond the model all may be hurt, and each partition that is says so once'
   t.deepEqual(beyond, [first, second]);
 });
 
-test('within the model what takes something of all copies is out of the question', (t) => {
+test('fault model: faults that lose data on all replicas are not allowed', (t) => {
   t.false(createModel(3).model.mayDegradeAll);
   t.is(damageOf('power-loss', 'normal'), 'all copies');
   t.is(damageOf('power-loss', 'full'), 'none');
 });
 
-test('what is lost, delayed, stopped or slow takes no copy', (t) => {
+test('fault model: only wipes, restores, corruption and node removal count as data loss', (t) => {
   const harmful = faultKinds.filter((kind) => damageOf(kind, 'full') !== 'none');
   t.deepEqual(harmful, [
     'wipe',

@@ -17,7 +17,7 @@ function numbers(...values: number[]): string {
   });
 }
 
-test('it depends on every value and on their order', (t) => {
+test("a run's fingerprint depends on every input value and on their order", (t) => {
   const all = [
     fingerprintOf(() => {}),
     fingerprintOf((f) => f.number(0)),
@@ -41,7 +41,7 @@ test('it depends on every value and on their order', (t) => {
   );
 });
 
-test('its value is the same everywhere', (t) => {
+test('the fingerprint of a fixed input is the same on every platform', (t) => {
   const value = fingerprintOf((f) => {
     for (let count = 0; count < 100; count++) f.number(count * 1.5);
     f.bytes(Uint8Array.from({ length: 300 }, (_, index) => index));
@@ -50,7 +50,7 @@ test('its value is the same everywhere', (t) => {
   t.is(value, 'd4a8200c8ee05d86');
 });
 
-test('short inputs rarely collide', (t) => {
+test('the fingerprints of 90,000 short inputs do not collide', (t) => {
   const seen = new Set<string>();
   for (let a = 0; a < 300; a++) {
     for (let b = 0; b < 300; b++) seen.add(numbers(a, b));

@@ -37,7 +37,7 @@ const touches: Record<string, () => unknown> = {
 };
 
 // This is a single test, because tests of one file run at the same time and share the globals.
-test('every source of chance and time is forbidden while the work runs, and back afterwards', (t) => {
+test('determinism: clocks, timers and random sources throw during a simulation, and work again afterward', (t) => {
   for (const [name, touch] of Object.entries(touches)) {
     const error = t.throws(() => withForbiddenGlobals(touch), undefined, name);
     t.true(error instanceof AssertionError, name);
@@ -50,7 +50,7 @@ test('every source of chance and time is forbidden while the work runs, and back
   clearTimeout(setTimeout(() => {}, 0));
 });
 
-test('runs may be nested, and what they return and throw passes through', (t) => {
+test('withForbiddenGlobals() can be nested, and propagates results and errors', (t) => {
   const nested = withForbiddenGlobals(() => {
     const inner = withForbiddenGlobals(() => 5);
     t.throws(() => Math.random(), { instanceOf: AssertionError });

@@ -1,4 +1,4 @@
-/** The judge of maps, with histories that are right or wrong for one reason. */
+/** Tests the linearizability checker for maps with minimal valid and invalid histories. */
 import test from 'ava';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
 import { ItemHistory, type ItemOperation } from '../../../lib/sim/checkers/item-history.ts';
@@ -9,7 +9,7 @@ const nothing = { sequenceNumber: 0, writer: -1 };
 
 interface Told {
   readonly keys?: readonly RecordKey[];
-  /** By key, the operation whose write was found. */
+  /** For each key, the operation whose write was read. */
   readonly found?: readonly (ItemOperation | null)[];
   readonly writes?: readonly RecordKey[];
   readonly deletes?: readonly RecordKey[];
@@ -44,7 +44,7 @@ function tell(history: ItemHistory, told: Told): ItemOperation {
 
 const judged = (history: ItemHistory) => history.check(() => true, true)?.problem ?? null;
 
-test('changes that find each other are right', (t) => {
+test('the linearizability checker accepts updates that each read the previous write', (t) => {
   const history = new ItemHistory();
   const first = tell(history, { found: [null], writes: [tea], sequenceNumber: 1, ms: [0, 10] });
   const second = tell(history, { found: [first], writes: [tea], sequenceNumber: 2, ms: [5, 20] });
@@ -52,7 +52,7 @@ test('changes that find each other are right', (t) => {
   t.is(judged(history), null);
 });
 
-test('a change that did not find the one before it has lost it', (t) => {
+test('the linearizability checker detects a lost update', (t) => {
   const history = new ItemHistory();
   const first = tell(history, { found: [null], writes: [tea], sequenceNumber: 1, ms: [0, 10] });
   tell(history, { found: [first], writes: [tea], sequenceNumber: 2, ms: [5, 20] });
@@ -60,7 +60,7 @@ test('a change that did not find the one before it has lost it', (t) => {
   t.is(judged(history), 'o2 did not read o1, the write that preceded it');
 });
 
-test('who begins after a change has ended finds it', (t) => {
+test('the linearizability checker rejects a stale read, unless it overlaps the write', (t) => {
   for (const isLater of [true, false]) {
     const history = new ItemHistory();
     const first = tell(history, { writes: [tea], sequenceNumber: 1, ms: [0, 10] });
@@ -73,13 +73,13 @@ test('who begins after a change has ended finds it', (t) => {
   }
 });
 
-test('an item may be gone without a trace only if somebody has deleted it', (t) => {
+test('the linearizability checker accepts a missing item only if it was deleted', (t) => {
   for (const isDeleted of [true, false]) {
     const history = new ItemHistory();
     const first = tell(history, { writes: [tea], sequenceNumber: 1, ms: [0, 10] });
     const write = { found: [first], writes: [tea], sequenceNumber: 2 };
     tell(history, { ...write, deletes: isDeleted ? [tea] : [], ms: [15, 25] });
-    // The delete is collected while this read is under way.
+    // The tombstone is garbage-collected while this read is in flight.
     tell(history, { found: [null], ms: [20, 30] });
     t.is(
       judged(history),
@@ -88,7 +88,7 @@ test('an item may be gone without a trace only if somebody has deleted it', (t) 
   }
 });
 
-test('a write in doubt that somebody has found must stay, unless that one failed', (t) => {
+test('the linearizability checker requires an in-doubt write to persist once a successful read has seen it', (t) => {
   for (const outcome of ['done', 'failed'] as const) {
     const history = new ItemHistory();
     const first = tell(history, { writes: [tea], sequenceNumber: 1, ms: [0, 10] });
@@ -103,7 +103,7 @@ test('a write in doubt that somebody has found must stay, unless that one failed
   }
 });
 
-test('what failed for certain is never found', (t) => {
+test('the linearizability checker rejects a read of a write that definitely failed', (t) => {
   const history = new ItemHistory();
   const failed = tell(history, {
     writes: [tea],
@@ -115,7 +115,7 @@ test('what failed for certain is never found', (t) => {
   t.is(judged(history), 'o1 read o0, which failed with a definite error');
 });
 
-test('nobody finds a part of a transaction', (t) => {
+test('the linearizability checker rejects a read of only part of a transaction', (t) => {
   const history = new ItemHistory();
   const keys = [tea, milk];
   const before = tell(history, { keys, writes: keys, sequenceNumber: 1, ms: [0, 10] });
@@ -124,7 +124,7 @@ test('nobody finds a part of a transaction', (t) => {
   t.is(judged(history), 'o2 read only part of the transaction o1');
 });
 
-test('items may change one by one while somebody reads both', (t) => {
+test('the linearizability checker accepts separate writes during a multi-key read, but no torn transaction', (t) => {
   for (const isTogether of [true, false]) {
     const history = new ItemHistory();
     const keys = [tea, milk];
@@ -138,7 +138,7 @@ test('items may change one by one while somebody reads both', (t) => {
   }
 });
 
-test('a write that a dead process has begun is found by the first reader of the next one, or never', (t) => {
+test("the linearizability checker rejects a crashed process's write that appears only after the first read", (t) => {
   for (const firstFinds of [true, false]) {
     const history = new ItemHistory();
     const old = tell(history, { writes: [tea], sequenceNumber: 1, ms: [0, 10] });
@@ -151,7 +151,7 @@ test('a write that a dead process has begun is found by the first reader of the 
   }
 });
 
-test('a delete that a dead process has begun does not take effect later either', (t) => {
+test("the linearizability checker rejects a crashed process's delete that applies only after the first read", (t) => {
   const history = new ItemHistory();
   const old = tell(history, { writes: [tea], sequenceNumber: 1, ms: [0, 10] });
   tell(history, { found: [old], writes: [tea], deletes: [tea], ms: [11, 20], outcome: 'open' });
@@ -160,7 +160,7 @@ test('a delete that a dead process has begun does not take effect later either',
   t.is(judged(history), 'o3 read nothing and o2 did not, although there was no write in between');
 });
 
-test('a change in doubt may take effect as long as its process lives', (t) => {
+test('the linearizability checker lets an in-doubt write take effect while its process is alive', (t) => {
   const history = new ItemHistory();
   const old = tell(history, { writes: [tea], sequenceNumber: 1, ms: [0, 10] });
   const cutOff = { writes: [tea], ms: [11, 20], outcome: 'open' } as const;

@@ -1,4 +1,7 @@
-/** The oracle: for each invariant, histories that keep it and histories that break it. */
+/**
+ * Tests the oracle, the simulator's consistency checker, with valid and invalid histories for each
+ * invariant. A regular read is one whose quorum must overlap that of every write.
+ */
 import test from 'ava';
 import { AssertionError } from '../../../lib/core/base/assert.ts';
 import { NO_EXPIRY, type VersionSet } from '../../../lib/core/clock/version-set.ts';
@@ -99,7 +102,7 @@ class Trial {
     this.endRead(this.begin(isRegular, session), ...writes);
   }
 
-  /** Comes to rest with `writes`. */
+  /** Checks the final state, in which the replicas hold `writes`. */
   rest(...writes: readonly Write[]): void {
     this.oracle.checkFinal('k', this.set(...writes), this.tick());
   }
@@ -114,7 +117,7 @@ interface Case {
 
 function cases(kind: string, options: { lastWriterWins: boolean }, list: readonly Case[]): void {
   for (const { title, play, found } of list) {
-    test(`${kind}: ${title}`, (t) => {
+    test(`consistency checker (${kind}): ${title}`, (t) => {
       const trial = new Trial(options);
       play(trial);
       t.deepEqual(trial.checkers, found);
@@ -122,15 +125,15 @@ function cases(kind: string, options: { lastWriterWins: boolean }, list: readonl
   }
 }
 
-cases('all siblings', { lastWriterWins: false }, [
+cases('siblings', { lastWriterWins: false }, [
   // ---------------------------------------------------------------------------- I1 lost write
   {
-    title: 'an acknowledged write that is there is not lost',
+    title: 'accepts a final state that has all acknowledged writes',
     play: (trial) => trial.rest(trial.write(), trial.write()),
     found: [],
   },
   {
-    title: 'an acknowledged write that is gone is lost',
+    title: 'reports a missing acknowledged write as lost',
     play: (trial) => {
       const kept = trial.write();
       trial.write();
@@ -139,7 +142,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: ['I1 lost write'],
   },
   {
-    title: 'every acknowledged write is lost with the last copy',
+    title: 'reports every acknowledged write as lost if no replica has the key',
     play: (trial) => {
       trial.write();
       trial.write();
@@ -148,7 +151,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: ['I1 lost write', 'I1 lost write'],
   },
   {
-    title: 'an acknowledged write gives way to one that had seen it, or had seen one that had',
+    title: 'accepts that a causal successor replaces an acknowledged write',
     play: (trial) => {
       const first = trial.write();
       const second = trial.write({ seen: [first] });
@@ -157,12 +160,12 @@ cases('all siblings', { lastWriterWins: false }, [
     found: [],
   },
   {
-    title: 'an acknowledged write gives way to a write of open outcome that is there',
+    title: 'accepts that a stored in-doubt write replaces an acknowledged write',
     play: (trial) => trial.rest(trial.write({ seen: [trial.write()], outcome: 'info' })),
     found: [],
   },
   {
-    title: 'an acknowledged write does not give way to one that is gone too',
+    title: 'reports an acknowledged write as lost if its successor is also missing',
     play: (trial) => {
       trial.write({ seen: [trial.write()], outcome: 'info' });
       trial.rest();
@@ -170,7 +173,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: ['I1 lost write'],
   },
   {
-    title: 'a write that replaced more than its writer had seen has lost it',
+    title: 'reports a write as lost if a concurrent write has overwritten it',
     play: (trial) => {
       const seen = trial.write();
       trial.write();
@@ -179,7 +182,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: ['I1 lost write'],
   },
   {
-    title: 'a write that was acknowledged and committed nowhere is lost',
+    title: 'reports an acknowledged write that no replica committed as lost',
     play: (trial) => {
       trial.write({ counter: null });
       trial.rest();
@@ -187,7 +190,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: ['I1 lost write'],
   },
   {
-    title: 'a tombstone is not lost either',
+    title: 'reports a missing tombstone as a lost write',
     play: (trial) => {
       trial.write({ value: null });
       trial.rest();
@@ -195,7 +198,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: ['I1 lost write'],
   },
   {
-    title: 'writes of open outcome, failed ones and those under way may be gone',
+    title: 'accepts that in-doubt, failed and in-flight writes are missing',
     play: (trial) => {
       trial.write({ outcome: 'info' });
       trial.write({ outcome: 'pending' });
@@ -205,7 +208,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: [],
   },
   {
-    title: 'a write is lost once',
+    title: 'reports each lost write only once',
     play: (trial) => {
       trial.write();
       trial.rest();
@@ -216,7 +219,7 @@ cases('all siblings', { lastWriterWins: false }, [
   },
   // -------------------------------------------------------------------------- I2 resurrection
   {
-    title: 'what an acknowledged delete had seen is back',
+    title: 'reports a value that reappears after an acknowledged delete',
     play: (trial) => {
       const value = trial.write();
       trial.write({ seen: [value], value: null });
@@ -225,7 +228,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: ['I2 resurrection', 'I1 lost write'],
   },
   {
-    title: 'what an acknowledged write had seen through others is back beside it',
+    title: 'reports a write that reappears as a sibling of its indirect successor',
     play: (trial) => {
       const first = trial.write({ outcome: 'info' });
       const second = trial.write({ seen: [first], outcome: 'info' });
@@ -235,7 +238,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: ['I5 ordered siblings', 'I2 resurrection'],
   },
   {
-    title: 'what a write of open outcome had seen may be back',
+    title: 'accepts that a value survives an in-doubt delete',
     play: (trial) => {
       const value = trial.write();
       trial.write({ seen: [value], value: null, outcome: 'info' });
@@ -245,7 +248,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: [],
   },
   {
-    title: 'a regular read sees what an acknowledged write had superseded before',
+    title: 'reports a quorum read that returns a previously deleted value',
     play: (trial) => {
       const value = trial.write();
       const tombstone = trial.write({ seen: [value], value: null });
@@ -255,7 +258,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: ['I8 stale read', 'I2 resurrection'],
   },
   {
-    title: 'a regular read may see what is superseded while it runs',
+    title: 'accepts a quorum read of a value that is concurrently deleted',
     play: (trial) => {
       const value = trial.write();
       const read = trial.begin();
@@ -265,7 +268,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: [],
   },
   {
-    title: 'any other read may see what was superseded',
+    title: 'accepts a superseded value from a read without overlapping quorums',
     play: (trial) => {
       const value = trial.write();
       trial.write({ seen: [value] });
@@ -275,14 +278,14 @@ cases('all siblings', { lastWriterWins: false }, [
   },
   // ---------------------------------------------------------------------------- I3 invention
   {
-    title: 'writes under way and of open outcome may be there',
+    title: 'accepts a read that returns in-flight and in-doubt writes',
     play: (trial) => {
       trial.read(true, null, trial.write({ outcome: 'pending' }), trial.write({ outcome: 'info' }));
     },
     found: [],
   },
   {
-    title: 'a dot that was given to no write',
+    title: 'reports a version that no write created',
     play: (trial) => {
       const siblings = [{ actor: A, counter: 7, value: null, expiresMs: NO_EXPIRY }];
       trial.oracle.checkSet(
@@ -294,7 +297,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: ['I3 invention'],
   },
   {
-    title: 'a dot of another key',
+    title: 'reports a version that belongs to another key',
     play: (trial) => {
       const set = trial.set(trial.write({ key: 'other' }));
       trial.oracle.checkSet('k', set, 'a copy');
@@ -302,7 +305,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: ['I3 invention'],
   },
   {
-    title: 'other bytes, other lengths, and a tombstone, each time that they are met',
+    title: 'reports every stored value that differs from the one that was written',
     play: (trial) => {
       const write = trial.write({ value: Uint8Array.of(1, 2, 3) });
       const tombstone = trial.write({ value: null });
@@ -325,7 +328,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: ['I3 invention', 'I3 invention', 'I3 invention', 'I3 invention'],
   },
   {
-    title: 'a write that failed for certain, before or after it was first met',
+    title: 'reports a stored write once it has failed with a definite error',
     play: (trial) => {
       const write = trial.write({ outcome: 'pending' });
       trial.oracle.checkSet('k', trial.set(write), 'a copy');
@@ -336,7 +339,7 @@ cases('all siblings', { lastWriterWins: false }, [
   },
   // ------------------------------------------------------------------ I5 concurrent siblings
   {
-    title: 'siblings that have not seen one another, though both have seen a third',
+    title: 'accepts concurrent siblings with a common ancestor',
     play: (trial) => {
       const root = trial.write();
       const writes = [0, 1, 2].map(() => trial.write({ seen: [root] }));
@@ -345,7 +348,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: [],
   },
   {
-    title: 'a sibling beside one that had seen it',
+    title: 'reports a write that is a sibling of its direct successor',
     play: (trial) => {
       const first = trial.write();
       trial.oracle.checkSet('k', trial.set(first, trial.write({ seen: [first] })), 'a copy');
@@ -353,7 +356,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: ['I5 ordered siblings'],
   },
   {
-    title: 'a sibling beside one that had seen it through acknowledged and other writes',
+    title: 'reports siblings that are causally ordered through a chain of writes',
     play: (trial) => {
       const first = trial.write({ outcome: 'info' });
       const second = trial.write({ seen: [first], outcome: 'info' });
@@ -365,7 +368,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: ['I5 ordered siblings'],
   },
   {
-    title: 'a stale copy may hold superseded siblings as long as they are concurrent',
+    title: 'accepts superseded siblings on a stale replica if they are concurrent',
     play: (trial) => {
       const [a, b] = [trial.write(), trial.write()];
       trial.write({ seen: [a] });
@@ -375,7 +378,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: [],
   },
   {
-    title: 'a sibling twice',
+    title: 'reports a duplicate sibling',
     play: (trial) => {
       const write = trial.write();
       trial.oracle.checkSet('k', trial.set(write, write), 'a copy');
@@ -384,7 +387,7 @@ cases('all siblings', { lastWriterWins: false }, [
   },
   // --------------------------------------------------------------------------------- I6 dots
   {
-    title: 'a dot that two writes get',
+    title: 'reports two writes that get the same version (dot)',
     play: (trial) => {
       trial.write({ counter: 1 });
       trial.write({ counter: 1, outcome: 'pending' });
@@ -392,7 +395,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: ['I6 dot reuse'],
   },
   {
-    title: 'the same counter of another actor or key is another dot',
+    title: 'accepts the same version counter for different actors or keys',
     play: (trial) => {
       trial.write({ counter: 1 });
       trial.write({ counter: 1, actor: B });
@@ -401,7 +404,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: [],
   },
   {
-    title: 'a write that gets two dots',
+    title: 'reports a write that gets two versions (dots)',
     play: (trial) => {
       const write = trial.write({ outcome: 'pending' });
       trial.oracle.bindDot(write, B, 1);
@@ -409,7 +412,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: ['I6 dot reuse'],
   },
   {
-    title: 'the same dot again says nothing new',
+    title: 'accepts a write that is committed twice with the same version (dot)',
     play: (trial) => {
       const write = trial.write({ counter: 4 });
       trial.oracle.bindDot(write, A, 4);
@@ -418,7 +421,7 @@ cases('all siblings', { lastWriterWins: false }, [
   },
   // ------------------------------------------------------------------------------ I7 session
   {
-    title: 'a regular read that misses an acknowledged write of its session',
+    title: 'reports a quorum read that violates read-your-writes',
     play: (trial) => {
       trial.write({ session: 1 });
       trial.read(true, 1);
@@ -426,7 +429,8 @@ cases('all siblings', { lastWriterWins: false }, [
     found: ['I7 session'],
   },
   {
-    title: 'without promise it is not reported, nor is going back behind a write under way',
+    title:
+      "accepts a weak read that misses its session's write, and a reread that misses an in-flight write",
     play: (trial) => {
       const first = trial.write({ session: 1 });
       trial.read(false, 1);
@@ -438,7 +442,7 @@ cases('all siblings', { lastWriterWins: false }, [
   },
   // --------------------------------------------------------------------------- I8 regularity
   {
-    title: 'a regular read that misses an acknowledged write',
+    title: 'reports a quorum read that misses an acknowledged write',
     play: (trial) => {
       const kept = trial.write();
       trial.write({ session: 2 });
@@ -447,7 +451,8 @@ cases('all siblings', { lastWriterWins: false }, [
     found: ['I8 stale read'],
   },
   {
-    title: 'a regular read sees a write under way instead that had seen the acknowledged one',
+    title:
+      'accepts a quorum read that returns an unacknowledged successor of an acknowledged write',
     play: (trial) => {
       const first = trial.write();
       const read = trial.begin();
@@ -457,7 +462,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: [],
   },
   {
-    title: 'a regular read may miss what is acknowledged while it runs',
+    title: 'accepts a quorum read that misses a concurrently acknowledged write',
     play: (trial) => {
       const write = trial.write({ outcome: 'pending' });
       const read = trial.begin();
@@ -467,7 +472,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: [],
   },
   {
-    title: 'a regular read that began before a write was superseded and saw neither',
+    title: 'reports a quorum read that returns neither a write nor its concurrent successor',
     play: (trial) => {
       const first = trial.write();
       const read = trial.begin();
@@ -477,7 +482,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: ['I8 stale read'],
   },
   {
-    title: 'other reads and reads that fail may miss anything',
+    title: 'accepts that weak and failed reads miss acknowledged writes',
     play: (trial) => {
       trial.write();
       trial.read(false, null);
@@ -487,7 +492,7 @@ cases('all siblings', { lastWriterWins: false }, [
   },
   // --------------------------------------------------------------------- I18 dishonest error
   {
-    title: 'a write that failed for certain and was committed before',
+    title: 'reports a definite error for a write that was already committed',
     play: (trial) => {
       trial.write({ outcome: 'fail' });
       trial.rest();
@@ -496,7 +501,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: ['I18 dishonest error'],
   },
   {
-    title: 'a write that failed for certain and was committed afterwards',
+    title: 'reports a write that is committed after its definite error',
     play: (trial) => {
       const write = trial.write({ outcome: 'fail', counter: null });
       trial.oracle.bindDot(write, A, 1);
@@ -505,7 +510,7 @@ cases('all siblings', { lastWriterWins: false }, [
     found: ['I18 dishonest error'],
   },
   {
-    title: 'a write that failed for certain and was never committed',
+    title: 'accepts a definite error for a write that was never committed',
     play: (trial) => {
       trial.write({ outcome: 'fail', counter: null });
       trial.rest();
@@ -516,7 +521,7 @@ cases('all siblings', { lastWriterWins: false }, [
 
 cases('last writer wins', { lastWriterWins: true }, [
   {
-    title: 'acknowledged writes may lose to a later one',
+    title: 'accepts that a later write replaces acknowledged writes',
     play: (trial) => {
       trial.write({ counter: 10 });
       trial.write({ counter: 10, actor: B });
@@ -527,7 +532,7 @@ cases('last writer wins', { lastWriterWins: true }, [
     found: [],
   },
   {
-    title: 'an acknowledged write may not lose to an earlier one',
+    title: 'reports an acknowledged write that loses to an earlier one',
     play: (trial) => {
       const first = trial.write({ counter: 10 });
       trial.write({ counter: 10, actor: B });
@@ -537,7 +542,7 @@ cases('last writer wins', { lastWriterWins: true }, [
     found: ['I8 stale read', 'I1 lost write'],
   },
   {
-    title: 'the last acknowledged write may not be gone',
+    title: 'reports the loss of the last acknowledged write',
     play: (trial) => {
       trial.write();
       trial.rest();
@@ -545,7 +550,7 @@ cases('last writer wins', { lastWriterWins: true }, [
     found: ['I1 lost write'],
   },
   {
-    title: 'what an acknowledged write had seen does not come back, whatever the clocks say',
+    title: 'reports an overwritten value that reappears, even with a higher timestamp',
     play: (trial) => {
       const first = trial.write({ counter: 10 });
       trial.write({ counter: 9, seen: [first] });
@@ -555,12 +560,12 @@ cases('last writer wins', { lastWriterWins: true }, [
     found: ['I2 resurrection', 'I2 resurrection'],
   },
   {
-    title: 'two last writers',
+    title: 'reports a record with two siblings',
     play: (trial) => trial.oracle.checkSet('k', trial.set(trial.write(), trial.write()), 'a copy'),
     found: ['I5 ordered siblings'],
   },
   {
-    title: 'invented bytes, a dot of two writes, a dishonest error',
+    title: 'reports fabricated values, reused versions and false definite errors',
     play: (trial) => {
       const write = trial.write({ counter: 10, outcome: 'fail' });
       const siblings = [{ ...write.dot!, value: null, expiresMs: NO_EXPIRY }];
@@ -576,7 +581,7 @@ cases('last writer wins', { lastWriterWins: true }, [
   },
 ]);
 
-test('last writer wins: what is lost is counted, once, unless something had seen it', (t) => {
+test('consistency checker (last writer wins): counts each write that a concurrent write discards once', (t) => {
   const trial = new Trial({ lastWriterWins: true });
   const seen = trial.write({ counter: 1 });
   trial.write({ counter: 2 });
@@ -592,7 +597,7 @@ test('last writer wins: what is lost is counted, once, unless something had seen
   t.deepEqual(trial.violations, []);
 });
 
-test('beyond the model losses and stale reads are counted, and the rest is still reported', (t) => {
+test('consistency checker: beyond the fault model, lost writes and stale reads are counted but not reported', (t) => {
   const trial = new Trial();
   const value = trial.write({ session: 1 });
   trial.write({ seen: [value], session: 1 });
@@ -615,7 +620,7 @@ test('beyond the model losses and stale reads are counted, and the rest is still
   ]);
 });
 
-test('a whole run can be beyond the model', (t) => {
+test('consistency checker: durability can be waived for all keys of a run', (t) => {
   const trial = new Trial();
   trial.write();
   trial.write({ key: 'other' });
@@ -627,9 +632,9 @@ test('a whole run can be beyond the model', (t) => {
   t.false(trial.oracle.isWithinModel('third'));
 });
 
-cases('collections', { lastWriterWins: false }, [
+cases('tombstone GC', { lastWriterWins: false }, [
   {
-    title: 'a tombstone that was collected need not be there, nor what it superseded',
+    title: 'accepts that a garbage-collected tombstone and its deleted value are missing',
     play: (trial) => {
       const value = trial.write();
       trial.remove(trial.delete(value));
@@ -639,7 +644,7 @@ cases('collections', { lastWriterWins: false }, [
     found: [],
   },
   {
-    title: 'what a collected tombstone superseded must not come back',
+    title: 'reports a deleted value that reappears after its tombstone is garbage-collected',
     play: (trial) => {
       const value = trial.write();
       trial.remove(trial.delete(value));
@@ -649,7 +654,7 @@ cases('collections', { lastWriterWins: false }, [
     found: ['I2 resurrection', 'I2 resurrection'],
   },
   {
-    title: 'a tombstone that nobody collected must be there',
+    title: 'reports a missing tombstone that was never garbage-collected',
     play: (trial) => {
       trial.delete(trial.write());
       trial.rest();
@@ -657,7 +662,7 @@ cases('collections', { lastWriterWins: false }, [
     found: ['I1 lost write'],
   },
   {
-    title: 'a record with a value is not collected, whatever else it has',
+    title: 'reports the removal of a record that has a live value alongside its tombstone',
     play: (trial) => {
       const [value, tombstone] = [trial.write(), trial.delete()];
       trial.remove(value, tombstone);
@@ -666,7 +671,7 @@ cases('collections', { lastWriterWins: false }, [
     found: ['I1 lost write'],
   },
   {
-    title: 'a value beside the tombstone that was collected is still there',
+    title: 'reports the loss of a value that was concurrent with a garbage-collected tombstone',
     play: (trial) => {
       const [first, other] = [trial.write(), trial.write()];
       trial.remove(trial.delete(first));
@@ -676,7 +681,7 @@ cases('collections', { lastWriterWins: false }, [
     found: ['I1 lost write'],
   },
   {
-    title: 'a delete of open outcome that was collected has taken what it had seen',
+    title: 'treats an in-doubt delete as applied once its tombstone is garbage-collected',
     play: (trial) => {
       const value = trial.write();
       const tombstone = trial.write({ value: null, seen: [value], outcome: 'info' });
@@ -686,7 +691,7 @@ cases('collections', { lastWriterWins: false }, [
     found: [],
   },
   {
-    title: 'a delete that is acknowledged when it is collected already',
+    title: 'accepts a delete that is acknowledged after its tombstone is garbage-collected',
     play: (trial) => {
       const tombstone = trial.write({ value: null, seen: [trial.write()], outcome: 'pending' });
       trial.remove(tombstone);
@@ -697,7 +702,7 @@ cases('collections', { lastWriterWins: false }, [
     found: [],
   },
   {
-    title: 'a read that began before the collection may end after it',
+    title: 'accepts an empty read that overlaps the garbage collection of a tombstone',
     play: (trial) => {
       const value = trial.write();
       const early = trial.begin();
@@ -710,7 +715,7 @@ cases('collections', { lastWriterWins: false }, [
     found: [],
   },
   {
-    title: 'what is written after the collection is held to all that any write is',
+    title: 'reports the loss of a write that follows the garbage collection of its key',
     play: (trial) => {
       trial.remove(trial.delete(trial.write()));
       const again = trial.write();
@@ -722,7 +727,7 @@ cases('collections', { lastWriterWins: false }, [
   },
 ]);
 
-test('last writer wins: a collected tombstone is not expected, and what is older is not missed', (t) => {
+test('consistency checker (last writer wins): after tombstone GC, only newer writes must be present', (t) => {
   const trial = new Trial({ lastWriterWins: true });
   const value = trial.write({ counter: 5, session: 1 });
   const tombstone = trial.write({ counter: 6, value: null, seen: [value] });
@@ -737,9 +742,9 @@ test('last writer wins: a collected tombstone is not expected, and what is older
   t.is(trial.oracle.lostWrites, 1);
 });
 
-cases('tokens', { lastWriterWins: false }, [
+cases('session tokens', { lastWriterWins: false }, [
   {
-    title: 'a read with a token sees what its session wrote and read, whatever its quorum',
+    title: "reports a read with a token that misses its session's earlier writes or reads",
     play: (trial) => {
       trial.write({ session: 1 });
       trial.endRead(trial.begin(false, 1, true));
@@ -750,7 +755,7 @@ cases('tokens', { lastWriterWins: false }, [
     found: ['I7 session', 'I7 session'],
   },
   {
-    title: 'a read without a token, and one of a session that knows nothing',
+    title: 'accepts a stale read without a token, or in a new session',
     play: (trial) => {
       trial.write({ session: 1 });
       trial.endRead(trial.begin(false, 1, false));
@@ -759,7 +764,7 @@ cases('tokens', { lastWriterWins: false }, [
     found: [],
   },
   {
-    title: 'what was not acknowledged may be gone, and so may what was collected',
+    title: 'accepts that a session misses unacknowledged or garbage-collected writes',
     play: (trial) => {
       trial.read(false, 1, trial.write({ outcome: 'info' }));
       trial.endRead(trial.begin(false, 1, true));
@@ -770,7 +775,7 @@ cases('tokens', { lastWriterWins: false }, [
     found: [],
   },
   {
-    title: 'beyond the model nothing is promised',
+    title: 'waives session guarantees beyond the fault model',
     play: (trial) => {
       trial.write({ session: 1 });
       trial.oracle.waive('all copies were wiped', 'k');
@@ -780,7 +785,7 @@ cases('tokens', { lastWriterWins: false }, [
   },
 ]);
 
-test('reads that miss what their session knew are counted', (t) => {
+test("consistency checker: counts weak reads that miss their session's earlier writes or reads as stale", (t) => {
   const trial = new Trial();
   const { oracle } = trial;
   const own = trial.write({ session: 1 });
@@ -800,7 +805,7 @@ test('reads that miss what their session knew are counted', (t) => {
   t.deepEqual(trial.violations, []);
 });
 
-test('a session of last-writer-wins writes and reads knows the newest', (t) => {
+test("consistency checker (last writer wins): counts a read older than its session's newest version as stale", (t) => {
   const trial = new Trial({ lastWriterWins: true });
   const own = trial.write({ counter: 5, session: 1 });
   const newer = trial.write({ counter: 6 });
@@ -811,7 +816,7 @@ test('a session of last-writer-wins writes and reads knows the newest', (t) => {
   t.is(trial.oracle.staleReads, 1);
 });
 
-test('a read returns the writes to base the next one on, tombstones included', (t) => {
+test('consistency checker: endRead() returns the writes that were read, including tombstones', (t) => {
   const trial = new Trial();
   const writes = [trial.write(), trial.write({ value: null })];
   t.deepEqual(trial.endRead(trial.begin(), ...writes), writes);
@@ -822,7 +827,7 @@ test('a read returns the writes to base the next one on, tombstones included', (
   t.deepEqual(trial.oracle.endRead(trial.begin(), set, trial.tick()), writes);
 });
 
-test('outcomes are counted', (t) => {
+test('consistency checker: counts reads, and acknowledged, in-doubt and failed writes', (t) => {
   const trial = new Trial();
   for (const outcome of ['ok', 'ok', 'ok', 'info', 'info', 'pending'] as const) {
     trial.write({ outcome });
@@ -834,7 +839,7 @@ test('outcomes are counted', (t) => {
   t.deepEqual([acknowledgedWrites, indefiniteWrites, failedWrites, reads], [3, 2, 1, 1]);
 });
 
-test('the story of a lost write', (t) => {
+test('consistency checker: the report of a lost write includes the timeline of its key', (t) => {
   const trial = new Trial();
   const lost = trial.write({ session: 7 });
   trial.write({ outcome: 'info', counter: null });
@@ -860,7 +865,7 @@ test('the story of a lost write', (t) => {
   ]);
 });
 
-test('a story keeps the newest events and the lives of the writes in question', (t) => {
+test('consistency checker: a timeline has the last 32 events and all events of the affected writes', (t) => {
   const trial = new Trial();
   const lost = trial.write();
   let last = trial.write();
@@ -880,7 +885,7 @@ test('a story keeps the newest events and the lives of the writes in question', 
   t.is(lost.id, 0);
 });
 
-test('where a set was met is asked for only if something is wrong with it', (t) => {
+test('consistency checker: the location of a record is computed only for a violation', (t) => {
   const trial = new Trial();
   const write = trial.write();
   trial.oracle.checkSet('k', trial.set(write), () => t.fail());
@@ -888,7 +893,7 @@ test('where a set was met is asked for only if something is wrong with it', (t) 
   t.regex(trial.violations[0]!.message, /\(in the copy of node b\)$/);
 });
 
-test('mistakes of whoever tells the oracle stop it', (t) => {
+test('consistency checker: misuse, such as ending an operation twice, fails an assertion', (t) => {
   const trial = new Trial();
   const write = trial.write();
   const read = trial.begin();

@@ -1,6 +1,6 @@
 /**
- * Ten times the load that nodes can bear, under the virtual clock. So the result does not depend on
- * the machine.
+ * Tests nodes under ten times their capacity. Virtual time makes the result independent of the
+ * machine.
  */
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
@@ -11,7 +11,7 @@ const DURATION_MS = 1000;
 const IN_FLIGHT = 32;
 const BURST_MS = 10;
 
-test('under ten times the load nodes get as much done as before [slow]', async (t) => {
+test('backpressure: throughput does not drop under a tenfold overload [slow]', async (t) => {
   // A turn takes 10 ms, and at most 8 messages of each node.
   const cluster = SimulatedCluster.open({
     seed: 1,

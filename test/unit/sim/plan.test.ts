@@ -1,6 +1,4 @@
-/**
- * Plans: what a seed draws, that an override changes no other field, and which values are refused.
- */
+/** Tests the simulation plans that seeds generate, their overrides and their validation. */
 import test from 'ava';
 import fc from 'fast-check';
 import { REPLICATION_FACTOR_MAX } from '../../../lib/core/config/replication.ts';
@@ -12,13 +10,13 @@ import '../../helpers/runner/same-cases.ts';
 
 const seeds = fc.nat({ max: 2 ** 48 });
 
-test('a seed draws the same plan each time, and other seeds draw others', (t) => {
+test('a seed always generates the same simulation plan, and different seeds generate different plans', (t) => {
   t.deepEqual(drawPlan(5), drawPlan(5));
   const drawn = new Set(Array.from({ length: 200 }, (_, seed) => JSON.stringify(drawPlan(seed))));
   t.is(drawn.size, 200);
 });
 
-test('an override changes its own field and no other', (t) => {
+test('overriding a field of a simulation plan changes no other field', (t) => {
   const overrides: Partial<Plan>[] = [
     { nodes: 64 },
     { n: 16 },
@@ -43,7 +41,7 @@ test('an override changes its own field and no other', (t) => {
   );
 });
 
-test('threads, R, W, PR and PW are cut to fewer nodes, copies or replies', (t) => {
+test('generated thread counts and quorums are clamped to an overridden node count, N, R or W', (t) => {
   fc.assert(
     fc.property(seeds, (seed) => {
       const plan = drawPlan(seed, { nodes: 1, n: 1 });
@@ -54,7 +52,7 @@ test('threads, R, W, PR and PW are cut to fewer nodes, copies or replies', (t) =
   );
 });
 
-test('what is given is not cut but refused', (t) => {
+test('invalid overrides of a simulation plan are rejected, not clamped', (t) => {
   const cases: [overrides: object, code: string][] = [
     [{ n: 2, w: 3 }, 'RINGLET_QUORUM_IMPOSSIBLE'],
     [{ n: 2, r: 3 }, 'RINGLET_QUORUM_IMPOSSIBLE'],
@@ -86,7 +84,7 @@ test('what is given is not cut but refused', (t) => {
   t.throws(() => drawPlan(-1), { message: /seed/ });
 });
 
-test('many seeds draw all that there is to draw', (t) => {
+test('the plans of 1,000 seeds cover all fault kinds and the expected range of configurations', (t) => {
   const plans = Array.from({ length: 1_000 }, (_, seed) => drawPlan(seed));
   const share = (has: (plan: Plan) => boolean) => plans.filter(has).length / plans.length;
   const between = (has: (plan: Plan) => boolean, min: number, max: number) => {
@@ -111,7 +109,7 @@ test('many seeds draw all that there is to draw', (t) => {
   between(({ sessionShare }) => sessionShare > 0, 0.5, 0.7);
   between(({ hintCountMax }) => hintCountMax < 10, 0.3, 0.5);
   between(({ awaitsCollection }) => awaitsCollection, 0.2, 0.4);
-  // A node that is away for long must miss several periods of background work.
+  // A node with a long outage must miss several periods of background work.
   between(({ antiEntropyMs, durationMs }) => 4 * antiEntropyMs < durationMs, 0.4, 0.9);
   between(({ collectMs, durationMs }) => 4 * collectMs < durationMs, 0.5, 0.95);
   between(({ keys }) => keys <= 5, 0.5, 0.9);
@@ -129,7 +127,7 @@ const manyBuckets = fc
   })
   .chain((fields) => seeds.map((seed) => drawPlan(seed, fields)));
 
-test('keys are dealt out to all buckets, and the first one is as the plan says', (t) => {
+test("a simulation plan spreads its keys over all buckets, and the first bucket uses the plan's settings", (t) => {
   fc.assert(
     fc.property(manyBuckets, (plan) => {
       const keys = planKeys({ ...plan, local: false });
@@ -141,7 +139,7 @@ test('keys are dealt out to all buckets, and the first one is as the plan says',
   );
 });
 
-test('no bucket and no request asks for more than there are copies', (t) => {
+test('no quorum in a simulation plan exceeds its replication factor', (t) => {
   fc.assert(
     fc.property(manyBuckets, (plan) => {
       for (const { bucket } of planKeys(plan)) {
@@ -158,7 +156,7 @@ test('no bucket and no request asks for more than there are copies', (t) => {
   );
 });
 
-test('a bucket counts on the least W that any of its writes may have, and on the least strictness', (t) => {
+test('the guarantees checked for a simulated bucket assume the weakest quorum that its writes use', (t) => {
   fc.assert(
     fc.property(manyBuckets, (plan) => {
       for (const { bucket } of planKeys(plan)) {
@@ -176,12 +174,12 @@ test('a bucket counts on the least W that any of its writes may have, and on the
   );
 });
 
-test('many seeds draw buckets of all kinds beside each other', (t) => {
+test('simulation plans cover buckets with every combination of N, R and W up to N=3', (t) => {
   const buckets = Array.from({ length: 300 }, (_, seed) =>
     planKeys(drawPlan(seed, { n: 3, buckets: 3, keys: 3, lastWriterWins: false })),
   ).flatMap((keys) => keys.slice(1).map(({ bucket }) => bucket));
   const kinds = new Set(buckets.map(({ replication: { n, r, w } }) => `${n}/${r}/${w}`));
-  // All that there is with N = 1, 2 and 3.
+  // These are all combinations of R and W for N=1, 2 and 3.
   t.is(kinds.size, 1 + 4 + 9);
   const strictCount = buckets.filter(({ isStrict }) => isStrict).length;
   t.true(strictCount > 100 && strictCount < 250, `${strictCount}`);

@@ -18,7 +18,7 @@ function isAccepted(oldWrite: 'delete' | 'set', readerProcess: number): boolean 
   return history.check(() => true) === null;
 }
 
-test('only a delete may reappear after a later delete, and only after a restart', (t) => {
+test('the linearizability checker lets only a delete be replayed after a later delete, and only after a restart', (t) => {
   t.true(isAccepted('delete', 1));
   t.false(isAccepted('delete', 0));
   t.false(isAccepted('set', 1));

@@ -1,4 +1,4 @@
-/** Schedulers: what they may choose, and that few changes of order reach every order. */
+/** Tests the task orders that the simulator's schedulers produce. */
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { createScheduler, type SchedulerOptions } from '../../../lib/sim/world/scheduler.ts';
@@ -16,11 +16,11 @@ function ordersOf(options: SchedulerOptions, lanes: readonly number[], seeds: nu
   return orders;
 }
 
-test('ordered: lanes go as they became ready', (t) => {
+test('the ordered scheduler runs tasks in the order in which they became ready', (t) => {
   t.deepEqual([...ordersOf({ type: 'ordered' }, [3, 1, 2], 20)], ['3 1 2']);
 });
 
-test('random: every order comes up, and a seed decides which', (t) => {
+test('the random scheduler can produce every order, and is deterministic for a seed', (t) => {
   t.is(ordersOf({ type: 'random' }, [1, 2, 3, 4], 2000).size, 24);
   const draw = (seed: number) => {
     const scheduler = createScheduler({ type: 'random' }, new Prng(seed));
@@ -30,7 +30,7 @@ test('random: every order comes up, and a seed decides which', (t) => {
   t.notDeepEqual(draw(7), draw(8));
 });
 
-test('priority: without changes a lane that is ready again goes again', (t) => {
+test('the priority scheduler without change points always picks the same ready task', (t) => {
   const scheduler = createScheduler(
     { type: 'priority', changePoints: 0, stepCount: 100 },
     new Prng(1),
@@ -39,7 +39,7 @@ test('priority: without changes a lane that is ready again goes again', (t) => {
   t.is(chosen.size, 1);
 });
 
-test('priority: each change puts the lane that would have gone behind all others', (t) => {
+test('the priority scheduler switches tasks at most once per change point', (t) => {
   const counts = new Set<number>();
   for (let seed = 0; seed < 50; seed++) {
     const options: SchedulerOptions = { type: 'priority', changePoints: 2, stepCount: 100 };

@@ -1,6 +1,5 @@
 /**
- * Shrinking, with made-up failures instead of runs: the smaller plan still fails, and no move can
- * make it smaller.
+ * Tests plan shrinking with synthetic failures. The result must still fail, and must be minimal.
  */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
@@ -42,14 +41,14 @@ const large = drawPlan(1, {
   buggify: true,
 });
 
-test('a plan that does not fail is left as it is', (t) => {
+test('shrinking leaves a passing simulation plan unchanged', (t) => {
   t.deepEqual(
     shrink(large, () => null, BUDGET),
     { plan: large, violation: null, tried: 1 },
   );
 });
 
-test('what the failure does not need goes', (t) => {
+test('shrinking removes everything that the failure does not depend on', (t) => {
   const shrunk = shrink(
     large,
     failing(() => true),
@@ -77,7 +76,7 @@ test('what the failure does not need goes', (t) => {
   t.is(shrunk.violation?.checker, 'I1 lost write');
 });
 
-test('what it needs stays, down to the last one', (t) => {
+test('shrinking keeps exactly the faults and sizes that the failure needs', (t) => {
   const isBad = ({ faults, nodes, keys, sessions, buggify, scheduler, durationMs }: Plan) =>
     faults.includes('delay') &&
     faults.includes('wipe') &&
@@ -94,7 +93,7 @@ test('what it needs stays, down to the last one', (t) => {
   t.true(plan.durationMs < 1100, `${plan.durationMs}`);
 });
 
-test('another checker is another failure', (t) => {
+test('shrinking rejects a smaller plan that violates a different invariant', (t) => {
   const run: RunPlan = ({ keys, nodes }) =>
     keys === 1 ? violation('I8 stale read') : nodes >= 3 ? violation('I1 lost write') : null;
   const { plan, violation: found } = shrink(large, run, BUDGET);
@@ -102,7 +101,7 @@ test('another checker is another failure', (t) => {
   t.like(plan, { keys: 2, nodes: 3 });
 });
 
-test('a run is cut off where it failed', (t) => {
+test('shrinking first truncates the run at the time of its failure', (t) => {
   const seen: number[] = [];
   shrink(
     large,
@@ -115,7 +114,7 @@ test('a run is cut off where it failed', (t) => {
   t.deepEqual(seen.slice(0, 2), [large.durationMs, 4321]);
 });
 
-test('the budget is kept, and what was found so far is the result', (t) => {
+test('shrinking stops at its run budget, and returns the smallest plan so far', (t) => {
   let count = 0;
   const run: RunPlan = () => {
     count += 1;
@@ -127,7 +126,7 @@ test('the budget is kept, and what was found so far is the result', (t) => {
   t.true(plan.durationMs < large.durationMs);
 });
 
-test('whoever looks on sees every run', (t) => {
+test('shrinking reports progress after every run', (t) => {
   const tried = [
     ...shrinking(
       large,
@@ -141,7 +140,7 @@ test('whoever looks on sees every run', (t) => {
   );
 });
 
-/** A failure that needs some faults and at least so many of some things. */
+/** Generates a failure that requires certain faults and minimum sizes. */
 const needs = fc.record({
   faults: fc.subarray(['loss', 'clog', 'crash', 'pause', 'clock-skew'] as const),
   nodes: fc.integer({ min: 1, max: 9 }),
@@ -150,7 +149,7 @@ const needs = fc.record({
 });
 
 testProp(
-  'every plan on the way is one that can be drawn, none runs twice, and the last one fails [slow]',
+  'shrinking tries only valid plans, never repeats one, and ends with a minimal failing plan [slow]',
   [fc.integer({ min: 0, max: 1e6 }), needs],
   (t, seed, { faults, nodes, keys, n }) => {
     const seen = new Set<string>();

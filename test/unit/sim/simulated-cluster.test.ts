@@ -14,7 +14,7 @@ import type { SimulatedNode } from '../../../lib/sim/simulated-node.ts';
 import type { ObservedEnvelope } from '../../../lib/sim/world/world.ts';
 import { smallLimits } from '../../helpers/store/small-limits.ts';
 
-/** A cluster and a bucket of texts in it. */
+/** Opens a cluster with a bucket of strings. */
 function open(options: SimulatedClusterOptions = {}) {
   const cluster = SimulatedCluster.open({ nodes: 3, readRepairSample: 0, ...options });
   const bucket = cluster.bucket('b', { codec: string });
@@ -23,7 +23,7 @@ function open(options: SimulatedClusterOptions = {}) {
     bucket,
     get: (key: string) => cluster.settle(bucket.get(key)),
     put: (key: string, value: string, w = 3) => cluster.settle(bucket.put(key, value, { w })),
-    /** What every node holds of a key, as text. */
+    /** Describes each node's replica of a key. */
     copies: (key: string) =>
       cluster
         .replicas(bucket, key)
@@ -56,7 +56,7 @@ test('blind writes become siblings, and a write with their context replaces them
   t.deepEqual((await cluster.settle(bucket.get('k'))).siblings, [['x', 'y', 'z']]);
 });
 
-test('a bucket that is opened with a greater N says so, and finds all once each key was read at all owners', async (t) => {
+test('a bucket reopened with a higher N warns, and finds all keys after each is read from all replicas', async (t) => {
   const { cluster } = open({ nodes: 6 });
   const opened = (n: number) =>
     cluster.bucket('b', { codec: string, replication: { n, r: Math.min(n, 2), w: 1 } });
@@ -83,7 +83,7 @@ test('a bucket that is opened with a greater N says so, and finds all once each 
   for (const bucket of [wide, opened(3), narrow]) t.is(await foundCount(bucket), keys.length);
 });
 
-test('console.log shows what an object is about, and nothing of its insides', async (t) => {
+test('console.log prints a summary of clusters, buckets and results, without their internals', async (t) => {
   const { cluster, bucket, get, put } = open();
   const context = /context: '[\w-]+'/;
   t.regex(inspect(cluster), /^SimulatedCluster\(seed 1, 3 of 3 nodes up, \d+ ms\)$/);
@@ -102,7 +102,7 @@ test('console.log shows what an object is about, and nothing of its insides', as
   t.regex(inspect(await get('none')), new RegExp(`^{ value: undefined, ${context.source} }$`));
 });
 
-test('a session is told that what it has seen is lost, not that it was deleted', async (t) => {
+test("a session read fails with RINGLET_SESSION_BEHIND if the session's write was lost", async (t) => {
   const cluster = SimulatedCluster.open({ seed: 7, nodes: 5 });
   const bucket = cluster.bucket('b', { codec: string });
   const session = cluster.session();
@@ -122,7 +122,7 @@ test('a session is told that what it has seen is lost, not that it was deleted',
   t.is((await cluster.settle(bucket.get('k'))).value, 'old');
 });
 
-test('a session reads its own write or is told that it cannot', async (t) => {
+test('read-your-writes: a session reads its own write or fails with RINGLET_SESSION_BEHIND', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 2, nodes: 5 });
   const bucket = cluster.bucket('b', { codec: string, replication: { r: 1, w: 1 } });
   const session = cluster.session();
@@ -146,7 +146,7 @@ test('a session reads its own write or is told that it cannot', async (t) => {
   await t.throwsAsync(read, { code: 'RINGLET_SESSION_BEHIND' });
 });
 
-test('a write is refused for certain when fewer than W replicas are up', async (t) => {
+test('a write fails with a definite error if fewer than W replicas are up', async (t) => {
   const { cluster, put } = open();
   cluster.node('a').crash();
   cluster.node('b').kill();
@@ -154,7 +154,7 @@ test('a write is refused for certain when fewer than W replicas are up', async (
   t.true(isRingletError(error, 'RINGLET_UNAVAILABLE') && error.definite);
 });
 
-test('clients have addresses of their own', async (t) => {
+test('each simulated client has its own network address', async (t) => {
   const sources = new Set<number>();
   const observer = { onMessage: ({ source }: ObservedEnvelope) => sources.add(source) };
   const cluster = SimulatedCluster.open({ nodes: 1, clients: 3, observer });
@@ -165,7 +165,7 @@ test('clients have addresses of their own', async (t) => {
   t.throws(() => cluster.client(3), { code: 'RINGLET_OPTION_INVALID' });
 });
 
-test('tiny limits refuse, but break nothing', async (t) => {
+test('backpressure: very small limits reject excess requests without failing any node', async (t) => {
   const { cluster, bucket, put } = open({ seed: 10, limits: smallLimits });
   const value = 'v'.repeat(300);
   const requests = Array.from({ length: 200 }, (_, index) => bucket.put(`k${index}`, value));
@@ -181,7 +181,7 @@ test('tiny limits refuse, but break nothing', async (t) => {
 
 // ----------------------------------------------------------------------------------------------- time
 
-test('time stands still while there is work, and passes as asked for', async (t) => {
+test('virtual time does not advance during processing, and run() advances it by the given duration', async (t) => {
   const { cluster, bucket } = open();
   const request = bucket.put('k', 'v');
   await cluster.run(0);
@@ -193,7 +193,7 @@ test('time stands still while there is work, and passes as asked for', async (t)
   t.is(cluster.nowMs, 32.5, 'runs side by side do not turn time back');
 });
 
-test('an envelope arrives when its link says', async (t) => {
+test('a simulated message arrives after exactly the latency of its link', async (t) => {
   const times: number[] = [];
   const onMessage = ({ message: { kind }, timeMs }: ObservedEnvelope) => {
     const isCopy = kind === MessageKind.ReplicaPut || kind === MessageKind.ReplicaPutReply;
@@ -205,7 +205,7 @@ test('an envelope arrives when its link says', async (t) => {
   t.deepEqual(times, [7, 14]);
 });
 
-test('callers go on at the instant at which their request ends, however deep they wait', async (t) => {
+test('a caller resumes at the virtual time at which its request completes, even through nested awaits', async (t) => {
   const { cluster, bucket } = open({ links: { latencyMs: 5 } });
   const deeply = async (depth: number): Promise<number> => {
     if (depth > 0) return deeply(depth - 1);
@@ -224,7 +224,7 @@ test('callers go on at the instant at which their request ends, however deep the
   t.deepEqual(times, [10, 10, 120, 120, 230, 230]);
 });
 
-test('a promise that nothing will end is given up, one that takes too long as well', async (t) => {
+test('settle() times out on a promise that can never settle or exceeds the time limit', async (t) => {
   const { cluster, bucket } = open({ requestTimeoutMs: 5_000 });
   const never = new Promise<void>(() => {});
   const waitsForNothing = { code: 'RINGLET_TIMEOUT', message: /outside the simulation/ } as const;
@@ -236,7 +236,7 @@ test('a promise that nothing will end is given up, one that takes too long as we
   t.is(cluster.nowMs, startMs + 100);
 });
 
-test('quiet is when nothing is under way, and not before', async (t) => {
+test('runUntilQuiet() returns as soon as no request or replication is in flight', async (t) => {
   const { cluster, bucket, copies } = open({ links: { latencyMs: 30 } });
   await cluster.runUntilQuiet();
   const startMs = cluster.nowMs;
@@ -256,7 +256,7 @@ test('quiet is when nothing is under way, and not before', async (t) => {
 
 // ------------------------------------------------------------------------------------ nodes and threads
 
-test('a crashed node keeps what it committed, a wiped one nothing', async (t) => {
+test('a crashed node keeps its committed data, and a wiped node restarts empty', async (t) => {
   for (const isWiped of [false, true]) {
     const { cluster, put, get } = open({ nodes: 1 });
     await put('k', 'v', 1);
@@ -272,7 +272,7 @@ test('a crashed node keeps what it committed, a wiped one nothing', async (t) =>
   }
 });
 
-test('a paused node does nothing and forgets nothing', async (t) => {
+test('a paused node queues its requests and processes them when it resumes', async (t) => {
   const { cluster, bucket } = open({ nodes: 1, requestTimeoutMs: 10_000 });
   const node = cluster.node('a');
   node.pause();
@@ -287,7 +287,7 @@ test('a paused node does nothing and forgets nothing', async (t) => {
   t.throws(() => node.pause(), { code: 'RINGLET_FAULT_SPEC', message: /Node a is down/ });
 });
 
-test('what the others were told of a node in an earlier life does not reach the next', async (t) => {
+test('a stale node-down notification does not affect nodes that have since restarted', async (t) => {
   const { cluster, put } = open({ seed: 8 });
   const [x, y] = [cluster.node('a'), cluster.node('b')];
   y.crash();
@@ -298,7 +298,7 @@ test('what the others were told of a node in an earlier life does not reach the 
   for (let count = 0; count < 10; count++) await t.notThrowsAsync(put(`k${count}`, 'v'));
 });
 
-test('a node that fails by itself is down for all, is a failure, and can be started again', async (t) => {
+test('a node that throws is marked down, is listed in failures, and can be restarted', async (t) => {
   const { cluster, put } = open({ seed: 9 });
   const [, address] = cluster.world.nodes;
   cluster.world.cell(address!).store.commit = () => {
@@ -313,7 +313,7 @@ test('a node that fails by itself is down for all, is a failure, and can be star
   await t.notThrowsAsync(put('k', 'v'));
 });
 
-test('a thread takes all its nodes with it', async (t) => {
+test('killing or restarting a simulated thread affects exactly its own nodes', async (t) => {
   const { cluster } = open({ nodes: 4, threads: 2 });
   const nodesOf = (thread: number) =>
     cluster.nodeIds.map((id) => cluster.node(id)).filter((node) => node.thread === thread);
@@ -325,7 +325,7 @@ test('a thread takes all its nodes with it', async (t) => {
   t.throws(() => cluster.killThread(2), { code: 'RINGLET_OPTION_INVALID' });
 });
 
-test('a slow thread makes its requests slow', async (t) => {
+test('slowThread() adds latency to requests until it is reset', async (t) => {
   const { cluster, put } = open({ nodes: 1 });
   cluster.slowThread(0, 40);
   await put('k', 'v', 1);
@@ -341,7 +341,7 @@ test('a slow thread makes its requests slow', async (t) => {
 
 // ---------------------------------------------------------------------------------------- disks and clocks
 
-test('the loss of power takes what was not synced', async (t) => {
+test('a simulated power loss drops acknowledged writes with durability normal, but none with full', async (t) => {
   for (const durability of ['full', 'normal'] as const) {
     let keptCount = 0;
     for (let seed = 0; seed < 8; seed++) {
@@ -357,7 +357,7 @@ test('the loss of power takes what was not synced', async (t) => {
   }
 });
 
-test('syncs take the time that they are given', async (t) => {
+test('syncMs and slowDisk() set the duration of simulated fsyncs', async (t) => {
   const { cluster, put } = open({ nodes: 1, syncMs: 20 });
   for (let count = 0; count < 50; count++) await put('k', 'v', 1);
   const meanMs = cluster.nowMs / 50;
@@ -386,7 +386,7 @@ test('a slow disk applies without a restart if fsyncs took no time before', asyn
   t.true((await meanWriteMs()) < 5);
 });
 
-test('a full disk refuses writes until there is space', async (t) => {
+test('a full simulated disk rejects writes until space is freed', async (t) => {
   const { cluster, put, get } = open({ nodes: 1 });
   await put('k', 'v', 1);
   const node = cluster.node('a');
@@ -398,7 +398,7 @@ test('a full disk refuses writes until there is space', async (t) => {
   await t.notThrowsAsync(put('k', 'x', 1));
 });
 
-test('commits fail in each of three ways', async (t) => {
+test('failCommit() stops a node with an I/O error, a crash before sending, or an fsync error', async (t) => {
   for (const how of ['io-error', 'lost-send', 'sync-error'] as const) {
     const { cluster, put, copies } = open({ nodes: 1, syncMs: 1 });
     const node = cluster.node('a');
@@ -414,7 +414,7 @@ test('commits fail in each of three ways', async (t) => {
   }
 });
 
-test('a damaged record shows as damaged, and is named', async (t) => {
+test('rotRecord() corrupts one replica and returns its key, and reads still succeed', async (t) => {
   const { cluster, put, get, copies } = open();
   t.is(cluster.node('b').rotRecord(), null);
   await put('k', 'v');
@@ -423,7 +423,7 @@ test('a damaged record shows as damaged, and is named', async (t) => {
   t.is((await get('k')).value, 'v');
 });
 
-test('a damaged journal and a damaged file are noticed when the node starts', async (t) => {
+test('a simulated node detects a corrupt journal or store file when it restarts', async (t) => {
   const { cluster, put, copies } = open();
   for (let count = 0; count < 5; count++) await put('k', `v${count}`);
   t.true(cluster.node('a').rotJournal() > 0);
@@ -433,7 +433,7 @@ test('a damaged journal and a damaged file are noticed when the node starts', as
   t.is(copies('k')[1], 'missing');
 });
 
-test('an older image of a disk is recognised, another node’s is refused', async (t) => {
+test('a node restarts from its own older disk image, but rejects that of another node', async (t) => {
   const { cluster, put, copies } = open();
   const [a, b] = [cluster.node('a'), cluster.node('b')];
   await put('k', 'old');
@@ -449,7 +449,7 @@ test('an older image of a disk is recognised, another node’s is refused', asyn
   t.throws(() => b.putBack({ node: 'a' }), { code: 'RINGLET_FAULT_SPEC' });
 });
 
-test('the later of two writes loses if its clock is behind or stands still', async (t) => {
+test("last writer wins: the later write loses if its node's clock is behind or frozen", async (t) => {
   const clocks: readonly (readonly [string, (cluster: SimulatedCluster) => void])[] = [
     ['second', () => {}],
     ['first', (cluster) => cluster.node('a').skewClock(30_000)],
@@ -475,7 +475,7 @@ test('the later of two writes loses if its clock is behind or stands still', asy
 
 // ----------------------------------------------------------------------------------------------- links
 
-test('links are cut and healed as in a cluster on threads', async (t) => {
+test('a simulated network can be partitioned and healed with the same API as a real cluster', async (t) => {
   const { cluster, bucket, put, copies } = open({ requestTimeoutMs: 100 });
   await cluster.network.partition([['a'], ['b'], ['c']]);
   await t.throwsAsync(put('k', 'v', 2), { code: 'RINGLET_TIMEOUT' });
@@ -496,7 +496,7 @@ test('links are cut and healed as in a cluster on threads', async (t) => {
   });
 });
 
-test('heal ends all that lasts, and starts what is down', async (t) => {
+test('heal() clears all active faults and restarts the nodes that are down', async (t) => {
   const { cluster, put } = open({ threads: 3, requestTimeoutMs: 500 });
   await cluster.network.setDefault({ loss: 1 });
   cluster.node('a').crash();
@@ -511,7 +511,7 @@ test('heal ends all that lasts, and starts what is down', async (t) => {
   t.is(cluster.nowMs, startMs);
 });
 
-test('repair makes replicas equal that are not, for any N', async (t) => {
+test('repair() restores missing replicas of a bucket with a non-default N', async (t) => {
   const { cluster } = open({ nodes: 5 });
   const bucket = cluster.bucket('wide', { codec: string, replication: { n: 5, r: 1, w: 1 } });
   await cluster.runUntilQuiet();
@@ -526,9 +526,9 @@ test('repair makes replicas equal that are not, for any N', async (t) => {
   t.true(states().every((state) => state === 'stored'));
 });
 
-// --------------------------------------------------------------------------------------- a look inside
+// --------------------------------------------------------------------------------------- inspection
 
-test('replicas shows values, tombstones and their names, of all nodes', async (t) => {
+test('replicas() shows the values, tombstones and versions on every node', async (t) => {
   const { cluster, bucket, put, copies } = open({ nodes: 4 });
   await put('k', 'x');
   await put('k', 'y');
@@ -555,7 +555,7 @@ test('replicas shows values, tombstones and their names, of all nodes', async (t
   t.throws(() => cluster.node('e'), { code: 'RINGLET_NODE_UNKNOWN' });
 });
 
-test('events tell what happens to nodes', async (t) => {
+test('a simulated cluster emits events when a node crashes and restarts', async (t) => {
   const { cluster, put } = open();
   await put('k', 'v');
   const events: string[] = [];
@@ -570,7 +570,7 @@ test('events tell what happens to nodes', async (t) => {
   t.is(events.length, 3);
 });
 
-test('a trace has a line for what happens, and only those that are wanted', async (t) => {
+test('traceFilter limits a simulation trace to the matching lines', async (t) => {
   const all: string[] = [];
   const some: string[] = [];
   for (const [lines, traceFilter] of [
@@ -587,7 +587,7 @@ test('a trace has a line for what happens, and only those that are wanted', asyn
   );
 });
 
-test('options are checked', (t) => {
+test('SimulatedCluster.open() rejects invalid and unknown options', (t) => {
   const invalid = { code: 'RINGLET_OPTION_INVALID' };
   t.throws(() => SimulatedCluster.open({ clients: 0 }), invalid);
   t.throws(() => SimulatedCluster.open({ syncMs: -1 }), invalid);
@@ -596,7 +596,7 @@ test('options are checked', (t) => {
   t.throws(() => SimulatedCluster.open(misspelt), { code: 'RINGLET_OPTION_UNKNOWN' });
 });
 
-// ---------------------------------------------------------------------------------- one run, and others
+// ---------------------------------------------------------------------------------- determinism and forks
 
 const roughLinks = {
   latencyMs: 2,
@@ -666,7 +666,7 @@ test('the same seed and the same calls give the same run', async (t) => {
   t.not(first[0], other[0]);
 });
 
-test('a fork is at the same instant in the same state, whatever was done, and then goes its own way [slow]', async (t) => {
+test('a fork of a simulated cluster starts in an identical state after any faults, and is then independent [slow]', async (t) => {
   for (let seed = 0; seed < 6; seed++) {
     const { cluster, bucket } = await play(seed);
     const lines: string[] = [];
@@ -691,7 +691,7 @@ test('a fork is at the same instant in the same state, whatever was done, and th
   }
 });
 
-test('contexts and images from before a fork work in both futures, and requests end in their own', async (t) => {
+test('contexts, disk images and in-flight writes from before a fork remain valid in both clusters', async (t) => {
   const { cluster, bucket, put, get } = open({ links: { latencyMs: 5 } });
   await put('k', 'v');
   const image = cluster.node('a').takeImage();
@@ -715,7 +715,7 @@ test('contexts and images from before a fork work in both futures, and requests 
   t.is(fork.replicas(other, 'k')[0]!.siblings[0]!.value, 'v');
 });
 
-test('what was changed behind its back cannot be forked', async (t) => {
+test("fork() fails if the simulation was modified outside the cluster's API", async (t) => {
   const { cluster, put } = open();
   await put('k', 'v');
   cluster.world.crash(cluster.world.nodes[0]!);

@@ -1,4 +1,4 @@
-/** Traces: what lines say, which lines a filter keeps, and that a trace does not change the run. */
+/** Tests the format and filtering of traces, and that tracing does not change a run. */
 import test from 'ava';
 import {
   bucketPrefix,
@@ -35,7 +35,7 @@ function linesOf(use: (trace: MessageTrace) => void, filter = ''): string[] {
   return lines;
 }
 
-test('a line has step, virtual milliseconds and what happened', (t) => {
+test('a trace line shows the step, the virtual time and the event', (t) => {
   const lines: string[] = [];
   const trace = new MessageTrace({ write: (line) => lines.push(line) });
   trace.log('before the world tells the time');
@@ -62,7 +62,7 @@ function envelope(message: Message) {
   return { source: clientAddress(0), target: b, message, timeMs: 1, step: 1, encoded };
 }
 
-test('every kind of event has its line', (t) => {
+test('a trace formats every kind of message, network, store and node event', (t) => {
   const lines = linesOf(({ observer }) => {
     observer.onMessage?.(envelope(memberStatus({ member: a, status: 'up' })));
     const link = { timeMs: 1, source: a, target: b, kind: MessageKind.ReplicaPut };
@@ -72,7 +72,7 @@ test('every kind of event has its line', (t) => {
     observer.onVerdict?.({ ...link, verdict: { type: 'duplicate' } });
     observer.onVerdict?.({ ...link, verdict: { type: 'hold' } });
     observer.onTurn?.(2);
-    // A hint: how many targets, which, the record.
+    // A hint consists of its target count, its targets and the record.
     const hint = Uint8Array.of(1, 1, ...record);
     observer.onCommitted?.(a, [
       { ...place, space: 'records', record: new Uint8Array([255]) },
@@ -103,7 +103,7 @@ test('every kind of event has its line', (t) => {
   ]);
 });
 
-test('what tells nothing is left out, unless its word is asked for', (t) => {
+test('a trace omits routine events such as pings, unless the filter selects them', (t) => {
   const equal = { state: 'equal', hasCorruptData: false, epoch: 0 } as const;
   const different = { state: 'different', hasCorruptData: false, epoch: 0 } as const;
   const use = ({ observer }: MessageTrace) => {
@@ -128,7 +128,7 @@ test('what tells nothing is left out, unless its word is asked for', (t) => {
   t.is(linesOf(use, 'syncroots').length, 2);
 });
 
-test('a turn has a line if something of its step has one', (t) => {
+test("a trace shows a thread's turn only if another event of that step is shown", (t) => {
   const lines: string[] = [];
   const trace = new MessageTrace({ write: (line) => lines.push(line.trim()) });
   const turn = (step: number, note: string | null) => {
@@ -147,7 +147,7 @@ test('a turn has a line if something of its step has one', (t) => {
   );
 });
 
-test('a filter keeps lines with one of its texts, in upper or lower case', (t) => {
+test('a trace filter keeps lines that contain any of its terms, ignoring case', (t) => {
   const notes = ['crash a', 'a > b  Ping #1', 'heal', 'carts/k17'];
   const kept = (filter: string) =>
     linesOf((trace) => {

@@ -1,6 +1,4 @@
-/**
- * The world: its clock, schedulers, threads and faults, and that a run depends only on its seed.
- */
+/** Tests the clock, schedulers, threads and faults of the simulated world, and its determinism. */
 import test from 'ava';
 import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
 import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
@@ -15,7 +13,7 @@ import { bytesOf, keyOf } from '../../helpers/store/store-fixture.ts';
 
 const [a, b, c] = [nodeAddress(0), nodeAddress(1), nodeAddress(2)];
 
-/** A world and how its requests end, in order. */
+/** A world that records the outcomes of its requests, in order. */
 class Rig {
   readonly world: World;
   readonly outcomes: string[] = [];
@@ -56,7 +54,7 @@ class Rig {
     );
   }
 
-  /** What happened since the last call. */
+  /** Advances time, and returns the outcomes since the previous call. */
   run(durationMs: number): string[] {
     this.world.runUntil(this.world.nowMs + durationMs);
     return this.outcomes.splice(0);
@@ -71,7 +69,7 @@ function rig(options: Partial<WorldOptions> & ClusterOptions = {}): Rig {
   return new Rig({ seed: 1, nodes: 3, ...options });
 }
 
-test('time moves to the next event, and no further than asked for', (t) => {
+test('runUntil() runs events at their virtual times, and stops at the given time', (t) => {
   const { world } = rig();
   const times: number[] = [];
   world.at(5, () => times.push(world.nowMs));
@@ -85,7 +83,7 @@ test('time moves to the next event, and no further than asked for', (t) => {
   t.is(world.nowMs, 100);
 });
 
-test('a world is at rest when nothing is under way, although timers go on', (t) => {
+test('a simulation is idle when nothing is in flight, even with periodic timers pending', (t) => {
   const cluster = rig({ threads: 3 });
   const { world } = cluster;
   t.false(world.isAtRest, 'the nodes have not started');
@@ -105,7 +103,7 @@ test('a world is at rest when nothing is under way, although timers go on', (t) 
   }
 });
 
-test('a message that a link delays is under way, a heartbeat is not', (t) => {
+test('a delayed replica write keeps a simulation busy, but a delayed heartbeat does not', (t) => {
   const cluster = rig({ threads: 3 });
   const { world } = cluster;
   world.runUntil(10_000, () => world.isAtRest);
@@ -124,7 +122,7 @@ test('a message that a link delays is under way, a heartbeat is not', (t) => {
   t.false(world.isAtRest, 'its copies are under way');
 });
 
-test('what waits for a paused node, and a commit that is not synced', (t) => {
+test('a pending fsync keeps a simulation busy, but messages queued for a paused node do not', (t) => {
   const cluster = rig({ nodes: 1, replication: { n: 1 }, syncMs: 50 });
   const { world } = cluster;
   world.runUntil(10_000, () => world.isAtRest);
@@ -146,7 +144,7 @@ for (const scheduler of [
   { type: 'priority', changePoints: 3, stepCount: 50 },
 ] satisfies SchedulerOptions[]) {
   for (const threads of [1, 2, 3]) {
-    test(`a value is stored and found: ${scheduler.type}, ${threads} threads`, (t) => {
+    test(`a write is read back with the ${scheduler.type} scheduler on ${threads} threads`, (t) => {
       const cluster = rig({ scheduler, threads, clients: 2 });
       cluster.put('k', 'v', { w: 3 });
       t.deepEqual(cluster.run(1), ['k stored']);
@@ -157,7 +155,7 @@ for (const scheduler of [
   }
 }
 
-test('a seed decides everything; another one something', (t) => {
+test('determinism: the same seed reproduces a run with faults, and another seed changes it', (t) => {
   const play = (seed: number) => {
     const cluster = rig({ seed, threads: 2, clients: 2, syncMs: 3 });
     cluster.world.applyNetwork({ type: 'set-default', settings: { loss: 0.2, jitterMs: 5 } });
@@ -173,7 +171,7 @@ test('a seed decides everything; another one something', (t) => {
   t.not(play(5), play(6));
 });
 
-test('an outbox is held until its commit is synced', (t) => {
+test('a simulated node acknowledges a write only after its fsync', (t) => {
   const cluster = rig({ nodes: 1, syncMs: 20, replication: { n: 1 } });
   cluster.put('k', 'v', { w: 1 });
   cluster.world.runUntil(0);
@@ -182,7 +180,7 @@ test('an outbox is held until its commit is synced', (t) => {
   t.true(cluster.world.nowMs > 0);
 });
 
-test('what was not synced goes with the power, what was acknowledged stays', (t) => {
+test('a power loss can drop unsynced writes, but keeps all acknowledged ones', (t) => {
   let lost = 0;
   for (let seed = 0; seed < 30; seed++) {
     const cluster = rig({ seed, nodes: 1, syncMs: 50, replication: { n: 1 } });
@@ -202,7 +200,7 @@ test('what was not synced goes with the power, what was acknowledged stays', (t)
   t.true(lost > 0, 'the power took something');
 });
 
-test('without a sync for each commit the power takes acknowledged writes, and the store knows', (t) => {
+test('with durability normal, a power loss can drop acknowledged writes, and stores report the rollback', (t) => {
   let lost = 0;
   for (let seed = 0; seed < 20; seed++) {
     const cluster = rig({
@@ -223,7 +221,7 @@ test('without a sync for each commit the power takes acknowledged writes, and th
   t.true(lost > 0);
 });
 
-test('a crash between commit and send keeps the write and loses the answer', (t) => {
+test('a crash between commit and send keeps the write, and the client gets an indefinite error', (t) => {
   const cluster = rig({ nodes: 1, replication: { n: 1 } });
   cluster.run(1);
   cluster.world.disk(a).failCommit(0, 'lost-send');
@@ -236,7 +234,7 @@ test('a crash between commit and send keeps the write and loses the answer', (t)
   t.deepEqual(cluster.run(10), ['k found']);
 });
 
-test('a disk that fails stops its node, and the write is nowhere', (t) => {
+test('a disk I/O error stops its node, and the write is not stored', (t) => {
   const cluster = rig({ nodes: 1, replication: { n: 1 } });
   cluster.run(1);
   cluster.world.disk(a).failCommit(0, 'io-error');
@@ -247,7 +245,7 @@ test('a disk that fails stops its node, and the write is nowhere', (t) => {
   t.deepEqual(cluster.run(10), ['k missing']);
 });
 
-test('a store whose last session ended with an I/O error is suspect, until it was opened', (t) => {
+test('after an I/O error, a store is suspect only on its next restart', (t) => {
   const cluster = rig({ nodes: 2, replication: { n: 2, r: 1, w: 1 } });
   const { world } = cluster;
   cluster.run(1);
@@ -260,7 +258,7 @@ test('a store whose last session ended with an I/O error is suspect, until it wa
   t.is(world.restart(a)?.status, 'recovered');
 });
 
-test('a thread takes all its nodes with it, and what waited for them', (t) => {
+test('killing a simulated thread stops all of its nodes, and they accept writes after a restart', (t) => {
   const cluster = rig({ nodes: 4, threads: 2 });
   t.deepEqual(cluster.world.nodesOfThread(0), [a, c]);
   cluster.world.killThread(0);
@@ -274,7 +272,7 @@ test('a thread takes all its nodes with it, and what waited for them', (t) => {
   t.deepEqual(cluster.run(10), ['k stored']);
 });
 
-test('a paused node does nothing, and goes on where it was', (t) => {
+test('a write to a paused node completes as soon as the node resumes', (t) => {
   const cluster = rig({ nodes: 1, replication: { n: 1 } });
   cluster.world.pause(a);
   t.true(cluster.world.isPaused(a));
@@ -308,7 +306,7 @@ test('a node that pauses, crashes or fails during its fsync does not block its t
   }
 });
 
-test('turns of a slow thread take their time', (t) => {
+test('a slow simulated thread delays its next request by the configured time', (t) => {
   const cluster = rig({ nodes: 1, replication: { n: 1 } });
   cluster.run(0);
   cluster.world.slowThread(0, 100);
@@ -320,7 +318,7 @@ test('turns of a slow thread take their time', (t) => {
   cluster.world.slowThread(0, 0);
 });
 
-test('a clock is off, jumps, stands still, and stays so over a restart', (t) => {
+test("a node's clock can be skewed or frozen, and stays so across a restart", (t) => {
   const cluster = rig();
   const wallOf = (node: ActorAddress) => {
     cluster.put('k', 'v', { preferred: node });
@@ -340,7 +338,7 @@ test('a clock is off, jumps, stands still, and stays so over a restart', (t) => 
   t.true(wallOf(a) > frozenMs);
 });
 
-test('a directory of another node is refused; the node stays down', (t) => {
+test("a node does not start with another node's data directory", (t) => {
   const events: string[] = [];
   const observer = {
     onNode: ({ type, node }: { type: string; node: number }) => events.push(`${node} ${type}`),
@@ -356,7 +354,7 @@ test('a directory of another node is refused; the node stays down', (t) => {
   t.deepEqual(events.slice(3), ['0 stopped', '0 refused', '0 started']);
 });
 
-test('what an actor must not touch stops it, and that is a failure of the run', (t) => {
+test('calling Math.random() in an actor is reported as a simulation failure', (t) => {
   const cluster = rig({ nodes: 1, replication: { n: 1 } });
   const { actor } = cluster.world.cell(a);
   cluster.world.runUntil(0);
@@ -372,13 +370,13 @@ test('what an actor must not touch stops it, and that is a failure of the run', 
   );
 });
 
-test('a probe reaches the actors', (t) => {
+test('the simulator passes its fault injection (buggify) probe to the actors', (t) => {
   const cluster = rig({ probe: { buggify: (site) => site === 'x', sometimes: () => {} } });
   t.true(cluster.world.cell(a).probe.buggify('x'));
   t.false(cluster.world.cell(a).probe.buggify('y'));
 });
 
-test('a change of the ring without an answer may come to be', (t) => {
+test('a ring change that times out fails with an indefinite error, and can still be applied', (t) => {
   const world = new World({ seed: 1, nodes: 3 });
   const errors: RingletError[] = [];
   for (const node of world.nodes) world.pause(node);
@@ -400,7 +398,7 @@ test('a change of the ring without an answer may come to be', (t) => {
   t.is(world.ring.epoch, 2);
 });
 
-test('a change of the ring outlives the only member that has heard of it', (t) => {
+test('an acknowledged ring change survives the loss of the only member that received it', (t) => {
   const world = new World({ seed: 1, nodes: 4 });
   const settings = { timeoutMs: 1000, signal: null };
   const ask = (id: number, request: ChangeRequest) => {
