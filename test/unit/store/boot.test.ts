@@ -1,4 +1,4 @@
-/** Boots of the machine: their names, and what a store does after a restart. */
+/** Tests how reboots are detected, and how a store opens after one. */
 import test from 'ava';
 import { isSameBoot, nameBoot } from '../../../lib/core/store/boot.ts';
 import { type NodeStoreOptions, openNodeStore } from '../../../workers/store/open-store.ts';
@@ -12,7 +12,7 @@ import {
 
 const HOUR_S = 3600;
 
-test('boots are compared by their start times, within the accuracy of clocks', (t) => {
+test('a reboot is detected from the boot time, with a tolerance for clock drift', (t) => {
   const nowMs = 1.7e12;
   const before = nameBoot(nowMs, 100);
   const after = (passedS: number, uptimeS: number) => nameBoot(nowMs + passedS * 1000, uptimeS);
@@ -24,13 +24,13 @@ test('boots are compared by their start times, within the accuracy of clocks', (
   t.false(isSameBoot(before, after(HOUR_S, 2 * HOUR_S)), 'the clock was set');
 });
 
-test('boots that the system names are the same if their names are', (t) => {
+test('boot IDs from the operating system are compared exactly', (t) => {
   t.true(isSameBoot('8a1f', '8a1f'));
   t.false(isSameBoot('8a1f', '8a1e'));
   t.false(isSameBoot('8a1f', nameBoot(0, 0)));
 });
 
-test('with `acceptsPowerLoss`, a store may lack only what durability normal allows a power failure to take', (t) => {
+test('with `acceptsPowerLoss`, a store without peers opens after a reboot under durability normal', (t) => {
   const folder = temporaryFolder(t);
   for (const durability of ['normal', 'full'] as const) {
     const file = `${folder}/${durability}.db`;

@@ -103,23 +103,20 @@ posixTest('the pinned WAL is the only hard link that a data directory accepts', 
   t.throws(() => checkNodeLinks(path.dirname(file), ['a']), { code: 'RINGLET_DATADIR_LINK' });
 });
 
-posixTest(
-  'a new incarnation and a clean close complete the running checkpoint first',
-  async (t) => {
-    const { file, store, open } = openWatched(t);
-    let count = 0;
-    for await (const _ of checkpointSteps(store)) {
-      if (++count % 3 === 0) store.renewIncarnation(count);
-      if (count === 14) break;
-    }
-    store.close();
-    t.false(fs.existsSync(`${file}-wal-pinned`));
-    const reopened = open();
-    t.is(reopened.incarnation, 12);
-    t.true(isChurned(reopened));
-    reopened.close();
-  },
-);
+posixTest('renewIncarnation() and close() complete a running checkpoint first', async (t) => {
+  const { file, store, open } = openWatched(t);
+  let count = 0;
+  for await (const _ of checkpointSteps(store)) {
+    if (++count % 3 === 0) store.renewIncarnation(count);
+    if (count === 14) break;
+  }
+  store.close();
+  t.false(fs.existsSync(`${file}-wal-pinned`));
+  const reopened = open();
+  t.is(reopened.incarnation, 12);
+  t.true(isChurned(reopened));
+  reopened.close();
+});
 
 posixTest(
   'a power loss while a killed store closes in the background loses no commit',

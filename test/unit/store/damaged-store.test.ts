@@ -1,4 +1,7 @@
-/** A store whose file or journal was damaged: it serves no wrong value, and sets aside what it cannot read. */
+/**
+ * Tests that a store with a corrupt file or journal serves no wrong value, and quarantines files
+ * that it cannot read.
+ */
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -31,7 +34,7 @@ import {
   untilDurable,
 } from '../../helpers/store/store-fixture.ts';
 
-test('a damaged record is reported, counted and not served; the others are', (t) => {
+test('a corrupt record is reported and counted, and the other records are still served', (t) => {
   const { file, open } = createFile(t);
   const store = open();
   fill(store);
@@ -52,7 +55,7 @@ test('a damaged record is reported, counted and not served; the others are', (t)
   again.discard();
 });
 
-test('a damaged row of the journal is left out whole', async (t) => {
+test('recovery skips a corrupt journal commit entirely, and keeps later commits', async (t) => {
   const { file, open } = createFile(t, { limits: defaultLimits });
   const store = open();
   fill(store);
@@ -72,7 +75,7 @@ test('a damaged row of the journal is left out whole', async (t) => {
   again.discard();
 });
 
-test('a removal in a damaged row of the journal did not happen', async (t) => {
+test('recovery does not apply a delete from a corrupt journal commit', async (t) => {
   const { file, open } = createFile(t, { limits: defaultLimits });
   const store = open();
   fill(store);
@@ -91,7 +94,7 @@ test('a removal in a damaged row of the journal did not happen', async (t) => {
   again.discard();
 });
 
-test("a row with the content of another table's, partition's or key's row is corrupt", (t) => {
+test('a row that was copied from another table, partition or key is detected as corrupt', (t) => {
   const { file, open } = createFile(t);
   const placesIn = (store: NodeStore) =>
     [
@@ -129,14 +132,14 @@ function createLongFile(t: ExecutionContext) {
   return created;
 }
 
-/** Damages the beginning of the page that a text is in. */
+/** Corrupts the start of the page that contains `text`. */
 function damagePageOf(file: string, text: string): void {
   const bytes = fs.readFileSync(file);
   const start = Math.floor(bytes.indexOf(text) / PAGE_SIZE) * PAGE_SIZE;
   fs.writeFileSync(file, bytes.fill(0xff, start, start + 100));
 }
 
-/** Fails unless the next opening sets the file aside, and the one after it does not. */
+/** Asserts that the next open quarantines the file, and that the one after it does not. */
 async function checkSetAside(t: ExecutionContext, open: () => NodeStore): Promise<void> {
   for (const status of ['quarantined', 'opened'] as const) {
     const store = open();
@@ -162,7 +165,7 @@ test('a get or scan that reads a corrupt page fails, and the file is quarantined
   }
 });
 
-test('a damaged page that is met when a damaged journal is written out: the file is set aside', async (t) => {
+test('a store is quarantined if recovery of a corrupt journal also hits a corrupt page', async (t) => {
   const { file, open } = createLongFile(t);
   const store = open({ limits: defaultLimits });
   putAndCommit(store, 'other', 'of a damaged row');
@@ -176,7 +179,7 @@ test('a damaged page that is met when a damaged journal is written out: the file
   t.deepEqual(openFilesIn(path.dirname(file)), []);
 });
 
-test('a damaged key does not hide others, and the scrub finds it', (t) => {
+test('a corrupt key never makes a read report an existing record as missing', (t) => {
   for (const damagedKey of ['key 302', 'key 150', 'key 499']) {
     for (const letter of ['a', 'z']) {
       const { file, open } = createLongFile(t);
@@ -197,7 +200,7 @@ test('a damaged key does not hide others, and the scrub finds it', (t) => {
   }
 });
 
-test('a file that is put in the place of a damaged one is used', (t) => {
+test('a store opens normally after its corrupt file is replaced with an intact copy', (t) => {
   const { file, open } = createLongFile(t);
   const sound = fs.readFileSync(file);
   damagePageOf(file, 'key 302');
@@ -216,26 +219,26 @@ test('a file that is put in the place of a damaged one is used', (t) => {
 
 const damages: Record<string, (file: string) => void> = {
   'random bytes': (file) => fs.writeFileSync(file, randomBytes(30_000)),
-  'a few bytes': (file) => fs.writeFileSync(file, 'SQLite'),
-  nothing: (file) => fs.writeFileSync(file, ''),
-  'half of it': (file) => fs.truncateSync(file, fs.statSync(file).size >> 1),
+  'only a few bytes': (file) => fs.writeFileSync(file, 'SQLite'),
+  'no content': (file) => fs.writeFileSync(file, ''),
+  'its second half missing': (file) => fs.truncateSync(file, fs.statSync(file).size >> 1),
   "another application's database": (file) => {
     fs.rmSync(file);
     new Database(file).exec('CREATE TABLE note (text)').close();
   },
   'a schema format that SQLite does not know': (file) => flipByte(file, 47),
-  'a wrong byte in the row of meta data': (file) => damageText(file, 'boot-1'),
-  'a trigger that changes what is written': (file) => {
+  'a corrupt byte in its metadata row': (file) => damageText(file, 'boot-1'),
+  'an unexpected trigger': (file) => {
     const database = new Database(file);
     database.exec('CREATE TRIGGER t AFTER INSERT ON record BEGIN DELETE FROM record; END');
     database.close();
   },
-  'another column': (file) => {
+  'a renamed column': (file) => {
     const database = new Database(file);
     database.exec('ALTER TABLE record RENAME COLUMN sealed TO value');
     database.close();
   },
-  'no row of meta data': (file) => {
+  'no metadata row': (file) => {
     const database = new Database(file);
     database.exec('DELETE FROM meta');
     database.close();
@@ -243,7 +246,7 @@ const damages: Record<string, (file: string) => void> = {
 };
 
 for (const [title, damage] of Object.entries(damages)) {
-  test(`a file with ${title} is set aside and not deleted`, (t) => {
+  test(`a store file with ${title} is quarantined, not deleted`, (t) => {
     const { file, open } = createFile(t);
     const store = open();
     fill(store);
@@ -267,7 +270,7 @@ for (const [title, damage] of Object.entries(damages)) {
   });
 }
 
-test('no single wrong byte makes a store serve a wrong value [slow]', (t) => {
+test('no single corrupt byte makes a store serve a wrong value [slow]', (t) => {
   const { file, image, open, openImage } = createFile(t, { limits: defaultLimits });
   const store = open();
   fill(store);

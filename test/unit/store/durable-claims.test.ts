@@ -100,24 +100,27 @@ for (const run of ['first', 'second']) {
   );
 }
 
-test.serial('a probe after a full disk does not restart the WAL without an fsync', (t) => {
-  const { file, files, open, write } = createDisk(t);
-  const store = open();
-  t.teardown(() => store.discard());
-  write(store, BUFFER_COUNT);
-  while (store.maintain(1000));
-  write(store, BUFFER_COUNT);
-  fillDisk(store, /^BEGIN/);
-  t.true(store.stats().isReadOnly);
-  // With a budget of no records, the probe is the only write.
-  store.maintain(0);
-  t.false(store.stats().isReadOnly);
-  // Otherwise a power loss could leave the old header, and replay some old pages over newer ones.
-  t.deepEqual(
-    files.image().get('a.db-wal')!.subarray(0, WAL_HEADER_BYTES),
-    fs.readFileSync(`${file}-wal`).subarray(0, WAL_HEADER_BYTES),
-  );
-});
+test.serial(
+  'the check for free space after a full disk does not restart the WAL without an fsync',
+  (t) => {
+    const { file, files, open, write } = createDisk(t);
+    const store = open();
+    t.teardown(() => store.discard());
+    write(store, BUFFER_COUNT);
+    while (store.maintain(1000));
+    write(store, BUFFER_COUNT);
+    fillDisk(store, /^BEGIN/);
+    t.true(store.stats().isReadOnly);
+    // With a budget of no records, the probe is the only write.
+    store.maintain(0);
+    t.false(store.stats().isReadOnly);
+    // Otherwise a power loss could leave the old header, and replay some old pages over newer ones.
+    t.deepEqual(
+      files.image().get('a.db-wal')!.subarray(0, WAL_HEADER_BYTES),
+      fs.readFileSync(`${file}-wal`).subarray(0, WAL_HEADER_BYTES),
+    );
+  },
+);
 
 test.serial('a power loss loses no commit that a killed process had not checkpointed', (t) => {
   const { open, write, countSurvivors, kill } = createDisk(t);

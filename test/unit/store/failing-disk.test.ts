@@ -18,7 +18,7 @@ const posixTest = needing('a POSIX system', process.platform !== 'win32', test);
 // --- A full disk
 // -----------------------------------------------------------------------------------
 
-test('a store that opens on a full disk has synced all that it serves', (t) => {
+test('a store that opens on a full disk fsyncs its log before serving it', (t) => {
   let isFull = false;
   const { file, open } = createFile(t, { diskPagesMax: () => (isFull ? 1 : 1000) });
   const store = open();
@@ -43,7 +43,7 @@ test('a store that opens on a full disk has synced all that it serves', (t) => {
 });
 
 for (const limits of [defaultLimits, smallLimits]) {
-  test(`a full disk refuses puts and loses nothing, buffer of ${limits.bufferCountMax}`, (t) => {
+  test(`a store on a full disk rejects writes and loses no data (buffer of ${limits.bufferCountMax} records)`, (t) => {
     let pageCountMax = 40;
     const { open } = createFile(t, { limits, diskPagesMax: () => pageCountMax });
     const committed = new Map<string, string>();
@@ -65,7 +65,7 @@ for (const limits of [defaultLimits, smallLimits]) {
       store.maintain(2);
     }
     for (const [key, value] of committed) t.is(textAt(store, key), value);
-    // The store asks the disk again after a while, and then takes small writes.
+    // The store later probes the disk again, and then accepts small writes.
     const { now } = performance;
     performance.now = () => 0;
     try {
@@ -90,7 +90,7 @@ for (const limits of [defaultLimits, smallLimits]) {
   });
 }
 
-/** Waits for the running sync. @returns its error, or `null` */
+/** Waits for the running fsync, and returns its error or `null`. */
 function nextSync(store: NodeStore): Promise<unknown> {
   return new Promise((resolve) => {
     store.onDurable = resolve;
@@ -123,32 +123,38 @@ async function whileFailing(
   }
 }
 
-test.serial('a mark that cannot be written for want of space fails no commit', async (t) => {
-  for (const code of ['ENOSPC', 'EDQUOT']) {
-    const { file, open } = createFile(t, { durability: 'normal', limits: defaultLimits });
-    const store = open();
-    await whileFailing('writeSync', `${file}.mark`, code, () => putAndCommit(store, 'k', 'v'));
-    putAndCommit(store, 'l', 'v');
-    store.close();
-    const again = open();
-    t.is(again.openReport.status, 'opened');
-    t.is(textAt(again, 'k'), 'v');
-    again.discard();
-  }
-});
+test.serial(
+  'a commit succeeds even if the disk is too full to write the high-water mark',
+  async (t) => {
+    for (const code of ['ENOSPC', 'EDQUOT']) {
+      const { file, open } = createFile(t, { durability: 'normal', limits: defaultLimits });
+      const store = open();
+      await whileFailing('writeSync', `${file}.mark`, code, () => putAndCommit(store, 'k', 'v'));
+      putAndCommit(store, 'l', 'v');
+      store.close();
+      const again = open();
+      t.is(again.openReport.status, 'opened');
+      t.is(textAt(again, 'k'), 'v');
+      again.discard();
+    }
+  },
+);
 
-test.serial('a mark that the disk fails to write after a sync fails the store alone', async (t) => {
-  for (const code of ['EROFS', 'EIO']) {
-    const { file, open } = createFile(t, { limits: defaultLimits });
-    const store = open();
-    await whileFailing('writeSync', `${file}.mark`, code, async () => {
-      const synced = nextSync(store);
-      putAndCommit(store, 'k', 'v');
-      t.like(await synced, { code: 'RINGLET_STORE_FAILED' });
-    });
-    store.discard();
-  }
-});
+test.serial(
+  'an I/O error on the high-water mark after an fsync is reported as a store failure',
+  async (t) => {
+    for (const code of ['EROFS', 'EIO']) {
+      const { file, open } = createFile(t, { limits: defaultLimits });
+      const store = open();
+      await whileFailing('writeSync', `${file}.mark`, code, async () => {
+        const synced = nextSync(store);
+        putAndCommit(store, 'k', 'v');
+        t.like(await synced, { code: 'RINGLET_STORE_FAILED' });
+      });
+      store.discard();
+    }
+  },
+);
 
 test.serial('an I/O error in a log file is not reported as a full disk', async (t) => {
   const { file, open } = createFile(t, { limits: defaultLimits });
@@ -179,19 +185,22 @@ test.serial('a store closes although its log files cannot be deleted', (t) => {
   again.close();
 });
 
-test.serial('a corrupt store can be discarded although its mark cannot be written', async (t) => {
-  const { open, file } = createChurnFile(t);
-  const first = open();
-  churn(first, ROUND_COMMITS);
-  first.close();
-  const store = open();
-  fs.truncateSync(file);
-  t.throws(() => isChurned(store), { code: 'RINGLET_STORE_FAILED' });
-  // An error here would end the thread with all its nodes, and hide the corruption.
-  await whileFailing('writeSync', `${file}.mark`, 'EIO', () => store.discard());
-});
+test.serial(
+  'a corrupt store can be discarded even if its high-water mark cannot be written',
+  async (t) => {
+    const { open, file } = createChurnFile(t);
+    const first = open();
+    churn(first, ROUND_COMMITS);
+    first.close();
+    const store = open();
+    fs.truncateSync(file);
+    t.throws(() => isChurned(store), { code: 'RINGLET_STORE_FAILED' });
+    // An error here would end the thread with all its nodes, and hide the corruption.
+    await whileFailing('writeSync', `${file}.mark`, 'EIO', () => store.discard());
+  },
+);
 
-test.serial('a sync that fails makes the store suspect, also for want of space', async (t) => {
+test.serial('a failed fsync fails the store, even if the error is ENOSPC', async (t) => {
   const { file, open } = createFile(t, { limits: defaultLimits });
   const store = open();
   await whileFailing('fdatasync', `${file}-log0`, 'ENOSPC', async () => {
@@ -210,45 +219,48 @@ test('an exceeded quota counts as a full disk', (t) => {
   t.is(storeError(cause, 'commit', 'a.db').code, 'RINGLET_STORE_FAILED');
 });
 
-test.serial('a write error of SQLite is a full disk only if the system confirms it', async (t) => {
-  const { file } = createFile(t);
-  const names = fs.readdirSync(path.dirname(file));
-  const cause = Object.assign(new Error('disk I/O error'), { code: 'SQLITE_IOERR_WRITE' });
-  const write = () => {
-    throw cause;
-  };
-  // The probe file is unlinked before it is written.
-  const probe = (descriptor: number) => fs.fstatSync(descriptor).nlink === 0;
-  await whileFailing('writeSync', probe, 'EDQUOT', () => {
-    t.false(tryWrite(write, file));
-    t.is(storeError(cause, 'write to', file).code, 'RINGLET_DISK_FULL');
-  });
-  await whileFailing('writeSync', probe, 'EIO', () => {
-    t.throws(() => tryWrite(write, file));
-    const { code, message } = storeError(cause, 'write to', file);
-    t.is(code, 'RINGLET_STORE_FAILED');
-    t.regex(message, /EIO.*free of errors/);
-  });
-  t.is(storeError(cause, 'write to', file).code, 'RINGLET_STORE_FAILED');
-  t.deepEqual(fs.readdirSync(path.dirname(file)), names);
-});
+test.serial(
+  'a SQLite write error counts as a full disk only if a probe write confirms it',
+  async (t) => {
+    const { file } = createFile(t);
+    const names = fs.readdirSync(path.dirname(file));
+    const cause = Object.assign(new Error('disk I/O error'), { code: 'SQLITE_IOERR_WRITE' });
+    const write = () => {
+      throw cause;
+    };
+    // The probe file is unlinked before it is written.
+    const probe = (descriptor: number) => fs.fstatSync(descriptor).nlink === 0;
+    await whileFailing('writeSync', probe, 'EDQUOT', () => {
+      t.false(tryWrite(write, file));
+      t.is(storeError(cause, 'write to', file).code, 'RINGLET_DISK_FULL');
+    });
+    await whileFailing('writeSync', probe, 'EIO', () => {
+      t.throws(() => tryWrite(write, file));
+      const { code, message } = storeError(cause, 'write to', file);
+      t.is(code, 'RINGLET_STORE_FAILED');
+      t.regex(message, /EIO.*free of errors/);
+    });
+    t.is(storeError(cause, 'write to', file).code, 'RINGLET_STORE_FAILED');
+    t.deepEqual(fs.readdirSync(path.dirname(file)), names);
+  },
+);
 
 // --- Files that are gone
 // ----------------------------------------------------------------------------
 
 const disappearances: Record<string, (file: string) => void> = {
-  'the file is deleted': (file) => fs.rmSync(file),
+  'its database file is deleted': (file) => fs.rmSync(file),
   'its write-ahead log is deleted': (file) => fs.rmSync(`${file}-wal`),
   'its log file is deleted': (file) => fs.rmSync(`${file}-log0`),
-  'another file takes its place': (file) => {
+  'its database file is replaced': (file) => {
     fs.copyFileSync(file, `${file}.copy`);
     fs.renameSync(`${file}.copy`, file);
   },
-  'its folder is deleted': (file) => fs.rmSync(path.dirname(file), { recursive: true }),
+  'its directory is deleted': (file) => fs.rmSync(path.dirname(file), { recursive: true }),
 };
 
 posixTest(
-  'a store whose folder was deleted can be closed, and one whose file alone was says so',
+  "close() succeeds if the store's directory was deleted, but fails if only its file was",
   (t) => {
     for (const durability of ['full', 'normal'] as const) {
       const { file, open } = createFile(t, { durability });
@@ -265,26 +277,29 @@ posixTest(
 );
 
 for (const [title, disappear] of Object.entries(disappearances)) {
-  posixTest(`writes are not durable any more soon after ${title} while it is open`, async (t) => {
-    const { file, open } = createFile(t, { limits: defaultLimits });
-    const store = open();
-    putAndCommit(store, 'k', 'v');
-    await untilDurable(store);
-    disappear(file);
-    // Not every sync looks at all files.
-    const endMs = performance.now() + 5000;
-    let error: unknown = null;
-    while (error === null && performance.now() < endMs) {
-      putAndCommit(store, 'l', 'v');
-      error = await nextSync(store);
-    }
-    t.true(store.durableNumber < store.commitNumber);
-    t.true(isRingletError(error, 'RINGLET_STORE_FAILED'));
-    t.regex(String(error), /was (deleted|replaced) while it was open/);
-    store.discard();
-  });
+  posixTest(
+    `durability full: an open store stops acknowledging writes soon after ${title}`,
+    async (t) => {
+      const { file, open } = createFile(t, { limits: defaultLimits });
+      const store = open();
+      putAndCommit(store, 'k', 'v');
+      await untilDurable(store);
+      disappear(file);
+      // Not every fsync checks all files.
+      const endMs = performance.now() + 5000;
+      let error: unknown = null;
+      while (error === null && performance.now() < endMs) {
+        putAndCommit(store, 'l', 'v');
+        error = await nextSync(store);
+      }
+      t.true(store.durableNumber < store.commitNumber);
+      t.true(isRingletError(error, 'RINGLET_STORE_FAILED'));
+      t.regex(String(error), /was (deleted|replaced) while it was open/);
+      store.discard();
+    },
+  );
 
-  posixTest(`durability normal: writes end soon after ${title} while it is open`, (t) => {
+  posixTest(`durability normal: an open store fails its writes soon after ${title}`, (t) => {
     const { file, open } = createFile(t, { durability: 'normal', limits: defaultLimits });
     const store = open();
     putAndCommit(store, 'k', 'v');

@@ -1,15 +1,18 @@
-/** A full buffer gives its records in the order of places and keys, however much of it is sorted before. */
+/**
+ * Tests that a frozen write buffer yields its records by keyspace and key, however much of it was
+ * presorted.
+ */
 import test from 'ava';
 import type { KeyspaceId } from '../../../lib/core/store/keyspace-id.ts';
 import { FrozenBuffer } from '../../../workers/wal/frozen-buffer.ts';
 import { WriteBuffer } from '../../../workers/wal/write-buffer.ts';
 import { bytesOf, keyOf } from '../../helpers/store/store-fixture.ts';
 
-/** Places with more keys than are sorted at once, and with few. */
+/** Some keyspaces have more keys than one sort step handles, and others have few. */
 const keyCounts = [3000, 1, 2, 5000, 1025, 3];
 
 for (const sortsEvery of [0, 1, 3]) {
-  test(`records are in order, and each comes once; sorted before every ${sortsEvery} slices`, (t) => {
+  test(`a frozen write buffer yields each record once, in key order (presort interval ${sortsEvery})`, (t) => {
     const buffer = new WriteBuffer();
     const expected: string[] = [];
     for (const [place, keyCount] of keyCounts.entries()) {

@@ -1,4 +1,4 @@
-/** Which thread syncs the log files of stores, and when. */
+/** Tests when the fsyncs of log files run, and whether they run inline or in the background. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { Disk } from '../../../workers/wal/disk.ts';
@@ -6,7 +6,7 @@ import { type FsyncRequest, FsyncScheduler } from '../../../workers/wal/fsync-sc
 import test from '../../helpers/runner/serial.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
-/** A sync of one file that notes what becomes of it. */
+/** An fsync request that records its events. */
 class TestSync implements FsyncRequest {
   readonly events: string[] = [];
   readonly ended: Promise<void>;
@@ -39,7 +39,7 @@ function openFile(t: { teardown(work: () => void): void }): number {
   return descriptor;
 }
 
-/** Has each sync take this long by the clock. */
+/** Runs `work` while each fsync takes `ms` of real time. */
 function whileSyncsTake(ms: number, work: () => void): void {
   const { fdatasyncSync } = fs;
   fs.fdatasyncSync = () => {
@@ -53,7 +53,7 @@ function whileSyncsTake(ms: number, work: () => void): void {
   }
 }
 
-test('a sync begins at once, in the background, unless the thread gathers them', async (t) => {
+test('an fsync starts immediately in the background when batching is off', async (t) => {
   const syncs = new FsyncScheduler();
   const sync = new TestSync(openFile(t));
   syncs.add(sync);
@@ -63,7 +63,7 @@ test('a sync begins at once, in the background, unless the thread gathers them',
   t.false(syncs.run(true), 'nothing was gathered');
 });
 
-test('gathered syncs begin with the next run: in the thread if it may stand still', async (t) => {
+test('batched fsyncs start on the next run(), inline if the thread is allowed to block', async (t) => {
   const descriptor = openFile(t);
   for (const mayStall of [true, false]) {
     const syncs = new FsyncScheduler(Number.POSITIVE_INFINITY);
@@ -83,7 +83,7 @@ test('gathered syncs begin with the next run: in the thread if it may stand stil
   }
 });
 
-test('a thread does not stand still for a slow disk', async (t) => {
+test('slow fsyncs move to the background, so that they do not block the thread', async (t) => {
   const syncs = new FsyncScheduler();
   const descriptor = openFile(t);
   const runOne = () => {
@@ -96,13 +96,13 @@ test('a thread does not stand still for a slow disk', async (t) => {
     let count = 0;
     while (runOne().isDone) t.true(++count < 10, 'the thread goes on standing still');
   });
-  // From time to time it tries again.
+  // The scheduler occasionally tries an inline fsync again.
   let count = 1;
   while (!runOne().isDone) count++;
   t.true(count < 1000, `${count} syncs in the background`);
 });
 
-test('an error reaches who has asked, and what is no longer wanted is left out', (t) => {
+test('an fsync error is reported to its requester, and a canceled fsync is skipped', (t) => {
   const syncs = new FsyncScheduler();
   const failing = new TestSync(-1);
   const closed = new TestSync(-1);

@@ -1,4 +1,4 @@
-/** Digests and hash trees: what they depend on, how they travel, what they tell apart. */
+/** Tests the record digests and Merkle trees of anti-entropy, and their encoding. */
 import test from 'ava';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
 import {
@@ -24,12 +24,12 @@ function bytesOf(text: string): Uint8Array {
   return new TextEncoder().encode(text);
 }
 
-/** The leaves of a set that travels as bits. */
+/** Decodes a bitmap of leaves. */
 function leavesIn(set: Uint8Array): number[] {
   return Array.from({ length: LEAF_COUNT }, (_, leaf) => leaf).filter((leaf) => hasLeaf(set, leaf));
 }
 
-test('replacing records gives the same tree as adding only the new ones', (t) => {
+test('Merkle tree: replacing records gives the same tree as adding only the new ones', (t) => {
   const [replaced, added] = [new HashTree(), new HashTree()];
   for (const key of keys) {
     const [before, after] = [bytesOf('the old record'), bytesOf(`the record of ${key}`)];
@@ -40,12 +40,12 @@ test('replacing records gives the same tree as adding only the new ones', (t) =>
   t.deepEqual(replaced.leaves(), added.leaves());
 });
 
-test('a digest is the same in every process', (t) => {
+test('a record digest is the same in every process', (t) => {
   const digest = recordDigest('\x05cartsone' as RecordKey, bytesOf('a record'));
   t.deepEqual(digest, { high: 334_448_327, low: 806_704_376 });
 });
 
-test('a digest depends on each byte of key and record, on their lengths and on where one ends', (t) => {
+test('a record digest depends on every byte, on the length, and on the boundary between key and record', (t) => {
   const digests = new Set<string>();
   const add = (key: string, record: Uint8Array) => {
     const { high, low } = recordDigest(key as RecordKey, record);
@@ -78,7 +78,7 @@ test('a digest depends on each byte of key and record, on their lengths and on w
   t.is(digests.size, count);
 });
 
-test('halves of digests of many records never meet by chance in both', (t) => {
+test('each 32-bit half of a record digest rarely collides among 2,000 keys', (t) => {
   const record = bytesOf('the same record');
   const high = new Set(keys.map((key) => recordDigest(key, record).high));
   const low = new Set(keys.map((key) => recordDigest(key, record).low));
@@ -86,7 +86,7 @@ test('halves of digests of many records never meet by chance in both', (t) => {
   t.true(low.size >= keys.length - 2, 'the low half spreads');
 });
 
-test('digests travel as eight bytes', (t) => {
+test('a record digest is encoded as eight bytes', (t) => {
   const bytes = new Uint8Array(3 * DIGEST_BYTES);
   writeDigest(bytes, DIGEST_BYTES, { high: 0xfedcba98, low: 0x01020384 });
   t.deepEqual(
@@ -101,7 +101,7 @@ test('digests travel as eight bytes', (t) => {
   t.false(isDigestOfEntry(bytes, 2 * DIGEST_BYTES, { key: key!, record: bytesOf('s') }));
 });
 
-test('every leaf has its share of the keys', (t) => {
+test('Merkle tree: keys are spread evenly over the leaves', (t) => {
   const counts = new Uint32Array(LEAF_COUNT);
   const countPerLeaf = 64;
   for (let index = 0; index < countPerLeaf * LEAF_COUNT; index++) {
@@ -111,7 +111,7 @@ test('every leaf has its share of the keys', (t) => {
   t.true(Math.max(...counts) < countPerLeaf * 3);
 });
 
-test('what was put in and taken out again leaves nothing behind', (t) => {
+test('Merkle tree: removing all records gives an empty tree', (t) => {
   const tree = new HashTree();
   const empty = new HashTree();
   t.true(tree.isEmpty);
@@ -125,7 +125,7 @@ test('what was put in and taken out again leaves nothing behind', (t) => {
   t.deepEqual(tree.root, empty.root);
 });
 
-test('the root follows each change, asked for or not', (t) => {
+test('Merkle tree: the root changes with every write, and is cached between writes', (t) => {
   const tree = new HashTree();
   const roots = new Set<string>();
   for (const key of keys.slice(0, 100)) {
@@ -136,7 +136,7 @@ test('the root follows each change, asked for or not', (t) => {
   t.is(roots.size, 100);
 });
 
-test('trees differ in the leaves of the records in which they differ, and in no others', (t) => {
+test('anti-entropy: two Merkle trees differ in exactly the leaves of their differing records', (t) => {
   const one = new HashTree();
   const other = new HashTree();
   for (const key of keys) {

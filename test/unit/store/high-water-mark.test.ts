@@ -1,4 +1,4 @@
-/** The file of the high-water mark: a damaged part of it is ignored, and a sound one counts. */
+/** Tests that the high-water mark file ignores a corrupt slot and uses an intact one. */
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
@@ -19,7 +19,7 @@ function storedIn(file: string) {
   return mark.stored;
 }
 
-test('a mark with any damaged byte gives a value that was written, or none', (t) => {
+test('a high-water mark file with any corrupt byte returns only a value that was written', (t) => {
   const file = path.join(temporaryFolder(t), 'mark');
   const writer = new HighWaterMarkFile(file);
   t.is(writer.stored, null);
@@ -42,7 +42,7 @@ test('a mark with any damaged byte gives a value that was written, or none', (t)
   t.is(ignoredCount, 32, 'the newer one, with each of its bytes wrong');
 });
 
-/** Destroys one sector at a time. @returns the numbers of the marks that are found then */
+/** Destroys each sector in turn, and returns the commit number that is read each time. */
 function seqsWithoutSector(file: string): (number | undefined)[] {
   const sound = fs.readFileSync(file);
   const found: (number | undefined)[] = [];
@@ -55,7 +55,7 @@ function seqsWithoutSector(file: string): (number | undefined)[] {
   return found;
 }
 
-test('a torn sector leaves the mark before', (t) => {
+test('a torn sector of the high-water mark file loses at most the latest write', (t) => {
   const file = path.join(temporaryFolder(t), 'mark');
   const writer = new HighWaterMarkFile(file);
   for (const commitNumber of [1, 2, 3]) writer.write({ commitNumber, incarnation: 7 });
@@ -72,7 +72,7 @@ function makeOld(file: string): void {
 }
 
 for (const count of [1, 2, 3, 4]) {
-  test(`a mark of the first releases with ${count} writes is read, and gets sectors of its own`, (t) => {
+  test(`migration: an old high-water mark file with ${count} writes is read, and gets one sector per slot`, (t) => {
     const file = path.join(temporaryFolder(t), 'mark');
     const first = new HighWaterMarkFile(file);
     for (let commitNumber = 1; commitNumber <= count; commitNumber++)
@@ -82,7 +82,7 @@ for (const count of [1, 2, 3, 4]) {
     t.deepEqual(storedIn(file), { commitNumber: count, incarnation: 7 });
 
     const next = new HighWaterMarkFile(file);
-    // The mark before must outlast this, also where it lies in the old place.
+    // The previous mark must survive this write, even at its old offset.
     runBlocking(next.announce(8, 7));
     const reader = new HighWaterMarkFile(file);
     t.deepEqual(reader.markOf(7), { commitNumber: count, incarnation: 7 });

@@ -1,4 +1,6 @@
-/** How a store opens after an ordinary end, a crash, a loss of its latest commits, or an I/O error. */
+/**
+ * Tests how a store opens after a clean close, a crash, a loss of recent commits or an I/O error.
+ */
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
@@ -42,7 +44,7 @@ const posixTest = needing('a POSIX system', process.platform !== 'win32', test);
 // --- Identity
 // --------------------------------------------------------------------------------------
 
-test('a new store is created, closed and opened with the same incarnation', (t) => {
+test('a store keeps its incarnation ID across a clean close and a reboot', (t) => {
   const { open } = createFile(t);
   const store = open();
   t.deepEqual(store.openReport, { status: 'created', detail: '' });
@@ -53,7 +55,7 @@ test('a new store is created, closed and opened with the same incarnation', (t) 
   again.close();
 });
 
-test('a new store is on the disk after a sync of each file, also if the power fails then', async (t) => {
+test('a new store needs one fsync per file, and then survives a power loss', async (t) => {
   const folder = temporaryFolder(t);
   const files = new SyncedFiles(t, folder);
   let syncCount = 0;
@@ -73,7 +75,7 @@ test('a new store is on the disk after a sync of each file, also if the power fa
   survivor.close();
 });
 
-posixTest('only their owner can read the files', (t) => {
+posixTest('store files are readable only by their owner', (t) => {
   const { file, open } = createFile(t);
   const store = open();
   putAndCommit(store, 'k', 'v');
@@ -93,12 +95,12 @@ const deaths = [
 ] as const;
 
 for (const { durability, bootId, status } of deaths) {
-  test(`a store whose process died with durability ${durability}, opened in ${bootId}: ${status}`, (t) => {
+  test(`after a crash in boot-1 with durability ${durability}, a store reopens in ${bootId} as ${status}`, (t) => {
     const { file, image, open, openImage } = createFile(t, { durability, limits: defaultLimits });
     const store = open();
     fill(store);
     copyStoreFiles(file, image);
-    // The durability of the last session counts, not the present one.
+    // The durability setting of the previous run applies, not the current one.
     const again = openImage({ bootId, durability: 'full' });
     t.is(again.openReport.status, status);
     t.is(again.incarnation === store.incarnation, status === 'recovered' && bootId === 'boot-1');
@@ -112,7 +114,7 @@ for (const { durability, bootId, status } of deaths) {
   });
 }
 
-test('a renewed incarnation survives the process, and a file from before it is noticed', (t) => {
+test('a new incarnation ID survives a crash, and a file from before it is detected as a rollback', (t) => {
   const { file, image, open, openImage } = createFile(t, { durability: 'normal' });
   const store = open();
   fill(store);
@@ -131,7 +133,7 @@ test('a renewed incarnation survives the process, and a file from before it is n
   store.discard();
 });
 
-test('files of another cluster, another node or a newer format are refused and kept', (t) => {
+test('store files of another cluster, another node or a newer format are rejected and left unchanged', (t) => {
   const { file, open } = createFile(t);
   open().close();
   const before = fs.readFileSync(file);
@@ -145,7 +147,7 @@ test('files of another cluster, another node or a newer format are refused and k
   t.throws(() => open(), { code: 'RINGLET_FORMAT_NEWER' });
 });
 
-test('SQLite versions that lose data are refused', (t) => {
+test('SQLite versions with known data loss bugs are rejected', (t) => {
   for (const version of ['3.51.3', '3.52.1', '3.53.0', '3.54.1', '4.0.0']) {
     t.notThrows(() => checkSqliteVersion(version), version);
   }
@@ -158,12 +160,12 @@ test('SQLite versions that lose data are refused', (t) => {
 // ---------------------------------------------------------------------------------
 
 const losses: Record<string, (image: string, databaseBefore: Buffer) => void> = {
-  'its log is gone': (image) => fs.rmSync(`${image}-log0`),
+  'its log is missing': (image) => fs.rmSync(`${image}-log0`),
   'its log is empty': (image) => fs.truncateSync(`${image}-log0`),
   'its log is cut in half': (image) => fs.truncateSync(`${image}-log0`, endOfRows(image) >> 1),
-  'its log has a wrong byte': (image) => flipByte(`${image}-log0`, endOfRows(image) - 5),
+  'its log has a corrupt byte': (image) => flipByte(`${image}-log0`, endOfRows(image) - 5),
   'its log is random bytes': (image) => fs.writeFileSync(`${image}-log0`, randomBytes(20_000)),
-  'an older copy was put back': (image, databaseBefore) => {
+  'an older copy was restored': (image, databaseBefore) => {
     fs.writeFileSync(image, databaseBefore);
     for (const suffix of ['-wal', '-log0']) fs.rmSync(image + suffix);
   },
@@ -176,7 +178,7 @@ function endOfRows(store: string): number {
 }
 
 for (const [title, lose] of Object.entries(losses)) {
-  test(`a store starts a new incarnation if ${title}`, async (t) => {
+  test(`a store detects a rollback and starts a new incarnation if ${title}`, async (t) => {
     const { file, image, open, openImage } = createFile(t, { limits: defaultLimits });
     const first = open();
     first.close();
@@ -201,7 +203,7 @@ for (const [title, lose] of Object.entries(losses)) {
   });
 }
 
-test('a store starts a new incarnation if its file is gone, and keeps an orphaned log', (t) => {
+test('a store whose database file is missing detects a rollback, and quarantines the orphaned WAL', (t) => {
   const { file, image, open, openImage } = createFile(t);
   const store = open();
   fill(store);
@@ -220,7 +222,7 @@ test('a store starts a new incarnation if its file is gone, and keeps an orphane
   store.discard();
 });
 
-test('a log that lost what was never synced is not accused', async (t) => {
+test('losing only unsynced commits from the log is not reported as a rollback', async (t) => {
   const { file, image, open, openImage } = createFile(t, { limits: defaultLimits });
   const store = open();
   fill(store);
@@ -235,7 +237,7 @@ test('a log that lost what was never synced is not accused', async (t) => {
   store.discard();
 });
 
-test('a store without peers that lacks commits is refused until the loss is accepted', async (t) => {
+test('a store without peers that has lost commits fails to open until its files are restored or deleted', async (t) => {
   const { file, image, open } = createFile(t, { limits: defaultLimits });
   const store = open();
   fill(store);
@@ -263,7 +265,7 @@ test('a store without peers that lacks commits is refused until the loss is acce
   accepted.discard();
 });
 
-test('a store without its mark, or with a damaged one, is not trusted to be complete', (t) => {
+test('a store with a missing or corrupt high-water mark opens as rolled-back', (t) => {
   const { file, open } = createFile(t);
   const store = open();
   fill(store);
@@ -283,7 +285,7 @@ test('a store without its mark, or with a damaged one, is not trusted to be comp
 // --- Suspicion
 // -------------------------------------------------------------------------------------
 
-test('a store whose session ended with an error is suspect, and begins a new incarnation', (t) => {
+test('a store reopens as suspect with a new incarnation after an I/O error', (t) => {
   const { file, open } = createFile(t, { hasPeers: false });
   const store = open();
   fill(store);
@@ -313,7 +315,7 @@ test('a store whose session ended with an error is suspect, and begins a new inc
   last.discard();
 });
 
-test('a suspect store may also turn out damaged or missing', async (t) => {
+test('after an I/O error, a store still detects lost commits, corruption and missing files', async (t) => {
   const { file, image, open, openImage } = createFile(t, { limits: defaultLimits });
   const store = open();
   fill(store);
@@ -338,7 +340,7 @@ test('a suspect store may also turn out damaged or missing', async (t) => {
   gone.discard();
 });
 
-test('a suspect store on a full disk stays suspect until it takes writes', (t) => {
+test('after an I/O error, a store on a full disk reopens as suspect until it is writable again', (t) => {
   let isFull = false;
   const { file, open } = createFile(t, { diskPagesMax: () => (isFull ? 1 : 1000) });
   const store = open();
@@ -374,7 +376,7 @@ test('a store whose process died while creating it counts as new', (t) => {
   store.close();
 });
 
-test('a store that reads much while it opens reports progress', (t) => {
+test('a store reports progress during long reads at startup', (t) => {
   let count = 0;
   const file = path.join(temporaryFolder(t), 'a.db');
   const store = openNodeStore(storeOptions(file, { onProgress: () => count++ }));
@@ -385,7 +387,7 @@ test('a store that reads much while it opens reports progress', (t) => {
   store.close();
 });
 
-test('a store reports progress while its last flush takes long', (t) => {
+test('a store reports progress during a slow flush on close', (t) => {
   let count = 0;
   const file = path.join(temporaryFolder(t), 'a.db');
   const options = storeOptions(file, { limits: defaultLimits, onProgress: () => count++ });

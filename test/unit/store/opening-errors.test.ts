@@ -1,4 +1,4 @@
-/** What is said if the system does not let a store's file be opened. */
+/** Tests the error messages for store files that the operating system cannot open. */
 import test from 'ava';
 import Database from 'better-sqlite3';
 import { attempt } from '../../../workers/directory/directory-error.ts';
@@ -6,7 +6,7 @@ import { openingError } from '../../../workers/store/store-errors.ts';
 
 const systemError = (code: string) => Object.assign(new Error(`${code}: no`), { code });
 
-test('the cure is named, and no damage where there is none', (t) => {
+test('file limit and permission errors on open are definite, and suggest a fix', (t) => {
   for (const [code, cure] of [
     ['EMFILE', /ulimit -n/],
     ['ENFILE', /raise the system's open file limit/],
@@ -24,7 +24,7 @@ test('the cure is named, and no damage where there is none', (t) => {
   t.throws(act, { code: 'RINGLET_STORE_FAILED', message: /ulimit -n`, or use fewer nodes\.$/ });
 });
 
-test('SQLite does not say why it cannot open a file, so the system is asked', (t) => {
+test("an SQLITE_CANTOPEN error for a missing file keeps SQLite's message", (t) => {
   const unable = new Database.SqliteError('unable to open database file', 'SQLITE_CANTOPEN');
   t.regex(openingError(unable, 'open', 'missing.db').message, /unable to open database file/);
 });

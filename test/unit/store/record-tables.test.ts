@@ -95,7 +95,7 @@ test('gets and ranges match a model while the tables grow, shrink and become emp
   }
 });
 
-test('an outline has the version, expiry and digest of a record, and does not read its value', (t) => {
+test("a record's outline gives its version, expiry and digest without reading its value", (t) => {
   const { file, open } = createFile(t, { limits: defaultLimits });
   const key = keyOf('key');
   const value = bytesOf(`${'x'.repeat(1000)} the end`);
@@ -122,7 +122,7 @@ test('an outline has the version, expiry and digest of a record, and does not re
   repaired.close();
 });
 
-test('a value that was misread once is listed again after an intact read', (t) => {
+test('a value that failed its checksum once is served again after an intact read', (t) => {
   const database = new Database(':memory:').exec(createRecordTablesSql);
   t.teardown(() => void database.close());
   const tables = new RecordTables(database);
@@ -150,7 +150,7 @@ test("a corrupt value ID does not overwrite another key's value", (t) => {
 });
 
 for (const ending of ['is idle', 'closes']) {
-  test(`a store that ${ending} returns the space of removed records to the file system`, async (t) => {
+  test(`compaction: a store that ${ending} returns the space of removed records to the file system`, async (t) => {
     const limits = { bufferCountMax: 1000, bufferBytesMax: 2 ** 24 };
     const { file, open } = createFile(t, { limits });
     const keys = Array.from({ length: 2000 }, (_, index) => keyOf(`key ${index}`));

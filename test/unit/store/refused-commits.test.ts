@@ -1,9 +1,15 @@
-/** A disk that is full just when SQLite commits a transaction. A limit of pages refuses a statement before that. */
+/**
+ * Tests a disk that fills up exactly when SQLite commits. A page limit cannot simulate this,
+ * because it fails an earlier statement.
+ */
 import test from 'ava';
 import Database from 'better-sqlite3';
 import { churn, createChurnFile, isChurned, ROUND_COMMITS } from '../../helpers/store/churn.ts';
 
-/** Lets commits of SQLite fail while `work` runs. @param isRefused Gets the statements of the transaction. */
+/**
+ * Makes SQLite commits fail while `work` runs.
+ * @param isRefused Receives the statements of the transaction.
+ */
 function refuseCommits(work: () => void, isRefused: (statements: string) => boolean): void {
   const database = new Database(':memory:');
   const prototype = Object.getPrototypeOf(database.prepare('BEGIN')) as Database.Statement;
@@ -32,7 +38,7 @@ test.serial('a flush whose commit fails on a full disk does not count as written
     () => {
       churn(store, ROUND_COMMITS);
       t.true(store.stats().isReadOnly);
-      // The disk has room for the small transaction by which the store tries it.
+      // The disk has room for the small transaction that probes for free space.
       store.maintain(1000);
     },
     (statements) => statements.includes('INTO record'),
@@ -43,12 +49,15 @@ test.serial('a flush whose commit fails on a full disk does not count as written
   again.close();
 });
 
-test.serial('a store allows no loss as long as the disk refuses the note of it', (t) => {
-  const store = createChurnFile(t, { durability: 'full' }).open();
-  refuseCommits(
-    () => t.deepEqual([store.allowLoss(), store.allowLoss()], [false, false]),
-    () => true,
-  );
-  t.true(store.allowLoss());
-  store.close();
-});
+test.serial(
+  'a store does not relax its durability while a full disk prevents recording that change',
+  (t) => {
+    const store = createChurnFile(t, { durability: 'full' }).open();
+    refuseCommits(
+      () => t.deepEqual([store.allowLoss(), store.allowLoss()], [false, false]),
+      () => true,
+    );
+    t.true(store.allowLoss());
+    store.close();
+  },
+);

@@ -54,7 +54,7 @@ function commitMany(store: NodeStore, count: number): void {
   }
 }
 
-test('rows that a follower has not read are retained across buffer flushes and a close', (t) => {
+test('replication slot: log rows that a follower has not read are retained across flushes and a close', (t) => {
   const { open, leaveNote, rows, hasLogs } = prepareStore(t);
   leaveNote(0);
   const store = open();
@@ -67,7 +67,7 @@ test('rows that a follower has not read are retained across buffer flushes and a
   t.false(hasLogs());
 });
 
-test('the retained log does not grow with each session while the follower is one session behind', (t) => {
+test('replication slot: the retained log stays bounded while the follower lags by one restart', (t) => {
   const { open, leaveNote, rows } = prepareStore(t);
   for (let session = 0; session < 5; session++) {
     leaveNote(session);

@@ -1,6 +1,6 @@
 /**
- * SQLite has copied its write-ahead log into the file, and then a part of the log gets lost. The store
- * serves no old record for that, and a store that has lost nothing is not accused.
+ * Tests the loss of part of SQLite's WAL after a checkpoint. The store must serve no stale record,
+ * and must not report a loss if it has all of its data.
  */
 
 import fs from 'node:fs';
@@ -26,7 +26,7 @@ import {
 
 const p0 = partitionId(0);
 const KEY_COUNT = 10;
-/** A page in SQLite's log, and what is before it. */
+/** The size of a WAL frame: a header and one page. */
 const FRAME_BYTES = 24 + PAGE_SIZE;
 const LOG_HEAD_BYTES = 32;
 
@@ -45,7 +45,7 @@ async function writeAll(store: NodeStore, value: string): Promise<void> {
   while (store.maintain(1));
 }
 
-/** Files as a killed process leaves them: all of the log is in the file. */
+/** Creates the files of a process that was killed after a complete checkpoint. */
 async function killedStore(t: ExecutionContext) {
   const folder = temporaryFolder(t);
   const [file, image] = [path.join(folder, 'a.db'), path.join(folder, 'image.db')];
@@ -57,7 +57,7 @@ async function killedStore(t: ExecutionContext) {
   return {
     olderLog,
     log,
-    /** Where the pages end that were written since the log was begun anew. */
+    /** The end of the frames that were written since the WAL was restarted. */
     logEnd: LOG_HEAD_BYTES + markOf(file).walCheckpoint!.pageCount * FRAME_BYTES,
     copy: () => {
       copyStoreFiles(file, image);
@@ -86,7 +86,7 @@ function* cutsOf(logEnd: number): Generator<number> {
   }
 }
 
-test('a store has all records whatever was lost of a log that is in the file [slow]', async (t) => {
+test('a store keeps all records if a fully checkpointed WAL is truncated, corrupted or deleted [slow]', async (t) => {
   const { copy, log, olderLog, logEnd, end } = await killedStore(t);
   const losses: Record<string, (wal: string) => void> = {
     nothing: () => {},
@@ -107,7 +107,7 @@ test('a store has all records whatever was lost of a log that is in the file [sl
   end();
 });
 
-test('a file is set aside if a part of the log is lost that was being copied into it', async (t) => {
+test('a store is quarantined if its WAL is truncated after an incomplete checkpoint', async (t) => {
   const { copy, logEnd, end } = await killedStore(t);
   const copyUnfinished = () => {
     const image = copy();
@@ -125,7 +125,7 @@ test('a file is set aside if a part of the log is lost that was being copied int
     const image = copyUnfinished();
     fs.truncateSync(`${image}-wal`, size);
     const store = open(image);
-    // SQLite itself deletes logs, so one that is gone shows nothing.
+    // SQLite itself deletes WALs, so a missing one is no evidence of a loss.
     t.is(store.openReport.status, size < LOG_HEAD_BYTES ? 'recovered' : 'quarantined', `${size}`);
     store.discard();
   }
@@ -139,7 +139,7 @@ test('a file is set aside if a part of the log is lost that was being copied int
   end();
 });
 
-test('a log is kept to which another program has added something', async (t) => {
+test('recovery keeps a WAL to which another application has appended', async (t) => {
   const { copy, end } = await killedStore(t);
   const image = copy();
   const other = new Database(image);
@@ -155,7 +155,7 @@ test('a log is kept to which another program has added something', async (t) => 
   end();
 });
 
-test('the backup of a closed store has all records although its log was cut off', async (t) => {
+test('the backup of a closed store has all records even if its checkpointed WAL was truncated', async (t) => {
   const { copy, logEnd, end } = await killedStore(t);
   const filesOf = (file: string) => ({ storePath: file, markPath: `${file}.mark` });
   for (const size of [

@@ -1,7 +1,4 @@
-/**
- * Copies of a store that is in use: which commits they have, and what their files say about
- * themselves.
- */
+/** Tests which commits an online backup of a store contains, and how the backup opens. */
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -46,17 +43,17 @@ function beginCopy(t: ExecutionContext) {
   return { folder, store, openCopy, logBytes, begin: () => store.backUp(target, 1)! };
 }
 
-test('a copy ends with the given commit, whatever the store has committed since', async (t) => {
+test('an online backup ends at the requested commit, and excludes later ones', async (t) => {
   const { store, openCopy, begin } = beginCopy(t);
   for (let index = 0; index < 100; index++) put(store, `k${index}`, 'old');
   const backup = begin();
-  // Between the slices.
+  // These writes run between the steps of the backup.
   for (let index = 0; index < 20; index++) {
     put(store, `k${index}`, 'new');
     await new Promise((resolve) => setImmediate(resolve));
   }
   await backup.work;
-  // They would leave the journal, because the buffers are small.
+  // Without the backup, the small buffers would flush these writes out of the journal.
   for (let index = 20; index < 100; index++) put(store, `k${index}`, 'new');
   store.remove(p0, keyOf('k0'));
   store.commit();
@@ -79,7 +76,7 @@ test('a copy ends with the given commit, whatever the store has committed since'
   again.close();
 });
 
-test('log files grow during a backup and not after it, also if it was aborted', async (t) => {
+test('log files are retained during a backup, and stop growing after it is aborted', async (t) => {
   const { store, begin, logBytes } = beginCopy(t);
   const fill = () => {
     for (let index = 0; index < 400; index++) put(store, `k${index}`, 'x'.repeat(1000));
@@ -100,7 +97,7 @@ test('log files grow during a backup and not after it, also if it was aborted', 
   store.close();
 });
 
-test('a copy is whole on the disk when the backup has ended', async (t) => {
+test('a completed backup is fully fsynced and survives a power loss', async (t) => {
   const { store, begin, folder } = beginCopy(t);
   await watchHandles();
   const files = new SyncedFiles(t, folder);
@@ -123,7 +120,7 @@ test('a copy is whole on the disk when the backup has ended', async (t) => {
   copy.close();
 });
 
-test('closing a store ends its backup', async (t) => {
+test('discarding a store fails its running backup', async (t) => {
   const { store, begin } = beginCopy(t);
   put(store, 'k', 'x');
   const backup = begin();

@@ -12,7 +12,7 @@ import {
   untilDurable,
 } from '../../helpers/store/store-fixture.ts';
 
-test('memory stays bounded although nobody calls for background work', (t) => {
+test("a store's write buffer stays bounded even if background maintenance never runs", (t) => {
   const limits = { bufferCountMax: 100, bufferBytesMax: 100_000 };
   const { open } = createFile(t, { durability: 'normal', limits });
   const store = open();
@@ -25,7 +25,7 @@ test('memory stays bounded although nobody calls for background work', (t) => {
   store.discard();
 });
 
-test('putting and removing one key keeps memory and journal bounded', (t) => {
+test('repeatedly adding and removing hints keeps the write buffer and the journal bounded', (t) => {
   const limits = { bufferCountMax: 100, bufferBytesMax: 10_000 };
   const { open } = createFile(t, { durability: 'normal', limits });
   const store = open();
@@ -53,7 +53,7 @@ test('overwriting one key keeps the journal bounded', (t) => {
   store.discard();
 });
 
-test('background work comes to an end, and then there is none', async (t) => {
+test('store maintenance flushes the buffer in a bounded number of steps, and then reports no work', async (t) => {
   const { open } = createFile(t);
   const store = open();
   for (let index = 0; index < 20; index++) {
@@ -71,7 +71,7 @@ test('background work comes to an end, and then there is none', async (t) => {
   store.discard();
 });
 
-test('a turn of many bytes is still one commit', (t) => {
+test('a 12 MiB batch of writes is committed atomically', (t) => {
   const { file, image, open, openImage } = createFile(t);
   const store = open();
   const big = (byte: number) => new Uint8Array(3 << 20).fill(byte);
@@ -94,7 +94,7 @@ function isSame(record: StoredRecord, bytes: Uint8Array): boolean {
   return record instanceof Uint8Array && Buffer.compare(record, bytes) === 0;
 }
 
-test('removed records leave the file when the buffer is written to it', (t) => {
+test('flushing the write buffer deletes removed records from the SQLite tables', (t) => {
   const { file, open } = createFile(t);
   const store = open();
   fill(store);
@@ -112,7 +112,7 @@ test('removed records leave the file when the buffer is written to it', (t) => {
   database.close();
 });
 
-test('a flush is due at the pace of the puts, and can finish ahead of that schedule', async (t) => {
+test('a buffer flush is paced by incoming writes, and can finish early when the store is idle', async (t) => {
   const bufferCountMax = 8000;
   const limits = { bufferCountMax, bufferBytesMax: 2 ** 26 };
   const { open } = createFile(t, { limits });

@@ -103,7 +103,7 @@ for (let format = 1; format < STORE_FORMAT_VERSION; format++) {
     }
   });
 
-  test(`a full disk leaves a store of format ${format} intact`, (t) => {
+  test(`migration: a full disk leaves a store of format ${format} intact`, (t) => {
     const file = unpackStore(format, temporaryFolder(t));
     for (const pageCount of [1, 20]) {
       t.throws(() => open(file, { diskPagesMax: () => pageCount }).discard(), {
@@ -131,7 +131,7 @@ for (const [format, suffix] of [
   [5, '-blocks'],
   [5, '-log0'],
 ] as const) {
-  test(`a store of format ${format} is not migrated until its ${suffix} file is put back`, (t) => {
+  test(`migration: a store of format ${format} is not upgraded until its missing ${suffix} file is restored`, (t) => {
     const file = unpackStore(format, temporaryFolder(t));
     fs.renameSync(file + suffix, `${file}.moved`);
     t.throws(() => open(file, { hasPeers: false }), { message: /no other node can supply/ });
@@ -154,7 +154,7 @@ test('a corrupt row of the journal table is still reported after the migration',
   t.throws(() => open(file, { hasPeers: false }), { code: 'RINGLET_STORE_ROLLED_BACK' });
 });
 
-test('corrupt records of tables and runs are still corrupt after the migration', (t) => {
+test('migration: corrupt records in tables and sorted runs are still reported as corrupt afterward', (t) => {
   const file = unpackStore(5, temporaryFolder(t));
   for (const index of [12, 16, 20]) damageText(file, `value ${index}`);
   const store = open(file, { hasPeers: false });
@@ -185,12 +185,12 @@ test('the migration keeps the tables, views and indexes that a user has added', 
 const additions: Record<string, string> = {
   ANALYZE: 'ANALYZE',
   'PRAGMA optimize': 'ANALYZE record; PRAGMA optimize',
-  'an index, a table and a view':
+  'CREATE INDEX, CREATE TABLE and CREATE VIEW':
     'CREATE INDEX record_key ON record (key); CREATE TABLE mine (a); CREATE VIEW keys AS SELECT key FROM record',
 };
 
 for (const [title, sql] of Object.entries(additions)) {
-  test(`a file opens whole after another tool's ${title}`, (t) => {
+  test(`a store opens intact after another SQLite tool has run ${title}`, (t) => {
     const file = path.join(temporaryFolder(t), 'a.db');
     const store = open(file);
     for (let index = 0; index < 50; index++) store.put(p0, keyOf(`k${index}`), bytesOf('v'));
@@ -207,7 +207,7 @@ for (const [title, sql] of Object.entries(additions)) {
   });
 }
 
-test('a long record that becomes short or is removed leaves nothing behind', (t) => {
+test('shrinking or removing a large record deletes its separately stored value', (t) => {
   const file = path.join(temporaryFolder(t), 'a.db');
   for (const record of [new Uint8Array(100_000), bytesOf('short'), new Uint8Array(5000), null]) {
     const store = open(file);

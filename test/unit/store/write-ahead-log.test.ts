@@ -1,6 +1,6 @@
 /**
- * Log files that are cut off, damaged or used again: which commits are read from them. Every byte
- * of a short log is tried.
+ * Tests which commits are recovered from log files that are truncated, corrupt or reused. Every
+ * byte of a short log is tried.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -42,7 +42,7 @@ function append(log: WriteAheadLog, count: number): number[] {
   });
 }
 
-/** The commits that are read, and fails if the content of one is wrong. */
+/** Returns the numbers of the recovered commits, and asserts that their contents are correct. */
 function read(t: ExecutionContext, store: string, after = 0, syncedNumber = all): number[] {
   return [...runBlocking(openLog(store).read(after, syncedNumber))].map(
     ({ commitNumber, records }) => {
@@ -59,7 +59,7 @@ function numbers(first: number, last: number): number[] {
   return Array.from({ length: last - first + 1 }, (_, index) => first + index);
 }
 
-test('a log that is cut off at any byte has the commits before it', (t) => {
+test('a write-ahead log that is truncated at any byte recovers all commits before that byte', (t) => {
   const { store, log } = createLog(t);
   const ends = append(log, 8);
   const file = store + logSuffixes[0];
@@ -70,7 +70,7 @@ test('a log that is cut off at any byte has the commits before it', (t) => {
   }
 });
 
-test('a wrong byte costs the commit that it is in, and no other [slow]', (t) => {
+test("a corrupt byte in a write-ahead log row loses only that row's commit [slow]", (t) => {
   const { store, log } = createLog(t);
   const start = log.end;
   const ends = append(log, 8);
@@ -79,14 +79,14 @@ test('a wrong byte costs the commit that it is in, and no other [slow]', (t) => 
   for (let offset = 0; offset < ends.at(-1)!; offset++) {
     flipByte(file, offset);
     const hit = ends.findIndex((end) => offset < end) + 1;
-    // Without its first row nothing of a log can be read. The high-water mark tells of that.
+    // A log is unreadable without its header row. The high-water mark detects that loss.
     const left = offset < start ? [] : numbers(1, 8).filter((commitNumber) => commitNumber !== hit);
     t.deepEqual(read(t, store), left, `byte ${offset}`);
     fs.writeFileSync(file, sound);
   }
 });
 
-test('after a loss of power the log ends before a commit that was never synced', (t) => {
+test('after a power loss, log recovery stops at the first corrupt commit that was never fsynced', (t) => {
   const { store, log } = createLog(t);
   const ends = append(log, 4);
   log.sync();
@@ -105,7 +105,7 @@ test('after a loss of power the log ends before a commit that was never synced',
   t.deepEqual(read(t, other.store), [1, 2, 4], 'the power has not failed');
 });
 
-test('a file that is used again has none of its old commits', (t) => {
+test('a recycled log file returns none of its old commits', (t) => {
   const { store, log } = createLog(t);
   append(log, 20);
   log.rotate(0);
@@ -120,7 +120,7 @@ test('a file that is used again has none of its old commits', (t) => {
   for (const suffix of logSuffixes) t.true(fs.statSync(store + suffix).size <= 2 * 65_536);
 });
 
-test('a session goes on where the last one ended, and cuts off what it did not accept', (t) => {
+test('a reopened write-ahead log appends after its last valid commit, and discards the rest', (t) => {
   const { store, log } = createLog(t);
   const [, second] = append(log, 4);
   flipByte(store + logSuffixes[0], second! + 30);
@@ -136,7 +136,7 @@ test('a session goes on where the last one ended, and cuts off what it did not a
   t.deepEqual(read(t, store), [1, 2, 3]);
 });
 
-test('rows that a session did not accept do not come back, however long they are', (t) => {
+test('log rows that recovery discarded never reappear, even if they extend far beyond the new end', (t) => {
   const { store, log } = createLog(t);
   const buffer = new WriteBuffer();
   const [, second] = append(log, 3);
@@ -154,7 +154,7 @@ test('rows that a session did not accept do not come back, however long they are
   t.deepEqual(read(t, store), [1, 2, 3]);
 });
 
-test('a log that is kept for a backup grows to its limit and no further', (t) => {
+test('a log that is retained for a backup does not grow beyond retainedBytesMax', (t) => {
   const { store, log } = createLog(t);
   log.retainedBytesMax = 10_000;
   log.isHeldForBackup = true;
@@ -177,7 +177,7 @@ test('the log of another store is not read', (t) => {
   t.deepEqual([...runBlocking(new WriteAheadLog(store, 'cluster', 'b').read(0, all))], []);
 });
 
-test('a row after a corrupt one is found if its salt crosses the boundary of a search step', (t) => {
+test('log recovery finds the row after a corrupt region even if its salt spans two search chunks', (t) => {
   const { store, log } = createLog(t);
   const [end] = append(log, 2);
   const file = store + logSuffixes[0];
