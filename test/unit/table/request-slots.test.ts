@@ -40,7 +40,7 @@ function openRequests(t: ExecutionContext) {
   return { inFlight, read, start, countSlots };
 }
 
-test('a queued request that times out says why, and takes no slot', async (t) => {
+test('backpressure: a table request that times out in the queue reports the cause, and leaks no slot', async (t) => {
   const { read, start, countSlots } = openRequests(t);
   await start(SLOT_COUNT);
   const error = await t.throwsAsync(read(20), {
@@ -50,7 +50,7 @@ test('a queued request that times out says why, and takes no slot', async (t) =>
   t.is(await countSlots(), SLOT_COUNT);
 });
 
-test('a queued request that is aborted just as it gets a slot releases it', async (t) => {
+test('a queued table request that is aborted just as it gets a concurrency slot releases it', async (t) => {
   // One of these delays aborts the request after it got the slot and before it was sent.
   for (let tickCount = 0; tickCount < 10; tickCount++) {
     const { inFlight, read, start, countSlots } = openRequests(t);
@@ -65,7 +65,7 @@ test('a queued request that is aborted just as it gets a slot releases it', asyn
   }
 });
 
-test('a request that is rejected, times out or is aborted in flight releases its slot', async (t) => {
+test('a table request that fails, times out or is aborted in flight releases its concurrency slot', async (t) => {
   const { inFlight, read, countSlots } = openRequests(t);
   const abort = new AbortController();
   const [rejected, aborted, late] = [read(), read(HOUR_MS, abort.signal), read(20)];
