@@ -65,7 +65,7 @@ function open() {
   };
 }
 
-test('an item is cached from its second request on, until its key is locked', async (t) => {
+test('client cache: an item is cached from its second read until a write locks its key', async (t) => {
   const { tracker, read, validTicket } = open();
   await read();
   t.is(validTicket(), null);
@@ -102,7 +102,7 @@ test('the result of a read that overlaps a write or a clear is not cached', asyn
   }
 });
 
-test('changes are pushed only while the client keeps requesting the item', async (t) => {
+test('client cache: the host pushes changes only while the client keeps requesting the item', async (t) => {
   const { tracker, read, readTwice, write, validTicket } = open();
   await readTwice();
   for (let ticket = 2; ticket < 20; ticket++) {
@@ -153,7 +153,7 @@ test('index entries are not cached', async (t) => {
   t.is(cached.size, 0);
 });
 
-test('if the stamp file fails, a write waits until the lease has expired, and caching ends', async (t) => {
+test('client cache: if the invalidation file fails, a write waits for the lease to expire, and caching stops', async (t) => {
   const { state, cached, readTwice, write } = open();
   await readTwice();
   state.isFileBroken = true;
@@ -164,7 +164,7 @@ test('if the stamp file fails, a write waits until the lease has expired, and ca
   t.is(cached.size, 0);
 });
 
-test('caching also ends if the stamp file fails while a full cache is cleared', async (t) => {
+test('client cache: caching stops if the invalidation file fails while a full cache is cleared', async (t) => {
   const { state, cached, tracker, readTwice } = open();
   for (let index = 0; index < SLOT_COUNT; index++) tracker.onRequest(locationOf(String(index)));
   state.isFileBroken = true;

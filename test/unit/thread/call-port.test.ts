@@ -1,4 +1,7 @@
-/** Calls between threads: each one ends, and whoever carries it out learns when nobody waits. */
+/**
+ * Tests RPCs between threads. Every call settles, and the callee is notified if its caller gives
+ * up.
+ */
 import { MessageChannel } from 'node:worker_threads';
 import test, { type ExecutionContext } from 'ava';
 import { adviceOf, problemOf, RingletError } from '../../../lib/core/errors.ts';
@@ -10,7 +13,7 @@ interface Server {
   fail(request: string): Promise<never>;
   /** Returns a value that cannot be cloned. */
   makeFunction(request: null): Promise<() => void>;
-  /** Ends when nobody waits for it any more. */
+  /** Completes when its caller gives up. */
   wait(request: null): Promise<void>;
 }
 
@@ -18,12 +21,12 @@ interface Client {
   double(request: number): Promise<number>;
 }
 
-/** Both ends of a port. `ended` resolves when the server has learned that nobody waits. */
+/** Opens both ends of a port. `ended` resolves when the server learns that a call was abandoned. */
 function open(t: ExecutionContext) {
   const { port1, port2 } = new MessageChannel();
   const ended = Promise.withResolvers<void>();
   const errorOf = (end: string) => new Error(end);
-  // Other tests of the process may keep the thread for a minute.
+  // Other tests in the process can block the thread for a minute.
   const waiting = { timeoutMs: 600_000, signal: null, errorOf };
   const server: CallPort<Server, Client> = new CallPort<Server, Client>(port1, {
     add: async (request) => 1 + (await server.call('double', request, waiting)),
@@ -48,14 +51,14 @@ function open(t: ExecutionContext) {
   return { client, waiting, ended: ended.promise };
 }
 
-test('a method may call the other end while it is carried out', async (t) => {
+test('RPC: a running method can call back to its caller', async (t) => {
   const { client, waiting } = open(t);
   const answers = [1, 2, 3].map((number) => client.call('add', number, waiting));
   t.deepEqual(await Promise.all(answers), [3, 5, 7]);
   t.is(client.pendingCount, 0);
 });
 
-test('an error keeps its code', async (t) => {
+test('RPC: an error keeps its code and message across threads', async (t) => {
   const { client, waiting } = open(t);
   const error = await t.throwsAsync(client.call('fail', 'too late', waiting));
   t.true(error instanceof RingletError);
@@ -67,7 +70,7 @@ test('an error keeps its code', async (t) => {
   t.deepEqual([problemOf(error), adviceOf(error)], ['too late', 'Wait.']);
 });
 
-test('a call ends at its deadline, and the other end hears of it', async (t) => {
+test('RPC: a call that times out is canceled on the remote side', async (t) => {
   const { client, waiting, ended } = open(t);
   const call = client.call('wait', null, { ...waiting, timeoutMs: 1 });
   await t.throwsAsync(call, { message: 'late' });
@@ -75,7 +78,7 @@ test('a call ends at its deadline, and the other end hears of it', async (t) => 
   t.is(client.pendingCount, 0);
 });
 
-test('a call ends when its signal is aborted, or was before', async (t) => {
+test('RPC: a call fails if its signal is aborted before or during the call', async (t) => {
   const { client, waiting, ended } = open(t);
   const aborter = new AbortController();
   const { signal } = aborter;
@@ -86,7 +89,7 @@ test('a call ends when its signal is aborted, or was before', async (t) => {
   await t.throwsAsync(client.call('add', 1, { ...waiting, signal }), { message: 'aborted' });
 });
 
-test('calls end when their port closes', async (t) => {
+test('RPC: pending calls fail when their port closes', async (t) => {
   const { client, waiting, ended } = open(t);
   const calls = [client.call('wait', null, waiting), client.call('add', 1, waiting)];
   client.close();
@@ -94,7 +97,7 @@ test('calls end when their port closes', async (t) => {
   await ended;
 });
 
-test('a result that cannot be sent fails its call', async (t) => {
+test('RPC: a call fails if its result cannot be cloned', async (t) => {
   const { client, waiting } = open(t);
   await t.throwsAsync(client.call('makeFunction', null, waiting), { message: /cloned/ });
 });

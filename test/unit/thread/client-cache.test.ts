@@ -8,7 +8,7 @@ import { locationOf } from '../../helpers/shared/item-connection.ts';
 
 const { recordKey: key } = locationOf('k');
 
-test('an item is not reported as expired if it expires only after its stamp was checked', async (t) => {
+test('client cache: an item is not reported as expired if it expires only after it was validated', async (t) => {
   const readWithPause = () => {
     const expiresMs = hostTime.wallMs + 20;
     let wasLive = false;

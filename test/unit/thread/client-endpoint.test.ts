@@ -1,4 +1,4 @@
-/** The end of the data path in the application's thread. */
+/** Tests the client endpoint in the application's thread. */
 import { once } from 'node:events';
 import { MessageChannel } from 'node:worker_threads';
 import test from 'ava';
@@ -21,7 +21,7 @@ function timerCount(): number {
   return process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length;
 }
 
-test('one timer looks for overdue requests, however often nodes refuse them', async (t) => {
+test('a client uses one timer for request timeouts, however often nodes reject its requests', async (t) => {
   const config = resolveConfig({ nodes: 1 }, { coreCount: 1, randomSeed: 1 });
   const hashSeed = { high: 1, low: 2 };
   const members = equalMembers(1);
@@ -57,7 +57,7 @@ test('one timer looks for overdue requests, however often nodes refuse them', as
   t.true(timerCount() <= countBefore + 1);
 });
 
-test('a client that arrives at another host keeps what that has told it since', async (t) => {
+test('failover: a client that reconnects keeps the quorum exclusions that the new host has already sent', async (t) => {
   const config = resolveConfig({ nodes: 3 }, { coreCount: 1, randomSeed: 1 });
   const [members, hashSeed] = [equalMembers(3), { high: 1, low: 2 }];
   const ring = createRing({ partitionCount: 8, replicationFactor: 3, members, hashSeed });

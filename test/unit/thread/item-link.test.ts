@@ -157,7 +157,7 @@ test('a truncated or corrupted batch is either rejected or decoded to valid mess
   }
 });
 
-test('requests that the sequencer cannot execute safely are rejected', (t) => {
+test('the host rejects invalid or unsafe map requests from a client as malformed', (t) => {
   const internal = { partition: 0, recordKey: `${INTENT_PREFIX}!` };
   const indexCall = (method: string, parameters: unknown[], indexer: number | null) =>
     callOf('index', requestOf([], { method, parameters, indexer }));
@@ -193,7 +193,7 @@ test('requests that the sequencer cannot execute safely are rejected', (t) => {
     t.throws(() => decode(encode(message)), { instanceOf: MalformedError }, title);
 });
 
-test('incoming calls count toward the limit until they have a response or a failure [slow]', (t) => {
+test('backpressure: incoming calls count toward the in-flight limit until they succeed or fail [slow]', (t) => {
   const link = openLink();
   const call = encode(callOf('endWatch', 1));
   const receiveCall = () => link.receive(call, () => {});
@@ -208,7 +208,7 @@ test('incoming calls count toward the limit until they have a response or a fail
   t.throws(receiveCall, { instanceOf: MalformedError, message: /Too many/ });
 });
 
-test('a response must belong to the method that was called, until that call has ended', (t) => {
+test('a response to a pending call is rejected if it is for a different method', (t) => {
   const link = openLink();
   const ends = [
     () => decode(encode({ type: 'answer', id: 1, method: 'decide', value: [] }), link),

@@ -1,8 +1,11 @@
-/** Links within a thread: messages come in order, after their sender has gone on, and none after the end. */
+/**
+ * Tests links within a thread, which deliver messages asynchronously and in order until they are
+ * closed.
+ */
 import test from 'ava';
 import { createLocalLink } from '../../../workers/transport/message-link.ts';
 
-test('messages wait for a listener and for their sender, and keep their order', async (t) => {
+test('an in-thread link buffers messages until it has a listener, and delivers them asynchronously in order', async (t) => {
   const [one, other] = createLocalLink();
   const got: unknown[] = [];
   one.postMessage('a');
@@ -13,7 +16,7 @@ test('messages wait for a listener and for their sender, and keep their order', 
   t.deepEqual(got, ['a', 'b']);
 });
 
-test('both ends are closed together, and get nothing more', async (t) => {
+test('closing one end of an in-thread link closes both, and drops undelivered messages', async (t) => {
   const [one, other] = createLocalLink();
   const got: unknown[] = [];
   const closed: string[] = [];

@@ -72,7 +72,7 @@ const ROW_RECORDS = 20_000;
 
 test('a thread reports progress while it opens a store and while it closes one [slow]', async (t) => {
   const storePath = `${temporaryFolder(t)}/a.db`;
-  // Reading so many records takes longer than a thread may be silent.
+  // Reading this many records takes longer than the interval between progress reports.
   const left = openNodeStore(storeOptions(storePath, { limits: defaultLimits }));
   for (let index = 0; index < ROW_COUNT * ROW_RECORDS; index++) {
     left.put(partitionId(index % 64), keyOf(`k${index}`), bytesOf('v'));
@@ -99,7 +99,7 @@ test('a thread reports progress while it opens a store and while it closes one [
   t.deepEqual(told, [true, false, true], 'when the journal was read, and when it was written out');
 });
 
-test('a node that meets a damaged page when it reads its notes begins with a new file', async (t) => {
+test('a node quarantines its store if it hits a corrupt page while loading its metadata', async (t) => {
   const storePath = `${temporaryFolder(t)}/a.db`;
   const left = openNodeStore(storeOptions(storePath));
   for (let index = 0; index < 32 * 20; index++) {

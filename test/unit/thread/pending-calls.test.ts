@@ -1,4 +1,4 @@
-/** The calls of a thread that have no answer yet: each one ends once, and for the right reason. */
+/** Tests that each pending RPC of a thread settles exactly once, with the correct outcome. */
 import test from 'ava';
 import {
   type AbandonReason,
@@ -6,13 +6,16 @@ import {
   PendingCalls,
 } from '../../../workers/transport/pending-calls.ts';
 
-/** Calls that are only noted. `given` has those that ended without an answer. */
+/**
+ * Creates calls that are recorded instead of sent. `given` lists those that ended without a
+ * response.
+ */
 function open() {
   const given: [id: number, error: unknown][] = [];
   const sent: number[] = [];
   const calls = new PendingCalls((id, error) => given.push([id, error]));
   const make = (changes: Partial<CallWait> = {}) => {
-    // Other tests of the process may keep the thread for a minute.
+    // Other tests in the process can block the thread for a minute.
     const wait = {
       timeoutMs: 600_000,
       signal: null,
@@ -23,7 +26,7 @@ function open() {
   return { calls, make, sent, given };
 }
 
-test('a call ends with the first answer to it, and no other', async (t) => {
+test('RPC: a call settles with its first response, and ignores later ones', async (t) => {
   const { calls, make, sent, given } = open();
   const [first, second] = [make(), make()];
   t.deepEqual(sent, [1, 2]);
@@ -37,7 +40,7 @@ test('a call ends with the first answer to it, and no other', async (t) => {
   t.deepEqual(given, [], 'both were answered');
 });
 
-test('a call that cannot be sent does not wait', async (t) => {
+test('RPC: a call that cannot be sent fails immediately', async (t) => {
   const { calls } = open();
   const wait: CallWait = { timeoutMs: 1, signal: null, errorOf: () => new Error('late') };
   const call = calls.make(wait, () => {
@@ -47,7 +50,7 @@ test('a call that cannot be sent does not wait', async (t) => {
   t.is(calls.count, 0);
 });
 
-test('a closed list ends its calls, and sends no others', async (t) => {
+test('RPC: close() fails the pending calls and rejects new ones', async (t) => {
   const { calls, make, sent, given } = open();
   const call = make();
   calls.close();
@@ -57,9 +60,9 @@ test('a closed list ends its calls, and sends no others', async (t) => {
   t.deepEqual(sent, [1]);
 });
 
-test('progress gives the calls after the answered one their time anew', async (t) => {
+test('RPC: progress on one call restarts the timeouts of the calls behind it', async (t) => {
   const { calls, make } = open();
-  /** When the time of each call began, as its end tells. */
+  /** The start of each call's timeout, computed when it expires. */
   const begun: number[][] = [[], []];
   const ends = begun.map((times) => {
     const leftMs = (waitedMs: number) => {
@@ -75,7 +78,7 @@ test('progress gives the calls after the answered one their time anew', async (t
   t.true(after! - before! >= 10, `${before} and ${after} ms`);
 });
 
-test('a deadline is put off as long as time is left', async (t) => {
+test('RPC: a timeout is extended while leftMs() reports remaining time', async (t) => {
   const { make } = open();
   const left = [1, 1, 0];
   await t.throwsAsync(make({ timeoutMs: 1, leftMs: () => left.shift()! }), { message: 'late' });

@@ -58,7 +58,7 @@ test('concurrent updates share round trips, and a callback that throws fails alo
   t.true(messageCount < indexes.length);
 });
 
-test('a predicted value is discarded if another writer came in between', async (t) => {
+test("a remote update's speculative result is discarded if another writer has changed the item", async (t) => {
   const { results, count } = await updateAll(
     ({ value }) => value![0]! + 1,
     (index) => (index === 5 ? 50 : 0),
@@ -70,7 +70,7 @@ test('a predicted value is discarded if another writer came in between', async (
   t.is(count, 150);
 });
 
-test('a callback that needs the version receives the real one', async (t) => {
+test("a remote update callback that reads the item's version receives the actual version", async (t) => {
   t.deepEqual((await updateAll(({ ticket }) => ticket)).results, indexes);
 });
 

@@ -50,7 +50,7 @@ function connect(t: ExecutionContext, limits: Partial<Limits> = {}) {
   return { ...connection, received, read, untilReceived };
 }
 
-test('the reads of one event loop iteration share a message, and each completes by itself', async (t) => {
+test('remote reads of one event loop iteration share a message, but complete independently', async (t) => {
   const { items, batches, received, read, untilReceived } = connect(t);
   const found = [itemOf(1, [1, 2]), itemOf(2, null), itemOf(3, []), itemOf(4, [3])];
   const slow = read();
@@ -71,7 +71,7 @@ test('the reads of one event loop iteration share a message, and each completes 
   t.is(items.inFlightCount, 0);
 });
 
-test('requests keep their settings, their values and their order', async (t) => {
+test('remote map requests reach the host in order, with their settings and values', async (t) => {
   const { items, received, read, untilReceived } = connect(t);
   const replication = defaultReplication(1);
   const others = [{ timeoutMs: WAIT_MS_MAX }, { coordinatorId: 'ä€' }, { replication }];
@@ -96,7 +96,7 @@ test('requests keep their settings, their values and their order', async (t) => 
   t.like(await write, { code: 'RINGLET_INTERRUPTED', definite: false });
 });
 
-test('a read counts toward clientCountMax until it has completed', async (t) => {
+test('backpressure: a read counts toward clientCountMax until it has completed', async (t) => {
   const { received, read, untilReceived } = connect(t, { clientCountMax: 3 });
   for (let round = 1; round <= 3; round++) {
     const reads = [read(), read(), read()];
@@ -107,7 +107,7 @@ test('a read counts toward clientCountMax until it has completed', async (t) => 
   }
 });
 
-test('a value counts toward clientHeldBytesMax until its write has completed', async (t) => {
+test('backpressure: a value counts toward clientHeldBytesMax until its write has completed', async (t) => {
   const { items, received, untilReceived } = connect(t, { clientHeldBytesMax: 100 });
   const next = { value: new Uint8Array(80), ttlMs: NO_EXPIRY, expiresMs: NO_EXPIRY };
   const set = () => items.set('set', location, next, settings);
@@ -163,7 +163,7 @@ test("aborting a request's signal aborts it in the sequencer", async (t) => {
   await askUntil(() => received[0]!.settings.signal!.aborted);
 });
 
-test('a change that has failed with a definite error gives the sequencer nothing to write', async (t) => {
+test('a remote update that has failed with a definite error never runs its callback or writes', async (t) => {
   const { items, received, untilReceived } = connect(t);
   const decide: Decide = () => t.fail('The callback ran after the error.');
   const change = items.change('update', [location], decide, { ...settings, timeoutMs: 50 });

@@ -5,7 +5,7 @@ import { nodeAddress } from '../../../lib/core/base/address.ts';
 import type { NodeCell } from '../../../lib/core/runtime/node-cell.ts';
 import { RingNotifier } from '../../../workers/thread/ring-notifier.ts';
 
-test('a node with a pending fsync is reported in the first turn after the fsync', (t) => {
+test("a node's ring state is published only after its fsync, and only once", (t) => {
   const actor: Node = Object.create(Node.prototype, {
     ring: { value: { current: {} } },
     gossip: { value: { record: { state: {} } } },

@@ -1,4 +1,4 @@
-/** Messages between two processes: their forms as bytes, and how they share a socket. */
+/** Tests the serialization of messages between processes, and how they share a socket. */
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { setImmediate as nextRound } from 'node:timers/promises';
@@ -27,7 +27,7 @@ function drawValue(random: Prng, depth = 0): unknown {
   return kind === 1 ? members : Object.fromEntries(members.map((one, at) => [names[at], one]));
 }
 
-test('packed values come back as they were, and other bytes give a value or are refused', (t) => {
+test('serialized values round-trip, and corrupt bytes either decode or throw MalformedError', (t) => {
   t.log(`RINGLET_SEED=${seed}`);
   const random = new Prng(seed);
   const writer = new ByteWriter();
@@ -46,7 +46,7 @@ test('packed values come back as they were, and other bytes give a value or are 
   }
 });
 
-test('packed bytes can neither fill the stack nor give an object a prototype', (t) => {
+test('deserialization rejects input that would overflow the stack or set a prototype', (t) => {
   const nested = Uint8Array.from({ length: 200_000 }, (_, at) => (at % 2 === 0 ? 8 : 1));
   const named = Uint8Array.of(9, 1, 0, 9, ...Buffer.from('__proto__'), 9, 0);
   for (const bytes of [nested, named]) {
@@ -54,7 +54,7 @@ test('packed bytes can neither fill the stack nor give an object a prototype', (
   }
 });
 
-/** A wire whose socket brings back what is written to it. */
+/** Opens a connection over a loopback mock socket. */
 function openLoop() {
   const writes: Buffer[] = [];
   const socket = Object.assign(new EventEmitter(), {
