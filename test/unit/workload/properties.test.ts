@@ -1,4 +1,4 @@
-/** Property files and the settings made of them. */
+/** Tests the parsing of YCSB property files, and the resulting workload settings. */
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -13,10 +13,10 @@ import { standardWorkloads } from '../../../lib/bench/workload/standard-workload
 import { needing } from '../../helpers/runner/prerequisites.ts';
 
 const texts: [title: string, text: string, expected: [string, string][]][] = [
-  ['nothing', '', []],
-  ['blank lines and comments', '\n  \t\n# a=1\n  ! b=2\n', []],
+  ['an empty file has no properties', '', []],
+  ['blank lines and comments are ignored', '\n  \t\n# a=1\n  ! b=2\n', []],
   [
-    'the three separators',
+    '"=", ":" and whitespace all separate a name from its value',
     'a=1\nb:2\nc 3',
     [
       ['a', '1'],
@@ -25,7 +25,7 @@ const texts: [title: string, text: string, expected: [string, string][]][] = [
     ],
   ],
   [
-    'space around separators',
+    'whitespace around a separator is ignored',
     '  a = 1\nb :2\nc \t 3',
     [
       ['a', '1'],
@@ -33,9 +33,9 @@ const texts: [title: string, text: string, expected: [string, string][]][] = [
       ['c', '3'],
     ],
   ],
-  ['only one separator is eaten', 'a = = b', [['a', '= b']]],
+  ['a second separator is part of the value', 'a = = b', [['a', '= b']]],
   [
-    'a name alone',
+    'a name without a value gets an empty string',
     'a\nb=',
     [
       ['a', ''],
@@ -43,7 +43,7 @@ const texts: [title: string, text: string, expected: [string, string][]][] = [
     ],
   ],
   [
-    'all line ends',
+    'CRLF, CR and LF all end a line',
     'a=1\r\nb=2\rc=3\n',
     [
       ['a', '1'],
@@ -52,7 +52,7 @@ const texts: [title: string, text: string, expected: [string, string][]][] = [
     ],
   ],
   [
-    'a continued line',
+    'a trailing backslash continues a line',
     'a=1,\\\n    2,\\\n    3\nb=4',
     [
       ['a', '1,2,3'],
@@ -60,19 +60,19 @@ const texts: [title: string, text: string, expected: [string, string][]][] = [
     ],
   ],
   [
-    'a backslash that does not continue',
+    'an escaped backslash does not continue a line',
     'a=1\\\\\nb=2',
     [
       ['a', '1\\'],
       ['b', '2'],
     ],
   ],
-  ['a comment is not continued', '# x\\\na=1', [['a', '1']]],
-  ['a continued line at the end of the file', 'a=1\\', [['a', '1']]],
+  ['a backslash does not continue a comment', '# x\\\na=1', [['a', '1']]],
+  ['a backslash at the end of the file is ignored', 'a=1\\', [['a', '1']]],
   ['an escaped separator belongs to the name', 'a\\=b\\:c\\ d=1', [['a=b:c d', '1']]],
-  ['escapes', 'a=\\t\\u0041\\n\\q', [['a', '\tA\nq']]],
-  ['a # in a value', 'a=1 # 2', [['a', '1 # 2']]],
-  ['a later line wins', 'a=1\na=2', [['a', '2']]],
+  ['escape sequences are decoded', 'a=\\t\\u0041\\n\\q', [['a', '\tA\nq']]],
+  ['a # inside a value does not start a comment', 'a=1 # 2', [['a', '1 # 2']]],
+  ['the last definition of a name wins', 'a=1\na=2', [['a', '2']]],
 ];
 
 for (const [title, text, expected] of texts) {
@@ -81,19 +81,19 @@ for (const [title, text, expected] of texts) {
   });
 }
 
-test('property file: what is wrong is named with file and line', (t) => {
+test('property file: an error reports the file and line', (t) => {
   t.throws(() => parseProperties('a=1\n\n=2', 'w.txt'), { message: /^w\.txt:3: / });
   t.throws(() => parseProperties('a=1\\\n2\nb=\\u12', 'w.txt'), { message: /^w\.txt:3: / });
 });
 
-test('property file: what is no text may stand in remarks alone', (t) => {
+test('property file: invalid UTF-8 is allowed only in comments', (t) => {
   t.deepEqual([...parseProperties('# \ufffd\na=1', 'w')], [['a', '1']]);
   t.throws(() => parseProperties('a=1\nb=\ufffd', 'w.txt'), {
     message: /^w\.txt:2: the line is not valid UTF-8/,
   });
 });
 
-test('property file: a value over many lines takes no longer than its length [slow]', (t) => {
+test('property file: a value that continues over 200,000 lines is parsed [slow]', (t) => {
   const parts = Array.from({ length: 200_000 }, () => 'x'.repeat(4));
   const [[, value] = []] = parseProperties(`a=${parts.join('\\\n  ')}`, 'w');
   t.is(value, parts.join(''));
@@ -101,7 +101,7 @@ test('property file: a value over many lines takes no longer than its length [sl
   t.is(parseProperties(`a=${slashes}x`, 'w').get('a')!.length, 200_001);
 });
 
-test('override: the first = separates', (t) => {
+test('a property override is split at its first "="', (t) => {
   t.deepEqual(parseOverride('a=b=c'), ['a', 'b=c']);
   t.deepEqual(parseOverride(' a = '), ['a', '']);
   for (const text of ['', 'a', '=b'])
@@ -112,7 +112,7 @@ function settingsOf(text: string) {
   return resolveWorkload(parseProperties(text, 'w'));
 }
 
-test('settings: the defaults are those of the core workload', (t) => {
+test('YCSB settings: the defaults match those of CoreWorkload', (t) => {
   const settings = settingsOf('');
   t.is(settings.table, 'usertable');
   t.is(settings.fieldCount, 10);
@@ -123,30 +123,30 @@ test('settings: the defaults are those of the core workload', (t) => {
   t.is(settings.targetPerSecond, null);
 });
 
-test('settings: proportions are shares of their sum', (t) => {
+test('YCSB settings: operation proportions are normalized to a sum of 1', (t) => {
   const { proportions } = settingsOf('readproportion=0.2\nupdateproportion=0.2');
   t.is(proportions.READ, 0.5);
   t.is(proportions.UPDATE, 0.5);
   t.is(proportions.INSERT, 0);
 });
 
-test('settings: for YCSB 0 is no limit', (t) => {
+test('YCSB settings: a target or maxexecutiontime of 0 means no limit', (t) => {
   t.like(settingsOf('target=0\nmaxexecutiontime=0'), { targetPerSecond: null, secondsMax: null });
 });
 
-test('settings: what a file says to a database is set apart, misspelt names are not', (t) => {
+test('YCSB settings: properties of other databases are filtered out, but misspelled names are not', (t) => {
   const names = ['recordcount', 'hosts', 'redis.host', 'warmupoperationcount', 'recordcuont', 'db'];
   const { own, foreign } = separateForeign(new Map(names.map((name) => [name, '1'])));
   t.deepEqual(foreign, ['hosts', 'redis.host', 'warmupoperationcount']);
   t.deepEqual([...own.keys()], ['recordcount', 'recordcuont', 'db']);
 });
 
-test('settings: weights, booleans and the class name of go-ycsb are accepted', (t) => {
+test('YCSB settings: weights, booleans and the class name of go-ycsb are accepted', (t) => {
   const text = 'workload=core\nreadproportion=3\nupdateproportion=1\ndotransactions=False';
   t.like(settingsOf(text), { isLoadOnly: true, proportions: { READ: 0.75, UPDATE: 0.25 } });
 });
 
-test('settings: an ignored property gets a remark unless it has its default value', (t) => {
+test('YCSB settings: an ignored property causes a notice unless it has its default value', (t) => {
   const remarks = (text: string) => remarksOf(parseProperties(text, 'w'));
   t.deepEqual(
     remarks('readallfields=True\nmeasurementtype=histogram\nmaxscanrate=0\ntarget=5'),
@@ -197,13 +197,13 @@ const refusals: [text: string, code: string, message: RegExp][] = [
 ];
 
 for (const [text, code, message] of refusals) {
-  test(`settings: ${JSON.stringify(text)} is refused`, (t) => {
+  test(`YCSB settings: ${JSON.stringify(text)} is rejected`, (t) => {
     t.throws(() => settingsOf(text), { code, message });
   });
 }
 
 for (const name of ['a', 'b', 'c', 'd', 'e', 'f']) {
-  test(`settings: core workload ${name} is taken as it is`, (t) => {
+  test(`YCSB settings: the built-in workload ${name} resolves to its standard parameters`, (t) => {
     const settings = resolveWorkload(standardWorkloads.get(`workload${name}`)!);
     t.is(settings.recordCount, 1000);
     t.is(settings.requestDistribution, name === 'd' ? 'latest' : 'zipfian');
@@ -216,7 +216,7 @@ for (const name of ['a', 'b', 'c', 'd', 'e', 'f']) {
 const ycsbFolder = join(process.env.RINGLET_DATA ?? '', 'ycsb');
 const hasFiles = process.env.RINGLET_DATA !== undefined && existsSync(ycsbFolder);
 
-test('core workloads: there are six', (t) => {
+test('the six YCSB core workloads A to F are built in', (t) => {
   const names = ['a', 'b', 'c', 'd', 'e', 'f'].map((name) => `workload${name}`);
   t.deepEqual([...standardWorkloads.keys()], names);
 });
@@ -225,7 +225,7 @@ test('core workloads: there are six', (t) => {
 const testWithFiles = needing('RINGLET_DATA', hasFiles, test);
 
 for (const [name, properties] of standardWorkloads) {
-  testWithFiles(`core workloads: ${name} says what its file says`, async (t) => {
+  testWithFiles(`the built-in ${name} matches the original YCSB file`, async (t) => {
     const text = await readFile(join(ycsbFolder, name), 'utf8');
     t.deepEqual(Object.fromEntries(properties), Object.fromEntries(parseProperties(text, name)));
   });

@@ -12,7 +12,7 @@ function settingsOf(properties: Record<string, string>): WorkloadSettings {
   return resolveWorkload(new Map(Object.entries(properties)));
 }
 
-test('key names are those of YCSB', (t) => {
+test('YCSB: generated keys match those of the original benchmark', (t) => {
   const hashed = settingsOf({});
   t.is(recordName(hashed, 0), 'user6284781860667377211');
   t.is(recordName(hashed, 1), 'user8517097267634966620');
@@ -26,7 +26,7 @@ function drawValues(settings: WorkloadSettings, random: Prng): Uint8Array[] {
   return Array.from({ length: 256 }, () => values.next());
 }
 
-test('a value holds every field with its length', (t) => {
+test('YCSB: a generated value has the configured number and length of fields', (t) => {
   const pool = drawValues(settingsOf({ fieldcount: '3', fieldlength: '7' }), new Prng(1));
   const fields = decodeValue(pool[0]!);
   t.deepEqual([...fields.keys()], ['field0', 'field1', 'field2']);
@@ -49,12 +49,12 @@ test('field lengths stay within their range in every distribution', (t) => {
   }
 });
 
-test('a pool of large values stays small', (t) => {
+test('YCSB: very large generated values share one buffer', (t) => {
   const settings = settingsOf({ fieldcount: '4', fieldlength: '1000000' });
   t.is(new Set(drawValues(settings, new Prng(3))).size, 1);
 });
 
-test('each record draws its own field lengths', (t) => {
+test('YCSB: each record gets its own random field lengths', (t) => {
   const settings = settingsOf({
     fieldcount: '1',
     fieldlength: '200000',
@@ -112,7 +112,7 @@ test('a load phase inserts each record once', (t) => {
   );
 });
 
-test('a run phase has exactly the operations asked for, in their proportions', (t) => {
+test('YCSB: a run generates exactly operationcount operations, in the configured proportions', (t) => {
   const settings = settingsOf({
     operationcount: '20000',
     readproportion: '0.5',
@@ -129,7 +129,7 @@ test('a run phase has exactly the operations asked for, in their proportions', (
   }
 });
 
-test('scans read from a record on, as many as the workload says', (t) => {
+test('YCSB: scan lengths cover the range from minscanlength to maxscanlength', (t) => {
   for (const scanlengthdistribution of ['uniform', 'zipfian']) {
     const range = { minscanlength: '3', maxscanlength: '7', scanlengthdistribution };
     const settings = settingsOf({ scanproportion: '0.5', operationcount: '500', ...range });
@@ -146,7 +146,7 @@ test('scans read from a record on, as many as the workload says', (t) => {
   }
 });
 
-test('a record is asked for only after its insert finished', (t) => {
+test('YCSB: a record is read only after its insert has completed', (t) => {
   const settings = settingsOf({
     recordcount: '10',
     operationcount: '5000',
@@ -185,7 +185,7 @@ test('the same seed gives the same operations', (t) => {
   t.notDeepEqual(sequence(5), sequence(6));
 });
 
-test('a workload whose new records never get finished still ends', (t) => {
+test('YCSB: key selection terminates even if no insert ever completes', (t) => {
   const settings = settingsOf({
     recordcount: '2',
     operationcount: '1000000000',
@@ -248,16 +248,16 @@ test('an open-loop schedule is fixed and does not drift', async (t) => {
   t.is((await startsOf(3001, { targetPerSecond: 3 })).at(-1), 1_001_000);
 });
 
-test('a client of a closed loop rests after a failure only', async (t) => {
+test('a closed-loop client waits for errorDelayMs only after a failure', async (t) => {
   t.deepEqual(await startsOf(3, { errorDelayMs: 50 }, true), [1000, 1050, 1100]);
   t.deepEqual(await startsOf(3, { errorDelayMs: 50 }), [1000, 1000, 1000]);
 });
 
-test('without `finish` the first error ends a loop', async (t) => {
+test('without a `finish` callback, the first error stops the load generator', async (t) => {
   await t.throwsAsync(startsOf(3, { finish: undefined }, true), { message: 'failed' });
 });
 
-test('an open loop charges a stall to every operation that should have started meanwhile', async (t) => {
+test('an open-loop load generator includes queueing delay in latencies, avoiding coordinated omission', async (t) => {
   const clock = new FakeClock();
   const latencies: number[] = [];
   await runOperations<number>({
@@ -273,7 +273,7 @@ test('an open loop charges a stall to every operation that should have started m
   t.deepEqual(latencies, [1, 35, 26, 17, 8, 1]);
 });
 
-test('a closed loop measures from the actual start', async (t) => {
+test('a closed-loop load generator measures latency from the actual start of each operation', async (t) => {
   const clock = new FakeClock();
   const latencies: number[] = [];
   await runOperations<number>({
@@ -291,7 +291,7 @@ test('a closed loop measures from the actual start', async (t) => {
 for (const targetPerSecond of [null, 1000]) {
   const loop = targetPerSecond === null ? 'closed' : 'open';
 
-  test(`a ${loop} loop performs every operation once, at most \`clients\` at a time`, async (t) => {
+  test(`the ${loop}-loop load generator runs every operation once, at most \`clients\` at a time`, async (t) => {
     const finished: number[] = [];
     let underWay = 0;
     let underWayMax = 0;
@@ -317,7 +317,7 @@ for (const targetPerSecond of [null, 1000]) {
     t.is(underWayMax, 4);
   });
 
-  test(`a ${loop} loop reports failed operations and goes on`, async (t) => {
+  test(`the ${loop}-loop load generator reports failed operations and continues`, async (t) => {
     const failed: number[] = [];
     await runOperations<number>({
       clock: new FakeClock(),
@@ -335,7 +335,7 @@ for (const targetPerSecond of [null, 1000]) {
     t.deepEqual(failed, [0, 3, 6, 9]);
   });
 
-  test(`a ${loop} loop ends with what finish throws, and leaves nothing under way`, async (t) => {
+  test(`the ${loop}-loop load generator rethrows an error from \`finish\` after draining in-flight operations`, async (t) => {
     let underWay = 0;
     const run = runOperations<number>({
       clock: new FakeClock(),
@@ -356,7 +356,7 @@ for (const targetPerSecond of [null, 1000]) {
     t.is(underWay, 0);
   });
 
-  test(`a ${loop} loop that is stopped takes no more operations`, async (t) => {
+  test(`the ${loop}-loop load generator starts no more operations once it is stopped`, async (t) => {
     let finishedCount = 0;
     await runOperations<number>({
       clock: new FakeClock(),

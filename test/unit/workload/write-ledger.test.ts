@@ -2,7 +2,7 @@
 import test from 'ava';
 import { WriteLedger } from '../../../lib/bench/workload/write-ledger.ts';
 
-test('a write is lost if neither it nor one that replaced it is found', (t) => {
+test('the write ledger reports a write as lost if neither it nor a successor is found', (t) => {
   const ledger = new WriteLedger();
   ledger.add('k', 0);
   // This one replaces write 0 and is never acknowledged.
