@@ -1,4 +1,4 @@
-/** Nothing deleted comes back, whatever happens to the nodes and messages while keys are collected. */
+/** Tests that tombstone GC resurrects no deleted value under any node or message fault. */
 import test from 'ava';
 import fc from 'fast-check';
 import { NO_REPLY } from '../../../actors/replica/request-ids.ts';
@@ -29,7 +29,7 @@ import {
 import { putOf, putOfCopy } from '../../helpers/protocol/copies.ts';
 import '../../helpers/runner/same-cases.ts';
 
-/** A write that was stored: its name, and what it replaced. */
+/** A stored write, with its dot and the context that it replaced. */
 interface Written {
   readonly key: RecordKey;
   readonly dot: VersionVectorEntry;
@@ -37,7 +37,7 @@ interface Written {
   readonly value: string | null;
 }
 
-/** A record as it was read somewhere, in the hands of a coordinator. */
+/** A record that a coordinator has read from some replica. */
 interface ReadRecord {
   readonly key: RecordKey;
   readonly record: Uint8Array;
@@ -45,8 +45,8 @@ interface ReadRecord {
 }
 
 /**
- * Writes, repairs, crashes, losses, repetitions and delays of any length, and collectors at work
- * all the time.
+ * Runs random writes, repairs, crashes, and lost, duplicated or delayed messages during tombstone
+ * GC.
  */
 class Storm {
   readonly members: Members;
@@ -135,7 +135,9 @@ class Storm {
     if (read !== null) this.reads.push(read);
   }
 
-  /** Merges what was read, at different times perhaps, and sends it to an owner. */
+  /**
+   * Merges records that may have been read at different times, and sends the result to a replica.
+   */
   private repair(): void {
     const key = this.random.pick(this.keys);
     const parts = this.random.shuffle(this.reads.filter((read) => read.key === key)).slice(0, 2);
@@ -162,8 +164,8 @@ class Storm {
   private deliver(): void {
     const { random, members } = this;
     if (members.mail.length === 0) return;
-    // Mostly the oldest message is delivered, so that requests end; otherwise any, so that some
-    // stay under way for very long.
+    // Usually the oldest message is delivered, so that requests complete. Otherwise a random one
+    // is, so that some stay in flight for a long time.
     const place = random.chance(0.7) ? 0 : random.int(members.mail.length);
     const envelope = members.mail[place]!;
     if (!random.chance(0.1)) members.mail.splice(place, 1);
@@ -171,8 +173,8 @@ class Storm {
   }
 
   /**
-   * A time without faults, in which the leader can collect. Messages that are under way stay under
-   * way.
+   * Runs a fault-free period in which the leader can collect. Earlier messages usually stay in
+   * flight.
    */
   private calm(): void {
     const { members, random } = this;
@@ -192,7 +194,8 @@ class Storm {
   }
 
   synchroniseAll(): void {
-    // Twice: those that are refused for their epoch have heard of the right one by then.
+    // Several rounds are needed, because a sender with a stale epoch learns the current one when it
+    // is rejected.
     for (let round = 0; round < 3; round++) {
       for (const source of [0, 1, 2]) {
         for (const target of [0, 1, 2]) {
@@ -203,7 +206,7 @@ class Storm {
     }
   }
 
-  /** All faults end; what is still under way arrives; then everything has time to settle. */
+  /** Ends all faults, delivers the messages in flight, and lets the cluster converge. */
   settle(): void {
     const { members } = this;
     members.rareness = 0;
@@ -232,7 +235,7 @@ class Storm {
   }
 }
 
-test('nothing deleted comes back and nothing written is lost, whatever happens [slow]', (t) => {
+test('tombstone GC resurrects no deleted value and loses no write under random faults [slow]', (t) => {
   let collectedCount = 0;
   let shortenedCount = 0;
   const seen = new Set<string>();

@@ -1,4 +1,7 @@
-/** Laws of the links, whatever is asked of them: conservation, causality, order, bounds. */
+/**
+ * Tests the invariants of simulated links under random faults: conservation, causality, order and
+ * bounds.
+ */
 import { fc, testProp } from '@fast-check/ava';
 import { type ActorAddress, nodeAddress, type RequestId } from '../../../lib/core/base/address.ts';
 import { DelayQueue } from '../../../lib/core/base/delay-queue.ts';
@@ -130,7 +133,7 @@ class Run {
   constructor(seed: number, heldCountMax: number) {
     this.network = new Network({ seed, heldCountMax });
     this.heldCountMax = heldCountMax;
-    // Ends the quiet, so that everything is counted.
+    // An observer disables the fast path, so that every message is counted.
     this.network.observe({ sources: null, targets: null, kinds: null }, () => {});
   }
 
@@ -196,7 +199,7 @@ const seed = fc.nat();
 const heldCountMax = fc.constantFrom(1, 4, 1000);
 
 testProp(
-  'sent and duplicated envelopes are delivered, dropped or waiting; none arrives early or on another link [slow]',
+  'simulated network: every message is delivered, dropped or queued, and none arrives early or misrouted [slow]',
   [seed, heldCountMax, stepsOf([...orderly, ...disorderly])],
   (t, seed, heldCountMax, steps) => {
     const run = new Run(seed, heldCountMax);
@@ -216,7 +219,7 @@ testProp(
 );
 
 testProp(
-  'without reordering and rules the envelopes of a link arrive in order',
+  'simulated network: a link is FIFO unless reordering or a fault rule is configured',
   [seed, heldCountMax, stepsOf(orderly)],
   (t, seed, heldCountMax, steps) => {
     const run = new Run(seed, heldCountMax);
@@ -230,7 +233,7 @@ testProp(
 );
 
 testProp(
-  'the same seed and steps give the same arrivals',
+  'simulated network: the same seed and commands produce the same deliveries',
   [seed, heldCountMax, stepsOf([...orderly, ...disorderly])],
   (t, seed, heldCountMax, steps) => {
     const [first, second] = [new Run(seed, heldCountMax), new Run(seed, heldCountMax)];
@@ -244,7 +247,7 @@ testProp(
 );
 
 testProp(
-  'a network with the standing commands of another has the same faults',
+  'simulated network: replaying activeFaultCommands() reproduces the active faults',
   [seed, fc.array(fc.oneof(...orderly, ...disorderly), { maxLength: 20 })],
   (t, seed, commands) => {
     const deliver = () => t.fail('nothing was sent');
@@ -260,7 +263,7 @@ testProp(
 );
 
 testProp(
-  'a delay queue gives what a stable sort gives',
+  'a delay queue pops items in the order of a stable sort by due time',
   [
     fc.array(fc.oneof(fc.integer({ min: 0, max: 9 }), fc.constantFrom('pop', 'retain')), {
       minLength: 1,

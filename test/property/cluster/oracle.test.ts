@@ -1,7 +1,6 @@
 /**
- * The oracle is quick and therefore complicated. Here it is compared with a naive one, which
- * follows the definitions word for word, on random histories of a toy store. Some histories have
- * defects; in those without any, the oracle must find nothing.
+ * Compares the optimized oracle with a naive one that follows the definitions literally, on random
+ * histories of a toy store. The oracle must report nothing for histories without injected defects.
  */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
@@ -548,7 +547,7 @@ class ToyStore {
   private wipe(replica: number): void {
     if (this.hasWiped) return;
     this.hasWiped = true;
-    // Reads under way are not promised to see all writes any more.
+    // In-flight reads are no longer guaranteed to see all writes.
     for (const read of this.reads.filter(isOpen)) this.failRead(read);
     this.replicas[replica]!.clear();
     this.incarnations[replica]! += REPLICA_COUNT;
@@ -632,8 +631,8 @@ class ToyStore {
   }
 
   /**
-   * As an honest coordinator would. What was not committed may be committed later, unless its
-   * client knows better.
+   * Reports a truthful outcome. An uncommitted write may be committed later, unless it failed
+   * definitely.
    */
   private endWrite(write: ToyWrite | undefined, choice: number): void {
     if (write === undefined) return;
@@ -716,7 +715,7 @@ function chosen<T>(items: readonly T[], choice: number): T | undefined {
 // ---------------------------------------------------------------------------------------- properties
 
 testProp(
-  'the oracle finds what the definitions find [slow]',
+  'the consistency checker reports the same violations as a naive reference implementation [slow]',
   [fc.boolean(), histories],
   (t, lastWriterWins, steps) => {
     const { fast, naive } = new ToyStore(lastWriterWins).play(steps).findings;
@@ -726,7 +725,7 @@ testProp(
 );
 
 testProp(
-  'the oracle accuses no store without defects [slow]',
+  'the consistency checker reports no violation for a correct store [slow]',
   [fc.boolean(), soundHistories],
   (t, lastWriterWins, steps) => {
     t.deepEqual(new ToyStore(lastWriterWins).play(steps).violations, []);
@@ -734,7 +733,7 @@ testProp(
   { numRuns: 1500 },
 );
 
-test('the histories break every invariant, and not all of them break one [slow]', (t) => {
+test('the generated histories include violations of every invariant, and also valid runs [slow]', (t) => {
   const counts = new Map<string, number>();
   let soundCount = 0;
   for (const steps of fc.sample(histories, { seed: 3, numRuns: 500 })) {
@@ -749,7 +748,7 @@ test('the histories break every invariant, and not all of them break one [slow]'
   t.true(soundCount >= 10, `${soundCount} without a violation`);
 });
 
-test('the histories without defects have what there is to judge', (t) => {
+test('the generated valid histories include enough writes, quorum reads, stale reads and tombstone GC', (t) => {
   for (const lastWriterWins of [false, true]) {
     const totals = { acknowledged: 0, regular: 0, superseded: 0, lost: 0, stale: 0, collected: 0 };
     const names = Object.keys(totals) as (keyof typeof totals)[];

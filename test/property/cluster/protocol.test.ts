@@ -1,9 +1,11 @@
 /**
- * The protocol under random faults, against what was acknowledged. Each run draws a cluster, clients with stale
- * contexts and faults from its seed; afterwards everything heals, every key is read, and the history is checked.
+ * Tests the replication protocol under random faults. Each seed generates a cluster, clients with
+ * stale contexts, and faults. The run then heals all faults, reads every key and checks the
+ * history.
  *
- * A write is superseded if a write that may have happened had it in its context. The first write to replace a value
- * must have read it as a sibling, so the values that clients read tell all that was superseded.
+ * A write is superseded if it is in the context of a write that may have been applied. The first
+ * write to replace a value must have read it as a sibling, so the clients' reads identify all
+ * superseded values.
  */
 import test from 'ava';
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
@@ -44,7 +46,7 @@ interface Plan {
   readonly n: number;
   readonly r: number;
   readonly w: number;
-  /** No fallbacks stand in for replicas: then R + W > N makes reads see what was acknowledged. */
+  /** Disables sloppy quorums, so that R + W > N guarantees that reads see acknowledged writes. */
   readonly strict: boolean;
   readonly keys: readonly string[];
   readonly clientCount: number;
@@ -55,7 +57,10 @@ interface Plan {
   readonly lastWriterWins: boolean;
 }
 
-/** Each request names it: then its time runs from the call on, also while it waits for others that change the same key. */
+/**
+ * Each request passes this timeout explicitly, so that it includes the time queued behind writes to
+ * the same key.
+ */
 const TIMEOUT_MS = 400;
 /** How late an answer may be: the client looks at its deadlines every ten milliseconds. */
 const LATE_MS_MAX = 10;
@@ -96,7 +101,7 @@ class Run {
     });
   }
 
-  /** @returns what is wrong, if anything. */
+  /** Runs the test, and returns the problems found. */
   async execute(): Promise<string[]> {
     for (let step = 0; step < this.plan.stepCount; step++) {
       const isBusy = this.random.chance(0.7);
@@ -112,7 +117,7 @@ class Run {
     return this.problems.map((problem) => `${problem} (seed ${this.seed})`);
   }
 
-  /** How much of what there is to see this run has seen: a test of nothing passes too. */
+  /** Counts the outcomes, so that the test can verify that the run was not trivial. */
   get outcomes(): Record<Outcome, number> {
     const counts = { pending: 0, ok: 0, fail: 0, info: 0 };
     for (const { outcome } of this.writes) counts[outcome]++;
@@ -285,7 +290,9 @@ class Run {
     }
   }
 
-  /** Ends all faults, lets all that is under way end, and reads every key at all its replicas. */
+  /**
+   * Ends all faults, drains the requests in flight, and reads every key from all of its replicas.
+   */
   private async heal(): Promise<void> {
     const { cluster, world, bucket } = this.fixture;
     world.applyNetwork({ type: 'heal' });
@@ -409,7 +416,7 @@ class Run {
     return past;
   }
 
-  /** Nothing happens by itself, and reading what agrees writes nothing. */
+  /** Checks that the cluster becomes idle, and that reading consistent replicas causes no write. */
   private async checkIdleAndPure(): Promise<void> {
     const { cluster, world, bucket, nodes } = this.fixture;
     await cluster.runUntilQuiet();
@@ -462,7 +469,7 @@ for (let first = 1; first <= 60; first += GROUP_SIZE) {
   });
 }
 
-test('the same seed gives the same messages at the same times, another seed others', async (t) => {
+test('determinism: the same seed produces the same messages and timing, and another seed does not', async (t) => {
   const fingerprints: number[] = [];
   for (const seed of [7, 7, 8]) {
     const run = new Run(seed);

@@ -145,7 +145,7 @@ function* sequences<T>(items: readonly T[], length: number): Generator<T[]> {
 
 const acts = ['ask', 'give up', 'succeed', 'fail'] as const;
 
-test('every order of events, repeats and contradictions included, for two nodes [slow]', (t) => {
+test('quorum counting matches a model for all event orders on two nodes, including duplicate and conflicting replies [slow]', (t) => {
   const steps = [0, 1].flatMap((slot) => acts.map((act) => ({ slot, act })));
   let count = 0;
   for (const n of [1, 2]) {
@@ -177,7 +177,7 @@ const anySteps = fc.tuple(fc.integer({ min: 1, max: 32 }), fc.nat(16)).chain(([n
 );
 
 testProp(
-  'any order of events up to thirty-two primaries and as many fallbacks',
+  'quorum counting matches a model for random events on up to 32 primaries and 16 fallbacks',
   [anySteps],
   (t, { steps, ...setup }) => {
     checkTally(t, setup, steps);
@@ -185,7 +185,7 @@ testProp(
   },
 );
 
-test('a quorum larger than the number of replicas is a bug', (t) => {
+test('invalid quorum sizes and replica indexes fail an assertion', (t) => {
   for (const [n, needed, primariesNeeded] of [
     [3, 0, 0],
     [3, 2, 3],
@@ -209,8 +209,8 @@ test('a quorum larger than the number of replicas is a bug', (t) => {
 // ------------------------------------------------------------------------------------------- writes
 
 /**
- * A write asks its owners first, then fallbacks for some of them, and then the replies come. While
- * the ring changes there are more owners than copies.
+ * A write is sent to its primaries and then to some fallbacks, before the replies arrive. During a
+ * ring change there are more than N primaries.
  */
 const anyWrite = fc
   .tuple(fc.integer({ min: 1, max: 16 }), fc.nat(16))
@@ -235,7 +235,7 @@ const anyWrite = fc
   );
 
 testProp(
-  'a write is stored by W distinct nodes, PW of them owners; a copy is safe where it was stored',
+  'sloppy quorum: a write succeeds once W distinct nodes have stored it, including PW primaries',
   [anyWrite],
   (t, { asked, extra, hasSilent, standsFor, answers }) => {
     const { replicationFactor, writeQuorum: w, primaryQuorum: pw, isStrict } = asked;
@@ -324,14 +324,18 @@ function naiveMerge(all: readonly Uint8Array[]): Uint8Array {
   );
 }
 
-testProp('two records merge to what their sets merge to', [records], (t, [a, b, c]) => {
-  const merged = mergeRecords(a!, b!);
-  t.deepEqual(merged, naiveMerge([a!, b!]));
-  t.deepEqual(merged, mergeRecords(b!, a!), 'commutative');
-  t.deepEqual(mergeRecords(merged, c!), mergeRecords(a!, mergeRecords(b!, c!)), 'associative');
-  t.is(mergeRecords(merged, merged), merged, 'idempotent, and without a copy');
-  if (equalBytes(merged, a!)) t.is(merged, a!, 'what adds nothing costs no encoding');
-});
+testProp(
+  'merging encoded records matches merging their version sets, and is commutative, associative and idempotent',
+  [records],
+  (t, [a, b, c]) => {
+    const merged = mergeRecords(a!, b!);
+    t.deepEqual(merged, naiveMerge([a!, b!]));
+    t.deepEqual(merged, mergeRecords(b!, a!), 'commutative');
+    t.deepEqual(mergeRecords(merged, c!), mergeRecords(a!, mergeRecords(b!, c!)), 'associative');
+    t.is(mergeRecords(merged, merged), merged, 'idempotent, and without a copy');
+    if (equalBytes(merged, a!)) t.is(merged, a!, 'what adds nothing costs no encoding');
+  },
+);
 
 const N = 4;
 /** Four owners and two fallbacks. */
@@ -357,7 +361,7 @@ const reads = fc.integer({ min: 1, max: N }).chain((needed) =>
 );
 
 testProp(
-  'a read merges all replies and names the nodes that lack something',
+  'read repair: a read merges all replies and identifies the stale replicas',
   [reads],
   (t, input) => {
     const { held, needed, primariesNeeded, answers } = input;

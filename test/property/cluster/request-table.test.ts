@@ -1,4 +1,4 @@
-/** The table that finds what waits for an answer, against a `Map`. */
+/** Compares the table of in-flight requests with a `Map`. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import type { RequestId } from '../../../lib/core/base/address.ts';
@@ -21,7 +21,7 @@ const step = fc.oneof(
 );
 
 testProp(
-  'a message is found until it is removed',
+  'the request table finds a request by its ID until it is removed',
   [fc.integer({ min: 1, max: 2 ** 50 }), fc.array(step, { maxLength: 300 })],
   (t, firstId, steps) => {
     const table = new RequestTable<Sent>(8);
@@ -56,7 +56,7 @@ testProp(
   },
 );
 
-test('a message that is never answered does not make the table grow', (t) => {
+test('a request that never gets a response does not make the request table grow', (t) => {
   const table = new RequestTable<Sent>(8);
   let id = 1;
   const send = (): Sent => {

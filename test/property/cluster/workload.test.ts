@@ -1,4 +1,7 @@
-/** Distributions of the workload generators against theory, and laws of their arithmetic. Seeds are fixed: the bounds hold for them. */
+/**
+ * Tests the distributions and arithmetic of the workload generators. The statistical bounds hold
+ * for the fixed seeds.
+ */
 import test from 'ava';
 import fc from 'fast-check';
 import { fnv64, fnvDecimal, fnvModulo } from '../../../lib/bench/workload/fnv-hash.ts';
@@ -35,7 +38,7 @@ function shares(generator: NumberGenerator, count: number): Float64Array {
 
 const numbers = fc.nat({ max: Number.MAX_SAFE_INTEGER });
 
-/** The 64-bit hash as arithmetic on big integers has it: the oracle. */
+/** A BigInt reference implementation of the 64-bit hash. */
 function slowFnv64(value: number): bigint {
   let hash = 0xcbf29ce484222325n;
   let rest = BigInt(value);
@@ -47,7 +50,7 @@ function slowFnv64(value: number): bigint {
   return signed < 0n ? -signed : signed;
 }
 
-test('the hash, its remainders and its digits agree with big integers', (t) => {
+test('the 64-bit FNV hash, its modulo and its decimal form match a BigInt implementation', (t) => {
   fc.assert(
     fc.property(numbers, fc.integer({ min: 1, max: 2 ** 36 }), (value, divisor) => {
       const expected = slowFnv64(value);
@@ -63,7 +66,7 @@ test('the hash, its remainders and its digits agree with big integers', (t) => {
   t.pass();
 });
 
-test('decimal digits of small and extreme hashes', (t) => {
+test('fnvDecimal() formats any 64-bit value as BigInt does', (t) => {
   const halves = fc.integer({ min: 0, max: 2 ** 32 - 1 });
   fc.assert(
     fc.property(fc.oneof(fc.constant(0), halves), halves, (high, low) => {
@@ -73,7 +76,7 @@ test('decimal digits of small and extreme hashes', (t) => {
   t.pass();
 });
 
-test('zipfian: the head has the share that theory gives it', (t) => {
+test('zipfian distribution: the most popular items have their theoretical frequencies', (t) => {
   const count = 1000;
   const sum = zeta(ZIPFIAN_CONSTANT, 0, count);
   const drawn = shares(new ZipfianGenerator(new Prng(11), count), count);
@@ -88,13 +91,13 @@ test('zipfian: the head has the share that theory gives it', (t) => {
   t.true(drawn.every((share) => share > 0));
 });
 
-test('zipfian: one and two items', (t) => {
+test('zipfian distribution: ranges of one and two items have the correct frequencies', (t) => {
   t.is(shares(new ZipfianGenerator(new Prng(1), 1), 1)[0]!.toFixed(3), '1.000');
   const two = shares(new ZipfianGenerator(new Prng(1), 2), 2);
   t.true(Math.abs(two[0]! - 1 / (1 + 0.5 ** ZIPFIAN_CONSTANT)) < 0.01);
 });
 
-test('zipfian: a range that grew draws the same as one made that large', (t) => {
+test('zipfian distribution: a generator that grew produces the same values as one created at that size', (t) => {
   fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 200 }),
@@ -110,7 +113,7 @@ test('zipfian: a range that grew draws the same as one made that large', (t) => 
   t.pass();
 });
 
-test('scrambled zipfian: skewed as zipfian, but spread over the whole range', (t) => {
+test('scrambled zipfian distribution: the skew is kept, but popular items are spread over the range', (t) => {
   const count = 1000;
   const drawn = shares(scrambledZipfian(new Prng(12), 0, count), count);
   // The most popular of 10^10 items has 1 / zeta of the draws; its place is decided by its hash.
@@ -124,7 +127,7 @@ test('scrambled zipfian: skewed as zipfian, but spread over the whole range', (t
   t.true(Math.max(...byTenth) < 0.2 && Math.min(...byTenth) > 0.05, byTenth.join(' '));
 });
 
-test('latest: the newest item leads, also after the range grew', (t) => {
+test('latest distribution: the newest item is the most frequent, even after the range grows', (t) => {
   let newest = 499;
   const generator = latest(new Prng(13), () => newest);
   newest = 999;
@@ -134,12 +137,12 @@ test('latest: the newest item leads, also after the range grew', (t) => {
   t.true(drawn[999]! > drawn[998]! && drawn[998]! > drawn[900]!);
 });
 
-test('uniform: every item has about the same share', (t) => {
+test('uniform distribution: all items are about equally frequent', (t) => {
   const drawn = shares(uniform(new Prng(14), 0, 100), 100);
   t.true(Math.max(...drawn) < 0.012 && Math.min(...drawn) > 0.008);
 });
 
-test('hotspot: the hot set has its share of the draws', (t) => {
+test('hotspot distribution: the hot set receives the configured fraction of the requests', (t) => {
   const drawn = shares(hotspot(new Prng(15), 0, 100, 0.2, 0.8), 100);
   const hot = drawn.slice(0, 20).reduce((a, b) => a + b);
   t.true(Math.abs(hot - 0.8) < 0.01, `${hot}`);
@@ -148,14 +151,14 @@ test('hotspot: the hot set has its share of the draws', (t) => {
   t.true(Math.max(...allHot) < 0.12, 'without a cold set all items are equal');
 });
 
-test('exponential: the percentile falls on the range', (t) => {
+test('exponential distribution: the configured percentile of the values falls within the range', (t) => {
   const generator = exponential(new Prng(16), 95, 1000);
   let within = 0;
   for (let draw = 0; draw < DRAWS; draw++) if (generator.next() < 1000) within += 1;
   t.true(Math.abs(within / DRAWS - 0.95) < 0.005, `${within / DRAWS}`);
 });
 
-test('sequential: all items in turn', (t) => {
+test('sequential distribution: items are returned in order and wrap around', (t) => {
   const generator = sequential(5, 3);
   t.deepEqual(
     Array.from({ length: 7 }, () => generator.next()),
@@ -163,7 +166,7 @@ test('sequential: all items in turn', (t) => {
   );
 });
 
-test('property files: what was escaped comes back', (t) => {
+test('property file: escaped names and values round-trip', (t) => {
   const text = fc.string({ unit: 'grapheme', minLength: 1, maxLength: 12 });
   const escaped = (plain: string) =>
     [...plain]
@@ -173,7 +176,7 @@ test('property files: what was escaped comes back', (t) => {
       // A backslash before one of these letters would make it another character.
       .map((pair) => (/^\\[tnrfu]$/.test(pair) && !['\\n', '\\r'].includes(pair) ? pair[1]! : pair))
       .join('');
-  // U+FFFD stands for bytes that are no text, and is refused.
+  // U+FFFD indicates invalid UTF-8, and is rejected.
   const plain = text.filter((value) => !/[nr\ufffd]/.test(value));
   fc.assert(
     fc.property(plain, plain, (name, value) => {

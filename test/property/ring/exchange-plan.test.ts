@@ -1,6 +1,6 @@
 /**
- * The exchanges of figure 6: they relieve the busiest node, keep an owner's partitions apart, and
- * move nothing without a reason.
+ * Tests the partition swaps of figure 6. They must relieve the busiest node, keep a node's
+ * partitions apart, and move no data unnecessarily.
  */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
@@ -32,7 +32,7 @@ function maxLoad({ owners, members }: Ring, work: Float64Array): number {
 }
 
 testProp(
-  'a planned exchange is applied, relieves the busiest node, and crowds nobody',
+  'rebalancing: a planned partition swap worsens neither the peak load nor the spacing of replicas',
   [
     fc.integer({ min: 2, max: 20 }),
     fc.constantFrom(16, 64, 256),
@@ -56,7 +56,7 @@ testProp(
   },
 );
 
-test('nothing moves while nodes are idle, in balance, or out of it by chance alone', (t) => {
+test('rebalancing: no partition moves if the load is zero, even, or uneven only by chance', (t) => {
   const ring = ringOf(8, 256);
   const sizes = new Float64Array(256).fill(1);
   t.is(planExchange(ring, new Float64Array(256), sizes), null);
@@ -69,7 +69,7 @@ test('nothing moves while nodes are idle, in balance, or out of it by chance alo
   }
 });
 
-test('of two partitions that are equally busy the one with fewer records is moved', (t) => {
+test('rebalancing: of two equally busy partitions, the one with fewer records is moved', (t) => {
   const ring = ringOf(6, 64);
   const own = [...ring.owners.keys()].filter((partition) => ring.owners[partition] === 0);
   const work = new Float64Array(64).fill(100);

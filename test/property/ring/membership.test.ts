@@ -1,7 +1,7 @@
 /**
- * Members that agree on rings by gossip alone, while messages are lost, late and repeated, islands
- * form, members crash, and changes are asked for on all sides. Whatever happens, no member reads
- * from owners that another member does not write to.
+ * Tests that members agree on a ring through gossip alone, under lost, delayed and duplicated
+ * messages, partitions, crashes and concurrent changes. No member may read from replicas that
+ * another member does not write to.
  */
 import test from 'ava';
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
@@ -24,7 +24,7 @@ import { equalMembers } from '../../helpers/protocol/ring-members.ts';
 
 const SEED_COUNT = 30;
 
-/** A member: what it knows, and what its disk had when it last told another member anything. */
+/** A member, with its current state and the state that it persisted before its last message. */
 interface Peer {
   readonly address: ActorAddress;
   membership: Membership;
@@ -57,7 +57,7 @@ class Gossiping {
   private readonly dead: ActorAddress[] = [];
   private nextAddress: number;
 
-  /** @param hasDeaths Members die for good, and are removed. */
+  /** @param hasDeaths Whether members fail permanently and are removed. */
   constructor(seed: number, hasDeaths = false) {
     this.hasDeaths = hasDeaths;
     this.random = new Prng(seed);
@@ -123,7 +123,7 @@ class Gossiping {
     return true;
   }
 
-  /** A client that has had no answer asks another member for the same. */
+  /** Retries a change on another member, as a client does after a lost response. */
   private askAgain({ address: issuer, membership }: Peer): void {
     const proposals = this.asked.slice(-3);
     if (proposals.length === 0) return;
@@ -153,7 +153,7 @@ class Gossiping {
     this.advance(peer);
   }
 
-  /** One member dies, another one is told so. What only the dead one knew of is gone. */
+  /** Fails one member permanently and asks another to remove it. State that only it had is lost. */
   private bury(mourner: Peer): void {
     const others = this.peers.filter((peer) => peer !== mourner);
     if (others.length < 2) return;
@@ -208,7 +208,7 @@ class Gossiping {
     }
   }
 
-  /** All members act by the same ring, which has all changes in it. */
+  /** Whether all members use the same ring, and that ring includes all changes. */
   get isSettled(): boolean {
     const [first, ...others] = this.peers.map(({ membership }) => membership);
     const ring = first!.state.ring;
@@ -271,15 +271,15 @@ function playAll(hasDeaths: boolean): number {
   return changeCount;
 }
 
-/** What it remembers, as it is now and as it is written down. */
+/** Returns a snapshot of the member's persistent state. */
 function copyOf(membership: Membership): MembershipRecord {
   return decodeMembershipRecord(encodeMembershipRecord(membership.record));
 }
 
-test('nobody reads from owners that others do not write to, and all come to one ring [slow]', (t) => {
+test('gossip: members converge on one ring, and never read from replicas that others do not write to [slow]', (t) => {
   t.true(playAll(false) > SEED_COUNT);
 });
 
-test('where members die for good, the others come to one ring too [slow]', (t) => {
+test('gossip: the surviving members converge on one ring after permanent failures [slow]', (t) => {
   t.true(playAll(true) > SEED_COUNT);
 });

@@ -1,7 +1,6 @@
 /**
- * Rings that change over and over: members join, leave, and get other weights and racks. After
- * every change the rules of placement hold, and hardly more partitions have changed hands than had
- * to.
+ * Tests sequences of joins, leaves, and weight and rack changes. The placement rules must hold
+ * after each change, with close to the minimum number of moved partitions.
  */
 import test from 'ava';
 import type { PartitionId } from '../../../lib/core/base/address.ts';
@@ -67,9 +66,7 @@ function unevenness({ members, owners }: Ring): number {
   return Math.max(...counts) - Math.min(...counts);
 }
 
-/**
- * Partitions that changed hands, and the fewest that could have for the same numbers of partitions.
- */
+/** Returns the number of moved partitions, and the minimum for the same partition counts. */
 function movesOf(before: Ring, after: Ring): { moves: number; least: number } {
   let moves = 0;
   const surplus = new Map<number, number>();
@@ -106,7 +103,7 @@ function play(seed: number, scope: Scope) {
   return sum;
 }
 
-test('placement holds in random histories of joins, leaves, weights and racks', (t) => {
+test('rebalancing: the placement rules hold after random joins, leaves, and weight and rack changes', (t) => {
   const scope: Scope = {
     partitionCounts: [8, 16, 32, 64],
     nodeCountMax: 9,
@@ -117,7 +114,7 @@ test('placement holds in random histories of joins, leaves, weights and racks', 
   t.pass();
 });
 
-test('equal members own the same, give or take one, and little more moves than has to', (t) => {
+test('rebalancing: equal nodes differ by at most one partition, and moves stay within 25% of the minimum', (t) => {
   const scope: Scope = {
     partitionCounts: [64, 256],
     nodeCountMax: 12,

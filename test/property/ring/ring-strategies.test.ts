@@ -28,9 +28,9 @@ const strategies: Readonly<Record<string, (options: Options) => Partitioning>> =
   'strategy 1': ({ weights, size, seed }) => partitionByTokens({ weights, tokenCount: size, seed }),
   'strategy 2': ({ weights, size, partitionCount, seed }) =>
     partitionEvenly({ weights, tokenCount: size, partitionCount, seed }),
-  'strategy 3, at random': ({ weights, size, seed }) =>
+  'strategy 3 with random placement': ({ weights, size, seed }) =>
     partitionByOwners(drawOwners(weights, size, seed)),
-  'strategy 3, as clusters have it': ({ weights, size }) =>
+  "strategy 3 with Ringlet's placement": ({ weights, size }) =>
     partitionByOwners(placePartitions({ weights, partitionCount: size, replicationFactor: 3 })),
 };
 
@@ -61,7 +61,7 @@ function partitionsOf({ ends }: Partitioning, value: number): number[] {
 }
 
 for (const [name, partition] of Object.entries(strategies)) {
-  test(`${name}: every hash belongs to one partition`, (t) => {
+  test(`partitioning ${name}: every hash belongs to exactly one partition`, (t) => {
     fc.assert(
       fc.property(options, hash, (given, value) => {
         const partitioning = partition(given);
@@ -72,7 +72,7 @@ for (const [name, partition] of Object.entries(strategies)) {
     );
   });
 
-  test(`${name}: shares sum to the number of copies`, (t) => {
+  test(`partitioning ${name}: the nodes' fractions of the data add up to the replication factor`, (t) => {
     fc.assert(
       fc.property(options, fc.integer({ min: 1, max: 5 }), (given, copyCount) => {
         const partitioning = partition(given);
@@ -85,7 +85,7 @@ for (const [name, partition] of Object.entries(strategies)) {
     );
   });
 
-  test(`${name}: a preference list has as many distinct nodes as it can`, (t) => {
+  test(`partitioning ${name}: a preference list has as many distinct nodes as possible`, (t) => {
     fc.assert(
       fc.property(options, fc.integer({ min: 1, max: 25 }), (given, count) => {
         const partitioning = partition(given);
@@ -99,7 +99,7 @@ for (const [name, partition] of Object.entries(strategies)) {
     );
   });
 
-  test(`${name}: ownership follows weight on average`, (t) => {
+  test(`partitioning ${name}: average ownership is proportional to node weight`, (t) => {
     // No node has more than a third: the placement of clusters would not give it more than that.
     const weights = [1, 2, 3, 0, 3, 1];
     const ringCount = 400;
@@ -115,7 +115,7 @@ for (const [name, partition] of Object.entries(strategies)) {
     }
   });
 
-  test(`${name}: the result is a function of the arguments`, (t) => {
+  test(`partitioning ${name}: the result is deterministic`, (t) => {
     fc.assert(
       fc.property(options, (given) => {
         t.deepEqual(partition(given), partition({ ...given, weights: [...given.weights] }));
@@ -124,7 +124,7 @@ for (const [name, partition] of Object.entries(strategies)) {
   });
 }
 
-test('strategy 2: a partition belongs to the node of the next token clockwise from its end', (t) => {
+test('partitioning strategy 2: a partition belongs to the node of the next token clockwise from its end', (t) => {
   fc.assert(
     fc.property(options, ({ weights, size, partitionCount, seed }) => {
       const tokens = partitionByTokens({ weights, tokenCount: size, seed });
@@ -140,7 +140,7 @@ test('strategy 2: a partition belongs to the node of the next token clockwise fr
   );
 });
 
-test('strategies 2 and 3: partitions are equal but for one hash', (t) => {
+test('partitioning strategies 2 and 3: partition sizes differ by at most one hash value', (t) => {
   for (const partitionCount of [1, 2, 3, 60, 1000, 65_536]) {
     const { ends } = partitionByOwners(new Uint16Array(partitionCount));
     const size = 2 ** 32 / partitionCount;

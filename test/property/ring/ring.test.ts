@@ -1,7 +1,4 @@
-/**
- * The ring against naive versions of itself: placement, walk, spread of keys, hashes of bytes and
- * strings.
- */
+/** Compares the ring's placement, preference lists and hashing with naive implementations. */
 import test from 'ava';
 import fc from 'fast-check';
 import type { PartitionId } from '../../../lib/core/base/address.ts';
@@ -89,7 +86,7 @@ function naiveShares(
   }
 }
 
-test('every node owns its capped share, rounded', (t) => {
+test('each node owns partitions in proportion to its weight, up to a cap and within rounding', (t) => {
   fc.assert(
     fc.property(placement, ({ weights, partitionCount, replicationFactor }) => {
       const owners = placePartitions({ weights, partitionCount, replicationFactor });
@@ -113,7 +110,7 @@ test('every node owns its capped share, rounded', (t) => {
   t.pass();
 });
 
-test('successive partitions lie on distinct nodes wherever the numbers allow it', (t) => {
+test('consecutive partitions are placed on distinct nodes whenever that is possible', (t) => {
   let possibleCount = 0;
   fc.assert(
     fc.property(placement, ({ weights, partitionCount, replicationFactor }) => {
@@ -129,7 +126,7 @@ test('successive partitions lie on distinct nodes wherever the numbers allow it'
   t.true(possibleCount > 100);
 });
 
-test('crowded partitions are counted as naive windows find them', (t) => {
+test('countCrowded() matches a naive count of nearby partitions that have the same owner', (t) => {
   const owners = fc.array(fc.nat(6), { minLength: 1, maxLength: 30 });
   fc.assert(
     fc.property(owners, fc.integer({ min: 1, max: 8 }), (list, wanted) => {
@@ -148,7 +145,7 @@ test('crowded partitions are counted as naive windows find them', (t) => {
   t.pass();
 });
 
-test('no placement whatsoever crowds fewer partitions', (t) => {
+test('partition placement minimizes nearby partitions on one node, as an exhaustive search confirms', (t) => {
   for (let nodeCount = 1; nodeCount <= 4; nodeCount++) {
     for (let partitionCount = 1; partitionCount <= 7; partitionCount++) {
       for (let replicationFactor = 1; replicationFactor <= 4; replicationFactor++) {
@@ -179,7 +176,7 @@ function crowdedCountMin(nodeCount: number, partitionCount: number, distance: nu
   return min;
 }
 
-test('placement is a function of its arguments', (t) => {
+test('partition placement is deterministic', (t) => {
   fc.assert(
     fc.property(placement, ({ weights, partitionCount, replicationFactor }) => {
       const first = placePartitions({ weights, partitionCount, replicationFactor });
@@ -194,7 +191,7 @@ test('placement is a function of its arguments', (t) => {
   t.pass();
 });
 
-test('balance counts every partition once', (t) => {
+test('ringBalance() counts every partition exactly once', (t) => {
   fc.assert(
     fc.property(ring, (value) => {
       const { partitionCounts, maxToMean } = ringBalance(value);
@@ -211,7 +208,7 @@ function naiveWalk(value: Ring, partition: number): number[] {
   return around.filter((owner, index) => around.indexOf(owner) === index);
 }
 
-test('the preference list is the naive walk, cut off', (t) => {
+test('a preference list is the first N distinct nodes clockwise from its partition', (t) => {
   fc.assert(
     fc.property(ring, fc.nat(), fc.nat(50), (value, anywhere, count) => {
       const partition = (anywhere % value.partitionCount) as PartitionId;
@@ -222,7 +219,7 @@ test('the preference list is the naive walk, cut off', (t) => {
   );
 });
 
-test('primaries and fallbacks together are the whole walk, in whatever order they are asked for', (t) => {
+test('cached primaries and fallbacks match a naive ring walk for any order of lookups', (t) => {
   const questions = fc.array(fc.tuple(fc.nat(), fc.integer({ min: 1, max: 16 }), fc.boolean()), {
     minLength: 1,
     maxLength: 30,
@@ -284,7 +281,7 @@ test('hashed keys fill the partitions evenly', (t) => {
   );
 });
 
-test('bytes and binary strings hash alike, wherever the bytes lie', (t) => {
+test('a byte range at any offset has the same hash as the equivalent binary string', (t) => {
   const offset = fc.integer({ min: 0, max: 5 });
   fc.assert(
     fc.property(binaryString, fc.nat(0xffffffff), offset, (text, seed, before) => {
@@ -303,7 +300,7 @@ test('bytes and binary strings hash alike, wherever the bytes lie', (t) => {
   t.pass();
 });
 
-test('the high half is the same with and without the low one', (t) => {
+test('hashKeyHigh() returns the high 32 bits of hashKey()', (t) => {
   fc.assert(
     fc.property(binaryString, fc.nat(), (text, number) => {
       const seed = createHashSeed(number);

@@ -1,4 +1,4 @@
-/** Keys of DynamoDB have the same order as bytes and as values. */
+/** Tests that encoded DynamoDB keys sort in the same order as their values. */
 import { fc, testProp } from '@fast-check/ava';
 import { compareValues } from '../../../lib/serve/dynamo/values/compare.ts';
 import { formatDecimal, parseDecimal } from '../../../lib/serve/dynamo/values/decimal.ts';
@@ -15,7 +15,7 @@ const number = fc
   )
   .map(([digits, exponent]) => formatDecimal(parseDecimal(`${digits}E${exponent}`)));
 
-testProp('numbers', [number, number], (t, a, b) => {
+testProp('DynamoDB: encoded number keys sort in numeric order', [number, number], (t, a, b) => {
   const [first, second] = [keyBytes('N', a), keyBytes('N', b)];
   t.is(Math.sign(Buffer.compare(first, second)), compareValues({ N: a }, { N: b })!);
   t.true(first.length <= 21);
@@ -23,7 +23,11 @@ testProp('numbers', [number, number], (t, a, b) => {
 
 const text = fc.string({ unit: 'binary', maxLength: 5 });
 
-testProp('text', [text, text], (t, a, b) => {
-  const order = Buffer.compare(keyBytes('S', a), keyBytes('S', b));
-  t.is(Math.sign(order), Math.sign(compareValues({ S: a }, { S: b })!));
-});
+testProp(
+  'DynamoDB: encoded string keys sort in the same order as their values',
+  [text, text],
+  (t, a, b) => {
+    const order = Buffer.compare(keyBytes('S', a), keyBytes('S', b));
+    t.is(Math.sign(order), Math.sign(compareValues({ S: a }, { S: b })!));
+  },
+);

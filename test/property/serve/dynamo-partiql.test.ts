@@ -1,4 +1,7 @@
-/** The parser of PartiQL: it reads back what was printed, and refuses garbage in the service's words. */
+/**
+ * Tests that the PartiQL parser round-trips conditions, and rejects invalid input with DynamoDB's
+ * errors.
+ */
 import { fc, testProp } from '@fast-check/ava';
 import { DynamoError } from '../../../lib/serve/dynamo/errors.ts';
 import type { Condition, Operand } from '../../../lib/serve/dynamo/expressions/condition-nodes.ts';
@@ -127,7 +130,7 @@ function printCondition(condition: Condition, parameters: AttributeValue[] | nul
 }
 
 testProp(
-  'a condition that was printed is read back as it was',
+  'PartiQL: a printed condition parses back to the same syntax tree',
   [condition, fc.boolean()],
   (t, condition, hasParameters) => {
     const parameters: AttributeValue[] = [];
@@ -149,7 +152,7 @@ const garbage = fc.oneof(
 );
 const beginning = fc.constantFrom('', 'SELECT * FROM users WHERE ', 'UPDATE users SET a = ');
 
-/** True if a text is a statement, or is refused in the service's own way. */
+/** Returns whether the string either parses or is rejected with a ValidationException. */
 function isAnswered(text: string): boolean {
   try {
     readStatement(text, [{ S: 'x' }]);
@@ -160,14 +163,14 @@ function isAnswered(text: string): boolean {
 }
 
 testProp(
-  'garbage is refused with an error of the service',
+  'PartiQL: random input either parses or fails with a ValidationException',
   [beginning, garbage],
   (t, start, rest) => t.true(isAnswered(start + rest)),
   { numRuns: 1000 },
 );
 
 testProp(
-  'statements of full length are read soon, whatever they repeat',
+  'PartiQL: a repetitive statement of the maximum length is parsed or rejected within a second',
   [beginning, fc.constantFrom(...fragments, "'a", '"a', 'NOT ', '- ', '1 ', 'a=1 OR ', 'a[')],
   (t, start, part) => {
     const began = performance.now();

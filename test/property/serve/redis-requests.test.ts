@@ -1,4 +1,4 @@
-/** The parser of Redis's protocol: whatever comes, and however it is cut into chunks. */
+/** Tests the Redis protocol parser with arbitrary input and arbitrary chunk boundaries. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import { literalStart, matchesGlob } from '../../../lib/serve/redis/commands/glob.ts';
@@ -10,7 +10,7 @@ const REQUEST_BYTES_MAX = 4096;
 const argument = fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes));
 const request = fc.array(argument, { minLength: 1, maxLength: 5 });
 
-/** Bytes that look like the protocol more often than chance would have it. */
+/** Fragments that resemble the protocol more than random bytes would. */
 const fragment = fc.oneof(
   fc.constantFrom(
     '*',
@@ -39,7 +39,7 @@ function encode(args: readonly Buffer[]): Buffer {
   return Buffer.concat([Buffer.from(`*${args.length}\r\n`), ...parts]);
 }
 
-/** All requests in some bytes that come in chunks of these sizes, and the problem that ended them. */
+/** Parses bytes in chunks of the given sizes, and returns the requests and any protocol error. */
 function parse(bytes: Buffer, sizes: readonly number[]) {
   const parser = new RequestParser(REQUEST_BYTES_MAX);
   const requests: string[][] = [];
@@ -62,7 +62,7 @@ function parse(bytes: Buffer, sizes: readonly number[]) {
 const sizes = fc.array(fc.integer({ min: 1, max: 50 }), { minLength: 1, maxLength: 5 });
 
 testProp(
-  'requests come back as they were sent, however they are cut',
+  'Redis protocol: requests are parsed correctly for any chunk boundaries',
   [fc.array(request, { maxLength: 8 }), sizes],
   (t, requests, sizes) => {
     const expected = requests.map((args) => args.map((argument) => argument.toString('latin1')));
@@ -71,13 +71,17 @@ testProp(
   },
 );
 
-testProp('garbage means the same, however it is cut', [garbage, sizes], (t, bytes, sizes) => {
-  const { requests, problem } = parse(bytes, sizes);
-  const whole = parse(bytes, []);
-  t.deepEqual({ requests, problem }, { requests: whole.requests, problem: whole.problem });
-});
+testProp(
+  'Redis protocol: malformed input gives the same result for any chunk boundaries',
+  [garbage, sizes],
+  (t, bytes, sizes) => {
+    const { requests, problem } = parse(bytes, sizes);
+    const whole = parse(bytes, []);
+    t.deepEqual({ requests, problem }, { requests: whole.requests, problem: whole.problem });
+  },
+);
 
-test('a request is refused as soon as it says that it is too large', (t) => {
+test('Redis protocol: an oversized or invalid length is rejected before the payload arrives', (t) => {
   const problemOf = (text: string) => parse(Buffer.from(text), []).problem;
   const tooLarge =
     'the request exceeds the limit of 4096 bytes, counting 128 extra bytes per argument. Split it into smaller requests';
@@ -90,7 +94,7 @@ test('a request is refused as soon as it says that it is too large', (t) => {
   t.is(problemOf('x'.repeat(70_000)), 'too big inline request');
 });
 
-test('people type requests in words and quotes', (t) => {
+test('Redis protocol: inline commands support quotes and escapes, and reject unbalanced quotes', (t) => {
   const line = `${String.raw`  SET  "a \x41\n\"" 'it\'s \n' b"c" `}\r\n\r\nPING\n`;
   const { requests } = parse(Buffer.from(line), []);
   t.deepEqual(requests, [['SET', 'a A\n"', String.raw`it's \n`, 'bc'], ['PING']]);
@@ -114,7 +118,7 @@ const textOf = (letters: string, maxLength: number) =>
   fc.string({ unit: fc.constantFrom(...letters), maxLength });
 
 testProp(
-  'a pattern matches what it would match if every way was tried',
+  'Redis: glob matching agrees with a naive backtracking matcher',
   [textOf('ab*?', 8), textOf('ab', 8)],
   (t, pattern, key) => {
     const isMatching = matchesSlowly(pattern, key);
@@ -124,7 +128,7 @@ testProp(
 );
 
 testProp(
-  'a pattern and its opposite never agree, whatever is in the brackets',
+  'Redis: a glob character class and its negation always give opposite results',
   // Without a closing bracket, so that nothing follows the class.
   [textOf('abc-^\\[', 6), fc.constantFrom(...'abc-]^')],
   (t, letters, key) => {
@@ -133,7 +137,7 @@ testProp(
   },
 );
 
-test('patterns have classes and escapes', (t) => {
+test('Redis: glob patterns support character classes, ranges and escapes', (t) => {
   const matching = [
     'h[ae]llo hello',
     'h[^e]llo hallo',

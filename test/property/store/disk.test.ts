@@ -1,6 +1,7 @@
 /**
- * The simulated disk against a naive one that keeps a copy of everything after each commit: under any sequence of puts,
- * removals, commits, syncs, deaths, losses and copies it holds what the naive one says, and no incarnation outlives a promise.
+ * Compares the simulated disk with a model that keeps a snapshot of each commit, under random
+ * writes, fsyncs, crashes, data loss and restores. A store that loses a durable commit must not
+ * keep its incarnation.
  */
 import { fc, testProp } from '@fast-check/ava';
 import type { ExecutionContext } from 'ava';
@@ -32,9 +33,12 @@ class Model {
   private uncommitted: Content = EMPTY[0]!;
   private image: DiskImage;
   private imageHistory: History = EMPTY;
-  /** What happened since the store was open. After the power went the mark may lag, so that it accuses nothing else. */
+  /**
+   * The loss since the store was last open. After a power loss, the high-water mark can lag and
+   * miss further damage.
+   */
   private loss: 'none' | 'power' | 'damage' = 'none';
-  /** By incarnation, the last commit that its owner was told to be durable. */
+  /** The last commit that was reported as durable, for each incarnation. */
   private readonly promised = new Map<number, number>();
 
   constructor(t: ExecutionContext, durability: Durability, seed: number) {
@@ -212,7 +216,7 @@ type Step = typeof step extends fc.Arbitrary<infer T> ? T : never;
 
 for (const durability of ['full', 'normal'] as const) {
   testProp(
-    `a disk holds a prefix of what was committed, durability ${durability}`,
+    `a simulated disk holds a prefix of its commits after random crashes and restores (durability ${durability})`,
     [fc.nat(), fc.array(step, { minLength: 30, maxLength: 150 })],
     (t, seed, steps) => {
       const model = new Model(t, durability, seed);

@@ -1,6 +1,6 @@
 /**
- * Hash trees and anti-entropy against what the records say: trees that follow changes are those that a scan gives, and owners
- * that compare come to hold the same, whatever was written, removed, lost or damaged on the way.
+ * Tests that incrementally updated Merkle trees equal rebuilt ones, and that anti-entropy makes
+ * replicas converge after any writes, removals, message loss or corruption.
  */
 import { fc, testProp } from '@fast-check/ava';
 import type { ExecutionContext } from 'ava';
@@ -37,7 +37,7 @@ function treeOver(records: ReadonlyMap<string, Uint8Array>): HashTree {
 }
 
 testProp(
-  'trees differ in the leaves of the keys that differ',
+  'anti-entropy: Merkle trees of random records differ in exactly the leaves of the differing keys',
   [anyRecords, anyRecords],
   (t, a, b) => {
     const expected = new Set<number>();
@@ -75,7 +75,7 @@ type Change =
   | { readonly type: 'scan'; readonly count: number }
   | { readonly type: 'invalidate' };
 
-/** Few, so that much happens to each. */
+/** There are few keys, so that each one changes often. */
 const oneOfFew = fc.nat(11).map((index) => keyOf(String(index)));
 
 const put = fc.record({
@@ -171,7 +171,7 @@ const anyPlace = fc.nat(NODE_COUNT - 1);
 const manyChanges = { maxLength: 80, size: 'max' } as const;
 
 testProp(
-  'trees that follow changes are those of the records, scans or no scans [slow]',
+  'incrementally updated Merkle trees match their records, even during a rebuild [slow]',
   [anyPlace, fc.array(fc.oneof(put, put, remove, scan, scan, invalidate), manyChanges)],
   (t, place, changes) => {
     const partition = new Partition(place);
@@ -186,7 +186,7 @@ testProp(
 );
 
 testProp(
-  'damage is left out once it is found, and taken for nothing else',
+  'Merkle trees exclude corrupt records, and do not count them as tree mismatches',
   [anyPlace, fc.array(fc.oneof(put, put, remove, rot, findDamage, scan), manyChanges)],
   (t, place, changes) => {
     const partition = new Partition(place);
@@ -207,7 +207,7 @@ const anyStep = fc.oneof(
       type: fc.constant('put' as const),
       partition: fc.nat(3),
       key: fc.nat(12),
-      /** Which of its owners the write reaches: bit by bit. */
+      /** A bitmask of the replicas that the write reaches. */
       reached: fc.integer({ min: 1, max: 15 }),
       factor: fc.constantFrom(1, 2, 3, 3, 3, 4),
     }),
@@ -231,7 +231,7 @@ interface Damage {
 }
 
 testProp(
-  'owners come to hold the same over links that lose, and then send nothing but roots [slow]',
+  'anti-entropy: replicas converge over lossy links, and then exchange only root hashes [slow]',
   [fc.nat(2 ** 31), fc.array(anyStep, { maxLength: 40 }), fc.constantFrom(0, 0.3)],
   (t, seed, steps, loss) => {
     const random = { refusal: 0.1, repetition: loss / 2, buggify: seed % 2 === 0 ? 0.05 : 0 };
@@ -259,7 +259,7 @@ testProp(
         owner.put(partition, key, recordOf(index, `v${index}`, step.factor, known));
       }
     }
-    // What is damaged is found by the scrub's next pass; here by a read.
+    // A read detects the corruption here, instead of the scrubber's next pass.
     for (const { node, partition, key } of damages) {
       if (node.read(partition, key) !== CORRUPT) continue;
       if (node.trees.markCorrupt(partition, key)) node.metadata.requireSync(partition);
@@ -291,7 +291,7 @@ function isQuiet(fixture: SyncFixture): boolean {
 }
 
 testProp(
-  'a record of one N that becomes one of another goes to all owners that it has then [slow]',
+  'anti-entropy: a key that was written with two replication factors reaches all replicas of the larger one [slow]',
   [fc.nat(2 ** 31), fc.integer({ min: 1, max: 5 }), fc.integer({ min: 1, max: 5 })],
   (t, seed, one, other) => {
     const fixture = new SyncFixture({ seed, nodeCount: 5, partitionCount: 4 });
@@ -313,13 +313,21 @@ testProp(
   { numRuns: 40 },
 );
 
-testProp('an empty record is a record', [fc.integer({ min: 1, max: 16 })], (t, factor) => {
-  const record = encodeVersionSet(emptyVersionSet(false, factor));
-  t.is(replicationFactorOf(record), factor);
-  const trees = new RangeTrees({ self: nodeAddress(0), ring: viewOf(ring), replicationFactor: 3 });
-  trees.beginScan(PARTITION);
-  trees.addScanned({ key: keyOf('k'), record });
-  const { strayCount } = trees.endScan();
-  const range = { partition: PARTITION, replicationFactor: factor };
-  t.is(strayCount, trees.isOwner(range) ? 0 : 1);
-});
+testProp(
+  'a record without siblings keeps its replication factor, and counts as stray only on a non-replica',
+  [fc.integer({ min: 1, max: 16 })],
+  (t, factor) => {
+    const record = encodeVersionSet(emptyVersionSet(false, factor));
+    t.is(replicationFactorOf(record), factor);
+    const trees = new RangeTrees({
+      self: nodeAddress(0),
+      ring: viewOf(ring),
+      replicationFactor: 3,
+    });
+    trees.beginScan(PARTITION);
+    trees.addScanned({ key: keyOf('k'), record });
+    const { strayCount } = trees.endScan();
+    const range = { partition: PARTITION, replicationFactor: factor };
+    t.is(strayCount, trees.isOwner(range) ? 0 : 1);
+  },
+);

@@ -7,7 +7,7 @@ import '../../helpers/runner/same-cases.ts';
 
 const step = fc.record({
   partition: fc.constantFrom(...([0, 1, 65_535] as PartitionId[])),
-  /** Few, so that many are written again; of several lengths, and with bytes of all sizes. */
+  /** Few keys, so that many are overwritten. They vary in length and include high bytes. */
   key: fc.integer({ min: 0, max: 40 }).map((n) => `\x01\xff${'k'.repeat(n % 5)}${n}` as RecordKey),
   /** `null`: it is only read. */
   record: fc.option(fc.uint8Array({ minLength: 1, maxLength: 700 }), { freq: 3 }),
@@ -18,7 +18,7 @@ const step = fc.record({
 });
 
 testProp(
-  'a reader finds the last write if it is durable, or nothing [slow]',
+  "the read cache returns a key's latest write only if it is durable, and otherwise misses [slow]",
   [fc.array(step, { minLength: 200, maxLength: 1500, size: 'max' })],
   (t, steps) => {
     const buffer = createReadCache(0);

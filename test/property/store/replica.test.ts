@@ -1,12 +1,11 @@
 /**
- * Replicas over stores in memory, against a model that knows every write and which writes its
- * writer had seen. Records are written, merged, handed over and collected, and nodes crash, are put
- * back and damaged, in any order and with any delay.
+ * Compares in-memory replicas with a model that tracks every write and its causal past. Writes,
+ * merges, hinted handoff, tombstone GC, crashes, rollbacks and corruption occur in any order.
  *
- * 1. A dot of a key names one write for ever.
- * 2. A write that was not replaced is in some store at every moment.
- * 3. A write that was replaced is in no store in the end, and a collected key does not come back.
- * 4. Hints keep their limits, and their counts agree with the stored hints.
+ * 1. A dot of a key always identifies the same write.
+ * 2. A write that was not replaced is always in some store.
+ * 3. A replaced write eventually leaves all stores, and a collected key never reappears.
+ * 4. Hints stay within their limits, and their counts match the stored hints.
  */
 import { fc, testProp } from '@fast-check/ava';
 import { KEEP_MS } from '../../../actors/replica/collected-records.ts';
@@ -77,7 +76,7 @@ type Mail =
       readonly record: Uint8Array;
     };
 
-/** A collection that is under way or completed. Its orders may be repeated at any time. */
+/** A running or completed round of tombstone GC. Its commands may be repeated at any time. */
 interface Round {
   readonly key: RecordKey;
   readonly epoch: CollectionEpoch;
@@ -101,13 +100,13 @@ class Model {
   /** Contexts of any age that clients hold. */
   private readonly contexts = new Map(keys.map((key) => [key, [[]] as VersionVector[]]));
   private readonly rounds: Round[] = [];
-  /** Writes that were only in one store when that forgot something. They may be lost. */
+  /** Writes whose only replica was on a store that lost data. They may be lost. */
   private readonly excused = new Set<Write>();
   private readonly hintCountMax: number;
   private readonly snapshots: (MemoryImage | null)[];
   private mail: Mail[] = [];
   private wallMs = 1_700_000_000_000;
-  /** The store that forgot something and has not yet been compared with all the others. */
+  /** The store that has lost data and has not completed anti-entropy yet. */
   private forgetful: number | null = null;
   hasForgotten = false;
 
@@ -146,7 +145,7 @@ class Model {
     return machine.turn((parts) => step(parts, machine));
   }
 
-  // ---------------------------------------------------------------------------------------- what happens
+  // ---------------------------------------------------------------------------------------- events
 
   /**
    * A client writes. @param aim Chooses the context, and the owner that a fallback stands in for.
@@ -185,8 +184,8 @@ class Model {
     if (node === this.forgetful || aim % 3 === 0) return read[0] ?? [];
     const known = this.contexts.get(key)!;
     const context = known[aim % known.length]!;
-    // The context may name dots that no store has any more. Their makers would take that for a loss
-    // of their own.
+    // The context may contain dots that no store has, which their authors would mistake for their
+    // own data loss.
     return this.hasForgotten ? (read[0] ?? []) : context;
   }
 
@@ -313,13 +312,13 @@ class Model {
     this.turn(node, ({ floor }) => floor.retireIncarnation());
   }
 
-  // -------------------------------------------------------------------------------------- what is forgotten
+  // -------------------------------------------------------------------------------------- data loss
 
   snapshot(node: number): void {
     this.snapshots[node] = this.machines[node]!.snapshot();
   }
 
-  /** A store is put back to an earlier state, and its node knows it. */
+  /** Rolls a store back to a snapshot. Its node detects the rollback. */
   putBack(node: number): void {
     const image = this.snapshots[node]!;
     if (image === null || this.forgetful !== null) return;
@@ -417,7 +416,7 @@ class Model {
     }
   }
 
-  // ---------------------------------------------------------------------------------------- what must be so
+  // ---------------------------------------------------------------------------------------- invariants
 
   private copiesAt(node: number, key: RecordKey): VersionSet[] {
     const machine = this.machines[node]!;
@@ -622,7 +621,7 @@ function play(options: ModelOptions, commands: readonly Command[]): void {
 }
 
 testProp(
-  'no write is lost, none comes back, no dot is made twice [slow]',
+  'replicas never lose a write, resurrect a value or reuse a version under hinted handoff and tombstone GC [slow]',
   [anyRun(soundCommands)],
   (t, { commands, ...options }) => {
     play(options, commands);
@@ -632,7 +631,7 @@ testProp(
 );
 
 testProp(
-  'nor where stores forget things: what only they had may be lost [slow]',
+  'a rolled-back or corrupt replica causes the loss of only those writes that no other replica had [slow]',
   [anyRun(forgetfulCommands)],
   (t, { commands, ...options }) => {
     play(options, commands);

@@ -15,7 +15,7 @@ const step = fc.record({
 });
 
 testProp(
-  'pages of sorted records are those of a sorted map, whatever came and went',
+  'SortedRecords returns the same pages as a sorted map after random inserts and removals',
   [fc.array(step, { maxLength: 30 })],
   (t, steps) => {
     const records = new SortedRecords<Uint8Array>();

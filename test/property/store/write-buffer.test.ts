@@ -1,4 +1,4 @@
-/** The journal's buffer against the plain one, which keeps an object for each record. */
+/** Compares the write buffer with a simple implementation that keeps an object for each record. */
 
 import { isDeepStrictEqual } from 'node:util';
 import { fc, testProp } from '@fast-check/ava';
@@ -15,14 +15,14 @@ const keyspaceIds = [0, 1, 65_537] as KeyspaceId[];
 
 const step = fc.record({
   keyspaceId: fc.constantFrom(...keyspaceIds),
-  /** Few, so that many are written again; of several lengths, and with bytes of all sizes. */
+  /** Few keys, so that many are overwritten. They vary in length and include high bytes. */
   key: fc.integer({ min: 0, max: 60 }).map((n) => `\x01\xff${'k'.repeat(n % 5)}${n}` as RecordKey),
   record: fc.oneof(fc.constant(REMOVAL), fc.uint8Array({ minLength: 1, maxLength: 300 })),
   isLast: fc.boolean(),
 });
 
 testProp(
-  'it holds the newest record of each key, and its rows what was put, in order',
+  'the write buffer returns the newest record of each key, and logs all writes in order',
   [fc.array(step, { minLength: 1, maxLength: 600, size: 'max' }), fc.constantFrom(64, 4096, null)],
   (t, steps, blockBytes) => {
     const buffer =

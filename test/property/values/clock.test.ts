@@ -263,7 +263,7 @@ function runAll(lastWriterWins: boolean, all: readonly Step[]): Cluster {
 }
 
 testProp(
-  'replicas hold what the model says, after every step',
+  'version sets match a model of causality after every read, write, merge and rollback',
   [fc.boolean(), steps],
   (t, lastWriterWins, all) => {
     const cluster = new Cluster(lastWriterWins);
@@ -276,7 +276,7 @@ testProp(
 );
 
 testProp(
-  'one vector descends from another exactly if its replica knew all that the other knew',
+  "a version vector descends from another exactly if its replica has seen all of the other's writes",
   [steps],
   (t, all) => {
     const { history } = runAll(false, all);
@@ -301,7 +301,7 @@ const threeRelatedSets = relatedSets.chain((sets) => {
 });
 
 testProp(
-  'merging is commutative, associative and idempotent',
+  'merging version sets is commutative, associative and idempotent',
   [threeRelatedSets],
   (t, [a, b, c]) => {
     const ab = mergeVersionSets(a, b);
@@ -314,7 +314,7 @@ testProp(
 );
 
 testProp(
-  'a merge is an argument itself exactly if the other adds nothing',
+  'merging version sets returns an input object exactly if the other input adds nothing',
   [threeRelatedSets],
   (t, [a, b]) => {
     const merged = mergeVersionSets(a, b);
@@ -324,7 +324,7 @@ testProp(
 );
 
 testProp(
-  'a next write is seen in the bytes, and merging with it gives it',
+  "isNextWrite() recognizes an encoded record's direct successor, which a full merge would also return",
   [threeRelatedSets, fc.nat(), fc.uint8Array({ maxLength: 200 }), expiry],
   (t, [set, other, third], choice, value, expiresMs) => {
     const known = contextOf(set).map(({ actor }) => actor);
@@ -349,7 +349,7 @@ testProp(
 );
 
 testProp(
-  'a write that leaves no other sibling makes the same record without decoding [slow]',
+  'the fast path for a write that replaces all siblings produces the same record as the general path [slow]',
   [threeRelatedSets, fc.nat(), fc.option(fc.uint8Array({ maxLength: 200 })), fc.nat(9)],
   (t, [set, other, third], choice, value, floor) => {
     const known = contextOf(set).map(({ actor }) => actor);
@@ -384,7 +384,7 @@ testProp(
 );
 
 testProp(
-  'the expiry time is read without decoding only from a set with one value and few unused entries',
+  'expiryOfOnlyValue() returns an expiry only for a record with one value and few unused vector entries',
   [threeRelatedSets, fc.nat(3)],
   (t, sets, unusedCountMax) => {
     for (const set of sets) {
@@ -397,7 +397,7 @@ testProp(
 );
 
 testProp(
-  'it makes no difference to siblings whether what has expired goes before a merge or after it',
+  'removing expired siblings before or after a merge gives the same result',
   [threeRelatedSets, fc.constantFrom(0, 1, 2, 2 ** 41)],
   (t, [a, b], nowMs) => {
     if (a.lastWriterWins) return t.pass();
@@ -410,7 +410,7 @@ testProp(
 );
 
 testProp(
-  'sets without values merge as whole ones do, and say the same of what is there',
+  'version sets stripped of their values merge to the same versions, deletion state and expiry',
   [threeRelatedSets],
   (t, [a, b]) => {
     const [left, right] = [encodeVersionSet(a), encodeVersionSet(b)];
@@ -423,7 +423,7 @@ testProp(
 );
 
 testProp(
-  'replicas that merge the same sets in any order agree to the byte',
+  'merging the same version sets in any order produces identical bytes',
   [
     relatedSets.chain((sets) => {
       const order = fc.shuffledSubarray(sets, { minLength: sets.length });
@@ -438,7 +438,7 @@ testProp(
 );
 
 testProp(
-  'sets survive encoding; bytes are equal exactly if sets are',
+  'version sets round-trip through a canonical encoding',
   [threeRelatedSets],
   (t, [a, b]) => {
     const bytes = encodeVersionSet(a);
@@ -450,13 +450,17 @@ testProp(
   { numRuns: 300 },
 );
 
-testProp('a set that is cut off or too long is refused', [threeRelatedSets], (t, [set]) => {
-  const bytes = encodeVersionSet(set);
-  for (let length = 0; length < bytes.length; length++) {
-    t.throws(() => decodeVersionSet(bytes.subarray(0, length)), { instanceOf: MalformedError });
-  }
-  t.throws(() => decodeVersionSet(Uint8Array.of(...bytes, 0)), { instanceOf: MalformedError });
-});
+testProp(
+  'an encoded version set that is truncated or has trailing bytes is rejected',
+  [threeRelatedSets],
+  (t, [set]) => {
+    const bytes = encodeVersionSet(set);
+    for (let length = 0; length < bytes.length; length++) {
+      t.throws(() => decodeVersionSet(bytes.subarray(0, length)), { instanceOf: MalformedError });
+    }
+    t.throws(() => decodeVersionSet(Uint8Array.of(...bytes, 0)), { instanceOf: MalformedError });
+  },
+);
 
 /** Noise, and sets with some bytes changed. */
 const doubtfulBytes = fc.oneof(
@@ -474,7 +478,7 @@ const doubtfulBytes = fc.oneof(
 );
 
 testProp(
-  'whatever is decoded keeps the invariants, or it is refused',
+  'corrupt bytes are either rejected or decoded to a valid version set',
   [doubtfulBytes],
   (t, bytes) => {
     let set: VersionSet;
@@ -511,7 +515,7 @@ const vector: fc.Arbitrary<VersionVector> = fc
   );
 
 testProp(
-  'a join is the least vector that descends from both',
+  'the join of two version vectors is their least upper bound',
   [vector, vector, vector],
   (t, a, b, c) => {
     const joined = joinVectors(a, b);
@@ -524,7 +528,7 @@ testProp(
   { numRuns: 500 },
 );
 
-testProp('vectors survive encoding', [vector], (t, entries) => {
+testProp('version vectors round-trip through their encoding', [vector], (t, entries) => {
   const writer = new ByteWriter();
   writeVector(writer, entries);
   t.deepEqual(readVector(new ByteReader(writer.take())), entries);
@@ -533,14 +537,18 @@ testProp('vectors survive encoding', [vector], (t, entries) => {
 const keyHash = fc.record({ high: fc.nat(2 ** 32 - 1), low: fc.nat(2 ** 32 - 1) });
 const address = fc.nat(1023).map(nodeAddress);
 
-testProp('tokens survive encoding', [vector, address, keyHash], (t, entries, preferred, hash) => {
-  const token = encodeContextToken({ vector: entries, preferred, keyHash: hash });
-  t.deepEqual(decodeContextToken(token, hash, 16_384), { vector: entries, preferred });
-  t.is(Buffer.from(token, 'base64url').toString('base64url'), token);
-});
+testProp(
+  'context tokens round-trip through their encoding',
+  [vector, address, keyHash],
+  (t, entries, preferred, hash) => {
+    const token = encodeContextToken({ vector: entries, preferred, keyHash: hash });
+    t.deepEqual(decodeContextToken(token, hash, 16_384), { vector: entries, preferred });
+    t.is(Buffer.from(token, 'base64url').toString('base64url'), token);
+  },
+);
 
 testProp(
-  'text that is no token is refused with an error of the table',
+  'an arbitrary string is rejected as a context token with RINGLET_CONTEXT_INVALID',
   [
     fc.oneof(
       fc.string(),
@@ -559,7 +567,7 @@ testProp(
 );
 
 testProp(
-  'timestamps of a hybrid clock increase and pass all that it accepted',
+  'a hybrid logical clock is monotonic, and exceeds every remote timestamp that it has accepted',
   [
     fc.array(fc.tuple(fc.integer({ min: -10, max: 2000 }), fc.nat(4000 * 2048)), {
       minLength: 1,

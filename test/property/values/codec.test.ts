@@ -1,5 +1,6 @@
 /**
- * Messages as bytes: every kind comes back as it was, and no other bytes are taken for a message.
+ * Tests that every kind of message round-trips through the wire codec, and that malformed bytes are
+ * rejected.
  */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
@@ -135,7 +136,7 @@ const versioned = fc.option(
   }),
 );
 
-/** One arbitrary for each kind; the compiler sees to it that none is missing. */
+/** One generator for each kind. The type ensures that none is missing. */
 const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
   ClientGet: fc
     .record({
@@ -487,7 +488,7 @@ function encode(message: Message): Uint8Array {
   return writer.take();
 }
 
-/** A message, or `null` if the bytes are none. Any other error passes on. */
+/** Returns the decoded message, or `null` if it is malformed. Other errors propagate. */
 function decode(bytes: Uint8Array): { message: Message; end: number } | null {
   const reader = new ByteReader(bytes);
   try {
@@ -500,7 +501,7 @@ function decode(bytes: Uint8Array): { message: Message; end: number } | null {
 
 for (const [name, arbitrary] of Object.entries(arbitraries)) {
   testProp(
-    `${name} comes back as it went, in no more bytes than it has room to use`,
+    `wire codec: ${name} round-trips, and stays within its size estimate`,
     [arbitrary],
     (t, message) => {
       const bytes = encode(message);
@@ -513,7 +514,7 @@ for (const [name, arbitrary] of Object.entries(arbitraries)) {
   );
 
   testProp(
-    `${name} cut off anywhere is malformed`,
+    `wire codec: a truncated ${name} is rejected as malformed`,
     [arbitrary, fc.nat()],
     (t, message, position) => {
       const bytes = encode(message);
@@ -523,7 +524,7 @@ for (const [name, arbitrary] of Object.entries(arbitraries)) {
 }
 
 testProp(
-  'random bytes are malformed or a message that encodes to them',
+  'wire codec: random bytes are either rejected or decoded to a message that round-trips',
   [
     fc
       .tuple(fc.oneof(fc.nat(255), fc.constantFrom(...Object.values(MessageKind))), blob)
@@ -544,7 +545,7 @@ function hasOtherEncoding(message: Message): boolean {
 }
 
 testProp(
-  'a flipped byte is malformed or another message, and breaks nothing else',
+  'wire codec: a message with a corrupt byte either decodes or throws MalformedError',
   [anyMessage, fc.nat(), fc.integer({ min: 1, max: 255 })],
   (t, message, position, flip) => {
     const bytes = encode(message);
@@ -555,7 +556,7 @@ testProp(
   { numRuns: 1_000 },
 );
 
-test('deadlines travel rounded up', (t) => {
+test('wire codec: timeouts are rounded up to whole milliseconds', (t) => {
   const get = messages.clientGet({
     zone: null,
     requestId: 1 as RequestId,
@@ -597,7 +598,7 @@ function openFrame(frame: Uint8Array) {
 }
 
 testProp(
-  'a frame delivers what was added, in order',
+  'wire codec: a frame delivers its messages in order',
   [envelopes, fc.nat(2 ** 32 - 1)],
   (t, content, bytes) => {
     t.deepEqual(openFrame(buildFrame(content, bytes)), {
@@ -610,7 +611,7 @@ testProp(
 );
 
 testProp(
-  'a message of an unknown kind costs that message alone',
+  'wire codec: a message of an unknown kind is skipped without losing the rest of its frame',
   [envelopes, fc.nat()],
   (t, content, position) => {
     fc.pre(content.length > 0);
@@ -625,7 +626,7 @@ testProp(
 );
 
 testProp(
-  'a frame that is cut off or longer than it says is malformed',
+  'wire codec: a frame that is truncated or has trailing bytes is rejected',
   [envelopes, fc.nat()],
   (t, content, position) => {
     const frame = buildFrame(content);

@@ -12,7 +12,7 @@ const open = (seed: number) => SimulatedCluster.open({ seed, nodes: 3, partition
 const invalidCursor = { code: 'RINGLET_CURSOR_INVALID' };
 
 testProp(
-  'the pages of a map, group or index have each stable item exactly once [slow]',
+  'pagination of a map, group or index returns each unmodified item exactly once [slow]',
   [pageCase, fc.nat()],
   async (t, given, seed) => {
     const cluster = open(seed);
@@ -26,7 +26,7 @@ const bucketKey = fc
   .map((codes) => Uint8Array.from(codes));
 
 testProp(
-  'the pages of a bucket have each key exactly once [slow]',
+  'pagination of a bucket returns each key exactly once [slow]',
   [
     fc.array(bucketKey, { minLength: 10, maxLength: 30 }),
     fc.record({ gt: bucketKey, lte: bucketKey, reverse: fc.boolean() }, { requiredKeys: [] }),
@@ -51,7 +51,7 @@ testProp(
   { numRuns: 25 },
 );
 
-test('an index page that starts at the very next key asks the right partition', async (t) => {
+test('index pagination does not skip a key that is the immediate successor of the cursor', async (t) => {
   const cluster = open(1);
   const map = cluster.map<{ n: number }>('m', { indexes: { n: 'n' } });
   const entries = [0, 1, 2, 3, 4, 5].flatMap((n) =>

@@ -1,4 +1,4 @@
-/** Lines of an export: any bytes come back, and each record is one line of JSON. */
+/** Tests that each exported record is one line of JSON, and that arbitrary bytes round-trip. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import {
@@ -55,18 +55,22 @@ const record: fc.Arbitrary<LineRecord> = fc.oneof(
   }),
 );
 
-testProp('a record comes back from its line, as text and as bytes', [record], (t, record) => {
-  const line = formatRecord(record);
-  t.notRegex(line, /[\n\r\u2028\u2029]/);
-  t.deepEqual(parseRecord(line), record);
-  t.deepEqual(parseRecord(encode(line)), record);
-  // A file may begin with a byte order mark.
-  t.deepEqual(parseRecord(`\ufeff${line}`), record);
-  t.deepEqual(parseRecord(encode(`\ufeff${line}`)), record);
-  t.deepEqual(parseRecord(JSON.stringify(JSON.parse(line))), record, 'written anew by others');
-});
+testProp(
+  'an exported record round-trips through its JSON line, as a string or as bytes',
+  [record],
+  (t, record) => {
+    const line = formatRecord(record);
+    t.notRegex(line, /[\n\r\u2028\u2029]/);
+    t.deepEqual(parseRecord(line), record);
+    t.deepEqual(parseRecord(encode(line)), record);
+    // A file may begin with a byte order mark.
+    t.deepEqual(parseRecord(`\ufeff${line}`), record);
+    t.deepEqual(parseRecord(encode(`\ufeff${line}`)), record);
+    t.deepEqual(parseRecord(JSON.stringify(JSON.parse(line))), record, 'written anew by others');
+  },
+);
 
-test('values are shown as what they are', (t) => {
+test('an export writes each value as JSON, text or base64, depending on its content', (t) => {
   const plain = {
     ...({ kind: 'bucket', name: 'carts' } as const),
     key: 'cart:42',
@@ -124,7 +128,7 @@ const refused: [line: string | Uint8Array, message: RegExp][] = [
 ];
 
 for (const [line, message] of refused) {
-  test(`refused: ${line}`, (t) => {
+  test(`import rejects the invalid line ${line}`, (t) => {
     const error = t.throws(() => parseRecord(line), { message });
     t.true(isRingletError(error, 'RINGLET_LINE_INVALID') && error.definite);
   });

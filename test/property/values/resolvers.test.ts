@@ -45,7 +45,7 @@ function checkLaws<T>(title: string, value: fc.Arbitrary<T>, resolve: Resolver<T
   const siblings = fc.array(value, { minLength: 2, maxLength: 5 });
   const merge = (...values: T[]) => resolve(values, 'k');
   testProp(
-    `${title}: the order, the grouping and repetition do not matter`,
+    `the "${title}" conflict resolver is commutative, associative and idempotent`,
     [siblings, fc.integer()],
     (t, values, seed) => {
       const merged = merge(...values);
@@ -65,12 +65,12 @@ checkLaws<string | number>('greatest', scalar, resolvers.greatest);
 checkLaws('latest', page, resolvers.latest<Page>('savedMs'));
 checkLaws('fields', page, pageResolver);
 checkLaws(
-  'fields of any name',
+  'fields with a default',
   fc.dictionary(fc.constantFrom('a', 'b', '1', '__proto__'), fc.nat(3)),
   resolvers.fields<Record<string, number>>({}, resolvers.greatest),
 );
 
-test('a field that differs and has no resolver is a conflict', (t) => {
+test('resolvers.fields() throws RINGLET_CONFLICT for a differing field that has no resolver', (t) => {
   const resolve = resolvers.fields<Page>({
     tags: resolvers.union,
     savedMs: resolvers.greatest,
@@ -91,7 +91,7 @@ test('a field that differs and has no resolver is a conflict', (t) => {
   });
 });
 
-test('siblings of another kind than the resolver is for are a conflict', (t) => {
+test('a conflict resolver throws RINGLET_CONFLICT for siblings of the wrong type', (t) => {
   const { union, fields, latest } = resolvers;
   const wrong: [
     resolve: (siblings: never[], key: string) => unknown,
@@ -168,7 +168,7 @@ class FlakyKey implements BucketSource {
 const ADDITION_COUNT_MAX = 40;
 
 testProp(
-  'counters: what was stored counts once, what was refused never, the rest once or not at all',
+  'counters apply acknowledged increments once, rejected ones never, and in-doubt ones at most once',
   [
     fc.array(fate, { minLength: 1, maxLength: 30 }),
     fc.array(fc.nat(2), { minLength: 1, maxLength: ADDITION_COUNT_MAX }),
@@ -183,7 +183,7 @@ testProp(
     let sure = 0n;
     let possible = 0n;
     const additions = writers.map(async (writer, index) => {
-      // Some come while others are under way.
+      // Some increments start while others are in flight.
       for (let round = 0; round < index; round++) await null;
       const bit = bits[index]!;
       await counters[writer]!.add('k', Number(bit)).then(

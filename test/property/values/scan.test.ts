@@ -1,7 +1,4 @@
-/**
- * Scans: any range of a bucket comes as from a sorted map, in both directions, whatever the sizes
- * of its records.
- */
+/** Compares bucket scans with a sorted map, for any range, direction and record size. */
 import { fc, testProp } from '@fast-check/ava';
 import type { ScanOptions } from '../../../lib/api/bucket/scan.ts';
 import type { Key } from '../../../lib/core/base/key.ts';
@@ -32,7 +29,7 @@ const range: fc.Arbitrary<ScanOptions> = fc.record(
 );
 
 testProp(
-  'a scan of any range is that of a sorted map [slow]',
+  'a bucket scan matches a sorted map for any range, limit and direction [slow]',
   [fc.array(step, { maxLength: 60 }), fc.array(range, { minLength: 1, maxLength: 8 }), fc.nat()],
   async (t, steps, ranges, seed) => {
     const cluster = SimulatedCluster.open({ seed, nodes: 4, partitions: 8 });

@@ -107,7 +107,7 @@ test("a new incarnation never has the sequencer's actor ID", (t) => {
   t.not(createActorId(0, drawIncarnation(zeros)), SEQUENCER);
 });
 
-test("a store to which an earlier release gave the sequencer's actor ID takes a new one", (t) => {
+test('a store retires its actor ID if an earlier release gave it the one reserved for the sequencer', (t) => {
   const floorOf = (node: number) =>
     new DotFloor(nodeAddress(node), openMemoryStore({ incarnation: 0 }));
   t.is(floorOf(0).actor, SEQUENCER);

@@ -57,17 +57,21 @@ function siblingsIn(record: Uint8Array) {
   return siblings;
 }
 
-testProp('a cursor finds the same siblings as decoding', [historiesOf(values)], (t, records) => {
-  for (const record of records) {
-    const set = decodeVersionSet(record);
-    const decoded = set.siblings.map(({ value, expiresMs }) => ({ value, expiresMs }));
-    t.deepEqual(siblingsIn(record), decoded);
-    t.is(expiryOfRecord(record), expiryOf(set));
-  }
-});
+testProp(
+  'a sibling cursor reads the same siblings as a full decode',
+  [historiesOf(values)],
+  (t, records) => {
+    for (const record of records) {
+      const set = decodeVersionSet(record);
+      const decoded = set.siblings.map(({ value, expiresMs }) => ({ value, expiresMs }));
+      t.deepEqual(siblingsIn(record), decoded);
+      t.is(expiryOfRecord(record), expiryOf(set));
+    }
+  },
+);
 
 testProp(
-  'a cursor rejects a truncated record',
+  'a sibling cursor rejects a truncated record',
   [historiesOf(values), fc.nat()],
   (t, records, length) => {
     const record = records.at(-1)!;
@@ -77,7 +81,7 @@ testProp(
 );
 
 testProp(
-  'a cursor reads arbitrary bytes or rejects them as malformed',
+  'a sibling cursor either reads arbitrary bytes or rejects them as malformed',
   [fc.array(fc.constantFrom(0, 1, 2, 3, 0x12, 0x80, 0xff), { maxLength: 30, size: 'max' })],
   (t, bytes) => {
     try {
