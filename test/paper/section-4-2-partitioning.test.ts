@@ -17,7 +17,7 @@ test('"the output range of a hash function is treated as a fixed circular space 
   }
 });
 
-test('claim: hashing the key of an item tells its position, and so its node, alike for everybody', (t) => {
+test('claim: hashing a key determines its replica nodes, identically on every instance', (t) => {
   const one = new VirtualFixture({ seed: 2, nodes: 5 });
   const other = new VirtualFixture({ seed: 2, nodes: 5 });
   for (let index = 0; index < 200; index++) {
@@ -33,7 +33,7 @@ test('claim: keys spread over nodes nearly evenly', (t) => {
   t.true(Math.min(...counts) > 2_000 * 0.85);
 });
 
-test('claim: a node of more capacity takes more of the ring, which accounts for heterogeneity', (t) => {
+test('claim: a node with more capacity owns proportionally more of the ring', (t) => {
   const nodes = [1, 1, 1, 3].map((weight, index) => ({ id: `n${index}`, weight }));
   const replication = { n: 2, r: 1, w: 1 };
   const { world } = new VirtualFixture({ seed: 4, nodes, replication, partitions: 256 });

@@ -41,7 +41,7 @@ test('claim: the coordinator keeps the key itself and replicates it at the N-1 s
   }
 });
 
-test('"the list contains only distinct physical nodes"', (t) => {
+test('preference list: "the list contains only distinct physical nodes"', (t) => {
   const nodes = [5, 1, 1, 1].map((weight, index) => ({ id: `n${index}`, weight }));
   const fixture = new VirtualFixture({ seed: 3, nodes, partitions: 32 });
   for (let index = 0; index < 200; index++) {
@@ -49,7 +49,7 @@ test('"the list contains only distinct physical nodes"', (t) => {
   }
 });
 
-test('claim: the list holds more than N nodes, to account for failures', (t) => {
+test('claim: the preference list has more than N nodes, to tolerate failures', (t) => {
   const fixture = new VirtualFixture({ seed: 4, nodes: 6 });
   const { partition } = fixture.locate('k');
   const fallbacks = fixture.world.preferenceLists.fallbacks(partition, 3);
@@ -57,7 +57,7 @@ test('claim: the list holds more than N nodes, to account for failures', (t) => 
   t.deepEqual(all.toSorted(), [0, 1, 2, 3, 4, 5]);
 });
 
-test('"every node in the system can determine which nodes should be in this list for any particular key"', async (t) => {
+test('preference list: "every node in the system can determine which nodes should be in this list for any particular key"', async (t) => {
   const fixture = new VirtualFixture({ seed: 5, nodes: 6 });
   for (let index = 0; index < 20; index++) {
     const key = `k${index}`;

@@ -47,7 +47,7 @@ class Figure3 extends VirtualFixture {
   }
 }
 
-test('figure 3: version evolution of an object over time', async (t) => {
+test('vector clocks diverge and reconcile as in figure 3 of the Dynamo paper', async (t) => {
   const cluster = new Figure3();
   const [sx, sy, sz] = cluster.nodes as [ActorAddress, ActorAddress, ActorAddress];
   const names = new Map([
@@ -119,7 +119,7 @@ test('claim: versions that descend from one another are reconciled by the system
   t.deepEqual(siblings, ['v2']);
 });
 
-test('claim: an "add to cart" is never forgotten, on both sides of a partition', async (t) => {
+test('claim: no "add to cart" is lost on either side of a network partition', async (t) => {
   const fixture = new VirtualFixture({ seed: 4, nodes: 3, replication: { n: 3, r: 1, w: 1 } });
   const { cluster, world } = fixture;
   const carts = cluster.bucket<string[]>('carts', {

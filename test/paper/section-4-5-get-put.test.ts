@@ -4,7 +4,7 @@ import { isRingletError } from '../../lib/core/errors.ts';
 import { MessageKind } from '../../lib/core/protocol/messages.ts';
 import { VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
 
-test('claim: the first of the top N nodes need not coordinate, any of them may', async (t) => {
+test('claim: any of the top N nodes of the preference list can coordinate a request', async (t) => {
   const fixture = new VirtualFixture({ seed: 1, nodes: 5 });
   for (let count = 0; count < 60; count++) {
     await fixture.settle(fixture.bucket.put('k', 'v'));
@@ -16,7 +16,7 @@ test('claim: the first of the top N nodes need not coordinate, any of them may',
   }
 });
 
-test('claim: nodes that are down are skipped, the others of the list serve', async (t) => {
+test('claim: requests skip the nodes of the preference list that are down', async (t) => {
   const fixture = new VirtualFixture({ seed: 2, nodes: 5 });
   const { world, bucket } = fixture;
   const [first, ...others] = fixture.replicasOf('k');
@@ -40,7 +40,7 @@ test('"the coordinator generates the vector clock for the new version and writes
   await fixture.errorOf(request);
 });
 
-test('claim: the coordinator then sends the version with its clock to the other replicas, who add nothing', async (t) => {
+test('claim: the coordinator replicates a version with its vector clock, and replicas store it unchanged', async (t) => {
   const fixture = new VirtualFixture({ seed: 4, nodes: 5 });
   await fixture.putEverywhere('k', 'v');
   const coordinator = fixture.lastCoordinator('ClientPut');
@@ -77,7 +77,7 @@ test('"If at least W-1 nodes respond then the write is considered successful"', 
   }
 });
 
-test('"R + W > N yields a quorum-like system": a read meets the last acknowledged write', async (t) => {
+test('"R + W > N yields a quorum-like system": a read sees the last acknowledged write', async (t) => {
   for (const [r, w] of [
     [3, 1],
     [2, 2],
@@ -91,7 +91,7 @@ test('"R + W > N yields a quorum-like system": a read meets the last acknowledge
   }
 });
 
-test('claim: with R + W of N or less a read may miss it [slow]', async (t) => {
+test('claim: with R + W <= N, a read can miss an acknowledged write [slow]', async (t) => {
   for (const [r, w] of [
     [1, 1],
     [2, 1],
@@ -110,7 +110,7 @@ test('claim: with R + W of N or less a read may miss it [slow]', async (t) => {
   }
 });
 
-/** Writes `k` to exactly W replicas. For the others its copies are dropped, those of read repair too. */
+/** Writes `k` to exactly W replicas. Writes to the others are dropped, including read repairs. */
 async function leaveAtQuorum(fixture: VirtualFixture, w: number): Promise<void> {
   const { cluster, world, bucket } = fixture;
   const request = bucket.put('k', 'v');

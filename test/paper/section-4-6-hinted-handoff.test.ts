@@ -5,7 +5,7 @@ import { isRingletError } from '../../lib/core/errors.ts';
 import { VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
 import { copiesIn } from '../helpers/protocol/copies.ts';
 
-/** The nodes that stand in for the owners of a key, in order. */
+/** Returns the fallback nodes of a key, in order. */
 function fallbacksOf(fixture: VirtualFixture, key: string): readonly ActorAddress[] {
   const { n } = fixture.cluster.config.replication;
   return fixture.world.preferenceLists.fallbacks(fixture.locate(key).partition, n);
@@ -18,7 +18,7 @@ function targetsAt(fixture: VirtualFixture, node: ActorAddress, key: string) {
   return hint !== null && typeof hint === 'object' ? hint.targets : [];
 }
 
-test('"if node A is temporarily down [...] then a replica that would normally have lived on A will now be sent to node D"', async (t) => {
+test('hinted handoff: "if node A is temporarily down [...] then a replica that would normally have lived on A will now be sent to node D"', async (t) => {
   const fixture = new VirtualFixture({ seed: 1, nodes: 5 });
   const { cluster, world, bucket } = fixture;
   const [a, b, c] = fixture.replicasOf('k');
@@ -38,7 +38,7 @@ test('"if node A is temporarily down [...] then a replica that would normally ha
   );
 });
 
-test('"Upon detecting that A has recovered, D will attempt to deliver the replica to A. Once the transfer succeeds, D may delete the object"', async (t) => {
+test('hinted handoff: "Upon detecting that A has recovered, D will attempt to deliver the replica to A. Once the transfer succeeds, D may delete the object"', async (t) => {
   const fixture = new VirtualFixture({ seed: 2, nodes: 5 });
   const { cluster, world, bucket } = fixture;
   const [a] = fixture.replicasOf('k');
@@ -52,7 +52,7 @@ test('"Upon detecting that A has recovered, D will attempt to deliver the replic
   t.is(world.node(d!).hints.count, 0);
 });
 
-test('claim: hints are kept over a restart of their holder', async (t) => {
+test('hinted handoff: hints survive a restart of the node that holds them', async (t) => {
   const fixture = new VirtualFixture({ seed: 3, nodes: 5 });
   const { cluster, world, bucket } = fixture;
   const [a] = fixture.replicasOf('k');
@@ -69,7 +69,7 @@ test('claim: hints are kept over a restart of their holder', async (t) => {
   t.deepEqual(fixture.valuesAt(a!, 'k'), ['v']);
 });
 
-test('"all read and write operations are performed on the first N healthy nodes from the preference list"', async (t) => {
+test('sloppy quorum: "all read and write operations are performed on the first N healthy nodes from the preference list"', async (t) => {
   for (const downCount of [1, 2, 3]) {
     const fixture = new VirtualFixture({ seed: 4, nodes: 7 });
     const { cluster, world, bucket } = fixture;
@@ -122,7 +122,7 @@ test('"Applications that need the highest level of availability can set W to 1, 
   t.deepEqual(fixture.valuesEverywhere('k'), Array(3).fill([`${order.length - 1}`]));
 });
 
-test('claim: W distinct nodes have the write durably, whether owners or not', async (t) => {
+test('sloppy quorum: a write is stored on W distinct nodes even if all of its primaries are down', async (t) => {
   const fixture = new VirtualFixture({ seed: 6, nodes: 6, replication: { n: 3, r: 1, w: 3 } });
   const { cluster, world, bucket } = fixture;
   const owners = fixture.replicasOf('k');

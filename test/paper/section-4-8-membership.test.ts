@@ -8,7 +8,7 @@ interface Times {
   readonly pushMs: number;
 }
 
-test('"each node contacts a peer chosen at random every second": all know after a few rounds', async (t) => {
+test('gossip: "each node contacts a peer chosen at random every second", and a change reaches all nodes in a few rounds', async (t) => {
   t.timeout(60_000);
   const shares: number[] = [];
   const { signal } = new AbortController();

@@ -28,7 +28,7 @@ test('"the coordinator updates those nodes with the latest version": read repair
   t.deepEqual(repaired, isLocal ? [] : [stale], 'only who is stale is written to');
 });
 
-test('"waits for a small period of time to receive any outstanding responses": the answer does not wait', async (t) => {
+test('read repair "waits for a small period of time to receive any outstanding responses" without delaying the read', async (t) => {
   const options = { seed: 2, nodes: 3, hedgeAfterMs: 3_000, background: readsAlone };
   const fixture = new VirtualFixture(options);
   const { cluster, world, bucket } = fixture;
@@ -70,7 +70,7 @@ test('"the node that replied fastest to the previous read" coordinates the write
   t.is(coordinators.size, 3);
 });
 
-test('claim: that node is preferred, not needed', async (t) => {
+test('claim: another node coordinates a write if the fastest node of the previous read is down', async (t) => {
   const fixture = new VirtualFixture({ seed: 4, nodes: 5 });
   const { world, bucket } = fixture;
   await fixture.putEverywhere('k', 'v');
@@ -82,7 +82,7 @@ test('claim: that node is preferred, not needed', async (t) => {
   t.is((await fixture.settle(bucket.get('k'))).value, 'w');
 });
 
-test("claim: it raises the chance of reading one's own writes, even with R + W of N or less", async (t) => {
+test('claim: writing through the node that served the read favors read-your-writes, even with R + W <= N', async (t) => {
   const fixture = new VirtualFixture({ seed: 5, nodes: 3, replication: { n: 3, r: 1, w: 1 } });
   const { cluster, world, bucket } = fixture;
   world.applyNetwork({ type: 'set-default', settings: { latencyMs: 50 } });
@@ -96,7 +96,7 @@ test("claim: it raises the chance of reading one's own writes, even with R + W o
   }
 });
 
-test('claim: each request has a state machine of its own, which ends by its deadline', async (t) => {
+test('claim: each request has its own state machine, which is released at its timeout', async (t) => {
   const fixture = new VirtualFixture({ seed: 6, nodes: 3, requestTimeoutMs: 300 });
   const { cluster, world, bucket } = fixture;
   world.applyNetwork({ type: 'set-default', settings: { loss: 1 } });

@@ -25,7 +25,7 @@ function efficienciesOf(strategy: number | string): number[] {
   return curves.get(strategy)!.map(({ efficiency }) => efficiency);
 }
 
-test('efficiencies are those of the figure', (t) => {
+test("the load balancing efficiency of each partitioning strategy is within 0.03 of the paper's figure 8", (t) => {
   for (const strategy of [1, 2, 3]) {
     for (const { metadata, efficiency, paper } of curves.get(strategy)!) {
       const what = `strategy ${strategy} at ${metadata}: ${efficiency}, ${paper}`;
@@ -45,14 +45,14 @@ test('"strategy 3 achieves the best load balancing efficiency and strategy 2 has
   t.true(first!.at(-1)! - second!.at(-1)! > 0.1);
 });
 
-test('claim: metadata grows, and strategies 1 and 3 divide the load more evenly', (t) => {
+test('claim: partitioning strategies 1 and 3 balance the load better as their metadata grows', (t) => {
   for (const strategy of [1, 3]) {
     const efficiencies = efficienciesOf(strategy);
     t.deepEqual(efficiencies, efficiencies.toSorted());
   }
 });
 
-test('the placement of clusters is more even still, once there are enough partitions', (t) => {
+test("Ringlet's partition placement balances better than the paper's strategy 3, given enough partitions", (t) => {
   const own = efficienciesOf('ringlet');
   for (const [index, efficiency] of efficienciesOf(3).entries()) {
     if (index >= 2) t.true(own[index]! > efficiency);

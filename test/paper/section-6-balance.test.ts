@@ -38,7 +38,7 @@ test('"the imbalance ratio decreases with increasing load"', (t) => {
   }
 });
 
-test('claim: with the defaults hardly a node is out of balance, at high and at low load', (t) => {
+test('claim: with the defaults, at most 1% of the nodes are out of balance at high and at low load', (t) => {
   const { high, low, extraTraffic } = resultOf('two choices, R of N', 'auto');
   for (const { outOfBalance, maxOverMean } of [high, low]) {
     t.true(outOfBalance <= 0.01 && maxOverMean <= 1.1, `${outOfBalance} ${maxOverMean}`);
@@ -47,7 +47,7 @@ test('claim: with the defaults hardly a node is out of balance, at high and at l
   t.deepEqual(report.deviations, []);
 });
 
-test('claim: moving partitions helps, and choosing nodes by load helps more and leaves little to move', (t) => {
+test('claim: rebalancing reduces load imbalance, but load-aware routing reduces it more with fewer moves', (t) => {
   const [still, moved] = ['off', 'auto'].map((steward) => resultOf('random', steward));
   const chosen = resultOf('two choices, R of N', 'auto');
   t.true(moved!.high.outOfBalance < still!.high.outOfBalance);
