@@ -1,7 +1,7 @@
 /**
- * The simulated disk against real files: after the same commits, crashes, damage and copies, both
- * stores give the same report on opening and have the same records. What the simulated disk loses
- * at random, the test also removes from the real files.
+ * Compares the simulated disk with real files. After the same commits, crashes, corruption and
+ * restores, both stores must open with the same report and records. The test mirrors each random
+ * loss of the simulated disk in the real files.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -229,7 +229,7 @@ class RealSide {
     }
   }
 
-  /** The store ends beside the files that it would have left. */
+  /** Continues with a copy of the files as a killed process would leave them. */
   kill(): void {
     const copy = path.join(this.folder, `${++this.fileCount}.db`);
     copyStoreFiles(this.file, copy);
@@ -414,7 +414,8 @@ interface Script {
 
 const scripts: readonly Script[] = [
   {
-    title: 'a store that allows a loss may lack commits after a loss of power, until it was closed',
+    title:
+      'after allowLoss(), a power loss counts as a rollback only until the store is closed or reopened',
     steps: [
       ...([
         'open',
@@ -432,12 +433,12 @@ const scripts: readonly Script[] = [
     statuses: ['created', 'recovered', 'recovered', 'rolled-back', 'opened'],
   },
   {
-    title: 'closed, killed, closed again',
+    title: 'a store reopens as opened after a close, and as recovered after a kill',
     steps: ['open', 'commit', 'close', 'open', 'commit', 'kill', 'open', 'close', 'open'],
     statuses: ['created', 'opened', 'recovered', 'opened'],
   },
   {
-    title: 'a damaged commit is missed once, also if it was the only one',
+    title: "the corruption of a store's only commit is reported once as a rollback",
     steps: [
       ...(['open', 'commit', 'kill', 'damage a commit', 'open'] as const),
       ...(['commit', 'kill', 'open'] as const),
@@ -445,7 +446,7 @@ const scripts: readonly Script[] = [
     statuses: ['created', 'rolled-back', 'recovered'],
   },
   {
-    title: 'an error ended the session: suspect, or what is worse',
+    title: 'after an I/O error, a store reopens as suspect unless it is rolled back or corrupt',
     steps: [
       'open after an error',
       'commit',
@@ -472,13 +473,13 @@ const scripts: readonly Script[] = [
     ],
   },
   {
-    title: 'an error without peers is no reason to refuse a store',
+    title: 'a store without peers still opens after an I/O error',
     settings: { hasPeers: false },
     steps: ['open', 'commit', 'kill', 'open after an error', 'close', 'open'],
     statuses: ['created', 'suspect', 'opened'],
   },
   {
-    title: 'the journal is cut off after a kill, twice',
+    title: 'each truncation of the journal after a kill is detected as a rollback',
     steps: [
       'open',
       'commit',
@@ -498,7 +499,7 @@ const scripts: readonly Script[] = [
     statuses: ['created', 'rolled-back', 'rolled-back', 'recovered'],
   },
   {
-    title: 'a loss is found again until the node has noted it with a commit',
+    title: 'a rollback is reported on every open until the next commit',
     steps: [
       ...(['open', 'commit', 'commit', 'kill', 'cut the journal'] as const),
       ...(['open', 'kill', 'open', 'close', 'open', 'commit', 'kill', 'open'] as const),
@@ -506,7 +507,7 @@ const scripts: readonly Script[] = [
     statuses: ['created', 'rolled-back', 'rolled-back', 'rolled-back', 'recovered'],
   },
   {
-    title: 'commits that were not synced are gone with the power, durability full',
+    title: 'with durability full, losing unsynced commits in a power loss is not a rollback',
     steps: [
       'open',
       'commit',
@@ -522,19 +523,20 @@ const scripts: readonly Script[] = [
     statuses: ['created', 'recovered', 'recovered', 'recovered'],
   },
   {
-    title: 'the power goes, durability normal',
+    title: 'with durability normal, a store reopens as rolled-back after a power loss',
     settings: { durability: 'normal' },
     steps: ['open', 'commit', 'commit', 'commit', 'kill', 'lose power', 'open', 'kill', 'open'],
     statuses: ['created', 'rolled-back', 'recovered'],
   },
   {
-    title: 'the power goes after a close, durability normal',
+    title: 'with durability normal, a power loss after a clean close loses nothing',
     settings: { durability: 'normal' },
     steps: ['open', 'commit', 'close', 'lose power', 'open'],
     statuses: ['created', 'opened'],
   },
   {
-    title: 'an older image with its mark, and without',
+    title:
+      'restoring an old file is detected as a rollback, unless its high-water mark is also restored',
     steps: [
       'open',
       'commit',
@@ -556,7 +558,8 @@ const scripts: readonly Script[] = [
     statuses: ['created', 'recovered', 'rolled-back', 'opened'],
   },
   {
-    title: 'the directory, the file or the mark is gone',
+    title:
+      'a missing file or high-water mark is a rollback, and a missing directory gives a new store',
     steps: [
       'open',
       'commit',
@@ -575,7 +578,7 @@ const scripts: readonly Script[] = [
     statuses: ['created', 'created', 'rolled-back', 'rolled-back'],
   },
   {
-    title: 'a damaged row of the journal is reported once: the next opening does not find it again',
+    title: 'a corrupt journal row is reported only once',
     steps: [
       'open',
       'commit',
@@ -593,12 +596,12 @@ const scripts: readonly Script[] = [
     statuses: ['created', 'rolled-back', 'recovered', 'opened'],
   },
   {
-    title: 'a damaged file is set aside',
+    title: 'a corrupt store file is quarantined',
     steps: ['open', 'commit', 'close', 'damage the file', 'open', 'commit', 'kill', 'open'],
     statuses: ['created', 'quarantined', 'recovered'],
   },
   {
-    title: 'without peers a damaged file is refused until its loss is accepted',
+    title: 'without peers, a corrupt store fails to open until its high-water mark is deleted',
     settings: { hasPeers: false },
     steps: [
       'open',
@@ -622,12 +625,12 @@ const scripts: readonly Script[] = [
     ],
   },
   {
-    title: 'a file of another node is refused until it is gone',
+    title: "a store fails to open with another node's file until that file is removed",
     steps: ['open', 'kill', 'put a file of another node there', 'open', 'open', 'wipe', 'open'],
     statuses: ['created', 'RINGLET_DATADIR_FOREIGN', 'RINGLET_DATADIR_FOREIGN', 'created'],
   },
   {
-    title: 'without peers a loss is refused until it is made good or accepted',
+    title: 'without peers, a rolled-back store fails to open until it is restored or deleted',
     settings: { hasPeers: false },
     steps: [
       'open',
@@ -666,7 +669,7 @@ for (const script of scripts) {
 }
 
 testProp(
-  'any story makes both say the same [slow]',
+  'SQLite and simulated stores reopen with the same status and records after any sequence of faults [slow]',
   [
     fc.record({
       durability: fc.constantFrom('full', 'normal'),

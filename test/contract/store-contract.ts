@@ -69,7 +69,7 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
     store.discard();
   });
 
-  test(`${name}: bytes of any value and length come back as they were`, (t) => {
+  test(`${name}: binary keys and values of any length round-trip`, (t) => {
     const { open } = createWorld(t);
     const store = open();
     const allBytes = String.fromCharCode(...Array.from({ length: 256 }, (_, byte) => byte));
@@ -96,7 +96,7 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
     again.discard();
   });
 
-  test(`${name}: a put copies the record`, (t) => {
+  test(`${name}: put() copies its input buffer`, (t) => {
     const store = createWorld(t).open();
     const record = bytesOf('one');
     store.put(p0, keyOf('k'), record);
@@ -107,7 +107,7 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
     store.discard();
   });
 
-  durableTest(`${name}: a discard loses what was not committed and nothing else`, (t) => {
+  durableTest(`${name}: discard() drops only uncommitted writes`, (t) => {
     const { open } = createWorld(t);
     const store = open();
     store.put(p0, keyOf('kept'), bytesOf('1'));
@@ -125,7 +125,7 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
     again.discard();
   });
 
-  durableTest(`${name}: a close commits`, (t) => {
+  durableTest(`${name}: close() commits pending writes`, (t) => {
     const { open } = createWorld(t);
     const store = open();
     store.put(p0, keyOf('k'), bytesOf('v'));
@@ -136,7 +136,7 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
     again.close();
   });
 
-  volatileTest(`${name}: a store that lost its file starts another life`, (t) => {
+  volatileTest(`${name}: a non-durable store reopens empty, with a new incarnation ID`, (t) => {
     const { open } = createWorld(t);
     const store = open();
     store.put(p0, keyOf('k'), bytesOf('v'));
@@ -147,7 +147,7 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
     again.close();
   });
 
-  test(`${name}: a new incarnation is durable at once, without the turn's puts`, (t) => {
+  test(`${name}: renewIncarnation() persists the new ID immediately, without committing pending writes`, (t) => {
     const { open } = createWorld(t);
     const store = open();
     store.put(p0, keyOf('k'), bytesOf('v'));
@@ -162,7 +162,7 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
     again.discard();
   });
 
-  test(`${name}: entries come in key order, page by page, the newest of each key`, (t) => {
+  test(`${name}: entries() pages through the latest record of each key, in key order`, (t) => {
     const store = createWorld(t).open();
     const expected = new Map<RecordKey, string>();
     // Background work runs between the three rounds, so that records are in all parts of the store.
@@ -188,7 +188,7 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
   });
 
   for (const space of spaceNames) {
-    test(`${name}: what is removed from its ${space} is not there, committed or not`, (t) => {
+    test(`${name}: a key that is removed from the ${space} table is absent before and after the commit`, (t) => {
       const store = createWorld(t).open();
       const records = spaceOf(store, space);
       for (const isWrittenOut of [false, true]) {
@@ -220,30 +220,33 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
       store.discard();
     });
 
-    durableTest(`${name}: a removal from its ${space} survives with its commit`, (t) => {
-      const { open } = createWorld(t);
-      let store = open();
-      for (const key of ['a', 'b', 'c']) spaceOf(store, space).put(p0, keyOf(key), bytesOf(key));
-      store.close();
+    durableTest(
+      `${name}: a removal from the ${space} table survives a restart only if it was committed`,
+      (t) => {
+        const { open } = createWorld(t);
+        let store = open();
+        for (const key of ['a', 'b', 'c']) spaceOf(store, space).put(p0, keyOf(key), bytesOf(key));
+        store.close();
 
-      store = open();
-      spaceOf(store, space).remove(p0, keyOf('a'));
-      store.commit();
-      spaceOf(store, space).remove(p0, keyOf('b'));
-      store.discard();
+        store = open();
+        spaceOf(store, space).remove(p0, keyOf('a'));
+        store.commit();
+        spaceOf(store, space).remove(p0, keyOf('b'));
+        store.discard();
 
-      store = open();
-      t.deepEqual(keysOf(spaceOf(store, space), p0), ['b', 'c'], 'the second was not committed');
-      spaceOf(store, space).remove(p0, keyOf('c'));
-      spaceOf(store, space).put(p0, keyOf('a'), bytesOf('again'));
-      store.close();
+        store = open();
+        t.deepEqual(keysOf(spaceOf(store, space), p0), ['b', 'c'], 'the second was not committed');
+        spaceOf(store, space).remove(p0, keyOf('c'));
+        spaceOf(store, space).put(p0, keyOf('a'), bytesOf('again'));
+        store.close();
 
-      store = open();
-      t.deepEqual(keysOf(spaceOf(store, space), p0), ['a', 'b']);
-      store.discard();
-    });
+        store = open();
+        t.deepEqual(keysOf(spaceOf(store, space), p0), ['a', 'b']);
+        store.discard();
+      },
+    );
 
-    diskTest(`${name}: a damaged record of its ${space} is reported and can be removed`, (t) => {
+    diskTest(`${name}: a corrupt row in the ${space} table is reported and can be removed`, (t) => {
       const { open, faults } = createWorld(t);
       let store = open();
       spaceOf(store, space).put(p1, keyOf('k'), bytesOf('a text'));
@@ -267,7 +270,7 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
     });
   }
 
-  test(`${name}: the same key in three spaces is three records, of one commit`, (t) => {
+  test(`${name}: the records, hints and notes tables have separate keys, but commit atomically`, (t) => {
     const { open } = createWorld(t);
     let store = open();
     const put = (round: number) => {
@@ -303,7 +306,7 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
     store.discard();
   });
 
-  test(`${name}: to remove what is not there writes nothing`, (t) => {
+  test(`${name}: removing a missing key writes nothing`, (t) => {
     const store = createWorld(t).open();
     store.put(p0, keyOf('k'), bytesOf('v'));
     store.remove(p0, keyOf('k'));
@@ -319,7 +322,7 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
     store.discard();
   });
 
-  test(`${name}: pages are full to the last one, however much was removed between`, (t) => {
+  test(`${name}: entries() returns full pages even if most keys were removed`, (t) => {
     const store = createWorld(t).open();
     const keys = Array.from({ length: 60 }, (_, index) => keyOf(String.fromCharCode(index)));
     for (const key of keys) store.hints.put(p1, key, bytesOf('v'));
@@ -342,7 +345,7 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
     store.discard();
   });
 
-  test(`${name}: the next partition is the next with a record, wherever the store keeps it`, (t) => {
+  test(`${name}: nextPartition() finds the next non-empty partition, whether buffered or flushed`, (t) => {
     const store = createWorld(t).open();
     const last = partitionId(65_535);
     for (const partition of [last, partitionId(9), p0]) {
@@ -366,7 +369,7 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
     store.discard();
   });
 
-  diskTest(`${name}: a full disk refuses puts and removals, until there is room`, (t) => {
+  diskTest(`${name}: a full disk rejects puts and removals until space is freed`, (t) => {
     const { open, faults } = createWorld(t);
     let store = open();
     for (const space of spaceNames) spaceOf(store, space).put(p0, keyOf('k'), bytesOf('v'));
@@ -391,14 +394,14 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
     store.discard();
   });
 
-  test(`${name}: no record is empty`, (t) => {
+  test(`${name}: put() rejects an empty record`, (t) => {
     const store = createWorld(t).open();
     t.throws(() => store.put(p0, keyOf('k'), new Uint8Array(0)));
     t.throws(() => store.notes.put(p0, keyOf('k'), new Uint8Array(0)));
     store.discard();
   });
 
-  test(`${name}: statistics count`, (t) => {
+  test(`${name}: stats() counts commits, puts, gets and buffered bytes`, (t) => {
     const store = createWorld(t).open();
     t.like(store.stats(), { commitCount: 0, putCount: 0, getCount: 0, bufferedBytes: 0 });
     store.commit();
@@ -417,7 +420,7 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
     store.discard();
   });
 
-  test(`${name}: nothing is used after it was discarded`, (t) => {
+  test(`${name}: reads and writes throw after discard()`, (t) => {
     const store = createWorld(t).open();
     store.discard();
     t.throws(() => store.put(p0, keyOf('k'), bytesOf('v')));
@@ -427,7 +430,7 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
     t.throws(() => store.nextPartition(null));
   });
 
-  test(`${name}: agrees with a map under any sequence of calls [slow]`, (t) => {
+  test(`${name}: random operations give the same results as a Map-based model [slow]`, (t) => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const { open } = createWorld(t);

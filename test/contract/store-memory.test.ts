@@ -4,7 +4,7 @@ import { createMemoryImage, openMemoryStore } from '../../lib/core/store/memory-
 import { storeContract } from './store-contract.ts';
 
 storeContract(test, {
-  name: 'memory image',
+  name: 'in-memory store',
   isDurable: true,
   isOnDisk: false,
   createWorld: () => {

@@ -10,7 +10,7 @@ import { type DiskFaults, storeContract } from './store-contract.ts';
 
 for (const durability of ['full', 'normal', 'memory'] as const) {
   storeContract(test, {
-    name: `simulated, ${durability}`,
+    name: `simulated store (durability ${durability})`,
     isDurable: durability !== 'memory',
     isOnDisk: durability !== 'memory',
     createWorld: (t) => {
@@ -28,7 +28,7 @@ for (const durability of ['full', 'normal', 'memory'] as const) {
 }
 
 storeContract(test, {
-  name: 'simulated, full, syncs end after the store is gone',
+  name: 'simulated store (durability full, delayed fsyncs)',
   isDurable: true,
   isOnDisk: true,
   createWorld: (t) => {

@@ -28,7 +28,7 @@ const names = { buffered: 'buffer', direct: 'direct writes, buffer' };
 for (const [durability, limits, writes] of settings) {
   const writesDirectly = writes === 'direct';
   storeContract(test, {
-    name: `SQLite, ${durability}, ${names[writes]} of ${limits.bufferCountMax}`,
+    name: `SQLite store (durability ${durability}, ${names[writes]} of ${limits.bufferCountMax})`,
     isDurable: durability !== 'memory',
     isOnDisk: durability !== 'memory',
     createWorld: (t) => {
