@@ -9,7 +9,7 @@ async function call(target: object, method: string, ...args: unknown[]): Promise
   return Reflect.apply(Reflect.get(target, method), target, args);
 }
 
-test('selections are rejected, but the arguments of events are ignored', async (t) => {
+test('pause(), wipe() and similar methods reject a filter argument, but ignore event listener arguments', async (t) => {
   await using cluster = await Cluster.open({ nodes: 1, partitions: 8 });
   const queue = new JobQueue<string>(cluster, 'mails');
   await queue.add('task', { id: 'a' });

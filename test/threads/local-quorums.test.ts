@@ -4,7 +4,7 @@ import { Cluster } from '../../lib/index.ts';
 import { replTargetOf } from '../../lib/repl/cluster-target.ts';
 import { temporaryFolder } from '../helpers/store/store-fixture.ts';
 
-test("a plan is rejected if a zone could no longer meet the cluster's local quorums", async (t) => {
+test("a membership change is rejected if a zone could no longer meet the cluster's local quorums", async (t) => {
   await using cluster = await Cluster.open({
     nodes: 7,
     zones: 3,

@@ -25,7 +25,7 @@ function newDirectory(t: ExecutionContext): string {
 }
 
 test.serial(
-  "a thread's client inherits the location, and no cache hides a partition",
+  "a thread's client inherits the cluster's location, and does not serve cached reads during a network partition",
   async (t) => {
     await using cluster = await Cluster.open({ ...shape, location: 'zone-1' });
     using client = await connect(await cluster.client());
@@ -80,7 +80,7 @@ test.serial('each client of a shared directory has its own location', async (t) 
   t.is(await late.map('m').count(), 1);
 });
 
-test.serial('an unknown location creates no cluster', async (t) => {
+test.serial('opening with an unknown `location` fails without creating a cluster', async (t) => {
   const dataDir = newDirectory(t);
   await t.throwsAsync(Cluster.open({ dataDir, location: 'zone-1' }), {
     code: 'RINGLET_OPTION_INVALID',
@@ -89,54 +89,57 @@ test.serial('an unknown location creates no cluster', async (t) => {
   t.false(fs.existsSync(path.join(dataDir, 'cluster.json')));
 });
 
-test.serial('the servers fail exactly while their zone is isolated', async (t) => {
-  await using cluster = await Cluster.open({
-    ...shape,
-    zoneLatencyMs: 5,
-    limits: { keyBytesMax: 8192 },
-  });
-  await t.throwsAsync(serve(cluster, { port: 0, location: 'zone-9' }), {
-    message: /zone-1, zone-2, zone-3/,
-  });
-  await using server = await serve(cluster, { port: 0, location: 'zone-1' });
-  const redis = new Redis(server.redisUrl, { retryStrategy: () => null });
-  t.teardown(() => redis.disconnect());
-  const dynamo = async (operation: string, request: object) => {
-    const response = await fetch(server.url, {
-      method: 'POST',
-      headers: {
-        authorization:
-          'AWS4-HMAC-SHA256 Credential=local/20260101/local/dynamodb/aws4_request, SignedHeaders=host, Signature=0',
-        'x-amz-date': '20260101T000000Z',
-        'x-amz-target': `DynamoDB_20120810.${operation}`,
-        'content-type': 'application/x-amz-json-1.0',
-      },
-      body: JSON.stringify({ TableName: 'items', ...request }),
+test.serial(
+  'the Redis and DynamoDB servers fail requests while their zone is isolated, and recover afterwards',
+  async (t) => {
+    await using cluster = await Cluster.open({
+      ...shape,
+      zoneLatencyMs: 5,
+      limits: { keyBytesMax: 8192 },
     });
-    const text = await response.text();
-    if (!response.ok) throw new Error(text);
-  };
-  await dynamo('CreateTable', {
-    KeySchema: [{ AttributeName: 'id', KeyType: 'HASH' }],
-    AttributeDefinitions: [{ AttributeName: 'id', AttributeType: 'S' }],
-    BillingMode: 'PAY_PER_REQUEST',
-  });
-  const Key = { id: { S: 'k' } };
-  const commands = (): Promise<unknown>[] => [
-    redis.incr('n'),
-    redis.get('n'),
-    redis.mset('x', 1, 'y', 2),
-    redis.hset('h', 'f', 1),
-    redis.keys('*'),
-    redis.dbsize(),
-    dynamo('PutItem', { Item: Key }),
-    dynamo('GetItem', { Key }),
-    dynamo('Scan', {}),
-  ];
-  await Promise.all(commands());
-  await cluster.network.partition([ZONE_1]);
-  await Promise.all(commands().map((call) => t.throwsAsync(call, { message: /cannot reach/ })));
-  await cluster.network.heal();
-  await Promise.all(commands());
-  t.is(await redis.get('n'), '2');
-});
+    await t.throwsAsync(serve(cluster, { port: 0, location: 'zone-9' }), {
+      message: /zone-1, zone-2, zone-3/,
+    });
+    await using server = await serve(cluster, { port: 0, location: 'zone-1' });
+    const redis = new Redis(server.redisUrl, { retryStrategy: () => null });
+    t.teardown(() => redis.disconnect());
+    const dynamo = async (operation: string, request: object) => {
+      const response = await fetch(server.url, {
+        method: 'POST',
+        headers: {
+          authorization:
+            'AWS4-HMAC-SHA256 Credential=local/20260101/local/dynamodb/aws4_request, SignedHeaders=host, Signature=0',
+          'x-amz-date': '20260101T000000Z',
+          'x-amz-target': `DynamoDB_20120810.${operation}`,
+          'content-type': 'application/x-amz-json-1.0',
+        },
+        body: JSON.stringify({ TableName: 'items', ...request }),
+      });
+      const text = await response.text();
+      if (!response.ok) throw new Error(text);
+    };
+    await dynamo('CreateTable', {
+      KeySchema: [{ AttributeName: 'id', KeyType: 'HASH' }],
+      AttributeDefinitions: [{ AttributeName: 'id', AttributeType: 'S' }],
+      BillingMode: 'PAY_PER_REQUEST',
+    });
+    const Key = { id: { S: 'k' } };
+    const commands = (): Promise<unknown>[] => [
+      redis.incr('n'),
+      redis.get('n'),
+      redis.mset('x', 1, 'y', 2),
+      redis.hset('h', 'f', 1),
+      redis.keys('*'),
+      redis.dbsize(),
+      dynamo('PutItem', { Item: Key }),
+      dynamo('GetItem', { Key }),
+      dynamo('Scan', {}),
+    ];
+    await Promise.all(commands());
+    await cluster.network.partition([ZONE_1]);
+    await Promise.all(commands().map((call) => t.throwsAsync(call, { message: /cannot reach/ })));
+    await cluster.network.heal();
+    await Promise.all(commands());
+    t.is(await redis.get('n'), '2');
+  },
+);

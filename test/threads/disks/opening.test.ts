@@ -63,7 +63,7 @@ for (const layout of [
   ['ac', 'b'],
 ]) {
   for (const at of [0, 1]) {
-    test(`${layout.join('|')} opens without directory ${at + 1}, and does not recreate it`, async (t) => {
+    test(`a cluster with the disk layout ${layout.join('|')} opens without directory ${at + 1}, and does not recreate it`, async (t) => {
       const { folders, options } = await fillFolders(t, layout);
       const mount = unmount(folders[at]!);
       {
@@ -106,14 +106,14 @@ test('a disk that holds sole replicas is required until the other disk has caugh
   await writeRound(options, 2);
   mount();
   {
-    // The first folder hears of it, and does not catch up.
+    // The first directory records that it is behind, but does not catch up.
     await using cluster = await Cluster.open(options);
     await cluster.node('a').kill();
   }
   const mountSecond = unmount(folders[1]!);
   await t.throwsAsync(Cluster.open(options), { code: 'RINGLET_DATADIR', message: /disk2/ });
   mountSecond();
-  // A program that closes at once gives it the time.
+  // Closing waits for the disk to catch up, even right after opening.
   await askUntil(async () => {
     const cluster = await Cluster.open(options);
     await cluster.close();
@@ -140,7 +140,7 @@ test('two disks that each accepted writes without the other are reported as dive
   }
 });
 
-test('a directory that was rolled back with its marks is detected from the progress saved in the others', async (t) => {
+test('a directory that was rolled back together with its high-water marks is detected from the other directories', async (t) => {
   const { folders, options } = await fillFolders(t, ['ac', 'b']);
   const setBack = snapshot(folders[0]!);
   await writeRound(options, 2);
@@ -153,7 +153,7 @@ test('a directory that was rolled back with its marks is detected from the progr
   t.deepEqual(await valuesOf(cluster), [2]);
 });
 
-test('a rollback to after the last saved progress is reported when the nodes detect it', async (t) => {
+test('a rollback that is too recent to show in cluster.json is detected by the running nodes', async (t) => {
   const { folders, options } = await fillFolders(t, ['ac', 'b']);
   const setBack = snapshot(folders[0]!);
   const notes = path.join(folders[1]!, 'cluster.json');

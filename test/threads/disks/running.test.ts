@@ -63,7 +63,7 @@ test('a cluster on three disks cannot lose another disk until a replacement has 
   t.deepEqual(await valuesOf(cluster), [2]);
 });
 
-test('nodes that were excluded from quorums return as behind until anti-entropy has finished [slow]', async (t) => {
+test('a node that was excluded from quorums is marked as behind until anti-entropy has finished [slow]', async (t) => {
   const { folders, options } = await fillFolders(t, ['ac', 'b']);
   const mount = unmount(folders[0]!);
   await using cluster = await Cluster.open(options);
@@ -99,7 +99,7 @@ test('only wipe recreates a lost directory, and the old directory is not used if
     message: /out of date, because the cluster stopped using it/,
   });
   {
-    // Opened by itself, the old disk must not take a folder along that has gone on.
+    // Opening the outdated disk must not attach a directory that has newer data.
     const file = findCluster(old.dataDir)!;
     t.like(troubleOf(examineDirectory(folders[0]!), file, file.folders[0]!), { status: 'foreign' });
   }
@@ -110,7 +110,7 @@ test('only wipe recreates a lost directory, and the old directory is not used if
   t.is(await cluster.map('items').get('k0'), undefined);
 });
 
-test('a single-directory cluster migrates to two disks while it is in use [slow]', async (t) => {
+test('migration: a single-directory cluster moves to two disks while it accepts writes [slow]', async (t) => {
   const dataDir = fs.realpathSync(temporaryFolder(t));
   const [folder] = planFolders(t, ['d']).folders;
   await writeRound({ dataDir, nodes: 3, partitions: 8, ...unhurried }, 1);
@@ -172,7 +172,7 @@ test('a backup is rejected while too many disks are unavailable [slow]', async (
   t.false(fs.existsSync(copy));
 });
 
-test('processes share a cluster through any directory, and fail over without the first one [slow]', async (t) => {
+test('failover: a client process becomes the host although the first data directory is missing [slow]', async (t) => {
   const { folders, options } = await fillFolders(t, ['a', 'b', 'c']);
   const host = await SharedProcess.start(t, options);
   await using cluster = await Cluster.open({ ...options, shared: true });
@@ -197,7 +197,7 @@ test('with one thread for each disk, the nodes of a disk run on the same thread'
   t.deepEqual(ids, ['ab', 'cd']);
 });
 
-test('the status `two` is not reported while the directories share a device [slow]', async (t) => {
+test('disk redundancy is not reported as restored while the directories share a device [slow]', async (t) => {
   const { folders, options } = planFolders(t, ['a', 'b', 'c'], false);
   await writeRound(options, 1);
   await using cluster = await Cluster.open(options);

@@ -21,7 +21,7 @@ import {
   valuesOf,
 } from '../../helpers/store/several-folders.ts';
 
-/** Holds back the results of a function for all paths in a folder, until `release` is called. */
+/** Delays the results of a function for all paths in a directory, until `release` is called. */
 function holdBack(t: ExecutionContext, name: 'rmdir' | 'access' | 'rm', folder: string) {
   const original = fs.promises[name];
   const [called, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
@@ -68,7 +68,7 @@ test('a directory that disappears again while it is being reattached is not recr
   mount();
   await access.untilCalled();
   unmount(folders[0]!);
-  // Each look at a folder begins with this call, so the next one shows that the present look is over.
+  // Each health check starts with this call, so the next call shows that the current check has finished.
   const nextLook = holdBack(t, 'rmdir', folders[0]!);
   access.release();
   await nextLook.untilCalled();
@@ -79,7 +79,7 @@ test('a directory that disappears again while it is being reattached is not recr
 
 test('a mount point stays empty if its disk is unmounted while cluster.json is being written', async (t) => {
   const { folders, options } = await fillFolders(t, ['a', 'b', 'c']);
-  // To write the file begins with the removal of an unfinished one.
+  // Writing the file starts by removing any incomplete temporary file.
   const removal = holdBack(t, 'rm', folders[0]!);
   const opening = Cluster.open(options);
   await removal.untilCalled();
@@ -148,7 +148,7 @@ function failWith(t: ExecutionContext, name: 'stat' | 'statfs', prefix: string, 
   t.teardown(() => void Object.assign(fs.promises, { [name]: original }));
 }
 
-test('a file system that cannot report its free space is used', async (t) => {
+test('a file system that cannot report its free space is still considered healthy', async (t) => {
   const { folders, options } = await fillFolders(t, ['a', 'b', 'c']);
   failWith(t, 'statfs', folders[0]!, 'ENOSYS');
   await using cluster = await Cluster.open(options);

@@ -1,7 +1,4 @@
-/**
- * What a cluster does with a store after a disk error, and with files that lie where those of a new
- * node will be.
- */
+/** Tests a store after a disk error, and existing files at the path of a joining node. */
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
@@ -15,7 +12,7 @@ import {
 import { faultyThreads, injectFault, limitDisk } from '../../helpers/cluster/thread-faults.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
-/** The nodes write nothing by themselves, so only writes of the test can fail. */
+/** Background writes are disabled, so only the test's writes can fail. */
 const options = {
   nodes: 3,
   threads: 1,
@@ -31,7 +28,7 @@ async function nextStatus({ events }: ThreadCluster, id: string): Promise<string
   return event.type === 'store' ? event.status : null;
 }
 
-test('a store whose disk gave an error is suspect until it has opened and takes writes', async (t) => {
+test('after a disk error, a store is reported as suspect until it reopens and accepts writes', async (t) => {
   const threads = await openThreads(t, options, faultyThreads);
   const { cluster, host } = threads;
   const bucket = cluster.bucket('b', { codec: string });
@@ -55,7 +52,7 @@ test('a store whose disk gave an error is suspect until it has opened and takes 
   for (const key of keys) t.is((await bucket.get(key, { r: 3 })).value, textFor(key));
 });
 
-test('files that lie where those of a new node will be are not its own, and are kept', async (t) => {
+test('a joining node renames existing files at its path instead of using or deleting them', async (t) => {
   const dataDir = quickFolder(t);
   const { cluster, events } = await openThreads(t, { ...options, dataDir });
   const bucket = cluster.bucket('b', { codec: string });

@@ -1,6 +1,6 @@
 /**
- * `cluster.backup()` on real threads. A copy that is made under load has everything that was
- * acknowledged before, and is recognised as a copy.
+ * Tests `cluster.backup()` on real threads. A backup under load has every write that was acknowledged before
+ * it started, and its nodes take new incarnations when it is opened.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -124,153 +124,167 @@ async function problemsOfCopy(
   return problems;
 }
 
-test.serial('a copy made under load has every write that was acknowledged before', async (t) => {
-  t.timeout(120_000);
-  const threads = await openThreads(t, { ...options, dataDir: quickFolder(t) });
-  const { cluster, host } = threads;
-  const target = path.join(quickFolder(t), 'some', 'copy');
-  const writers = new Writers(threads);
-  await writers.more(500);
-  // Hints for it wait at other nodes, and are delivered while these are copied.
-  await cluster.node('c').kill();
-  await writers.more(500);
-  await cluster.node('c').restart();
-  writers.beginBackup();
-  const storedCount = writers.log.storedCount;
-  const progress: number[] = [];
-  const { path: made, bytes } = await host.backUp(target, {
-    onProgress: ({ copiedBytes, totalBytes }) => progress.push(copiedBytes / totalBytes),
-  });
-  await writers.stop();
-  t.is(made, fs.realpathSync(target));
-  const files = fs
-    .readdirSync(target, { recursive: true, encoding: 'utf8' })
-    .filter((name) => name !== 'cluster.json');
-  const bytesOfNodes = files
-    .map((name) => fs.statSync(path.join(target, name)))
-    .reduce((sum, file) => sum + (file.isFile() ? file.size : 0), 0);
-  t.is(progress.at(-1), 1);
-  t.true(storedCount > 500, `${storedCount}`);
-
-  const report = await inspectFolder(target);
-  t.deepEqual(report.problems, []);
-  t.is(bytes, bytesOfNodes);
-  const before = incarnationsIn(report);
-  t.deepEqual(await problemsOfCopy(t, target, writers.log), []);
-  const after = incarnationsIn(await inspectFolder(target));
-  for (const [id, incarnation] of before) t.not(after.get(id), incarnation, id);
-
-  t.log(`${storedCount} acknowledged writes are in the copy`);
-});
-
-test.serial('a node that is down is copied too, with the records that it alone has', async (t) => {
-  t.timeout(60_000);
-  const threads = await openThreads(t, { ...options, dataDir: quickFolder(t) });
-  const { cluster, host } = threads;
-  const [owner = ''] = threads.replicasOf('b', 'k');
-  // The node's messages to the others are lost, so that it alone has the record.
-  await cluster.network.partition([[owner]]);
-  const bucket = await threads.bucketAt(owner, 'b');
-  await bucket.put('k', 'once', { w: 1 });
-  await cluster.node(owner).kill();
-  const target = quickFolder(t);
-  await host.backUp(target, {});
-  const { context = '' } = await cluster.bucket('b', { codec: string }).put('late', 'lost');
-  await cluster.close();
-
-  t.deepEqual((await inspectFolder(target)).problems, []);
-  const copy = await openThreads(t, { ...options, dataDir: target });
-  const restored = copy.cluster.bucket('b', { codec: string });
-  t.is((await restored.get('k', { r: 3 })).value, 'once');
-  // This context names writes that the copy lacks. A write with it must not replace anything that
-  // was written later.
-  const [one, other] = [
-    await restored.put('late', 'one', { context }),
-    await restored.put('late', 'two', { context }),
-  ];
-  t.not(one.context, other.context);
-  t.deepEqual([...(await restored.get('late', { r: 3 })).siblings].sort(), ['one', 'two']);
-});
-
-test.serial('a backup that fails leaves an empty folder and says why', async (t) => {
-  t.timeout(60_000);
-  const threads = await openThreads(t, { ...options, dataDir: quickFolder(t) });
-  const { cluster, host } = threads;
-  const bucket = cluster.bucket('b', { codec: string });
-  for (let index = 0; index < 50; index++) await bucket.put(`k${index}`, 'x'.repeat(VALUE_BYTES));
-  const target = quickFolder(t);
-  const backUp = (onProgress: () => void, signal?: AbortSignal) =>
-    host.backUp(target, { onProgress, ...(signal !== undefined && { signal }) });
-
-  const abort = new AbortController();
-  const aborted = backUp(() => abort.abort(), abort.signal);
-  t.is(await outcomeOf(host.backUp(quickFolder(t), {})), 'RINGLET_OVERLOADED definite');
-  t.is(await outcomeOf(aborted), 'RINGLET_ABORTED definite');
-  t.deepEqual(fs.readdirSync(target), []);
-
-  const thrown = backUp(() => {
-    throw new Error('not mine');
-  });
-  await t.throwsAsync(thrown, { message: 'not mine' });
-  t.deepEqual(fs.readdirSync(target), []);
-
-  let restart: Promise<void> | null = null;
-  const disturbed = backUp(() => {
-    restart ??= cluster.node('c').restart();
-  });
-  const error = await t.throwsAsync(disturbed, { code: 'RINGLET_NODE_STOPPED' });
-  t.regex(error.message, /node c started or stopped during the backup.* Run the backup again/);
-  await restart;
-  t.deepEqual(fs.readdirSync(target), []);
-
-  fs.writeFileSync(path.join(target, 'mine.txt'), 'kept');
-  t.is(await outcomeOf(host.backUp(target, {})), 'RINGLET_DATADIR definite');
-  t.deepEqual(fs.readdirSync(target), ['mine.txt']);
-  fs.rmSync(path.join(target, 'mine.txt'));
-
-  let closing: Promise<void> | null = null;
-  const closed = backUp(() => {
-    closing ??= cluster.close();
-  });
-  t.is(await outcomeOf(closed), 'RINGLET_CLOSED definite');
-  await closing;
-  t.deepEqual(fs.readdirSync(target), []);
-});
-
-// A program may exit as soon as `close` has resolved.
-test.serial('a backup is whole or gone when the cluster has closed, at any moment', async (t) => {
-  for (let roundCount = 1; ; roundCount *= 2) {
-    const { cluster, host } = await openThreads(t, {
-      nodes: 3,
-      threads: 0,
-      dataDir: quickFolder(t),
+test.serial(
+  'a backup under load contains every write that was acknowledged before it started',
+  async (t) => {
+    t.timeout(120_000);
+    const threads = await openThreads(t, { ...options, dataDir: quickFolder(t) });
+    const { cluster, host } = threads;
+    const target = path.join(quickFolder(t), 'some', 'copy');
+    const writers = new Writers(threads);
+    await writers.more(500);
+    // Other nodes hold hints for this node, and deliver them during the backup.
+    await cluster.node('c').kill();
+    await writers.more(500);
+    await cluster.node('c').restart();
+    writers.beginBackup();
+    const storedCount = writers.log.storedCount;
+    const progress: number[] = [];
+    const { path: made, bytes } = await host.backUp(target, {
+      onProgress: ({ copiedBytes, totalBytes }) => progress.push(copiedBytes / totalBytes),
     });
-    const target = quickFolder(t);
-    let outcome = 'under way';
-    void outcomeOf(host.backUp(target, {})).then((end) => {
-      outcome = end;
-    });
-    for (let round = 0; round < roundCount; round++) await setImmediate();
-    await cluster.close();
-    if (outcome === 'ok') break;
-    t.is(outcome, 'RINGLET_CLOSED definite', `after ${roundCount} rounds`);
-    t.deepEqual(fs.readdirSync(target), [], `after ${roundCount} rounds`);
-  }
-});
+    await writers.stop();
+    t.is(made, fs.realpathSync(target));
+    const files = fs
+      .readdirSync(target, { recursive: true, encoding: 'utf8' })
+      .filter((name) => name !== 'cluster.json');
+    const bytesOfNodes = files
+      .map((name) => fs.statSync(path.join(target, name)))
+      .reduce((sum, file) => sum + (file.isFile() ? file.size : 0), 0);
+    t.is(progress.at(-1), 1);
+    t.true(storedCount > 500, `${storedCount}`);
 
-test.serial('a target that is not empty is rejected with advice about the target', async (t) => {
-  const { host } = await openThreads(t, { nodes: 1, threads: 0 });
-  const target = quickFolder(t);
-  fs.writeFileSync(path.join(target, 'file'), '');
-  await t.throwsAsync(host.backUp(target, {}), {
-    code: 'RINGLET_DATADIR',
-    message: `The backup target ${JSON.stringify(target)} is not empty. Choose a directory that is empty or does not exist yet.`,
-  });
-  t.deepEqual(fs.readdirSync(target), ['file']);
-});
+    const report = await inspectFolder(target);
+    t.deepEqual(report.problems, []);
+    t.is(bytes, bytesOfNodes);
+    const before = incarnationsIn(report);
+    t.deepEqual(await problemsOfCopy(t, target, writers.log), []);
+    const after = incarnationsIn(await inspectFolder(target));
+    for (const [id, incarnation] of before) t.not(after.get(id), incarnation, id);
+
+    t.log(`${storedCount} acknowledged writes are in the copy`);
+  },
+);
 
 test.serial(
-  'a copy that was not finished is not opened, and one without files is not begun',
+  'a backup includes a node that is down, with the records that only that node has',
+  async (t) => {
+    t.timeout(60_000);
+    const threads = await openThreads(t, { ...options, dataDir: quickFolder(t) });
+    const { cluster, host } = threads;
+    const [owner = ''] = threads.replicasOf('b', 'k');
+    // The node's messages to the others are lost, so that it alone has the record.
+    await cluster.network.partition([[owner]]);
+    const bucket = await threads.bucketAt(owner, 'b');
+    await bucket.put('k', 'once', { w: 1 });
+    await cluster.node(owner).kill();
+    const target = quickFolder(t);
+    await host.backUp(target, {});
+    const { context = '' } = await cluster.bucket('b', { codec: string }).put('late', 'lost');
+    await cluster.close();
+
+    t.deepEqual((await inspectFolder(target)).problems, []);
+    const copy = await openThreads(t, { ...options, dataDir: target });
+    const restored = copy.cluster.bucket('b', { codec: string });
+    t.is((await restored.get('k', { r: 3 })).value, 'once');
+    // This context covers writes that are not in the backup. A write with it must not replace any later write.
+    const [one, other] = [
+      await restored.put('late', 'one', { context }),
+      await restored.put('late', 'two', { context }),
+    ];
+    t.not(one.context, other.context);
+    t.deepEqual([...(await restored.get('late', { r: 3 })).siblings].sort(), ['one', 'two']);
+  },
+);
+
+test.serial(
+  'a failed or aborted backup reports the cause and leaves no files in the target',
+  async (t) => {
+    t.timeout(60_000);
+    const threads = await openThreads(t, { ...options, dataDir: quickFolder(t) });
+    const { cluster, host } = threads;
+    const bucket = cluster.bucket('b', { codec: string });
+    for (let index = 0; index < 50; index++) await bucket.put(`k${index}`, 'x'.repeat(VALUE_BYTES));
+    const target = quickFolder(t);
+    const backUp = (onProgress: () => void, signal?: AbortSignal) =>
+      host.backUp(target, { onProgress, ...(signal !== undefined && { signal }) });
+
+    const abort = new AbortController();
+    const aborted = backUp(() => abort.abort(), abort.signal);
+    t.is(await outcomeOf(host.backUp(quickFolder(t), {})), 'RINGLET_OVERLOADED definite');
+    t.is(await outcomeOf(aborted), 'RINGLET_ABORTED definite');
+    t.deepEqual(fs.readdirSync(target), []);
+
+    const thrown = backUp(() => {
+      throw new Error('not mine');
+    });
+    await t.throwsAsync(thrown, { message: 'not mine' });
+    t.deepEqual(fs.readdirSync(target), []);
+
+    let restart: Promise<void> | null = null;
+    const disturbed = backUp(() => {
+      restart ??= cluster.node('c').restart();
+    });
+    const error = await t.throwsAsync(disturbed, { code: 'RINGLET_NODE_STOPPED' });
+    t.regex(error.message, /node c started or stopped during the backup.* Run the backup again/);
+    await restart;
+    t.deepEqual(fs.readdirSync(target), []);
+
+    fs.writeFileSync(path.join(target, 'mine.txt'), 'kept');
+    t.is(await outcomeOf(host.backUp(target, {})), 'RINGLET_DATADIR definite');
+    t.deepEqual(fs.readdirSync(target), ['mine.txt']);
+    fs.rmSync(path.join(target, 'mine.txt'));
+
+    let closing: Promise<void> | null = null;
+    const closed = backUp(() => {
+      closing ??= cluster.close();
+    });
+    t.is(await outcomeOf(closed), 'RINGLET_CLOSED definite');
+    await closing;
+    t.deepEqual(fs.readdirSync(target), []);
+  },
+);
+
+// A program may exit as soon as `close` has resolved.
+test.serial(
+  'closing the cluster during a backup leaves either a complete backup or an empty target',
+  async (t) => {
+    for (let roundCount = 1; ; roundCount *= 2) {
+      const { cluster, host } = await openThreads(t, {
+        nodes: 3,
+        threads: 0,
+        dataDir: quickFolder(t),
+      });
+      const target = quickFolder(t);
+      let outcome = 'under way';
+      void outcomeOf(host.backUp(target, {})).then((end) => {
+        outcome = end;
+      });
+      for (let round = 0; round < roundCount; round++) await setImmediate();
+      await cluster.close();
+      if (outcome === 'ok') break;
+      t.is(outcome, 'RINGLET_CLOSED definite', `after ${roundCount} rounds`);
+      t.deepEqual(fs.readdirSync(target), [], `after ${roundCount} rounds`);
+    }
+  },
+);
+
+test.serial(
+  'a backup rejects a target directory that is not empty, and leaves it unchanged',
+  async (t) => {
+    const { host } = await openThreads(t, { nodes: 1, threads: 0 });
+    const target = quickFolder(t);
+    fs.writeFileSync(path.join(target, 'file'), '');
+    await t.throwsAsync(host.backUp(target, {}), {
+      code: 'RINGLET_DATADIR',
+      message: `The backup target ${JSON.stringify(target)} is not empty. Choose a directory that is empty or does not exist yet.`,
+    });
+    t.deepEqual(fs.readdirSync(target), ['file']);
+  },
+);
+
+test.serial(
+  'an incomplete backup cannot be opened, and an in-memory cluster cannot be backed up',
   async (t) => {
     const dataDir = quickFolder(t);
     const { cluster, host } = await openThreads(t, { ...options, dataDir });

@@ -1,6 +1,6 @@
 /**
- * Damaged bytes at random places of real files. A wrong value is never returned, and the damage is
- * repaired. The long form is `npm run verify -- flips`.
+ * Corrupts random bytes of real files. No wrong value may be returned, and the corruption must be repaired.
+ * `npm run verify -- flips` runs more rounds.
  */
 import fs from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
@@ -11,7 +11,7 @@ import { seed } from '../../helpers/runner/seed.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 import { bytesOf, keyOf, partitionId, storeOptions } from '../../helpers/store/store-fixture.ts';
 
-test('a changed byte and a file that is cut off or missing are noticed or harmless, and repaired', async (t) => {
+test('corrupt bytes and truncated or missing files never yield wrong values, and detected corruption is repaired', async (t) => {
   t.timeout(230_000);
   t.log(`RINGLET_SEED=${seed}`);
   const { flips, losses } = await runFlips(quickFolder(t), {
@@ -42,7 +42,7 @@ function createFile(t: ExecutionContext): string {
   return file;
 }
 
-test('a file that ends within a page is set aside, unless nothing was there', (t) => {
+test('a store file that is truncated within a page is quarantined unless no data was lost', (t) => {
   const statuses = new Set<string>();
   const pageCount = fs.statSync(createFile(t)).size / PAGE_SIZE;
   for (let page = 1; page < pageCount; page++) {
@@ -57,8 +57,8 @@ test('a file that ends within a page is set aside, unless nothing was there', (t
   t.true(statuses.has('quarantined'));
 });
 
-test('a store is set aside for damage that only reading the journal shows', async (t) => {
-  // With this seed the second file is cut off where none of SQLite's checks reads.
+test('a store is quarantined for corruption that only shows when its write-ahead log is replayed', async (t) => {
+  // With this seed, the second file is truncated at an offset that none of SQLite's checks reads.
   const counts = { storeCount: 0, clusterCount: 0, storeLossCount: 2, clusterLossCount: 0 };
   const { losses } = await runFlips(quickFolder(t), { seed: 24, ...counts });
   t.deepEqual(losses.wrong, []);

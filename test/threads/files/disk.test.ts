@@ -14,10 +14,7 @@ import { needing } from '../../helpers/runner/prerequisites.ts';
 import { fillDisk, mountSmallDisk, removeSmallDisk } from '../../helpers/store/small-disk.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
-/**
- * The nodes write nothing by themselves. Otherwise such a write might be the first to fail, and not
- * one of the client.
- */
+/** Background writes are disabled, so that a client write is the first to fail. */
 const options = { nodes: 8, threads: 1, requestTimeoutMs: 30_000, steward: 'off' } as const;
 
 /**
@@ -33,10 +30,7 @@ function checkRefusals(t: ExecutionContext, outcomes: readonly string[]): void {
   );
 }
 
-/**
- * Waits until the nodes have compared their partitions and delivered their hints. Until then they
- * write by themselves.
- */
+/** Waits for anti-entropy and hinted handoff to finish, because both write in the background. */
 async function untilCompared(cluster: RunningCluster<NodeStats>): Promise<void> {
   const countOwed = async () => {
     const nodes = (await cluster.stats()).flatMap((thread) => thread.nodes);
@@ -107,7 +101,7 @@ test.after.always(() => {
 const mountTest = needing('the right to mount', disk !== null, test);
 
 mountTest(
-  'a folder on a disk without a byte left is opened and read, and a new one is refused',
+  'on a full disk, an existing cluster opens for reads, and creating a cluster fails with RINGLET_DISK_FULL',
   async (t) => {
     const settings = { nodes: 2, threads: 1, limits: { sharedBytesMax: 0 } };
     const dataDir = `${disk}/data`;

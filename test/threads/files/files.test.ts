@@ -1,6 +1,6 @@
 /**
- * Clusters that lose files: by killed processes, deleted logs, deleted stores and full disks. No
- * acknowledged write is lost, and in the end all copies are equal.
+ * Tests killed processes, deleted logs, deleted stores and full disks. No acknowledged write may be lost, and
+ * all replicas must converge.
  */
 import fs from 'node:fs';
 import test from 'ava';
@@ -41,7 +41,7 @@ async function hintCountOf({ cluster }: ThreadCluster): Promise<number> {
 }
 
 test.serial(
-  'a process that is killed under load loses no acknowledged write, and its hints are delivered',
+  'killing the process under load loses no acknowledged write, and hinted handoff resumes after the restart',
   async (t) => {
     t.timeout(120_000);
     const settings = { ...eagerOptions, dataDir: quickFolder(t) };
@@ -71,7 +71,7 @@ test.serial(
 );
 
 test.serial(
-  'a killed node whose log was removed notices that, and gets its records back',
+  'a killed node detects that its write-ahead log was deleted, and recovers its records from the other replicas',
   async (t) => {
     t.timeout(60_000);
     const dataDir = quickFolder(t);
@@ -93,7 +93,7 @@ test.serial(
 );
 
 test.serial(
-  "a node's files are gone: it gets everything back while the others go on",
+  'a node whose files were deleted recovers all its records while the cluster keeps accepting writes',
   async (t) => {
     t.timeout(60_000);
     const dataDir = quickFolder(t);
@@ -127,7 +127,7 @@ test.serial(
 );
 
 test.serial(
-  'a node whose disk fills up refuses writes, serves reads, and later gets what it missed',
+  'a node with a full disk becomes read-only, and catches up once space is available',
   async (t) => {
     t.timeout(60_000);
     const dataDir = quickFolder(t);
@@ -178,7 +178,7 @@ test.serial(
 
 for (const durability of ['full', 'normal'] as const) {
   test.serial(
-    `a full disk takes no record, hint or note, and loses none, durability ${durability}`,
+    `a store on a full disk rejects writes and keeps its records, hints and metadata (durability: ${durability})`,
     (t) => {
       let pageCountMax = 40;
       const file = `${quickFolder(t)}/a.db`;

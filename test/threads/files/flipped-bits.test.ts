@@ -132,7 +132,7 @@ for (const n of [1, 3]) {
   for (const [place, flip] of Object.entries(flips)) {
     // These fail the store just like a flip in a key, and three nodes are slow to test.
     if (n === 3 && /prefix|header|type/.test(place)) continue;
-    test(`with n=${n}, a flipped bit in ${place} hides no item`, async (t) => {
+    test(`with n=${n}, a flipped bit in ${place} never silently drops an item from reads, backups or rebalancing`, async (t) => {
       for (const [name, operation] of Object.entries(operations)) {
         const { fixture } = await corrupted(t, n, flip);
         const isDone = await attempt(() => operation(t, fixture));
@@ -152,7 +152,7 @@ const changes: readonly [name: string, nodes: number, n: number, change: Change]
 ];
 
 for (const [name, nodes, n, change] of changes) {
-  test(`with n=${n}, a ${name} reports a lost key and resumes once it is written`, async (t) => {
+  test(`rebalancing: with n=${n}, a ${name} reports a lost key and resumes once it is written`, async (t) => {
     const { fixture, holder } = await corrupted(t, n, inValue, ['a', 'b', 'c'], nodes);
     await using cluster = await fixture.open();
     const map = cluster.map<string>('m');
@@ -168,7 +168,7 @@ for (const [name, nodes, n, change] of changes) {
   });
 }
 
-test('a replacement restores an index entry that has no intact replica', async (t) => {
+test('replacing a node rebuilds an index entry that has no intact replica', async (t) => {
   const fixture = new FollowedCluster(t, { nodes: 1, partitions: 8, durability: 'normal' });
   const options = { indexes: { kind: 'kind' } };
   {
@@ -189,14 +189,14 @@ test('a replacement restores an index entry that has no intact replica', async (
   t.is(await count(), 1);
 });
 
-test('a replacement succeeds if one replica of a key is intact', async (t) => {
+test('replacing a node succeeds if one replica of a corrupt key is intact', async (t) => {
   const { fixture } = await corrupted(t, 3, inValue, ['a', 'b']);
   await using cluster = await fixture.open();
   await (await cluster.plan().replace('c', 'z').commit()).done;
   t.true(await checkReads(t, cluster));
 });
 
-test('a replacement fails and keeps the files if its only source is unreadable', async (t) => {
+test('replacing a node fails and keeps its files if the only source replica is unreadable', async (t) => {
   const fixture = new FollowedCluster(t, { nodes: 1, partitions: 8, seed: 2 });
   await fixture.write({ [KEY]: 1 });
   await using cluster = await fixture.open();

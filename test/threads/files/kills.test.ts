@@ -1,4 +1,7 @@
-/** What a killed process leaves is settled before anybody hears of it. `npm run verify -- kills` has more rounds. */
+/**
+ * The in-doubt writes of a killed process are resolved before any client can read them. `npm run verify --
+ * kills` runs more rounds.
+ */
 import path from 'node:path';
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
@@ -6,7 +9,7 @@ import { killOnce } from '../../faults/kills/suite.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
-test('no item changes without a write after a kill, and indexes are equal to their table', async (t) => {
+test('after the process is killed, repeated reads return the same items and indexes match their table', async (t) => {
   t.log(`RINGLET_SEED=${seed}`);
   const random = new Prng(seed);
   const dataDir = path.join(temporaryFolder(t), 'data');

@@ -1,6 +1,6 @@
 /**
- * Clusters in which many nodes have lost their files at once. No store is replaced by an empty one,
- * and no file is set aside.
+ * Tests clusters in which several nodes lose their files at once. No store may be replaced by an empty one or
+ * quarantined.
  */
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
@@ -17,7 +17,7 @@ import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 const KEY_COUNT = 20;
 
-/** A folder with some keys that was closed in good order. */
+/** Creates a data directory with some keys, and closes it cleanly. */
 async function filledFolder(t: ExecutionContext, nodes: number): Promise<string> {
   const dataDir = temporaryFolder(t);
   const cluster = await Cluster.open({ dataDir, nodes, threads: 1, requestTimeoutMs: 30_000 });
@@ -51,19 +51,19 @@ function damagedFiles(dataDir: string): string[] {
 
 const losses: Readonly<Record<string, (file: string) => void>> = {
   empty: (file) => fs.truncateSync(file, 0),
-  'cut off': (file) => fs.truncateSync(file, 3 * 8192),
-  gone: (file) => fs.rmSync(file),
+  truncated: (file) => fs.truncateSync(file, 3 * 8192),
+  missing: (file) => fs.rmSync(file),
 };
 
 for (const [what, lose] of Object.entries(losses)) {
-  test(`all nodes' files are ${what}: refused, and left as they are`, async (t) => {
+  test(`opening fails and changes no file if the stores of all nodes are ${what}`, async (t) => {
     const dataDir = await filledFolder(t, 3);
     const copy = `${temporaryFolder(t)}/copy`;
     fs.cpSync(dataDir, copy, { recursive: true });
     for (const id of ['a', 'b', 'c']) lose(`${dataDir}/${id}.db`);
     const before = damagedFiles(dataDir);
     const error = await t.throwsAsync(Cluster.open({ dataDir, nodes: 3 }), {
-      code: what === 'gone' ? 'RINGLET_STORE_ROLLED_BACK' : 'RINGLET_STORE_CORRUPT',
+      code: what === 'missing' ? 'RINGLET_STORE_ROLLED_BACK' : 'RINGLET_STORE_CORRUPT',
     });
     t.regex(error!.message, /3 nodes have lost data/);
     t.deepEqual(damagedFiles(dataDir), before);
@@ -73,7 +73,7 @@ for (const [what, lose] of Object.entries(losses)) {
   });
 }
 
-test('all nodes find damage once they run: they stop one after the other, and no file is set aside', async (t) => {
+test('if all nodes detect corruption at run time, the cluster becomes unavailable and at most one store is quarantined', async (t) => {
   const dataDir = temporaryFolder(t);
   const before = await Cluster.open({ dataDir, nodes: 3, threads: 1, seed: 1 });
   const bucket = before.bucket('b', { codec: string });
@@ -100,7 +100,7 @@ test('all nodes find damage once they run: they stop one after the other, and no
   t.is(code, 'RINGLET_UNAVAILABLE');
 });
 
-test('a cluster of which two of three nodes have lost their files is refused until the loss is accepted', async (t) => {
+test('a cluster in which two of three nodes lost their stores opens only after their high-water marks are deleted', async (t) => {
   const dataDir = await filledFolder(t, 3);
   for (const id of ['a', 'b']) fs.truncateSync(`${dataDir}/${id}.db`, 0);
   await t.throwsAsync(Cluster.open({ dataDir }), { code: 'RINGLET_STORE_CORRUPT' });
@@ -110,13 +110,13 @@ test('a cluster of which two of three nodes have lost their files is refused unt
   t.true(fs.existsSync(`${dataDir}/a.db.corrupt-1`));
 });
 
-test('a cluster of which one of two nodes has lost its file has everything', async (t) => {
+test('a two-node cluster keeps all keys when one node loses its store', async (t) => {
   const dataDir = await filledFolder(t, 2);
   fs.truncateSync(`${dataDir}/a.db`, 0);
   t.is(await countKeys(dataDir), KEY_COUNT);
 });
 
-test('a copy without the logs is refused, because it lacks what was in them', async (t) => {
+test('a copy of a live data directory without its write-ahead logs is rejected as rolled back', async (t) => {
   const dataDir = temporaryFolder(t);
   const copy = `${temporaryFolder(t)}/copy`;
   await using cluster = await Cluster.open({ dataDir, nodes: 3, threads: 1 });
@@ -127,7 +127,7 @@ test('a copy without the logs is refused, because it lacks what was in them', as
 });
 
 for (const what of ['stores', 'files of all kinds'] as const) {
-  test(`no node begins with an empty store if all ${what} were deleted while open`, async (t) => {
+  test(`no node restarts with an empty store if all ${what} are deleted while the cluster is open`, async (t) => {
     const dataDir = temporaryFolder(t);
     await using cluster = await Cluster.open({ dataDir, nodes: 3, threads: 1 });
     const bucket = cluster.bucket('b', { codec: string });
@@ -137,7 +137,7 @@ for (const what of ['stores', 'files of all kinds'] as const) {
       if (reason.includes('the node failed to start')) refused.add(node);
     });
     const files = ['a', 'b', 'c'].map((id) => `${dataDir}/${id}.db`);
-    // A cleaner of old files takes the marks too, which would tell of the loss.
+    // A cleanup tool also deletes the high-water marks, which would otherwise reveal the loss.
     const others = what === 'stores' ? [] : fs.globSync(`${dataDir}/{*.*,marks/*}`);
     for (const file of new Set([...files, ...others])) fs.rmSync(file);
     let count = 0;
@@ -160,7 +160,7 @@ test('a temporary cluster closes although its files were deleted', async (t) => 
   t.false(fs.existsSync(cluster.dataDir));
 });
 
-test('a cluster whose folder another process has taken ends as if it had crashed', async (t) => {
+test('a cluster stops its nodes without losing data when another process takes its directory lock', async (t) => {
   const dataDir = temporaryFolder(t);
   await using cluster = await Cluster.open({ dataDir, nodes: 3, threads: 1 });
   const bucket = cluster.bucket('b', { codec: string });
@@ -168,7 +168,7 @@ test('a cluster whose folder another process has taken ends as if it had crashed
   const reasons = new Set<string>();
   cluster.events.on('down', ({ reason }) => reasons.add(reason));
   const lockFile = `${dataDir}/ringlet.lock`;
-  // Closing any descriptor of the file ends the lock, and somebody in another container is quick.
+  // Closing any descriptor of the file releases the lock, which a process in another container then takes.
   fs.readFileSync(lockFile);
   const sqlite = createRequire(import.meta.url).resolve('better-sqlite3');
   const program = `const database = new (require(${JSON.stringify(sqlite)}))(${JSON.stringify(lockFile)});
@@ -182,7 +182,7 @@ test('a cluster whose folder another process has taken ends as if it had crashed
   t.deepEqual((await next.bucket('b', { codec: string }).get('k')).siblings, ['v']);
 });
 
-test('a file of a newer format keeps all others from being opened', async (t) => {
+test('opening fails and changes no file if one store has a newer format', async (t) => {
   const dataDir = await filledFolder(t, 3);
   const bytes = fs.readFileSync(`${dataDir}/c.db`);
   bytes.writeUInt32BE(99, 60);
@@ -193,7 +193,7 @@ test('a file of a newer format keeps all others from being opened', async (t) =>
   t.deepEqual(damagedFiles(dataDir), before);
 });
 
-test('an older file of one node beside its newer logs does not keep the others from opening', async (t) => {
+test("a cluster opens although one node's store file is older than its write-ahead log", async (t) => {
   const dataDir = temporaryFolder(t);
   const limits = { bufferCountMax: 500 };
   await using cluster = await Cluster.open({ dataDir, nodes: 3, threads: 1, limits });
@@ -215,14 +215,14 @@ test('an older file of one node beside its newer logs does not keep the others f
       const { value } = await read().catch(read);
       t.is(value, 'new');
     } finally {
-      // The damaged file cannot be closed in good order. If the cluster stayed open after a failure,
-      // the test run would not end.
+      // The corrupt file cannot be closed cleanly. A cluster that stayed open would keep the test process
+      // alive.
       await opened.close().catch(() => {});
     }
   }
 });
 
-test('requests do not wait for a node that fails to start for the same reason again', async (t) => {
+test('requests do not wait for a node that repeatedly fails to start', async (t) => {
   const dataDir = temporaryFolder(t);
   const { cluster, host, nodesOf } = await openThreads(t, {
     nodes: 6,
@@ -244,7 +244,7 @@ test('requests do not wait for a node that fails to start for the same reason ag
           fs.rmSync(`${dataDir}/${name}`, { recursive: true, force: true });
         }
       }
-      // No database can be there.
+      // A directory at this path prevents the database from opening.
       fs.mkdirSync(file);
     }
     await askUntil(() => others.every((id) => cluster.node(id).isUp));
@@ -258,7 +258,7 @@ function throwAway(dataDir: string, ids: readonly string[]): void {
     for (const file of [`${id}.db`, `marks/${id}.mark`]) fs.rmSync(`${dataDir}/${file}`);
 }
 
-/** Rewrites `cluster.json` as the releases did that noted no starts. */
+/** Rewrites `cluster.json` in format 2, which does not record node starts. */
 function downgrade(dataDir: string): void {
   const {
     clusterId,
@@ -276,7 +276,7 @@ function downgrade(dataDir: string): void {
 }
 
 for (const format of [2, 3]) {
-  test(`nodes whose files and marks have gone together are lost, not new (format ${format})`, async (t) => {
+  test(`a node whose store and high-water mark are both missing is reported as rolled back (format ${format})`, async (t) => {
     const dataDir = await filledFolder(t, 3);
     if (format === 2) downgrade(dataDir);
     throwAway(dataDir, ['a']);
@@ -299,7 +299,7 @@ for (const format of [2, 3]) {
   });
 }
 
-test('the only node is lost with its file and its mark, unless the user has emptied it', async (t) => {
+test('a single-node cluster whose store and high-water mark are missing opens only if the node was wiped', async (t) => {
   const dataDir = await filledFolder(t, 1);
   const emptied = await filledFolder(t, 1);
   throwAway(dataDir, ['a']);
@@ -311,7 +311,7 @@ test('the only node is lost with its file and its mark, unless the user has empt
   t.is(await countKeys(emptied), 0);
 });
 
-test('a folder of which only the marks are left gets no new cluster.json', async (t) => {
+test('a directory that contains only high-water marks is rejected instead of becoming a new cluster', async (t) => {
   const dataDir = await filledFolder(t, 1);
   for (const file of ['a.db', 'cluster.json']) fs.rmSync(`${dataDir}/${file}`);
   await t.throwsAsync(Cluster.open({ dataDir }), { code: 'RINGLET_STORE_ROLLED_BACK' });

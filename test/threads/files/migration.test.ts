@@ -41,24 +41,27 @@ function reportFullDisk(t: ExecutionContext, directory: string, isFull: () => bo
   t.teardown(() => void Object.assign(fs, { statfsSync }));
 }
 
-test.serial('nodes on different threads are migrated one at a time, with progress', async (t) => {
-  const dataDir = unpackCluster(quickFolder(t));
-  const reports: MigrationProgress[] = [];
-  const onMigrationProgress = (progress: MigrationProgress) => {
-    reports.push(progress);
-    t.true(namesIn(dataDir, /\.db\.new/).length <= 1);
-  };
-  await using cluster = await Cluster.open({
-    ...patient,
-    dataDir,
-    threads: 3,
-    onMigrationProgress,
-  });
-  t.regex(reports.map(({ node }) => node).join(''), /^a{3,}b{3,}c{3,}$/);
-  t.is(reports.filter((one) => one.migratedBytes === one.totalBytes).length, 3);
-  t.deepEqual(await findProblems(cluster), []);
-  t.deepEqual(namesIn(dataDir, /\.db(\.|-blocks)/), []);
-});
+test.serial(
+  'store migration: nodes on different threads are migrated one at a time and report progress',
+  async (t) => {
+    const dataDir = unpackCluster(quickFolder(t));
+    const reports: MigrationProgress[] = [];
+    const onMigrationProgress = (progress: MigrationProgress) => {
+      reports.push(progress);
+      t.true(namesIn(dataDir, /\.db\.new/).length <= 1);
+    };
+    await using cluster = await Cluster.open({
+      ...patient,
+      dataDir,
+      threads: 3,
+      onMigrationProgress,
+    });
+    t.regex(reports.map(({ node }) => node).join(''), /^a{3,}b{3,}c{3,}$/);
+    t.is(reports.filter((one) => one.migratedBytes === one.totalBytes).length, 3);
+    t.deepEqual(await findProblems(cluster), []);
+    t.deepEqual(namesIn(dataDir, /\.db(\.|-blocks)/), []);
+  },
+);
 
 test.serial('inspection counts the same items before and after the migration', async (t) => {
   const dataDir = unpackCluster(quickFolder(t));
@@ -73,7 +76,7 @@ test.serial('inspection counts the same items before and after the migration', a
 });
 
 test.serial(
-  'a store with a truncated block file is quarantined, and the others are migrated',
+  'store migration: a store with a truncated block file is quarantined, and the others are migrated',
   async (t) => {
     const dataDir = unpackCluster(quickFolder(t));
     fs.truncateSync(path.join(dataDir, 'a.db-blocks'), 100_000);
@@ -86,22 +89,25 @@ test.serial(
   },
 );
 
-test.serial('a node without space stays down, is backed up, and is migrated later', async (t) => {
-  const dataDir = unpackCluster(quickFolder(t));
-  let isFull = true;
-  reportFullDisk(t, dataDir, () => isFull && !hasOlderFormat(path.join(dataDir, 'b.db')));
-  await using cluster = await Cluster.open({ ...patient, dataDir, restartNodes: false });
-  t.regex(JSON.stringify(cluster.events.recent), /c\.db.* needs about \d+ MiB/);
-  const backup = await cluster.backup(path.join(quickFolder(t), 'backup'));
-  isFull = false;
-  await cluster.node('c').restart();
-  t.deepEqual(await findProblems(cluster), []);
-  await using restored = await Cluster.open({ ...patient, dataDir: backup.path });
-  t.deepEqual(await findProblems(restored), []);
-});
+test.serial(
+  'store migration: a node without disk space stays down, can be backed up, and is migrated later',
+  async (t) => {
+    const dataDir = unpackCluster(quickFolder(t));
+    let isFull = true;
+    reportFullDisk(t, dataDir, () => isFull && !hasOlderFormat(path.join(dataDir, 'b.db')));
+    await using cluster = await Cluster.open({ ...patient, dataDir, restartNodes: false });
+    t.regex(JSON.stringify(cluster.events.recent), /c\.db.* needs about \d+ MiB/);
+    const backup = await cluster.backup(path.join(quickFolder(t), 'backup'));
+    isFull = false;
+    await cluster.node('c').restart();
+    t.deepEqual(await findProblems(cluster), []);
+    await using restored = await Cluster.open({ ...patient, dataDir: backup.path });
+    t.deepEqual(await findProblems(restored), []);
+  },
+);
 
 test.serial(
-  'on a full disk the cluster does not open, but commands read from a copy',
+  'store migration: on a full disk the cluster does not open, but CLI commands read from a temporary copy',
   async (t) => {
     const dataDir = unpackCluster(quickFolder(t));
     reportFullDisk(t, dataDir, () => true);
@@ -119,7 +125,7 @@ test.serial(
 );
 
 test.serial(
-  'a continuous backup copies an old source, and follows it through its migration',
+  'store migration: a continuous backup of an old-format cluster continues after the cluster is migrated',
   async (t) => {
     const followed = new FollowedCluster(t, patient);
     unpackCluster(followed.dataDir);
@@ -147,7 +153,7 @@ async function downgradeCopy(directory: string, source: string): Promise<void> {
 }
 
 test.serial(
-  'a continuous backup resumes an old target, and migrates it at a checkpoint [slow]',
+  'store migration: a continuous backup resumes in an old-format target, and migrates it at a checkpoint [slow]',
   async (t) => {
     const followed = new FollowedCluster(t, patient);
     unpackCluster(followed.dataDir);

@@ -1,4 +1,4 @@
-/** A cluster in memory where no folder can be written to, as in containers whose disk is read-only. */
+/** Tests an in-memory cluster without a writable directory, as in a container with a read-only file system. */
 import { execFile } from 'node:child_process';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -7,7 +7,7 @@ import test from 'ava';
 import { projectFolder } from '../../helpers/project/project-files.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
-/** The folder for temporary files belongs to the process, so this takes one of its own. */
+/** Runs in a child process, because the temporary directory is a process-wide setting. */
 async function run(program: string, TMPDIR: string): Promise<string> {
   const entry = (name: string) =>
     JSON.stringify(pathToFileURL(path.join(projectFolder, name)).href);
@@ -19,7 +19,7 @@ async function run(program: string, TMPDIR: string): Promise<string> {
   return stdout;
 }
 
-test('a cluster in memory needs no folder, also when nodes join and start again', async (t) => {
+test('an in-memory cluster needs no writable directory, even when nodes join or restart', async (t) => {
   const program = `
     import { Cluster } from INDEX;
     const cluster = await Cluster.open({ nodes: 3, threads: 1, durability: 'memory' });

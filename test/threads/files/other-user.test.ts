@@ -70,7 +70,7 @@ rootTest('the files of a continuous backup belong to the owner of its target [sl
   t.deepEqual(foreignEntries(target), ['latest']);
 });
 
-rootTest('a file that is also linked elsewhere keeps its owner', (t) => {
+rootTest('opening a hard-linked file as root does not change its owner', (t) => {
   const original = path.join(temporaryFolder(t), 'original');
   fs.writeFileSync(original, '');
   const link = path.join(userDirectory(t), 'a.db-log0');

@@ -1,7 +1,6 @@
 /**
- * A process that writes to stores is killed again and again, at random moments. After each death
- * the files have every acknowledged turn, the turn that was in progress either completely or not at
- * all, and nothing else.
+ * Repeatedly kills a process that writes to stores. After each kill, the files must contain exactly the
+ * acknowledged turns, plus all or none of the turn that was in progress.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -29,10 +28,7 @@ import {
   temporaryFolder,
 } from '../../helpers/store/store-fixture.ts';
 
-/**
- * A few rounds are enough. The system keeps what a killed process wrote; `power-loss.test.ts`
- * covers what it does not keep.
- */
+/** A few rounds are enough, because the page cache survives a kill. `power-loss.test.ts` covers its loss. */
 const ROUND_COUNT = 8;
 const childFile = fileURLToPath(
   new URL('../../helpers/crash/store-crash-child.ts', import.meta.url),

@@ -69,7 +69,7 @@ function damage(file: string, { partition, key }: Located): void {
   assert(changes === 1, 'the row is in its table');
 }
 
-test('differences that were planted in a file are found, and once nodes talk they are gone', async (t) => {
+test('verify() finds missing, diverged and corrupt replicas, and anti-entropy repairs them', async (t) => {
   const { cluster } = await openThreads(t, {
     nodes: 3,
     threads: 1,
@@ -133,7 +133,7 @@ test('differences that were planted in a file are found, and once nodes talk the
   for (const key of keys) t.true((await bucket.get(key, { r: 3 })).siblings.includes(key));
 });
 
-test('options are checked', async (t) => {
+test('verify(), replicas() and preferenceList() report invalid options, aborts and a closed cluster', async (t) => {
   const { cluster } = await openThreads(t, { nodes: 1, threads: 1, durability: 'memory' });
   const bucket = cluster.bucket('b', { codec: string });
   t.deepEqual(cluster.preferenceList(bucket, 'k'), ['a']);

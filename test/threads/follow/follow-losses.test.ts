@@ -13,29 +13,35 @@ import { fillDisk, mountSmallDisk, removeSmallDisk } from '../../helpers/store/s
 
 const ended = (message: RegExp) => ({ name: 'FatalBackupError', message });
 
-test.serial('a copy that an application has opened is never written to again', async (t) => {
-  const followed = new FollowedCluster(t);
-  await followed.write({ green: 1 });
-  const follower = await followed.follow();
-  await followed.write({ own: 7 }, followed.latest);
-  await followed.write({ black: 2 });
-  await t.throwsAsync(follower.pass(), ended(/this backup has been opened as a cluster/));
-  follower.close();
-  await t.throwsAsync(followed.follow(), ended(/this backup has been opened as a cluster/));
-  t.deepEqual(await followed.read(), { green: 1, own: 7 });
-});
+test.serial(
+  'a continuous backup stops writing to a copy that an application has opened',
+  async (t) => {
+    const followed = new FollowedCluster(t);
+    await followed.write({ green: 1 });
+    const follower = await followed.follow();
+    await followed.write({ own: 7 }, followed.latest);
+    await followed.write({ black: 2 });
+    await t.throwsAsync(follower.pass(), ended(/this backup has been opened as a cluster/));
+    follower.close();
+    await t.throwsAsync(followed.follow(), ended(/this backup has been opened as a cluster/));
+    t.deepEqual(await followed.read(), { green: 1, own: 7 });
+  },
+);
 
-test.serial('the link is switched back to a copy that was opened during the switch', async (t) => {
-  const followed = new FollowedCluster(t);
-  await followed.write({ green: 1 });
-  const follower = await followed.follow();
-  const found = fs.realpathSync(followed.latest);
-  await followed.write({ black: 2 });
-  await follower.pass();
-  await followed.write({ own: 7 }, found);
-  await t.throwsAsync(follower.pass(), ended(/this backup has been opened as a cluster/));
-  t.deepEqual(await followed.read(), { green: 1, own: 7 });
-});
+test.serial(
+  'a continuous backup points `latest` back to a copy that was opened while the link was being switched',
+  async (t) => {
+    const followed = new FollowedCluster(t);
+    await followed.write({ green: 1 });
+    const follower = await followed.follow();
+    const found = fs.realpathSync(followed.latest);
+    await followed.write({ black: 2 });
+    await follower.pass();
+    await followed.write({ own: 7 }, found);
+    await t.throwsAsync(follower.pass(), ended(/this backup has been opened as a cluster/));
+    t.deepEqual(await followed.read(), { green: 1, own: 7 });
+  },
+);
 
 test.serial(
   'the backup is kept if the source is missing, rolled back or a different cluster',
@@ -119,7 +125,7 @@ test.serial(
       message: /the backup that was here before is missing\. Mount its disk/,
     });
     t.false(fs.existsSync(target));
-    // The target itself is no data folder, and must not become an empty one.
+    // The target is not a data directory, and opening it must not create an empty cluster.
     await t.throwsAsync(Cluster.open({ dataDir: `${target}-moved`, threads: 0 }), {
       code: 'RINGLET_STORE_CORRUPT',
     });
@@ -133,20 +139,23 @@ test.after.always(() => {
 
 const mountTest = needing('the right to mount', disk !== null, test.serial);
 
-mountTest('on a full disk the copy stays whole, and goes on when there is room', async (t) => {
-  const followed = new FollowedCluster(t);
-  await using cluster = await followed.open();
-  await cluster.map('teas').set('green', 1);
-  const follower = await followed.follow(path.join(disk!, 'copy'));
-  const { latestPath } = follower.paths;
-  fillDisk(disk!);
-  // The first node gets a part of its rows.
-  fs.truncateSync(path.join(disk!, 'fill'), fs.statSync(path.join(disk!, 'fill')).size - 20_000);
-  const long = 'x'.repeat(100_000);
-  await cluster.map('teas').set('long', long);
-  await t.throwsAsync(follower.pass(), { code: 'RINGLET_DISK_FULL', message: /copy": no space/ });
-  t.deepEqual(await followed.read(latestPath), { green: 1 });
-  fs.rmSync(path.join(disk!, 'fill'));
-  await follower.pass();
-  t.deepEqual(await followed.read(latestPath), { green: 1, long });
-});
+mountTest(
+  'a continuous backup stays intact on a full disk, and resumes when space is available',
+  async (t) => {
+    const followed = new FollowedCluster(t);
+    await using cluster = await followed.open();
+    await cluster.map('teas').set('green', 1);
+    const follower = await followed.follow(path.join(disk!, 'copy'));
+    const { latestPath } = follower.paths;
+    fillDisk(disk!);
+    // The first node gets a part of its rows.
+    fs.truncateSync(path.join(disk!, 'fill'), fs.statSync(path.join(disk!, 'fill')).size - 20_000);
+    const long = 'x'.repeat(100_000);
+    await cluster.map('teas').set('long', long);
+    await t.throwsAsync(follower.pass(), { code: 'RINGLET_DISK_FULL', message: /copy": no space/ });
+    t.deepEqual(await followed.read(latestPath), { green: 1 });
+    fs.rmSync(path.join(disk!, 'fill'));
+    await follower.pass();
+    t.deepEqual(await followed.read(latestPath), { green: 1, long });
+  },
+);

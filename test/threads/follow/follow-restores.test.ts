@@ -77,7 +77,7 @@ for (const [method, restore] of Object.entries(methods)) {
 }
 
 test.serial(
-  'the backup resumes if the follower stops in the middle of its first pass',
+  'after a restore, a continuous backup resumes even if its first pass was interrupted',
   async (t) => {
     const followed = new FollowedCluster(t);
     const { follower, point } = await prepare(followed);
@@ -93,16 +93,19 @@ test.serial(
   },
 );
 
-test.serial('the newest copy is preserved even if the link is missing', async (t) => {
-  const followed = new FollowedCluster(t);
-  const { follower, point } = await prepare(followed);
-  follower.close();
-  fs.unlinkSync(followed.latest);
-  await methods['a file copy'](point, followed.dataDir);
-  await followed.follow();
-  t.deepEqual(await followed.read(), { green: 1 });
-  t.deepEqual(await readPreserved(followed), [{ green: 1, black: 2 }]);
-});
+test.serial(
+  'after a restore, the previous backup is preserved even if the `latest` link is missing',
+  async (t) => {
+    const followed = new FollowedCluster(t);
+    const { follower, point } = await prepare(followed);
+    follower.close();
+    fs.unlinkSync(followed.latest);
+    await methods['a file copy'](point, followed.dataDir);
+    await followed.follow();
+    t.deepEqual(await followed.read(), { green: 1 });
+    t.deepEqual(await readPreserved(followed), [{ green: 1, black: 2 }]);
+  },
+);
 
 test.serial(
   'the backup continues if the restored data is opened only after it has resumed',

@@ -12,7 +12,7 @@ import { snapshotOf } from '../../helpers/store/data-folder.ts';
 import { planFolders, unmount } from '../../helpers/store/several-folders.ts';
 
 test.serial(
-  'buffer flushes, restarts and sessions between two passes do not require a full copy',
+  'a continuous backup stays incremental across buffer flushes, node restarts and reopening the source',
   async (t) => {
     const followed = new FollowedCluster(t, { limits: { bufferCountMax: 16 } });
     await followed.write({ green: 1 });
@@ -40,7 +40,7 @@ test.serial(
 );
 
 test.serial(
-  'a pass without new commits writes nothing, even if cluster.json was rewritten',
+  'a continuous backup writes nothing without new commits, even if cluster.json was rewritten',
   async (t) => {
     const followed = new FollowedCluster(t);
     await followed.write({ green: 1 });
@@ -81,7 +81,7 @@ test.serial('a truncated store file is detected in the backup and in the source'
 });
 
 test.serial(
-  'a follower that has missed commits reports that and copies the nodes again',
+  'a continuous backup that has missed commits reports the gap and makes a full copy',
   async (t) => {
     const followed = new FollowedCluster(t);
     await followed.write({ green: 1 });
@@ -149,7 +149,7 @@ test.serial(
     const teas = cluster.map('teas');
     for (let count = 0; count < 17; count++) await teas.set('long', `${count}`.padEnd(4 << 20));
     await teas.set('long', 'short');
-    // The first pass shows a copy with all rows, and the third one a copy that was folded.
+    // The first pass publishes a copy with the whole log, and the third publishes a checkpointed copy.
     for (let count = 0; count < 3; count++) await follower.pass();
     t.false(fs.existsSync(path.join(followed.latest, 'a.db-log0')));
     await teas.set('green', 3);

@@ -98,7 +98,7 @@ posixTest(
   },
 );
 
-test.serial('a kill cancels a start, and closes its files', async (t) => {
+test.serial('killing a starting node cancels the start and closes its files', async (t) => {
   const { node, started, release, assertServes, openFiles } = await openStarting(t);
   const killed = node.kill();
   await assertServes();
@@ -108,7 +108,7 @@ test.serial('a kill cancels a start, and closes its files', async (t) => {
   await t.throwsAsync(started, { code: 'RINGLET_NODE_STOPPED' });
 });
 
-test.serial('a second start replaces a start that is in progress', async (t) => {
+test.serial('a second restart() of a node supersedes a restart that is in progress', async (t) => {
   const { node, started, release, assertServes } = await openStarting(t);
   const second = node.restart();
   await assertServes();
@@ -118,7 +118,7 @@ test.serial('a second start replaces a start that is in progress', async (t) => 
   await t.throwsAsync(started, { code: 'RINGLET_NODE_STOPPED' });
 });
 
-test.serial('closing the cluster cancels a start, and closes its files', async (t) => {
+test.serial('closing the cluster cancels the start of a node and closes its files', async (t) => {
   const { cluster, started, release, openFiles } = await openStarting(t);
   const closed = cluster.close();
   release();
@@ -138,13 +138,16 @@ test.serial('control calls and a backup wait for a start that is in progress', a
   t.is(await restored.map('counts').get('visits'), 1);
 });
 
-test.serial('a node with a corrupt log row starts in the background', async (t) => {
-  const { dataDir, cluster, node, assertServes } = await openCluster(t);
-  await cluster.node('a').kill();
-  for (let count = 0; count < 3; count++) await assertServes();
-  await node.kill();
-  const log = path.join(dataDir, 'b.db-log0');
-  flipByte(log, fs.readFileSync(log).indexOf('visits'));
-  await Promise.all([node.restart(), cluster.node('a').restart()]);
-  t.is(await cluster.map('counts').get('visits'), 3);
-});
+test.serial(
+  'a node with a corrupt write-ahead log entry restarts, and no acknowledged write is lost',
+  async (t) => {
+    const { dataDir, cluster, node, assertServes } = await openCluster(t);
+    await cluster.node('a').kill();
+    for (let count = 0; count < 3; count++) await assertServes();
+    await node.kill();
+    const log = path.join(dataDir, 'b.db-log0');
+    flipByte(log, fs.readFileSync(log).indexOf('visits'));
+    await Promise.all([node.restart(), cluster.node('a').restart()]);
+    t.is(await cluster.map('counts').get('visits'), 3);
+  },
+);

@@ -1,4 +1,4 @@
-/** Control calls over a message channel: every call ends, and errors keep their codes. */
+/** Tests control calls (RPC) over a message channel. Every call settles, and errors keep their codes. */
 import { setImmediate } from 'node:timers/promises';
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
 import test, { type ExecutionContext } from 'ava';
@@ -12,7 +12,7 @@ import type { ThreadTask } from '../../../workers/transport/thread-messages.ts';
 
 interface Api {
   add(a: number, b: number): number;
-  /** Adds, and blocks the thread meanwhile. */
+  /** Adds two numbers after blocking the thread. */
   addSlowly(a: number, b: number, durationMs: number): number;
   later(value: string): Promise<string>;
   refuse(): void;
@@ -51,7 +51,7 @@ function openControl(t: ExecutionContext, timeoutMs = 60_000) {
   return { control, order, timeouts, remotePort: port2 };
 }
 
-test('a call returns what the method returns', async (t) => {
+test('control RPC: calls run in order and resolve to the results of the remote methods', async (t) => {
   const { control, order } = openControl(t);
   t.is(await control.call('add', 2, 3), 5);
   const calls = ['a', 'b', 'c'].map((name) => control.call('later', name));
@@ -59,7 +59,7 @@ test('a call returns what the method returns', async (t) => {
   t.deepEqual(order, ['a', 'b', 'c']);
 });
 
-test("a method's error keeps its code, certainty and message", async (t) => {
+test('control RPC: a remote error keeps its code, message and `definite` flag', async (t) => {
   const { control } = openControl(t);
   const refusal = await t.throwsAsync(control.call('refuse'));
   t.true(isRingletError(refusal, 'RINGLET_DISK_FULL') && refusal.definite);
@@ -69,7 +69,7 @@ test("a method's error keeps its code, certainty and message", async (t) => {
   t.true(bug.stack?.includes('control.test.ts'), 'the stack is that of the other side');
 });
 
-test('ports in the parameters are handed over', async (t) => {
+test('control RPC: a MessagePort argument is transferred to the other side', async (t) => {
   const { control } = openControl(t);
   const { port1, port2 } = new MessageChannel();
   const received = new Promise((resolve) => port2.once('message', resolve));
@@ -78,14 +78,14 @@ test('ports in the parameters are handed over', async (t) => {
   port2.close();
 });
 
-test('a call that does not return is rejected at its deadline, and the callback is called', async (t) => {
+test('control RPC: a call without a response times out and invokes the timeout callback', async (t) => {
   const { control, timeouts } = openControl(t, 20);
   const error = await t.throwsAsync(control.call('never'));
   t.true(isRingletError(error, 'RINGLET_TIMEOUT'));
   t.deepEqual(timeouts, [error]);
 });
 
-test('a thread that loads has the time that the machine gives it, but not for ever', async (t) => {
+test('control RPC: the timeout of a starting thread counts CPU time, up to a wall-clock limit', async (t) => {
   const { port1, port2 } = new MessageChannel();
   t.teardown(() => port2.close());
   const open = (processorMs: () => number) => {
@@ -106,13 +106,13 @@ test('a thread that loads has the time that the machine gives it, but not for ev
   t.true(usedMs <= 45 && performance.now() - workingMs >= 20, `${usedMs} ms of processor time`);
 });
 
-test('an answer that came while this thread was busy counts, though its deadline has passed', async (t) => {
+test("control RPC: a response that arrives while the caller's thread is blocked is accepted after the deadline", async (t) => {
   const { control, timeouts } = openControl(t, 200);
   t.is(await control.call('addSlowly', 1, 1, 500), 2);
   t.deepEqual(timeouts, []);
 });
 
-test('calls end when the other side closes, and later ones are refused', async (t) => {
+test('control RPC: pending and later calls are rejected when the remote port closes', async (t) => {
   const { control, remotePort, timeouts } = openControl(t);
   const calls = [control.call('never'), control.call('never')];
   remotePort.close();
@@ -124,14 +124,14 @@ test('calls end when the other side closes, and later ones are refused', async (
   t.deepEqual(timeouts, []);
 });
 
-test('calls end when this side closes', async (t) => {
+test('control RPC: pending calls are rejected when the local side closes', async (t) => {
   const { control } = openControl(t);
   const call = t.throwsAsync(control.call('never'));
   control.close();
   t.true(isRingletError(await call, 'RINGLET_NODE_STOPPED'));
 });
 
-test('a parameter that cannot be sent rejects the call, and its deadline has no effect', async (t) => {
+test('control RPC: an argument that cannot be cloned rejects the call and cancels its timeout', async (t) => {
   const { control, timeouts } = openControl(t, 20);
   const unsendable = (() => {}) as unknown as string;
   await t.throwsAsync(control.call('later', unsendable), { name: 'DataCloneError' });
@@ -163,14 +163,14 @@ function openBusyThread(t: ExecutionContext, timeoutMs: number) {
   return control;
 }
 
-test('the deadline of a call that waits for earlier ones counts from the last answer', async (t) => {
+test('control RPC: the timeout of a queued call restarts with each earlier response', async (t) => {
   const control = openBusyThread(t, 3000);
   await control.call('work', 0);
   const calls = Array.from({ length: 5 }, () => control.call('work', 800));
   t.is((await Promise.all(calls)).length, 5);
 });
 
-test('a deadline counts from the last sign of progress', async (t) => {
+test('control RPC: reported progress restarts the timeout of a call', async (t) => {
   const timeoutMs = 50;
   const { control, timeouts } = openControl(t, timeoutMs);
   const call = control.call('never');
@@ -206,8 +206,8 @@ function startFleet(t: ExecutionContext, ended: Promise<void>, stop: () => unkno
   return fleet;
 }
 
-// A busy host hears of a worker's exit before it reads the worker's ports.
-test('the last answer of a thread counts even if its exit is known first', async (t) => {
+// A busy host receives a worker's exit event before it reads the worker's ports.
+test("control RPC: a thread's last response is delivered even if its exit event arrives first", async (t) => {
   const { promise: ended, resolve: exit } = Promise.withResolvers<void>();
   const fleet = startFleet(t, ended, () => {
     exit();
@@ -217,7 +217,7 @@ test('the last answer of a thread counts even if its exit is known first', async
 });
 
 // A call that waits has a timer, which would keep the process running.
-test('no call waits once the threads are stopped, even if their ports are not closed yet', async (t) => {
+test('control RPC: no call stays pending after the threads have stopped, even if their ports are still open', async (t) => {
   const { promise: ended, resolve: exit } = Promise.withResolvers<void>();
   const fleet = startFleet(t, ended, exit);
   const stopped = fleet.stopAll();
@@ -227,7 +227,7 @@ test('no call waits once the threads are stopped, even if their ports are not cl
 });
 
 // Node.js does not close a port that is sent to a worker after its exit.
-test('calls to a thread that has exited before it got its task fail at once', async (t) => {
+test('control RPC: calls fail immediately if the thread exited before it was initialized', async (t) => {
   const fleet = startFleet(t, Promise.resolve(), () => {});
   await t.throwsAsync(fleet.get(0)!.control.call('stop'), { code: 'RINGLET_NODE_STOPPED' });
 });

@@ -48,7 +48,7 @@ async function during(
   await Promise.all([...loops, injected]);
 }
 
-test('reads and map writes survive 100 kills and 20 freezes [slow]', async (t) => {
+test('failover: reads and map writes survive 100 kills and 20 freezes of single nodes [slow]', async (t) => {
   await using cluster = await Cluster.open(options);
   await using client = await connect(await cluster.client());
   const operations = [
@@ -63,7 +63,7 @@ test('reads and map writes survive 100 kills and 20 freezes [slow]', async (t) =
   }
 });
 
-test('reads and map writes survive the death of a thread with several replicas [slow]', async (t) => {
+test('failover: reads and map writes survive the death of a thread with several replicas [slow]', async (t) => {
   const { cluster, host, events, nodesOf } = await openThreads(t, options);
   const operations = await operationsOf(t, cluster, 'host');
   for (const thread of [0, 1, 0, 1]) {
@@ -74,7 +74,7 @@ test('reads and map writes survive the death of a thread with several replicas [
   }
 });
 
-test('bucket writes right after a freeze succeed, and are applied once', async (t) => {
+test('failover: bucket writes right after a node freezes succeed, and are applied once', async (t) => {
   await using cluster = await Cluster.open(options);
   const bucket = cluster.bucket('b', { codec: string });
   const written = keysOf('k', 200);

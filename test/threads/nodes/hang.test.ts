@@ -1,6 +1,6 @@
 /**
- * Threads that hang. Requests end at their deadlines, the thread is ended at the deadline of a
- * control call, and `close` does not wait forever.
+ * Tests threads that hang. Requests time out, the thread is terminated after `controlTimeoutMs`, and `close`
+ * does not wait forever.
  */
 import test from 'ava';
 import { string } from '../../../lib/index.ts';
@@ -19,13 +19,13 @@ const options = { nodes: 4, threads: 2, controlTimeoutMs: CONTROL_TIMEOUT_MS };
 
 // Serial, because it counts the timers of the whole process.
 test.serial(
-  'after close no timer keeps the process running, even if a thread ended without an answer',
+  'after close(), no timer keeps the process alive, even if a thread exited without responding',
   async (t) => {
     const timerCount = () =>
       process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length;
     const before = timerCount();
     const { cluster, host } = await openThreads(t, options, faultyThreads);
-    // Of these changes one waits for the other, with a deadline.
+    // One of these updates is queued behind the other, which starts a timer.
     const counts = cluster.map<number>('counts');
     await Promise.all([1, 2].map(() => counts.update('visits', (count = 0) => count + 1)));
     for (const thread of [0, 1]) await injectFault(host, thread, 'silent-stop');
@@ -34,7 +34,7 @@ test.serial(
   },
 );
 
-test('requests to a thread that hangs end at their deadlines, or when the thread is ended', async (t) => {
+test('requests to a hung thread fail when they time out or when the thread is terminated', async (t) => {
   const { cluster, host, events, nodesOf } = await openThreads(
     t,
     {
@@ -65,7 +65,7 @@ test('requests to a thread that hangs end at their deadlines, or when the thread
   for (const key of stored) t.is((await bucket.get(key, { r: 3 })).value, key);
 });
 
-test('close ends a thread that hangs at the deadline of a control call', async (t) => {
+test('close() terminates a hung thread after controlTimeoutMs', async (t) => {
   const { cluster, host } = await openThreads(t, options, faultyThreads);
   const bucket = cluster.bucket('b', { codec: string });
   await injectFault(host, 1, 'hang');

@@ -8,7 +8,7 @@ import test from '../../helpers/runner/serial.ts';
 import { unhurried } from '../../helpers/store/several-folders.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
-test('puts, updates and deletes are still there when the folder is opened again', async (t) => {
+test('puts, updates and deletes persist after the cluster is reopened', async (t) => {
   const dataDir = temporaryFolder(t);
   const options = { dataDir, nodes: 5, threads: 2, ...unhurried };
   const carts = { codec: json<string[]>() };
@@ -37,7 +37,7 @@ test('puts, updates and deletes are still there when the folder is opened again'
   });
 });
 
-test('an older copy of a node’s files is noticed, and no name of a write is used twice', async (t) => {
+test('a node detects that its files were rolled back, and does not reuse write IDs (dots)', async (t) => {
   const dataDir = temporaryFolder(t);
   const options = { dataDir, nodes: 3, threads: 1, ...unhurried };
   const write = async (value: string) => {
@@ -62,7 +62,7 @@ test('an older copy of a node’s files is noticed, and no name of a write is us
   }
 });
 
-test('a close in the middle of load loses nothing that was acknowledged [slow]', async (t) => {
+test('closing the cluster under load loses no acknowledged write [slow]', async (t) => {
   const dataDir = temporaryFolder(t);
   const options = { dataDir, nodes: 4, threads: 2, ...unhurried };
   const acknowledged = new Set<string>();
@@ -93,7 +93,7 @@ test('a close in the middle of load loses nothing that was acknowledged [slow]',
   for (const key of refused) t.is((await found.get(key)).value, undefined);
 });
 
-test('requests after close are refused, and close may be called again', async (t) => {
+test('close() is idempotent, and later requests fail with RINGLET_CLOSED', async (t) => {
   const cluster = await Cluster.open({ nodes: 3, threads: 2 });
   const bucket = cluster.bucket('b', { codec: string });
   await Promise.all([cluster.close(), cluster.close()]);
@@ -107,7 +107,7 @@ test('requests after close are refused, and close may be called again', async (t
   t.is(await outcomeOf(cluster.client()), 'RINGLET_CLOSED definite');
 });
 
-test('a temporary folder is private and is removed with its cluster', async (t) => {
+test('a temporary data directory has mode 0700 and is removed when the cluster closes', async (t) => {
   let directory = '';
   {
     await using cluster = await Cluster.open({ nodes: 1, threads: 1 });
@@ -118,7 +118,7 @@ test('a temporary folder is private and is removed with its cluster', async (t) 
   t.false(fs.existsSync(directory));
 });
 
-test('a temporary folder is removed when its process ends without closing the cluster [slow]', async (t) => {
+test('a temporary data directory is removed when the process exits without closing the cluster [slow]', async (t) => {
   const { stdout } = await runChild('left');
   t.regex(stdout, /ringlet-/);
   t.false(fs.existsSync(stdout));
@@ -143,7 +143,7 @@ test('a cluster closes at once although a preloaded module keeps its threads run
   t.is(code, 0);
 });
 
-test('a folder is locked while a cluster is open, and no longer', async (t) => {
+test('a data directory is locked while its cluster is open, and unlocked by close()', async (t) => {
   const options = { dataDir: temporaryFolder(t), nodes: 2, threads: 1 };
   const cluster = await Cluster.open(options);
   const error = await t.throwsAsync(Cluster.open(options));
@@ -159,7 +159,7 @@ test('a listener that throws stops neither the process nor supervision [slow]', 
   t.is(code, 0);
 });
 
-test('a process that opens, works and closes ends by itself [slow]', async (t) => {
+test('a process exits cleanly after it has used and closed a cluster [slow]', async (t) => {
   const { code, stdout, stderr } = await runChild('life');
   t.is(stdout, 'done\n');
   t.is(stderr, '');
@@ -173,14 +173,14 @@ test('a process that is kept running by a forgotten cluster gets a warning [slow
   t.is(code, 0);
 });
 
-test('a process that closes while threads die ends by itself [slow]', async (t) => {
+test('a process exits cleanly if it closes the cluster while worker threads are crashing [slow]', async (t) => {
   const { code, stdout, stderr } = await runChild('close-while-dying');
   t.is(stdout, 'done\n');
   t.is(stderr, '');
   t.is(code, 0);
 });
 
-test('a repair is complete only if verify finds nothing, even if a node is wiped during it [slow]', async (t) => {
+test('repair() reports completion only if the replicas match, even if a node is wiped during the repair [slow]', async (t) => {
   await using cluster = await Cluster.open({ nodes: 3, threads: 1, partitions: 8, ...unhurried });
   const bucket = cluster.bucket('b', { codec: string, replication: { w: 3 } });
   await Promise.all(keysOf('k', 200).map((key) => bucket.put(key, 'v')));

@@ -22,7 +22,7 @@ const SHORT_MS = 250;
 const INDEFINITE = /^RINGLET_(TIMEOUT|QUORUM_UNMET) indefinite$/;
 const DEFINITE = /^RINGLET_(TIMEOUT|UNAVAILABLE) definite$/;
 
-test('replicas that are cut off from each other store nothing for certain, and heal', async (t) => {
+test('a write that times out during a network partition is in doubt, and appears as a sibling after healing', async (t) => {
   const { cluster } = await openThreads(t, options);
   const bucket = cluster.bucket('b', { codec: string });
   await bucket.put('k', 'before', { w: 3, strict: true });
@@ -46,7 +46,7 @@ test('replicas that are cut off from each other store nothing for certain, and h
   t.is((await readOwners(bucket)).value, 'after');
 });
 
-test('with one replica cut off, writes succeed, also those that came to it first [slow]', async (t) => {
+test('writes succeed with one replica isolated, even if they are first sent to that replica [slow]', async (t) => {
   const { cluster, replicasOf } = await openThreads(t, options);
   const bucket = cluster.bucket('b', { codec: string });
   const [alone] = replicasOf('b', 'k');
@@ -57,7 +57,7 @@ test('with one replica cut off, writes succeed, also those that came to it first
   t.deepEqual(new Set(outcomes), new Set(['ok']));
 });
 
-test('a blocked direction stays open the other way', async (t) => {
+test('a one-way network fault drops only one direction, so a write can be stored without being acknowledged', async (t) => {
   const { cluster, replicasOf } = await openThreads(t, options);
   const bucket = cluster.bucket('b', { codec: string });
   const replicas = replicasOf('b', 'k');
@@ -81,7 +81,7 @@ test('a blocked direction stays open the other way', async (t) => {
   t.is(await outcomeOf(bucket.put('k', 'v', { w: 3 })), 'ok');
 });
 
-test('latency slows down every link that has it, and no other [slow]', async (t) => {
+test('injected latency delays only the links on which it is set [slow]', async (t) => {
   const { cluster, replicasOf } = await openThreads(t, options);
   const bucket = cluster.bucket('b', { codec: string, replication: { n: 2, r: 2, w: 2 } });
   const slow = keysOf('key', 100).find((key) => replicasOf('b', key, 2).includes('a'))!;
@@ -99,7 +99,7 @@ test('latency slows down every link that has it, and no other [slow]', async (t)
   t.true(bothWaysMs >= 199, `${bothWaysMs} ms`);
 });
 
-test('held messages are delivered on release; observers see each verdict, counters count it', async (t) => {
+test('messages on a held link are delivered on release, and are reported to observers and counters', async (t) => {
   const { cluster, replicasOf } = await openThreads(t, options);
   const bucket = cluster.bucket('b', { codec: string });
   const [first, second, third] = replicasOf('b', 'k');
@@ -133,7 +133,7 @@ test('held messages are delivered on release; observers see each verdict, counte
   t.is(verdicts.all.length, seen);
 });
 
-test('faults and observers outlive a thread [slow]', async (t) => {
+test('network faults and observers persist across thread restarts [slow]', async (t) => {
   const threads = await openThreads(t, options);
   const { cluster } = threads;
   const bucket = cluster.bucket('b', { codec: string });
@@ -152,8 +152,7 @@ test('faults and observers outlive a thread [slow]', async (t) => {
     sources.add(from);
   }
   await cluster.network.heal();
-  // The nodes have taken each other for dead meanwhile, and need some time to notice that they are
-  // not.
+  // The nodes have marked each other as down, and need some time to detect the recovery.
   await askUntil(
     () => outcomeOf(bucket.put('k', 'v', { w: 3 })),
     (outcome) => outcome === 'ok',
@@ -162,7 +161,7 @@ test('faults and observers outlive a thread [slow]', async (t) => {
   t.is(await outcomeOf(bucket.put('k', 'v', { w: 3 })), 'ok', 'what was healed stays so');
 });
 
-test('a change that comes while a thread starts reaches it [slow]', async (t) => {
+test('a network partition that is injected while a thread restarts also applies to that thread [slow]', async (t) => {
   const { cluster, host, events, nodesOf } = await openThreads(t, options);
   const bucket = cluster.bucket('b', { codec: string });
   host.terminateThread(1);
@@ -182,7 +181,7 @@ test('a change that comes while a thread starts reaches it [slow]', async (t) =>
   }
 });
 
-test('a wrong fault is refused before any of it takes effect', async (t) => {
+test('a network fault with an unknown node or message kind is rejected', async (t) => {
   const { cluster } = await openThreads(t, { nodes: 2, threads: 1 });
   const outcomes = [
     cluster.network.partition([['a'], ['z']]),
@@ -196,10 +195,9 @@ test('a wrong fault is refused before any of it takes effect', async (t) => {
 });
 
 /**
- * Puts a value under `k` whose copies get no answer. On a busy machine its time may be over before the coordinator
- * has begun. It is put again then, with twice as much.
- *
- * @returns how often it was put
+ * Writes a value to `k` that the replicas do not acknowledge. On a busy machine, the write may time out
+ * before the coordinator starts, in which case it is retried with twice the timeout.
+ * @returns the number of attempts
  */
 async function putUnanswered(
   t: ExecutionContext,
@@ -219,7 +217,7 @@ async function putUnanswered(
   return count;
 }
 
-/** Reads a key from all owners. Just after a fault one may still count as down, and a fallback lacks what it has. */
+/** Reads a key from all replica nodes. Retries, because one may still be marked as down right after a fault. */
 async function readOwners(bucket: Bucket<string>, key = 'k'): Promise<Entry<string>> {
   const unlessDown = (error: RingletError) => {
     if (!/^RINGLET_(UNAVAILABLE|QUORUM_UNMET)$/.test(error.code)) throw error;

@@ -17,7 +17,7 @@ async function timeWrites(cluster: Pick<Cluster, 'bucket'>): Promise<number> {
 }
 
 for (const threads of [0, 1]) {
-  test(`the capacity and the counters survive a node restart with threads: ${threads}`, async (t) => {
+  test(`the modeled node capacity and the load counters survive a node restart (threads: ${threads})`, async (t) => {
     const { cluster } = await openThreads(t, { ...options, threads });
     await timeWrites(cluster);
     await setNodeCapacity(cluster, 20);
@@ -29,7 +29,7 @@ for (const threads of [0, 1]) {
   });
 }
 
-test('the capacity applies to a restarted thread', async (t) => {
+test('the modeled node capacity still applies after a thread restarts', async (t) => {
   const { cluster, host } = await openThreads(t, { ...options, threads: 1 });
   await setNodeCapacity(cluster, 20);
   host.terminateThread(0);
@@ -45,7 +45,7 @@ test('the capacity applies to a restarted thread', async (t) => {
   }
 });
 
-test('the report has a node that joined, and the bytes that it received', async (t) => {
+test('the load report includes a node that joined and the bytes moved by rebalancing', async (t) => {
   const { cluster } = await openThreads(t, { ...options, threads: 1, partitions: 8 });
   const bucket = cluster.bucket('large');
   await Promise.all(

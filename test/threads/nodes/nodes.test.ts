@@ -17,7 +17,7 @@ import { unhurried } from '../../helpers/store/several-folders.ts';
 
 const options = { nodes: 3, threads: 2, ...unhurried };
 
-test('a killed node is down for everybody, and up for everybody as soon as it has restarted', async (t) => {
+test('all threads see a node as down once kill() resolves, and as up once restart() resolves', async (t) => {
   const { cluster, events } = await openThreads(t, options);
   const bucket = cluster.bucket('b', { codec: string });
   const node = cluster.node('b');
@@ -41,7 +41,7 @@ test('a killed node is down for everybody, and up for everybody as soon as it ha
   );
 });
 
-test('with too few nodes up requests fail with a definite error, and one more node is enough', async (t) => {
+test('a write fails with a definite error while no quorum is up, and succeeds after a node restarts', async (t) => {
   const { cluster } = await openThreads(t, options);
   const bucket = cluster.bucket('b', { codec: string });
   await Promise.all([cluster.node('a').kill(), cluster.node('b').kill(), cluster.node('b').kill()]);
@@ -54,7 +54,7 @@ test('with too few nodes up requests fail with a definite error, and one more no
   t.is((await bucket.get('k')).value, 'two');
 });
 
-test('a request whose coordinator is killed ends at once', async (t) => {
+test('a request fails without waiting for its timeout when its coordinator is killed', async (t) => {
   const { cluster } = await openThreads(t, options);
   const bucket = cluster.bucket('b', { codec: string });
   await bucket.put('k', 'v');
@@ -74,7 +74,7 @@ test('a request whose coordinator is killed ends at once', async (t) => {
   t.regex(await get, /^RINGLET_(NODE_STOPPED|QUORUM_UNMET) definite$/);
 });
 
-test('a paused node keeps its messages, and those beyond its mailbox are refused with a definite error', async (t) => {
+test('backpressure: a paused node queues requests, and rejects them with a definite error once its mailbox is full', async (t) => {
   const mailboxCountMax = 16;
   const limits = { mailboxCountMax, clientHeldCountMax: 0 };
   const { cluster, replicasOf } = await openThreads(t, { ...options, limits });
@@ -110,7 +110,7 @@ test('a paused node keeps its messages, and those beyond its mailbox are refused
   t.true(after.mailboxRefusedCount > 0);
 });
 
-test('a paused node with a full mailbox still learns who is down', async (t) => {
+test('a paused node with a full mailbox still learns which nodes are down', async (t) => {
   const { cluster, replicasOf } = await openThreads(t, {
     ...options,
     limits: { mailboxCountMax: 1, clientHeldCountMax: 0 },
@@ -126,7 +126,7 @@ test('a paused node with a full mailbox still learns who is down', async (t) => 
   await Promise.all(puts);
   await cluster.node('b').restart();
   const triple = cluster.bucket('triple', { codec: string });
-  // If `a` still took `c` for up it would wait for its answer.
+  // If `a` still considered `c` up, it would wait for its response.
   t.is(await outcomeOf(triple.put('k', 'v')), 'ok');
   t.is(await outcomeOf(triple.put('k', 'v', { w: 3 })), 'RINGLET_UNAVAILABLE definite');
 });
@@ -142,7 +142,7 @@ test('commands to a node that is down or does not exist fail with an error that 
   t.true(isRingletError(error, 'RINGLET_NODE_UNKNOWN'));
 });
 
-test('statistics count since the node started', async (t) => {
+test('node statistics count requests and are reset by a restart', async (t) => {
   const { cluster } = await openThreads(t, options);
   const bucket = cluster.bucket('b', { codec: string });
   await Promise.all(keysOf('key', 20).map((key) => bucket.put(key, key, { w: 3 })));
@@ -158,7 +158,7 @@ test('statistics count since the node started', async (t) => {
   t.is((await cluster.node('a').stats())!.counters.putCount, 0);
 });
 
-test("with last-writer-wins the newest by its node's clock stays, and a skewed clock survives a restart", async (t) => {
+test('last-writer-wins keeps the write with the latest node timestamp, and injected clock skew survives a restart', async (t) => {
   const { cluster, replicasOf } = await openThreads(t, options);
   const bucket = cluster.bucket('b', {
     codec: string,
@@ -167,7 +167,7 @@ test("with last-writer-wins the newest by its node's clock stays, and a skewed c
   });
   const [first, second] = replicasOf('b', 'k', 2).map((id) => cluster.node(id));
   const writeApart = async (key: string) => {
-    // Neither node may hear of the other's write in between.
+    // Neither node may receive the other's write in between.
     await cluster.network.partition([[first!.id], [second!.id]]);
     await second!.kill();
     await bucket.put(key, 'earlier');

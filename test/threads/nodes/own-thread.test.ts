@@ -10,7 +10,7 @@ import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 const options = { nodes: 3, threads: 0, requestTimeoutMs: 30_000 } as const;
 
-test('items stay while nodes are killed, and after the cluster was closed', async (t) => {
+test('with threads: 0, items survive node kills and reopening the cluster', async (t) => {
   const dataDir = temporaryFolder(t);
   {
     await using cluster = await Cluster.open({ ...options, dataDir });
@@ -27,7 +27,7 @@ test('items stay while nodes are killed, and after the cluster was closed', asyn
   t.is(await again.map<number>('teas').get('green'), 5);
 });
 
-test('a backup has all of it', async (t) => {
+test('with threads: 0, a backup contains the written data', async (t) => {
   const folder = temporaryFolder(t);
   await using cluster = await Cluster.open({ ...options, dataDir: path.join(folder, 'data') });
   const teas = cluster.bucket('teas', { codec: string });
@@ -39,7 +39,7 @@ test('a backup has all of it', async (t) => {
   t.is((await restored.bucket('teas', { codec: string }).get('green')).value, 'sencha');
 });
 
-test('nodes that were ended start again with what they had', async (t) => {
+test('with threads: 0, terminated nodes restart with their data', async (t) => {
   const { cluster, host, events } = await openThreads(t, options);
   const { nodeIds } = cluster;
   const teas = cluster.map<number>('teas');
@@ -49,10 +49,10 @@ test('nodes that were ended start again with what they had', async (t) => {
   t.is(await teas.get('green'), 2);
 });
 
-test('a node in the memory of this thread has its records again after it was killed, and none after it was wiped', async (t) => {
+test('with threads: 0, an in-memory node keeps its records after kill() and loses them after wipe()', async (t) => {
   for (const threads of [0, 1]) {
     await using cluster = await Cluster.open({ ...options, threads, durability: 'memory' });
-    // Without copies nobody else could bring the record back.
+    // With one replica, no other node can restore the record.
     const teas = cluster.bucket('teas', { codec: string, replication: { n: 1, r: 1, w: 1 } });
     await teas.set('green', 'sencha');
     for (const id of cluster.nodeIds) {
@@ -68,17 +68,17 @@ test('a node in the memory of this thread has its records again after it was kil
   }
 });
 
-test.serial('nothing is left of closed clusters [slow]', async (t) => {
+test.serial('with threads: 0, closed clusters are garbage-collected [slow]', async (t) => {
   for (let count = 0; count < 10; count++) {
     await (await Cluster.open({ ...options, durability: 'memory' })).close();
   }
   t.true(queryObjects(NodeThread, { format: 'count' }) < 5);
 });
 
-test('a store that cannot be closed in good order says so', async (t) => {
+test('with threads: 0, close() rejects if a store file was deleted', async (t) => {
   const dataDir = temporaryFolder(t);
   const cluster = await Cluster.open({ ...options, dataDir });
-  // Nothing is written later: whichever write came first after the file was gone would find that out.
+  // W=3 leaves no write in flight, which would detect the missing file before `close` does.
   await cluster.bucket('teas', { codec: string }).put('green', 'sencha', { w: 3 });
   fs.rmSync(path.join(dataDir, 'a.db'));
   await t.throwsAsync(cluster.close(), { code: 'RINGLET_STORE_FAILED', message: /deleted/ });

@@ -63,42 +63,46 @@ async function changeUnderLoad(
   );
 }
 
-test.serial('under load a node joins, one leaves and one is replaced [slow]', async (t) => {
-  t.timeout(120_000);
-  const settings = { ...options, dataDir: quickFolder(t) };
-  const log = new WriteLog();
-  const threads = await openThreads(t, settings);
-  const { cluster } = threads;
-  const changes: [plan: (plan: RingPlan) => RingPlan, ids: string[]][] = [
-    [(plan) => plan.join('e', { weight: 2, rack: 'r' }), ['a', 'b', 'c', 'd', 'e']],
-    [(plan) => plan.leave('b').setWeight('c', 2), ['a', 'c', 'd', 'e']],
-    [(plan) => plan.replace('a', 'new'), ['c', 'd', 'e', 'new']],
-  ];
-  for (const [plan, ids] of changes) {
-    await changeUnderLoad(t, threads, log, plan(cluster.plan()));
-    t.deepEqual(cluster.nodeIds, ids);
-  }
-  await cluster.close();
+test.serial(
+  'rebalancing: no write fails or is lost while nodes join, leave and are replaced under load [slow]',
+  async (t) => {
+    t.timeout(120_000);
+    const settings = { ...options, dataDir: quickFolder(t) };
+    const log = new WriteLog();
+    const threads = await openThreads(t, settings);
+    const { cluster } = threads;
+    const changes: [plan: (plan: RingPlan) => RingPlan, ids: string[]][] = [
+      [(plan) => plan.join('e', { weight: 2, rack: 'r' }), ['a', 'b', 'c', 'd', 'e']],
+      [(plan) => plan.leave('b').setWeight('c', 2), ['a', 'c', 'd', 'e']],
+      [(plan) => plan.replace('a', 'new'), ['c', 'd', 'e', 'new']],
+    ];
+    for (const [plan, ids] of changes) {
+      await changeUnderLoad(t, threads, log, plan(cluster.plan()));
+      t.deepEqual(cluster.nodeIds, ids);
+    }
+    await cluster.close();
 
-  const { cluster: again } = await openThreads(t, settings);
-  const ids = ['c', 'd', 'e', 'new'];
-  t.deepEqual(again.nodeIds, ids);
-  const departed = again.ring().history.filter(({ type }) => type === 'depart');
-  t.deepEqual(departed.map(({ node }) => node).sort(), ['a', 'b']);
-  // The files of nodes that have left are deleted.
-  const files = fs.readdirSync(settings.dataDir).filter((name) => name.endsWith('.db'));
-  t.deepEqual(
-    files.sort(),
-    ids.map((id) => `${id}.db`),
-  );
-  const report = await untilConverged(again);
-  t.true(isConverged(report), JSON.stringify(report));
-  const bucket = again.bucket('b', buckets);
-  for (const key of keys) t.deepEqual(problemsWith(log, key, (await bucket.get(key)).siblings), []);
-});
+    const { cluster: again } = await openThreads(t, settings);
+    const ids = ['c', 'd', 'e', 'new'];
+    t.deepEqual(again.nodeIds, ids);
+    const departed = again.ring().history.filter(({ type }) => type === 'depart');
+    t.deepEqual(departed.map(({ node }) => node).sort(), ['a', 'b']);
+    // The files of nodes that have left are deleted.
+    const files = fs.readdirSync(settings.dataDir).filter((name) => name.endsWith('.db'));
+    t.deepEqual(
+      files.sort(),
+      ids.map((id) => `${id}.db`),
+    );
+    const report = await untilConverged(again);
+    t.true(isConverged(report), JSON.stringify(report));
+    const bucket = again.bucket('b', buckets);
+    for (const key of keys)
+      t.deepEqual(problemsWith(log, key, (await bucket.get(key)).siblings), []);
+  },
+);
 
 test.serial(
-  'a process that is killed while its ring changes finishes that when it is opened again [slow]',
+  'rebalancing: a membership change that is interrupted by a process kill completes after reopening [slow]',
   async (t) => {
     t.timeout(120_000);
     const settings = { ...options, dataDir: quickFolder(t) };
@@ -121,7 +125,7 @@ test.serial(
 );
 
 test.serial(
-  'a node is removed for good: the others replace its copies, and its files are kept',
+  'rebalancing: the data of a removed node is re-replicated, and its files are kept',
   async (t) => {
     const dataDir = quickFolder(t);
     const { cluster } = await openThreads(t, { ...options, dataDir });
@@ -137,7 +141,7 @@ test.serial(
   },
 );
 
-test.serial('a join is delayed, and then cancelled [slow]', async (t) => {
+test.serial('rebalancing: a paused join can be cancelled without losing data [slow]', async (t) => {
   const { cluster } = await openThreads(t, options);
   const bucket = cluster.bucket('b', { codec: string });
   await Promise.all(keys.map((key) => bucket.put(key, key)));
@@ -156,7 +160,7 @@ test.serial('a join is delayed, and then cancelled [slow]', async (t) => {
 });
 
 test.serial(
-  'a ring change can be followed and cancelled after the folder is opened again',
+  'rebalancing: a membership change can be monitored and cancelled after the cluster is reopened',
   async (t) => {
     const settings = { ...options, dataDir: quickFolder(t) };
     {
@@ -183,7 +187,7 @@ test.serial(
 );
 
 test.serial(
-  'a node that never asked to join is gone when the folder is opened again',
+  'a node that was created but never joined the ring is removed when the cluster is reopened',
   async (t) => {
     const settings = { ...options, dataDir: quickFolder(t) };
     const { host } = await openThreads(t, settings);
@@ -196,28 +200,26 @@ test.serial(
   },
 );
 
-test.serial(
-  'a node whose request to join was not answered joins with the next plan [slow]',
-  async (t) => {
-    // The time of the first request, which nobody answers, and of the second on a busy machine.
-    const { cluster } = await openThreads(t, { ...options, requestTimeoutMs: 3000 });
-    const members = [...cluster.nodeIds];
-    for (const id of members) await cluster.node(id).pause();
-    await t.throwsAsync(cluster.plan().join('e').commit(), { code: 'RINGLET_TIMEOUT' });
-    // Messages that waited for these nodes are lost when they restart.
-    for (const id of members) await cluster.node(id).restart();
-    t.deepEqual(cluster.ring().pending, []);
-    const change = await cluster.plan().join('e').commit();
-    await change.done;
-    t.deepEqual(
-      cluster.ring().members.map(({ id, status }) => `${id} ${status}`),
-      ['a member', 'b member', 'c member', 'd member', 'e member'],
-    );
-  },
-);
+test.serial('a join that timed out succeeds when it is retried [slow]', async (t) => {
+  // The first request waits for this whole timeout, which must still suffice for the second on a busy
+  // machine.
+  const { cluster } = await openThreads(t, { ...options, requestTimeoutMs: 3000 });
+  const members = [...cluster.nodeIds];
+  for (const id of members) await cluster.node(id).pause();
+  await t.throwsAsync(cluster.plan().join('e').commit(), { code: 'RINGLET_TIMEOUT' });
+  // Messages that waited for these nodes are lost when they restart.
+  for (const id of members) await cluster.node(id).restart();
+  t.deepEqual(cluster.ring().pending, []);
+  const change = await cluster.plan().join('e').commit();
+  await change.done;
+  t.deepEqual(
+    cluster.ring().members.map(({ id, status }) => `${id} ${status}`),
+    ['a member', 'b member', 'c member', 'd member', 'e member'],
+  );
+});
 
 test.serial(
-  'copies of a new node are paused, resumed and cancelled one by one [slow]',
+  'rebalancing: partition transfers to a new node can be paused, resumed and cancelled individually [slow]',
   async (t) => {
     t.timeout(60_000);
     const { cluster } = await openThreads(t, options);
@@ -265,7 +267,7 @@ test.serial(
 );
 
 test.serial(
-  'a cluster keeps the N that it was founded with, and asks for no more nodes than it has',
+  'a reopened cluster keeps its replication factor, and its default quorums do not exceed its node count',
   async (t) => {
     const dataDir = quickFolder(t);
     const founded = { nodes: 1, replication: { n: 3, r: 1, w: 1 }, dataDir };

@@ -1,7 +1,4 @@
-/**
- * Messages between threads: credit always comes back, backlogs are worked off, and values of every
- * size pass.
- */
+/** Tests messages between threads: credit-based flow control, backlogs, and values of every size. */
 import { once } from 'node:events';
 import { MessageChannel } from 'node:worker_threads';
 import type { ExecutionContext } from 'ava';
@@ -49,7 +46,7 @@ function sendPing(port: FramePort, id: number): boolean {
   return port.send(SOURCE, TARGET, ping({ requestId: id as RequestId, progress: null }));
 }
 
-test('with credit for one byte all messages arrive, in order', async (t) => {
+test('flow control: all messages arrive in order with a credit of only one byte', async (t) => {
   const { near, received, until } = openLink(t, { linkCreditBytes: 1, linkBacklogBytes: 1e6 });
   const ids = Array.from({ length: 500 }, (_, index) => index + 1);
   for (const id of ids) {
@@ -61,7 +58,7 @@ test('with credit for one byte all messages arrive, in order', async (t) => {
   t.deepEqual(received, ids);
 });
 
-test('messages that may wait leave with one that may not, or after some time', async (t) => {
+test('deferrable messages are sent with the next urgent message, or after a delay', async (t) => {
   const limits = { linkCreditBytes: 1e6, linkBacklogBytes: 1e6 };
   const { near, received, until } = openLink(t, limits);
   const sendLate = () => near.send(SOURCE, TARGET, { ...samples.ReplicaPutReply, answer: 'late' });
@@ -107,7 +104,7 @@ test('a port without a delay sends deferrable messages with the first flush', (t
   t.is(port.dueMs, Number.POSITIVE_INFINITY);
 });
 
-test('messages that may wait keep no credit from coming back', async (t) => {
+test('flow control: deferrable messages do not delay the return of credit', async (t) => {
   // Each end has no credit after one frame, and owes an acknowledgement at once.
   const { near, far, received, until } = openLink(t, { linkCreditBytes: 1, linkBacklogBytes: 1e6 });
   const late = { ...samples.ReplicaPutReply, answer: 'late' } as const;
@@ -120,7 +117,7 @@ test('messages that may wait keep no credit from coming back', async (t) => {
   t.deepEqual(received, [1, 0], 'without another flush');
 });
 
-test('without credit messages wait, up to a limit; those beyond are refused', async (t) => {
+test('backpressure: a link without credit queues messages up to linkBacklogBytes and rejects the rest', async (t) => {
   const countMax = 10;
   const { near, received, until } = openLink(t, {
     linkCreditBytes: 1,
@@ -141,7 +138,7 @@ test('without credit messages wait, up to a limit; those beyond are refused', as
   t.true(sendPing(near, 99));
 });
 
-test('a backlog smaller than any message still lets one message through at a time', async (t) => {
+test('backpressure: a backlog limit below the message size still admits one message at a time', async (t) => {
   const { near, received, until } = openLink(t, { linkCreditBytes: 1, linkBacklogBytes: 1 });
   t.true(sendPing(near, 1));
   t.false(sendPing(near, 2));
@@ -150,7 +147,7 @@ test('a backlog smaller than any message still lets one message through at a tim
   t.deepEqual(received, [1]);
 });
 
-test('two peers that are both out of credit do not wait for each other', async (t) => {
+test('flow control: two peers that are both out of credit do not deadlock', async (t) => {
   const limits = { linkCreditBytes: 1, linkBacklogBytes: 1e6 };
   const { near, far, received, until } = openLink(t, limits);
   for (let id = 1; id <= 200; id++) {
@@ -163,7 +160,7 @@ test('two peers that are both out of credit do not wait for each other', async (
   t.is(received.length, 200);
 });
 
-test('a closed link accepts messages and loses them, as a network does', (t) => {
+test('a closed link silently drops messages', (t) => {
   const { near } = openLink(t, { linkCreditBytes: 1e6, linkBacklogBytes: 1e6 });
   near.close();
   t.true(sendPing(near, 1));
@@ -171,7 +168,7 @@ test('a closed link accepts messages and loses them, as a network does', (t) => 
 });
 
 for (const threads of [1, 3]) {
-  test(`nodes on ${threads} thread(s) answer each other`, async (t) => {
+  test(`nodes on ${threads} thread(s) serve reads and writes that need all replicas`, async (t) => {
     const { cluster } = await openThreads(t, { nodes: 3, threads, requestTimeoutMs: 30_000 });
     const bucket = cluster.bucket('b', { codec: string });
     const keys = keysOf('key', 100);
@@ -184,7 +181,7 @@ for (const threads of [1, 3]) {
   });
 }
 
-test('the smallest credits slow a cluster down and stop nothing', async (t) => {
+test('flow control: a cluster still serves requests with a link credit of one byte', async (t) => {
   // The nodes' own messages to each other need space as well.
   const limits = { linkCreditBytes: 1, linkBacklogBytes: 65_536 };
   const { cluster } = await openThreads(t, {
@@ -200,7 +197,7 @@ test('the smallest credits slow a cluster down and stop nothing', async (t) => {
   }
 });
 
-test('requests beyond the backlog fail with a definite error, and are never carried out', async (t) => {
+test('backpressure: requests that overflow the link backlog fail with a definite error and are never applied', async (t) => {
   const limits = { linkCreditBytes: 4096, linkBacklogBytes: 4096, clientHeldCountMax: 0 };
   const { cluster } = await openThreads(t, {
     nodes: 3,
@@ -239,7 +236,7 @@ async function readPatiently(bucket: Bucket<string>, key: string): Promise<strin
   return value;
 }
 
-test('values larger than all credit pass', async (t) => {
+test('flow control: values larger than the link credit are delivered', async (t) => {
   const limits = { linkCreditBytes: 64 * 1024, linkBacklogBytes: 256 * 1024 };
   const { cluster } = await openThreads(t, {
     nodes: 3,

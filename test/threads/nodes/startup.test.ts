@@ -1,7 +1,4 @@
-/**
- * Clusters that cannot be opened. The error has a code, and nothing is left running, so the process
- * ends by itself.
- */
+/** Tests clusters that fail to open. The error has a code, and nothing is left to keep the process alive. */
 import fs from 'node:fs';
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
@@ -22,7 +19,7 @@ async function openInChild(
   return stdout;
 }
 
-test('a store file of another cluster', async (t) => {
+test('opening fails and releases the lock if a store file belongs to another cluster', async (t) => {
   const [own, other] = [temporaryFolder(t), temporaryFolder(t)];
   for (const dataDir of [own, other]) await (await Cluster.open({ dataDir, nodes: 3 })).close();
   fs.copyFileSync(path.join(other, 'b.db'), path.join(own, 'b.db'));
@@ -32,14 +29,14 @@ test('a store file of another cluster', async (t) => {
   t.true(isRingletError(error, 'RINGLET_DATADIR_FOREIGN'), 'the lock was given up as well');
 });
 
-test('a folder that another process has open is refused', async (t) => {
+test('opening fails if another process has locked the data directory', async (t) => {
   const dataDir = temporaryFolder(t);
   await using cluster = await Cluster.open({ dataDir, nodes: 3 });
   const stdout = await openInChild(t, cluster.dataDir);
   t.regex(stdout, new RegExp(`^RINGLET_DATADIR_LOCKED true .*locked by process ${process.pid}`));
 });
 
-test('opening waits for a folder that is still open as long as the options say', async (t) => {
+test('opening waits up to lockTimeoutMs for a locked data directory', async (t) => {
   const dataDir = temporaryFolder(t);
   const first = await Cluster.open({ dataDir, nodes: 1 });
   const code = 'RINGLET_DATADIR_LOCKED';
@@ -55,7 +52,7 @@ test('opening waits for a folder that is still open as long as the options say',
   await (await second).close();
 });
 
-test('threads for which the folder has no nodes end', async (t) => {
+test('surplus worker threads exit if the cluster has fewer nodes than threads', async (t) => {
   const dataDir = temporaryFolder(t);
   await (await Cluster.open({ dataDir, nodes: 1 })).close();
   const { code, stderr } = await runChild('openAndClose', [
@@ -65,7 +62,7 @@ test('threads for which the folder has no nodes end', async (t) => {
   t.is(code, 0);
 });
 
-test('threads that cannot load', async (t) => {
+test('opening fails with the cause if a worker thread throws while loading', async (t) => {
   const module = `import { isMainThread } from 'node:worker_threads';
     if (!isMainThread) throw new Error('this thread is broken');`;
   const nodeOptions = ['--import', `data:text/javascript,${encodeURIComponent(module)}`];
@@ -73,7 +70,7 @@ test('threads that cannot load', async (t) => {
   t.regex(stdout, /^RINGLET_NODE_STOPPED \w+ Worker thread \d exited: this thread is broken/);
 });
 
-test('threads that never answer', async (t) => {
+test('opening fails if a worker thread never responds', async (t) => {
   const module = `import { isMainThread } from 'node:worker_threads';
     if (!isMainThread) for (;;);`;
   const nodeOptions = ['--import', `data:text/javascript,${encodeURIComponent(module)}`];

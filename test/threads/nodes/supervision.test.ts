@@ -1,6 +1,6 @@
 /**
- * Threads that die. This is noticed at once, their nodes are announced as down and started again,
- * and no acknowledged write is lost.
+ * Tests worker threads that die. Their nodes are immediately reported as down and are restarted, and no
+ * acknowledged write is lost.
  */
 import type { Worker } from 'node:worker_threads';
 import type { ExecutionContext } from 'ava';
@@ -26,28 +26,28 @@ const options = { nodes: 6, threads: 2, requestTimeoutMs: 30_000 };
 const MEBIBYTE = 1024 * 1024;
 
 test(
-  'a thread that throws',
+  'a thread that throws under load is restarted without losing acknowledged writes',
   diesUnderLoad,
   (host) => injectFault(host, 1, 'throw'),
   /a fault was injected/,
 );
 
 test(
-  'a thread that exits [slow]',
+  'a thread that exits under load is restarted without losing acknowledged writes [slow]',
   diesUnderLoad,
   (host) => injectFault(host, 1, 'exit'),
   /exited: the exit code was 7/,
 );
 
 test(
-  'a thread that runs out of memory [slow]',
+  'a thread that runs out of memory is restarted without losing acknowledged writes [slow]',
   diesUnderLoad,
   (host) => injectFault(host, 1, 'out-of-memory'),
   /memory limit/,
 );
 
 test(
-  'a thread that is ended [slow]',
+  'a thread that is terminated under load is restarted without losing acknowledged writes [slow]',
   diesUnderLoad,
   (host) => host.terminateThread(1),
   /terminated/,
@@ -111,7 +111,7 @@ async function diesUnderLoad(
   await writeEverywhere(t, threads);
 }
 
-test('requests wait while the only thread starts again [slow]', async (t) => {
+test('requests wait and then succeed while the only worker thread restarts [slow]', async (t) => {
   const threads = await openThreads(t, { ...options, threads: 1 });
   const { cluster, host, events, nodesOf } = threads;
   const bucket = cluster.bucket('b', { codec: string });
@@ -129,7 +129,7 @@ test('requests wait while the only thread starts again [slow]', async (t) => {
   }
 });
 
-test('threads that die at once, and while they start, are linked again with all others [slow]', async (t) => {
+test('threads that crash simultaneously or during startup reconnect to all other threads [slow]', async (t) => {
   const threads = await openThreads(t, { ...options, threads: 3 });
   const { host, events, nodesOf } = threads;
   const nodes = [...nodesOf(1), ...nodesOf(2)];
@@ -142,7 +142,7 @@ test('threads that die at once, and while they start, are linked again with all 
   await writeEverywhere(t, threads);
 });
 
-test('a thread that keeps dying stays down until a node of it is restarted [slow]', async (t) => {
+test('a thread in a crash loop stays down until one of its nodes is restarted manually [slow]', async (t) => {
   const threads = await openThreads(t, { ...options, nodes: 4, threads: 2 });
   const { cluster, host, events, nodesOf } = threads;
   const [first, second] = nodesOf(1);
@@ -183,7 +183,7 @@ test('with restartNodes: false a thread that died stays down [slow]', async (t) 
   await writeEverywhere(t, threads);
 });
 
-test('a node that was killed, before or while its thread starts again, stays down [slow]', async (t) => {
+test('a node that is killed before or during the restart of its thread stays down [slow]', async (t) => {
   const threads = await openThreads(t, options);
   const { cluster, host, events, nodesOf } = threads;
   const [first, second] = nodesOf(1);
@@ -197,7 +197,7 @@ test('a node that was killed, before or while its thread starts again, stays dow
   await writeEverywhere(t, threads);
 });
 
-test('restarts and kills of one node at the same time end as the last of them says', async (t) => {
+test('the last of several concurrent restart() and kill() calls determines the state of a node', async (t) => {
   const threads = await openThreads(t, { ...options, nodes: 3 });
   const { cluster } = threads;
   const node = cluster.node('b');
@@ -214,7 +214,7 @@ test('restarts and kills of one node at the same time end as the last of them sa
   await writeEverywhere(t, threads);
 });
 
-test('a node that fails alone is started again, and its neighbours run on', async (t) => {
+test('a crashed node is restarted without affecting the other nodes on its thread', async (t) => {
   const threads = await openThreads(t, options);
   const { cluster, host, events, nodesOf } = threads;
   const [failing, neighbour] = nodesOf(1);
@@ -238,7 +238,7 @@ test('a node that fails alone is started again, and its neighbours run on', asyn
   await writeEverywhere(t, threads);
 });
 
-test('restarts and kills while the old worker is still going end as the last of them says', async (t) => {
+test("the last restart() or kill() call wins while the node's previous thread is still exiting", async (t) => {
   const threads = await openThreads(t, options);
   const { cluster, host, events, nodesOf } = threads;
   const [first, second, third] = nodesOf(1).map((id) => cluster.node(id));
@@ -266,7 +266,7 @@ test('restarts and kills while the old worker is still going end as the last of 
   await writeEverywhere(t, threads);
 });
 
-test("a store that cannot be closed does not keep the others' from it, and close says so [slow]", async (t) => {
+test('if one store fails to close, close() still closes the others and then rejects [slow]', async (t) => {
   const failing = { ...options, threads: 1, dataDir: temporaryFolder(t) };
   const { host } = await openHost(failing, faultyThreads);
   await injectFault(host, 0, 'close-error');
@@ -278,7 +278,7 @@ test("a store that cannot be closed does not keep the others' from it, and close
   t.is(recovered.length, 1);
 });
 
-test('an observer that throws gets every verdict [slow]', async (t) => {
+test('a network observer that throws keeps receiving events, and causes one warning [slow]', async (t) => {
   const { code, stdout, stderr } = await runChild('throwing-observer');
   t.is(stdout, 'calls 40\n');
   t.is(stderr.match(/\[RINGLET_LISTENER_FAILED\].*: mine\nError: mine\n +at /g)?.length, 1);

@@ -32,7 +32,7 @@ test('warm-up: only a cluster with large stores reads a sample, unless warmUpMs 
   t.true((await countReadsOfOpening({ dataDir, limits, warmUpMs: 60_000 })) > 20);
 });
 
-test('warm-up: the latency metrics of the application do not include it', async (t) => {
+test('warm-up: its reads are excluded from the latency metrics', async (t) => {
   const dataDir = await createCluster(t);
   await using cluster = await Cluster.open({ dataDir, limits, warmUpMs: 60_000 });
   t.like(cluster.latencies(), { get: { count: 0 }, put: { count: 0 } });

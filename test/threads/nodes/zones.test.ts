@@ -110,7 +110,7 @@ test.serial(
 );
 
 test.serial(
-  'a shared directory rejects zones with which a failover could not open it [slow]',
+  'a process cannot join a shared directory with zone options that would fail after a failover [slow]',
   async (t) => {
     const dataDir = path.join(directory, 'shared');
     const options = { dataDir, durability: 'normal', shared: true } as const;

@@ -1,6 +1,6 @@
 /**
- * Ringlet behind the interfaces of other packages. The test suites of `@keyvhq/core` and
- * abstract-level run completely, and all of them share one cluster.
+ * Tests the Keyv and abstract-level adapters, including the complete test suites of `@keyvhq/core` and
+ * abstract-level. All tests share one cluster.
  */
 import { createRequire } from 'node:module';
 import KeyvHq from '@keyvhq/core';
@@ -59,7 +59,7 @@ function runSuite(name: string, openStore: () => RingletStore): void {
 runSuite('bucket', () => new RingletStore(cluster, 'keyvhq'));
 runSuite('table', () => new RingletStore(table, 'keyvhq'));
 
-test('Keyv: on request the values of a cluster are in a map', async (t) => {
+test('Keyv: the inMap option stores values in a map instead of a bucket', async (t) => {
   const store = new RingletStore(cluster, 'mapped', { inMap: true });
   await store.setMany([
     { key: 'a', value: '1', ttl: 60_000 },
@@ -84,7 +84,7 @@ async function listOf(keyv: Keyv): Promise<[string, unknown][]> {
   return entries;
 }
 
-test('Keyv: single values and many', async (t) => {
+test('Keyv: single and batch operations store, read and delete values', async (t) => {
   const keyv = openKeyv(t, { store: new RingletStore(cluster, 'values') });
   const value = { list: [1, 'zwölf', null] };
   t.is(await keyv.get('a'), undefined);
@@ -101,7 +101,7 @@ test('Keyv: single values and many', async (t) => {
   t.deepEqual(await listOf(keyv), []);
 });
 
-test('Keyv: expired values are gone from the bucket too', async (t) => {
+test('Keyv: values expire in the underlying bucket, and values without a TTL do not', async (t) => {
   const store = new RingletStore(cluster, 'expired');
   await store.set('stays', 'v');
   await store.set('late', 'v', -5);
@@ -112,12 +112,12 @@ test('Keyv: expired values are gone from the bucket too', async (t) => {
   // Keyv 4 and `@keyvhq/core` pass `null` on to the store.
   await store.set('one', 'v', null);
   await askUntil(async () => !((await store.has('late')) || (await store.has('soon'))));
-  // The longest time that a number can tell.
+  // The longest TTL that is a safe integer.
   t.true(await store.set('lasting', 'v', Number.MAX_SAFE_INTEGER));
   for (const key of ['stays', 'many', 'one', 'lasting']) t.true(await store.has(key), key);
 });
 
-test('Keyv: namespaces of one store are apart', async (t) => {
+test('Keyv: namespaces that share a store are isolated from each other', async (t) => {
   const store = new RingletStore(cluster, 'namespaces');
   const one = openKeyv(t, { store, namespace: 'one' });
   const two = openKeyv(t, { store, namespace: 'two' });
@@ -147,7 +147,7 @@ test('Keyv: namespaces of one store are apart', async (t) => {
 });
 
 for (const version of [5, 6]) {
-  test(`Keyv ${version}: many values in two namespaces, some of which expire`, async (t) => {
+  test(`Keyv ${version}: batch operations respect namespaces and TTLs`, async (t) => {
     const store = new RingletStore(cluster, `many-${version}`);
     const Version = (version === 5 ? Keyv5 : Keyv) as typeof Keyv;
     const [one, two] = ['one', 'two'].map((namespace) => new Version({ store, namespace }));
@@ -169,7 +169,7 @@ for (const version of [5, 6]) {
   });
 }
 
-test('Keyv: a store of several versions loses nothing in silence', async (t) => {
+test('Keyv: sharing a store between Keyv 5 and 6 reports an error instead of silently losing writes', async (t) => {
   const store = new RingletStore(cluster, 'versions');
   const six = new Keyv({ store, namespace: 'six' });
   const errors: string[] = [];
@@ -185,7 +185,7 @@ test('Keyv: a store of several versions loses nothing in silence', async (t) => 
   );
 });
 
-test('Keyv: disconnecting does not close the cluster, and an error of many writes is indefinite', async (t) => {
+test('Keyv: disconnect() leaves the cluster open, and a failed batch write has an indefinite error', async (t) => {
   const store = new RingletStore(cluster, 'errors');
   const keyv = openKeyv(t, { store });
   await keyv.disconnect();
@@ -209,7 +209,7 @@ type LevelSuite = (options: {
   readonly factory: (options?: object) => RingletLevel;
 }) => void;
 
-test('abstract-level/test [slow]', async (t) => {
+test('abstract-level: the adapter passes the abstract-level test suite [slow]', async (t) => {
   const tape = new Tape();
   let databaseCount = 0;
   (require('abstract-level/test') as LevelSuite)({
@@ -221,7 +221,7 @@ test('abstract-level/test [slow]', async (t) => {
   t.true(count > 1000);
 });
 
-test('abstract-level: keys and values are those of the bucket, and closing closes no cluster', async (t) => {
+test('abstract-level: entries are stored in the bucket, and close() leaves the cluster open', async (t) => {
   const level = new RingletLevel(cluster, 'level');
   await level.put('ada', '1815');
   await level.close();

@@ -12,7 +12,7 @@ import { quickFolder } from '../../helpers/store/quick-folder.ts';
 const examples = fs.readdirSync(path.join(projectFolder, 'examples'));
 // A workload is not a program, and runs in the tests of `ringlet bench`.
 for (const name of examples.filter((one) => /(?<!-workload)\.ts$/.test(one))) {
-  test.serial(`examples/${name} runs`, async (t) => {
+  test.serial(`examples/${name} runs and prints the output that its comments show`, async (t) => {
     const file = path.join(projectFolder, 'examples', name);
     const { stdout } = await promisify(execFile)(process.execPath, [file], { cwd: quickFolder(t) });
     t.is(firstMissingLine(stdout, predictedLines(readText(`examples/${name}`))), null, stdout);

@@ -14,7 +14,7 @@ const program = fileURLToPath(
 for (const whose of ['node:test', '@sinonjs/fake-timers']) {
   for (const when of ['before', 'after']) {
     for (const threads of ['1', '0']) {
-      const name = `fake timers of ${whose}, installed ${when} the package is loaded, threads: ${threads}`;
+      const name = `a cluster works with fake timers of ${whose}, installed ${when} the package is loaded, threads: ${threads}`;
       test(name, async (t) => {
         const run = promisify(execFile)(process.execPath, [program, whose, when, threads], {
           timeout: 60_000,

@@ -1,6 +1,6 @@
 /**
- * The figures that a cluster reports: latencies, and metrics in the text format of Prometheus,
- * checked by the rules of that format.
+ * Tests a cluster's latency statistics, and checks its metrics against the rules of the Prometheus text
+ * format.
  */
 import test from 'ava';
 import { assert } from '../../../lib/core/base/assert.ts';
@@ -54,7 +54,7 @@ function parse(text: string): Map<string, Family> {
   return families;
 }
 
-test('a cluster tells its counters as Prometheus reads them', async (t) => {
+test('metrics() reports counters and histograms in valid Prometheus text format', async (t) => {
   t.timeout(120_000);
   await using cluster = await Cluster.open({
     nodes: ['a', 'b', 'c'].map((id) => ({ id })),
@@ -129,7 +129,7 @@ test('latencies include those of failed requests', (t) => {
   t.deepEqual([count, sumMs], [1000, 500_500]);
 });
 
-test('a cluster that was closed knows at once how many records it has', async (t) => {
+test('a cleanly closed cluster reports its record counts immediately after reopening', async (t) => {
   t.timeout(120_000);
   const options = { nodes: 3, threads: 1, dataDir: quickFolder(t), controlTimeoutMs: 60_000 };
   const countRecords = async (cluster: Cluster) => {

@@ -1,4 +1,4 @@
-/** What the package does not take for granted, since other engines than Node.js run it too. */
+/** Tests compatibility with JavaScript runtimes other than Node.js. */
 import { execFile } from 'node:child_process';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import { projectFolder } from '../../helpers/project/project-files.ts';
 
-test('the clock may belong to the object `performance` alone, as in Bun', async (t) => {
+test('the clock works if now() is an own property of `performance`, as in Bun', async (t) => {
   const { href } = pathToFileURL(path.join(projectFolder, 'workers/system/host-time.ts'));
   const program = `
     const { now } = performance;

@@ -1,4 +1,4 @@
-/** The web UI's event log has each fault exactly once, whoever injected it. */
+/** The web UI's event log has each fault exactly once, regardless of its source. */
 import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { createInterface } from 'node:readline';

@@ -1,4 +1,4 @@
-/** The panel "Faults" in a real browser: a person sets faults, and sees which requests meet them. */
+/** Tests the Faults panel of the web UI in a real browser. */
 import { CreateTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { DynamoDBDocumentClient, GetCommand, PutCommand } from '@aws-sdk/lib-dynamodb';
 import test from 'ava';
@@ -42,13 +42,13 @@ const fieldOf = (fault: string) => `document.querySelector('#fault-${fault}').va
 const countOf = (fault: string) =>
   `document.querySelector('#fault-${fault}').closest('tr').lastChild.textContent`;
 
-/** Each of these is refused. */
+/** Sends a request that is throttled. */
 async function meetFault(id: string): Promise<void> {
   const request = new GetCommand({ TableName: 'users', Key: { id } });
   await db.send(request).catch(() => {});
 }
 
-testWithBrowser('a person sets faults, and sees which requests meet them', async (t) => {
+testWithBrowser('web UI: a user injects faults and sees the affected requests', async (t) => {
   await using page = await openPage(cluster, { server });
   const browser = await TestBrowser.open(command!);
   t.teardown(() => browser.close());
@@ -60,7 +60,7 @@ testWithBrowser('a person sets faults, and sees which requests meet them', async
       field.focus();
     }`);
 
-  // A program has set faults, which stay where the person changes nothing.
+  // Faults that were set through the API persist unless the user changes them.
   await server.setFaults({ staleReads: 0.07, retriesSucceed: true });
   await browser.goTo(`${page.url}#faults`);
   await browser.until(`!${linkIsHidden} && ${fieldOf('staleReads')} === '7'`);
@@ -82,7 +82,7 @@ testWithBrowser('a person sets faults, and sees which requests meet them', async
   t.regex(await browser.evaluate(`${items}[1].textContent`), /ann/);
   t.is(await browser.evaluate(`document.querySelector('img')`), null);
 
-  // What a program sets is there too, and what requests met before is gone.
+  // The panel shows faults that are set through the API, and clears its list of affected requests.
   await server.setFaults({ throttled: 0.5, indexLagMs: 20, killed: ['c'] });
   await browser.until(`${fieldOf('indexLagMs')} === '20' && ${items}.length === 0`);
   t.is(await browser.evaluate(fieldOf('throttled')), '50');
@@ -95,7 +95,7 @@ testWithBrowser('a person sets faults, and sees which requests meet them', async
 });
 
 testWithBrowser(
-  'a served cluster shows its keys first, also while most nodes are away',
+  'web UI: a served cluster opens on the Keys panel, which works while most nodes are down',
   async (t) => {
     await db.send(new PutCommand({ TableName: 'users', Item: { id: 'ann' } }));
     t.true((await cluster.repair()).isComplete);
@@ -119,7 +119,7 @@ testWithBrowser(
   },
 );
 
-testWithBrowser('the panel is not there if nobody serves the cluster', async (t) => {
+testWithBrowser('web UI: the Faults panel is hidden if the cluster has no server', async (t) => {
   await using page = await openPage(cluster);
   const browser = await TestBrowser.open(command!);
   t.teardown(() => browser.close());
@@ -129,12 +129,12 @@ testWithBrowser('the panel is not there if nobody serves the cluster', async (t)
   t.true(await browser.evaluate(`document.querySelector('#panel-faults').hidden`));
 });
 
-test('only a served cluster has faults to show', async (t) => {
+test('openPage() rejects a `server` option that is not a server object', async (t) => {
   const server = 'http://127.0.0.1:8000' as never;
   await t.throwsAsync(openPage(cluster, { server }), { code: 'RINGLET_OPTION_INVALID' });
 });
 
-test('the page of `ringlet serve` knows the faults of its server', async (t) => {
+test('web UI: `ringlet serve --page` shows the faults of its server', async (t) => {
   const remark = Promise.withResolvers<string>();
   const output = { isJson: false, say: () => {}, result: () => {}, remark: remark.resolve };
   const end = new AbortController();

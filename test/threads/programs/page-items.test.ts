@@ -1,4 +1,4 @@
-/** The calls with which the page looks into buckets, maps and tables, and changes them. */
+/** Tests the calls with which the web UI reads and edits buckets, maps and tables. */
 
 import {
   CreateTableCommand,
@@ -58,7 +58,7 @@ async function labelsOf(store: StoreName, filter: string[] = []): Promise<string
   return labels;
 }
 
-test('a value of any codec that is saved as it was shown keeps its bytes', async (t) => {
+test('web UI: saving an unedited value preserves its bytes in every format', async (t) => {
   const store = bucketOf('bytes');
   const bucket = cluster.bucket('bytes', { codec: bytes });
   const texts = [
@@ -81,7 +81,7 @@ test('a value of any codec that is saved as it was shown keeps its bytes', async
   }
 });
 
-test('a bucket keeps its ways: copies, last writer, time to live', async (t) => {
+test("web UI: saving preserves a bucket's replication factor, last-writer-wins setting and TTL", async (t) => {
   const ways = { lastWriterWins: true, replication: { n: 2, r: 2, w: 2 } } as const;
   const bucket = cluster.bucket('ways', { codec: string, ...ways, ttlMs: 3_600_000 });
   await bucket.set('a', 'one');
@@ -106,14 +106,14 @@ test('a bucket keeps its ways: copies, last writer, time to live', async (t) => 
   t.like((await lines())[1], { n: 2, lastWriterWins: true });
 });
 
-test('a bucket with fewer copies than the cluster is shown whole', async (t) => {
+test('web UI: all keys of a bucket with a lower replication factor are listed', async (t) => {
   const bucket = cluster.bucket('single', { codec: json(), replication: { n: 1, r: 1, w: 1 } });
   const keys = Array.from({ length: 40 }, (_, index) => `key ${index + 10}`);
   await Promise.all(keys.map((key) => bucket.set(key, 1)));
   t.deepEqual(await labelsOf(bucketOf('single')), keys);
 });
 
-test('nothing is overwritten that the page has not seen', async (t) => {
+test('web UI: saving or deleting fails if the item has changed since it was read', async (t) => {
   const value: ValueText = { format: 'json', text: '"mine"' };
   const bucket = cluster.bucket('seen', { codec: json() });
   const map = cluster.map('seen');
@@ -132,7 +132,7 @@ test('nothing is overwritten that the page has not seen', async (t) => {
   }
 });
 
-test('siblings are shown, and one that is saved replaces all', async (t) => {
+test('web UI: all siblings are shown, and saving one resolves the conflict', async (t) => {
   const store = bucketOf('siblings');
   const bucket = cluster.bucket('siblings', { codec: string });
   for (const value of ['one', 'two']) await bucket.put('a', value);
@@ -146,7 +146,7 @@ test('siblings are shown, and one that is saved replaces all', async (t) => {
   t.deepEqual((await bucket.get('a')).siblings, [item.values[0]!.text]);
 });
 
-test('what was removed comes back, unless the key was written since', async (t) => {
+test('web UI: a delete can be undone unless the key has been written since', async (t) => {
   const map = cluster.map<string>('removed');
   const store = mapOf('removed');
   const key = ['ann', 'order 1'] as const;
@@ -162,7 +162,7 @@ test('what was removed comes back, unless the key was written since', async (t) 
   t.is(await map.get(key), 'other');
 });
 
-test('pages have all keys in their order, and filters find their beginnings', async (t) => {
+test('web UI: keys are paginated in order and can be filtered by prefix', async (t) => {
   const map = cluster.map('pages');
   const orders = Array.from({ length: 60 }, (_, index) => `order ${index + 100}`);
   await Promise.all([
@@ -182,7 +182,7 @@ test('pages have all keys in their order, and filters find their beginnings', as
   t.deepEqual(await labelsOf(bucketOf('pages'), ['order 12']), orders.slice(20, 30));
 });
 
-test('large values are cut off, and cannot be saved by mistake', async (t) => {
+test('web UI: large values are truncated and read-only', async (t) => {
   const bucket = cluster.bucket('large', { codec: string });
   await bucket.set('a', 'é'.repeat(500_000));
   const store = bucketOf('large');
@@ -216,7 +216,7 @@ async function find(table: string, key: Record<string, unknown>) {
   return (await client.send(new GetCommand({ TableName: table, Key: key }))).Item;
 }
 
-test('a table shows its items as programs have them, and changes them as a request does', async (t) => {
+test('web UI: DynamoDB items are shown as plain JSON, and can be edited, deleted and restored', async (t) => {
   await createTable('users');
   const store = tableOf('users');
   await put('users', { id: 'ann', age: 30, tags: ['a'], address: { city: 'Ulm' }, none: null });
@@ -248,7 +248,7 @@ test('a table shows its items as programs have them, and changes them as a reque
   t.like(await find('users', { id: 'ann' }), { age: 31 });
 });
 
-test('indexes follow what the page changes', async (t) => {
+test('web UI: editing a DynamoDB item updates the secondary indexes', async (t) => {
   const index: GlobalSecondaryIndex = {
     IndexName: 'byCity',
     KeySchema: [{ AttributeName: 'city', KeyType: 'HASH' }],
@@ -287,7 +287,7 @@ test('indexes follow what the page changes', async (t) => {
   );
 });
 
-test('an item without a plain form keeps its types', async (t) => {
+test('web UI: a DynamoDB item that plain JSON cannot represent keeps its attribute types', async (t) => {
   await createTable('typed');
   const store = tableOf('typed');
   const item = {
@@ -305,7 +305,7 @@ test('an item without a plain form keeps its types', async (t) => {
   t.true(opened.values[0]!.text.includes('12345678901234567890'));
 });
 
-test('the pages of a table have all items, and filters find keys by their beginnings [slow]', async (t) => {
+test('web UI: DynamoDB items are paginated completely and can be filtered by key prefix [slow]', async (t) => {
   await createTable('events', {
     AttributeDefinitions: [id, { AttributeName: 'at', AttributeType: 'N' }],
     KeySchema: [byId, { AttributeName: 'at', KeyType: 'RANGE' }],
@@ -320,7 +320,7 @@ test('the pages of a table have all items, and filters find keys by their beginn
   t.is(found.length, 120);
   t.is(new Set(found).size, 120);
   t.is((await labelsOf(store, ['da'])).length, 120);
-  // What is exactly that comes first, in its order.
+  // Exact matches come first, in sort key order.
   const ofDay = names.map((_, at) => `day/${at}`);
   const days = await labelsOf(store, ['day']);
   t.deepEqual(days.slice(0, 60), ofDay);
@@ -330,7 +330,7 @@ test('the pages of a table have all items, and filters find keys by their beginn
   t.deepEqual(await labelsOf(store, ['day', 'x']), []);
 });
 
-test('keys of Redis are strings and hashes, and keep their ends', async (t) => {
+test('web UI: Redis strings and hashes can be edited, and editing preserves the TTL', async (t) => {
   const store = keysOfRedis;
   await redis.set('text', 'one', 'EX', 3600);
   await redis.hset('user', { name: 'Ann', picture: Buffer.from([0, 255]) });
@@ -356,7 +356,7 @@ test('keys of Redis are strings and hashes, and keep their ends', async (t) => {
   t.is(await redis.hget('user', 'name'), 'Bob');
 });
 
-test('served tables and keys are no maps', async (t) => {
+test('web UI: the internal maps of DynamoDB tables and Redis keys are not listed as maps', async (t) => {
   await redis.set('a', 1);
   await createTable('listed');
   await cluster.map('own').set('a', 1);
@@ -368,12 +368,12 @@ test('served tables and keys are no maps', async (t) => {
   t.false(stores.some(({ kind, name }) => kind === 'map' && /^dynamodb|^redis/.test(name)));
 });
 
-/** Runs a program's text, as a person would who copied it. */
+/** Runs a code snippet as if a user had pasted it. */
 const AsyncFunction = (async () => {}).constructor as new (
   ...parts: string[]
 ) => (...given: unknown[]) => Promise<void>;
 
-test('the code of a change does the same', async (t) => {
+test('web UI: the code snippet that is shown for an edit performs that edit', async (t) => {
   await createTable('copied');
   await redis.hset('copied', { old: 1 });
   const names = {
@@ -445,14 +445,14 @@ function readWord(word: string): Buffer {
   );
 }
 
-test('all copies of the module find the same catalog', async (t) => {
+test('two instances of the catalog module share one table catalog per cluster', async (t) => {
   const path = '../../../lib/serve/dynamo/tables/catalog.ts';
   const [one, other] = await Promise.all([import(path), import(`${path}?copy`)]);
   t.not(one.Catalog, other.Catalog);
   t.is(one.Catalog.of(cluster), other.Catalog.of(cluster));
 });
 
-test('mistakes are refused with a reason', async (t) => {
+test('web UI: invalid item requests are rejected with an explanation', async (t) => {
   await createTable('mistakes');
   const store = tableOf('mistakes');
   await put('mistakes', { id: 'a' });
@@ -495,7 +495,7 @@ test('mistakes are refused with a reason', async (t) => {
   }
 });
 
-test('items of a map are found by its indexes, page by page', async (t) => {
+test('web UI: map items can be queried by index, with pagination', async (t) => {
   const jobs = cluster.map<{ state: string | number }>('indexed', { indexes: { state: 'state' } });
   const key = (index: number) => `job ${index + 100}`;
   await jobs.setMany(
@@ -523,7 +523,7 @@ test('items of a map are found by its indexes, page by page', async (t) => {
   });
 });
 
-test('with one node dead and one cut off, single copies are shown [slow]', async (t) => {
+test('web UI: without a quorum, items are read from one replica and marked as possibly stale [slow]', async (t) => {
   await using own = await openServedCluster();
   await using served = await serve(own, { port: 0 });
   const tables = new DynamoDBClient(settingsOf(served.url));

@@ -9,7 +9,7 @@ import { needing } from '../../helpers/runner/prerequisites.ts';
 const command = findBrowser();
 const testWithBrowser = needing('chromium', command !== null, test.serial);
 
-testWithBrowser('a user can inspect, retry, cancel and remove jobs', async (t) => {
+testWithBrowser('web UI: a user can inspect, retry, cancel and remove jobs', async (t) => {
   await using cluster = await Cluster.open({ nodes: 1, threads: 1, durability: 'memory' });
   await using page = await PageServer.open(cluster);
   const browser = await TestBrowser.open(command!);
@@ -55,7 +55,7 @@ testWithBrowser('a user can inspect, retry, cancel and remove jobs', async (t) =
   await click('.jobs button', 'Cancel');
   await counts('111021');
 
-  // To remove a dead job leaves a new one of the same id alone.
+  // Removing a dead job does not affect a new job with the same ID.
   await queue.add('again', { id: 'dead' });
   await choose('dead');
   await click('[aria-label="Remove: dead"]');
@@ -77,7 +77,7 @@ testWithBrowser('a user can inspect, retry, cancel and remove jobs', async (t) =
   await counts('100000');
   t.true(await browser.evaluate(`${find('#all-jobs')}.hidden`), 'they would reach hidden jobs');
 
-  // The panel looks at each change of the address, unless it is hidden.
+  // The panel refreshes whenever the URL changes, unless it is hidden.
   const asked = await browser.evaluate(`new Promise((resolve) => {
     const calls = [];
     const { fetch } = window;

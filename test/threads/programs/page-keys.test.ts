@@ -1,4 +1,4 @@
-/** The panel "Keys" in a real browser: a person finds, filters, changes and deletes items. */
+/** Tests the Keys panel of the web UI in a real browser. */
 import test from 'ava';
 import { Cluster, json } from '../../../lib/index.ts';
 import { PageServer } from '../../../lib/page/server.ts';
@@ -10,7 +10,7 @@ import { needing } from '../../helpers/runner/prerequisites.ts';
 const command = findBrowser();
 const testWithBrowser = needing('chromium', command !== null, test.serial);
 
-testWithBrowser('a person changes and deletes items of a bucket and of a table', async (t) => {
+testWithBrowser('web UI: a user edits and deletes items of a bucket and of a table', async (t) => {
   await using cluster = await Cluster.open({ nodes: 3, threads: 1, durability: 'memory' });
   const tables = new DynamoService(cluster, noFaults);
   t.teardown(() => tables.close());
@@ -39,7 +39,7 @@ testWithBrowser('a person changes and deletes items of a bucket and of a table',
   const find = (selector: string) => `document.querySelector(${JSON.stringify(selector)})`;
   const rowCount = `document.querySelectorAll('.item').length`;
   const focus = (selector: string) => browser.evaluate(`${find(selector)}.focus()`);
-  /** Fills a field as a person does, who replaces what is there. */
+  /** Replaces the content of a field, as a user would. */
   const fill = (selector: string, text: string, event = 'input') =>
     browser.evaluate(`{
       const field = ${find(selector)};

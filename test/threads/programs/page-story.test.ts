@@ -1,4 +1,4 @@
-/** Runs of the simulator in a real browser: a link to a seed, a seed that fails, and pages from a folder. */
+/** Tests the simulator's web UI in a real browser: a link to a seed, a failing seed, and a static export. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -30,49 +30,52 @@ test.after.always(() => browser?.close());
 const textOf = (selector: string) => `document.querySelector('${selector}').textContent`;
 const hasRun = `document.querySelector('#moment') && !document.querySelector('.busy')`;
 
-testWithBrowser('a link shows a run, and the slider its moments', async (t) => {
-  await using pages = await LocalHttpServer.open({ port: 0, files: staticFiles });
-  const plan = drawPlan(22, { durationMs: 2000 });
-  const recording = recordSeed(plan);
-  const reader = new RecordingCursor(recording);
-  const index = recording.moments.findIndex((_, at) => {
-    reader.goTo(at);
-    return reader.differingKeys.length > 0 && reader.faults.length > 1;
-  });
-  t.not(index, -1);
+testWithBrowser(
+  'simulator UI: a link replays a seed, and the slider steps through its timeline',
+  async (t) => {
+    await using pages = await LocalHttpServer.open({ port: 0, files: staticFiles });
+    const plan = drawPlan(22, { durationMs: 2000 });
+    const recording = recordSeed(plan);
+    const reader = new RecordingCursor(recording);
+    const index = recording.moments.findIndex((_, at) => {
+      reader.goTo(at);
+      return reader.differingKeys.length > 0 && reader.faults.length > 1;
+    });
+    t.not(index, -1);
 
-  await browser!.goTo(`${pages.url}${storyAddress(plan, '0.0.0')}`);
-  await browser!.until(hasRun);
-  const { fingerprint } = recording.report;
-  t.true((await browser!.evaluate<string>(textOf('#fingerprint'))).includes(fingerprint));
-  t.regex(
-    await browser!.evaluate(textOf('#version')),
-    /by Ringlet 0\.0\.0, but this page is version/,
-  );
+    await browser!.goTo(`${pages.url}${storyAddress(plan, '0.0.0')}`);
+    await browser!.until(hasRun);
+    const { fingerprint } = recording.report;
+    t.true((await browser!.evaluate<string>(textOf('#fingerprint'))).includes(fingerprint));
+    t.regex(
+      await browser!.evaluate(textOf('#version')),
+      /by Ringlet 0\.0\.0, but this page is version/,
+    );
 
-  // The last step is taken by keyboard.
-  await browser!.evaluate(`{
+    // The last step is taken by keyboard.
+    await browser!.evaluate(`{
     const slider = document.querySelector('#moment');
     slider.value = ${index - 1};
     slider.dispatchEvent(new Event('input'));
     slider.focus();
   }`);
-  await browser!.press('ArrowRight');
-  const [{ key, replicas: copies }] = reader.differingKeys as [(typeof reader.differingKeys)[0]];
-  await browser!.until(`${textOf('#keys')}.startsWith('${key}')`);
-  const shown = await browser!.evaluate<string>(textOf('#keys li'));
-  t.is(shown, key + copies.map(({ node, text }) => node + text).join(''));
-  t.true((await browser!.evaluate<string>(textOf('#faults'))).includes(reader.faults[0]!.text));
-  await browser!.until(`/&at=[1-9]/.test(location.hash)`);
+    await browser!.press('ArrowRight');
+    const [{ key, replicas: copies }] = reader.differingKeys as [(typeof reader.differingKeys)[0]];
+    await browser!.until(`${textOf('#keys')}.startsWith('${key}')`);
+    const shown = await browser!.evaluate<string>(textOf('#keys li'));
+    t.is(shown, key + copies.map(({ node, text }) => node + text).join(''));
+    t.true((await browser!.evaluate<string>(textOf('#faults'))).includes(reader.faults[0]!.text));
+    await browser!.until(`/&at=[1-9]/.test(location.hash)`);
 
-  // Without a fault it is another run.
-  const [kind] = plan.faults;
-  await browser!.evaluate(`document.querySelector('#kinds button').click()`);
-  await browser!.until(`${hasRun} && !${textOf('#fingerprint')}.includes('${fingerprint}')`);
-  t.regex(await browser!.evaluate(textOf('#command')), new RegExp(`--off ${kind}$`));
-});
+    // Disabling a fault produces a different run.
+    const [kind] = plan.faults;
+    await browser!.evaluate(`document.querySelector('#kinds button').click()`);
+    await browser!.until(`${hasRun} && !${textOf('#fingerprint')}.includes('${fingerprint}')`);
+    t.regex(await browser!.evaluate(textOf('#command')), new RegExp(`--off ${kind}$`));
+  },
+);
 
-testWithBrowser('a seed that fails opens with what was broken', async (t) => {
+testWithBrowser('simulator UI: a failing seed opens at the violated invariant', async (t) => {
   await using pages = await LocalHttpServer.open({ port: 0, files: await brokenStoryFiles() });
   await browser!.goTo(`${pages.url}${storyAddress(drawPlan(54, failingFields), 'broken')}`);
   await browser!.until(hasRun);
@@ -82,39 +85,42 @@ testWithBrowser('a seed that fails opens with what was broken', async (t) => {
   t.is(await browser!.evaluate(textOf('#version')), '');
 });
 
-testWithBrowser('a folder of pages needs no server', async (t) => {
-  const folder = path.join(quickFolder(t), 'pages');
-  const write = () => page({ port: 0, out: folder }, terminal);
-  t.is(await write(), ExitStatus.Ok);
-  const urlOf = (name: string) => pathToFileURL(path.join(folder, name)).href;
-  await browser!.goTo(urlOf('story.html'));
-  await browser!.until(hasRun);
-  t.regex(await browser!.evaluate(textOf('#summary')), /^Seed 578: /);
+testWithBrowser(
+  '`ringlet page --out` writes static pages that work without a server',
+  async (t) => {
+    const folder = path.join(quickFolder(t), 'pages');
+    const write = () => page({ port: 0, out: folder }, terminal);
+    t.is(await write(), ExitStatus.Ok);
+    const urlOf = (name: string) => pathToFileURL(path.join(folder, name)).href;
+    await browser!.goTo(urlOf('story.html'));
+    await browser!.until(hasRun);
+    t.regex(await browser!.evaluate(textOf('#summary')), /^Seed 578: /);
 
-  const count = (selector: string) => `document.querySelectorAll('${selector}').length`;
-  const click = (selector: string) =>
-    browser!.evaluate(`document.querySelector('${selector}').click()`);
-  await browser!.goTo(urlOf('index.html'));
-  await browser!.until(`${count('.tile.running')} === 5`);
-  t.is(await browser!.evaluate(count('[data-action=join]')), 0);
-  t.is(await browser!.evaluate(count('[href="#jobs"]:not([hidden])')), 0, 'queues need Node.js');
-  await click('[data-node=b]');
-  await click('[data-action=kill]');
-  // The others keep what customers write meanwhile.
-  await browser!.until(`${count('.tile.down')} === 1 && ${count('.owed')} > 0`);
-  await browser!.evaluate(`location.hash = 'keys'`);
-  await browser!.until(`${textOf('#panel-keys')}.includes('cart:')`);
+    const count = (selector: string) => `document.querySelectorAll('${selector}').length`;
+    const click = (selector: string) =>
+      browser!.evaluate(`document.querySelector('${selector}').click()`);
+    await browser!.goTo(urlOf('index.html'));
+    await browser!.until(`${count('.tile.running')} === 5`);
+    t.is(await browser!.evaluate(count('[data-action=join]')), 0);
+    t.is(await browser!.evaluate(count('[href="#jobs"]:not([hidden])')), 0, 'queues need Node.js');
+    await click('[data-node=b]');
+    await click('[data-action=kill]');
+    // The other nodes store hints for the killed node.
+    await browser!.until(`${count('.tile.down')} === 1 && ${count('.owed')} > 0`);
+    await browser!.evaluate(`location.hash = 'keys'`);
+    await browser!.until(`${textOf('#panel-keys')}.includes('cart:')`);
 
-  // It may be written again, but not over files of others.
-  t.is(await write(), ExitStatus.Ok);
-  fs.writeFileSync(path.join(folder, 'index.html'), 'mine');
-  await t.throwsAsync(write, {
-    instanceOf: InputError,
-    message: /index\.html.* was not written by Ringlet/,
-  });
-});
+    // The export may overwrite an earlier export, but no other files.
+    t.is(await write(), ExitStatus.Ok);
+    fs.writeFileSync(path.join(folder, 'index.html'), 'mine');
+    await t.throwsAsync(write, {
+      instanceOf: InputError,
+      message: /index\.html.* was not written by Ringlet/,
+    });
+  },
+);
 
-test('a port that is taken is an error that says what to do', async (t) => {
+test('`ringlet page` suggests --port if its port is in use', async (t) => {
   await using pages = await LocalHttpServer.open({ port: 0, files: staticFiles });
   const port = Number(new URL(pages.url).port);
   const message = `Port ${port} is in use. If \`ringlet page\` is already running there, use that server. Otherwise, choose another port with --port.`;

@@ -39,7 +39,7 @@ async function open(t: ExecutionContext, options: ClusterOptions) {
   };
 }
 
-testWithBrowser('a user isolates, heals, extends, blocks and kills a zone', async (t) => {
+testWithBrowser('web UI: a user isolates, heals, extends, blocks and kills a zone', async (t) => {
   const { cluster, browser, click, texts } = await open(t, {
     nodes: 9,
     zones: 3,
@@ -103,7 +103,7 @@ testWithBrowser('a user isolates, heals, extends, blocks and kills a zone', asyn
 
 for (const zones of [3, undefined]) {
   testWithBrowser(
-    `any partition is a boundary in a cluster with ${zones ?? 'no'} zones`,
+    `web UI: a network partition is drawn as a boundary in a cluster with ${zones ?? 'no'} zones`,
     async (t) => {
       const { cluster, browser } = await open(t, { nodes: 9, zones });
       for (const [groups, shaded] of [
@@ -120,7 +120,7 @@ for (const zones of [3, undefined]) {
   );
 }
 
-testWithBrowser('the colors of 12 nodes are perceptibly different', async (t) => {
+testWithBrowser('web UI: the colors of 12 nodes are perceptibly different', async (t) => {
   const { browser } = await open(t, { nodes: 12 });
   const colors = await browser.evaluate<string[]>(`${all('.tile .swatch')}.map((swatch) => {
     swatch.style.color = 'color-mix(in oklab, var(--fill), var(--fill))';

@@ -1,4 +1,4 @@
-/** The page of a running cluster, led through a real browser, and what its server refuses. */
+/** Tests the web UI of a running cluster in a real browser, and the requests that its server rejects. */
 import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import test from 'ava';
@@ -10,7 +10,7 @@ import { needing } from '../../helpers/runner/prerequisites.ts';
 const cluster = await Cluster.open({
   threads: 1,
   durability: 'normal',
-  // Nodes notice soon whom they do not hear any more.
+  // Short intervals make failure detection fast.
   background: { probeMs: 50, idleProbeMs: 100, downMs: 300 },
 });
 const page = await openPage(cluster);
@@ -26,7 +26,7 @@ interface Sent {
   readonly body?: string;
 }
 
-/** Returns the status alone: the answer may be a stream that does not end. */
+/** Returns only the status, because the response may be an endless stream. */
 async function send(path: string, { method = 'GET', headers = {}, body = '' }: Sent = {}) {
   const sent = request(new URL(page.url), { path, method, headers, agent: false });
   sent.end(body);
@@ -66,21 +66,24 @@ const refused: readonly (readonly [status: number, path: string, sent: Sent])[] 
   [413, '/calls/act', { ...kill, body: ' '.repeat(2 ** 24 + 1) }],
 ];
 
-test.serial('other pages, GET and wrong requests change nothing', async (t) => {
-  for (const [status, path, sent] of refused) {
-    t.is(await send(path, sent), status, `${path} ${JSON.stringify(sent).slice(0, 200)}`);
-  }
-  t.true(cluster.node('a').isUp);
-  // A link on another page may lead here, and the page itself has an origin.
-  const link = { headers: { 'sec-fetch-site': 'cross-site' } };
-  for (const path of ['/', '/story.html']) t.is(await send(path, link), 200);
-  const own = { ...json, origin: `http://${host}`, 'sec-fetch-site': 'same-origin' };
-  t.is(await send('/calls/act', { ...kill, headers: own }), 200);
-  t.false(cluster.node('a').isUp);
-  await cluster.node('a').restart();
-});
+test.serial(
+  'web UI: cross-origin and malformed requests are rejected without side effects',
+  async (t) => {
+    for (const [status, path, sent] of refused) {
+      t.is(await send(path, sent), status, `${path} ${JSON.stringify(sent).slice(0, 200)}`);
+    }
+    t.true(cluster.node('a').isUp);
+    // Links from other sites and same-origin calls are allowed.
+    const link = { headers: { 'sec-fetch-site': 'cross-site' } };
+    for (const path of ['/', '/story.html']) t.is(await send(path, link), 200);
+    const own = { ...json, origin: `http://${host}`, 'sec-fetch-site': 'same-origin' };
+    t.is(await send('/calls/act', { ...kill, headers: own }), 200);
+    t.false(cluster.node('a').isUp);
+    await cluster.node('a').restart();
+  },
+);
 
-test.serial('a tunnel may lead to the page from another port', async (t) => {
+test.serial('web UI: requests through a forwarded local port are accepted', async (t) => {
   for (const host of ['localhost:9000', '127.0.0.1', '[::1]:80']) {
     t.is(await send('/', { headers: { host } }), 200, host);
     const own = { ...kill, headers: { ...json, host, origin: `http://${host}` }, body: '{' };
@@ -90,13 +93,13 @@ test.serial('a tunnel may lead to the page from another port', async (t) => {
   }
 });
 
-test.serial('a page has the port that it was given, or is refused', async (t) => {
+test.serial('openPage() rejects a port that is in use or out of range', async (t) => {
   const port = Number(new URL(page.url).port);
   await t.throwsAsync(openPage(cluster, { port }), { code: 'EADDRINUSE' });
   await t.throwsAsync(openPage(cluster, { port: 65_536 }), { code: 'RINGLET_OPTION_INVALID' });
 });
 
-test.serial('the load goes on when its page is loaded again', async (t) => {
+test.serial('web UI: the load generator keeps running when the page is reloaded', async (t) => {
   await using own = await openPage(cluster);
   /** Opens a page, takes its first view, and closes it again. */
   const look = async (work = async () => {}) => {
@@ -122,166 +125,171 @@ test.serial('the load goes on when its page is loaded again', async (t) => {
 const command = findBrowser();
 const testWithBrowser = needing('chromium', command !== null, test.serial);
 
-testWithBrowser('a person breaks the cluster by keyboard and mouse, and mends it', async (t) => {
-  const browser = await TestBrowser.open(command!);
-  t.teardown(() => browser.close());
-  const click = (selector: string) =>
-    browser.evaluate(`document.querySelector('${selector}').click()`);
-  const count = (selector: string) => `document.querySelectorAll('${selector}').length`;
-  const title = `document.querySelector('#actions h2').textContent`;
-  await browser.goTo(page.url);
-  await browser.until(`${count('.tile.running')} === 5`);
+testWithBrowser(
+  'web UI: a user injects and heals faults with the keyboard and the mouse',
+  async (t) => {
+    const browser = await TestBrowser.open(command!);
+    t.teardown(() => browser.close());
+    const click = (selector: string) =>
+      browser.evaluate(`document.querySelector('${selector}').click()`);
+    const count = (selector: string) => `document.querySelectorAll('${selector}').length`;
+    const title = `document.querySelector('#actions h2').textContent`;
+    await browser.goTo(page.url);
+    await browser.until(`${count('.tile.running')} === 5`);
 
-  await click('#legend summary');
-  await browser.until(`${count('#legend dd')} > 0`);
-  await click('#legend summary');
-  await browser.until(`${count('#legend dd')} === 0`);
+    await click('#legend summary');
+    await browser.until(`${count('#legend dd')} > 0`);
+    await click('#legend summary');
+    await browser.until(`${count('#legend dd')} === 0`);
 
-  // A copy chooses the node that keeps it.
-  const [[, owner]] = cluster.ring().owners as [[string, string]];
-  const clickCopy = `document.querySelectorAll('.segment')[1].dispatchEvent(new Event('click', { bubbles: true }))`;
-  await browser.evaluate(clickCopy);
-  t.is(await browser.evaluate(count(`.tile[data-node=${owner}][aria-pressed=true]`)), 1);
-  await browser.evaluate(clickCopy);
-  t.is(await browser.evaluate(count('.tile[aria-pressed=true]')), 0);
+    // Clicking a replica selects its node.
+    const [[, owner]] = cluster.ring().owners as [[string, string]];
+    const clickCopy = `document.querySelectorAll('.segment')[1].dispatchEvent(new Event('click', { bubbles: true }))`;
+    await browser.evaluate(clickCopy);
+    t.is(await browser.evaluate(count(`.tile[data-node=${owner}][aria-pressed=true]`)), 1);
+    await browser.evaluate(clickCopy);
+    t.is(await browser.evaluate(count('.tile[aria-pressed=true]')), 0);
 
-  // Tab leads through the picture: from its nodes to its links, and on to the buttons.
-  const focused = () =>
-    browser.evaluate(`document.activeElement.ariaLabel ?? document.activeElement.id`);
-  await browser.evaluate(`document.querySelector('header a').focus()`);
-  await browser.press('Tab');
-  t.is(await focused(), 'Node a, running');
-  const sign = `getComputedStyle(document.activeElement.querySelector('.focus')).visibility`;
-  t.is(await browser.evaluate(sign), 'visible');
-  await browser.press('ArrowRight');
-  await browser.press('Enter');
-  t.is(await browser.evaluate(title), 'Node b');
-  await browser.press('Tab');
-  t.is(await focused(), 'Link a to b: healthy');
-  await browser.press('ArrowRight');
-  await browser.press('Enter');
-  t.is(await browser.evaluate(title), 'Nodes a, c');
-  await browser.press('Enter');
-  await browser.press('Tab');
-  t.is(await focused(), 'several');
+    // Tab moves the focus from the diagram's nodes to its links, and then to the buttons.
+    const focused = () =>
+      browser.evaluate(`document.activeElement.ariaLabel ?? document.activeElement.id`);
+    await browser.evaluate(`document.querySelector('header a').focus()`);
+    await browser.press('Tab');
+    t.is(await focused(), 'Node a, running');
+    const sign = `getComputedStyle(document.activeElement.querySelector('.focus')).visibility`;
+    t.is(await browser.evaluate(sign), 'visible');
+    await browser.press('ArrowRight');
+    await browser.press('Enter');
+    t.is(await browser.evaluate(title), 'Node b');
+    await browser.press('Tab');
+    t.is(await focused(), 'Link a to b: healthy');
+    await browser.press('ArrowRight');
+    await browser.press('Enter');
+    t.is(await browser.evaluate(title), 'Nodes a, c');
+    await browser.press('Enter');
+    await browser.press('Tab');
+    t.is(await focused(), 'several');
 
-  // The arrow leads from a to b.
-  await browser.evaluate(`document.querySelector('[data-node=a]').focus()`);
-  await browser.press('ArrowRight');
-  await browser.press('Enter');
-  await browser.evaluate(`document.querySelector('[data-action=kill]').focus()`);
-  const code = await browser.evaluate(`document.querySelector('#code').textContent`);
-  t.is(code, "await cluster.node('b').kill();");
-  await browser.press('Enter');
-  await browser.until(count('.tile.down[data-node=b]'));
-  t.false(cluster.node('b').isUp);
-  const copies = cluster.ring().owners.flat();
-  const copyCount = copies.filter((id) => id === 'b').length;
-  t.is(await browser.evaluate(count('.segment.gone')), copyCount);
+    // The arrow leads from a to b.
+    await browser.evaluate(`document.querySelector('[data-node=a]').focus()`);
+    await browser.press('ArrowRight');
+    await browser.press('Enter');
+    await browser.evaluate(`document.querySelector('[data-action=kill]').focus()`);
+    const code = await browser.evaluate(`document.querySelector('#code').textContent`);
+    t.is(code, "await cluster.node('b').kill();");
+    await browser.press('Enter');
+    await browser.until(count('.tile.down[data-node=b]'));
+    t.false(cluster.node('b').isUp);
+    const copies = cluster.ring().owners.flat();
+    const copyCount = copies.filter((id) => id === 'b').length;
+    t.is(await browser.evaluate(count('.segment.gone')), copyCount);
 
-  // Other nodes keep what is written for b.
-  const entries = cluster.bucket('entries', { codec: string });
-  for (let index = 0; index < 30; index++) await entries.set(`key ${index}`, 'value');
-  await browser.until(count('.owed'));
-  await browser.until(`document.querySelector('figure b').textContent !== '0'`);
-  // A line leads from each holder to the nodes that it keeps hints for, and not to all dead ones.
-  await cluster.node('d').kill();
-  const keys = Array.from({ length: 1000 }, (_, index) => `other ${index}`);
-  const ownersOf = (key: string) => cluster.preferenceList(entries, key);
-  await entries.set(
-    keys.find((key) => !ownersOf(key).includes('b') && ownersOf(key).includes('d'))!,
-    '',
-  );
-  const notes = `[...document.querySelectorAll('.notes')].map((note) => note.textContent)`;
-  await browser.until(`${notes}.filter((text) => text.endsWith('for b, d')).length === 1`);
-  t.is(await browser.evaluate(`${notes}.filter((text) => text.endsWith('for b')).length`), 2);
-  t.is(await browser.evaluate(count('.owed')), 4);
-  await cluster.node('d').restart();
-  await click('[data-action=restart]');
-  await browser.until(`${count('.tile.running')} === 5 && ${count('.owed')} === 0`);
-  t.is(await browser.evaluate(count('.segment.gone')), 0);
+    // Other nodes store hints for b.
+    const entries = cluster.bucket('entries', { codec: string });
+    for (let index = 0; index < 30; index++) await entries.set(`key ${index}`, 'value');
+    await browser.until(count('.owed'));
+    await browser.until(`document.querySelector('figure b').textContent !== '0'`);
+    // A line leads from each holder to the nodes that it keeps hints for, and not to all dead ones.
+    await cluster.node('d').kill();
+    const keys = Array.from({ length: 1000 }, (_, index) => `other ${index}`);
+    const ownersOf = (key: string) => cluster.preferenceList(entries, key);
+    await entries.set(
+      keys.find((key) => !ownersOf(key).includes('b') && ownersOf(key).includes('d'))!,
+      '',
+    );
+    const notes = `[...document.querySelectorAll('.notes')].map((note) => note.textContent)`;
+    await browser.until(`${notes}.filter((text) => text.endsWith('for b, d')).length === 1`);
+    t.is(await browser.evaluate(`${notes}.filter((text) => text.endsWith('for b')).length`), 2);
+    t.is(await browser.evaluate(count('.owed')), 4);
+    await cluster.node('d').restart();
+    await click('[data-action=restart]');
+    await browser.until(`${count('.tile.running')} === 5 && ${count('.owed')} === 0`);
+    t.is(await browser.evaluate(count('.segment.gone')), 0);
 
-  await click('#several');
-  await click('[data-node=c]');
-  await click('[data-action=isolate]');
-  await browser.until(`${count('.boundary')} === 1 && ${count('.link.broken')} === 0`);
-  await browser.until(`${count('.tile.cut-off')} === 2`);
-  const summary = `document.querySelector('#summary').textContent`;
-  t.regex(await browser.evaluate(summary), /^5 of 5 nodes running \(isolated: b, c\) · /);
-  await click('[data-action=heal]');
-  await browser.until(`${count('.boundary, .link.broken')} === 0`);
+    await click('#several');
+    await click('[data-node=c]');
+    await click('[data-action=isolate]');
+    await browser.until(`${count('.boundary')} === 1 && ${count('.link.broken')} === 0`);
+    await browser.until(`${count('.tile.cut-off')} === 2`);
+    const summary = `document.querySelector('#summary').textContent`;
+    t.regex(await browser.evaluate(summary), /^5 of 5 nodes running \(isolated: b, c\) · /);
+    await click('[data-action=heal]');
+    await browser.until(`${count('.boundary, .link.broken')} === 0`);
 
-  await click('#several');
-  await click('[data-node=c]');
-  // All of its code can be seen on a laptop.
-  await browser.resize({ width: 1366, height: 768 });
-  const loss = `document.querySelector('[aria-label=Links] .number:last-of-type input')`;
-  await browser.evaluate(`${loss}.value = 25`);
-  await browser.evaluate(`document.querySelector('[data-action=slow]').focus()`);
-  await browser.evaluate(`${loss}.value = 0`);
-  const lowest = `document.querySelector('#code').getBoundingClientRect().top + document.querySelector('#code').scrollHeight`;
-  t.true((await browser.evaluate<number>(lowest)) <= 768);
-  await click('[data-action=slow]');
-  await browser.until(`${count('.link.poor')} === 4`);
-  await click('[data-action=heal]');
-  const isSlow = `document.querySelector('.tile[data-node=c]').textContent.includes('slow disk (+200 ms)')`;
-  await click('[data-action=slowDisk]');
-  await browser.until(isSlow);
-  await click('[data-action=resetDisk]');
-  await browser.until(`!${isSlow}`);
-  await click('[data-action=wipe]');
-  await browser.until(count('.tile.down[data-node=c]'));
-  await click('[data-action=restart]');
-  // A person need not wait for one node before adding the next.
-  for (let index = 0; index < 2; index++) await click('[data-action=join]');
-  await browser.until(`${count('.tile.running')} === 7 && ${count('.segment.moved')} > 0`);
-  t.is(cluster.ring().members.length, 7);
+    await click('#several');
+    await click('[data-node=c]');
+    // All of its code can be seen on a laptop.
+    await browser.resize({ width: 1366, height: 768 });
+    const loss = `document.querySelector('[aria-label=Links] .number:last-of-type input')`;
+    await browser.evaluate(`${loss}.value = 25`);
+    await browser.evaluate(`document.querySelector('[data-action=slow]').focus()`);
+    await browser.evaluate(`${loss}.value = 0`);
+    const lowest = `document.querySelector('#code').getBoundingClientRect().top + document.querySelector('#code').scrollHeight`;
+    t.true((await browser.evaluate<number>(lowest)) <= 768);
+    await click('[data-action=slow]');
+    await browser.until(`${count('.link.poor')} === 4`);
+    await click('[data-action=heal]');
+    const isSlow = `document.querySelector('.tile[data-node=c]').textContent.includes('slow disk (+200 ms)')`;
+    await click('[data-action=slowDisk]');
+    await browser.until(isSlow);
+    await click('[data-action=resetDisk]');
+    await browser.until(`!${isSlow}`);
+    await click('[data-action=wipe]');
+    await browser.until(count('.tile.down[data-node=c]'));
+    await click('[data-action=restart]');
+    // A person need not wait for one node before adding the next.
+    for (let index = 0; index < 2; index++) await click('[data-action=join]');
+    await browser.until(`${count('.tile.running')} === 7 && ${count('.segment.moved')} > 0`);
+    t.is(cluster.ring().members.length, 7);
 
-  // What fails is told beside the buttons too, since the list of what happened may be hidden.
-  await click('#several');
-  for (const id of ['a', 'b', 'd', 'e', 'f', 'g']) await click(`[data-node=${id}]`);
-  await click('[data-action=leave]');
-  await browser.until(`document.querySelector('#actions [role=alert]').textContent !== ''`);
-  await browser.until(`${count('.outcome.failed')} === 1`);
-  t.false(
-    await browser.evaluate(
-      `document.querySelector('#journal').textContent.includes('opened its store')`,
-    ),
-  );
+    // A failure is also shown next to the buttons, because the event log may be hidden.
+    await click('#several');
+    for (const id of ['a', 'b', 'd', 'e', 'f', 'g']) await click(`[data-node=${id}]`);
+    await click('[data-action=leave]');
+    await browser.until(`document.querySelector('#actions [role=alert]').textContent !== ''`);
+    await browser.until(`${count('.outcome.failed')} === 1`);
+    t.false(
+      await browser.evaluate(
+        `document.querySelector('#journal').textContent.includes('opened its store')`,
+      ),
+    );
 
-  // Nobody can leave while a node is down. The page shows who wants to, and for whom that waits.
-  for (const id of ['a', 'b', 'd', 'e', 'f']) await click(`[data-node=${id}]`);
-  await click('[data-action=kill]');
-  await browser.until(count('.tile.down[data-node=g]'));
-  await click('[data-action=leave]');
-  await browser.until(
-    `document.querySelector('.down[data-node=g] .notes').textContent === 'leaving'`,
-  );
-  const waiting = `document.querySelector('#actions [role=status]').textContent`;
-  t.is(
-    await browser.evaluate(waiting),
-    'c is leaving, g is leaving. The membership change is waiting for c, g to run again.',
-  );
-  await click('[data-action=restart]');
-  await browser.until(`${waiting} === '' && ${count('.tile')} === 5`);
+    // No node can leave while a node is down. The UI shows the leaving nodes and the nodes that they wait for.
+    for (const id of ['a', 'b', 'd', 'e', 'f']) await click(`[data-node=${id}]`);
+    await click('[data-action=kill]');
+    await browser.until(count('.tile.down[data-node=g]'));
+    await click('[data-action=leave]');
+    await browser.until(
+      `document.querySelector('.down[data-node=g] .notes').textContent === 'leaving'`,
+    );
+    const waiting = `document.querySelector('#actions [role=status]').textContent`;
+    t.is(
+      await browser.evaluate(waiting),
+      'c is leaving, g is leaving. The membership change is waiting for c, g to run again.',
+    );
+    await click('[data-action=restart]');
+    await browser.until(`${waiting} === '' && ${count('.tile')} === 5`);
 
-  await click('#load');
-  await browser.until(`document.querySelector('#load').ariaPressed === 'true'`);
-  await browser.until(`parseFloat(document.querySelector('figure b').textContent) > 10`);
+    await click('#load');
+    await browser.until(`document.querySelector('#load').ariaPressed === 'true'`);
+    await browser.until(`parseFloat(document.querySelector('figure b').textContent) > 10`);
 
-  const bucket = '<img src="x">';
-  cluster.events.publish({ type: 'copies', node: 'a', bucket, reason: 'as a test' });
-  await browser.until(`document.querySelector('#journal').textContent.includes('${bucket}')`);
-  t.is(await browser.evaluate(count('img')), 0);
+    const bucket = '<img src="x">';
+    cluster.events.publish({ type: 'copies', node: 'a', bucket, reason: 'as a test' });
+    await browser.until(`document.querySelector('#journal').textContent.includes('${bucket}')`);
+    t.is(await browser.evaluate(count('img')), 0);
 
-  // Browsers open six connections to a server. Who loads the page again sees what happened before.
-  for (let tab = 0; tab < 7; tab++) await browser.openTab(page.url);
-  await browser.goTo(page.url);
-  await browser.until(`document.querySelector('#journal').textContent.includes('${bucket}')`);
-  const journal = await browser.evaluate<string>(`document.querySelector('#journal').textContent`);
-  t.true(journal.includes('b is down: killed'));
-  t.true(journal.includes("await cluster.node('b').kill();done"));
+    // Browsers open at most six connections to a server. A reloaded page shows the earlier events.
+    for (let tab = 0; tab < 7; tab++) await browser.openTab(page.url);
+    await browser.goTo(page.url);
+    await browser.until(`document.querySelector('#journal').textContent.includes('${bucket}')`);
+    const journal = await browser.evaluate<string>(
+      `document.querySelector('#journal').textContent`,
+    );
+    t.true(journal.includes('b is down: killed'));
+    t.true(journal.includes("await cluster.node('b').kill();done"));
 
-  await page.close();
-  await browser.until(count('.lost'));
-});
+    await page.close();
+    await browser.until(count('.lost'));
+  },
+);

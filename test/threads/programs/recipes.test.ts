@@ -1,4 +1,4 @@
-/** What the recipes do in situations that their own programs do not show. */
+/** Tests edge cases of the recipes that their example programs do not cover. */
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
@@ -12,7 +12,7 @@ test.before(async () => {
 });
 test.after.always(() => cluster?.close());
 
-test('a visitor who never stops asking gets as many requests through as the limit allows', async (t) => {
+test('rate limit recipe: a client that retries constantly is not starved', async (t) => {
   const { RateLimit } = await loadRecipe<typeof import('../../../examples/rate-limit.ts')>(
     t,
     'rate-limit',
@@ -26,7 +26,7 @@ test('a visitor who never stops asking gets as many requests through as the limi
   t.is(count, 4);
 });
 
-test('a clock that is set back locks nobody out', async (t) => {
+test('rate limit recipe: setting the clock back does not lock a client out', async (t) => {
   const { RateLimit } = await loadRecipe<typeof import('../../../examples/rate-limit.ts')>(
     t,
     'rate-limit',
@@ -36,7 +36,7 @@ test('a clock that is set back locks nobody out', async (t) => {
   t.deepEqual([await limit.allows('ann'), await limit.allows('ann')], [true, false]);
 });
 
-test('what is fetched through a cache arrives, whatever becomes of the cache', async (t) => {
+test('cache recipe: the fetched value is returned even if it cannot be cached', async (t) => {
   const { cached } = await loadRecipe<typeof import('../../../examples/cache.ts')>(t, 'cache');
   const { error } = console;
   console.error = () => {};
@@ -53,7 +53,7 @@ test('what is fetched through a cache arrives, whatever becomes of the cache', a
   t.is(await getWithout('small'), 'x');
 });
 
-test('the recipe for backups removes old backups, and nothing else', async (t) => {
+test('backup recipe: pruning removes only old backups of the same cluster', async (t) => {
   const { backUp } = await loadRecipe<typeof import('../../../examples/backups.ts')>(t, 'backups');
   const folder = quickFolder(t);
   await cluster.backup(path.join(folder, '2020-01-02T00-00-00.000Z'));

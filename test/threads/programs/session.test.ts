@@ -153,7 +153,7 @@ for (const [framework, listen] of Object.entries(frameworks)) {
   }
 }
 
-test('touch does not overwrite a concurrent change', async (t) => {
+test('session store: touch() does not overwrite a concurrent change', async (t) => {
   const { send, sendSlow } = await openSite(t, frameworks.Express!, cluster);
   await send(visit);
   const finishRead = await sendSlow(read);
@@ -162,7 +162,7 @@ test('touch does not overwrite a concurrent change', async (t) => {
   t.is(await send(read), 2);
 });
 
-test('a failed touch is emitted, and the request succeeds', async (t) => {
+test('session store: a failed touch() emits touchError, and the request succeeds', async (t) => {
   const client = await connect(await cluster.client());
   const { store, send } = await openSite(t, frameworks.Express!, client);
   await send(visit);
@@ -178,7 +178,7 @@ function promisesOf(store: SessionStore) {
     promisify(store[name] as Method as (callback: Method) => void).apply(store, args as []);
 }
 
-test('all, length, load and clear skip destroyed and expired sessions', async (t) => {
+test('session store: all(), length(), load() and clear() skip destroyed and expired sessions', async (t) => {
   const call = promisesOf(new SessionStore(cluster, 'listed'));
   for (const id of ['ann', 'bob']) await call('set', id, { cookie: {}, visits: 1 });
   await call('set', 'cy', { cookie: { expires: new Date(0) } });
@@ -223,7 +223,7 @@ test('a request that a failover interrupts is retried', async (t) => {
   t.deepEqual<unknown, unknown>(await promisesOf(store)('get', 'ann'), { cookie: {} });
 });
 
-test('the store loads neither framework on its own [slow]', async (t) => {
+test('session store: importing it loads neither Express nor Fastify [slow]', async (t) => {
   const program = `
     import { createRequire } from 'node:module';
     import { SessionStore } from './lib/adapters/session.ts';

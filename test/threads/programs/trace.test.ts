@@ -1,4 +1,4 @@
-/** Traces and events of a cluster on threads, also in the form that OpenTelemetry takes. */
+/** Tests the traces and events of a cluster on threads, and their export to OpenTelemetry. */
 import { AsyncResource } from 'node:async_hooks';
 import { inspect } from 'node:util';
 import {
@@ -17,7 +17,7 @@ import { observeCluster, recordTrace } from '../../../lib/adapters/opentelemetry
 import { Cluster, connect, string, type Trace } from '../../../lib/index.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
-test('a cluster reports its requests as traces', async (t) => {
+test('traces show replica requests and hinted handoff, and traces and metrics are exported to OpenTelemetry', async (t) => {
   t.timeout(120_000);
   await using cluster = await Cluster.open({
     nodes: 4,
@@ -153,7 +153,7 @@ test('a cluster reports its requests as traces', async (t) => {
   t.true((measured('ringlet.request.duration', quantile) as number) > 0);
 });
 
-test('all requests of a change are in the trace of its caller, and in no other', async (t) => {
+test('the requests of a map update appear only in the trace of its caller', async (t) => {
   await using cluster = await Cluster.open({ nodes: 3, threads: 1, dataDir: quickFolder(t) });
   const counts = cluster.map<number>('counts');
   const add = () => counts.update('k', (count = 0) => count + 1);
@@ -178,7 +178,7 @@ test('all requests of a change are in the trace of its caller, and in no other',
   t.is(await counts.get('k'), 24);
 });
 
-test('a combined write belongs only to the trace of its own changes', async (t) => {
+test('a coalesced write appears only in the traces of the updates that it contains', async (t) => {
   await using cluster = await Cluster.open({ nodes: 3, threads: 1, durability: 'memory' });
   const counts = cluster.map<number>('counts');
   const add = () => counts.update('k', (count = 0) => count + 1);
@@ -193,7 +193,7 @@ test('a combined write belongs only to the trace of its own changes', async (t) 
   t.is(await countWrites([untraced, add, add, add]), 1);
 });
 
-test('a cluster that closes ends the wait of a trace for a node that is down', async (t) => {
+test('closing the cluster resolves a trace that is waiting for hinted handoff', async (t) => {
   const cluster = await Cluster.open({ nodes: 4, threads: 1, durability: 'memory' });
   const bucket = cluster.bucket('b', { codec: string });
   await cluster.node(cluster.preferenceList(bucket, 'k')[2]!).kill();
@@ -209,7 +209,7 @@ test('a cluster that closes ends the wait of a trace for a node that is down', a
   t.is((await trace).spans[0]!.type, 'put');
 });
 
-test('a request that is held back is in the trace of its caller, and in no other', async (t) => {
+test('a request that is queued by backpressure appears only in the trace of its caller', async (t) => {
   await using cluster = await Cluster.open({
     nodes: 3,
     threads: 2,

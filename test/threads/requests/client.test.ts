@@ -1,6 +1,6 @@
 /**
- * Clients in other threads. They use a port that was transferred to a worker, and can do there what
- * the cluster itself can.
+ * Tests clients in other threads, which connect through a transferred port and have the same API as the
+ * cluster.
  */
 import { once } from 'node:events';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
@@ -19,7 +19,7 @@ async function countReads(host: ThreadHost): Promise<number> {
   return nodes.reduce((count, { counters }) => count + counters.getCount, 0);
 }
 
-test('a worker thread reads and writes as the main thread does, some of it without a message', async (t) => {
+test('a client in a worker thread shares data with the main thread, and serves repeated reads from shared memory', async (t) => {
   const { cluster, host } = await openThreads(t, options);
   const bucket = cluster.bucket('b', { codec: string });
   const worker = new ClientWorker(t);
@@ -44,7 +44,7 @@ test('a worker thread reads and writes as the main thread does, some of it witho
   t.is(await worker.put('k', 'v', 4), 'RINGLET_QUORUM_IMPOSSIBLE definite');
 });
 
-test('a client in a worker learns of nodes that stop and threads that die [slow]', async (t) => {
+test('a client in a worker thread detects killed nodes, and reconnects after their threads restart [slow]', async (t) => {
   const { cluster, host, events, nodesOf } = await openThreads(t, options);
   const worker = new ClientWorker(t);
   await worker.connect(await host.openClientPort());
@@ -57,7 +57,7 @@ test('a client in a worker learns of nodes that stop and threads that die [slow]
   for (const id of cluster.nodeIds) await cluster.node(id).kill();
   t.regex(await put, /^RINGLET_(NODE_STOPPED|QUORUM_UNMET) indefinite$/);
   t.true(performance.now() - startedMs < options.requestTimeoutMs / 2);
-  // The news of each node may still be on its way to the worker.
+  // The notification about each node may still be in flight.
   let outcome = '';
   for (const _ of ['first', ...cluster.nodeIds]) outcome = await worker.put('k', 'v');
   t.is(outcome, 'RINGLET_UNAVAILABLE definite');
@@ -79,7 +79,7 @@ test('a client in a worker learns of nodes that stop and threads that die [slow]
   t.deepEqual([...new Set(puts)], ['ok']);
 });
 
-test("a client that connects while threads die is linked with the threads' next lives [slow]", async (t) => {
+test('a client that connects during a thread crash is connected to the restarted threads [slow]', async (t) => {
   const { host, events, cluster } = await openThreads(t, options);
   const early = await host.openClientPort();
   host.terminateThread(0);
@@ -97,7 +97,7 @@ test("a client that connects while threads die is linked with the threads' next 
   }
 });
 
-test('a cluster that closes ends the requests of its clients and refuses new ones', async (t) => {
+test("closing the cluster interrupts its clients' requests in flight and rejects new ones", async (t) => {
   const { cluster, host } = await openThreads(t, options);
   const worker = new ClientWorker(t);
   await worker.connect(await host.openClientPort());
@@ -114,7 +114,7 @@ test('a cluster that closes ends the requests of its clients and refuses new one
   t.true(isRingletError(error, 'RINGLET_CLOSED'));
 });
 
-test('a client that closes ends its own requests alone; its thread can end', async (t) => {
+test('closing a client interrupts only its own requests, and lets its thread exit', async (t) => {
   const { cluster, host } = await openThreads(t, options);
   const worker = new ClientWorker(t);
   await worker.connect(await host.openClientPort());
@@ -139,7 +139,7 @@ test('a client that is idle does not keep its thread running', async (t) => {
   await worker.leave();
 });
 
-test('a client works in the thread of its cluster too, and one that is disposed is closed', async (t) => {
+test("a client works in the cluster's own thread, and `await using` closes it", async (t) => {
   const { host } = await openThreads(t, options);
   let bucket = null;
   {
@@ -151,7 +151,7 @@ test('a client works in the thread of its cluster too, and one that is disposed 
   t.is(await outcomeOf(bucket.get('k')), 'RINGLET_CLOSED definite');
 });
 
-test('a port is for one client, which goes on when another one asks for it', async (t) => {
+test('connecting twice through one port is rejected, and the first client keeps working', async (t) => {
   const { host } = await openThreads(t, { nodes: 1, threads: 1 });
   const port = await host.openClientPort();
   using client = await connect(port);
@@ -163,7 +163,7 @@ test('a port is for one client, which goes on when another one asks for it', asy
   t.is(await outcomeOf(client.bucket('b', { codec: string }).put('k', 'v')), 'ok');
 });
 
-test('a session goes on at another client', async (t) => {
+test('a session token carries read-your-writes consistency to another client', async (t) => {
   const { cluster, host } = await openThreads(t, options);
   const session = cluster.session();
   await cluster.bucket('b', { codec: string }).put('k', 'main', { session, w: 1 });
@@ -175,7 +175,7 @@ test('a session goes on at another client', async (t) => {
   t.deepEqual((await bucket.get('k', { session: later })).siblings, ['replaced']);
 });
 
-test('clients that close are forgotten, so there is always room for new ones [slow]', async (t) => {
+test('closed clients free their slots after the client limit has been reached [slow]', async (t) => {
   const { host } = await openThreads(t, { nodes: 1, threads: 1 });
   const ports: MessagePort[] = [];
   while (ports.length < 1023) ports.push(await host.openClientPort());
@@ -195,7 +195,7 @@ test('clients that close are forgotten, so there is always room for new ones [sl
   client.close();
 });
 
-test('connecting through a silent port ends with a timeout', async (t) => {
+test('connecting through an unresponsive port times out', async (t) => {
   const { RemoteClient } = await import('../../../workers/transport/remote-client.ts');
   const { port1, port2 } = new MessageChannel();
   // Without this the process would end before the port closes.

@@ -1,4 +1,7 @@
-/** Deadlines and AbortSignals: every request ends, and says whether it may have happened. */
+/**
+ * Tests timeouts and AbortSignals. Every request settles, and its error states whether it may have been
+ * applied.
+ */
 import { getEventListeners } from 'node:events';
 import type { ExecutionContext } from 'ava';
 import { RingletError, string } from '../../../lib/index.ts';
@@ -40,7 +43,7 @@ test('a request whose signal has aborted is not sent', async (t) => {
   );
 });
 
-test('a request that is aborted while under way may have happened', async (t) => {
+test('a write that is aborted in flight fails with an indefinite error and may still be applied', async (t) => {
   const { cluster, bucket, verdicts } = await openStalled(t);
   const controller = new AbortController();
   const { signal } = controller;
@@ -55,7 +58,7 @@ test('a request that is aborted while under way may have happened', async (t) =>
   t.is((await bucket.get('k', { r: 3 })).value, 'v', 'it did happen');
 });
 
-test('a signal for many requests keeps none of them, and no warning is given', async (t) => {
+test('an AbortSignal shared by many requests leaks no listeners and causes no warning', async (t) => {
   const { cluster, bucket } = await openStalled(t);
   const warnings: Error[] = [];
   const onWarning = (warning: Error) => warnings.push(warning);
@@ -70,7 +73,7 @@ test('a signal for many requests keeps none of them, and no warning is given', a
   t.deepEqual(warnings, []);
 });
 
-test('requests end at the deadline of the request, the bucket or the cluster', async (t) => {
+test('stalled requests fail with RINGLET_TIMEOUT after their timeoutMs', async (t) => {
   const { bucket } = await openStalled(t);
   const startedMs = performance.now();
   const outcomes = await Promise.all([
@@ -85,7 +88,7 @@ test('requests end at the deadline of the request, the bucket or the cluster', a
   t.true(durationMs < 10_000, `${durationMs} ms`);
 });
 
-test("a deadline so short that the client's own clock ends the request", async (t) => {
+test('the client times out a request itself if the coordinator does not respond', async (t) => {
   const { cluster, bucket } = await openStalled(t);
   // The nodes are paused, because a running coordinator might report the timeout first.
   await Promise.all(cluster.nodeIds.map((id) => cluster.node(id).pause()));

@@ -1,4 +1,4 @@
-/** Indexes of maps on disks, from other threads, and after writes that nobody here can read. */
+/** Tests map indexes after a restart, from other threads, and after writes of raw bytes. */
 import { structured } from '../../../lib/adapters/structured.ts';
 import { bytes, Cluster, type ClusterMap, connect } from '../../../lib/index.ts';
 import { mapEntries } from '../../../lib/repl/map-entries.ts';
@@ -15,7 +15,7 @@ async function openOnes(map: ClusterMap<Job>): Promise<string[]> {
   return keys;
 }
 
-test('indexes stay with their map: in a later process, for other threads and after an import', async (t) => {
+test("a map's indexes persist across restarts, and are maintained by other threads and by imports", async (t) => {
   const options = { dataDir: temporaryFolder(t), nodes: 3 };
   const first = await Cluster.open(options);
   const jobs = first.map<Job>('jobs', { indexes: { state: 'state' } });
@@ -65,7 +65,7 @@ test('indexes stay with their map: in a later process, for other threads and aft
   t.deepEqual(await openOnes(again), ['d', 'f']);
   t.deepEqual((await cluster.maps()).sort(), ['jobs', 'own']);
 
-  // So does the prompt.
+  // The REPL also writes raw bytes.
   const prompt = mapEntries(cluster.map('jobs', { codec: bytes }));
   await prompt.set('p', '{"state":"open"}');
   t.deepEqual(await openOnes(again), ['d', 'f', 'p']);
@@ -73,7 +73,7 @@ test('indexes stay with their map: in a later process, for other threads and aft
   for await (const key of prompt.find!('state', 'open', 2)) found.push(key);
   t.deepEqual(found, ['d', 'f']);
 
-  // Nobody can read what it writes to a map with another codec. The program looks through it again.
+  // A raw write to a map with another codec cannot be indexed, so the application rebuilds the index.
   const codec = structured<Job>();
   const dates = cluster.map('dates', { codec, indexes: { state: 'state' } });
   await dates.set('a', { state: 'open' });

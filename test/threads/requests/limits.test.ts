@@ -5,7 +5,7 @@ import { keysOf, openThreads, outcomeOf, Verdicts } from '../../helpers/cluster/
 
 const options = { nodes: 3, threads: 1, requestTimeoutMs: 30_000, steward: 'off' } as const;
 
-test('clientCountMax: what a client asks for beyond it is refused at once', async (t) => {
+test('backpressure: requests beyond clientCountMax are rejected immediately', async (t) => {
   const { cluster } = await openThreads(t, { ...options, limits: { clientCountMax: 2 } });
   const bucket = cluster.bucket('b', { codec: string });
   const outcomes = await Promise.all(keysOf('k', 4).map((key) => outcomeOf(bucket.put(key, 'v'))));
@@ -13,7 +13,7 @@ test('clientCountMax: what a client asks for beyond it is refused at once', asyn
   t.deepEqual(outcomes, ['ok', 'ok', refused, refused]);
 });
 
-test('networkHeldCountMax: links that hold messages back drop what is more', async (t) => {
+test('a held link drops the messages that exceed networkHeldCountMax', async (t) => {
   const { cluster } = await openThreads(t, { ...options, limits: { networkHeldCountMax: 1 } });
   const verdicts = new Verdicts();
   await cluster.network.rule('stall', { kinds: ['ReplicaPut'] }, { type: 'hold' });
@@ -26,7 +26,7 @@ test('networkHeldCountMax: links that hold messages back drop what is more', asy
   await put;
 });
 
-test('sharedBytesMax: without shared memory each read asks a node, with it few do', async (t) => {
+test('the shared-memory cache serves most repeated reads, and sharedBytesMax: 0 disables it', async (t) => {
   const reads = 200;
   const askedWith = async (sharedBytesMax: number) => {
     const { cluster } = await openThreads(t, { ...options, limits: { sharedBytesMax } });
@@ -41,7 +41,7 @@ test('sharedBytesMax: without shared memory each read asks a node, with it few d
 });
 
 for (const name of ['linkBacklogBytes', 'mailboxBytesMax'] as const) {
-  test(`${name}: reads of more than fits at once are answered one after the other`, async (t) => {
+  test(`backpressure: concurrent reads all succeed although their responses exceed ${name}`, async (t) => {
     const limits = { [name]: 500_000, linkCreditBytes: 100_000, sharedBytesMax: 0 };
     const { cluster } = await openThreads(t, { ...options, requestTimeoutMs: 5000, limits });
     const bucket = cluster.bucket('b', { codec: string });

@@ -1,7 +1,4 @@
-/**
- * Export and import on real threads. Another cluster gets the same content, however often it is
- * imported.
- */
+/** Tests export and import on real threads. An import reproduces the content and is idempotent. */
 import test from 'ava';
 import {
   Cluster,
@@ -34,7 +31,7 @@ function sorted(lines: readonly string[]): unknown[] {
 
 const options = { threads: 1, partitions: 8, durability: 'normal' } as const;
 
-test('an import brings the records of another cluster, and a second one changes nothing', async (t) => {
+test('importing an export reproduces the buckets of the source, and is idempotent', async (t) => {
   await using source = await Cluster.open({ ...options, nodes: 3 });
   const carts = source.bucket('carts', { codec: json() });
   await Promise.all(keysOf('cart', KEY_COUNT).map((key, index) => carts.put(key, { index })));
@@ -59,7 +56,7 @@ test('an import brings the records of another cluster, and a second one changes 
   t.regex(untilWhen!, /^{"bucket":"brief","key":"k","text":"for an hour","expiresMs":\d+}$/);
   t.is((await linesOf(source, { buckets: ['notes', 'bytes', 'notes', 'none'] })).length, 2);
 
-  // The cluster has fewer nodes than wanted copies, because it is to grow.
+  // The cluster has fewer nodes than its replication factor, as if it were going to grow.
   const replication = { n: 3, r: 1, w: 1 };
   await using target = await Cluster.open({ ...options, nodes: 1, replication });
   const other = target.bucket('notes', { codec: string });
@@ -83,7 +80,7 @@ test('an import brings the records of another cluster, and a second one changes 
   t.deepEqual((await other.get('n')).siblings, ['two']);
 });
 
-test('items of maps come back with their groups and times', async (t) => {
+test('export and import preserve the groups and expiry times of map items', async (t) => {
   await using source = await Cluster.open({ ...options, nodes: 3 });
   const users = source.map<{ name: string }>('users');
   await users.set('ann', { name: 'Ann' });
@@ -129,7 +126,7 @@ test('items of maps come back with their groups and times', async (t) => {
   t.deepEqual(await linesOf(target), later);
 });
 
-test('a line that cannot be used ends an import, or is left out', async (t) => {
+test('an invalid line stops an import, or is skipped if onBadLine is set', async (t) => {
   await using cluster = await Cluster.open({ ...options, nodes: 1 });
   const notes = cluster.bucket('notes', { codec: string });
   const lineOf = (key: string) => JSON.stringify({ bucket: 'notes', key, text: key });
@@ -165,7 +162,7 @@ test('a line that cannot be used ends an import, or is left out', async (t) => {
   });
 });
 
-test('in a ring that has grown, imported records reach a quorum of it', async (t) => {
+test('after a node joins, an import requires a quorum of the larger cluster', async (t) => {
   await using cluster = await Cluster.open({ ...options, nodes: 1 });
   const change = await cluster.plan().join('b').commit();
   await change.done;
@@ -174,7 +171,7 @@ test('in a ring that has grown, imported records reach a quorum of it', async (t
   await t.throwsAsync(cluster.import([line], { timeoutMs: 50 }), { code: 'RINGLET_UNAVAILABLE' });
 });
 
-test('a byte order mark may have a line of its own', async (t) => {
+test('an import accepts a first line that contains only a byte order mark', async (t) => {
   await using cluster = await Cluster.open({ nodes: 1, durability: 'memory' });
   const lines = ['\ufeff\r\n', '{"map":"teas","key":"green","text":"x"}'].map((line) =>
     Buffer.from(line),

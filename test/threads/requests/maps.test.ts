@@ -95,7 +95,7 @@ test.serial(
   async (t) => {
     const { cluster } = await openThreads(t, { nodes: 3, threads: 1 });
     const users = cluster.map<string>('users');
-    // Each write stays unknown to the node that follows its coordinator.
+    // Each write is withheld from the node that follows its coordinator.
     const removals = ['ab', 'bc', 'ca'].map(([from, to]) =>
       cluster.network.rule(
         `late from ${from}`,
@@ -128,7 +128,7 @@ test.serial(
   },
 );
 
-test.serial('without faults, a read of one replica sees the write before it', async (t) => {
+test.serial('without faults, a single-replica read sees the preceding write', async (t) => {
   await using cluster = await Cluster.open({ dataDir: temporaryFolder(t), nodes: 3, threads: 1 });
   const counts = cluster.map<number>('counts');
   for (let count = 0; count < 200; count++) {
@@ -169,7 +169,7 @@ test.serial('the transactions of a killed process are applied atomically [slow]'
       acknowledged.filter((line) => !known.has(line)),
       [],
     );
-    // What the log says is what the accounts have.
+    // The account balances must match the transfer log.
     const expected = new Map(ids.map((id) => [id, 100]));
     for (const [, text] of logged) {
       const [from, to] = text.split(' > ') as [string, string];
@@ -203,7 +203,7 @@ test.serial(
         Array(50).fill(true),
       );
     }
-    // Most owners would not have an item that was written with fewer copies.
+    // Most replica nodes would be missing an item that was written with a lower replication factor.
     await using other = await Cluster.open({ dataDir, replication: { n: 2 } });
     const error = await t.throwsAsync(other.map('counts').get('k1'));
     t.like(error, { code: 'RINGLET_OPTION_N', definite: true });

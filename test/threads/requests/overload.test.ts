@@ -1,16 +1,17 @@
 /**
- * More load than a cluster can bear. A burst is held back until it is done. If the load continues,
- * requests are refused in the end, and memory stays bounded. Rates depend on what else the machine does, so
- * `test/unit/sim/overload.test.ts` judges them under the virtual clock, and `npm run verify -- overload` prints the real ones.
+ * Tests backpressure under overload. A burst is queued until it completes. Under sustained overload, requests
+ * are rejected and memory stays bounded. Rates depend on the machine's load, so
+ * `test/unit/sim/overload.test.ts` checks them under the virtual clock, and `npm run verify -- overload`
+ * prints the real ones.
  */
 import { openThreads } from '../../helpers/cluster/cluster-threads.ts';
 import { describeOverload, runOverload } from '../../helpers/load/overload.ts';
 import test from '../../helpers/runner/serial.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
-test('ten times as many writes at once as mailboxes have room for are all stored', async (t) => {
-  // The nodes refuse what does not fit into their mailboxes, so the test passes only if the client
-  // holds requests back.
+test('backpressure: a burst of writes that exceeds the mailbox capacity is queued and stored completely', async (t) => {
+  // The nodes reject requests that do not fit into their mailboxes, so the test passes only with client
+  // backpressure.
   const limits = { mailboxCountMax: 1000, coordinatorCountMax: 80 };
   const requestTimeoutMs = 60_000;
   const options = { nodes: 5, durability: 'normal', limits, requestTimeoutMs } as const;
@@ -28,7 +29,7 @@ test('ten times as many writes at once as mailboxes have room for are all stored
   t.true(entries.every((entry) => entry.value?.length === value.length));
 });
 
-test('ten times the load: held back or refused with typed errors, within bounds of memory', async (t) => {
+test('backpressure: under 10x overload, requests are queued or rejected with error codes, and memory stays bounded', async (t) => {
   const report = await runOverload(t, { dataDir: quickFolder(t), durationMs: 1500, factor: 10 });
   for (const line of describeOverload(report)) t.log(line);
   const { failures } = report;

@@ -47,7 +47,7 @@ async function open(t: ExecutionContext, options: ClusterOptions = {}) {
   return { cluster, map, bucket, reads, received, reachesNode };
 }
 
-test('each read counts once, and is a hit exactly if no node receives it', async (t) => {
+test('read cache statistics count each read once, and as a hit only if no node receives it', async (t) => {
   const { cluster, reads, reachesNode } = await open(t);
   const expected = { reads: 0, hits: 0 };
   for (const read of reads) {
@@ -63,7 +63,7 @@ test('each read counts once, and is a hit exactly if no node receives it', async
   t.true(expected.hits < expected.reads);
 });
 
-test('the reads of updates and transactions are not counted', async (t) => {
+test('read cache statistics exclude the reads within updates and transactions', async (t) => {
   const { cluster, map, bucket } = await open(t);
   await bucket.update(KEY, () => 2);
   await map.update(KEY, () => 2);
@@ -78,7 +78,7 @@ test('the reads of updates and transactions are not counted', async (t) => {
 });
 
 for (const shared of [false, true]) {
-  test(`without the cache, all reads reach a node and writes stay direct (shared: ${shared})`, async (t) => {
+  test(`with the read cache off, all reads reach a node and map writes still bypass the coordinator (shared: ${shared})`, async (t) => {
     const options = { ...uncachedOptions, shared, dataDir: temporaryFolder(t) };
     const { cluster, map, reads, received, reachesNode } = await open(t, options);
     received.directPuts = 0;

@@ -53,7 +53,7 @@ test('a thread that dies in its update callback does not block other threads', a
 
 test('a thread whose update callback takes too long loses the lock and writes nothing', async (t) => {
   const opened = await openThreads(t, options);
-  // What comes before the first change of a cluster may take longer than this one has.
+  // Runs the sequencer's recovery first, because it may take longer than the update's timeout.
   await readItems(opened.cluster);
   const slow = await openWorker(t, opened);
   const gate = createGate();
@@ -67,7 +67,7 @@ test('a thread whose update callback takes too long loses the lock and writes no
   t.deepEqual(await readItems(opened.cluster), [20, -20, 20]);
 });
 
-test("a change fails at its deadline even if the cluster's thread is busy", async (t) => {
+test("an update from a worker thread times out even while the cluster's thread is blocked", async (t) => {
   const opened = await openThreads(t, options);
   await readItems(opened.cluster);
   const worker = await openWorker(t, opened);
@@ -100,14 +100,14 @@ test('a thread that was suspended does not apply old writes over newer ones', as
   await Promise.allSettled(keys.map((key) => map.set(key, 'late', short)));
   await Promise.all(keys.map((key) => map.delete(key)));
   openGate(stall.end);
-  // Requests that are made after the stall are read after those that wait since.
+  // Requests that are sent after the stall are processed after the queued ones.
   await Promise.all(keys.map((key) => map.set(`after ${key}`, '')));
   t.deepEqual(new Set(await map.getMany(keys)), new Set([undefined]));
   await atStalled.put('after', '');
   t.deepEqual((await atStalled.get('given up', { r: 3 })).siblings, []);
 });
 
-test('sequential reads never see part of a transaction', async (t) => {
+test('linearizability: sequential reads from another client never see a partly applied transaction', async (t) => {
   const { cluster, host } = await openThreads(t, options);
   using client = await connect(await host.openClientPort());
   const [map, remote] = [cluster.map<number>('m'), client.map<number>('m')];
@@ -131,14 +131,14 @@ test('sequential reads never see part of a transaction', async (t) => {
     const second = (await remote.get(keys[1]!)) ?? 0;
     if (second < first) t.fail(`${keys} had ${first} and ${second}`);
     keys.reverse();
-    // Reads from shared memory leave the event loop no time.
+    // Reads from shared memory would otherwise starve the event loop.
     await new Promise((resolve) => setImmediate(resolve));
   }
   await written;
   t.is(await remote.get('a'), 300);
 });
 
-test('a change fails when its signal is aborted or its client closes', async (t) => {
+test('a map write fails when its signal is aborted or its client closes', async (t) => {
   const { cluster, host } = await openThreads(t, options);
   const client = await connect(await host.openClientPort());
   const [map, remote] = [cluster.map<number>('m'), client.map<number>('m')];
@@ -166,11 +166,11 @@ test('a change fails when its signal is aborted or its client closes', async (t)
   t.is(await outcomeOf(remote.set('k', 2)), 'RINGLET_CLOSED definite');
   await cluster.network.heal();
   t.not(await map.update('k', (value = 0) => value + 10), 12);
-  // Nobody kept a turn that others waited for.
+  // No abandoned write kept the item's lock.
   t.true(performance.now() - startedMs < options.requestTimeoutMs / 2);
 });
 
-test('a client in another thread writes many items at once', async (t) => {
+test("setMany() from a thread's client writes thousands of items, and reports the index of an invalid one", async (t) => {
   const { cluster, host } = await openThreads(t, options);
   const client = await connect(await host.openClientPort());
   const map = client.map<string | (() => void)>('m');

@@ -1,7 +1,4 @@
-/**
- * Requests for many keys, and requests that read before they write or that try again, on real
- * threads.
- */
+/** Tests batches, conditional writes and retries on real threads. */
 import test from 'ava';
 import { Counters, connect, json, RingletError, resolvers, string } from '../../../lib/index.ts';
 import { keysOf, openThreads, outcomeOf } from '../../helpers/cluster/cluster-threads.ts';
@@ -11,24 +8,27 @@ const options = { nodes: 4, threads: 2, requestTimeoutMs: 30_000 };
 /** Tests that leave the nodes alone share this cluster. Each has a bucket of its own. */
 const shared = await openThreads({ teardown: (close) => test.after.always(close) }, options);
 
-test.serial('many keys are written, read, checked and deleted in one call each', async (t) => {
-  const bucket = shared.cluster.bucket('many', { codec: string });
-  const keys = keysOf('k', 1000);
-  const { signal } = new AbortController();
-  const outcomes = await bucket.batch(
-    keys.map((key) => ({ type: 'put', key, value: `value of ${key}` }) as const),
-    { signal },
-  );
-  t.true(outcomes.every(({ status }) => status === 'stored'));
-  const entries = await bucket.getMany([...keys, 'none'], { signal });
-  t.deepEqual(
-    entries.map(({ value }) => value),
-    [...keys.map((key) => `value of ${key}`), undefined],
-  );
-  const deletes = await bucket.batch(keys.map((key) => ({ type: 'delete', key }) as const));
-  t.true(deletes.every(({ status }) => status === 'stored'));
-  t.false(await bucket.has('k0'));
-});
+test.serial(
+  'batch() and getMany() write, read and delete 1,000 keys in one call each',
+  async (t) => {
+    const bucket = shared.cluster.bucket('many', { codec: string });
+    const keys = keysOf('k', 1000);
+    const { signal } = new AbortController();
+    const outcomes = await bucket.batch(
+      keys.map((key) => ({ type: 'put', key, value: `value of ${key}` }) as const),
+      { signal },
+    );
+    t.true(outcomes.every(({ status }) => status === 'stored'));
+    const entries = await bucket.getMany([...keys, 'none'], { signal });
+    t.deepEqual(
+      entries.map(({ value }) => value),
+      [...keys.map((key) => `value of ${key}`), undefined],
+    );
+    const deletes = await bucket.batch(keys.map((key) => ({ type: 'delete', key }) as const));
+    t.true(deletes.every(({ status }) => status === 'stored'));
+    t.false(await bucket.has('k0'));
+  },
+);
 
 test.serial('a batch reports the outcome of each operation', async (t) => {
   const { cluster, replicasOf } = await openThreads(t, options);
@@ -45,39 +45,51 @@ test.serial('a batch reports the outcome of each operation', async (t) => {
   t.is(kept?.status, 'stored');
 });
 
-test.serial('the stack of an error leads to the code that awaits the request', async (t) => {
-  const { cluster } = await openThreads(t, { nodes: 3, threads: 2 });
-  const bucket = cluster.bucket('b', { codec: json<unknown>() });
-  const all = { r: 3, strict: true, timeoutMs: 50 };
-  await cluster.node('a').pause();
-  const requests = {
-    put: () => bucket.put('k', 1, { ...all, w: 3 }),
-    session: () => bucket.put('k', 1, { ...all, w: 3, session: cluster.session() }),
-    get: () => bucket.get('k', all),
-    getMany: () => bucket.getMany(['k'], all),
-    update: () => bucket.update('k', () => 1, all),
-    delete: () => bucket.delete('k', all),
-    async values() {
-      for await (const value of bucket.values({ r: 3, timeoutMs: 50 })) t.log(value);
-    },
-    value: () => bucket.put('k', { a: { b: [Number.NaN] } }),
-  };
-  for (const [name, request] of Object.entries(requests)) {
-    const application = async () => void (await request());
-    const { stack } = await t.throwsAsync(application, { instanceOf: RingletError }, name);
-    t.regex(stack!, /\bapplication\b/, name);
-  }
-});
+test.serial(
+  "the stack trace of a request's error includes the function that awaited it",
+  async (t) => {
+    const { cluster } = await openThreads(t, { nodes: 3, threads: 2 });
+    const bucket = cluster.bucket('b', { codec: json<unknown>() });
+    const all = { r: 3, strict: true, timeoutMs: 50 };
+    await cluster.node('a').pause();
+    const requests = {
+      put: () => bucket.put('k', 1, { ...all, w: 3 }),
+      session: () => bucket.put('k', 1, { ...all, w: 3, session: cluster.session() }),
+      get: () => bucket.get('k', all),
+      getMany: () => bucket.getMany(['k'], all),
+      update: () => bucket.update('k', () => 1, all),
+      delete: () => bucket.delete('k', all),
+      async values() {
+        for await (const value of bucket.values({ r: 3, timeoutMs: 50 })) t.log(value);
+      },
+      value: () => bucket.put('k', { a: { b: [Number.NaN] } }),
+    };
+    for (const [name, request] of Object.entries(requests)) {
+      const application = async () => void (await request());
+      const { stack } = await t.throwsAsync(application, { instanceOf: RingletError }, name);
+      t.regex(stack!, /\bapplication\b/, name);
+    }
+  },
+);
 
-test.serial('a write that reads first sees what was acknowledged before', async (t) => {
-  const bucket = shared.cluster.bucket('checked', { codec: string, replication: { strict: true } });
-  const { context: ifContext } = await bucket.get('k');
-  t.is(await outcomeOf(bucket.put('k', 'first', { ifContext })), 'ok');
-  t.is(await outcomeOf(bucket.put('k', 'second', { ifContext })), 'RINGLET_CONTEXT_STALE definite');
-  t.deepEqual((await bucket.get('k')).siblings, ['first']);
-});
+test.serial(
+  'a put with ifContext is rejected if a newer write has been acknowledged',
+  async (t) => {
+    const bucket = shared.cluster.bucket('checked', {
+      codec: string,
+      replication: { strict: true },
+    });
+    const { context: ifContext } = await bucket.get('k');
+    t.is(await outcomeOf(bucket.put('k', 'first', { ifContext })), 'ok');
+    t.is(
+      await outcomeOf(bucket.put('k', 'second', { ifContext })),
+      'RINGLET_CONTEXT_STALE definite',
+    );
+    t.deepEqual((await bucket.get('k')).siblings, ['first']);
+  },
+);
 
-test.serial('an update goes on when its nodes are back', async (t) => {
+test.serial('an idempotent update is retried until its nodes have restarted', async (t) => {
   const { cluster } = await openThreads(t, options);
   const tags = cluster.bucket('tags', { codec: json<string[]>(), resolve: resolvers.union });
   const add = (tag: string) => (present: string[] | undefined) => [...(present ?? []), tag];
@@ -89,7 +101,7 @@ test.serial('an update goes on when its nodes are back', async (t) => {
   t.deepEqual([...(await update)].sort(), ['a', 'c']);
 });
 
-test.serial('a counter counts what all threads add at once', async (t) => {
+test.serial('a counter includes all concurrent increments from several clients', async (t) => {
   const { cluster, host } = shared;
   const client = await connect(await host.openClientPort());
   t.teardown(() => client.close());

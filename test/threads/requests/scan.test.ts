@@ -9,7 +9,7 @@ import { keysOf, openThreads } from '../../helpers/cluster/cluster-threads.ts';
 const KEY_COUNT = 4000;
 const LARGE = 'x'.repeat(100_000);
 
-test('thousands of keys come in order, and an iteration ends when it is told to', async (t) => {
+test('a bucket scan returns thousands of keys in order, and stops on break or abort', async (t) => {
   const { cluster, host } = await openThreads(t, {
     nodes: 4,
     threads: 2,
@@ -63,7 +63,7 @@ test('thousands of keys come in order, and an iteration ends when it is told to'
   client.close();
 });
 
-test('buckets are listed that have a key, whatever their N, and on every side of each other', async (t) => {
+test('buckets() lists all non-empty buckets in order, including those with one replica', async (t) => {
   const { cluster } = await openThreads(t, { nodes: 4, threads: 1, partitions: 8 });
   t.deepEqual(await cluster.buckets(), []);
   const names = ['b', 'a', 'ab', 'ü', `${'z'.repeat(63)}a`, 'z'.repeat(64)];

@@ -1,4 +1,4 @@
-/** Faults and empty tables by request, for tests in other languages. */
+/** Tests the HTTP control API, with which tests in other languages inject faults and empty tables. */
 import {
   CreateTableCommand,
   DynamoDBClient,
@@ -36,7 +36,7 @@ async function send(method: string, path: string, body: string | null = null, he
   return { status: answer.status, body: (await answer.json()) as { error?: string } };
 }
 
-test.serial('faults are set, shown and healed', async (t) => {
+test.serial('HTTP control API: /ringlet/faults sets, returns and clears faults', async (t) => {
   const faults = { throttled: 1, killed: ['c'], cutOff: ['b', 'b'] };
   const set = await send('PUT', '/ringlet/faults', JSON.stringify(faults));
   t.deepEqual(set, { status: 200, body: faults });
@@ -61,17 +61,20 @@ const mistakes: [status: number, error: RegExp, ...sent: Parameters<typeof send>
   [404, /valid requests are: GET or PUT/, 'DELETE', '/ringlet/tables'],
 ];
 
-test.serial('errors say what is wrong, and nothing changes', async (t) => {
-  const faults = { staleReads: 0.5 };
-  await server.setFaults(faults);
-  for (const [status, error, ...sent] of mistakes) {
-    const answer = await send(...sent);
-    t.is(answer.status, status, `${error}`);
-    t.regex(answer.body.error!, error);
-    t.deepEqual(server.faults, faults);
-  }
-  await server.setFaults();
-});
+test.serial(
+  'HTTP control API: an invalid request gets a descriptive error and leaves the faults unchanged',
+  async (t) => {
+    const faults = { staleReads: 0.5 };
+    await server.setFaults(faults);
+    for (const [status, error, ...sent] of mistakes) {
+      const answer = await send(...sent);
+      t.is(answer.status, status, `${error}`);
+      t.regex(answer.body.error!, error);
+      t.deepEqual(server.faults, faults);
+    }
+    await server.setFaults();
+  },
+);
 
 async function fill(sender: DynamoDBClient, TableName: string): Promise<void> {
   await sender.send(
@@ -89,25 +92,28 @@ async function countItems(sender: DynamoDBClient, TableName: string): Promise<nu
   return (await sender.send(new ScanCommand({ TableName, ConsistentRead: true }))).Count!;
 }
 
-test.serial('a request empties tables and deletes keys, but not that of a web page', async (t) => {
-  await redis.set('tea', 'green');
-  await fill(client, 'users');
-  for (const origin of ['null', server.url, 'http://localhost:3000']) {
-    t.is((await send('DELETE', '/ringlet/items', null, { origin })).status, 403);
-    t.is((await send('PUT', '/ringlet/faults', '{"throttled":1}', { origin })).status, 403);
-  }
-  t.deepEqual(server.faults, {});
-  t.is(await countItems(client, 'users'), 1);
-  t.is(await redis.dbsize(), 1);
-  for (let round = 0; round < 2; round++) {
-    t.deepEqual(await send('DELETE', '/ringlet/items'), { status: 200, body: {} });
-    t.is(await countItems(client, 'users'), 0);
-    t.is(await redis.dbsize(), 0);
-    await client.send(new PutItemCommand({ TableName: 'users', Item: { id: { S: 'bob' } } }));
-    await redis.set('tea', 'black');
-  }
-  t.is(await countItems(client, 'users'), 1);
-});
+test.serial(
+  'HTTP control API: DELETE /ringlet/items clears tables and Redis keys, but rejects browser requests',
+  async (t) => {
+    await redis.set('tea', 'green');
+    await fill(client, 'users');
+    for (const origin of ['null', server.url, 'http://localhost:3000']) {
+      t.is((await send('DELETE', '/ringlet/items', null, { origin })).status, 403);
+      t.is((await send('PUT', '/ringlet/faults', '{"throttled":1}', { origin })).status, 403);
+    }
+    t.deepEqual(server.faults, {});
+    t.is(await countItems(client, 'users'), 1);
+    t.is(await redis.dbsize(), 1);
+    for (let round = 0; round < 2; round++) {
+      t.deepEqual(await send('DELETE', '/ringlet/items'), { status: 200, body: {} });
+      t.is(await countItems(client, 'users'), 0);
+      t.is(await redis.dbsize(), 0);
+      await client.send(new PutItemCommand({ TableName: 'users', Item: { id: { S: 'bob' } } }));
+      await redis.set('tea', 'black');
+    }
+    t.is(await countItems(client, 'users'), 1);
+  },
+);
 
 test.serial('a server that cannot listen leaves no faults in its cluster', async (t) => {
   await server.setFaults();

@@ -1,4 +1,4 @@
-/** What goes on behind tables of DynamoDB's API, with single steps held up or failing at the worst moment. */
+/** Tests the background work of DynamoDB tables, with individual steps delayed or failing at the worst moment. */
 import test, { type ExecutionContext } from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { Cluster, type ClusterMap, RingletError } from '../../../lib/index.ts';
@@ -38,7 +38,7 @@ test.after.always(() => shared.close());
 /** Called before a step. `name` is that of the map, or '' for a transaction. */
 type Hook = (name: string) => Promise<void> | void;
 
-/** A catalog whose writes can be held up. Each has tables of its own. */
+/** Opens a catalog whose writes can be delayed by hooks. */
 function openCatalogue(cluster = shared): {
   catalog: Catalog;
   hooks: { before: Hook; after: Hook };
@@ -64,7 +64,7 @@ function openCatalogue(cluster = shared): {
   return { catalog: Catalog.of({ map, transaction } as unknown as DynamoCluster), hooks };
 }
 
-/** Holds up the first step that `isMeant` finds. */
+/** Blocks the first step that matches `isMeant`. */
 function holdOne(isMeant: (name: string) => boolean) {
   const [reached, free] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   let isOver = false;
@@ -115,7 +115,7 @@ async function put(catalog: Catalog, name: string, id: string): Promise<void> {
   await (await catalog.table(name)).items.put(primaryKeyOf(id), itemOf(id));
 }
 
-/** Waits for an item in the index of a table, and returns all that are there then. */
+/** Waits until an item is in the table's index, and returns the IDs of all indexed items. */
 async function indexedOnce(catalog: Catalog, name: string, id: string): Promise<string[]> {
   return askUntil(
     () => indexed(catalog, name),
@@ -141,14 +141,14 @@ async function untilFilled(catalog: Catalog, name: string): Promise<void> {
   await askUntil(() => !table.record.indexes[0]!.isFilling);
 }
 
-test('a table may go while its index is filled', async (t) => {
+test('a table can be deleted while its index is being backfilled', async (t) => {
   const { catalog, hooks } = openCatalogue();
   const record = await catalog.create('gone', settings);
   const table = await catalog.table('gone');
   await put(catalog, 'gone', 'ann');
   const index = newIndex(true);
   let transactionCount = 0;
-  // The first one adds the index, and the second one notes that it is filled.
+  // The first transaction adds the index, and the second records that the backfill is complete.
   const held = holdOne((name) => name === '' && ++transactionCount === 2);
   hooks.before = held.hook;
   await catalog.update('gone', withIndexes([index]));
@@ -159,7 +159,7 @@ test('a table may go while its index is filled', async (t) => {
   t.is(await catalog.find('gone'), undefined);
 });
 
-test('an index that is added again has all changes', async (t) => {
+test('an index that is dropped and recreated includes all later writes', async (t) => {
   const { catalog, hooks } = openCatalogue();
   await catalog.create('again', settings);
   for (const indexes of [[newIndex(true)], [], [newIndex(true)]]) {
@@ -171,7 +171,7 @@ test('an index that is added again has all changes', async (t) => {
   });
 });
 
-test('an index has changes that were under way when it was added', async (t) => {
+test('a new index includes writes that were in flight when it was created', async (t) => {
   const { catalog, hooks } = openCatalogue();
   await catalog.create('busy', { ...settings, stream });
   await checkOrder(t, catalog, hooks, 'busy', async () => {
@@ -181,7 +181,7 @@ test('an index has changes that were under way when it was added', async (t) => 
   });
 });
 
-/** Something happens while a first change is under way. The index has that change all the same. */
+/** Runs `meanwhile` while a write is in flight, and checks that the index still includes that write. */
 async function checkOrder(
   t: ExecutionContext,
   catalog: Catalog,
@@ -201,7 +201,7 @@ async function checkOrder(
   t.deepEqual(await indexedOnce(catalog, name, 'third'), ['first', 'second', 'third']);
 }
 
-test('a stream read from its end has changes that were under way', async (t) => {
+test('a LATEST shard iterator returns writes that were in flight when it was created', async (t) => {
   const { catalog, hooks } = openCatalogue();
   await catalog.create('latest', { ...settings, stream });
   const held = holdOne((name) => name === '');
@@ -219,7 +219,7 @@ test('a stream read from its end has changes that were under way', async (t) => 
   t.is(Records.length, 1);
 });
 
-test('a stream that is switched off has changes that were under way', async (t) => {
+test('a disabled stream includes writes that were in flight when it was disabled', async (t) => {
   const { catalog, hooks } = openCatalogue();
   await catalog.create('ending', { ...settings, stream });
   const StreamArn = `arn:aws:dynamodb:ddblocal:000000000000:table/ending/stream/${stream.label}`;
@@ -246,7 +246,7 @@ test('a stream that is switched off has changes that were under way', async (t) 
   }
 });
 
-test('a transaction that could not begin holds up nothing', async (t) => {
+test('a transaction that fails to start does not block later writes or table updates', async (t) => {
   const { catalog, hooks } = openCatalogue();
   await catalog.create('plain', settings);
   await catalog.create('logged', { ...settings, stream });
@@ -261,14 +261,14 @@ test('a transaction that could not begin holds up nothing', async (t) => {
   }));
   await t.throwsAsync(changeItems(changes), { code: 'RINGLET_TIMEOUT' });
   hooks.before = () => {};
-  // A new stream waits for the changes that are under way.
+  // Enabling a stream waits for the writes that are in flight.
   const addBoth = (record: TableRecord) => ({ ...record, stream, indexes: [newIndex(true)] });
   await within(catalog.update('plain', addBoth), () => 'the failed transaction');
   await within(changeItems(changes), () => 'the new stream');
   t.deepEqual(await indexedOnce(catalog, 'plain', 'ann'), ['ann']);
 });
 
-test('the change log has the order of the writes, even if one overtakes another', async (t) => {
+test('a stream records writes in commit order, even if one overtakes another', async (t) => {
   const { catalog, hooks } = openCatalogue();
   await catalog.create('overtaken', { ...settings, stream });
   const { items, log } = await catalog.table('overtaken');
@@ -287,7 +287,7 @@ test('the change log has the order of the writes, even if one overtakes another'
   t.deepEqual(await items.get(key, STRONGLY_CONSISTENT), versions[3]);
 });
 
-test('a table keeps settings that change while it is emptied', async (t) => {
+test('clearing a table preserves a concurrent change to its settings', async (t) => {
   // All tables of a cluster are emptied.
   const cluster = await Cluster.open(options);
   t.teardown(() => cluster.close());
@@ -307,7 +307,7 @@ test('a table keeps settings that change while it is emptied', async (t) => {
   t.deepEqual((await stored.get(['all', 'tagged']))?.tags, tags);
 });
 
-test('an index is used although the answer to its creation was lost', async (t) => {
+test('a new index is maintained even if the response to its creation was lost', async (t) => {
   const { catalog, hooks } = openCatalogue();
   await catalog.create('unsure', settings);
   hooks.after = (name) => {
@@ -325,7 +325,7 @@ test('an index is used although the answer to its creation was lost', async (t) 
   t.deepEqual(await indexedOnce(catalog, 'unsure', 'ann'), ['ann']);
 });
 
-test('an item that gets more time while it is deleted stays', async (t) => {
+test('TTL: an item is kept if its expiry time is extended while it is being deleted', async (t) => {
   const { catalog, hooks } = openCatalogue();
   await catalog.create('extended', { ...settings, expiryAttribute: 'end' });
   const { items } = await catalog.table('extended');
@@ -346,7 +346,7 @@ test('an item that gets more time while it is deleted stays', async (t) => {
   await catalog.drop((await catalog.table('extended')).record);
 });
 
-test('only what has expired in the last five years is deleted, as at the service', async (t) => {
+test('TTL: only items that expired within the last five years are deleted, as in DynamoDB', async (t) => {
   const { catalog } = openCatalogue();
   await catalog.create('aged', { ...settings, expiryAttribute: 'end' });
   const { items } = await catalog.table('aged');
@@ -363,7 +363,7 @@ test('only what has expired in the last five years is deleted, as at the service
     for await (const { id } of items.all()) found.push((id as { S: string }).S);
     return found.sort();
   };
-  // By the end of the third round a whole sweep has met all items.
+  // By the end of the third round, a complete sweep has visited all items.
   for (let round = 0; round < 3; round++) {
     for (const [id, end] of Object.entries(ends)) {
       await items.put(primaryKeyOf(id), { ...itemOf(id), end } as Item);
@@ -374,7 +374,7 @@ test('only what has expired in the last five years is deleted, as at the service
   await catalog.drop((await catalog.table('aged')).record);
 });
 
-test('an index waits for its lag, until there is none any more', async (t) => {
+test('an index read misses recent writes with injected lag, and sees them without it', async (t) => {
   const { catalog } = openCatalogue();
   await catalog.create('late', { ...settings, indexes: [newIndex(false)] });
   await put(catalog, 'late', 'first');
@@ -386,7 +386,7 @@ test('an index waits for its lag, until there is none any more', async (t) => {
   t.deepEqual(await indexed(catalog, 'late'), ['second']);
 });
 
-test('an index has a write at once, although a copy lacks it', async (t) => {
+test('an index query sees a write immediately, even if one replica is partitioned', async (t) => {
   const cluster = await Cluster.open({ ...options, nodes: 3 });
   t.teardown(() => cluster.close());
   const { catalog } = openCatalogue(cluster);
@@ -403,7 +403,7 @@ test('an index has a write at once, although a copy lacks it', async (t) => {
   }
 });
 
-test('old pages of a table and of its index show it as it was', async (t) => {
+test('paginated stale reads of a table and its index match the earlier state of the table', async (t) => {
   t.log(`RINGLET_SEED=${seed}`);
   const random = new Prng(seed);
   const { catalog } = openCatalogue();
@@ -470,7 +470,7 @@ test('old pages of a table and of its index show it as it was', async (t) => {
   }
 });
 
-test('entries of an index that was taken away go, also if the process ends right after', async (t) => {
+test('a dropped index is cleaned up even if the process exits right after the drop', async (t) => {
   const { catalog } = openCatalogue();
   const index = newIndex(false);
   await catalog.create('shed', { ...settings, indexes: [index] });
@@ -483,7 +483,7 @@ test('entries of an index that was taken away go, also if the process ends right
   await t.throwsAsync(items.map.count({ index: index.id }), { message: /The map has no index/ });
 });
 
-test('what earlier releases kept for indexes goes', async (t) => {
+test('index data in the format of earlier releases is deleted, and the index still works', async (t) => {
   const { catalog } = openCatalogue();
   const index = newIndex(false);
   const { id } = await catalog.create('old', { ...settings, indexes: [index] });

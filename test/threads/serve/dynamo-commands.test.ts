@@ -1,6 +1,6 @@
 /**
- * Programs of other languages use DynamoDB's API: one for Python's boto3, and AWS's command line. They are skipped where
- * these are missing. In Debian they are the packages python3-boto3 and awscli.
+ * Tests the DynamoDB API with Python's boto3 and the AWS CLI. Each test is skipped if its client is missing.
+ * The Debian packages are python3-boto3 and awscli.
  */
 
 import { execFile, spawnSync } from 'node:child_process';
@@ -14,7 +14,7 @@ import { openServedCluster } from '../../helpers/serve/served-cluster.ts';
 
 const run = promisify(execFile);
 
-/** They look nowhere else for settings and keys. */
+/** This environment keeps the clients from looking for settings and credentials elsewhere. */
 const env = {
   PATH: process.env.PATH,
   AWS_ACCESS_KEY_ID: 'test',
@@ -45,7 +45,7 @@ needing(
   'boto3',
   python !== undefined,
   test,
-)('a program for boto3', async (t) => {
+)('a Python application that uses boto3 works against the DynamoDB API', async (t) => {
   t.timeout(230_000);
   const program = path.join(import.meta.dirname, '../../helpers/serve/boto3-program.py');
   await t.notThrowsAsync(run(python!, [program, server.url], { env }));
@@ -53,7 +53,7 @@ needing(
 
 const testWithAws = needing('aws', works('aws', '--version'), test);
 
-testWithAws("AWS's command line", async (t) => {
+testWithAws('the AWS CLI creates, writes to, queries and deletes a table', async (t) => {
   t.timeout(230_000);
   const TableName = 'music';
   const aws = async (operation: string, input: object = {}, ...more: readonly string[]) => {

@@ -26,7 +26,7 @@ async function killWhileWriting(dataDir: string, writeCount: number): Promise<vo
   if (signal !== 'SIGKILL') throw new Error('the process ended by itself');
 }
 
-test('indexes have what their table has after processes were killed', async (t) => {
+test('secondary indexes match their table after the process is killed during writes', async (t) => {
   const dataDir = temporaryFolder(t);
   for (const writeCount of [100, 200]) await killWhileWriting(dataDir, writeCount);
   const cluster = await Cluster.open({ dataDir });

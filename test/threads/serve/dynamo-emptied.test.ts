@@ -33,30 +33,33 @@ async function find(): Promise<unknown> {
   return (answer as { readonly Item?: unknown }).Item;
 }
 
-/** Sends transactions with the token of a program that always takes the same one. */
+/** Sends a transaction, by default always with the same idempotency token. */
 const transact = (Item: object, ClientRequestToken = 'order-1') =>
   service.request('TransactWriteItems', {
     TransactItems: [{ Put: { TableName, Item } }],
     ClientRequestToken,
   });
 
-test.serial('a token is forgotten with the tables of its transaction', async (t) => {
-  await service.request('CreateTable', create);
-  await transact(Key);
-  await service.clear();
-  await transact(Key);
-  t.deepEqual(await find(), Key, 'after the tables were emptied');
-  await service.request('DeleteTable', { TableName });
-  await service.request('CreateTable', create);
-  const other = { ...Key, sum: { N: '2' } };
-  await transact(other);
-  t.deepEqual(await find(), other, 'after the table was created again');
-  await t.throwsAsync(transact(Key), { name: 'IdempotentParameterMismatchException' });
-  // The table is new to a service that begins with it, and is the same all the same.
-  await transact(other);
-});
+test.serial(
+  'a ClientRequestToken can be reused after its table is cleared or recreated',
+  async (t) => {
+    await service.request('CreateTable', create);
+    await transact(Key);
+    await service.clear();
+    await transact(Key);
+    t.deepEqual(await find(), Key, 'after the tables were emptied');
+    await service.request('DeleteTable', { TableName });
+    await service.request('CreateTable', create);
+    const other = { ...Key, sum: { N: '2' } };
+    await transact(other);
+    t.deepEqual(await find(), other, 'after the table was created again');
+    await t.throwsAsync(transact(Key), { name: 'IdempotentParameterMismatchException' });
+    // An identical retry is still accepted.
+    await transact(other);
+  },
+);
 
-test.serial('backups are gone with the items', async (t) => {
+test.serial('clearing the server also deletes table backups', async (t) => {
   const list = async () => {
     const answer = await service.request('ListBackups', {});
     return (answer as { readonly BackupSummaries: object[] }).BackupSummaries.length;
@@ -69,30 +72,33 @@ test.serial('backups are gone with the items', async (t) => {
   }
 });
 
-test.serial('a transaction is the same in any order of its attributes', async (t) => {
-  await transact(
-    { ...Key, tags: { SS: ['new', 'paid'] }, sum: { M: { a: { N: '1' }, b: { N: '2' } } } },
-    'any',
-  );
-  const again = {
-    sum: { M: { b: { N: '2' }, a: { N: '1' } } },
-    tags: { SS: ['paid', 'new'] },
-    ...Key,
-  };
-  await t.notThrowsAsync(transact(again, 'any'));
-  const list = (...parts: string[]) => ({ ...Key, list: { L: parts.map((S) => ({ S })) } });
-  await transact(list('a', 'b'), 'list');
-  await t.throwsAsync(transact(list('b', 'a'), 'list'), {
-    name: 'IdempotentParameterMismatchException',
-  });
-});
+test.serial(
+  'an idempotent transaction retry may reorder attributes and set members, but not list elements',
+  async (t) => {
+    await transact(
+      { ...Key, tags: { SS: ['new', 'paid'] }, sum: { M: { a: { N: '1' }, b: { N: '2' } } } },
+      'any',
+    );
+    const again = {
+      sum: { M: { b: { N: '2' }, a: { N: '1' } } },
+      tags: { SS: ['paid', 'new'] },
+      ...Key,
+    };
+    await t.notThrowsAsync(transact(again, 'any'));
+    const list = (...parts: string[]) => ({ ...Key, list: { L: parts.map((S) => ({ S })) } });
+    await transact(list('a', 'b'), 'list');
+    await t.throwsAsync(transact(list('b', 'a'), 'list'), {
+      name: 'IdempotentParameterMismatchException',
+    });
+  },
+);
 
 test.serial(
-  'an emptied table has all of its throughput, also if it never had an item',
+  'clearing the server resets the consumed throughput, even of a table that never had an item',
   async (t) => {
     await service.request('DeleteTable', { TableName });
     await service.request('CreateTable', create);
-    // The table owes what this costs for three minutes.
+    // This request consumes three minutes of the table's read capacity.
     const TransactItems = Array.from({ length: 100 }, (_, index) => ({
       Get: { TableName, Key: { id: { S: `${index}` } } },
     }));

@@ -1,4 +1,4 @@
-/** What programs meet at DynamoDB's API when nodes fail, and when a server starts again. */
+/** Tests the DynamoDB API when nodes fail, at its limits, and after a server restart. */
 import {
   BatchWriteItemCommand,
   CreateTableCommand,
@@ -18,7 +18,7 @@ import { settingsOf } from '../../helpers/serve/client-settings.ts';
 
 const TableName = 'users';
 
-/** It sends each request once. */
+/** Opens a client that does not retry. */
 function openClient({ url }: DynamoServer): DynamoDBClient {
   return new DynamoDBClient({ ...settingsOf(url), maxAttempts: 1 });
 }
@@ -59,7 +59,7 @@ test('without a quorum requests fail with a 500, and batches leave items unproce
   t.deepEqual((await client.send(batch)).UnprocessedItems, { [TableName]: [write] });
 });
 
-test('keys may have any bytes, up to 2048', async (t) => {
+test('a binary partition key can contain any bytes, and is limited to 2048 bytes', async (t) => {
   const { client } = await openUsers(t, { keyType: 'B' });
   const keys = [
     Uint8Array.of(0),
@@ -96,7 +96,7 @@ test('keys may have any bytes, up to 2048', async (t) => {
   await t.throwsAsync(client.send(long), { message: /Size of hashkey has exceeded/ });
 });
 
-test('capacity is counted by the size of items', async (t) => {
+test('ConsumedCapacity depends on the item size and the read consistency', async (t) => {
   const { client } = await openUsers(t);
   const Item = { id: { S: 'ann' }, notes: { S: 'x'.repeat(5000) } };
   const ReturnConsumedCapacity = 'TOTAL';
@@ -120,7 +120,7 @@ test('capacity is counted by the size of items', async (t) => {
   t.is((await client.send(update)).ConsumedCapacity?.CapacityUnits, 5);
 });
 
-test('answers have a limit together with requests, until clients have taken them', async (t) => {
+test('backpressure: a response counts toward memoryBytesMax until the client has read it', async (t) => {
   const { cluster, client } = await openUsers(t);
   for (const [id, size] of [
     ['small', 9000],
@@ -138,11 +138,11 @@ test('answers have a limit together with requests, until clients have taken them
   const get = (id: string) =>
     reader.send(new GetItemCommand({ TableName, Key: { id: { S: id } }, ConsistentRead: true }));
   await t.throwsAsync(get('large'), { name: 'ServiceUnavailable' });
-  // An answer that was taken does not count.
+  // A response that has been read no longer counts.
   for (let round = 0; round < 3; round++) t.truthy((await get('small')).Item);
 });
 
-test('another server of the cluster has the same tables, and removes what was deleted', async (t) => {
+test('the data of a deleted table is cleaned up after the server restarts', async (t) => {
   const { cluster, client, server } = await openUsers(t);
   await client.send(new PutItemCommand({ TableName, Item: { id: { S: 'ann' } } }));
   await client.send(new DeleteTableCommand({ TableName }));

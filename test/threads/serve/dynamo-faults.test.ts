@@ -1,4 +1,4 @@
-/** What programs meet at DynamoDB's API when requests are to fail, as the AWS SDK makes it of them. */
+/** Tests fault injection in the DynamoDB API, as applications see it through the AWS SDK. */
 import {
   CreateTableCommand,
   type CreateTableCommandInput,
@@ -36,7 +36,7 @@ const cluster = await Cluster.open({
   threads: 1,
   durability: 'memory',
   requestTimeoutMs: 30_000,
-  // Copies that are compared all the time do not stay late, unless the server sees to it.
+  // Frequent anti-entropy would repair lagging replicas, unless the server keeps them stale.
   background: { antiEntropyMs: 10 },
 });
 const server = await serve(cluster, { port: 0 });
@@ -47,7 +47,7 @@ const open = (url: string, maxAttempts: number) =>
       maxAttempts,
     }),
   );
-/** Repeats requests as programs do that have set nothing. */
+/** A client that retries failed requests, as the SDK does by default. */
 const patient = open(server.url, 4);
 const hasty = open(server.url, 1);
 
@@ -79,7 +79,7 @@ const visit = (id: string) =>
 const find = async (id: string) =>
   (await patient.send(new GetCommand({ TableName, Key: { id }, ConsistentRead: true }))).Item;
 
-/** Which of some visits fail, and with what. */
+/** Sends 20 updates under the given faults, and returns their outcomes. */
 async function visitOften(faults: FaultOptions): Promise<string[]> {
   await server.setFaults(faults);
   const outcomes: string[] = [];
@@ -96,37 +96,37 @@ async function visitOften(faults: FaultOptions): Promise<string[]> {
   return outcomes;
 }
 
-test.serial('a counter counts twice if the answer to the first request is lost', async (t) => {
-  await server.setFaults({ lostAnswers: 1, retriesSucceed: true });
-  await patient.send(visit('home'));
-  await server.setFaults();
-  t.deepEqual(await find('home'), { id: 'home', visits: 2 });
-});
-
 test.serial(
-  'a throttled request has done nothing, and says which table was too busy',
+  "lost responses: the SDK's retry applies a non-idempotent counter update twice",
   async (t) => {
-    await server.setFaults({ throttled: 1 });
-    const reason = (operation: string) => [
-      {
-        reason: `Table${operation}KeyRangeThroughputExceeded`,
-        resource: `arn:aws:dynamodb:ddblocal:000000000000:table/${TableName}`,
-      },
-    ];
-    const name = 'ProvisionedThroughputExceededException';
-    const write = await t.throwsAsync(hasty.send(visit('busy')), { name });
-    t.like(write, { ThrottlingReasons: reason('Write') });
-    const read = await t.throwsAsync(hasty.send(new ScanCommand({ TableName })), { name });
-    t.like(read, { ThrottlingReasons: reason('Read') });
-    // A mistake stays a mistake.
-    const mistaken = hasty.send(new PutCommand({ TableName, Item: { name: 'home' } }));
-    await t.throwsAsync(mistaken, { name: 'ValidationException' });
+    await server.setFaults({ lostAnswers: 1, retriesSucceed: true });
+    await patient.send(visit('home'));
     await server.setFaults();
-    t.is(await find('busy'), undefined);
+    t.deepEqual(await find('home'), { id: 'home', visits: 2 });
   },
 );
 
-test.serial('a table on demand refuses what exceeds its maximum', async (t) => {
+test.serial('a throttled request is not applied, and its error identifies the table', async (t) => {
+  await server.setFaults({ throttled: 1 });
+  const reason = (operation: string) => [
+    {
+      reason: `Table${operation}KeyRangeThroughputExceeded`,
+      resource: `arn:aws:dynamodb:ddblocal:000000000000:table/${TableName}`,
+    },
+  ];
+  const name = 'ProvisionedThroughputExceededException';
+  const write = await t.throwsAsync(hasty.send(visit('busy')), { name });
+  t.like(write, { ThrottlingReasons: reason('Write') });
+  const read = await t.throwsAsync(hasty.send(new ScanCommand({ TableName })), { name });
+  t.like(read, { ThrottlingReasons: reason('Read') });
+  // Validation errors take precedence over throttling.
+  const mistaken = hasty.send(new PutCommand({ TableName, Item: { name: 'home' } }));
+  await t.throwsAsync(mistaken, { name: 'ValidationException' });
+  await server.setFaults();
+  t.is(await find('busy'), undefined);
+});
+
+test.serial('an on-demand table throttles requests above its maximum throughput', async (t) => {
   const capped = { TableName: 'capped' };
   await patient.send(
     new CreateTableCommand({
@@ -139,7 +139,7 @@ test.serial('a table on demand refuses what exceeds its maximum', async (t) => {
   );
   await server.setFaults({ burstSeconds: 0 });
   t.teardown(() => server.setFaults());
-  // This takes the units of five minutes.
+  // This write consumes five minutes of capacity.
   const Item = { id: 'large', text: 'x'.repeat(300_000) };
   await hasty.send(new PutCommand({ ...capped, Item }));
   const RequestItems = { capped: [{ PutRequest: { Item: { id: 'next' } } }] };
@@ -154,7 +154,7 @@ test.serial('a table on demand refuses what exceeds its maximum', async (t) => {
   t.is((await hasty.send(new ScanCommand(capped))).Count, 1);
 });
 
-test.serial('a table with provisioned throughput refuses what exceeds it', async (t) => {
+test.serial('a provisioned table throttles requests above its throughput', async (t) => {
   const small = 'small';
   const units = { ReadCapacityUnits: 1, WriteCapacityUnits: 5 };
   await patient.send(
@@ -172,7 +172,7 @@ test.serial('a table with provisioned throughput refuses what exceeds it', async
   const items = Array.from({ length: 20 }, (_, index) => ({ id: `item ${index}` }));
   const put = (table: string) =>
     Promise.allSettled(items.map((Item) => hasty.send(new PutCommand({ TableName: table, Item }))));
-  /** Puts that may go through: what was saved, and what flows in until the last one is answered. */
+  /** The number of puts that may succeed: the initial capacity, plus the refill until the last response. */
   const startMs = performance.now();
   const allowed = () => 5 + Math.ceil((performance.now() - startMs) / 200);
   await server.setFaults({ burstSeconds: 0 });
@@ -183,7 +183,7 @@ test.serial('a table with provisioned throughput refuses what exceeds it', async
   for (const one of results) if (one.status === 'rejected') t.is(one.reason.name, name);
   t.true((await put(TableName)).every(({ status }) => status === 'fulfilled'));
 
-  // Faults that are set anew begin with all that can be saved.
+  // Setting the faults again restores the full burst capacity.
   await server.setFaults({ burstSeconds: 1 });
   const RequestItems = { [small]: items.map((Item) => ({ PutRequest: { Item } })) };
   const batch = { RequestItems, ReturnConsumedCapacity: 'TOTAL' } as const;
@@ -207,7 +207,7 @@ test.serial('a table with provisioned throughput refuses what exceeds it', async
   t.true((await put(small)).every(({ status }) => status === 'fulfilled'));
 });
 
-test.serial('a batch that is sent until nothing is left gets through', async (t) => {
+test.serial('partial batches: retrying the unprocessed items completes a batch', async (t) => {
   await server.setFaults({ partialBatches: 1 });
   const ids = ['a', 'b', 'c'];
   type Batch = BatchWriteCommandInput['RequestItems'];
@@ -242,102 +242,108 @@ test.serial('a batch that is sent until nothing is left gets through', async (t)
   await server.setFaults();
 });
 
-test.serial('a stale read finds the old item, if it does not ask for the last one', async (t) => {
-  const Key = { id: 'news' };
-  const put = (title: string) =>
-    patient.send(new PutCommand({ TableName, Item: { ...Key, title } }));
-  const query = {
-    TableName,
-    KeyConditionExpression: 'id = :id',
-    ExpressionAttributeValues: { ':id': Key.id },
-  };
-  const read = async (ConsistentRead: boolean) => {
-    const RequestItems = { [TableName]: { Keys: [Key], ConsistentRead } };
-    const [got, batch, queried, scanned] = await Promise.all([
-      patient.send(new GetCommand({ TableName, Key, ConsistentRead })),
-      patient.send(new BatchGetCommand({ RequestItems })),
-      patient.send(new QueryCommand({ ...query, ConsistentRead })),
-      patient.send(new ScanCommand({ TableName, ConsistentRead })),
-    ]);
-    const found = scanned.Items!.find(({ id }) => id === Key.id);
-    const others = [batch.Responses![TableName]![0], queried.Items![0], found];
-    return [got.Item, ...others].map((item) => item?.title);
-  };
-  await put('old');
-  await server.setFaults({ staleReads: 1 });
-  // The last copy may still be on its way.
-  await askUntil(
-    () => read(false),
-    (titles) => !titles.includes(undefined),
-  );
-  await put('new');
-  t.deepEqual(await read(false), Array(4).fill('old'));
-  const staleCount = () => server.faultsMet().counts.staleReads ?? 0;
-  const before = staleCount();
-  t.deepEqual(await read(true), Array(4).fill('new'));
-  t.is(staleCount(), before);
-  const runs: boolean[][] = [];
-  for (const run of ['first', 'second']) {
-    await server.setFaults({ staleReads: 0.3 });
-    const isStale: boolean[] = [];
-    for (let index = 0; index < 30; index++) {
-      await put(`${run} ${index}`);
-      const { Item } = await patient.send(new GetCommand({ TableName, Key }));
-      isStale.push(Item?.title !== `${run} ${index}`);
+test.serial(
+  'stale reads: an eventually consistent read returns the old item, and ConsistentRead returns the new one',
+  async (t) => {
+    const Key = { id: 'news' };
+    const put = (title: string) =>
+      patient.send(new PutCommand({ TableName, Item: { ...Key, title } }));
+    const query = {
+      TableName,
+      KeyConditionExpression: 'id = :id',
+      ExpressionAttributeValues: { ':id': Key.id },
+    };
+    const read = async (ConsistentRead: boolean) => {
+      const RequestItems = { [TableName]: { Keys: [Key], ConsistentRead } };
+      const [got, batch, queried, scanned] = await Promise.all([
+        patient.send(new GetCommand({ TableName, Key, ConsistentRead })),
+        patient.send(new BatchGetCommand({ RequestItems })),
+        patient.send(new QueryCommand({ ...query, ConsistentRead })),
+        patient.send(new ScanCommand({ TableName, ConsistentRead })),
+      ]);
+      const found = scanned.Items!.find(({ id }) => id === Key.id);
+      const others = [batch.Responses![TableName]![0], queried.Items![0], found];
+      return [got.Item, ...others].map((item) => item?.title);
+    };
+    await put('old');
+    await server.setFaults({ staleReads: 1 });
+    // The write to the last replica may still be in flight.
+    await askUntil(
+      () => read(false),
+      (titles) => !titles.includes(undefined),
+    );
+    await put('new');
+    t.deepEqual(await read(false), Array(4).fill('old'));
+    const staleCount = () => server.faultsMet().counts.staleReads ?? 0;
+    const before = staleCount();
+    t.deepEqual(await read(true), Array(4).fill('new'));
+    t.is(staleCount(), before);
+    const runs: boolean[][] = [];
+    for (const run of ['first', 'second']) {
+      await server.setFaults({ staleReads: 0.3 });
+      const isStale: boolean[] = [];
+      for (let index = 0; index < 30; index++) {
+        await put(`${run} ${index}`);
+        const { Item } = await patient.send(new GetCommand({ TableName, Key }));
+        isStale.push(Item?.title !== `${run} ${index}`);
+      }
+      t.is(staleCount(), isStale.filter(Boolean).length);
+      runs.push(isStale);
     }
-    t.is(staleCount(), isStale.filter(Boolean).length);
-    runs.push(isStale);
-  }
-  t.deepEqual(runs[0], runs[1]);
-  t.is(new Set(runs[0]).size, 2);
-  await server.setFaults();
-});
-
-test.serial('a late index lacks what was just written, and only such answers count', async (t) => {
-  const late = 'late';
-  await patient.send(
-    new CreateTableCommand({
-      TableName: late,
-      BillingMode: 'PAY_PER_REQUEST',
-      AttributeDefinitions: ['id', 'state'].map((AttributeName) => ({
-        AttributeName,
-        AttributeType: 'S',
-      })),
-      KeySchema: [{ AttributeName: 'id', KeyType: 'HASH' }],
-      GlobalSecondaryIndexes: [
-        {
-          IndexName: 'byState',
-          KeySchema: [{ AttributeName: 'state', KeyType: 'HASH' }],
-          Projection: { ProjectionType: 'ALL' },
-        },
-      ],
-    }),
-  );
-  const count = async (state: string) =>
-    (
-      await patient.send(
-        new QueryCommand({
-          TableName: late,
-          IndexName: 'byState',
-          KeyConditionExpression: '#state = :state',
-          ExpressionAttributeNames: { '#state': 'state' },
-          ExpressionAttributeValues: { ':state': state },
-        }),
-      )
-    ).Count;
-  await server.setFaults({ indexLagMs: 60_000 });
-  await patient.send(new PutCommand({ TableName: late, Item: { id: 'a', state: 'open' } }));
-  t.deepEqual([await count('open'), await count('closed')], [0, 0]);
-  t.deepEqual(server.faultsMet().counts, { indexLagMs: 1 });
-  await server.setFaults();
-  t.is(await count('open'), 1);
-});
+    t.deepEqual(runs[0], runs[1]);
+    t.is(new Set(runs[0]).size, 2);
+    await server.setFaults();
+  },
+);
 
 test.serial(
-  'a hundred writes at once come through, although answers get lost [slow]',
+  'index lag: a query misses a recent write, and only affected queries are counted as faults',
+  async (t) => {
+    const late = 'late';
+    await patient.send(
+      new CreateTableCommand({
+        TableName: late,
+        BillingMode: 'PAY_PER_REQUEST',
+        AttributeDefinitions: ['id', 'state'].map((AttributeName) => ({
+          AttributeName,
+          AttributeType: 'S',
+        })),
+        KeySchema: [{ AttributeName: 'id', KeyType: 'HASH' }],
+        GlobalSecondaryIndexes: [
+          {
+            IndexName: 'byState',
+            KeySchema: [{ AttributeName: 'state', KeyType: 'HASH' }],
+            Projection: { ProjectionType: 'ALL' },
+          },
+        ],
+      }),
+    );
+    const count = async (state: string) =>
+      (
+        await patient.send(
+          new QueryCommand({
+            TableName: late,
+            IndexName: 'byState',
+            KeyConditionExpression: '#state = :state',
+            ExpressionAttributeNames: { '#state': 'state' },
+            ExpressionAttributeValues: { ':state': state },
+          }),
+        )
+      ).Count;
+    await server.setFaults({ indexLagMs: 60_000 });
+    await patient.send(new PutCommand({ TableName: late, Item: { id: 'a', state: 'open' } }));
+    t.deepEqual([await count('open'), await count('closed')], [0, 0]);
+    t.deepEqual(server.faultsMet().counts, { indexLagMs: 1 });
+    await server.setFaults();
+    t.is(await count('open'), 1);
+  },
+);
+
+test.serial(
+  "lost responses: 100 concurrent writes succeed with the SDK's default retries [slow]",
   async (t) => {
     await server.setFaults({ lostAnswers: 1, retriesSucceed: true });
-    // As programs send them that have set nothing.
+    // This client has the SDK's default settings.
     const usual = DynamoDBDocumentClient.from(new DynamoDBClient(settingsOf(server.url)));
     const ids = Array.from({ length: 100 }, (_, index) => `crowd ${index}`);
     await Promise.all(ids.map((id) => usual.send(visit(id))));
@@ -350,25 +356,28 @@ test.serial(
   },
 );
 
-test.serial('a lock whose first answer was lost can be had at the second try', async (t) => {
-  await server.setFaults({ lostAnswers: 1, retriesSucceed: true });
-  const lock = () =>
-    patient.send(
-      new PutCommand({
-        TableName,
-        Item: { id: 'lock' },
-        ConditionExpression: 'attribute_not_exists(id)',
-      }),
-    );
-  await t.throwsAsync(lock(), { name: 'ConditionalCheckFailedException' });
-  await patient.send(new DeleteCommand({ TableName, Key: { id: 'lock' } }));
-  await lock();
-  await server.setFaults();
-  t.pass();
-});
+test.serial(
+  'lost responses: a conditional put fails on its own retry, and succeeds after the item is deleted',
+  async (t) => {
+    await server.setFaults({ lostAnswers: 1, retriesSucceed: true });
+    const lock = () =>
+      patient.send(
+        new PutCommand({
+          TableName,
+          Item: { id: 'lock' },
+          ConditionExpression: 'attribute_not_exists(id)',
+        }),
+      );
+    await t.throwsAsync(lock(), { name: 'ConditionalCheckFailedException' });
+    await patient.send(new DeleteCommand({ TableName, Key: { id: 'lock' } }));
+    await lock();
+    await server.setFaults();
+    t.pass();
+  },
+);
 
 test.serial(
-  'a small page ends after an item, and says where the next one begins [slow]',
+  'small pages: a scan returns one item and a LastEvaluatedKey from which it can continue [slow]',
   async (t) => {
     for (const id of ['small a', 'small b', 'small c']) await patient.send(visit(id));
     const read = async (start?: Record<string, unknown>, Limit?: number) => {
@@ -404,28 +413,31 @@ test.serial(
   },
 );
 
-test.serial('a new table can be used after a while', async (t) => {
-  const slow = 'slow';
-  const table = {
-    TableName: slow,
-    BillingMode: 'PAY_PER_REQUEST',
-    AttributeDefinitions: [{ AttributeName: 'id', AttributeType: 'S' }],
-    KeySchema: [{ AttributeName: 'id', KeyType: 'HASH' }],
-  } satisfies CreateTableCommandInput;
-  const status = async () =>
-    (await patient.send(new DescribeTableCommand({ TableName: slow }))).Table!.TableStatus;
-  await server.setFaults({ tableLagMs: 60_000 });
-  await patient.send(new CreateTableCommand(table));
-  t.is(await status(), 'CREATING');
-  const put = () => patient.send(new PutCommand({ TableName: slow, Item: { id: 'a' } }));
-  await t.throwsAsync(put(), { name: 'ResourceNotFoundException' });
-  t.deepEqual(server.faultsMet().counts, { tableLagMs: 1 });
-  await server.setFaults();
-  t.is(await status(), 'ACTIVE');
-  await put();
-});
+test.serial(
+  'table lag: a new table stays in CREATING and rejects writes until the fault is removed',
+  async (t) => {
+    const slow = 'slow';
+    const table = {
+      TableName: slow,
+      BillingMode: 'PAY_PER_REQUEST',
+      AttributeDefinitions: [{ AttributeName: 'id', AttributeType: 'S' }],
+      KeySchema: [{ AttributeName: 'id', KeyType: 'HASH' }],
+    } satisfies CreateTableCommandInput;
+    const status = async () =>
+      (await patient.send(new DescribeTableCommand({ TableName: slow }))).Table!.TableStatus;
+    await server.setFaults({ tableLagMs: 60_000 });
+    await patient.send(new CreateTableCommand(table));
+    t.is(await status(), 'CREATING');
+    const put = () => patient.send(new PutCommand({ TableName: slow, Item: { id: 'a' } }));
+    await t.throwsAsync(put(), { name: 'ResourceNotFoundException' });
+    t.deepEqual(server.faultsMet().counts, { tableLagMs: 1 });
+    await server.setFaults();
+    t.is(await status(), 'ACTIVE');
+    await put();
+  },
+);
 
-test.serial('items that have expired stay for a while [slow]', async (t) => {
+test.serial('expiry lag: expired items remain readable for expiryLagMs [slow]', async (t) => {
   const TimeToLiveSpecification = { AttributeName: 'ends', Enabled: true };
   await patient.send(new UpdateTimeToLiveCommand({ TableName, TimeToLiveSpecification }));
   const put = (id: string, ageSeconds: number) => {
@@ -448,57 +460,63 @@ test.serial('items that have expired stay for a while [slow]', async (t) => {
   t.pass();
 });
 
-test.serial('single writes and reads meet transactions, where there are any', async (t) => {
-  const plain = new PutCommand({ TableName: 'small', Item: { id: 'a' } });
-  const Get = { TableName, Key: { id: 'a' } };
-  const reads = () => hasty.send(new TransactGetCommand({ TransactItems: [{ Get }] }));
-  await server.setFaults({ conflicts: 1, retriesSucceed: true });
-  await hasty.send(plain);
-  const TransactItems = [{ Put: { TableName, Item: { id: 'a' } } }];
-  await t.throwsAsync(hasty.send(new TransactWriteCommand({ TransactItems })), {
-    name: 'TransactionCanceledException',
-  });
-  await hasty.send(new TransactWriteCommand({ TransactItems }));
-  await t.throwsAsync(hasty.send(visit('a')), { name: 'TransactionConflictException' });
-  await hasty.send(visit('a'));
-  await t.throwsAsync(reads(), { name: 'TransactionCanceledException' });
-  await reads();
-  await hasty.send(plain);
-  await server.setFaults();
-});
+test.serial(
+  'injected transaction conflicts affect only tables on which transactions are used',
+  async (t) => {
+    const plain = new PutCommand({ TableName: 'small', Item: { id: 'a' } });
+    const Get = { TableName, Key: { id: 'a' } };
+    const reads = () => hasty.send(new TransactGetCommand({ TransactItems: [{ Get }] }));
+    await server.setFaults({ conflicts: 1, retriesSucceed: true });
+    await hasty.send(plain);
+    const TransactItems = [{ Put: { TableName, Item: { id: 'a' } } }];
+    await t.throwsAsync(hasty.send(new TransactWriteCommand({ TransactItems })), {
+      name: 'TransactionCanceledException',
+    });
+    await hasty.send(new TransactWriteCommand({ TransactItems }));
+    await t.throwsAsync(hasty.send(visit('a')), { name: 'TransactionConflictException' });
+    await hasty.send(visit('a'));
+    await t.throwsAsync(reads(), { name: 'TransactionCanceledException' });
+    await reads();
+    await hasty.send(plain);
+    await server.setFaults();
+  },
+);
 
-test.serial('a fault that a request met is named with the request [slow]', async (t) => {
-  await server.setFaults({ throttled: 1, retriesSucceed: true });
-  await patient.send(new PutCommand({ TableName, Item: { id: 'told', visits: Math.random() } }));
-  const RequestItems = { [TableName]: [{ DeleteRequest: { Key: { id: 'told' } } }] };
-  await patient.send(new BatchWriteCommand({ RequestItems }));
-  await patient.send(
-    new ScanCommand({
-      TableName,
-      FilterExpression: 'visits > :v',
-      ExpressionAttributeValues: { ':v': 1 },
-    }),
-  );
-  const Statement = 'SELECT * FROM pages WHERE id = ?';
-  await patient.send(new ExecuteStatementCommand({ Statement, Parameters: ['told'] }));
-  const TransactItems = [{ Put: { TableName, Item: { id: 'a', visits: 1 } } }];
-  await patient.send(new TransactWriteCommand({ TransactItems }));
-  const { last, counts, requestCount } = server.faultsMet();
-  await server.setFaults();
-  t.deepEqual([counts, requestCount], [{ throttled: 5 }, 10]);
-  t.deepEqual(
-    last.map(({ operation, about }) => `${operation} ${about}`),
-    [
-      'PutItem pages {"id":{"S":"told"}}',
-      'BatchWriteItem pages {"id":{"S":"told"}}',
-      'Scan pages visits > :v {":v":{"N":"1"}}',
-      `ExecuteStatement ${Statement} [{"S":"told"}]`,
-      'TransactWriteItems pages {"id":{"S":"a"}}',
-    ],
-  );
-});
+test.serial(
+  'faultsMet() reports the operation, table and key of each affected request [slow]',
+  async (t) => {
+    await server.setFaults({ throttled: 1, retriesSucceed: true });
+    await patient.send(new PutCommand({ TableName, Item: { id: 'told', visits: Math.random() } }));
+    const RequestItems = { [TableName]: [{ DeleteRequest: { Key: { id: 'told' } } }] };
+    await patient.send(new BatchWriteCommand({ RequestItems }));
+    await patient.send(
+      new ScanCommand({
+        TableName,
+        FilterExpression: 'visits > :v',
+        ExpressionAttributeValues: { ':v': 1 },
+      }),
+    );
+    const Statement = 'SELECT * FROM pages WHERE id = ?';
+    await patient.send(new ExecuteStatementCommand({ Statement, Parameters: ['told'] }));
+    const TransactItems = [{ Put: { TableName, Item: { id: 'a', visits: 1 } } }];
+    await patient.send(new TransactWriteCommand({ TransactItems }));
+    const { last, counts, requestCount } = server.faultsMet();
+    await server.setFaults();
+    t.deepEqual([counts, requestCount], [{ throttled: 5 }, 10]);
+    t.deepEqual(
+      last.map(({ operation, about }) => `${operation} ${about}`),
+      [
+        'PutItem pages {"id":{"S":"told"}}',
+        'BatchWriteItem pages {"id":{"S":"told"}}',
+        'Scan pages visits > :v {":v":{"N":"1"}}',
+        `ExecuteStatement ${Statement} [{"S":"told"}]`,
+        'TransactWriteItems pages {"id":{"S":"a"}}',
+      ],
+    );
+  },
+);
 
-test.serial('the same requests meet the same faults again', async (t) => {
+test.serial('fault injection is deterministic for the same sequence of requests', async (t) => {
   const faults = { throttled: 0.3, lostAnswers: 0.3 };
   const outcomes = await visitOften(faults);
   t.deepEqual(await visitOften(faults), outcomes);
@@ -508,52 +526,57 @@ test.serial('the same requests meet the same faults again', async (t) => {
   t.false(lostOnly.includes('ProvisionedThroughputExceededException'));
 });
 
-test.serial('plain reads see part of a transaction until it completes', async (t) => {
-  const ids = ['part a', 'part b'];
-  const write = (n: number, ConditionExpression?: string) =>
-    hasty.send(
-      new TransactWriteCommand({
-        TransactItems: ids.map((id, at) => ({
-          Put: { TableName, Item: { id, n }, ...(at === 1 && { ConditionExpression }) },
-        })),
-      }),
-    );
-  const Keys = ids.map((id) => ({ id }));
-  const plain = { TableName, ConsistentRead: true };
-  const valuesOf = (items: readonly (Record<string, unknown> | undefined)[] = []) =>
-    ids.map((id) => items.find((item) => item?.id === id)?.n);
-  const reads = {
-    GetItem: async () => {
-      const gets = Keys.map((Key) => hasty.send(new GetCommand({ ...plain, Key })));
-      return (await Promise.all(gets)).map(({ Item }) => Item);
-    },
-    BatchGetItem: async () => {
-      const RequestItems = { [TableName]: { Keys, ConsistentRead: true } };
-      return (await hasty.send(new BatchGetCommand({ RequestItems }))).Responses![TableName];
-    },
-    Scan: async () => (await hasty.send(new ScanCommand(plain))).Items,
-  };
-  await write(0);
-  await server.setFaults({ partialTransactions: 1 });
-  t.teardown(() => server.setFaults());
-  let n = 0;
-  for (const [name, read] of Object.entries(reads)) {
-    // On a busy machine a read can miss the period in which a transaction is partly visible.
-    await askUntil(async () => {
-      const writing = write(++n);
-      const values = await askUntil(
-        async () => valuesOf(await read()),
-        (found) => found.includes(n),
+test.serial(
+  'partial transactions: non-transactional reads see part of a transaction until it completes',
+  async (t) => {
+    const ids = ['part a', 'part b'];
+    const write = (n: number, ConditionExpression?: string) =>
+      hasty.send(
+        new TransactWriteCommand({
+          TransactItems: ids.map((id, at) => ({
+            Put: { TableName, Item: { id, n }, ...(at === 1 && { ConditionExpression }) },
+          })),
+        }),
       );
-      await writing;
-      t.deepEqual(valuesOf(await read()), [n, n], name);
-      return values.includes(n - 1);
+    const Keys = ids.map((id) => ({ id }));
+    const plain = { TableName, ConsistentRead: true };
+    const valuesOf = (items: readonly (Record<string, unknown> | undefined)[] = []) =>
+      ids.map((id) => items.find((item) => item?.id === id)?.n);
+    const reads = {
+      GetItem: async () => {
+        const gets = Keys.map((Key) => hasty.send(new GetCommand({ ...plain, Key })));
+        return (await Promise.all(gets)).map(({ Item }) => Item);
+      },
+      BatchGetItem: async () => {
+        const RequestItems = { [TableName]: { Keys, ConsistentRead: true } };
+        return (await hasty.send(new BatchGetCommand({ RequestItems }))).Responses![TableName];
+      },
+      Scan: async () => (await hasty.send(new ScanCommand(plain))).Items,
+    };
+    await write(0);
+    await server.setFaults({ partialTransactions: 1 });
+    t.teardown(() => server.setFaults());
+    let n = 0;
+    for (const [name, read] of Object.entries(reads)) {
+      // On a busy machine a read can miss the period in which a transaction is partly visible.
+      await askUntil(async () => {
+        const writing = write(++n);
+        const values = await askUntil(
+          async () => valuesOf(await read()),
+          (found) => found.includes(n),
+        );
+        await writing;
+        t.deepEqual(valuesOf(await read()), [n, n], name);
+        return values.includes(n - 1);
+      });
+    }
+    await t.throwsAsync(write(-1, 'attribute_not_exists(id)'), {
+      message: /ConditionalCheckFailed/,
     });
-  }
-  await t.throwsAsync(write(-1, 'attribute_not_exists(id)'), { message: /ConditionalCheckFailed/ });
-  t.deepEqual(
-    server.faultsMet().counts,
-    { partialTransactions: n },
-    'a canceled one is never visible',
-  );
-});
+    t.deepEqual(
+      server.faultsMet().counts,
+      { partialTransactions: n },
+      'a canceled one is never visible',
+    );
+  },
+);

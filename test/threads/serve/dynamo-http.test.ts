@@ -1,4 +1,4 @@
-/** What DynamoDB's server answers to requests that no SDK would send. */
+/** Tests how the DynamoDB server responds to HTTP requests that no SDK would send. */
 
 import { once } from 'node:events';
 import { type IncomingHttpHeaders, request } from 'node:http';
@@ -54,7 +54,7 @@ const headOf = (size: number) =>
 
 const post = (body: string, headers: object = {}) => send('POST', { ...signed, ...headers }, body);
 
-test('each answer has a checksum and an id', async (t) => {
+test('a response has a CRC32 checksum and a request ID', async (t) => {
   const { status, headers, body } = await post('{}');
   t.is(status, 200);
   t.is(headers['content-type'], 'application/x-amz-json-1.0');
@@ -63,7 +63,7 @@ test('each answer has a checksum and an id', async (t) => {
   t.deepEqual(JSON.parse(body.toString()), { TableNames: [] });
 });
 
-test('health checks and tools that wait for DynamoDB Local see that the server is there', async (t) => {
+test('GET and HEAD requests get the status that health checks and DynamoDB Local tools expect', async (t) => {
   for (const [method, headers, expected] of [
     ['GET', {}, 400],
     ['GET', { connection: 'close' }, 400],
@@ -76,7 +76,7 @@ test('health checks and tools that wait for DynamoDB Local see that the server i
   }
 });
 
-test('what is wrong with a request is said in the order of the service', async (t) => {
+test('errors in a malformed request are reported with the same precedence as in DynamoDB', async (t) => {
   const target = (name: string) => ({ 'x-amz-target': `DynamoDB_20120810.${name}` });
   const unsigned = { authorization: 'Basic abc' };
   const mistakes = [
@@ -98,7 +98,7 @@ test('what is wrong with a request is said in the order of the service', async (
   }
 });
 
-test('all violated limits are named at once', async (t) => {
+test('all validation errors of a request are reported in one message', async (t) => {
   const headers = { 'x-amz-target': 'DynamoDB_20120810.GetItem' };
   const { body } = await post('{"TableName":"a b"}', headers);
   t.is(
@@ -107,7 +107,7 @@ test('all violated limits are named at once', async (t) => {
   );
 });
 
-test('web pages and other protocols are turned away', async (t) => {
+test('browser requests, other HTTP methods and other content types are rejected', async (t) => {
   for (const [method, headers, reason] of [
     ['POST', { origin: 'http://example.com' }, /web pages .* are rejected/],
     ['POST', { 'content-type': 'text/plain' }, /Content-Type header must be .* it is text\/plain/],
@@ -121,7 +121,7 @@ test('web pages and other protocols are turned away', async (t) => {
   }
 });
 
-test('a content type may have parameters, in any of its spellings', async (t) => {
+test('the Content-Type header is case-insensitive and may have parameters', async (t) => {
   for (const [given, answered] of [
     ['application/json', 'application/json'],
     ['application/json; charset=utf-8', 'application/json'],
@@ -134,7 +134,7 @@ test('a content type may have parameters, in any of its spellings', async (t) =>
   }
 });
 
-test('a server has the same port on both addresses of the loopback interface', async (t) => {
+test('the server listens on the same port of 127.0.0.1 and ::1', async (t) => {
   const addresses = Object.values(networkInterfaces()).flatMap((list) => list ?? []);
   const port = Number(new URL(server.url).port);
   for (const host of ['127.0.0.1', '::1']) {
@@ -146,7 +146,7 @@ test('a server has the same port on both addresses of the loopback interface', a
   await t.throwsAsync(DynamoServer.open(cluster, { port }), { code: 'EADDRINUSE' });
 });
 
-test('a request of more than 16 MiB is refused, also before it has arrived', async (t) => {
+test('a request larger than 16 MiB is rejected with 413, even before its body arrives', async (t) => {
   t.is((await post(' '.repeat(16 * 1024 * 1024 + 1))).status, 413);
   const socket = openSocket();
   socket.write(headOf(16 * 1024 * 1024 + 1));
@@ -154,7 +154,7 @@ test('a request of more than 16 MiB is refused, also before it has arrived', asy
   socket.destroy();
 });
 
-test('a request that is nested too deeply is refused, wherever it is deep', async (t) => {
+test('JSON that is nested too deeply is rejected, even in an unknown field', async (t) => {
   const deep = '['.repeat(1_000_000) + ']'.repeat(1_000_000);
   for (const body of [deep, `{"Limit":"[\\"[","Unknown":${deep}}`]) {
     const answer = await post(body);
@@ -164,7 +164,7 @@ test('a request that is nested too deeply is refused, wherever it is deep', asyn
   t.is((await post(`{"Unknown":"${'['.repeat(1000)}"}`)).status, 200);
 });
 
-test('a request that is cut off does nothing, even if only a space is missing', async (t) => {
+test('a truncated request is not executed, even if only one byte is missing', async (t) => {
   const body = JSON.stringify({
     TableName: 'users',
     BillingMode: 'PAY_PER_REQUEST',
@@ -177,23 +177,26 @@ test('a request that is cut off does nothing, even if only a space is missing', 
   t.deepEqual(JSON.parse((await post('{}')).body.toString()), { TableNames: [] });
 });
 
-/** Sends text in pieces, and then ends the connection. @returns all that the server answers */
+/**
+ * Sends a request in fragments, and then closes the connection.
+ * @returns everything that the server sent
+ */
 async function talk(pieces: readonly string[]): Promise<string> {
   const socket = openSocket().setNoDelay(true);
   await once(socket, 'connect');
   const answers = socket.toArray();
   for (const piece of pieces) {
     await new Promise((resolve) => socket.write(piece, 'latin1', resolve));
-    // When another request is answered, this piece has arrived.
+    // The response to another request shows that this fragment has arrived.
     await post('{}');
   }
   socket.end();
   return Buffer.concat(await answers).toString();
 }
 
-/** The server reads usual requests itself, and leaves others to Node.js. Either is right. */
+/** The server parses common requests itself and passes the others to `node:http`. Both must agree. */
 testProp(
-  'a request gets the same answer whether it comes in one piece or in two',
+  'a request gets the same response whether it arrives in one TCP segment or two',
   [
     fc.array(
       fc.record({
@@ -228,7 +231,7 @@ testProp(
   { numRuns: 200 },
 );
 
-test('a connection survives requests that are refused', async (t) => {
+test('a keep-alive connection stays usable after rejected requests', async (t) => {
   const socket = openSocket();
   for (const body of ['{', ' '.repeat(16 * 1024 * 1024 + 1), '{}']) {
     socket.write(headOf(body.length) + body);
@@ -255,7 +258,7 @@ async function openQuick(
   return { client, socket, closed };
 }
 
-test('a request that waits for an earlier one is gone with its connection', async (t) => {
+test('a queued pipelined request is discarded when its connection is reset', async (t) => {
   const answer = Promise.withResolvers<{ status: number; type: string; text: string }>();
   let takenCount = 0;
   const { client, socket, closed } = await openQuick({
@@ -274,7 +277,7 @@ test('a request that waits for an earlier one is gone with its connection', asyn
   t.is(takenCount, 0);
 });
 
-test('a client that does not take its answer is hung up on', async (t) => {
+test('a client that does not read its response is disconnected', async (t) => {
   const text = 'x'.repeat(32 * 1024 * 1024);
   const { client, closed } = await openQuick({
     keepAliveMs: 100,
@@ -288,7 +291,7 @@ test('a client that does not take its answer is hung up on', async (t) => {
   t.pass();
 });
 
-test('a client that ends its side with its request gets the answer', async (t) => {
+test('a client that half-closes the connection after its request still gets the response', async (t) => {
   // Node.js reads a request that comes in two pieces.
   for (const first of ['', 'POST']) {
     const socket = openSocket().setNoDelay(true);
@@ -302,7 +305,7 @@ test('a client that ends its side with its request gets the answer', async (t) =
   }
 });
 
-test('what came during a request is answered, also if the client has ended its side', async (t) => {
+test('a pipelined request gets its response even if the client has half-closed the connection', async (t) => {
   const names = Promise.withResolvers<string[]>();
   const list = async function* () {
     yield* await names.promise;
@@ -319,7 +322,7 @@ test('what came during a request is answered, also if the client has ended its s
       if (piece === null) socket.end(resolve);
       else socket.write(piece, () => resolve());
     });
-    // When another request is answered, this piece has arrived.
+    // The response to another request shows that this fragment has arrived.
     await (await fetch(other.url)).text();
   }
   names.resolve([]);
@@ -329,7 +332,7 @@ test('what came during a request is answered, also if the client has ended its s
   t.deepEqual(statuses, ['200', '400']);
 });
 
-test('1,000 clients that send slowly keep nobody waiting', async (t) => {
+test('1,000 slow clients do not block other requests', async (t) => {
   const sockets = Array.from({ length: 1000 }, openSocket);
   await Promise.all(
     sockets.map(async (socket) => {
@@ -345,7 +348,7 @@ test('1,000 clients that send slowly keep nobody waiting', async (t) => {
   first!.destroy();
 });
 
-test('a server closes at once, with connections that are idle or in the middle', async (t) => {
+test('close() does not wait for a connection with an incomplete request', async (t) => {
   const closing = await DynamoServer.open(cluster, { port: 0 });
   const socket = connect(Number(new URL(closing.url).port), '127.0.0.1');
   const ended = new Promise((resolve) => socket.on('close', resolve).on('error', () => {}));
@@ -355,7 +358,7 @@ test('a server closes at once, with connections that are idle or in the middle',
   t.pass();
 });
 
-test('a server closes at once although no node answers it', async (t) => {
+test('close() does not wait for an unresponsive cluster', async (t) => {
   const silence = new Promise<string>(() => {});
   const list = async function* () {
     yield await silence;

@@ -89,7 +89,7 @@ async function inIndex(TableName: string, status: string, more: Fields = {}): Pr
   return Items;
 }
 
-test('a global index follows its table', async (t) => {
+test('a global secondary index reflects puts, overwrites and deletes', async (t) => {
   const TableName = 'global';
   await createOrders(TableName, {
     AttributeDefinitions: definitions,
@@ -138,7 +138,7 @@ test('a global index follows its table', async (t) => {
   });
 });
 
-test('an index is added to a table in use, and taken away [slow]', async (t) => {
+test('a global secondary index can be created during writes and then deleted [slow]', async (t) => {
   const TableName = 'grown';
   await createOrders(TableName, {});
   const put = (index: number, status: string) =>
@@ -192,7 +192,7 @@ test('an index is added to a table in use, and taken away [slow]', async (t) => 
   );
 });
 
-test('an index has capacity of its own, which can be changed', async (t) => {
+test('UpdateTable changes the provisioned throughput of an index', async (t) => {
   const TableName = 'provisioned';
   const units = (ReadCapacityUnits: number) => ({ ReadCapacityUnits, WriteCapacityUnits: 1 });
   await createOrders(TableName, {
@@ -209,7 +209,7 @@ test('an index has capacity of its own, which can be changed', async (t) => {
   t.is(index!.ProvisionedThroughput!.ReadCapacityUnits, 7);
 });
 
-test('one index of a table is added or removed at a time [slow]', async (t) => {
+test('UpdateTable rejects creating two indexes in one request [slow]', async (t) => {
   const TableName = 'hasty';
   await createOrders(TableName, {});
   const create = (IndexName: string) => ({ Create: { ...byStatus, IndexName } });
@@ -224,7 +224,7 @@ test('one index of a table is added or removed at a time [slow]', async (t) => {
   });
 });
 
-test('a batch counts what its writes cost in indexes, and the larger of old and new items', async (t) => {
+test('the ConsumedCapacity of a batch includes index writes, and uses the larger of the old and new item', async (t) => {
   const TableName = 'counted';
   await createOrders(TableName, {
     AttributeDefinitions: definitions,
@@ -249,7 +249,7 @@ test('a batch counts what its writes cost in indexes, and the larger of old and 
   t.deepEqual(await write('other'), costing(1));
 });
 
-test('pages of an index have each item once, in both directions', async (t) => {
+test('a paginated index query returns each item once, in both directions', async (t) => {
   const TableName = 'paged';
   const indexOf = (IndexName: string, first: string) => ({
     IndexName,
@@ -325,7 +325,7 @@ const withLocalIndex = {
   LocalSecondaryIndexes: [byAmount],
 };
 
-test('a local index is as current as its table', async (t) => {
+test('a local secondary index supports strongly consistent queries', async (t) => {
   const TableName = 'local';
   await createOrders(TableName, withLocalIndex);
   for (const [id, amount] of [
@@ -361,7 +361,7 @@ test('a local index is as current as its table', async (t) => {
   t.deepEqual(second.Items, [keysOf('d', 2), keysOf('c', 2)]);
 });
 
-test('writes tell how large item collections are, if there are any', async (t) => {
+test('writes return ItemCollectionMetrics only on request, and only for tables with a local index', async (t) => {
   const [TableName, plain] = ['collected', 'uncollected'];
   await Promise.all([createOrders(TableName, withLocalIndex), createOrders(plain, {})]);
   const metricsOf = (customer: string) => ({

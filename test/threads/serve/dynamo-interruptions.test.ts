@@ -1,6 +1,7 @@
 /**
- * DynamoDB's operations while nodes are away, while others are quicker, and at their limits. The cluster is simulated, but the service
- * pauses by the real clock. So these tests do not share a process with others, which could keep its timers waiting.
+ * Tests DynamoDB operations during outages, in races, and at their limits. The cluster is simulated, but the
+ * service's backoff uses the real clock. These tests therefore do not share a process with others, which
+ * could delay its timers.
  */
 
 import test from 'ava';
@@ -85,7 +86,7 @@ async function open(settings: object = {}, isShared = false) {
   await first.call('CreateTable', tableRequest(TableName, settings));
   for (const id of ['a', 'b']) await first.put(id);
   const table = await first.catalog.table(TableName);
-  /** Lets both clocks go on: the service pauses by the real one. */
+  /** Advances both clocks, because the service's backoff uses the real one. */
   const until = (isDone: () => unknown) =>
     askUntil(async () => {
       await cluster.runUntilQuiet();
@@ -96,7 +97,7 @@ async function open(settings: object = {}, isShared = false) {
 
 // ------------------------------------------------------------------------------- outages
 
-test('an index of a table becomes active after an outage, without a request', async (t) => {
+test('an index backfill resumes automatically after an outage', async (t) => {
   const { cluster, call, count, table, until } = await open();
   await call('UpdateTable', newIndex);
   const isFilling = () => table.record.indexes[0]!.isFilling;
@@ -106,7 +107,7 @@ test('an index of a table becomes active after an outage, without a request', as
   t.is(await count(TableName, { IndexName: 'byTime' }), 2);
 });
 
-test('the next process finishes an index of a table, without a request', async (t) => {
+test('an interrupted index backfill is completed by the next process', async (t) => {
   const { cluster, call, start, table } = await open();
   await call('UpdateTable', newIndex);
   const closed = table.close();
@@ -118,7 +119,7 @@ test('the next process finishes an index of a table, without a request', async (
   t.like(records, [{ indexes: [{ isFilling: false }] }]);
 });
 
-test('a server knows what has become of a table whose change an outage interrupted', async (t) => {
+test("a server's cached table definition is correct after an outage interrupts DeleteTable or UpdateTable", async (t) => {
   const changes = {
     DeleteTable: { TableName },
     UpdateTable: { TableName, DeletionProtectionEnabled: true },
@@ -141,7 +142,7 @@ test('a server knows what has become of a table whose change an outage interrupt
   }
 });
 
-test('a transaction that an outage interrupts is sent again, and is in the stream once', async (t) => {
+test('retrying a transaction after an outage is idempotent, and the stream records it once', async (t) => {
   const update = (id: string) => ({
     Update: {
       ...{ TableName, Key: itemOf(id), UpdateExpression: 'ADD n :one' },
@@ -165,7 +166,7 @@ test('a transaction that an outage interrupts is sent again, and is in the strea
   t.true(ends.size > 1);
 });
 
-test('a change in doubt holds up its stream until a read has found out, and no longer', async (t) => {
+test('an in-doubt write blocks its stream only until a read has resolved its outcome', async (t) => {
   let readCount = 0;
   const get = async () => {
     if (++readCount <= 2) throw unavailable();
@@ -183,7 +184,7 @@ test('a change in doubt holds up its stream until a read has found out, and no l
   t.is(readCount, 3);
 });
 
-test('a stream can begin after a write has failed, and goes on after its own first failure', async (t) => {
+test('a stream can be enabled after outages have failed a write and a read of the change log', async (t) => {
   const { cluster, begin, call, put, table } = await open();
   await outage(cluster, () => void endOf(begin('PutItem', { TableName, Item: itemOf('lost') })));
   await outage(cluster, () => void endOf(table.log.last()));
@@ -192,7 +193,7 @@ test('a stream can begin after a write has failed, and goes on after its own fir
   t.like(await cluster.settle(listOf(table.log.read(0, 100))), [{ after: itemOf('c') }]);
 });
 
-test('a restore that an outage interrupts leaves no table, and can be asked for again', async (t) => {
+test('a restore that an outage interrupts leaves no table, and can be retried', async (t) => {
   const checks: Promise<void>[] = [];
   const ends = await atEachMoment(async (interrupt, moment) => {
     const { cluster, begin, call, count, backups, until } = await open();
@@ -206,14 +207,14 @@ test('a restore that an outage interrupts leaves no table, and can be asked for 
       }
       t.is(await count('again'), 2, moment);
     };
-    // They wait for the real clock side by side.
+    // The checks wait for the real clock concurrently.
     checks.push(check());
   });
   await Promise.all(checks);
   t.true(ends.size > 1);
 });
 
-test('tables and backups are emptied by the next call after an outage', async (t) => {
+test('a clear() that an outage interrupts removes all items and backups when it is retried', async (t) => {
   const ends = await atEachMoment(async (interrupt, moment) => {
     const { cluster, call, count, service, backups } = await open();
     await call('CreateBackup', { TableName, BackupName: 'daily' });
@@ -229,7 +230,7 @@ test('tables and backups are emptied by the next call after an outage', async (t
   t.true(ends.size > 1);
 });
 
-test('what a deleted table has left goes with the next attempt after an outage', async (t) => {
+test('the cleanup of a deleted table completes when it is retried after an outage', async (t) => {
   const ends = await atEachMoment(async (interrupt, moment) => {
     const { cluster, call, catalog, table } = await open(stream);
     await call('UpdateTable', newIndex);
@@ -246,7 +247,7 @@ test('what a deleted table has left goes with the next attempt after an outage',
   t.true(ends.size > 1);
 });
 
-test('work in the background is tried again until the cluster is closed', async (t) => {
+test('periodic background work is retried until the cluster is closed', async (t) => {
   const ends = [
     unavailable(),
     null,
@@ -262,7 +263,7 @@ test('work in the background is tried again until the cluster is closed', async 
   t.deepEqual(ends, [null]);
 });
 
-test('a pause ends at once when its work is stopped', async (t) => {
+test('sleepUnlessAborted() resolves immediately when its signal is aborted', async (t) => {
   const stopping = new AbortController();
   const waiting = sleepUnlessAborted(600_000, stopping.signal);
   stopping.abort();
@@ -271,7 +272,7 @@ test('a pause ends at once when its work is stopped', async (t) => {
   );
 });
 
-test('items are looked through for their ends again after a failure', async (t) => {
+test('the TTL sweep is retried after a failure', async (t) => {
   const second = Promise.withResolvers<void>();
   let sweepCount = 0;
   const all = () => {
@@ -289,7 +290,7 @@ test('items are looked through for their ends again after a failure', async (t) 
   stopping.abort();
 });
 
-test('items are counted anew after a failure, and after a write that came meanwhile', async (t) => {
+test("a table's items are recounted after a failure and after a concurrent write", async (t) => {
   const stored = [itemOf('a')];
   const during: (() => void)[] = [
     () => {
@@ -314,9 +315,12 @@ test('items are counted anew after a failure, and after a write that came meanwh
   t.deepEqual(during, []);
 });
 
-// ------------------------------------------------------------------------------- somebody is quicker
+// ------------------------------------------------------------------------------- races
 
-/** Holds up the listing of a table's items. @returns a function that lets it go on */
+/**
+ * Blocks the scan of a table's items.
+ * @returns a function that resumes it
+ */
 function holdItems({ items }: { readonly items: { all(): AsyncIterable<unknown> } }) {
   const { promise, resolve } = Promise.withResolvers<void>();
   const all = items.all.bind(items);
@@ -327,7 +331,7 @@ function holdItems({ items }: { readonly items: { all(): AsyncIterable<unknown> 
   return resolve;
 }
 
-test('a backup that is being made cannot be restored, and stays away if it is deleted', async (t) => {
+test('a backup in progress cannot be restored, and deleting it leaves no data behind', async (t) => {
   const { cluster, begin, call, backups, table } = await open();
   const goOn = holdItems(table);
   const made = endOf(begin('CreateBackup', { TableName, BackupName: 'daily' }));
@@ -343,7 +347,7 @@ test('a backup that is being made cannot be restored, and stays away if it is de
   t.is(await cluster.settle(copies.count()), 0);
 });
 
-test('a restore leaves the table that somebody has given its name meanwhile', async (t) => {
+test('a restore does not overwrite a table that is concurrently created with the same name', async (t) => {
   await atEachMoment(async (interrupt, moment) => {
     const { cluster, begin, call, count, backups } = await open();
     await call('CreateBackup', { TableName, BackupName: 'daily' });
@@ -357,7 +361,7 @@ test('a restore leaves the table that somebody has given its name meanwhile', as
   });
 });
 
-test('a change that was meant for a deleted table leaves the next table of its name', async (t) => {
+test('a stale DeleteTable or UpdateTimeToLive does not affect a recreated table of the same name', async (t) => {
   const changes = { DeleteTable: { TableName }, UpdateTimeToLive: expiry };
   for (const [operation, request] of Object.entries(changes)) {
     // The first server is not told what the second one does.
@@ -374,7 +378,7 @@ test('a change that was meant for a deleted table leaves the next table of its n
   }
 });
 
-test('a table that is deleted while it gets an index leaves the next table of its name', async (t) => {
+test('the index backfill of a deleted table does not affect a recreated table of the same name', async (t) => {
   await atEachMoment(async (interrupt, moment) => {
     const { cluster, call, count, catalog, table } = await open();
     await call('UpdateTable', newIndex);
@@ -393,7 +397,7 @@ test('a table that is deleted while it gets an index leaves the next table of it
   }, 4);
 });
 
-test('servers of a shared folder follow what the others do to tables', async (t) => {
+test("servers that share a data directory see each other's table changes", async (t) => {
   const { cluster, call, count, service, start, catalog } = await open({}, true);
   const other = start();
   await other.call('UpdateTable', { TableName, DeletionProtectionEnabled: true });
@@ -410,7 +414,7 @@ test('servers of a shared folder follow what the others do to tables', async (t)
   t.deepEqual([await other.count('second'), await other.count('third')], [0, 0]);
 
   await cluster.settle(catalog.find(TableName));
-  // This change is more than a watch has room for.
+  // This change overflows the buffer of a watch.
   const tags = { long: 'x'.repeat(6000) };
   await cluster.settle(other.catalog.update(TableName, (record) => ({ ...record, tags })));
   t.deepEqual((await cluster.settle(catalog.find(TableName)))!.record.tags, tags);
@@ -418,7 +422,7 @@ test('servers of a shared folder follow what the others do to tables', async (t)
   t.is(await count('second'), NOT_FOUND);
 });
 
-test('a token is refused while its transaction is under way, unless the tables were emptied', async (t) => {
+test('a ClientRequestToken is rejected while its transaction is in flight, unless the tables were cleared', async (t) => {
   const { cluster, catalog } = await open();
   const { promise, resolve } = Promise.withResolvers<void>();
   const run = (work = async () => {}) =>
@@ -431,9 +435,9 @@ test('a token is refused while its transaction is under way, unless the tables w
   await cluster.settle(first);
 });
 
-// ------------------------------------------------------------------------------- what is taken is given back
+// ------------------------------------------------------------------------------- resource cleanup
 
-test('the lags of a server end with it', async (t) => {
+test("a server's injected lag is removed from the catalog when it unregisters", async (t) => {
   const { catalog, table } = await open();
   const unfollow = catalog.registerLags(() => ({ readMs: 600_000, tableMs: 600_000, expiryMs: 0 }));
   catalog.delayActivation(TableName);
@@ -444,7 +448,7 @@ test('the lags of a server end with it', async (t) => {
   t.is(Reflect.get(catalog, 'lags').size, 0, 'the server of this test is closed');
 });
 
-test('a table that is deleted, emptied or loses its time to live is no longer looked through', async (t) => {
+test('the TTL sweep stops when its table is deleted or cleared, or when TTL is disabled', async (t) => {
   const off = { TableName, TimeToLiveSpecification: { Enabled: false, AttributeName: 'end' } };
   for (const way of ['delete', 'empty', 'off']) {
     const { cluster, call, service, table } = await open();
@@ -454,14 +458,14 @@ test('a table that is deleted, emptied or loses its time to live is no longer lo
     else if (way === 'off') await call('UpdateTimeToLive', off);
     else await call('DeleteTable', { TableName });
     t.true(signal.aborted, way);
-    // A change of its settings may be answered only now.
+    // The response to a settings change may arrive this late.
     if (way !== 'off') await table.update(table.record);
     t.is(Reflect.get(table, 'sweep'), null, way);
     if (way === 'empty') await call('DeleteTable', { TableName });
   }
 });
 
-test('changes that no read can miss any more are forgotten, although nobody reads', (t) => {
+test('the change history for stale reads is pruned even if there are no reads', (t) => {
   let lagMs = 600_000;
   const late = new RecentChanges(() => lagMs);
   const note = (count: number) => {
@@ -479,7 +483,7 @@ test('changes that no read can miss any more are forgotten, although nobody read
 
 // ------------------------------------------------------------------------------- limits
 
-test('numbers of changes go on in a further range when theirs is used up', async (t) => {
+test('stream sequence numbers continue in a new range when the reserved range is exhausted', async (t) => {
   const cluster = openSmallCluster();
   const [first, second] = [new Sequence(cluster), new Sequence(cluster)];
   const next = async (sequence: Sequence) => {
@@ -493,7 +497,7 @@ test('numbers of changes go on in a further range when theirs is used up', async
   t.true((await next(first)) > other);
 });
 
-test('a hundred servers have tables of their own, and further ones share those of the first', (t) => {
+test('up to 100 server addresses get their own table namespace, and further ones share the default', (t) => {
   let closeCount = 0;
   const openService = () => ({ close: () => closeCount++ }) as never;
   const spaces = new TableNamespaces(openSmallCluster(), openService, (address) => address);
@@ -506,7 +510,7 @@ test('a hundred servers have tables of their own, and further ones share those o
   t.is(closeCount, 100);
 });
 
-test('the items of more deleted tables than are cleared at once all go', async (t) => {
+test('cleanup removes the items of all deleted tables, even if they exceed one batch', async (t) => {
   const { cluster, put, service, catalog } = await open();
   const ids: string[] = [];
   for (let count = 0; count < 5; count++) {
@@ -518,7 +522,7 @@ test('the items of more deleted tables than are cleared at once all go', async (
   for (const id of ids) t.is(await cluster.settle(cluster.map(mapName(id, '')).count()), 0);
 });
 
-test('the items of a deleted table go without a delay after 10,000 writes, again and again', async (t) => {
+test('cleanup starts immediately each time the deleted tables add up to 10,000 writes', async (t) => {
   const cluster = openSmallCluster({ limits: { keyBytesMax: 8192 } });
   const service = new DynamoService(cluster, noFaults);
   const catalog = Catalog.of(cluster);
@@ -527,7 +531,7 @@ test('the items of a deleted table go without a delay after 10,000 writes, again
     clearCount++;
     throw unavailable();
   };
-  // The first time is for what an earlier process has left.
+  // The first cleanup removes the leftovers of an earlier process.
   await askUntil(() => clearCount === 1);
   const counts: number[] = [];
   for (const writeCount of [9999, 1, 1, 9999]) {

@@ -1,4 +1,4 @@
-/** DynamoDB's API as programs use it that were written before there were expressions. */
+/** Tests the legacy parameters of the DynamoDB API, which predate expressions. */
 import {
   type ComparisonOperator,
   CreateTableCommand,
@@ -51,7 +51,7 @@ test.after.always(async () => {
 
 const put = (Item: Record<string, unknown>) => client.send(new PutCommand({ TableName, Item }));
 
-test('filters know all operators', async (t) => {
+test('the legacy ScanFilter supports every comparison operator', async (t) => {
   const customer = 'filters';
   const tags = new Set(['new', 'gift']);
   await put({ customer, number: 1, total: 5, state: 'open', tags });
@@ -91,7 +91,7 @@ test('filters know all operators', async (t) => {
   }
 });
 
-test('a Query has conditions for keys, a filter and a choice of attributes', async (t) => {
+test('Query supports the legacy KeyConditions, QueryFilter and AttributesToGet', async (t) => {
   const customer = 'query';
   for (const number of [1, 2, 3, 4]) await put({ customer, number, 'a.b': number % 2, weight: 1 });
   const request: QueryCommandInput = {
@@ -127,7 +127,7 @@ test('a Query has conditions for keys, a filter and a choice of attributes', asy
   t.deepEqual(responses, { [TableName]: [{ weight: 1 }] });
 });
 
-test('writes are made only if what is expected is there', async (t) => {
+test('a write is applied only if its legacy Expected condition holds', async (t) => {
   const Item = { customer: 'expected', number: 1, version: 1 };
   const create = new PutCommand({ TableName, Item, Expected: { customer: { Exists: false } } });
   await client.send(create);
@@ -149,7 +149,7 @@ test('writes are made only if what is expected is there', async (t) => {
   t.deepEqual((await remove(1, 5, 'OR')).Attributes, Item);
 });
 
-test('updates put, add and delete', async (t) => {
+test('the legacy AttributeUpdates supports PUT, ADD and DELETE', async (t) => {
   const Key = { customer: 'updates', number: 1 };
   const update = async (AttributeUpdates: UpdateCommandInput['AttributeUpdates']) => {
     await client.send(new UpdateCommand({ TableName, Key, AttributeUpdates }));

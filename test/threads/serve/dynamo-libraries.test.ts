@@ -1,6 +1,7 @@
 /**
- * The libraries that people use on top of the AWS SDK run a second program: a list of errands with two global indexes.
- * Batches leave items over, which each library sends again in its own way, and errands change hands in a transaction.
+ * Runs a second application with popular libraries on top of the AWS SDK: a list of errands with two global
+ * indexes. Batches leave items unprocessed, which each library retries in its own way, and errands are
+ * reassigned in a transaction.
  */
 import {
   CreateTableCommand,
@@ -52,13 +53,13 @@ interface Errand {
 
 /** The program, as it is written with one of the libraries. */
 interface Errands {
-  /** Sends again what a batch has left over. */
+  /** Retries the unprocessed items of a batch. */
   addAll(errands: readonly Errand[]): Promise<unknown>;
   /** A page of the ids in the index by owner, and where the next one begins. */
   ofOwner(owner: string, start: unknown): Promise<readonly [ids: readonly string[], next: unknown]>;
   /** The ids of open errands of a team from the index by state, the most urgent first. */
   openOf(team: string): Promise<readonly string[]>;
-  /** Adds an errand and gives another to its owner, both or none. */
+  /** Atomically adds an errand and reassigns another one to its owner. */
   swap(added: Errand, givenId: string): Promise<unknown>;
   remove(id: string): Promise<unknown>;
 }
@@ -115,7 +116,7 @@ const runProgram = test.macro(async (t, open: (table: string) => Promise<Errands
   const added = { ...errands[0]!, id: 'errand-20', owner: 'eve' };
   await program.swap(added, 'errand-01');
   t.deepEqual(await idsOf('eve'), ['errand-01', 'errand-20']);
-  // The errand is there already, so nothing of the second transaction takes place.
+  // The errand already exists, so no part of the second transaction is applied.
   await t.throwsAsync(async () => program.swap(added, 'errand-02'));
   t.deepEqual(await idsOf('eve'), ['errand-01', 'errand-20']);
   await program.remove('errand-20');
@@ -163,144 +164,152 @@ async function createTable(TableName: string, keys: Partial<CreateTableCommandIn
   );
 }
 
-test('ElectroDB with indexes', runProgram, async (table) => {
-  await createTable(table);
-  const entity = new ElectroEntity(
-    {
-      model: { service: 'town', entity: 'errand', version: '1' },
-      attributes: {
-        id: { type: 'string', required: true },
-        owner: { type: 'string', required: true },
-        team: { type: 'string', required: true },
-        state: { type: 'string', required: true },
-        urgency: { type: 'number', required: true },
+test(
+  'ElectroDB runs index queries, transactions and retries of partial batches',
+  runProgram,
+  async (table) => {
+    await createTable(table);
+    const entity = new ElectroEntity(
+      {
+        model: { service: 'town', entity: 'errand', version: '1' },
+        attributes: {
+          id: { type: 'string', required: true },
+          owner: { type: 'string', required: true },
+          team: { type: 'string', required: true },
+          state: { type: 'string', required: true },
+          urgency: { type: 'number', required: true },
+        },
+        indexes: {
+          byId: { pk: { field: 'id', composite: ['id'] } },
+          ofOwner: {
+            index: 'byOwner',
+            type: 'composite',
+            pk: { composite: ['owner'] },
+            sk: { composite: ['id'] },
+          },
+          ofState: {
+            index: 'byState',
+            type: 'composite',
+            pk: { composite: ['team', 'state'] },
+            sk: { composite: ['urgency', 'id'] },
+          },
+        },
       },
+      { client: documentClient, table },
+    );
+    return {
+      async addAll(list) {
+        let left: readonly Errand[] = list;
+        const isPage = limitPages();
+        while (isPage(left.length > 0)) {
+          const { unprocessed } = await entity.put([...left]).go({ unprocessed: 'item' });
+          const ids = new Set(unprocessed.map(({ id }) => id));
+          left = list.filter(({ id }) => ids.has(id));
+        }
+      },
+      async ofOwner(owner, start) {
+        const cursor = (start as string | undefined) ?? null;
+        const page = await entity.query.ofOwner({ owner }).go({ limit: 6, cursor });
+        return [page.data.map(({ id }) => id), page.cursor];
+      },
+      async openOf(team) {
+        const query = entity.query.ofState({ team, state: 'open' });
+        return (await query.go({ order: 'desc' })).data.map(({ id }) => id);
+      },
+      async swap(added, id) {
+        const result = await createWriteTransaction({ entity }, ({ entity }) => [
+          entity.create(added).commit(),
+          entity.patch({ id }).set({ owner: added.owner }).commit(),
+        ]).go();
+        if (result.canceled) throw new Error('canceled');
+      },
+      remove: (id) => entity.delete({ id }).go(),
+    };
+  },
+);
+
+test(
+  'dynamodb-toolbox runs index queries, transactions and retries of partial batches',
+  runProgram,
+  async (name) => {
+    await createTable(name);
+    const table = new Table({
+      name,
+      documentClient,
+      partitionKey: { name: 'id', type: 'string' },
       indexes: {
-        byId: { pk: { field: 'id', composite: ['id'] } },
-        ofOwner: {
-          index: 'byOwner',
-          type: 'composite',
-          pk: { composite: ['owner'] },
-          sk: { composite: ['id'] },
+        byOwner: {
+          type: 'global',
+          partitionKey: { name: 'owner', type: 'string' },
+          sortKey: { name: 'id', type: 'string' },
         },
-        ofState: {
-          index: 'byState',
-          type: 'composite',
-          pk: { composite: ['team', 'state'] },
-          sk: { composite: ['urgency', 'id'] },
+        byState: {
+          type: 'global',
+          partitionKeys: [
+            { name: 'team', type: 'string' },
+            { name: 'state', type: 'string' },
+          ],
+          sortKeys: [
+            { name: 'urgency', type: 'number' },
+            { name: 'id', type: 'string' },
+          ],
         },
       },
-    },
-    { client: documentClient, table },
-  );
-  return {
-    async addAll(list) {
-      let left: readonly Errand[] = list;
-      const isPage = limitPages();
-      while (isPage(left.length > 0)) {
-        const { unprocessed } = await entity.put([...left]).go({ unprocessed: 'item' });
-        const ids = new Set(unprocessed.map(({ id }) => id));
-        left = list.filter(({ id }) => ids.has(id));
-      }
-    },
-    async ofOwner(owner, start) {
-      const cursor = (start as string | undefined) ?? null;
-      const page = await entity.query.ofOwner({ owner }).go({ limit: 6, cursor });
-      return [page.data.map(({ id }) => id), page.cursor];
-    },
-    async openOf(team) {
-      const query = entity.query.ofState({ team, state: 'open' });
-      return (await query.go({ order: 'desc' })).data.map(({ id }) => id);
-    },
-    async swap(added, id) {
-      const result = await createWriteTransaction({ entity }, ({ entity }) => [
-        entity.create(added).commit(),
-        entity.patch({ id }).set({ owner: added.owner }).commit(),
-      ]).go();
-      if (result.canceled) throw new Error('canceled');
-    },
-    remove: (id) => entity.delete({ id }).go(),
-  };
-});
-
-test('dynamodb-toolbox with indexes', runProgram, async (name) => {
-  await createTable(name);
-  const table = new Table({
-    name,
-    documentClient,
-    partitionKey: { name: 'id', type: 'string' },
-    indexes: {
-      byOwner: {
-        type: 'global',
-        partitionKey: { name: 'owner', type: 'string' },
-        sortKey: { name: 'id', type: 'string' },
+    });
+    const entity = new Entity({
+      name: 'errand',
+      table,
+      schema: item({
+        id: string().key(),
+        owner: string(),
+        team: string(),
+        state: string(),
+        urgency: number(),
+      }),
+    });
+    return {
+      addAll(list) {
+        const writes = list.map((errand) => entity.build(BatchPutRequest).item(errand));
+        const command = table.build(BatchWriteCommand).requests(...writes);
+        return executeBatchWrite({ maxAttempts: 100 }, command);
       },
-      byState: {
-        type: 'global',
-        partitionKeys: [
-          { name: 'team', type: 'string' },
-          { name: 'state', type: 'string' },
-        ],
-        sortKeys: [
-          { name: 'urgency', type: 'number' },
-          { name: 'id', type: 'string' },
-        ],
+      async ofOwner(partition, start) {
+        const exclusiveStartKey = start as Record<string, unknown> | undefined;
+        const { Items: items = [], LastEvaluatedKey: next } = await table
+          .build(QueryCommand)
+          .entities(entity)
+          .query({ index: 'byOwner', partition })
+          .options({ limit: 6, ...(exclusiveStartKey && { exclusiveStartKey }) })
+          .send();
+        return [items.map(({ id }) => id), next];
       },
-    },
-  });
-  const entity = new Entity({
-    name: 'errand',
-    table,
-    schema: item({
-      id: string().key(),
-      owner: string(),
-      team: string(),
-      state: string(),
-      urgency: number(),
-    }),
-  });
-  return {
-    addAll(list) {
-      const writes = list.map((errand) => entity.build(BatchPutRequest).item(errand));
-      const command = table.build(BatchWriteCommand).requests(...writes);
-      return executeBatchWrite({ maxAttempts: 100 }, command);
-    },
-    async ofOwner(partition, start) {
-      const exclusiveStartKey = start as Record<string, unknown> | undefined;
-      const { Items: items = [], LastEvaluatedKey: next } = await table
-        .build(QueryCommand)
-        .entities(entity)
-        .query({ index: 'byOwner', partition })
-        .options({ limit: 6, ...(exclusiveStartKey && { exclusiveStartKey }) })
-        .send();
-      return [items.map(({ id }) => id), next];
-    },
-    async openOf(team) {
-      const { Items: items = [] } = await table
-        .build(QueryCommand)
-        .entities(entity)
-        .query({ index: 'byState', partition: [team, 'open'] })
-        .options({ reverse: true })
-        .send();
-      return items.map(({ id }) => id);
-    },
-    swap: (added, id) =>
-      executeTransactWrite(
-        entity
-          .build(PutTransaction)
-          .item(added)
-          .options({ condition: { attr: 'id', exists: false } }),
-        entity.build(UpdateTransaction).item({ id, owner: added.owner }),
-        entity
-          .build(ConditionCheck)
-          .key({ id: 'errand-03' })
-          .condition({ attr: 'id', exists: true }),
-      ),
-    remove: (id) => entity.build(DeleteItemCommand).key({ id }).send(),
-  };
-});
+      async openOf(team) {
+        const { Items: items = [] } = await table
+          .build(QueryCommand)
+          .entities(entity)
+          .query({ index: 'byState', partition: [team, 'open'] })
+          .options({ reverse: true })
+          .send();
+        return items.map(({ id }) => id);
+      },
+      swap: (added, id) =>
+        executeTransactWrite(
+          entity
+            .build(PutTransaction)
+            .item(added)
+            .options({ condition: { attr: 'id', exists: false } }),
+          entity.build(UpdateTransaction).item({ id, owner: added.owner }),
+          entity
+            .build(ConditionCheck)
+            .key({ id: 'errand-03' })
+            .condition({ attr: 'id', exists: true }),
+        ),
+      remove: (id) => entity.build(DeleteItemCommand).key({ id }).send(),
+    };
+  },
+);
 
-/** It creates the table, and sets what belongs to it. */
+/** Dynamoose creates and configures the table. */
 async function openDynamoose(name: string) {
   dynamoose.aws.ddb.set(client);
   const model = dynamoose.model(name, {
@@ -321,34 +330,38 @@ async function openDynamoose(name: string) {
   return model;
 }
 
-test('Dynamoose with indexes', runProgram, async (name) => {
-  const model = await openDynamoose(name);
-  return {
-    async addAll(list) {
-      let left = list.map((errand) => ({ ...errand }));
-      const isPage = limitPages();
-      while (isPage(left.length > 0)) {
-        const { unprocessedItems } = await model.batchPut(left);
-        left = unprocessedItems as typeof left;
-      }
-    },
-    async ofOwner(owner, start) {
-      const query = model.query('owner').eq(owner).using('byOwner').limit(6);
-      const page = await query.startAt(start as Record<string, unknown> | undefined).exec();
-      return [page.map(({ id }) => id), page.lastKey];
-    },
-    async openOf(team) {
-      const query = model.query('team').eq(team).using('byTeam').filter('state').eq('open');
-      return (await query.sort('descending').exec()).map(({ id }) => id);
-    },
-    swap: (added, id) =>
-      dynamoose.transaction([
-        model.transaction.create({ ...added }),
-        model.transaction.update({ id }, { $SET: { owner: added.owner } }),
-      ]),
-    remove: (id) => model.delete(id),
-  };
-});
+test(
+  'Dynamoose runs index queries, transactions and retries of partial batches',
+  runProgram,
+  async (name) => {
+    const model = await openDynamoose(name);
+    return {
+      async addAll(list) {
+        let left = list.map((errand) => ({ ...errand }));
+        const isPage = limitPages();
+        while (isPage(left.length > 0)) {
+          const { unprocessedItems } = await model.batchPut(left);
+          left = unprocessedItems as typeof left;
+        }
+      },
+      async ofOwner(owner, start) {
+        const query = model.query('owner').eq(owner).using('byOwner').limit(6);
+        const page = await query.startAt(start as Record<string, unknown> | undefined).exec();
+        return [page.map(({ id }) => id), page.lastKey];
+      },
+      async openOf(team) {
+        const query = model.query('team').eq(team).using('byTeam').filter('state').eq('open');
+        return (await query.sort('descending').exec()).map(({ id }) => id);
+      },
+      swap: (added, id) =>
+        dynamoose.transaction([
+          model.transaction.create({ ...added }),
+          model.transaction.update({ id }, { $SET: { owner: added.owner } }),
+        ]),
+      remove: (id) => model.delete(id),
+    };
+  },
+);
 
 async function openOneTable(name: string) {
   const table = new OneTable({
@@ -385,40 +398,44 @@ async function openOneTable(name: string) {
   return table;
 }
 
-test('OneTable with indexes', runProgram, async (name) => {
-  const table = await openOneTable(name);
-  const model = table.getModel('Errand');
-  const expires = new Date('2100-01-01');
-  return {
-    async addAll(list) {
-      const batch = {};
-      for (const errand of list)
-        await model.create({ ...errand, expires }, { batch, exists: null });
-      await table.batchWrite(batch);
-    },
-    async ofOwner(owner, start) {
-      const next = start as object | undefined;
-      const page = await model.find(
-        { owner },
-        { index: 'byOwner', limit: 6, ...(next && { next }) },
-      );
-      return [page.map(({ id }) => id), page.next];
-    },
-    async openOf(team) {
-      const options = { index: 'byState', reverse: true };
-      return (await model.find({ team, state: 'open' }, options)).map(({ id }) => id);
-    },
-    async swap(added, id) {
-      const transaction = {};
-      await model.create({ ...added }, { transaction });
-      await model.update({ id, owner: added.owner }, { transaction });
-      await table.transact('write', transaction);
-    },
-    remove: (id) => model.remove({ id }),
-  };
-});
+test(
+  'OneTable runs index queries, transactions and retries of partial batches',
+  runProgram,
+  async (name) => {
+    const table = await openOneTable(name);
+    const model = table.getModel('Errand');
+    const expires = new Date('2100-01-01');
+    return {
+      async addAll(list) {
+        const batch = {};
+        for (const errand of list)
+          await model.create({ ...errand, expires }, { batch, exists: null });
+        await table.batchWrite(batch);
+      },
+      async ofOwner(owner, start) {
+        const next = start as object | undefined;
+        const page = await model.find(
+          { owner },
+          { index: 'byOwner', limit: 6, ...(next && { next }) },
+        );
+        return [page.map(({ id }) => id), page.next];
+      },
+      async openOf(team) {
+        const options = { index: 'byState', reverse: true };
+        return (await model.find({ team, state: 'open' }, options)).map(({ id }) => id);
+      },
+      async swap(added, id) {
+        const transaction = {};
+        await model.create({ ...added }, { transaction });
+        await model.update({ id, owner: added.owner }, { transaction });
+        await table.transact('write', transaction);
+      },
+      remove: (id) => model.remove({ id }),
+    };
+  },
+);
 
-/** What the service says about a table besides its keys. */
+/** Returns the stream and TTL settings of a table. */
 async function settingsOfTable(TableName: string) {
   const { Table: table } = await client.send(new DescribeTableCommand({ TableName }));
   const ttl = await client.send(new DescribeTimeToLiveCommand({ TableName }));

@@ -1,7 +1,4 @@
-/**
- * Requests with mistakes at random places. Whatever is wrong with one, it is answered as a mistake of
- * the program: a 500 would be a bug, and a program would send it again.
- */
+/** Fuzzes requests. An invalid request must get a 400, because clients retry a 500. */
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { Cluster } from '../../../lib/index.ts';
@@ -45,7 +42,7 @@ const condition = {
   ConditionExpression: 'attribute_not_exists(id) OR (n > :n AND begins_with(id, :s))',
 };
 
-/** Each is right. */
+/** Valid requests, which the test mutates. */
 const requests: readonly (readonly [operation: string, request: object])[] = [
   ['PutItem', { TableName, Item, ReturnValues: 'ALL_OLD', ReturnConsumedCapacity: 'TOTAL' }],
   ['GetItem', { TableName, Key, ProjectionExpression: 'list[0].x, n', ConsistentRead: true }],
@@ -104,7 +101,7 @@ function spoil(value: unknown, random: Prng): unknown {
   return Array.isArray(value) ? entries.map(([, part]) => part) : Object.fromEntries(entries);
 }
 
-test('whatever is wrong with a request, it is answered as a mistake', async (t) => {
+test('fuzzing: a malformed request gets a 400 response, never a 500', async (t) => {
   t.log(`RINGLET_SEED=${seed}`);
   const random = new Prng(seed);
   const limits = { keyBytesMax: 8192 };

@@ -1,4 +1,4 @@
-/** Requests to DynamoDB's server as clients of other languages send them, and clients that do not wait for the end. */
+/** Tests fragmented, chunked and pipelined requests to the DynamoDB server, and clients that disconnect early. */
 import { once } from 'node:events';
 import { connect, type Server, type Socket } from 'node:net';
 import test from 'ava';
@@ -34,13 +34,16 @@ async function open({ url }: DynamoServer): Promise<Socket> {
 const write = (socket: Socket, text: string) =>
   new Promise((resolve) => socket.write(text, resolve));
 
-/** Sends pieces one after the other. @returns the bodies of the answers */
+/**
+ * Sends the fragments in order.
+ * @returns the response bodies
+ */
 async function talk(pieces: readonly string[]): Promise<unknown[]> {
   const socket = await open(server);
   const answers = socket.toArray();
   for (const piece of pieces) {
     await write(socket, piece);
-    // When another request is answered, this piece has arrived.
+    // The response to another request shows that this fragment has arrived.
     await (await fetch(server.url)).text();
   }
   socket.end();
@@ -51,7 +54,7 @@ async function talk(pieces: readonly string[]): Promise<unknown[]> {
 
 const inPieces = (text: string, size: number) => text.match(new RegExp(`[^]{1,${size}}`, 'g'))!;
 
-test('requests take place in their order, however they are sent', async (t) => {
+test('requests on a connection execute in order, whether they are pipelined, fragmented or chunked', async (t) => {
   await talk(
     requestOf('CreateTable', {
       TableName: 'letters',
@@ -108,7 +111,10 @@ function clusterWith(names: Promise<readonly string[]>): DynamoCluster {
   return { map } as unknown as DynamoCluster;
 }
 
-/** Connects a client, which takes nothing. @returns both sides of the connection */
+/**
+ * Connects a client that never reads.
+ * @returns both ends of the connection
+ */
 async function openBoth(server: DynamoServer): Promise<{ client: Socket; socket: Socket }> {
   const { servers } = server as unknown as { readonly servers: readonly [Server] };
   const connected = once(servers[0], 'connection');
@@ -130,7 +136,7 @@ for (const [reader, textOf] of [
   ['Ringlet', wholeOf],
   ['Node.js', chunkedOf],
 ] as const) {
-  test(`a client that takes no answer is hung up on, if ${reader} reads its request`, async (t) => {
+  test(`a client that does not read its response is disconnected (HTTP parser: ${reader})`, async (t) => {
     const names = Array.from({ length: 100 }, () => 'x'.repeat(400_000));
     const cluster = clusterWith(Promise.resolve(names));
     const other = await DynamoServer.open(cluster, { port: 0, keepAliveMs: 100 });
@@ -143,7 +149,7 @@ for (const [reader, textOf] of [
   });
 }
 
-test('clients that have gone leave no memory behind', async (t) => {
+test('the memory budget of a request is released when its client disconnects', async (t) => {
   const large = { Unknown: 'x'.repeat(20_000) };
   for (const text of [
     wholeOf(large),
@@ -172,7 +178,7 @@ test('clients that have gone leave no memory behind', async (t) => {
   }
 });
 
-test('answers that clients have taken leave no memory behind', async (t) => {
+test('the memory budget of a response is released when its client has read it', async (t) => {
   const cluster = clusterWith(Promise.resolve(['x'.repeat(20_000)]));
   for (const textOf of [wholeOf, chunkedOf]) {
     const other = await DynamoServer.open(cluster, { port: 0, memoryBytesMax: 100_000 });

@@ -1,7 +1,6 @@
 /**
- * Faults beneath DynamoDB's API: nodes die and links are cut while many clients write to a table with an
- * index and a stream. Once all is quiet, the stream has each change once, and the index has exactly the
- * items of the table.
+ * Kills and partitions nodes while many clients write to a table with an index and a stream. Afterwards, the
+ * stream must have each change once, and the index must match the table.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -34,7 +33,7 @@ import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 const TableName = 'parcels';
 const ITEM_COUNT = 4;
 const ACKNOWLEDGED_COUNT = 160;
-/** Writes that are tried while something fails. */
+/** The number of writes that are attempted during each fault. */
 const TRIED_COUNT = 40;
 const WRITER_COUNT = 16;
 
@@ -51,7 +50,7 @@ function clientsOf(server: ServedCluster) {
 const options = { nodes: 3, threads: 1, durability: 'normal', requestTimeoutMs: 3000 } as const;
 const limits = { keyBytesMax: 8192 };
 
-test('nothing is lost, doubled or left over, whatever fails meanwhile', async (t) => {
+test('after node kills and network partitions, the stream has each change once and the index matches its table', async (t) => {
   t.log(`RINGLET_SEED=${seed}`);
   const random = new Prng(seed);
   const dataDir = temporaryFolder(t);
@@ -124,7 +123,7 @@ test('nothing is lost, doubled or left over, whatever fails meanwhile', async (t
   };
   await Promise.all([fail(), ...Array.from({ length: WRITER_COUNT }, writeMany)]);
 
-  // What was under way when the process ended is finished by the next one.
+  // The next process completes the work that was in flight.
   await close();
   cluster = await Cluster.open({ ...options, dataDir, limits });
   server = await serve(cluster, { port: 0 });

@@ -28,7 +28,7 @@ const cluster = await openServedCluster();
 const server = await DynamoServer.open(cluster, { port: 0 });
 const settings = settingsOf(server.url);
 const client = new DynamoDBClient(settings);
-// Each read asks for the last writes. Without `ConsistentRead` it may lack them.
+// All reads use `ConsistentRead`, so that they see the latest writes.
 client.middlewareStack.add(
   (next) => (request) =>
     next({ ...request, input: Object.assign({ ConsistentRead: true }, request.input) }),
@@ -109,7 +109,7 @@ test('a table that is created again is empty', async (t) => {
   t.is((await documents.send(new ScanCommand({ TableName }))).Count, 0);
 });
 
-test('items of all types come back as they were', async (t) => {
+test('items with all attribute types round-trip unchanged', async (t) => {
   const TableName = await createOrders('types');
   const Key = { customer: 'ann', placedAt: '2026-01-05' };
   const Item = {
@@ -138,7 +138,7 @@ test('items of all types come back as they were', async (t) => {
   t.is((await documents.send(new GetCommand({ TableName, Key }))).Item, undefined);
 });
 
-test('of many conditional writes at the same time one succeeds', async (t) => {
+test('linearizability: exactly one of many concurrent conditional puts succeeds', async (t) => {
   const TableName = await createOrders('seats');
   const put = (buyer: number) =>
     documents.send(
@@ -160,7 +160,7 @@ test('of many conditional writes at the same time one succeeds', async (t) => {
   }
 });
 
-test('updates return what they changed, and create an item only if they add something', async (t) => {
+test('UpdateItem honors ReturnValues, and a REMOVE does not create a missing item', async (t) => {
   const TableName = await createOrders('returned');
   const Key = { customer: 'ann', placedAt: '1' };
   const update = async (
@@ -186,7 +186,7 @@ test('updates return what they changed, and create an item only if they add some
   });
 });
 
-test('updates count exactly, with numbers of 38 digits', async (t) => {
+test('numeric updates are atomic and exact to 38 digits', async (t) => {
   const TableName = await createOrders('visits');
   const Key = { customer: 'ann', placedAt: 'visits' };
   const update = (by: number | NumberValue) =>
@@ -250,7 +250,7 @@ test('queries return a range of sort keys in both directions, page by page', asy
   t.deepEqual(await query('', { ':true': true }, filter), [-100, 0, 20, 100, 1e15]);
 });
 
-test('a page ends at 1 MB, before the filter', async (t) => {
+test('a query page is limited to 1 MB before the filter is applied', async (t) => {
   const TableName = await createOrders('large');
   const content = 'x'.repeat(300_000);
   for (const placedAt of ['1', '2', '3', '4', '5']) {
@@ -304,7 +304,7 @@ test('scans return every item once, in segments and in pages', async (t) => {
   t.is((await documents.send(read)).Responses?.[TableName]?.length, 3);
 });
 
-test('mistakes get the answers of the service', async (t) => {
+test('invalid expressions and keys get the same error messages as in DynamoDB', async (t) => {
   const TableName = await createOrders('mistakes');
   const Key = { customer: 'ann', placedAt: '1' };
   const update = (UpdateExpression: string, ExpressionAttributeValues?: Key) =>

@@ -1,4 +1,4 @@
-/** PartiQL as programs and browsers of tables send it: through the AWS SDK. */
+/** Tests PartiQL statements through the AWS SDK. */
 import {
   CreateTableCommand,
   DynamoDBClient,
@@ -70,7 +70,7 @@ async function refuses(t: ExecutionContext, statement: string, message: string):
   await t.throwsAsync(execute(statement), { name: 'ValidationException', message }, statement);
 }
 
-test.serial('a browser of tables reads a page after another, also after a restart', async (t) => {
+test.serial('PartiQL: a NextToken continues a SELECT, even after a server restart', async (t) => {
   const TableName = 'browsed-table';
   await createTable(TableName, false);
   const artists = Array.from({ length: 25 }, (_, index) => `artist ${index}`);
@@ -98,7 +98,7 @@ test.serial('a browser of tables reads a page after another, also after a restar
   t.deepEqual(found.toSorted(), artists.toSorted());
 });
 
-test('items are inserted, changed and deleted', async (t) => {
+test('PartiQL: INSERT, UPDATE and DELETE change items and honor conditions and RETURNING', async (t) => {
   await createTable('albums');
   const tracks = [{ name: 'Jungle' }];
   const album = { artist: "Guns N' Roses", year: 1987, tracks, price: 9.5 };
@@ -135,7 +135,7 @@ test('items are inserted, changed and deleted', async (t) => {
   t.deepEqual(await find(remove), [], 'it is gone already');
 });
 
-test('a SELECT finds what its condition says, and reads no more than it must', async (t) => {
+test('PartiQL: a SELECT returns the matching items, and uses key conditions to avoid a full scan', async (t) => {
   const TableName = 'songs';
   await createTable(TableName);
   const items = ['a', 'b', 'c'].flatMap((artist) =>
@@ -190,7 +190,7 @@ test('a SELECT finds what its condition says, and reads no more than it must', a
   t.deepEqual((await find(columns))[0], { name: 'a1', 'length[1]': 'x', 'length[0]': 1 });
 });
 
-test('a SELECT reads indexes in their own order', async (t) => {
+test('PartiQL: a SELECT on an index returns items in index order', async (t) => {
   const TableName = 'indexed';
   const types = { id: 'S', team: 'S', points: 'N' } as const;
   const key = (hash: string, range: string) => [
@@ -243,7 +243,7 @@ test('a SELECT reads indexes in their own order', async (t) => {
   t.regex(responses?.[0]?.Error?.Message ?? '', /must specify the primary key/);
 });
 
-test('a page has at most ten partition keys, and ends after 1 MB', async (t) => {
+test('PartiQL: a result page is limited to 10 partition keys and 1 MB', async (t) => {
   await createTable('many', false);
   const artists = Array.from({ length: 12 }, (_, index) => `${index}`);
   await Promise.all(artists.map((name) => execute("INSERT INTO many VALUE {'artist': ?}", [name])));
@@ -264,7 +264,7 @@ test('a page has at most ten partition keys, and ends after 1 MB', async (t) => 
   t.deepEqual(limited.Items, [{ artist: '0' }, { artist: '1' }, { artist: '2' }]);
 });
 
-test('mistakes are named as the service names them', async (t) => {
+test('PartiQL: invalid statements get the same error messages as in DynamoDB', async (t) => {
   await createTable('mistakes');
   await refuses(t, 'SELECT * FROM mistakes.other', 'The table does not have the specified index');
   await refuses(
@@ -308,7 +308,7 @@ test('mistakes are named as the service names them', async (t) => {
   await t.throwsAsync(execute('SELECT * FROM absent'), { name: 'ResourceNotFoundException' });
 });
 
-test('each statement of a batch succeeds or fails by itself', async (t) => {
+test('PartiQL: each statement of a batch succeeds or fails independently', async (t) => {
   await createTable('batches', false);
   const batch = async (...statements: string[]) => {
     const Statements = statements.map((Statement) => ({ Statement, ConsistentRead: true }));
@@ -351,7 +351,7 @@ test('each statement of a batch succeeds or fails by itself', async (t) => {
   t.deepEqual(await find(read('x')), []);
 });
 
-test('statements of a transaction write all or nothing', async (t) => {
+test('PartiQL: ExecuteTransaction applies its statements atomically', async (t) => {
   await createTable('accounts', false);
   const transact = async (...statements: string[]) => {
     const TransactStatements = statements.map((Statement) => {
@@ -416,7 +416,7 @@ test('statements of a transaction write all or nothing', async (t) => {
   await refuses(t, hasSum('a', 1), 'EXISTS can only be used in ExecuteTransaction write requests.');
 });
 
-test('statements meet faults, each of a batch by itself', async (t) => {
+test('PartiQL: faults are injected into each statement of a batch independently', async (t) => {
   await createTable('faulty', false);
   const drawn: string[] = [];
   let isNext = true;

@@ -79,7 +79,7 @@ async function readAll(StreamArn: string, ShardIteratorType: ShardIteratorType =
 }
 
 test.serial(
-  'a stream that was switched off is read to its end, and a new one begins [slow]',
+  'a disabled stream can be read to its end, and enabling it again creates a new stream [slow]',
   async (t) => {
     const TableName = 'switched';
     await createStreamed(TableName);
@@ -131,13 +131,13 @@ test.serial(
     const rest = await listStreams({ TableName, ExclusiveStartStreamArn: third });
     t.deepEqual(rest.arns, [second, first]);
 
-    // Tests that follow must not meet streams of earlier ones.
+    // Clearing the server removes disabled streams, so that later tests do not see them.
     await server.clear();
     t.deepEqual((await listStreams({ TableName })).arns, [third]);
   },
 );
 
-test.serial('a stream has each change once, and those of an item in their order', async (t) => {
+test.serial('a stream contains each change exactly once, in order for each item', async (t) => {
   const TableName = 'streamed';
   await createStreamed(TableName);
   const keys = ['a', 'b', 'c'].map((id) => ({ id }));

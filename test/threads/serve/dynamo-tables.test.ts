@@ -1,4 +1,4 @@
-/** Definitions of tables and indexes in DynamoDB's API: what is taken, what is shown, and what is refused. */
+/** Tests which table and index definitions the DynamoDB API accepts, and how it describes them. */
 import test from 'ava';
 import { Cluster } from '../../../lib/index.ts';
 import { DynamoService } from '../../../lib/serve/dynamo/service.ts';
@@ -31,7 +31,7 @@ const indexOf = (IndexName: string, keys: string, more: object = {}) => ({
   Projection: { ProjectionType: 'ALL' },
   ...more,
 });
-/** @param names Such as `id count:N`: texts are the usual type. */
+/** @param names For example, `id count:N`. The default type is string. */
 const definitionsOf = (names: string) =>
   names.split(' ').map((part) => {
     const [AttributeName, AttributeType = 'S'] = part.split(':');
@@ -91,7 +91,7 @@ async function idsOf(operation: 'Query' | 'Scan', request: object): Promise<stri
   return ids.join('');
 }
 
-test('a global index has up to four attributes of each kind in its key', async (t) => {
+test('a global index with multi-attribute partition and sort keys can be queried and scanned', async (t) => {
   const TableName = 'orders';
   const IndexName = 'byPlace';
   const KeySchema = elementsOf('shop city state:r count:r');
@@ -105,7 +105,7 @@ test('a global index has up to four attributes of each kind in its key', async (
     ['c', 'tea', 'Rome', 'ope', 5],
     ['d', 'tea', 'Rome', 'open\0', 1],
     ['e', 'tea', 'Rome', 'paid', -1],
-    // Together they are the same text as those above.
+    // Concatenated, these attributes equal those above.
     ['f', 'teaR', 'ome', 'open', 9],
   ];
   for (const [id, shop, city, state, count] of orders) {
@@ -169,7 +169,7 @@ test('a global index has up to four attributes of each kind in its key', async (
   });
 });
 
-test('keys with too many attributes, or in the wrong order', async (t) => {
+test('CreateTable rejects a key schema with too many, duplicate or misordered attributes', async (t) => {
   const cases: [keys: string, message: RegExp][] = [
     ['a b c d e', /exceeds the maximum allowed number of HASH key attributes/],
     ['a b:r c:r d:r e:r f:r', /exceeds the maximum allowed number of RANGE key attributes/],
@@ -189,7 +189,7 @@ test('keys with too many attributes, or in the wrong order', async (t) => {
   });
 });
 
-test('a table shows what was set', async (t) => {
+test('DescribeTable returns the throughput, table class and encryption settings', async (t) => {
   const limits = (MaxReadRequestUnits: number) => ({ OnDemandThroughput: { MaxReadRequestUnits } });
   await create('shown', 'id team', {
     GlobalSecondaryIndexes: [indexOf('byTeam', 'team', limits(7))],
@@ -224,7 +224,7 @@ test('a table shows what was set', async (t) => {
   });
 });
 
-test('a table and its indexes say how many items they have', async (t) => {
+test('DescribeTable reports the item count and size of a table and its indexes', async (t) => {
   await create('counted', 'id team', {
     GlobalSecondaryIndexes: [
       indexOf('byTeam', 'team', { Projection: { ProjectionType: 'KEYS_ONLY' } }),
@@ -254,7 +254,7 @@ test('a table and its indexes say how many items they have', async (t) => {
   );
 });
 
-test('a change is checked against the whole table', async (t) => {
+test('UpdateTable validates a change against the existing table definition', async (t) => {
   const TableName = 'changed';
   await create(TableName, 'id team', { GlobalSecondaryIndexes: [indexOf('byTeam', 'team')] });
   const update = (more: object) => service.request('UpdateTable', { TableName, ...more });
@@ -284,12 +284,12 @@ test('a change is checked against the whole table', async (t) => {
   for (const [request, message] of mistakes) {
     await t.throwsAsync(update(request), { name: 'ValidationException', message });
   }
-  // Types of keys that the table has need not be said again.
+  // The types of existing key attributes need not be repeated.
   await update(add(indexOf('byDay', 'day team:r'), 'day'));
   await t.notThrowsAsync(put(TableName, itemOf({ id: 'ann', team: 'red', day: 'today' })));
 });
 
-test('throughput that stays the same is refused, and so is more than anybody has', async (t) => {
+test('UpdateTable rejects unchanged or out-of-range provisioned throughput', async (t) => {
   const TableName = 'provisioned';
   const BillingMode = 'PROVISIONED';
   const GlobalSecondaryIndexes = [indexOf('byTeam', 'team', units(2))];
@@ -314,7 +314,7 @@ test('throughput that stays the same is refused, and so is more than anybody has
   t.like(table.GlobalSecondaryIndexes[0], { ProvisionedThroughput: { ReadCapacityUnits: 3 } });
 });
 
-test('an index has a change by the time that the write is answered', async (t) => {
+test('a global index reflects a write as soon as the write is acknowledged', async (t) => {
   const TableName = 'followed';
   await create(TableName, 'id team', { GlobalSecondaryIndexes: [indexOf('byTeam', 'team')] });
   const find = (team: string) =>
@@ -341,7 +341,7 @@ test('requests may name a table by its ARN', async (t) => {
   const name = 'named';
   const streamed = { StreamEnabled: true, StreamViewType: 'KEYS_ONLY' };
   await create(name, 'id', { StreamSpecification: streamed });
-  // As in credentials any region will do.
+  // Any region is accepted.
   const arn = `arn:aws:dynamodb:eu-central-1:000000000000:table/${name}`;
   const Key = itemOf({ id: 'ann' });
   await put(arn, Key);
@@ -396,7 +396,7 @@ test('requests may name a table by its ARN', async (t) => {
   }
 });
 
-test('a table has fifty tags of letters, digits and some signs', async (t) => {
+test('tags are limited to 50 per table and to the characters that DynamoDB allows', async (t) => {
   const tagsOf = (from: number, to: number) =>
     Array.from({ length: to - from }, (_, index) => ({ Key: `tag ${from + index}`, Value: 'é' }));
   const ResourceArn = 'arn:aws:dynamodb:ddblocal:000000000000:table/tagged';

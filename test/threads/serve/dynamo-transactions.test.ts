@@ -96,7 +96,7 @@ const pay = (TableName: string, from: string, to: string, sum: number): Actions 
   },
 ];
 
-test('a transaction writes all of its items or none, and says why', async (t) => {
+test('TransactWriteItems is atomic, and a canceled transaction reports its CancellationReasons', async (t) => {
   const TableName = 'accounts';
   await createTable(TableName, streamed);
   await documents.send(new PutCommand({ TableName, Item: { id: 'ann', balance: 50 } }));
@@ -118,13 +118,13 @@ test('a transaction writes all of its items or none, and says why', async (t) =>
   await t.throwsAsync(transact([...keys, ...keys].map(({ Get }) => ({ Delete: Get }))), {
     message: 'Transaction request cannot include multiple operations on one item',
   });
-  // Of two mistakes one is reported. The other must not end the process.
+  // Only one of the two errors is reported. The other must not crash the process.
   await t.throwsAsync(transact([{ Put: { TableName, Item: {} } }, {}]), {
     name: 'ValidationException',
   });
 });
 
-test('a transaction that is sent again takes place once', async (t) => {
+test('a transaction that is retried with the same ClientRequestToken is idempotent', async (t) => {
   const TableName = 'tokens';
   await createTable(TableName);
   await documents.send(new PutCommand({ TableName, Item: { id: 'ann', balance: 50 } }));
@@ -146,7 +146,7 @@ test('a canceled transaction can be retried with its token', async (t) => {
   await t.notThrowsAsync(send());
 });
 
-test('of transactions about the same item at the same time some meet a conflict', async (t) => {
+test('concurrent transactions on the same item either commit or fail with TransactionConflict', async (t) => {
   const TableName = 'conflicts';
   await createTable(TableName, streamed);
   await documents.send(new PutCommand({ TableName, Item: { id: 'ann', balance: 1000 } }));
@@ -163,7 +163,7 @@ test('of transactions about the same item at the same time some meet a conflict'
   t.is((await documents.send(read)).Item!.balance, outcomes.filter((one) => one === 'paid').length);
 });
 
-test('transactions that read keep nobody from the same items', async (t) => {
+test('TransactGetItems does not conflict with concurrent reads and writes', async (t) => {
   const TableName = 'prices';
   await createTable(TableName);
   const Item = { id: 'tea', price: 3 };
@@ -178,7 +178,7 @@ test('transactions that read keep nobody from the same items', async (t) => {
   for (const { Responses } of await Promise.all(reads)) t.deepEqual(Responses, [{ Item }]);
 });
 
-test('what has expired is deleted later, and the stream tells it apart [slow]', async (t) => {
+test('TTL deletes an expired item, and the stream attributes the delete to DynamoDB [slow]', async (t) => {
   const TableName = 'sessions';
   await createTable(TableName, streamed);
   const nowSeconds = Math.floor(Date.now() / 1000);
@@ -198,7 +198,10 @@ test('what has expired is deleted later, and the stream tells it apart [slow]', 
   t.is((await documents.send(read('new'))).Item!.id, 'new');
 });
 
-/** Reads a table's stream until it has a deletion. @returns whose item it was, and who deleted it */
+/**
+ * Reads a table's stream until it contains a delete.
+ * @returns the item ID and the principal of each delete
+ */
 async function deletions(TableName: string): Promise<unknown[][]> {
   const { Streams } = await streams.send(new ListStreamsCommand({ TableName }));
   const { StreamArn } = Streams![0]!;
@@ -222,7 +225,7 @@ async function deletions(TableName: string): Promise<unknown[][]> {
   ]);
 }
 
-test('tables have tags', async (t) => {
+test('tags can be added to a table, listed and removed', async (t) => {
   const ResourceArn = await createTable('tagged', { Tags: [{ Key: 'team', Value: 'tea' }] });
   const list = async () => (await client.send(new ListTagsOfResourceCommand({ ResourceArn }))).Tags;
   await client.send(new TagResourceCommand({ ResourceArn, Tags: [{ Key: 'stage', Value: 'x' }] }));
@@ -234,7 +237,7 @@ test('tables have tags', async (t) => {
   t.deepEqual(await list(), [{ Key: 'stage', Value: 'x' }]);
 });
 
-test('tools that manage accounts get limits and backups', async (t) => {
+test('DescribeEndpoints, DescribeLimits and DescribeContinuousBackups return valid responses', async (t) => {
   const TableName = 'managed';
   await createTable(TableName);
   const Address = `localhost:${new URL(server.url).port}`;

@@ -1,7 +1,4 @@
-/**
- * Programs that people have: caches and sessions in Redis, through the packages that they use, with
- * nothing changed but the address.
- */
+/** Tests popular Redis cache and session packages, with only the server address changed. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -25,7 +22,7 @@ test.after.always(async () => {
   await cluster.close();
 });
 
-test('Keyv keeps values, many at once, until they expire', async (t) => {
+test("Keyv's Redis adapter works with batches, iteration, namespaces and TTLs", async (t) => {
   const store = new KeyvRedis<string>(server.url, { namespace: 'prices', throwOnErrors: true });
   const prices = new Keyv({ store, namespace: 'prices' });
   prices.on('error', (error) => t.fail(String(error)));
@@ -67,7 +64,7 @@ test('Keyv keeps values, many at once, until they expire', async (t) => {
 });
 
 // cache-manager works with Keyv 5, for which there are earlier releases of the adapter.
-test('cache-manager computes a value once, and then has it', async (t) => {
+test('cache-manager computes a value once and then serves it from the Redis API', async (t) => {
   const cache = createCache({ stores: [createKeyv5(server.url)], ttl: 60_000 });
   let calls = 0;
   const load = () => cache.wrap('user:1', async () => ({ name: 'Zoë', calls: ++calls }));
@@ -85,7 +82,7 @@ test('cache-manager computes a value once, and then has it', async (t) => {
   await cache.disconnect();
 });
 
-test('a web server keeps its sessions with connect-redis', async (t) => {
+test('connect-redis stores, lists and destroys web sessions', async (t) => {
   const client = createClient({ url: server.url });
   await client.connect();
   const store = new RedisStore({ client, prefix: 'shop:' });

@@ -17,13 +17,13 @@ test.after.always(async () => {
   for (const close of closes) await close();
 });
 
-/** All tests have the same server, without the keys of the one before. */
+/** Clears and returns the server that all tests share. */
 async function emptied(): Promise<RedisFixture> {
   await shared.server.clear();
   return shared;
 }
 
-test.serial('ioredis reads, writes, counts, expires and scans', async (t) => {
+test.serial('ioredis works with strings, counters, expiry and SCAN', async (t) => {
   const { port } = await emptied();
   const redis = new Redis(port, '127.0.0.1');
   t.teardown(async () => redis.disconnect());
@@ -73,39 +73,42 @@ test.serial('ioredis reads, writes, counts, expires and scans', async (t) => {
   t.is(await redis.quit(), 'OK');
 });
 
-test.serial('ioredis sends pipelines and transactions', async (t) => {
-  const { port } = await emptied();
-  const redis = new Redis(port, '127.0.0.1');
-  t.teardown(async () => redis.disconnect());
-  // Each request finds what those before it have done, although they are sent at once.
-  const pipeline = redis.pipeline().set('a', '1').get('a').set('a', '2').incr('a').get('a');
-  const replies = await pipeline.del('a').get('a').dbsize().exec();
-  t.deepEqual(
-    replies?.map(([, reply]) => reply),
-    ['OK', '1', 'OK', 3, '3', 1, null, 0],
-  );
+test.serial(
+  'ioredis pipelines execute in order, and MULTI transactions are isolated',
+  async (t) => {
+    const { port } = await emptied();
+    const redis = new Redis(port, '127.0.0.1');
+    t.teardown(async () => redis.disconnect());
+    // Each pipelined command sees the effects of the earlier ones.
+    const pipeline = redis.pipeline().set('a', '1').get('a').set('a', '2').incr('a').get('a');
+    const replies = await pipeline.del('a').get('a').dbsize().exec();
+    t.deepEqual(
+      replies?.map(([, reply]) => reply),
+      ['OK', '1', 'OK', 3, '3', 1, null, 0],
+    );
 
-  const multi = redis.multi().set('x', 'text').incr('x').set('y', '1', 'EX', 50).ttl('y').ping();
-  const results = await multi.exec();
-  t.deepEqual(
-    results?.map(([error, reply]) => error?.message ?? reply),
-    ['OK', 'ERR value is not an integer or out of range', 'OK', 50, 'PONG'],
-  );
-  const refused = redis.multi().set('x', 'other').call('NOSUCH').exec();
-  await t.throwsAsync(refused, { message: /^EXECABORT/ });
-  t.is(await redis.get('x'), 'text');
+    const multi = redis.multi().set('x', 'text').incr('x').set('y', '1', 'EX', 50).ttl('y').ping();
+    const results = await multi.exec();
+    t.deepEqual(
+      results?.map(([error, reply]) => error?.message ?? reply),
+      ['OK', 'ERR value is not an integer or out of range', 'OK', 50, 'PONG'],
+    );
+    const refused = redis.multi().set('x', 'other').call('NOSUCH').exec();
+    await t.throwsAsync(refused, { message: /^EXECABORT/ });
+    t.is(await redis.get('x'), 'text');
 
-  // Nobody sees a transaction half done.
-  const writer = new Redis(port, '127.0.0.1');
-  t.teardown(async () => writer.disconnect());
-  const writes = Array.from({ length: 50 }, () => writer.multi().incr('p').incr('q').exec());
-  const reads = Array.from({ length: 50 }, () => redis.multi().get('p').get('q').exec());
-  for (const read of await Promise.all(reads)) t.is(read![0]![1], read![1]![1]);
-  await Promise.all(writes);
-  t.deepEqual(await redis.mget('p', 'q'), ['50', '50']);
-});
+    // No client sees a partly applied transaction.
+    const writer = new Redis(port, '127.0.0.1');
+    t.teardown(async () => writer.disconnect());
+    const writes = Array.from({ length: 50 }, () => writer.multi().incr('p').incr('q').exec());
+    const reads = Array.from({ length: 50 }, () => redis.multi().get('p').get('q').exec());
+    for (const read of await Promise.all(reads)) t.is(read![0]![1], read![1]![1]);
+    await Promise.all(writes);
+    t.deepEqual(await redis.mget('p', 'q'), ['50', '50']);
+  },
+);
 
-test.serial('ioredis keeps hashes, and finds keys by their type', async (t) => {
+test.serial('ioredis works with hashes, and SCAN filters keys by type', async (t) => {
   const { port } = await emptied();
   const redis = new Redis(port, '127.0.0.1');
   t.teardown(async () => redis.disconnect());
@@ -138,7 +141,7 @@ test.serial('ioredis keeps hashes, and finds keys by their type', async (t) => {
   t.deepEqual(await redis.hgetall('sum'), { tea: '6' });
 });
 
-test.serial('what changes a value keeps its end, and then it is gone [slow]', async (t) => {
+test.serial('INCR and APPEND preserve the TTL of a key, which then expires [slow]', async (t) => {
   const { port } = await emptied();
   const redis = new Redis(port, '127.0.0.1');
   t.teardown(async () => redis.disconnect());
@@ -158,7 +161,7 @@ test.serial('what changes a value keeps its end, and then it is gone [slow]', as
 });
 
 for (const RESP of [2, 3] as const) {
-  test.serial(`node-redis works in version ${RESP} of the protocol`, async (t) => {
+  test.serial(`node-redis works with protocol RESP${RESP}`, async (t) => {
     const { url } = await emptied();
     const client = createClient({ url: url.replace('//', '//anyone:secret@'), RESP, name: 'test' });
     client.on('error', (error) => t.fail(String(error)));

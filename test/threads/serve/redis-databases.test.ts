@@ -1,4 +1,4 @@
-/** The databases of a server for Redis's clients, and what is peculiar about some of its keys. */
+/** Tests the numbered databases of the Redis API, and edge cases of keys. */
 import test from 'ava';
 import { Redis } from 'ioredis';
 import { bytes } from '../../../lib/index.ts';
@@ -29,22 +29,25 @@ async function ask(...commands: string[]): Promise<string[]> {
   return replies.split('\r\n').slice(0, -1);
 }
 
-test.serial('a test that empties its database leaves the others as they are', async (t) => {
-  await first.mset({ queue: 'work', '': 'no name' });
-  t.is(await second.get('queue'), null);
-  await second.set('queue', 'test');
-  t.deepEqual([await first.dbsize(), await second.dbsize()], [2, 1]);
-  t.regex(await first.info('keyspace'), /db0:keys=2,expires=0,avg_ttl=0\r\ndb1:keys=1,/);
-  await second.flushdb();
-  t.deepEqual([await first.dbsize(), await second.dbsize()], [2, 0]);
-  // Earlier releases had one database, in this map.
-  t.true(await cluster.map('redis').has('queue'));
-  await second.set('queue', 'test');
-  await second.flushall();
-  t.deepEqual([await first.dbsize(), await second.dbsize()], [0, 0]);
-});
+test.serial(
+  'FLUSHDB clears only the selected database, and FLUSHALL clears all of them',
+  async (t) => {
+    await first.mset({ queue: 'work', '': 'no name' });
+    t.is(await second.get('queue'), null);
+    await second.set('queue', 'test');
+    t.deepEqual([await first.dbsize(), await second.dbsize()], [2, 1]);
+    t.regex(await first.info('keyspace'), /db0:keys=2,expires=0,avg_ttl=0\r\ndb1:keys=1,/);
+    await second.flushdb();
+    t.deepEqual([await first.dbsize(), await second.dbsize()], [2, 0]);
+    // Earlier releases had one database, in this map.
+    t.true(await cluster.map('redis').has('queue'));
+    await second.set('queue', 'test');
+    await second.flushall();
+    t.deepEqual([await first.dbsize(), await second.dbsize()], [0, 0]);
+  },
+);
 
-test.serial('a listing stays in its database', async (t) => {
+test.serial('KEYS, SCAN and RANDOMKEY return only keys of the selected database', async (t) => {
   await first.mset({ a: 1, b: 2 });
   await second.mset({ a: 1, c: 3 });
   await ask('SELECT 2', 'SET a 1', 'SET b 2');
@@ -56,7 +59,7 @@ test.serial('a listing stays in its database', async (t) => {
   t.true(['a', 'c'].includes((await second.randomkey())!));
 });
 
-test.serial('a listing goes on after each key, also after the empty one', async (t) => {
+test.serial('a key scan can resume after any key, including the empty key', async (t) => {
   const keys = ['', '\0', '\0a', '\x01', 'a', 'ä'].map((key) => Buffer.from(key));
   const keyspace = new Keyspace(cluster, 'redis');
   for (const [database, redis] of [first, second].entries()) {
@@ -71,7 +74,7 @@ test.serial('a listing goes on after each key, also after the empty one', async 
   }
 });
 
-test.serial('keys move and are copied to other databases, in one step', async (t) => {
+test.serial('MOVE and COPY transfer a key with its TTL to another database', async (t) => {
   await first.set('a', 1, 'EX', 1000);
   t.is(await first.move('a', 1), 1);
   t.deepEqual([await first.get('a'), await second.get('a')], [null, '1']);
@@ -85,13 +88,13 @@ test.serial('keys move and are copied to other databases, in one step', async (t
   });
 });
 
-test.serial('a transaction may go through several databases', async (t) => {
+test.serial('SELECT within MULTI switches the database', async (t) => {
   const select = ['MULTI', 'SET a zero', 'SELECT 1', 'SET a one', 'EXEC', 'GET a', 'SELECT 0'];
   const replies = await ask(...select, 'GET a');
   t.deepEqual(replies.slice(-8), ['+OK', '+OK', '+OK', '$3', 'one', '+OK', '$4', 'zero']);
 });
 
-test.serial('more keys than are deleted at once are all deleted', async (t) => {
+test.serial('FLUSHDB and FLUSHALL delete all keys, even if they exceed one batch', async (t) => {
   const entries = Array.from({ length: 1100 }, (_, index) => [`k${index}`, '1'] as const);
   await Promise.all([first.mset(new Map(entries)), second.mset(new Map(entries))]);
   await second.flushdb();
@@ -100,7 +103,7 @@ test.serial('more keys than are deleted at once are all deleted', async (t) => {
   t.is(await first.dbsize(), 0);
 });
 
-test.serial('SCAN returns each key that stays, while others come and go', async (t) => {
+test.serial('SCAN returns every existing key while other keys are added and deleted', async (t) => {
   const names = Array.from({ length: 1200 }, (_, index) => `k${index}`);
   await first.mset(new Map(names.map((name) => [name, '1'])));
   const found = new Set<string>();
@@ -125,7 +128,7 @@ test.serial('SCAN returns each key that stays, while others come and go', async 
   );
 });
 
-test.serial('a scan that goes on after a FLUSHALL finds nothing', async (t) => {
+test.serial('a SCAN that continues after FLUSHALL returns no keys', async (t) => {
   await first.mset({ a: 1, b: 2, c: 3 });
   const [cursor] = await first.scan(0, 'COUNT', 1);
   await second.flushall();
@@ -133,7 +136,7 @@ test.serial('a scan that goes on after a FLUSHALL finds nothing', async (t) => {
   await t.throwsAsync(first.scan('12345'), { message: /^ERR unknown or expired cursor/ });
 });
 
-test.serial('a command that is refused does not end its transaction', async (t) => {
+test.serial('an oversized key or value fails only its own command within MULTI', async (t) => {
   const long = 'k'.repeat(cluster.config.limits.keyBytesMax + 1);
   const large = 'v'.repeat(cluster.config.limits.valueBytesMax);
   const replies = await first
@@ -148,7 +151,7 @@ test.serial('a command that is refused does not end its transaction', async (t) 
   t.deepEqual(await first.mget('a', 'b', 'c'), ['1', null, '4']);
 });
 
-test.serial('a key keeps an end that JavaScript has no number for', async (t) => {
+test.serial('an expiry time above Number.MAX_SAFE_INTEGER is preserved exactly', async (t) => {
   t.deepEqual(await ask('SET a 1 PXAT 9007199254740993', 'INCR a', 'PEXPIRETIME a'), [
     '+OK',
     ':2',
@@ -156,10 +159,10 @@ test.serial('a key keeps an end that JavaScript has no number for', async (t) =>
   ]);
 });
 
-test.serial('what earlier releases have stored keeps its end, beside what is new', async (t) => {
+test.serial('keys in the format of earlier releases keep their expiry times', async (t) => {
   const map = cluster.map('redis', { codec: bytes });
   const endMs = Date.now() + 1_000_000;
-  /** The end is in the value, after flags that say so, and the item ends a little later. */
+  /** The old format stores flags and the expiry time in the value, and the item expires slightly later. */
   const setAsBefore = async (key: string, flags: number, content: Uint8Array) => {
     const header = Buffer.alloc(9, flags);
     header.writeDoubleBE(endMs, 1);
@@ -172,7 +175,7 @@ test.serial('what earlier releases have stored keeps its end, beside what is new
   await first.set('new', 1, 'PXAT', endMs);
   const before = await map.entry('read');
   t.deepEqual(await first.mget('stays', 'read', 'changed', 'new'), ['1', '1', '1', '1']);
-  // All in one step, which leaves what it only reads as it is.
+  // A transaction does not rewrite the keys that it only reads.
   const transaction = first.multi().get('read').incr('stays').incr('changed').incr('new');
   t.deepEqual(
     (await transaction.hincrby('hash', 'f', 1).exec())!.map(([, reply]) => reply),

@@ -1,4 +1,4 @@
-/** What Redis's clients meet when requests are to fail. */
+/** Tests fault injection in the Redis API. */
 import test from 'ava';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
@@ -16,7 +16,7 @@ test.after.always(async () => {
   await cluster.close();
 });
 
-test.serial('a write without an answer ends its connection, and has taken place', async (t) => {
+test.serial('lost responses: the write is applied, and its connection is closed', async (t) => {
   await server.setFaults({ lostAnswers: 1 });
   const requests = 'PING\r\nGET lost\r\nINCR lost\r\nINCR lost\r\nPING\r\n';
   t.is(await exchange(port, requests), '+PONG\r\n$-1\r\n');
@@ -28,40 +28,46 @@ test.serial('a write without an answer ends its connection, and has taken place'
   t.is(await exchange(port, 'DBSIZE\r\nINCR lost\r\nPING\r\n'), ':0\r\n:1\r\n+PONG\r\n');
 });
 
-test.serial('answers of a script get lost for each key, and those of a message too', async (t) => {
-  await server.setFaults({ lostAnswers: 1, retriesSucceed: true });
-  const count = (key: string) => `EVAL "return redis.call('incr',KEYS[1])" 1 ${key}\r\n`;
-  t.is(await exchange(port, count('one')), '');
-  t.is(await exchange(port, count('two')), '');
-  t.is(await exchange(port, count('one')), ':2\r\n');
-  t.is(await exchange(port, 'PUBLISH news hello\r\n'), '');
-  t.is(await exchange(port, 'PUBLISH news hello\r\n'), ':0\r\n');
-});
+test.serial(
+  'lost responses: the fault also applies to PUBLISH, and to EVAL separately for each key',
+  async (t) => {
+    await server.setFaults({ lostAnswers: 1, retriesSucceed: true });
+    const count = (key: string) => `EVAL "return redis.call('incr',KEYS[1])" 1 ${key}\r\n`;
+    t.is(await exchange(port, count('one')), '');
+    t.is(await exchange(port, count('two')), '');
+    t.is(await exchange(port, count('one')), ':2\r\n');
+    t.is(await exchange(port, 'PUBLISH news hello\r\n'), '');
+    t.is(await exchange(port, 'PUBLISH news hello\r\n'), ':0\r\n');
+  },
+);
 
 function lastLine(replies: string): string | undefined {
   return replies.trimEnd().split('\r\n').at(-1);
 }
 
-test.serial('ioredis repeats a write without an answer, the same ones each time', async (t) => {
-  const counts: number[][] = [];
-  for (let run = 0; run < 2; run++) {
-    await server.setFaults({ lostAnswers: 0.3 });
-    const redis = new Redis(port, '127.0.0.1', { retryStrategy: () => 1 });
-    const found: number[] = [];
-    for (let turn = 0; turn < 10; turn++) found.push(await redis.incr('often'));
-    await server.setFaults();
-    await redis.del('often');
-    redis.disconnect();
-    counts.push(found);
-  }
-  t.true(counts[0]!.at(-1)! > 10);
-  t.deepEqual(counts[0], counts[1]);
-});
+test.serial(
+  'lost responses: ioredis retries and applies INCR twice, deterministically across runs',
+  async (t) => {
+    const counts: number[][] = [];
+    for (let run = 0; run < 2; run++) {
+      await server.setFaults({ lostAnswers: 0.3 });
+      const redis = new Redis(port, '127.0.0.1', { retryStrategy: () => 1 });
+      const found: number[] = [];
+      for (let turn = 0; turn < 10; turn++) found.push(await redis.incr('often'));
+      await server.setFaults();
+      await redis.del('often');
+      redis.disconnect();
+      counts.push(found);
+    }
+    t.true(counts[0]!.at(-1)! > 10);
+    t.deepEqual(counts[0], counts[1]);
+  },
+);
 
-test.serial('node-redis tells the program of a write without an answer', async (t) => {
+test.serial('lost responses: node-redis rejects the command although it was applied', async (t) => {
   await server.setFaults({ lostAnswers: 1 });
   const client = createClient({ url: server.redisUrl });
-  // The client connects again by itself.
+  // The client reconnects automatically.
   client.on('error', () => {});
   await client.connect();
   await t.throwsAsync(client.incr('told'), { message: /closed unexpectedly/ });
@@ -69,33 +75,36 @@ test.serial('node-redis tells the program of a write without an answer', async (
   await client.close();
 });
 
-test.serial('a read of any copy may lack the last write, and only that', async (t) => {
-  const replica = await serve(cluster, { port: 0, redisReads: 'any', faults: { staleReads: 1 } });
-  t.teardown(() => replica.close());
-  let requests = '';
-  const staleCount = () => replica.faultsMet().counts.staleReads ?? 0;
-  const ask = () => exchange(Number(new URL(replica.redisUrl).port), requests);
-  const late = '$-1\r\n*2\r\n$-1\r\n$-1\r\n:0\r\n:-2\r\n';
-  const last = '$1\r\n1\r\n*2\r\n$1\r\n1\r\n$1\r\n1\r\n:1\r\n:-1\r\n';
-  // Another server leaves the cluster's faults as they are.
-  await (await serve(cluster, { port: 0 })).close();
-  // A replica lags for at most a second, so a busy machine may need another attempt.
-  let seen = { replies: '', count: 0 };
-  for (let attempt = 0; attempt < 3 && seen.replies !== late; attempt++) {
-    const key = `late${attempt}`;
-    const countBefore = staleCount();
-    requests = `GET ${key}\r\nMGET ${key} ${key}\r\nEXISTS ${key}\r\nTTL ${key}\r\n`;
-    await exchange(port, `SET ${key} 1\r\n`);
-    seen = { replies: await ask(), count: staleCount() - countBefore };
-  }
-  t.deepEqual(seen, { replies: late, count: 4 });
-  t.is(await exchange(port, requests), last);
-  await askUntil(ask, (replies) => replies === last);
-  await replica.setFaults();
-  t.is(await ask(), last);
-});
+test.serial(
+  "stale reads: with redisReads: 'any', a read can temporarily miss the latest write",
+  async (t) => {
+    const replica = await serve(cluster, { port: 0, redisReads: 'any', faults: { staleReads: 1 } });
+    t.teardown(() => replica.close());
+    let requests = '';
+    const staleCount = () => replica.faultsMet().counts.staleReads ?? 0;
+    const ask = () => exchange(Number(new URL(replica.redisUrl).port), requests);
+    const late = '$-1\r\n*2\r\n$-1\r\n$-1\r\n:0\r\n:-2\r\n';
+    const last = '$1\r\n1\r\n*2\r\n$1\r\n1\r\n$1\r\n1\r\n:1\r\n:-1\r\n';
+    // Another server leaves the cluster's faults as they are.
+    await (await serve(cluster, { port: 0 })).close();
+    // A replica lags for at most a second, so a busy machine may need another attempt.
+    let seen = { replies: '', count: 0 };
+    for (let attempt = 0; attempt < 3 && seen.replies !== late; attempt++) {
+      const key = `late${attempt}`;
+      const countBefore = staleCount();
+      requests = `GET ${key}\r\nMGET ${key} ${key}\r\nEXISTS ${key}\r\nTTL ${key}\r\n`;
+      await exchange(port, `SET ${key} 1\r\n`);
+      seen = { replies: await ask(), count: staleCount() - countBefore };
+    }
+    t.deepEqual(seen, { replies: late, count: 4 });
+    t.is(await exchange(port, requests), last);
+    await askUntil(ask, (replies) => replies === last);
+    await replica.setFaults();
+    t.is(await ask(), last);
+  },
+);
 
-test.serial('WAIT tells how many replicas have the last write', async (t) => {
+test.serial('WAIT returns the number of replicas that have the last write', async (t) => {
   await server.setFaults();
   t.is(await exchange(port, 'SET w 1\r\nWAIT 2 5000\r\n'), '+OK\r\n:2\r\n');
   await server.setFaults({ staleReads: 1 });

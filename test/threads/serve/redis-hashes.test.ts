@@ -1,4 +1,4 @@
-/** Hashes with many fields, which are divided, and do what small ones do. */
+/** Tests large hashes, which are split into chunks but must behave like small ones. */
 import test from 'ava';
 import fc from 'fast-check';
 import { Redis } from 'ioredis';
@@ -29,14 +29,14 @@ test.after.always(async () => {
 const names = Array.from({ length: FIELD_COUNT }, (_, index) => `f${index}`);
 const all = Object.fromEntries(names.map((name, index) => [name, String(index)]));
 
-/** Counts what the server keeps beside the keys of database 0. */
+/** Counts the items that the server stores in addition to the keys of database 0. */
 async function countOthers(): Promise<number> {
   let count = 0;
   for await (const _ of cluster.map('redis databases').keys()) count++;
   return count;
 }
 
-test.serial('a large hash is changed and read field by field, and as a whole', async (t) => {
+test.serial('a large hash supports single-field commands and HGETALL', async (t) => {
   t.is(await redis.hset('h', all), FIELD_COUNT);
   t.is(await redis.call('OBJECT', 'ENCODING', 'h'), 'hashtable');
   t.deepEqual(await redis.hgetall('h'), all);
@@ -54,7 +54,7 @@ test.serial('a large hash is changed and read field by field, and as a whole', a
 });
 
 test.serial(
-  'a large hash keeps its fields where its key goes, and copies have their own',
+  'RENAME and MOVE preserve a large hash, and COPY creates an independent one',
   async (t) => {
     await redis.hset('a', all);
     await redis.expire('a', 1000);
@@ -75,7 +75,7 @@ test.serial(
   },
 );
 
-test.serial('nobody sees a part of a change to several large hashes', async (t) => {
+test.serial('a transaction on several large hashes is never partly visible', async (t) => {
   await Promise.all(['a', 'b'].map((key) => redis.hset(key, all)));
   const other = redis.duplicate();
   t.teardown(async () => other.disconnect());
@@ -92,7 +92,7 @@ test.serial('nobody sees a part of a change to several large hashes', async (t) 
 });
 
 test.serial(
-  'more large hashes than fit into a step are read and deleted by one transaction',
+  'one transaction can read or delete more large hashes than fit into one atomic write',
   async (t) => {
     const keys = Array.from({ length: 40 }, (_, index) => `h${index}`);
     await Promise.all(keys.map((key) => redis.hset(key, all)));
@@ -104,28 +104,31 @@ test.serial(
   },
 );
 
-test.serial('a script counts once, also if it begins again with the parts of a hash', async (t) => {
-  await redis.hset('h', all);
-  const script = `
+test.serial(
+  "a Lua script's writes are applied once, even if it is rerun to load a large hash",
+  async (t) => {
+    await redis.hset('h', all);
+    const script = `
     local count = redis.call('incr', KEYS[1])
     local isDone, sum = pcall(redis.call, 'hincrby', KEYS[2], 'f7', 1)
     redis.pcall('hset', KEYS[2], 'new', count)
     ARGV[1] = ARGV[1] + 1
     return {count, sum, ARGV[1], redis.call('hlen', KEYS[2]), #redis.call('hvals', KEYS[2])}`;
-  const ask = [script, 2, 'count', 'h', 5] as const;
-  t.deepEqual(await redis.eval(...ask), [1, 8, 6, FIELD_COUNT + 1, FIELD_COUNT + 1]);
-  const found = await redis
-    .multi()
-    .eval(...ask)
-    .get('count')
-    .exec();
-  t.deepEqual(found, [
-    [null, [2, 9, 6, FIELD_COUNT + 1, FIELD_COUNT + 1]],
-    [null, '2'],
-  ]);
-});
+    const ask = [script, 2, 'count', 'h', 5] as const;
+    t.deepEqual(await redis.eval(...ask), [1, 8, 6, FIELD_COUNT + 1, FIELD_COUNT + 1]);
+    const found = await redis
+      .multi()
+      .eval(...ask)
+      .get('count')
+      .exec();
+    t.deepEqual(found, [
+      [null, [2, 9, 6, FIELD_COUNT + 1, FIELD_COUNT + 1]],
+      [null, '2'],
+    ]);
+  },
+);
 
-test.serial('what is left of a hash goes, also if its key has expired', async (t) => {
+test.serial('the chunks of an overwritten or expired hash are garbage-collected', async (t) => {
   await redis.hset('kept', all);
   const keptCount = await countOthers();
   await redis.hset('over', all);
@@ -138,7 +141,7 @@ test.serial('what is left of a hash goes, also if its key has expired', async (t
   t.deepEqual(await redis.hgetall('kept'), all);
 });
 
-test.serial('HSCAN returns each field that stays, while the hash grows and shrinks', async (t) => {
+test.serial('HSCAN returns every existing field while the hash grows', async (t) => {
   await redis.hset('h', all);
   const found = new Set<string>();
   let cursor = '0';
@@ -172,20 +175,23 @@ test.serial(
   },
 );
 
-test.serial('a hash has the limit of a value, however its fields are divided', async (t) => {
-  const limited = await openRedis(t, { limits: { valueBytesMax: 100_000 } });
-  const client = new Redis(limited.url);
-  t.teardown(async () => client.disconnect());
-  const value = Buffer.alloc(12_500, 'v');
-  await client.hset('h', new Map(names.slice(0, 7).map((name) => [name, value])));
-  await t.throwsAsync(client.hset('h', 'one more', value), {
-    message: /^ERR value is too large: /,
-  });
-  t.is(await client.hlen('h'), 7);
-  t.is(await client.hset('h', 'one more', 'small'), 1);
-});
+test.serial(
+  'valueBytesMax limits the total size of a hash, even if it is split into chunks',
+  async (t) => {
+    const limited = await openRedis(t, { limits: { valueBytesMax: 100_000 } });
+    const client = new Redis(limited.url);
+    t.teardown(async () => client.disconnect());
+    const value = Buffer.alloc(12_500, 'v');
+    await client.hset('h', new Map(names.slice(0, 7).map((name) => [name, value])));
+    await t.throwsAsync(client.hset('h', 'one more', value), {
+      message: /^ERR value is too large: /,
+    });
+    t.is(await client.hlen('h'), 7);
+    t.is(await client.hset('h', 'one more', 'small'), 1);
+  },
+);
 
-test('a process that opens the folder again finds a large hash whole', async (t) => {
+test('a large hash is intact after the cluster is reopened', async (t) => {
   const dataDir = temporaryFolder(t);
   const options = { dataDir, nodes: 3, threads: 1 } as const;
   for (const expected of [{}, all]) {
@@ -200,7 +206,7 @@ test('a process that opens the folder again finds a large hash whole', async (t)
   }
 });
 
-/** Commands on fields whose hash is near the limits at which it is divided, and becomes one value again. */
+/** Generates commands that take a hash across the thresholds at which it is split and merged. */
 const field = fc.integer({ min: 0, max: 299 }).map((index) => `f${index}`);
 const someFields = fc.integer({ min: 0, max: 250 }).map((start) => names.slice(start, start + 150));
 const command = fc.oneof(
@@ -220,7 +226,7 @@ const command = fc.oneof(
   }),
 );
 
-test.serial('a hash holds what a Map would hold, however it grows and shrinks', async (t) => {
+test.serial('a hash matches a Map model under random HSET and HDEL commands', async (t) => {
   const property = fc.asyncProperty(fc.array(command, { maxLength: 12 }), async (commands) => {
     await redis.del('h');
     const expected = new Map<string, string>();

@@ -1,6 +1,6 @@
 /**
- * Scripts in Lua: random ones must do in Ringlet what they do in Redis. The texts of errors may differ, and so may the
- * length of a list with holes.
+ * Compares Lua scripts in Ringlet and in Redis. Error messages and the length of an array with holes may
+ * differ.
  */
 import { createHash } from 'node:crypto';
 import test from 'ava';
@@ -104,7 +104,10 @@ const script = fc
     return `${start} ${lines.join(' ')} return {n, t, ${values.join(', ')}}`;
   });
 
-/** Errors alike, tables and functions without their addresses, and 0 without a sign: Lua loses that of constants. */
+/**
+ * Normalizes error messages, the addresses of tables and functions, and -0, whose sign Lua drops in
+ * constants.
+ */
 function comparable(text: string): string {
   return text
     .replaceAll(/^-[A-Z].*$/gm, '-error')
@@ -115,7 +118,7 @@ function comparable(text: string): string {
 
 const testWithRedis = needing('redis-server', hasRedis, test);
 
-testWithRedis('random scripts do what they do in Redis', async (t) => {
+testWithRedis('random Lua scripts have the same results and effects as in Redis', async (t) => {
   const socket = await openRealRedis(t);
   const { port } = await openRedis(t, { nodes: 1 });
   const property = fc.asyncProperty(script, async (source) => {
@@ -139,7 +142,7 @@ const known: readonly (readonly [source: string, result: unknown])[] = [
   ["return {string.find('f(x)', '%(')}", [2, 2]],
   ["return {string.find('f(x)', '%b()')}", [2, 4]],
   ["return {string.find('f(x)', '[(]()')}", [2, 2, 3]],
-  // What `redis.call` throws is text for `pcall`, and so is each table like it.
+  // `pcall` converts the error of `redis.call`, and any table of that shape, to a string.
   [
     "local ok, e = pcall(redis.call, 'INCR', KEYS[1]) return {type(e), e:find('integer')}",
     ['string', 21, 27],
@@ -163,7 +166,7 @@ const known: readonly (readonly [source: string, result: unknown])[] = [
   ],
   [`${recursion} return 1 + f(n - 1) end return {pcall(f, 9000)}`, [1, 9000]],
   [`${recursion} return 1 + f(n - 1) end return {(pcall(f, 1e6))}`, [null]],
-  // A script that begins again with more stack changes nothing twice.
+  // A script that is rerun with a larger stack does not apply its writes twice.
   [
     `redis.call('HINCRBY', KEYS[2], 'a', 1) ${recursion} return 1 + f(n - 1) end f(9000) return redis.call('HGET', KEYS[2], 'a')`,
     '1',
@@ -191,7 +194,7 @@ const known: readonly (readonly [source: string, result: unknown])[] = [
   ],
 ];
 
-test('scripts return what they do in Redis', async (t) => {
+test('Lua edge cases in patterns, cjson, recursion and RESP3 give the same results as in Redis', async (t) => {
   const { port } = await openRedis(t, { nodes: 1 });
   const clients = [new Redis(port)];
   if (hasRedis) clients.push(new Redis(await openRealRedis(t)));
@@ -207,7 +210,7 @@ test('scripts return what they do in Redis', async (t) => {
   }
 });
 
-test('a transaction finds the scripts that it loads', async (t) => {
+test('EVALSHA finds a script that was loaded earlier in the same transaction', async (t) => {
   const redis = new Redis((await openRedis(t, { nodes: 1 })).port);
   t.teardown(() => redis.disconnect());
   const source = 'return ARGV[1]';
@@ -219,30 +222,33 @@ test('a transaction finds the scripts that it loads', async (t) => {
   ]);
 });
 
-testWithRedis('library functions tell nil from a missing argument, as in Redis', async (t) => {
-  const socket = await openRealRedis(t);
-  const { port } = await openRedis(t, { nodes: 1 });
-  const calls = [
-    ...['', ', nil', ', 4, nil', ', 2, nil', ', 0, 7', ', 1, 2, 3'].map(
-      (rest) => `table.insert, t${rest}`,
-    ),
-    ...['table.remove, t, 9', 'table.sort, {}, false', 'table.foreach, {}'],
-    ...['rawget, t', 'rawset, t, 1', 'rawequal, nil', 'setmetatable, t', 'getmetatable'],
-    ...['math.random, nil', 'math.random, 1, nil', 'xpcall, error, nil'],
-    ...[
-      'redis.sha1hex',
-      'redis.sha1hex, nil',
-      'redis.sha1hex, 1/3',
-      "string.gsub, 'aa', 'a', 'b', 1.5",
-    ],
-  ];
-  for (const call of calls) {
-    const source = `local t = {'a', 'b', 'c'}
+testWithRedis(
+  'Lua library functions distinguish nil from a missing argument, as in Redis',
+  async (t) => {
+    const socket = await openRealRedis(t);
+    const { port } = await openRedis(t, { nodes: 1 });
+    const calls = [
+      ...['', ', nil', ', 4, nil', ', 2, nil', ', 0, 7', ', 1, 2, 3'].map(
+        (rest) => `table.insert, t${rest}`,
+      ),
+      ...['table.remove, t, 9', 'table.sort, {}, false', 'table.foreach, {}'],
+      ...['rawget, t', 'rawset, t, 1', 'rawequal, nil', 'setmetatable, t', 'getmetatable'],
+      ...['math.random, nil', 'math.random, 1, nil', 'xpcall, error, nil'],
+      ...[
+        'redis.sha1hex',
+        'redis.sha1hex, nil',
+        'redis.sha1hex, 1/3',
+        "string.gsub, 'aa', 'a', 'b', 1.5",
+      ],
+    ];
+    for (const call of calls) {
+      const source = `local t = {'a', 'b', 'c'}
       local function show(ok, ...) return ok and select('#', ...) .. tostring((...)) or 'error' end
       local shown = show(pcall(${call}))
       for i = 0, 5 do shown = shown .. ' ' .. tostring(t[i]) end
       return shown`;
-    const requests = [['EVAL', source, '0'], ['QUIT']];
-    t.is(await ask(port, requests), await ask(socket, requests), call);
-  }
-});
+      const requests = [['EVAL', source, '0'], ['QUIT']];
+      t.is(await ask(port, requests), await ask(socket, requests), call);
+    }
+  },
+);

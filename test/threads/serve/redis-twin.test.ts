@@ -1,9 +1,7 @@
 /**
- * The same requests to a real Redis and to Ringlet must have the same answers, to the byte. Without
- * `redis-server` on the machine there is nothing to compare with.
- *
- * Left out is what depends on the millisecond: values that end within the test, and `EXPIRE` with `GT`
- * or `LT`.
+ * Differential tests: Ringlet and a real Redis must send byte-identical replies. They are skipped without
+ * `redis-server`. Timing-dependent cases are excluded: keys that expire during the test, and `EXPIRE` with
+ * `GT` or `LT`.
  */
 import { createHash } from 'node:crypto';
 import test, { type ExecutionContext } from 'ava';
@@ -38,7 +36,7 @@ function request(name: string, ...words: fc.Arbitrary<string | string[]>[]) {
 }
 
 const position = fc.constantFrom('0', '1', '3', '-1', '-2', '-9', '99', '9999999999', 'x');
-/** Whole numbers: the last digits of others depend on Redis's processor. */
+/** Only integers, because the last digits of other floats depend on the CPU on which Redis runs. */
 const wholeFloats = ['.5e1', '-2.50E1', '3.', '1e3', '-0.0', '+1', '0x10', '-0x.8p3'];
 const float = fc.constantFrom(...wholeFloats, 'x', '.', ' 1', '1e', '0x', 'inf', '-Infinity');
 const field = fc.constantFrom('f', 'g', 'h\r\n');
@@ -82,7 +80,7 @@ const bound = fc.constantFrom('0', '(1', '-inf', '+inf', '2.5', 'x', '(');
 const addOption = fc.constantFrom('NX', 'xx', 'GT', 'LT', 'CH', 'INCR');
 const rangeOption = fc.constantFrom('WITHSCORES', 'LIMIT', '0', '1', 'BYSCORE', 'REV', 'zz');
 
-/** Redis keeps a sorted set of this size otherwise than a small one. */
+/** Redis uses a different encoding for a sorted set of this size. */
 const manyMembers = Array.from({ length: 130 }, (_, index) => [String(index / 7), `m${index}`]);
 
 const sortedRequest = fc.oneof(
@@ -124,7 +122,10 @@ const scripts = [
   'return +',
 ];
 const script = fc.constantFrom(...scripts);
-/** Ringlet knows the script of an `EVAL` at once, Redis when it has run. Others are known alike. */
+/**
+ * Ringlet caches the script of an `EVAL` immediately, and Redis only when it runs, so `SCRIPT LOAD` uses
+ * distinct scripts.
+ */
 const loadedScript = script.map((text) => `${text} `);
 const digest = loadedScript.map((text) => createHash('sha1').update(text).digest('hex'));
 const scriptRequest = fc.oneof(
@@ -140,7 +141,7 @@ const database = fc.constantFrom('0', '1', '15', '16', '-1', 'x');
 const bitType = fc.constantFrom('u1', 'i8', 'u8', 'i5', 'u63', 'i64', 'u64', 'x');
 const bitOffset = fc.constantFrom('0', '3', '#1', '#2', '33', '-1', '#x');
 const overflow = fc.constantFrom('WRAP', 'sat', 'FAIL', 'zz');
-/** Redis's own arithmetic overflows at the least number. */
+/** The minimum integer is excluded, because it overflows in Redis. */
 const operand = fc.constantFrom('0', '1', '-1', '-100', '200', '9223372036854775807', 'x');
 const bitOperations = fc
   .array(
@@ -235,7 +236,7 @@ const databaseRequest = fc.oneof(
   request('SCAN', fc.constantFrom('0', 'x'), fc.constant('COUNT'), fc.constantFrom('0', 'x')),
 );
 
-/** More keys than Ringlet changes in one step. */
+/** More keys than Ringlet writes atomically. */
 const manyKeys = Array.from({ length: 120 }, (_, index) => `k${index}`);
 const manyRequest = fc.oneof(
   request('MSET', fc.constant(manyKeys.flatMap((name) => [name, name]))),
@@ -294,8 +295,8 @@ const conversation = fc
   );
 
 /**
- * Redis keeps a string that was changed in place otherwise than the same one written whole, and tells so
- * by `OBJECT ENCODING`. Ringlet answers as for the latter.
+ * In Redis, `OBJECT ENCODING` differs for a string that was modified in place. Ringlet always reports the
+ * encoding of a newly written string.
  */
 const CHANGES_IN_PLACE = /^(APPEND|SETRANGE|SETBIT|BITFIELD|BITOP|INCRBYFLOAT)$/i;
 
@@ -303,24 +304,24 @@ const CHANGES_IN_PLACE = /^(APPEND|SETRANGE|SETBIT|BITFIELD|BITOP|INCRBYFLOAT)$/
 const withoutIds = (text: string) =>
   text.replaceAll(/(\$2\r\nid\r\n):\d+/g, '$1:1').replaceAll(/(execute '\w+)\|\w+/g, '$1');
 
-/** The answers, without what may differ. */
+/** Returns the replies, with the permitted differences normalized. */
 async function answersOf(address: number | string, requests: readonly string[][]): Promise<string> {
   const text = await ask(address, requests);
   const sameIds = withoutIds(text);
   const sameEncodings = requests.some(([name]) => CHANGES_IN_PLACE.test(name!))
     ? sameIds.replaceAll(/^\$\d\r\n(int|embstr|raw)\r$/gm, '$6\r\nstring\r')
     : sameIds;
-  // Redis rounds sums of so many digits, as its processor does.
+  // Redis rounds sums of this length in a CPU-dependent way.
   const sameSums = sameEncodings.replaceAll(/^(-?\d{18})\d+\r$/gm, '$1\r');
-  // Time goes on between both counts. Each server reads its own clock, so ends that count from the present
-  // differ by milliseconds: they begin with 1 to 3, or with 6 after the longest time. Given ends begin with 5.
+  // Each server reads its own clock, so relative expiry times differ by milliseconds. They start with 1 to 3,
+  // or with 6 for the longest TTL. Absolute expiry times start with 5.
   const sameEnds = sameSums.replaceAll(/^(:[1-36]\d{9})\d{3}(?=\r$)/gm, '$1');
   return sameEnds.replaceAll(/[$=]\d+(\r\n(?:txt:)?# Keyspace)|(avg_ttl)=\d+/g, '$1$2');
 }
 
 const testWithRedis = needing('redis-server', hasRedis, test);
 
-testWithRedis('Ringlet answers what Redis answers', async (t) => {
+testWithRedis('random command sequences get the same replies as from a real Redis', async (t) => {
   const socket = await openRealRedis(t);
   const { port } = await openRedis(t);
   const property = fc.asyncProperty(conversation, async (requests) => {
@@ -342,7 +343,7 @@ testWithRedis('Ringlet answers what Redis answers', async (t) => {
 });
 
 const channels = several(fc.constantFrom('a', 'b', 'news'), 2);
-/** No name matches two of them: Redis would tell of them in the order of its hash table. */
+/** No channel matches two patterns, because Redis would deliver the messages in hash table order. */
 const patterns = several(fc.constantFrom('a', '[b]', 'n?ws'), 2);
 const publishingScript = fc.constantFrom(
   "return redis.call('PUBLISH', KEYS[1] or ARGV[1], 'x')",
@@ -353,7 +354,7 @@ const publishingScript = fc.constantFrom(
 const channelRequest = fc.oneof(
   request('SUBSCRIBE', channels),
   request('PSUBSCRIBE', patterns),
-  // Without names Redis ends them in the order of its hash table.
+  // Without arguments, Redis unsubscribes in hash table order.
   request('UNSUBSCRIBE', fc.constantFrom('a', 'b'), channels),
   request('PUNSUBSCRIBE', patterns),
   request('SSUBSCRIBE', channels),
@@ -371,7 +372,7 @@ const turns = fc.array(turnOf(channelRequest.map((found) => [found])), { maxLeng
 
 type Turns = Parameters<typeof askInTurns>[1];
 
-/** Both servers must tell two clients the same. */
+/** Checks that both servers send the same data to two clients. */
 async function compareTurns(
   t: ExecutionContext,
   given: fc.Arbitrary<Turns>,
@@ -390,7 +391,7 @@ async function compareTurns(
   );
 }
 
-testWithRedis('two clients hear of each other what Redis tells them', (t) => {
+testWithRedis('pub/sub: two clients receive the same messages as from a real Redis', (t) => {
   // The message of a script comes before its answer, although that to `PING` is known at once.
   const publish = ['EVAL', "return redis.call('PUBLISH', KEYS[1], 'x')", '1', 'a'];
   const requests = [['HELLO', '3'], ['SUBSCRIBE', 'a'], publish, ['PUBLISH', 'a', 'y']];
@@ -398,7 +399,7 @@ testWithRedis('two clients hear of each other what Redis tells them', (t) => {
 });
 
 const watchedKey = fc.constantFrom('a', 'b', 'large');
-/** Each value is another one: Ringlet may take a key that is written as it was for unchanged. */
+/** The values differ, because Ringlet may treat a key that is rewritten with the same value as unchanged. */
 const newValue = fc.nat().map(String);
 const watchedChange = fc.oneof(
   request('SET', fc.constantFrom('a', 'b'), newValue),
@@ -437,7 +438,7 @@ const watchedStart = [['FLUSHALL'], ['MSET', 'a', '1', 'b', '1'], ['HSET', 'larg
 const watchTurns = fc
   .tuple(
     fc.array(watchTurn, { maxLength: 8 }),
-    // Once only: a key that is missing again is as it was.
+    // Keys are deleted only once, because a key that is missing again counts as unchanged.
     turnOf(fc.constantFrom([['FLUSHALL']], [['FLUSHDB']], [['DEL', 'a', 'none']])),
     fc.array(watchTurn, { maxLength: 8 }),
   )
@@ -450,6 +451,6 @@ const watchTurns = fc
     ],
   );
 
-testWithRedis('watched keys end the transactions that they end in Redis', (t) =>
+testWithRedis('WATCH aborts the same transactions as in a real Redis', (t) =>
   compareTurns(t, watchTurns, []),
 );

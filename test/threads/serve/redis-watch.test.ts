@@ -1,4 +1,4 @@
-/** `WATCH`, as clients use it for changes that rest on what they have read. `redis-twin.test.ts` compares it with Redis. */
+/** Tests optimistic locking with `WATCH`. `redis-twin.test.ts` compares it with Redis. */
 import test from 'ava';
 import { Redis } from 'ioredis';
 import { createClient, WatchError } from 'redis';
@@ -21,7 +21,7 @@ test.after.always(async () => {
   await cluster.close();
 });
 
-test.serial('of changes that rest on an old value none takes place', async (t) => {
+test.serial('WATCH prevents lost updates between concurrent clients', async (t) => {
   let retryCount = 0;
   const clients = Array.from({ length: 4 }, () => new Redis(port));
   const addOne = async (client: Redis): Promise<void> => {
@@ -41,7 +41,7 @@ test.serial('of changes that rest on an old value none takes place', async (t) =
   t.true(retryCount > 0);
 });
 
-test.serial('node-redis throws a WatchError', async (t) => {
+test.serial('node-redis throws a WatchError if a watched key has changed', async (t) => {
   const client = await createClient({ url: server.url, RESP: 3 }).connect();
   t.teardown(() => client.close());
   await client.watch(['a', 'b']);
@@ -50,16 +50,19 @@ test.serial('node-redis throws a WatchError', async (t) => {
   t.deepEqual(await client.multi().set('a', 1).exec(), ['OK']);
 });
 
-test.serial('a key that expires has changed, one that had expired has not', async (t) => {
-  await redis.set('a', 1, 'PX', 300);
-  await redis.watch('a');
-  await askUntil(async () => (await other.exists('a')) === 0);
-  t.is(await redis.multi().set('b', 1).exec(), null);
-  await redis.watch('a');
-  t.deepEqual(await redis.multi().set('b', 1).exec(), [[null, 'OK']]);
-});
+test.serial(
+  'WATCH aborts a transaction if the key expires, but not if it had already expired',
+  async (t) => {
+    await redis.set('a', 1, 'PX', 300);
+    await redis.watch('a');
+    await askUntil(async () => (await other.exists('a')) === 0);
+    t.is(await redis.multi().set('b', 1).exec(), null);
+    await redis.watch('a');
+    t.deepEqual(await redis.multi().set('b', 1).exec(), [[null, 'OK']]);
+  },
+);
 
-test.serial('it does not matter which server of the cluster changes a key', async (t) => {
+test.serial('WATCH detects a write through another server of the same cluster', async (t) => {
   const second = await RedisServer.listen(cluster, { port: 0 });
   t.teardown(() => second.close());
   await redis.watch('a');
@@ -67,7 +70,7 @@ test.serial('it does not matter which server of the cluster changes a key', asyn
   t.is(await redis.multi().set('b', 1).exec(), null);
 });
 
-test.serial('a field of a large hash is a part of the key', async (t) => {
+test.serial('WATCH detects a change to one field of a large hash', async (t) => {
   const fields = Array.from({ length: 300 }, (_, index) => [`f${index}`, 'x']);
   await redis.hset('a', ...fields.flat());
   await redis.watch('a');
@@ -76,28 +79,31 @@ test.serial('a field of a large hash is a part of the key', async (t) => {
   t.is(await redis.hget('a', 'f7'), 'y');
 });
 
-test.serial('a transaction that does not take place chooses no database', async (t) => {
+test.serial('a SELECT within an aborted transaction has no effect', async (t) => {
   const requests = ['SET a 1', 'WATCH a', 'SET a 2', 'MULTI', 'SELECT 5', 'EXEC', 'GET a', ''];
   const replies = await exchange(port, requests.join('\r\n'));
   t.is(replies, '+OK\r\n+OK\r\n+OK\r\n+OK\r\n+QUEUED\r\n*-1\r\n$1\r\n2\r\n');
 });
 
-test.serial('a transaction of several steps looks at watched keys first', async (t) => {
-  const keys = Array.from({ length: 400 }, (_, index) => `k${index}`);
-  const write = () =>
-    redis
-      .multi()
-      .mset(keys.flatMap((key) => [key, key]))
-      .exec();
-  await redis.watch('k399');
-  await other.set('k399', 1);
-  t.is(await write(), null);
-  t.is(await redis.dbsize(), 1);
-  await redis.watch('k399');
-  t.deepEqual(await write(), [[null, 'OK']]);
-});
+test.serial(
+  'a transaction that needs several batches checks its watched keys before it writes',
+  async (t) => {
+    const keys = Array.from({ length: 400 }, (_, index) => `k${index}`);
+    const write = () =>
+      redis
+        .multi()
+        .mset(keys.flatMap((key) => [key, key]))
+        .exec();
+    await redis.watch('k399');
+    await other.set('k399', 1);
+    t.is(await write(), null);
+    t.is(await redis.dbsize(), 1);
+    await redis.watch('k399');
+    t.deepEqual(await write(), [[null, 'OK']]);
+  },
+);
 
-test.serial('what cannot be watched lets no transaction through', async (t) => {
+test.serial('a WATCH of too many keys fails and aborts the next transaction', async (t) => {
   const keys = Array.from({ length: 200 }, (_, index) => `k${index}`);
   await t.throwsAsync(redis.watch(...keys), { message: /at most 150 keys/ });
   t.is(await redis.multi().set('a', 1).exec(), null);

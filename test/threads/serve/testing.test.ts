@@ -11,16 +11,16 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import { writeRunConfig } from '../../../lib/try/trial/run-config.ts';
 
-/** A process that waits for ever is ended. It covers the start, which takes long on a busy machine. */
+/** Kills a process that hangs. The limit includes startup, which is slow on a busy machine. */
 const END_MS_MAX = 120_000;
 
 const entry = new URL('../../../lib/testing/testing.ts', import.meta.url).href;
 
-test('each process of node:test has a server, which is empty and sound for each test', async (t) => {
+test('ringlet/testing starts a server for node:test, and resets its data and faults between tests', async (t) => {
   const TMPDIR = fs.mkdtempSync(path.join(os.tmpdir(), 'testing-'));
   t.teardown(() => fs.rmSync(TMPDIR, { recursive: true, force: true }));
   const program = fileURLToPath(new URL('../../helpers/serve/node-tests.ts', import.meta.url));
-  // Should it have no server, the SDK must not look for credentials elsewhere.
+  // If the server is missing, the SDK must not look for credentials elsewhere.
   const keys = { AWS_ACCESS_KEY_ID: 'real', AWS_SECRET_ACCESS_KEY: 'real' };
   const settings = { AWS_EC2_METADATA_DISABLED: 'true', AWS_PROFILE: 'production', ...keys };
   const env = { ...process.env, TMPDIR, ...settings };
@@ -30,7 +30,7 @@ test('each process of node:test has a server, which is empty and sound for each 
   t.deepEqual(fs.readdirSync(TMPDIR), [], 'no files are left behind');
 });
 
-test('a test may close the server [slow]', async (t) => {
+test('ringlet/testing allows a test to close the server [slow]', async (t) => {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'testing-'));
   t.teardown(() => fs.rmSync(folder, { recursive: true, force: true }));
   const program = path.join(folder, 'closing.test.mjs');
@@ -45,7 +45,7 @@ test('a test may close the server [slow]', async (t) => {
   t.regex(stdout, /^# pass 1$/m);
 });
 
-test('calls end when the server is closed, and an address that was set before is named [slow]', async (t) => {
+test('ringlet/testing rejects calls after close(), and warns if REDIS_URL is already set [slow]', async (t) => {
   const program = `
     import { server } from ${JSON.stringify(entry)};
     await Promise.allSettled([server.clear(), server.close()]);

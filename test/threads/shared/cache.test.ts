@@ -84,7 +84,7 @@ test('a cached read returns a copy, and is not used for a read with a coordinato
   await t.throwsAsync(read({ signal: AbortSignal.abort() }), { code: 'RINGLET_ABORTED' });
 });
 
-test('every kind of write by the host invalidates the item without a message', async (t) => {
+test("linearizability: every kind of write by the host invalidates a client's cached item before it is acknowledged", async (t) => {
   const { own, read, untilCached, write } = await connect(t);
   const both = [location, locationOf('other')];
   const writes: ((next: NewValue) => Promise<unknown>)[] = [
@@ -103,7 +103,7 @@ test('every kind of write by the host invalidates the item without a message', a
   }
 });
 
-test('a change by the host is pushed with the next response', async (t) => {
+test("an item that the host has changed is pushed to the client's cache with the next response", async (t) => {
   const { items, read, write } = await connect(t);
   let byte = 1;
   const found = await askUntil(
@@ -118,7 +118,7 @@ test('a change by the host is pushed with the next response', async (t) => {
   t.is(found.byte, byte % 256);
 });
 
-test('a cached item expires', async (t) => {
+test('a cached item is not returned after its TTL', async (t) => {
   const { read, untilCached, write } = await connect(t);
   await write(valueWith(2, 30));
   const endMs = Date.now() + 31;
@@ -138,7 +138,7 @@ test('a loop of cached reads lets the event loop run', async (t) => {
   t.true(count <= 1024, `${count} reads`);
 });
 
-test('an update of a cached item is one message, and runs its callback once', async (t) => {
+test('an update of a cached item sends one message and runs its callback once', async (t) => {
   const { batches, read, incrementCached } = await connect(t);
   let batchCount = 0;
   const { seen, done } = await incrementCached(() => {
@@ -208,7 +208,7 @@ test("a client's own concurrent updates keep their order, and a transaction is n
   await done;
 });
 
-test('the time that a callback takes counts toward the timeout', async (t) => {
+test('the duration of an update callback counts toward the timeout', async (t) => {
   const { items, read } = await connect(t);
   const slow: Decide = () => {
     for (const endMs = performance.now() + 25; performance.now() < endMs; );
@@ -219,7 +219,7 @@ test('the time that a callback takes counts toward the timeout', async (t) => {
   t.is((await read()).byte, 1);
 });
 
-test('a response that arrives late does not renew the lease', async (t) => {
+test('a delayed response does not renew the cache lease', async (t) => {
   const { items, read } = await connect(t);
   const late = items.read(locationOf('other'), settings);
   for (const endMs = performance.now() + LEASE_MS; performance.now() < endMs; );
@@ -234,7 +234,7 @@ test('a host that closes invalidates the cache, even if the client does not noti
   t.false((await read()).isHit);
 });
 
-test('a stamp file is deleted once it is open, and a missing one disables the cache', (t) => {
+test('the cache invalidation file is unlinked once a client has opened it, and cannot be opened again', (t) => {
   const writer = StampWriter.create()!;
   const isListed = () =>
     ['/dev/shm', os.tmpdir()].some((parent) =>
@@ -253,7 +253,7 @@ test('a stamp file is deleted once it is open, and a missing one disables the ca
 
 // ------------------------------------------------------------------------------ Several processes
 
-test('a client that was suspended during a failover reads what the new host wrote [slow]', async (t) => {
+test("linearizability: a client that was suspended during a failover reads the new host's write, not its cache [slow]", async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const host = await SharedProcess.start(t, { dataDir });
   const client = await SharedProcess.start(t, { dataDir, host: false });
@@ -273,7 +273,7 @@ test('a client that was suspended during a failover reads what the new host wrot
   t.is(await found, 'new');
 });
 
-test('after a crash, even a process that does not share the directory waits for the leases [slow]', async (t) => {
+test("after a host crash, even an exclusive open waits for the clients' cache leases to expire [slow]", async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const options = { dataDir, nodes: 1, threads: 0, durability: 'normal' } as const;
   // The first open loads the code, so that the second one could finish within a lease.

@@ -1,4 +1,4 @@
-/** All that a cluster can do is done from a process that has no nodes, or is refused by name. */
+/** A client process supports the whole cluster API, and rejects the remaining calls with a specific error. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { adviceOf, problemOf } from '../../../lib/core/errors.ts';
@@ -13,7 +13,7 @@ interface Order {
   readonly sum: number;
 }
 
-test('a process without nodes does what the one with the nodes can do', async (t) => {
+test('a client process can use buckets, maps, exports, backups and node controls through the host', async (t) => {
   const folder = temporaryFolder(t);
   const dataDir = path.join(folder, 'data');
   const host = await SharedProcess.start(t, { dataDir });
@@ -111,7 +111,7 @@ test('a process without nodes does what the one with the nodes can do', async (t
   await t.throwsAsync(cluster.client(), { code: 'RINGLET_ELSEWHERE' });
 });
 
-test('errors from the host process and its threads keep their advice exactly once', async (t) => {
+test('an error from the host process contains its advice text exactly once', async (t) => {
   const folder = temporaryFolder(t);
   const dataDir = path.join(folder, 'data');
   await SharedProcess.start(t, { dataDir });
@@ -144,7 +144,7 @@ async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
   return all;
 }
 
-test('a burst of writes gets through, however much it is', async (t) => {
+test('backpressure: a burst of 80 MB of writes from a client process succeeds', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   await SharedProcess.start(t, { dataDir });
   await using cluster = await Cluster.open({ ...sharedOptions, dataDir, requestTimeoutMs: 60_000 });

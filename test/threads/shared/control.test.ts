@@ -59,7 +59,7 @@ test('a client process adds a node on another disk [slow]', async (t) => {
   t.throws(() => cluster.plan().setRack('a', 'other'), { code: 'RINGLET_OPTION_INVALID' });
 });
 
-test('a client that disconnects during a commit does not block the next one', async (t) => {
+test('a client that disconnects while committing a membership change does not block the next change', async (t) => {
   const { dataDir, connect } = await start(t);
   const client = (await ProcessClient.join(fs.realpathSync(dataDir), 60_000))!;
   await client.runCommit(async () => client.close());
@@ -112,7 +112,7 @@ for (const zoneLatencyMs of [0, 5]) {
   });
 }
 
-test('one trace tells the requests of a client and of the sequencer apart', async (t) => {
+test('a trace does not confuse the request IDs of a client process with those of the host', async (t) => {
   const cluster = await (await start(t)).connect();
   const items = cluster.map('items');
   await items.set('first', 0);
@@ -127,7 +127,7 @@ test('one trace tells the requests of a client and of the sequencer apart', asyn
   );
 });
 
-test('the observers of client processes are limited, and end with their connection', async (t) => {
+test('the network observers of client processes are limited in number, and are released on disconnect', async (t) => {
   const { connect } = await start(t);
   const [one, other] = [await connect(), await connect()];
   for (let count = 0; count < 32; count++) await one.network.observe({}, () => {});

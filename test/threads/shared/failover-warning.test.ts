@@ -7,7 +7,7 @@ import test from '../../helpers/runner/serial.ts';
 import { SharedProcess, sharedOptions } from '../../helpers/shared/shared-process.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
-test('an idle client warns while there is no host [slow]', async (t) => {
+test('failover: an idle client process emits a warning while there is no host [slow]', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const host = await SharedProcess.start(t, { dataDir });
   await using _client = await Cluster.open({ ...sharedOptions, dataDir, host: false });

@@ -1,4 +1,4 @@
-/** Several parts of one process have a shared folder open. */
+/** Tests several handles of a shared directory within one process. */
 import { once } from 'node:events';
 import path from 'node:path';
 import { Worker } from 'node:worker_threads';
@@ -7,7 +7,7 @@ import test from '../../helpers/runner/serial.ts';
 import { SharedProcess, sharedOptions } from '../../helpers/shared/shared-process.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
-test('handles of one process share the nodes until the last one is closed', async (t) => {
+test('several Cluster handles in one process share the nodes until the last one is closed', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const options = { ...sharedOptions, dataDir };
   // Both begin at the same time, and neither goes through a socket.
@@ -31,13 +31,13 @@ test('handles of one process share the nodes until the last one is closed', asyn
   await second.close();
   t.is(await third.map('items').get('a'), 1);
   await third.close();
-  // Now the folder is free, also for a cluster that does not share it.
+  // The directory is now unlocked, so it can be opened exclusively.
   await using alone = await Cluster.open({ ...options, shared: false });
   t.is(await alone.map('items').get('a'), 1);
   await t.throwsAsync(Cluster.open(options), { code: 'RINGLET_DATADIR_LOCKED' });
 });
 
-test('options that do not fit the folder are refused, whoever has it open', async (t) => {
+test('a client process is rejected if its options conflict with the shared data directory', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const options = { ...sharedOptions, dataDir };
   await SharedProcess.start(t, options);
@@ -52,7 +52,7 @@ test('options that do not fit the folder are refused, whoever has it open', asyn
   await t.throwsAsync(inMemory, { code: 'RINGLET_OPTION_INVALID', message: /durability/ });
 });
 
-test('threads of one process share a folder, and go on when one of them ends', async (t) => {
+test('failover: threads that share a data directory continue when the host thread exits', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const threads = [1, 2].map(
     () =>
@@ -65,9 +65,9 @@ test('threads of one process share a folder, and go on when one of them ends', a
   await using cluster = await Cluster.open({ ...sharedOptions, dataDir });
   const items = cluster.map<string>('items');
   t.is(await items.get('thread'), 'here');
-  // One of them has the nodes, whichever it is.
+  // Either thread may be the host.
   await threads[0]!.terminate();
-  // A write that is sent before the end is noticed stays in doubt. A read is asked again.
+  // A write that is sent before the exit is detected would be in doubt, whereas a read is retried.
   t.is(await items.get('thread'), 'here');
   await items.set('after', 'the first');
   const closed = once(threads[1]!, 'message');

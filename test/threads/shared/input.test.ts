@@ -1,4 +1,4 @@
-/** What comes through the socket of a shared folder is input from outside: nonsense ends its connection, and nothing else. */
+/** The socket of a shared directory carries untrusted input. Malformed data closes only its own connection. */
 
 import { once } from 'node:events';
 import fs from 'node:fs';
@@ -19,7 +19,7 @@ import test from '../../helpers/runner/serial.ts';
 import { SharedProcess, sharedOptions } from '../../helpers/shared/shared-process.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
-/** A head as `workers/shared/wire.ts` reads it, and what follows. */
+/** Builds a frame with the header that `workers/shared/wire.ts` expects. */
 function frameOf(channel: number, content: Uint8Array, length = content.length): Buffer {
   const head = Buffer.alloc(6);
   head.writeUInt32LE(length, 0);
@@ -44,7 +44,7 @@ async function connect(dataDir: string): Promise<Socket> {
   return socket!;
 }
 
-test('a process that sends nonsense is cut off, and the others notice nothing', async (t) => {
+test('a client process that sends malformed data is disconnected without affecting the cluster', async (t) => {
   t.log(`RINGLET_SEED=${seed}`);
   const random = new Prng(seed);
   const dataDir = path.join(temporaryFolder(t), 'data');
@@ -55,7 +55,7 @@ test('a process that sends nonsense is cut off, and the others notice nothing', 
   await bucket.put('k', 1);
   const noise = () => Uint8Array.from({ length: 1 + random.int(64) }, () => random.int(256));
 
-  // Before it has joined: bytes of any kind, a frame that is too long, calls that do not exist.
+  // Before the handshake: random bytes, and an oversized frame.
   const ends: Promise<unknown>[] = [];
   const send = async (...parts: readonly Uint8Array[]) => {
     const socket = await connect(dataDir);
@@ -66,7 +66,7 @@ test('a process that sends nonsense is cut off, and the others notice nothing', 
   await send(frameOf(HOST_CHANNEL, noise(), 1_000_000));
   await Promise.all(ends);
 
-  // After it has joined: frames for the nodes that are none, and messages that no client sends.
+  // After the handshake: invalid frames for the nodes, and messages that no client may send.
   const news = memberStatus({ member: 0 as ActorAddress, status: 'down' });
   for (const makeFrame of [noise, (client: ActorAddress) => frameWith(client, news)]) {
     const client = await join(dataDir);
@@ -87,7 +87,7 @@ test('a process that sends nonsense is cut off, and the others notice nothing', 
   t.deepEqual(downs, []);
 });
 
-test('a process that reads nothing is cut off when too much waits for it', async (t) => {
+test('backpressure: a process that stops reading is disconnected when its send buffer exceeds the limit', async (t) => {
   const server = createServer();
   const folder = fs.realpathSync(temporaryFolder(t));
   await listenIn(folder, server);
@@ -102,7 +102,7 @@ test('a process that reads nothing is cut off when too much waits for it', async
   server.close();
 });
 
-test('a process that was suspended writes nothing for which its time is over', async (t) => {
+test('an update is not applied if it timed out while its process was suspended', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   await using cluster = await Cluster.open({ ...sharedOptions, dataDir });
   const map = cluster.map<string>('m');
@@ -120,13 +120,13 @@ test('a process that was suspended writes nothing for which its time is over', a
       try {
         return await update();
       } catch (error) {
-        // On a busy machine the time may be over before the function is called.
+        // On a busy machine, the update may time out before its callback runs.
         if (wasSuspended || (error as RingletError).code !== 'RINGLET_TIMEOUT') throw error;
       }
     }
     return update();
   });
-  // Others wait for it until its time is over.
+  // Other writers wait until the suspended update has timed out.
   await other.untilSuspended();
   await map.set('k', 'in time');
   other.process.kill('SIGCONT');

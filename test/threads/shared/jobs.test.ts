@@ -17,10 +17,10 @@ const inMemory = { nodes: 3, threads: 1, durability: 'memory' } as const;
 const jobsUrl = new URL('../../../lib/adapters/jobs.ts', import.meta.url).href;
 const indexUrl = new URL('../../../lib/index.ts', import.meta.url).href;
 
-/** No test waits so long. */
+/** The lease outlasts every test. */
 const options = { leaseMs: 600_000 };
 
-/** Starts a process that takes the job of this id, and never ends it. */
+/** Starts a process that claims the job with this ID and never finishes it. */
 async function startHolder(
   t: ExecutionContext,
   dataDir: string,
@@ -40,7 +40,7 @@ async function startHolder(
   return holder;
 }
 
-/** Works in this process until the cluster closes. */
+/** Runs a worker in this process until the cluster closes. */
 function work(cluster: Cluster) {
   const queue = new JobQueue<string>(cluster, 'jobs', options);
   const begun = new Seen<string>();
@@ -119,7 +119,7 @@ test('jobs of killed processes are reassigned immediately, and live workers keep
   await alone.kill();
   t.is(await begun.next(Boolean), 'killed alone 2');
   await askUntil(async () => (await queue.counts()).running === 3);
-  // It cannot tell the next process with the nodes that it lives.
+  // While it is suspended, this worker cannot reconnect to the next host.
   await living.suspend();
   await host.suspend();
   await together.kill();
@@ -127,7 +127,7 @@ test('jobs of killed processes are reassigned immediately, and live workers keep
   await askUntil(() => begun.all.length === 3);
   t.deepEqual(begun.all.slice(1).sort(), ['killed with the host 2', 'of the host 2']);
   living.process.kill('SIGCONT');
-  // Once all workers have reached the heir, that closes the nodes in peace.
+  // Once all workers have reconnected to the new host, it shuts down gracefully.
   const records = async () => {
     const terms = new Set<number>();
     for await (const { term } of cluster

@@ -1,4 +1,4 @@
-/** Requests about items when their keeper changes, with keepers that say what they are asked. */
+/** Tests item requests across a failover, with fake sequencers that record their calls. */
 import { queryObjects } from 'node:v8';
 import test from 'ava';
 import type { RequestSettings } from '../../../lib/api/client/client.ts';
@@ -7,7 +7,7 @@ import type { PlannedWrite } from '../../../lib/api/map/many-writes.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { type ItemSource, SharedItems } from '../../../workers/shared/shared-items.ts';
 
-test('what a keeper has stored of many writes is not written again by the next one', async (t) => {
+test('failover: setMany() does not repeat the batches that the previous host has stored', async (t) => {
   const counts: number[] = [];
   const sequencer = (mayStore: (count: number) => boolean): ItemAccess =>
     ({
@@ -33,7 +33,7 @@ test('what a keeper has stored of many writes is not written again by the next o
   t.deepEqual(counts, [1024, 476]);
 });
 
-test('changes that were taken are not kept', async (t) => {
+test('a watch does not retain delivered changes in memory', async (t) => {
   class Part {}
   const items = {
     watch: () => ({ take: async () => new Part(), close() {} }),

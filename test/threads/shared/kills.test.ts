@@ -1,4 +1,7 @@
-/** Nothing is lost, and nothing happens twice, when the process with the nodes is killed. `npm run verify -- shared-kills` has more rounds. */
+/**
+ * No write is lost or duplicated when the host process is killed. `npm run verify -- shared-kills` runs more
+ * rounds.
+ */
 import path from 'node:path';
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
@@ -6,7 +9,7 @@ import { SharedKills } from '../../faults/shared/suite.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
-test('what several processes have written is there once after a kill, and the same for all', async (t) => {
+test('failover: after the host is killed, no write is lost or duplicated, and all processes read the same data', async (t) => {
   t.log(`RINGLET_SEED=${seed}`);
   const dataDir = path.join(temporaryFolder(t), 'data');
   const kills = await SharedKills.open(dataDir, new Prng(seed), { processes: 3 });

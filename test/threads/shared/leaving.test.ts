@@ -1,4 +1,4 @@
-/** A process, a request or a failed start gives back what it has taken of a shared folder. */
+/** Disconnected clients, finished requests and failed starts release their resources in a shared directory. */
 import fs from 'node:fs';
 import { Server } from 'node:net';
 import path from 'node:path';
@@ -22,7 +22,7 @@ import test from '../../helpers/runner/serial.ts';
 import { sharedOptions } from '../../helpers/shared/shared-process.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
-/** The parts of a process with the nodes, within reach. */
+/** Starts a host and exposes its components. */
 async function serve(t: ExecutionContext) {
   const dataDir = fs.realpathSync(temporaryFolder(t));
   const { host } = await openThreads(t, { dataDir, nodes: 3, threads: 1 });
@@ -35,7 +35,7 @@ async function serve(t: ExecutionContext) {
   return { dataDir, host, server };
 }
 
-test('processes that have gone leave nothing behind, and no close waits for them', async (t) => {
+test("disconnected client processes leak no connections and do not delay the host's shutdown", async (t) => {
   const { dataDir, host, server } = await serve(t);
   const countWires = () => queryObjects(Wire, { format: 'count' });
   const wireCount = countWires();
@@ -54,7 +54,7 @@ test('processes that have gone leave nothing behind, and no close waits for them
   t.is(await Promise.race([closed, setImmediate('waiting')]), 'closed');
 });
 
-test('a process goes when it is asked to, however its requests have ended', async (t) => {
+test('a client process disconnects when the host drains, even after failed and aborted requests', async (t) => {
   const { dataDir, server } = await serve(t);
   const options = { ...sharedOptions, dataDir, host: false, requestTimeoutMs: WAIT_MS_MAX };
   const cluster = await Cluster.open({ ...options, controlTimeoutMs: 10 * WAIT_MS_MAX });
@@ -74,17 +74,17 @@ test('a process goes when it is asked to, however its requests have ended', asyn
   t.like(await readMany(), Array(3).fill({ status: 'rejected' }));
   await server.drain(WAIT_MS_MAX);
   await askUntil(() => server.clientCount === 0);
-  // It has asked to join again by now, and gets no answer while the nodes are being closed.
+  // The client is already reconnecting, but gets no response while the host shuts down.
   await t.throwsAsync(items.get('a', { timeoutMs: 100 }), { code: 'RINGLET_UNAVAILABLE' });
   await within(cluster.close(), () => 'a close that waits');
 });
 
-test('a start that fails gives the folder back once, and leaves the next owner alone', async (t) => {
+test("a failed open releases the directory once, without removing the next host's lock or socket", async (t) => {
   const dataDir = fs.realpathSync(temporaryFolder(t));
   const options = { ...sharedOptions, dataDir, nodes: 1, threads: 0 };
   await (await Cluster.open(options)).close();
   fs.rmSync(path.join(dataDir, 'a.db'));
-  // The server is closed last, and the next owner comes right then.
+  // The server is closed last, and the next host locks the directory at that moment.
   const { close } = Server.prototype;
   t.teardown(() => Object.assign(Server.prototype, { close }));
   const locks: HeldDirectory[] = [];

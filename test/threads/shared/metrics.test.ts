@@ -15,7 +15,7 @@ const roles = [
 ] as const;
 
 for (const role of roles) {
-  test(`${role} counts map requests and their failures`, async (t) => {
+  test(`metrics: ${role} counts map requests and their failures`, async (t) => {
     const dataDir = path.join(temporaryFolder(t), 'data');
     const isSecond = role === 'a client process' || role === 'a host after a failover';
     const first = isSecond ? await SharedProcess.start(t, { dataDir }) : null;

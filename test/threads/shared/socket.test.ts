@@ -1,4 +1,4 @@
-/** Who may come through the socket of a shared folder, and where it is. */
+/** Tests the location, permissions and recovery of a shared directory's socket. */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
@@ -24,9 +24,9 @@ import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 const linuxTest = needing('Linux', process.platform === 'linux', test);
 
-test('a folder with a long path is shared through a socket of this user alone', async (t) => {
+test('a data directory with a long path is shared through a socket with mode 0600', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'long '.repeat(30).trim(), 'data');
-  // What a process has left that was killed while it made its socket.
+  // This is the leftover of a process that was killed while creating its socket.
   fs.mkdirSync(path.join(dataDir, `${SOCKET_FILE}-left`), { recursive: true });
   await using cluster = await Cluster.open({ ...sharedOptions, dataDir });
   const { mode } = fs.statSync(path.join(dataDir, SOCKET_FILE));
@@ -35,27 +35,30 @@ test('a folder with a long path is shared through a socket of this user alone', 
   await other.call((own) => own.map('m').set('k', 1));
   t.is(await cluster.map('m').get('k'), 1);
   await cluster.close();
-  // The other one has taken over, and nothing is left of what this one had made.
+  // The other process has become the host, and this one has left no files behind.
   t.is(await other.call((own) => own.map('m').get('k')), 1);
   const sockets = fs.readdirSync(dataDir).filter((name) => name.startsWith(SOCKET_FILE));
   t.deepEqual(sockets, [SOCKET_FILE]);
 });
 
-linuxTest('a folder with a long path needs no folder for temporary files', async (t) => {
-  const dataDir = path.join(temporaryFolder(t), 'long '.repeat(30).trim(), 'data');
-  const { TMPDIR } = process.env;
-  t.teardown(() => {
-    if (TMPDIR === undefined) delete process.env.TMPDIR;
-    else process.env.TMPDIR = TMPDIR;
-  });
-  process.env.TMPDIR = path.join(dataDir, 'missing');
-  await using cluster = await Cluster.open({ ...sharedOptions, dataDir });
-  const other = await SharedProcess.start(t, { dataDir });
-  await other.call((own) => own.map('m').set('k', 1));
-  t.is(await cluster.map('m').get('k'), 1);
-});
+linuxTest(
+  'sharing a data directory with a long path does not require a temporary directory',
+  async (t) => {
+    const dataDir = path.join(temporaryFolder(t), 'long '.repeat(30).trim(), 'data');
+    const { TMPDIR } = process.env;
+    t.teardown(() => {
+      if (TMPDIR === undefined) delete process.env.TMPDIR;
+      else process.env.TMPDIR = TMPDIR;
+    });
+    process.env.TMPDIR = path.join(dataDir, 'missing');
+    await using cluster = await Cluster.open({ ...sharedOptions, dataDir });
+    const other = await SharedProcess.start(t, { dataDir });
+    await other.call((own) => own.map('m').set('k', 1));
+    t.is(await cluster.map('m').get('k'), 1);
+  },
+);
 
-test('new processes get in after somebody has deleted the socket', async (t) => {
+test('the host recreates a deleted socket, so that new clients can connect', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const host = await SharedProcess.start(t, { dataDir });
   await host.call((own) => own.map('m').set('k', 1));
@@ -65,7 +68,7 @@ test('new processes get in after somebody has deleted the socket', async (t) => 
   await askUntil(() => fs.existsSync(socket));
   await using cluster = await Cluster.open(options);
   t.is(await cluster.map('m').get('k'), 1);
-  // A file in its place, as an older copy of the folder may have it, helps nobody either.
+  // The host also replaces a regular file, which a restored directory may have at this path.
   fs.rmSync(socket);
   fs.writeFileSync(socket, '');
   await askUntil(() => fs.statSync(socket).isSocket());
@@ -73,12 +76,12 @@ test('new processes get in after somebody has deleted the socket', async (t) => 
   t.is(await next.map('m').get('k'), 1);
 });
 
-test('a socket answers again when its folder is back that was moved away', async (t) => {
+test('the socket accepts connections again after its directory is moved away and back', async (t) => {
   const directory = path.join(fs.realpathSync(temporaryFolder(t)), 'data');
   fs.mkdirSync(directory);
   const server = await ProcessServer.listen(() => [directory]);
   fs.renameSync(directory, `${directory}-away`);
-  // The server does this by itself now and then.
+  // The server normally does this periodically.
   await t.throwsAsync((server as unknown as { listen(): Promise<void> }).listen(), {
     code: 'ENOENT',
   });
@@ -88,7 +91,7 @@ test('a socket answers again when its folder is back that was moved away', async
   server.close();
 });
 
-test('a suspended process keeps its folder although its socket and its lock are deleted', async (t) => {
+test('a suspended host keeps its directory locked even if its socket and lock file are deleted', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const host = await SharedProcess.start(t, { dataDir });
   await host.call((own) => own.map('m').set('k', 1));
@@ -98,7 +101,7 @@ test('a suspended process keeps its folder although its socket and its lock are 
   await t.throwsAsync(Cluster.open({ dataDir }), locked);
   t.false(fs.existsSync(path.join(dataDir, LOCK_FILE)));
   if (hasContainers()) {
-    // From there the process cannot be seen.
+    // The host process is not visible from another container.
     const { href } = new URL('../../../workers/directory/owner-exit.ts', import.meta.url);
     const program = `(await import('${href}')).awaitOwnerExit(${JSON.stringify(dataDir)})`;
     const command = [...inContainer, process.execPath, '--input-type=module', '--eval', program];
@@ -115,7 +118,7 @@ test('a suspended process keeps its folder although its socket and its lock are 
   await askUntil(() => findOwner(dataDir)?.pid === host.process.pid);
 });
 
-test('on a disk without sockets one process has the folder, and others hear why', async (t) => {
+test('on a file system without Unix sockets, the first process opens with a warning and others get an explanatory error', async (t) => {
   const { listen } = Server.prototype;
   t.teardown(() => Object.assign(Server.prototype, { listen }));
   Server.prototype.listen = function (this: Server) {
@@ -138,11 +141,11 @@ test('on a disk without sockets one process has the folder, and others hear why'
   t.is(await cluster.map('m').get('k'), 1);
 });
 
-test('a process waits for another one that shares the folder and is slow to start', async (t) => {
+test('opening a shared directory waits for a host that is slow to start', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   fs.mkdirSync(dataDir);
   const lockModule = new URL('../../../workers/directory/directory-lock.ts', import.meta.url).href;
-  // Longer than anybody waits for a process that does not share it.
+  // This delay exceeds the wait for a process that does not share the directory.
   const program = `
     const { lockDirectory } = await import(${JSON.stringify(lockModule)});
     const lock = lockDirectory(${JSON.stringify(fs.realpathSync(dataDir))}, { sharing: 'yes' });
@@ -155,7 +158,7 @@ test('a process waits for another one that shares the folder and is slow to star
   await t.notThrowsAsync(cluster.map('m').set('k', 1));
 });
 
-test('other releases are refused by name', async (t) => {
+test('a client from another Ringlet release is rejected with RINGLET_OTHER_RELEASE', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   await using cluster = await Cluster.open({ ...sharedOptions, dataDir });
   const wire = new Wire((await connectIn(fs.realpathSync(cluster.dataDir)))!);
@@ -169,7 +172,7 @@ test('other releases are refused by name', async (t) => {
   wire.close();
 });
 
-test('a folder that is open in another process without `shared` is locked', async (t) => {
+test('a shared open fails if another process has opened the directory without `shared`', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   await SharedProcess.start(t, { dataDir, shared: false });
   await t.throwsAsync(Cluster.open({ ...sharedOptions, dataDir }), {

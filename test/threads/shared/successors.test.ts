@@ -21,19 +21,19 @@ import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 const serverFile = fileURLToPath(new URL('../../helpers/shared/shared-server.ts', import.meta.url));
 
 for (const order of ['stop first', 'start first']) {
-  test(`the nodes move once when all workers of a server are replaced: ${order}`, async (t) => {
+  test(`failover: a rolling restart of all server processes changes the host only once (${order})`, async (t) => {
     const given = ['--no-warnings', serverFile, path.join(temporaryFolder(t), 'data'), order];
     const { stdout } = await promisify(execFile)(process.execPath, given, { timeout: WAIT_MS_MAX });
     t.is(stdout, '1\n');
   });
 }
 
-test('successors are ranked by age, and keep their ranks while the host shuts down', async (t) => {
+test('failover: candidates are ranked by process age, and keep their ranks while the host shuts down', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   await using cluster = await Cluster.open({ ...sharedOptions, dataDir });
   const join = async (ageMs: number) =>
     (await ProcessClient.join(fs.realpathSync(dataDir), WAIT_MS_MAX, { ageMs }))!;
-  // After a move the processes come in any order.
+  // After a failover, the processes reconnect in any order.
   const [young, old, gone] = [await join(3_600_000), await join(7_200_000), await join(0)];
   await askUntil(() => old.successorRank === 2);
   gone.close();
@@ -44,11 +44,11 @@ test('successors are ranked by age, and keep their ranks while the host shuts do
   t.like(old, { successorRank: 1, replacementMs: 0 });
 });
 
-test('a successor starts waiting for newer processes only when the host has shut down', async (t) => {
+test("failover: a candidate's wait for newer processes starts only after the host has shut down", async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   await using cluster = await Cluster.open({ ...sharedOptions, dataDir });
   const oldest = await SharedProcess.start(t, { dataDir });
-  // They do not go, so the close waits for a second. Then each of them has a quarter of one.
+  // These clients do not disconnect, so `close` waits for 1 s. Each then gets 250 ms to become the host.
   for (let count = 0; count < 4; count++)
     await ProcessClient.join(fs.realpathSync(dataDir), WAIT_MS_MAX);
   const startMs = performance.now();
@@ -58,12 +58,11 @@ test('a successor starts waiting for newer processes only when the host has shut
   await t.notThrowsAsync(oldest.call((own) => own.map('m').get('k', { timeoutMs: 60_000 })));
 });
 
-test('a successor waits for newer processes no longer than its requests allow', async (t) => {
+test('failover: a candidate stops waiting for newer processes when its requests would time out', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const first = await Cluster.open({ ...sharedOptions, dataDir });
   const older = await SharedProcess.start(t, { dataDir });
-  // Each of them has a quarter of a second to take over, and none does. Together that is longer
-  // than `askUntil` waits.
+  // Each client gets 250 ms to become the host, and none does. The total exceeds the timeout of `askUntil`.
   const join = () => ProcessClient.join(fs.realpathSync(dataDir), WAIT_MS_MAX, { mayHost: true });
   const younger = await Promise.all(Array.from({ length: 300 }, join));
   await first.close();
@@ -81,7 +80,7 @@ test('a successor waits for newer processes no longer than its requests allow', 
   t.true(await askUntil(get));
 });
 
-test('successors wait for the replacement of a worker only if it is needed and can start in time', (t) => {
+test('failover: candidates wait for a replacement process only if one is needed and can start in time', (t) => {
   const successors = new Successors<string>();
   const host = { nowMs: 600_000, openedMs: 300, requestTimeoutMs: 5000 };
   successors.add('as old', 400);
@@ -132,7 +131,7 @@ test('a script that became the host by failover exits when its own work is done,
       while (isCounting) await counts.update('k', (found = 0) => found + 1).then(() => count++);
     }),
   );
-  // Its watch is work. It looks twice before it hands over, a quarter of a second apart.
+  // The watch keeps the script busy. It checks twice for idleness, 250 ms apart, before it hands over.
   const startMs = performance.now();
   await askUntil(
     () => counts.get('k'),
@@ -159,7 +158,7 @@ test('a host whose directory was taken over by another process fails over to the
   const downs = new Seen<unknown>();
   cluster.events.on('down', downs.add);
   const lockFile = path.join(dataDir, 'ringlet.lock');
-  // Closing any descriptor of the file ends the lock, and a process in another container is quick.
+  // Closing any descriptor of the file releases the lock, which a process in another container then takes.
   fs.readFileSync(lockFile);
   const sqlite = createRequire(import.meta.url).resolve('better-sqlite3');
   const program = `const database = new (require(${JSON.stringify(sqlite)}))(${JSON.stringify(lockFile)});

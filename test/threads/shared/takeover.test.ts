@@ -1,4 +1,7 @@
-/** A data folder that several processes share, when the one that runs the nodes ends. `npm run verify -- shared-kills` has more. */
+/**
+ * Tests failover in a shared data directory when the host process exits. `npm run verify -- shared-kills`
+ * covers more cases.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
@@ -14,7 +17,7 @@ import test from '../../helpers/runner/serial.ts';
 import { SharedProcess, sharedOptions } from '../../helpers/shared/shared-process.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
-test('all goes on in another process when the one with the nodes is killed', async (t) => {
+test('failover: a client process becomes the host when the host is killed', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const first = await SharedProcess.start(t, { dataDir });
   await first.call((cluster) => cluster.map('items').set('a', 1));
@@ -26,7 +29,7 @@ test('all goes on in another process when the one with the nodes is killed', asy
   const bucket = cluster.bucket<number>('bucket', { codec: json() });
   await bucket.put('c', 3);
 
-  // A list of changes has a gap now, and says so. A job queue looks for what it has missed.
+  // A watch reports the gap that the failover causes. A job queue rescans for the jobs that it missed.
   const changes = items.watch();
   const change = changes.next();
   const jobs = new JobQueue<string>(cluster, 'jobs');
@@ -36,7 +39,7 @@ test('all goes on in another process when the one with the nodes is killed', asy
   await jobs.add('before', { id: 'before' });
   await askUntil(() => done.length === 1);
 
-  // Requests of all kinds are under way, and others are made while nobody runs the nodes.
+  // Requests of all kinds are in flight, and others start while there is no host.
   await first.suspend();
   const written = items.set('e', 5);
   const readings = [items.get('a'), items.get('b'), items.update('d', (count = 3) => count + 1)];
@@ -47,10 +50,10 @@ test('all goes on in another process when the one with the nodes is killed', asy
   const codeOf = (error: RingletError) => error.code;
   const isUnavailable = (code: unknown) => code === 'RINGLET_UNAVAILABLE';
   await askUntil(() => hasty.map('items').get('a').catch(codeOf), isUnavailable);
-  // Whoever waits for changes has more patience.
+  // A watch waits beyond the request timeout.
   const later = hasty.map('later').watch().next();
   readings.push(items.update('d', (count = 0) => count + 1));
-  // Nobody knows what has become of the write. The rest goes on by itself.
+  // The write is in doubt. The other requests are retried automatically.
   await t.throwsAsync(written, { code: 'RINGLET_NODE_STOPPED', message: /host process .* exited/ });
   t.deepEqual(await Promise.all(readings), [1, 2, 4, 5]);
   t.deepEqual((await read).siblings, [3]);
@@ -84,7 +87,7 @@ test("jobs run although the host's request timeout is too short for any request"
   t.deepEqual(done, ['task']);
 });
 
-test('writes that were given up while the process with the nodes was suspended never come [slow]', async (t) => {
+test('writes that timed out while the host was suspended are not applied when it resumes [slow]', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const host = await SharedProcess.start(t, { dataDir });
   await using cluster = await Cluster.open({ ...sharedOptions, dataDir });
@@ -92,7 +95,7 @@ test('writes that were given up while the process with the nodes was suspended n
   await items.set('a', 'one');
   await host.suspend();
   const keys = Array.from({ length: 20 }, (_, index) => `k${index}`);
-  // Together they are more than a socket holds, so the host hears only later that they were given up.
+  // These writes overflow the socket buffer, so the host receives their cancellations late.
   const value = 'late'.padEnd(1_000_000);
   const writes = keys.map((key) => items.set(key, value, { timeoutMs: 300 }));
   const ends = await Promise.allSettled(writes);
@@ -103,7 +106,7 @@ test('writes that were given up while the process with the nodes was suspended n
   t.is(await items.count(), 1);
 });
 
-test('nobody goes on with a new cluster when the folder has gone [slow]', async (t) => {
+test('failover: a client neither creates nor joins a different cluster if the data directory has disappeared [slow]', async (t) => {
   const folder = temporaryFolder(t);
   const dataDir = path.join(folder, 'data');
   const elsewhere = path.join(folder, 'elsewhere');
@@ -117,7 +120,7 @@ test('nobody goes on with a new cluster when the folder has gone [slow]', async 
   const gone = { code: 'RINGLET_UNAVAILABLE', message: /Put the original data directory back/ };
   await t.throwsAsync(items.get('a', { timeoutMs: 500 }), gone);
   t.false(fs.existsSync(dataDir));
-  // Nor with a cluster that somebody else has made there.
+  // The client also rejects a cluster that another process has created at the same path.
   const other = await SharedProcess.start(t, { dataDir });
   await other.call((own) => own.map('items').set('a', 2));
   await t.throwsAsync(items.get('a', { timeoutMs: 500 }), gone);
@@ -127,7 +130,7 @@ test('nobody goes on with a new cluster when the folder has gone [slow]', async 
   t.is(await items.get('a', { timeoutMs: 60_000 }), 1);
 });
 
-test('a process that may not run the nodes waits for another one [slow]', async (t) => {
+test('failover: a process with host: false waits for another process to become the host [slow]', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const guest = { ...sharedOptions, dataDir, host: false, requestTimeoutMs: 500 };
   const nobody = { code: 'RINGLET_UNAVAILABLE', message: /`host: false`/ };
@@ -153,7 +156,7 @@ test('a process that may not run the nodes waits for another one [slow]', async 
 const rootTest = needing('root', process.getuid?.() === 0, test);
 
 rootTest(
-  'root does not take over from another user, whose files it would lock [slow]',
+  "failover: root does not become the host of another user's data directory [slow]",
   async (t) => {
     const dataDir = path.join(temporaryFolder(t), 'data');
     const first = await SharedProcess.start(t, { dataDir });
@@ -167,11 +170,11 @@ rootTest(
   },
 );
 
-test('the process that has joined last takes over [slow]', async (t) => {
+test('failover: the process that joined last becomes the host [slow]', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const first = await SharedProcess.start(t, { dataDir });
   const older = await SharedProcess.start(t, { dataDir });
-  // The more processes come later, the longer the older one waits for them.
+  // The older process waits longer for each process that joined after it.
   const join = (mayHost: boolean) =>
     ProcessClient.join(fs.realpathSync(dataDir), 60_000, { mayHost }) as Promise<ProcessClient>;
   const between = await Promise.all(Array.from({ length: 8 }, () => join(true)));
@@ -179,12 +182,12 @@ test('the process that has joined last takes over [slow]', async (t) => {
   t.teardown(() => [...between, guest].forEach((client) => void client.close()));
   const youngest = await SharedProcess.start(t, { dataDir });
   await first.kill();
-  // A write that left before the end was noticed would fail.
+  // A write that is sent before the host's exit is detected would fail.
   await older.call((cluster) => cluster.map('items').get('a', { timeoutMs: 60_000 }));
   t.is(findOwner(dataDir)?.pid, youngest.process.pid!);
 });
 
-test('a program can close a cluster that nobody can open again [slow]', async (t) => {
+test('failover: a client can still close and exit if the data directory cannot be reopened [slow]', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const first = await SharedProcess.start(t, { dataDir });
   const { href } = new URL('../../../lib/index.ts', import.meta.url);
@@ -211,7 +214,7 @@ test('a program can close a cluster that nobody can open again [slow]', async (t
   t.regex(output, /RINGLET_UNAVAILABLE\nclosed/);
 });
 
-test('no request fails when the process with the nodes closes them [slow]', async (t) => {
+test('failover: no request fails when the host shuts down gracefully [slow]', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const first = await SharedProcess.start(t, { dataDir });
   await using cluster = await Cluster.open({ ...sharedOptions, dataDir, requestTimeoutMs: 30_000 });
@@ -224,7 +227,7 @@ test('no request fails when the process with the nodes closes them [slow]', asyn
       await counts.update(`${index}`, (found = 0) => found + 1);
       await bucket.set(`${index}`, own);
     }
-    // Once more in the next process.
+    // This update goes to the new host.
     t.is(await counts.update(`${index}`, (found = 0) => found + 1), own + 1);
     t.deepEqual((await bucket.get(`${index}`)).siblings, [own - 1]);
   };

@@ -46,7 +46,7 @@ async function measureRows(
   return rows;
 }
 
-test('the manual states the capacity units of each call of a map [slow]', async (t) => {
+test('each map operation consumes the capacity units that the manual states [slow]', async (t) => {
   const meter = new MeteredClient(server.url);
   await using store = await storeOn(server, 'costs', { ...quiet, client: meter.client });
   await using other = await storeOn(server, 'costs', quiet);
@@ -94,7 +94,7 @@ test('the manual states the capacity units of each call of a map [slow]', async 
   checkRows(t, rows);
 });
 
-test('the manual states the capacity units of each call of a queue [slow]', async (t) => {
+test('each job queue operation consumes the capacity units that the manual states [slow]', async (t) => {
   const meter = new MeteredClient(server.url);
   meter.ignored = /"maps"|"ringlet"/;
   await using store = await storeOn(server, 'calls', { ...quiet, client: meter.client });
@@ -129,7 +129,7 @@ test('the manual states the capacity units of each call of a queue [slow]', asyn
   checkRows(t, [...additions, ...controls]);
 });
 
-test('the manual states the capacity units of a worker [slow]', async (t) => {
+test('running a job consumes the capacity units that the manual states [slow]', async (t) => {
   const meter = new MeteredClient(server.url);
   await using store = await storeOn(server, 'runs', { ...quiet, client: meter.client });
   await using other = await storeOn(server, 'runs', quiet);
@@ -152,7 +152,7 @@ test('the manual states the capacity units of a worker [slow]', async (t) => {
   checkRows(t, rows);
 });
 
-test('the manual states the capacity units of polls [slow]', async (t) => {
+test('polling for jobs consumes the capacity units that the manual states [slow]', async (t) => {
   const meter = new MeteredClient(server.url);
   const options = { ...quiet, jobPollMs: 20, client: meter.client };
   await using store = await storeOn(server, 'polls', options);

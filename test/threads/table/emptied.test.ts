@@ -15,7 +15,7 @@ const keys = Array.from({ length: 20 }, (_, at) => `k${at + 10}`);
 /** With this delay a store keeps using what it has cached, and a backfill would never start. */
 const cached = { indexDelayMs: 600_000 };
 
-test('an open store keeps its indexes, without a backfill', async (t) => {
+test('after its table is emptied, an open store keeps its indexes without a backfill', async (t) => {
   await using store = await storeOn(server, 'open', cached);
   const teas = store.map('teas', { indexes });
   await teas.set('first', { color: 'green' });
@@ -29,7 +29,7 @@ test('an open store keeps its indexes, without a backfill', async (t) => {
   }
 });
 
-test('a later store opens the table before the first one has noticed', async (t) => {
+test('a second store can open an emptied table before the first store has noticed that it was emptied', async (t) => {
   await using first = await storeOn(server, 'later', cached);
   const teas = first.map('teas', { indexes });
   await teas.set('old', { color: 'green' });
@@ -45,7 +45,7 @@ test('a later store opens the table before the first one has noticed', async (t)
   t.deepEqual(await listOf(teas.keys(green)), expected);
 });
 
-test('indexes that only one of two stores has declared are backfilled', async (t) => {
+test('after a table is emptied, indexes that only one of two stores has declared are backfilled', async (t) => {
   await using first = await storeOn(server, 'merged', { indexDelayMs: 400 });
   const mine = first.map('teas', { indexes });
   await mine.set('old', { color: 'green' });
@@ -59,7 +59,7 @@ test('indexes that only one of two stores has declared are backfilled', async (t
   t.deepEqual(await listOf(mine.keys({ index: 'cups' })), ['a', 'b']);
 });
 
-test('items without settings are opened only with their own number of partitions', async (t) => {
+test('a table that has lost its settings item opens only with its original partition count', async (t) => {
   const options = { ...cached, partitions: 16 };
   await using first = await storeOn(server, 'spread', options);
   const write = () => first.map('m').setMany(keys.map((key) => [key, 1]));
@@ -102,7 +102,7 @@ test('an emptied table that another application has written to is rejected', asy
   }
 });
 
-test('a job queue keeps working, with a running worker and with a new one', async (t) => {
+test('after its table is emptied, a job queue keeps working with running and new workers', async (t) => {
   await using store = await storeOn(server, 'jobs');
   const queue = new JobQueue<number>(store, 'mails', { runningMax: 1 });
   const startWorker = () => {

@@ -41,7 +41,7 @@ function putItem(TableName: string, p: string, s: string, others = {}) {
   return client.send(new PutItemCommand({ TableName, Item }));
 }
 
-test('invalid options are rejected', async (t) => {
+test('openTable() rejects invalid options', async (t) => {
   const wrong = [
     { client: 'eu-west-1' },
     { table: 'a b' },
@@ -63,7 +63,7 @@ test('invalid options are rejected', async (t) => {
   }
 });
 
-test('a table is created only on request, only once, and keeps its settings', async (t) => {
+test('openTable() creates a table only with create: true, and its partition count is then fixed', async (t) => {
   const missing = { code: 'RINGLET_TABLE', message: /"made" does not exist.*`create: true`/ };
   await t.throwsAsync(openTable({ client, table: 'made' }), missing);
   const stores = await Promise.all(
@@ -224,7 +224,7 @@ test('a call to a server that is down or unresponsive fails at its deadline', as
   t.like(await closed, { code: 'RINGLET_INTERRUPTED', definite: false });
 });
 
-test('a clock skew of minutes is rejected', async (t) => {
+test("a request fails if the local clock differs from the server's by minutes", async (t) => {
   const own = new InterceptedClient(server.url);
   await using store = await storeOn(server, 'clocks', { client: own.client });
   const getAt = (serverAheadMs: number) => {
@@ -278,7 +278,7 @@ test('a new index is rejected while an existing item is too long for it', async 
   t.is(await map.count({ index: 'name' }), 1);
 });
 
-test('neither a credential refresh nor a stale cached item fails a change', async (t) => {
+test('an update succeeds despite expired credentials and a stale cached item', async (t) => {
   const own = new InterceptedClient(server.url);
   await using store = await storeOn(server, 'renewed', { client: own.client });
   await using other = await storeOn(server, 'renewed');

@@ -18,7 +18,7 @@ async function entriesIn(TableName: string) {
   return Items.filter(({ p }) => p!.S!.includes('#'));
 }
 
-test('a query keeps the new entries of an earlier release, which have no write time', async (t) => {
+test('a query does not delete index entries without a write time, which an earlier release is writing', async (t) => {
   const earlier = clientOf(server.url);
   earlier.middlewareStack.add(
     (next) => (parts) => {
@@ -41,7 +41,7 @@ test('a query keeps the new entries of an earlier release, which have no write t
   t.deepEqual(await query(), keys);
 });
 
-test('a query deletes a stale entry only when no write of it can be in flight', async (t) => {
+test('a query deletes a stale index entry only when no write of it can be in flight', async (t) => {
   const TableName = 'stale';
   await using store = await storeOn(server, TableName);
   const teas = store.map('teas', { indexes });

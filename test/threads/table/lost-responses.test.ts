@@ -42,7 +42,7 @@ async function openBoth(server: TableServer, table: string) {
   return { own, first, second: await storeOn(server, table) };
 }
 
-/** Holds the next attempt of an operation back, while something else is done. */
+/** Delays the next attempt of an operation until `meanwhile` has finished. */
 function holdBack(own: InterceptedClient, operation: string, meanwhile: () => Promise<unknown>) {
   own.once(operation, (send) => meanwhile().then(send));
 }
@@ -85,7 +85,7 @@ for (const [name, server] of Object.entries(servers)) {
   });
 }
 
-test('a change is in doubt if so many other writers followed that no trace of it remains', async (t) => {
+test('a write whose response was lost is in doubt once 32 other writers have overwritten the item', async (t) => {
   const { own, first } = await openBoth(servers.dynalite, 'crowded');
   const client = clientOf(servers.dynalite.url);
   const others = Array.from({ length: 32 }, () => storeOn(servers.dynalite, 'crowded', { client }));
@@ -95,7 +95,8 @@ test('a change is in doubt if so many other writers followed that no trace of it
   };
   const map = first.map<number>('m');
   await Promise.all([map.set('k', 0), ...others]);
-  // After a third of its time a write is sent again. Before all have followed, it would find its trace.
+  // A write is retried after a third of its timeout. An early retry would still find its write ID in the
+  // item.
   const patient = { timeoutMs: 3 * WAIT_MS_MAX };
   own.once('PutItem', (send) => withoutAnswer(send, () => follow(31)));
   t.is(await map.update('k', addOne, patient), 1);
@@ -144,7 +145,7 @@ test('without transactions, a delayed delete keeps an index entry that another s
   holdBack(own, 'DeleteItem', () => theirs.set('tea', { color: 'green' }));
   await mine.set('tea', { color: 'black' });
   t.deepEqual(await listOf(mine.keys({ index: 'color', equals: 'green' })), ['tea']);
-  // This attempt rests on an outdated item, and its entry goes with the next one.
+  // This attempt is based on a stale item, and the retry removes its index entry.
   await theirs.set('tea', { color: 'red' });
   await mine.update('tea', (tea) => ({ color: `not ${tea!.color}` }));
   const { Items = [] } = await own.client.send(new ScanCommand({ TableName: 'entries' }));
@@ -166,7 +167,7 @@ test('without transactions, a query keeps an index entry whose item write is sti
   t.deepEqual(await query(), ['earlier', 'tea']);
 });
 
-test("writes share a read of their map's record, even if it takes longer than the cache lease", async (t) => {
+test("concurrent writes share one read of the map's metadata, even if it outlasts the cache lease", async (t) => {
   const { own, first } = await openBoth(servers.dynalite, 'sluggish');
   let readCount = 0;
   own.intercept = async (operation, body, send) => {
@@ -187,7 +188,7 @@ test('without transactions, several items are still read as a consistent snapsho
     ['a', 0],
     ['b', 0],
   ]);
-  // A batch reads each item by itself: `a` before two writes, `b` after them.
+  // A batch reads each item separately: `a` before the two writes, and `b` after them.
   own.once('BatchGetItem', async (send) => {
     const itemsOf = async () => ((await json((await send()).body)) as Batch).Responses.together;
     const before = await itemsOf();

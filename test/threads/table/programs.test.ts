@@ -14,7 +14,7 @@ import { startOwnServer, storeOn } from '../../helpers/table/table-servers.ts';
 const server = await startOwnServer();
 test.after.always(() => server[Symbol.asyncDispose]());
 
-test('the example for both stores prints the same on a table as on a data directory, and exits [slow]', async (t) => {
+test('examples/anywhere.ts prints the same output on a DynamoDB table as on a data directory [slow]', async (t) => {
   const env = {
     ...process.env,
     TABLE: 'anywhere',
@@ -28,7 +28,7 @@ test('the example for both stores prints the same on a table as on a data direct
   t.is(stdout, '0 2\n2\n');
 });
 
-test('the stores of a table share a rate limit, a shop and a cache [slow]', async (t) => {
+test('the rate limit, checkout and cache recipes work across two stores on one table [slow]', async (t) => {
   const stores = [await storeOn(server, 'recipes'), await storeOn(server, 'recipes')];
   const { RateLimit } = await loadRecipe<typeof import('../../../examples/rate-limit.ts')>(
     t,
@@ -63,7 +63,8 @@ test('`drain` waits for a job that another store added during its scan [slow]', 
   });
   await using other = await storeOn(server, 'chain');
   const queue = new JobQueue<number>(other, 'steps');
-  // The list sees neither job: the first ends before its partition is read, the second comes after.
+  // The scan misses both jobs: the first is removed before its partition is read, and the second is added
+  // after.
   await queue.add(1, { id: 'first' });
   let queryCount = 0;
   const removed = Promise.withResolvers<unknown>();
@@ -86,7 +87,7 @@ test('`drain` waits for a job that another store added during its scan [slow]', 
   await drained;
 });
 
-test('more jobs than fit into one transaction are added at once, in order', async (t) => {
+test('jobs that are added concurrently keep their order, even if they exceed one transaction', async (t) => {
   await using store = await storeOn(server, 'additions');
   const queue = new JobQueue<number>(store, 'steps');
   const tasks = Array.from({ length: 130 }, (_, at) => at);

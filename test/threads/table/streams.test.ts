@@ -25,7 +25,7 @@ function imageOf(value: number) {
   return { ...key, t: { N: String(value + 1) }, v: { B: btoa(String(value)) } };
 }
 
-/** Answers for the stream. Each page has one shard or one record, and later shards come first. */
+/** Fakes the stream's responses. Each page has one shard or one record, and later shards come first. */
 function streamOf(shards: ReadonlyMap<string, Shard>, operation: string, body: string) {
   const { ExclusiveStartShardId, ShardId, ShardIteratorType, ShardIterator } = JSON.parse(body);
   if (operation === 'DescribeStream') {
@@ -106,7 +106,7 @@ test('a watch survives a few failed polls of the stream, and then reports an err
   const requests = Reflect.get(store, 'requests') as TableRequests;
   const read = requests.read.bind(requests);
   let leftCount = 0;
-  // Each stands for a request that was tried until its deadline.
+  // Each rejection represents a request that was retried until it timed out.
   requests.read = (command, call, client) =>
     client !== undefined && leftCount-- > 0
       ? Promise.reject(new RingletError('RINGLET_UNAVAILABLE', 'no network'))

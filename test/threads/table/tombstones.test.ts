@@ -68,7 +68,7 @@ async function age(TableName: string, seconds: number): Promise<void> {
   }
 }
 
-test('an empty queue reads none of the jobs that it has finished [slow]', async (t) => {
+test('an empty queue does not read the tombstones of finished jobs [slow]', async (t) => {
   const meter = new MeteredClient(server.url);
   await using store = await storeOn(server, 'finished', { client: meter.client });
   const queue = new JobQueue<number>(store, 'mails', { attemptsMax: 1 });
@@ -107,7 +107,7 @@ test('a write whose response was lost is applied once, although its tombstone wa
   t.is(await mine.get('k'), 7, 'an update of an item that was created again');
 });
 
-test('no duplicate of any request changes an item later, and no version is reused', async (t) => {
+test('writes are idempotent: replaying a request never resurrects a deleted item, and no version is reused', async (t) => {
   const { own, mine, theirs } = await openBoth('duplicates');
   const requests: (() => Promise<Answer>)[] = [];
   own.intercept = (operation, _body, send) => {
@@ -127,7 +127,7 @@ test('no duplicate of any request changes an item later, and no version is reuse
   t.is((await recordsInPlace('duplicates')).length, 1);
 });
 
-test('a transaction that was rejected for an item that is gone again stays rejected', async (t) => {
+test('a replay of a canceled transaction is still rejected after the conflicting item is deleted', async (t) => {
   const { own, first, mine, theirs } = await openBoth('checked');
   let again!: () => Promise<Answer>;
   own.once('TransactWriteItems', async (send) => {
@@ -153,7 +153,8 @@ test('a slow delete does not replace a later tombstone in the archive', async (t
     if (later !== undefined || operation !== 'PutItem' || !body.includes('~')) return send();
     await theirs.set('k', 2);
     await theirs.delete('k');
-    // Without its list of writers, as after many other writes, it does not show that it is the later one.
+    // Removes the list of writers, as many other writes would, so that it does not identify the later
+    // tombstone.
     const { w: _, ...Item } = (await itemsUnder('overtaken', /~$/))[0]!;
     await client.send(new PutItemCommand({ TableName: 'overtaken', Item }));
     later = [Item];
@@ -163,7 +164,7 @@ test('a slow delete does not replace a later tombstone in the archive', async (t
   t.deepEqual(await itemsUnder('overtaken', /~$/), later);
 });
 
-test('a transaction can create as many items as one on any other map [slow]', async (t) => {
+test("a transaction on a queue's map can create 100 items, as on any other map [slow]", async (t) => {
   const { first, mine } = await openBoth('large');
   const items = Array.from({ length: 100 }, (_, at): ItemOf => [mine, `k${at}`]);
   await first.transaction(items, (values) => values.map(() => 1));

@@ -27,7 +27,7 @@ async function openStores(table: string, count: number, options: Partial<TableOp
   return { stores, readers, [Symbol.asyncDispose]: close };
 }
 
-test('five workers share a queue by default while other readers use up the stream [slow]', async (t) => {
+test("five workers share a queue by polling, even when the stream's reader limit is reached [slow]", async (t) => {
   await using all = await openStores('five', 6, { jobPollMs: undefined, pollMs: undefined });
   const [producer, ...queues] = all.stores.map((store) => new JobQueue<number>(store, 'mails'));
   for (const store of all.stores.slice(0, 3)) store.map('watched').watch();
@@ -57,7 +57,7 @@ test('five workers share a queue by default while other readers use up the strea
   await Promise.all(workers);
 });
 
-test('a worker does not wait for a poll to learn of the changes of its own store [slow]', async (t) => {
+test('a worker starts a job from its own store without waiting for a poll [slow]', async (t) => {
   await using all = await openStores('own', 1, { jobPollMs: 60_000 });
   const queue = new JobQueue<number>(all.stores[0]!, 'mails', { runningMax: 1 });
   const done: number[] = [];
@@ -102,7 +102,7 @@ for (const [outcome, expected] of [
   ['result', 'second'],
   ['error', 'second failed'],
 ]) {
-  test(`result() gets the ${outcome} of a replacement that ended before the next poll`, async (t) => {
+  test(`result() gets the ${outcome} of a replacement job that finished between two polls`, async (t) => {
     await using all = await openStores(`overwritten-${outcome}`, 1);
     const queue = new JobQueue<string>(all.stores[0]!, 'mails', { attemptsMax: 1 });
     const own = new InterceptedClient(server.url);
@@ -137,7 +137,7 @@ for (const [outcome, expected] of [
   });
 }
 
-test('a batch is added in one transaction, because other stores cannot hold back its jobs', async (t) => {
+test('jobs that are added concurrently are written in one transaction', async (t) => {
   const own = new InterceptedClient(server.url);
   const store = await storeOn(server, 'batch', { client: own.client });
   t.teardown(() => store.close());
