@@ -102,7 +102,7 @@ test('ctl and stop create nothing in a missing or empty directory', async (t) =>
   await assertNotRunning(t, data);
 });
 
-test('a killed cluster ends a waiting ctl, and starts again with its data', async (t) => {
+test('killing a background cluster fails a waiting `ringlet ctl`, and a new start keeps the data', async (t) => {
   const data = newPath(t);
   const { pid } = await start(t, data);
   const waiting = runCommand(['ctl', '--data', data], { input: 'set tea green\nsleep 30m\n' });
@@ -116,7 +116,7 @@ test('a killed cluster ends a waiting ctl, and starts again with its data', asyn
   t.is((await ctl(data, 'get', 'milk')).stdout, 'fresh\n');
 });
 
-test('stop does not end an application', async (t) => {
+test('`ringlet stop` does not stop a cluster that an application hosts', async (t) => {
   const dataDir = newPath(t);
   const application = await SharedProcess.start(t, { dataDir });
   const { status, stderr } = await stop(dataDir);

@@ -53,7 +53,7 @@ test('retention keeps a restore point that was written to, and deletes the other
   t.deepEqual(await followed.read(used.path), { green: 1, white: 2 });
 });
 
-test('the command waits if it starts before the application has created the cluster [slow]', async (t) => {
+test('`backup --follow` waits if it starts before the application has created the cluster [slow]', async (t) => {
   const followed = new FollowedCluster(t);
   const follower = new FollowerProcess(followed.dataDir, followed.target);
   const mistyped = new FollowerProcess(`${followed.dataDir}a`, `${followed.target}-2`);
@@ -67,7 +67,7 @@ test('the command waits if it starts before the application has created the clus
   t.deepEqual(await followed.read(), { green: 1 });
 });
 
-test('the command reports why it cannot start the backup', async (t) => {
+test('`backup --follow` reports invalid options and unusable directories', async (t) => {
   const followed = new FollowedCluster(t);
   const { dataDir, target } = followed;
   const run = (...words: string[]) => runBriefly(['backup', dataDir, target, '--follow', ...words]);
@@ -95,7 +95,7 @@ test('the command reports why it cannot start the backup', async (t) => {
 
 test('the backup is a consistent snapshot after the application and its directory are destroyed under load [slow]', async (t) => {
   const { problems, linkCount } = await destroyOnce(quickFolder(t), new Prng(27));
-  // A busy machine decides how old the copy is.
+  // The lag of the backup depends on the machine's load.
   t.deepEqual(
     problems.filter((problem) => !problem.endsWith('ms old')),
     [],

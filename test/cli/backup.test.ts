@@ -1,4 +1,4 @@
-/** `ringlet backup`: folders at rest and in use, and old copies that go. */
+/** Tests `ringlet backup` on closed and running clusters, and the retention of old backups. */
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
@@ -24,7 +24,7 @@ async function teasIn(dataDir: string) {
   return Object.fromEntries(found);
 }
 
-test('a folder is copied at rest and in use, and the latest copies are kept', async (t) => {
+test('backup works on a running or closed cluster, and --keep deletes the oldest backups', async (t) => {
   const parent = quickFolder(t);
   const [dataDir, target] = [path.join(parent, 'data'), path.join(parent, 'backups')];
   const cluster = await Cluster.open({ dataDir, nodes: 3, threads: 1, durability: 'normal' });
@@ -63,7 +63,7 @@ test('a folder is copied at rest and in use, and the latest copies are kept', as
   await t.throwsAsync(backup(dataDir, copy, {}, session), { code: 'RINGLET_DATADIR' });
 });
 
-test('--keep spares the backups of a lost cluster and its own source, and warns', async (t) => {
+test("--keep never deletes the source or another cluster's backups, and warns about the latter", async (t) => {
   const parent = quickFolder(t);
   const [dataDir, target] = [path.join(parent, 'data'), path.join(parent, 'backups')];
   const lost = path.join(target, '2020-01-01T00-00-00Z');
@@ -92,7 +92,7 @@ test('a new volume with system entries can hold a cluster, a backup and a restor
   t.true([...directories, ...files].every((name) => fs.existsSync(path.join(volumes[2], name))));
 });
 
-test('a folder in use is first copied to the disk that gets the backup [slow]', async (t) => {
+test("the temporary copy of a running cluster is created in the backup's target directory [slow]", async (t) => {
   const parent = quickFolder(t);
   const [dataDir, target] = [path.join(parent, 'data'), path.join(parent, 'backups')];
   await using _cluster = await Cluster.open({ dataDir, nodes: 1, threads: 1 });
@@ -116,7 +116,7 @@ test('a backup inside its own data directory causes a warning', async (t) => {
   t.regex(remarks.join(), /^Warning: The backup is inside the data directory/);
 });
 
-test('a backup without one node fails, and the last backup with that node is kept', async (t) => {
+test('a backup that is missing a node exits with 1, and retention keeps the last complete backup', async (t) => {
   const [parent, target] = [quickFolder(t), quickFolder(t)];
   const nodes = [...'abc'].map((id) => ({ id, folder: path.join(parent, id) }));
   await (await Cluster.open({ nodes, threads: 0 })).close();

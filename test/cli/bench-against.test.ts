@@ -45,35 +45,38 @@ function sidesOf(stdout: string): readonly SettingFigures[] {
   return JSON.parse(stdout).comparison;
 }
 
-testWithRedis('Redis: writes wait for a replica, and only other keys remain', async (t) => {
-  const { port } = await startRedis(t, ['--requirepass', PASSWORD, '--appendonly', 'yes']);
-  const replica = ['--replicaof', '127.0.0.1', String(port), '--masterauth', PASSWORD];
-  await startRedis(t, replica, /Finished with success/);
-  const run = (...command: string[]) =>
-    ask(port, [['AUTH', PASSWORD], ['SELECT', '2'], command, ['QUIT']]);
-  await run('SET', 'mine', 'kept');
-  const out = path.join(temporaryFolder(t), 'report.html');
-  const { status, stdout, stderr } = await runBriefly([
-    ...[...COUNTED, '-P', 'workloade', '--out', out, '--against', 'sqlite'],
-    ...['--against', `redis://:${PASSWORD}@127.0.0.1:${port}/2`],
-  ]);
-  t.is(status, 0, stderr);
-  const complete = { operations: 105, errors: 0, notFound: 0 };
-  t.like(sidesOf(stdout), [
-    { ...complete, label: 'Ringlet', replicas: '3; a write waits for 2' },
-    { ...complete, label: 'SQLite', replicas: '1' },
-    { ...complete, durability: 'fsync once per second (AOF, appendfsync everysec)' },
-  ]);
-  t.regex(await run('INFO', 'commandstats'), /cmdstat_wait:/);
-  t.regex(await run('KEYS', '*'), /\*1\r\n\$4\r\nmine\r\n/);
-  const html = fs.readFileSync(out, 'utf8');
-  t.true(html.includes('2 (the primary and 1 replica)'));
-  t.false((stdout + stderr + html).includes(PASSWORD));
+testWithRedis(
+  "bench against Redis: writes wait for a replica, and cleanup deletes only the benchmark's keys",
+  async (t) => {
+    const { port } = await startRedis(t, ['--requirepass', PASSWORD, '--appendonly', 'yes']);
+    const replica = ['--replicaof', '127.0.0.1', String(port), '--masterauth', PASSWORD];
+    await startRedis(t, replica, /Finished with success/);
+    const run = (...command: string[]) =>
+      ask(port, [['AUTH', PASSWORD], ['SELECT', '2'], command, ['QUIT']]);
+    await run('SET', 'mine', 'kept');
+    const out = path.join(temporaryFolder(t), 'report.html');
+    const { status, stdout, stderr } = await runBriefly([
+      ...[...COUNTED, '-P', 'workloade', '--out', out, '--against', 'sqlite'],
+      ...['--against', `redis://:${PASSWORD}@127.0.0.1:${port}/2`],
+    ]);
+    t.is(status, 0, stderr);
+    const complete = { operations: 105, errors: 0, notFound: 0 };
+    t.like(sidesOf(stdout), [
+      { ...complete, label: 'Ringlet', replicas: '3; a write waits for 2' },
+      { ...complete, label: 'SQLite', replicas: '1' },
+      { ...complete, durability: 'fsync once per second (AOF, appendfsync everysec)' },
+    ]);
+    t.regex(await run('INFO', 'commandstats'), /cmdstat_wait:/);
+    t.regex(await run('KEYS', '*'), /\*1\r\n\$4\r\nmine\r\n/);
+    const html = fs.readFileSync(out, 'utf8');
+    t.true(html.includes('2 (the primary and 1 replica)'));
+    t.false((stdout + stderr + html).includes(PASSWORD));
 
-  const refused = await runBriefly([...COUNTED, '--against', `redis://127.0.0.1:${port}`]);
-  t.is(refused.status, 2);
-  t.regex(refused.stderr, /NOAUTH.*Give the credentials in the URL/);
-});
+    const refused = await runBriefly([...COUNTED, '--against', `redis://127.0.0.1:${port}`]);
+    t.is(refused.status, 2);
+    t.regex(refused.stderr, /NOAUTH.*Give the credentials in the URL/);
+  },
+);
 
 testWithRedis('Redis: the benchmark stays below maxmemory, and evicts nothing', async (t) => {
   const { port } = await startRedis(t, ['--maxmemory', '6mb', '--maxmemory-policy', 'allkeys-lru']);
@@ -95,16 +98,19 @@ testWithRedis('Redis: the benchmark stays below maxmemory, and evicts nothing', 
   }
 });
 
-testWithRedis('Redis: without INFO and CONFIG, every database must be empty', async (t) => {
-  const hidden = ['INFO', 'CONFIG'].flatMap((name) => ['--rename-command', name, '']);
-  const { port } = await startRedis(t, hidden);
-  const run = () => runBriefly([...COUNTED, '--against', `redis://127.0.0.1:${port}`]);
-  t.like(await run(), { status: 0 });
-  await ask(port, [['SELECT', '15'], ['SET', 'mine', 'kept'], ['QUIT']]);
-  const { status, stderr } = await run();
-  t.is(status, 2);
-  t.regex(stderr, /rejects INFO/);
-});
+testWithRedis(
+  'bench against Redis: if INFO and CONFIG are disabled, the benchmark runs only on an empty server',
+  async (t) => {
+    const hidden = ['INFO', 'CONFIG'].flatMap((name) => ['--rename-command', name, '']);
+    const { port } = await startRedis(t, hidden);
+    const run = () => runBriefly([...COUNTED, '--against', `redis://127.0.0.1:${port}`]);
+    t.like(await run(), { status: 0 });
+    await ask(port, [['SELECT', '15'], ['SET', 'mine', 'kept'], ['QUIT']]);
+    const { status, stderr } = await run();
+    t.is(status, 2);
+    t.regex(stderr, /rejects INFO/);
+  },
+);
 
 testWithRedis('Redis: Ctrl-C removes the keys, and a stopped server is reported', async (t) => {
   const { port, child } = await startRedis(t, ['--rename-command', 'CONFIG', '']);
@@ -146,7 +152,7 @@ testWithRedis('Redis: connections survive the idle timeout of the server', async
 });
 
 test.serial(
-  'DynamoDB: table requests are retried, and operations report retryability',
+  'bench against DynamoDB: table setup is retried, and operation errors are classified as retryable or not',
   async (t) => {
     const transient = ['400 ThrottlingException', '503 ServiceUnavailable', 'reset'];
     const replies: Record<string, string[]> = {
@@ -193,7 +199,7 @@ test.serial('DynamoDB: the workload runs on a table that is deleted afterward', 
 });
 
 test.serial(
-  'DynamoDB: a stopped server fails without retries, and its table is named',
+  'bench against DynamoDB: a stopped server fails the run, and the error names the leftover table',
   async (t) => {
     const server = await startDynalite();
     const target = await openDynamoDb(server.url, 'dynalite', new AbortController().signal);

@@ -1,4 +1,4 @@
-/** `ringlet bench --compare` and `--out`, as a user meets them: the table, the JSON, and the report in a browser. */
+/** Tests `ringlet bench --compare` and `--out`: the table, the JSON output, and the report in a browser. */
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -11,8 +11,8 @@ import { runBriefly, runCommand } from '../helpers/command/command.ts';
 import { needing } from '../helpers/runner/prerequisites.ts';
 
 /**
- * Ten operations in each round: the figures mean nothing, and all of the command is used. The seed decides how many are
- * updates.
+ * Ten operations per round exercise the whole command, although the figures are meaningless. The seed
+ * determines how many are updates.
  */
 const SMALL = [
   ...['--durability', 'memory', '--threads', '1', '--seed', '1'],
@@ -26,60 +26,66 @@ test.after.always(() => {
   fs.rmSync(folder, { recursive: true, force: true });
 });
 
-test.serial('a comparison is a table, and its report replaces an earlier one only', async (t) => {
-  const out = path.join(folder, 'plain.html');
-  const args = ['bench', ...SMALL, '-p', 'recordcount=20', '--out', out];
-  fs.writeFileSync(out, 'a page of my own');
-  const refused = await runBriefly(args);
-  t.is(refused.status, 2);
-  t.regex(
-    refused.stderr,
-    /^ringlet: Cannot write the report to .*plain\.html.*not a benchmark report.*\n$/,
-  );
-  t.is(fs.readFileSync(out, 'utf8'), 'a page of my own');
+test.serial(
+  '--compare prints a table, and --out overwrites only an earlier benchmark report',
+  async (t) => {
+    const out = path.join(folder, 'plain.html');
+    const args = ['bench', ...SMALL, '-p', 'recordcount=20', '--out', out];
+    fs.writeFileSync(out, 'a page of my own');
+    const refused = await runBriefly(args);
+    t.is(refused.status, 2);
+    t.regex(
+      refused.stderr,
+      /^ringlet: Cannot write the report to .*plain\.html.*not a benchmark report.*\n$/,
+    );
+    t.is(fs.readFileSync(out, 'utf8'), 'a page of my own');
 
-  fs.rmSync(out);
-  const single = await runBriefly(args);
-  t.is(single.status, 0, single.stderr);
-  t.true(single.stdout.endsWith(`report  ${out}\n`));
-  t.regex(fs.readFileSync(out, 'utf8'), /<h1>Throughput: [\d,]+ ops\/s<\/h1>/);
+    fs.rmSync(out);
+    const single = await runBriefly(args);
+    t.is(single.status, 0, single.stderr);
+    t.true(single.stdout.endsWith(`report  ${out}\n`));
+    t.regex(fs.readFileSync(out, 'utf8'), /<h1>Throughput: [\d,]+ ops\/s<\/h1>/);
 
-  const { status, stdout, stderr } = await runBriefly([...args, ...COMPARE]);
-  t.is(status, 0, stderr);
-  t.regex(stdout, /^ +ops\/s +CPU µs\/op\nN=3 R=1 W=1 +[\d,]+.*\nN=3 R=3 W=3 \(.+\) +[\d,]+/m);
-  t.regex(stdout, /^read latency \(ms\) +p50 +p99\nN=3 R=1 W=1 +[\d.]+/m);
-  t.regex(stdout, /^update latency \(ms\) +p50\n/m, 'about ten updates are too few for a p99');
-  const report = fs.readFileSync(out, 'utf8');
-  t.true(report.includes('N=3 R=3 W=3'));
+    const { status, stdout, stderr } = await runBriefly([...args, ...COMPARE]);
+    t.is(status, 0, stderr);
+    t.regex(stdout, /^ +ops\/s +CPU µs\/op\nN=3 R=1 W=1 +[\d,]+.*\nN=3 R=3 W=3 \(.+\) +[\d,]+/m);
+    t.regex(stdout, /^read latency \(ms\) +p50 +p99\nN=3 R=1 W=1 +[\d.]+/m);
+    t.regex(stdout, /^update latency \(ms\) +p50\n/m, 'about ten updates are too few for a p99');
+    const report = fs.readFileSync(out, 'utf8');
+    t.true(report.includes('N=3 R=3 W=3'));
 
-  const interrupted = await runCommand(
-    ['bench', ...COMPARE, '-p', 'operationcount=1000000000', '--threads', '1', '--out', out],
-    { signalAfter: { text: 'clients', signal: 'SIGINT' } },
-  );
-  t.is(interrupted.status, 130);
-  t.is(interrupted.stderr, 'ringlet: interrupted\n');
-  t.is(fs.readFileSync(out, 'utf8'), report);
-});
+    const interrupted = await runCommand(
+      ['bench', ...COMPARE, '-p', 'operationcount=1000000000', '--threads', '1', '--out', out],
+      { signalAfter: { text: 'clients', signal: 'SIGINT' } },
+    );
+    t.is(interrupted.status, 130);
+    t.is(interrupted.stderr, 'ringlet: interrupted\n');
+    t.is(fs.readFileSync(out, 'utf8'), report);
+  },
+);
 
-test.serial('a comparison that is too short to be meaningful says so', async (t) => {
+test.serial('--compare warns if the run is too short to be meaningful', async (t) => {
   const args = ['bench', ...SMALL, ...COMPARE, '--records', '20', '--clients', '1', '--json'];
   const { notices } = JSON.parse((await runBriefly(args)).stdout);
   t.like(notices, [{ code: 'too-short' }]);
 });
 
-test.serial('records of a comparison serve the next one [slow]', async (t) => {
-  const data = ['--data', path.join(folder, 'data'), '-p', 'recordcount=20'];
-  const args = ['bench', ...SMALL, '--durability', 'normal', ...data, '--json'];
-  t.is((await runBriefly([...args, ...COMPARE])).status, 0);
-  const again = await runBriefly([...args, ...COMPARE, '--no-load']);
-  t.is(again.status, 0, again.stderr);
-  for (const { notFound } of JSON.parse(again.stdout).comparison) t.is(notFound, 0);
-  const other = await runBriefly([...args, '--compare', '3,2,2 3,1,1', '--no-load']);
-  t.is(other.status, 2);
-  t.regex(other.stderr, /--no-load.* 3,2,2/);
-});
+test.serial(
+  '--compare with --no-load reuses the records that an earlier comparison loaded [slow]',
+  async (t) => {
+    const data = ['--data', path.join(folder, 'data'), '-p', 'recordcount=20'];
+    const args = ['bench', ...SMALL, '--durability', 'normal', ...data, '--json'];
+    t.is((await runBriefly([...args, ...COMPARE])).status, 0);
+    const again = await runBriefly([...args, ...COMPARE, '--no-load']);
+    t.is(again.status, 0, again.stderr);
+    for (const { notFound } of JSON.parse(again.stdout).comparison) t.is(notFound, 0);
+    const other = await runBriefly([...args, '--compare', '3,2,2 3,1,1', '--no-load']);
+    t.is(other.status, 2);
+    t.regex(other.stderr, /--no-load.* 3,2,2/);
+  },
+);
 
-/** The report as a browser has it. */
+/** The report as the browser renders it. */
 interface Page {
   readonly title: string;
   readonly tables: readonly (readonly (readonly string[])[])[];
@@ -105,7 +111,7 @@ const browserCommand = findBrowser();
 const testInBrowser = needing('chromium', browserCommand !== null, test.serial);
 
 testInBrowser(
-  'the report has the numbers of the JSON, and needs nothing else [slow]',
+  'the HTML report is self-contained and shows the same numbers as the JSON output [slow]',
   async (t) => {
     const name = 'half & <i>half</i>';
     const workload = path.join(folder, name.replace('/', ':'));

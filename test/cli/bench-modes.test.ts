@@ -31,14 +31,14 @@ test.serial(
   },
 );
 
-test.serial('the results state the cache hits, and --no-cache leaves none', async (t) => {
+test.serial('bench reports read cache hits, and reports none with --no-cache', async (t) => {
   const run = '-P workloadc -p operationcount=500 --clients 1';
   t.true((await bench(run)).cache.hits > 0);
   t.deepEqual((await bench(`${run} --no-cache`)).cache, { reads: 500, hits: 0, share: 0 });
 });
 
 test.serial(
-  '--compare runs a timeline on each side, and --max-errors fails the unavailable one',
+  '--compare runs the fault timeline for each setting, and --max-errors fails the unavailable one',
   async (t) => {
     const { status, sides, violations } = await bench(
       '-P workloadc --nodes 3 --duration 2 --target 50 --max-errors 20% --compare 3,1,3 3,3,3 --at',
@@ -54,7 +54,7 @@ test.serial(
 );
 
 test.serial(
-  'the phases of a timeline add up to the run, and a join reports its end and its bytes',
+  "the operation counts of a timeline's phases add up, and a join reports its rebalancing time and bytes",
   async (t) => {
     const { operations, timeline, slo } = await bench(
       '--records 200 --duration 3 --target 50 --slo p50<1us --at',
@@ -73,7 +73,7 @@ test.serial(
   },
 );
 
-test.serial('--slo with --target checks that rate twice on every side', async (t) => {
+test.serial('--slo with --target tests that rate twice for each compared store', async (t) => {
   const { status, sides } = await bench(
     '--slo p50<1us --target 100 --duration 0.2 --against sqlite',
   );
@@ -85,17 +85,20 @@ test.serial('--slo with --target checks that rate twice on every side', async (t
   t.is(status, 1);
 });
 
-test.serial('every step of an SLO search runs the timeline and its loss check', async (t) => {
-  const { slo } = await bench(
-    '-P workloadc --replication 1,1,1 --node-capacity 20 --slo p50<1us --duration 0.5 --at',
-    '0s wipe b',
-  );
-  for (const step of slo.steps)
-    t.regex(step.timelineFailures.join(), /lost their latest acknowledged write/);
-});
+test.serial(
+  'every step of an SLO search runs the fault timeline and checks for lost writes',
+  async (t) => {
+    const { slo } = await bench(
+      '-P workloadc --replication 1,1,1 --node-capacity 20 --slo p50<1us --duration 0.5 --at',
+      '0s wipe b',
+    );
+    for (const step of slo.steps)
+      t.regex(step.timelineFailures.join(), /lost their latest acknowledged write/);
+  },
+);
 
 test.serial(
-  'a hot key loads only its replicas, and node counts without a capacity get a notice',
+  'a hot key loads only its replica nodes, and comparing node counts without --node-capacity prints a notice',
   async (t) => {
     const { opsPerSecond, nodeLoad } = await bench(
       '-P workloadc --records 1 --duration 1 --node-capacity 50',
@@ -158,7 +161,7 @@ test.serial(
   },
 );
 
-test.serial('a comparison warns if a side cannot sustain the target rate', async (t) => {
+test.serial('--compare warns if a setting cannot sustain the target rate', async (t) => {
   const { notices } = await bench(
     '--nodes 3 --node-capacity 50 --clients 500 --target 200 --duration 1 --compare 3,2,2 3,3,3',
   );

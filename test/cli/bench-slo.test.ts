@@ -43,15 +43,18 @@ test.serial('an SLO that no rate meets exits with 1 and reports every step', asy
   t.true(report.includes('>SLO: p50 &lt; 0.001 ms</text>'));
 });
 
-test.serial('Ctrl-C keeps the completed steps and writes the report', async (t) => {
-  const out = path.join(folder, 'interrupted.html');
-  const { status, stdout } = await runCommand([...SMALL, '--slo=p50<10s', `--out=${out}`], {
-    signalAfter: { text: '\n   1 ', signal: 'SIGINT' },
-  });
-  t.is(status, 130);
-  t.regex(stdout, /The search was interrupted/);
-  t.regex(fs.readFileSync(out, 'utf8'), /The search was interrupted.*<th scope="row">1</s);
-});
+test.serial(
+  'Ctrl-C during an SLO search keeps the completed steps and writes the report',
+  async (t) => {
+    const out = path.join(folder, 'interrupted.html');
+    const { status, stdout } = await runCommand([...SMALL, '--slo=p50<10s', `--out=${out}`], {
+      signalAfter: { text: '\n   1 ', signal: 'SIGINT' },
+    });
+    t.is(status, 130);
+    t.regex(stdout, /The search was interrupted/);
+    t.regex(fs.readFileSync(out, 'utf8'), /The search was interrupted.*<th scope="row">1</s);
+  },
+);
 
 /** Returns a session for steps on a store whose operations all call `perform`. */
 function setupOf(perform: () => Promise<unknown>, clients: number | null) {
@@ -59,7 +62,7 @@ function setupOf(perform: () => Promise<unknown>, clients: number | null) {
   return sessionOf({ ...given, ...(clients !== null && { clients }) }, storeOf(perform));
 }
 
-test.serial('a step reports when --clients throttles its load', async (t) => {
+test.serial('a step of an SLO search reports when --clients throttles its load', async (t) => {
   t.like(await runStep(await setupOf(setImmediate, 1), 5000), { clients: 1, throttled: true });
   t.like(await runStep(await setupOf(setImmediate, null), 5000), {
     clients: 10_000,
@@ -67,7 +70,7 @@ test.serial('a step reports when --clients throttles its load', async (t) => {
   });
 });
 
-test.serial('the next step waits while the store is still recovering', async (t) => {
+test.serial('an SLO search waits for the store to recover before its next step', async (t) => {
   // A probe has 50 operations, so the probes see 50, 2, 0 and 0 errors. The first two alone would
   // make at most 100 calls, and the margin allows for operations that a stall keeps from starting.
   let callCount = 0;

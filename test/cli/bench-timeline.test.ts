@@ -107,7 +107,7 @@ test.serial('an invalid timeline is rejected without changing the cluster', asyn
   t.is(cluster.transition(), null);
 });
 
-test.serial('recovery resets the disks that a timeline leaves slow', async (t) => {
+test.serial('bench resets any slow disks at the end of a fault timeline', async (t) => {
   const events = ['0s slow-disk a 20ms', '0s slow-disk b 20ms', '0s slow-disk a 0'];
   t.like(await bench(['--duration', '1'], events), {
     status: 0,
@@ -143,7 +143,7 @@ test.serial('a timeline is checked against the zones that exist at each event', 
   await t.throwsAsync(check(['1 quorum r=1'], 'map'), { message: /majority.*--api bucket/ });
 });
 
-test.serial('recovery removes the faults of whole zones', async (t) => {
+test.serial('bench removes zone-wide faults at the end of a fault timeline', async (t) => {
   const events = ['0s isolate zone-1', '0s freeze zone-1', '0s kill a'];
   const options = ['--nodes', '6', '--zones', '3', '--duration', '1', '-P', 'workloadc'];
   t.like(await bench(options, events), {
@@ -165,9 +165,12 @@ test.serial("a `quorum` event can turn the cluster's local quorums off", async (
   t.like(await bench(options, ['0s quorum local=false']), { status: 0, errors: 0 });
 });
 
-test.serial("a report's command repeats the run with its local quorums", async (t) => {
-  const file = path.join(temporaryFolder(t), 'report.html');
-  const cluster = ['--nodes', '3', '--zones', '3', '--replication', '3,1,1,local'];
-  await bench([...cluster, '--duration', '1', '-P', 'workloadc', '--out', file], ['0s heal']);
-  t.true(fs.readFileSync(file, 'utf8').includes('3,1,1,local'));
-});
+test.serial(
+  'the command line in a benchmark report includes the local quorum setting',
+  async (t) => {
+    const file = path.join(temporaryFolder(t), 'report.html');
+    const cluster = ['--nodes', '3', '--zones', '3', '--replication', '3,1,1,local'];
+    await bench([...cluster, '--duration', '1', '-P', 'workloadc', '--out', file], ['0s heal']);
+    t.true(fs.readFileSync(file, 'utf8').includes('3,1,1,local'));
+  },
+);

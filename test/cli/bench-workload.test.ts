@@ -36,7 +36,7 @@ const withMembers = (members: string): string => `export default { ${OPERATIONS}
 const withOperations = (operations: string): string =>
   `export default { operations: ${operations} };`;
 
-test.serial('operations run according to their weights', async (t) => {
+test.serial('the operations of a custom workload run in proportion to their weights', async (t) => {
   const text = withOperations(
     '{ a: { weight: 9, run() {} }, b: { run() {} }, c: { weight: 0, run() {} } }',
   );
@@ -47,12 +47,15 @@ test.serial('operations run according to their weights', async (t) => {
   t.is(byOperation.c, undefined);
 });
 
-test.serial('the example passes its check after a node was killed', async (t) => {
-  const { status, stdout, stderr } = await bench(example, '--duration=2s', '--at=1s kill b');
-  t.is(status, 0, stderr);
-  t.regex(stdout, /kill b/);
-  t.regex(stdout, /transfer/);
-});
+test.serial(
+  'the example bank workload passes its verify() check after a node is killed',
+  async (t) => {
+    const { status, stdout, stderr } = await bench(example, '--duration=2s', '--at=1s kill b');
+    t.is(status, 0, stderr);
+    t.regex(stdout, /kill b/);
+    t.regex(stdout, /transfer/);
+  },
+);
 
 test.serial('a comparison sets up, verifies and tears down each cluster', async (t) => {
   const text = withOperation(
@@ -75,7 +78,7 @@ test.serial('a comparison sets up, verifies and tears down each cluster', async 
   );
 });
 
-test.serial('an SLO search measures the operations of the module', async (t) => {
+test.serial('an SLO search measures the operations of a custom workload', async (t) => {
   const text = withOperation('await new Promise((resolve) => setTimeout(resolve, 20));');
   const { status, stdout, stderr } = await bench(
     save('slow.js', text),
@@ -92,21 +95,24 @@ for (const flags of [
   ['--duration=1s', '--compare=nodes=3 nodes=4'],
   ['--duration=2s', '--at=1s kill b'],
 ]) {
-  test.serial(`operation names stay text with ${flags.join(' ')}`, async (t) => {
-    const names = ['<b>x', '__proto__', 'constructor'];
-    const file = save(
-      'names.js',
-      withOperations(`{ ${names.map((name) => `'${name}': { run() {} }`)} }`),
-    );
-    const out = path.join(folder, 'names.html');
-    const { status, stdout, stderr } = await bench(file, ...flags, '--json', `--out=${out}`);
-    t.is(status, 0, stderr);
-    for (const name of names) t.true(stdout.includes(`"${name}"`), name);
-    const report = fs.readFileSync(out, 'utf8');
-    for (const name of [/&(lt|#60);b&(gt|#62);x/, /__proto__/, /constructor/])
-      t.true(name.test(report), `${name}`);
-    t.false(/<b>x|native code|\[object /i.test(report));
-  });
+  test.serial(
+    `operation names that look like HTML or prototype keys are reported literally with ${flags.join(' ')}`,
+    async (t) => {
+      const names = ['<b>x', '__proto__', 'constructor'];
+      const file = save(
+        'names.js',
+        withOperations(`{ ${names.map((name) => `'${name}': { run() {} }`)} }`),
+      );
+      const out = path.join(folder, 'names.html');
+      const { status, stdout, stderr } = await bench(file, ...flags, '--json', `--out=${out}`);
+      t.is(status, 0, stderr);
+      for (const name of names) t.true(stdout.includes(`"${name}"`), name);
+      const report = fs.readFileSync(out, 'utf8');
+      for (const name of [/&(lt|#60);b&(gt|#62);x/, /__proto__/, /constructor/])
+        t.true(name.test(report), `${name}`);
+      t.false(/<b>x|native code|\[object /i.test(report));
+    },
+  );
 }
 
 save('helper.ts', 'export const weight: number = 2;');
@@ -119,20 +125,26 @@ const formats = {
   'open-timer.mjs': withMembers('setup: () => setInterval(() => {}, 1000)'),
 };
 for (const [name, text] of Object.entries(formats)) {
-  test.serial(`${name} runs in a CommonJS project, and the command exits`, async (t) => {
-    const { status, stdout, stderr } = await bench(save(name, text), BRIEF, '--json');
-    t.is(status, 0, stderr);
-    t.true(JSON.parse(stdout).byOperation.a.operations > 0);
-  });
+  test.serial(
+    `the workload module ${name} runs in a CommonJS project, and the command exits`,
+    async (t) => {
+      const { status, stdout, stderr } = await bench(save(name, text), BRIEF, '--json');
+      t.is(status, 0, stderr);
+      t.true(JSON.parse(stdout).byOperation.a.operations > 0);
+    },
+  );
 }
 
-test.serial('an error that a RingletError has caused is counted by its code', async (t) => {
-  const body =
-    "if (calls++ % 2) throw new Error('failed', { cause: new RingletError('RINGLET_TIMEOUT', 'late') });";
-  const file = save('cause.js', `import { RingletError } from 'ringlet';${withOperation(body)}`);
-  const { stdout } = await bench(file, BRIEF, '--json');
-  t.deepEqual(Object.keys(JSON.parse(stdout).errorsByCode), ['RINGLET_TIMEOUT']);
-});
+test.serial(
+  'a workload error whose cause is a RingletError is counted under that error code',
+  async (t) => {
+    const body =
+      "if (calls++ % 2) throw new Error('failed', { cause: new RingletError('RINGLET_TIMEOUT', 'late') });";
+    const file = save('cause.js', `import { RingletError } from 'ringlet';${withOperation(body)}`);
+    const { stdout } = await bench(file, BRIEF, '--json');
+    t.deepEqual(Object.keys(JSON.parse(stdout).errorsByCode), ['RINGLET_TIMEOUT']);
+  },
+);
 
 for (const body of [
   "throw new Error('money is missing')",
@@ -200,7 +212,7 @@ const badModules: readonly (readonly [name: string, text: string | null, message
 ];
 // A failure must end the run at once, unless it occurs after the run.
 for (const [name, text, message] of badModules) {
-  test.serial(`the bad module ${name} is reported in one line`, async (t) => {
+  test.serial(`the faulty workload module ${name} fails with a one-line error`, async (t) => {
     const file = text === null ? path.join(folder, name) : save(name, text);
     const { status, stderr } = await bench(
       file,
@@ -224,7 +236,7 @@ const hangs = {
   ),
 };
 for (const [title, text] of Object.entries(hangs)) {
-  test.serial(`Ctrl-C ends ${title}`, async (t) => {
+  test.serial(`Ctrl-C stops a workload module with ${title}`, async (t) => {
     const { status, stderr } = await runCommand(
       [...SMALL, `--workload=${save('stuck.mjs', text)}`],
       {

@@ -64,7 +64,7 @@ test.serial('serve announces no address if the port of its web UI is in use', as
   t.regex(stderr, /The web UI cannot listen on port \d+ \(EADDRINUSE\)/);
 });
 
-test.serial('a script fails if a command fails under trace', async (t) => {
+test.serial('a REPL script exits with 1 if a command fails within `trace`', async (t) => {
   const input = 'kill a\nkill b\ntrace set tea green\n';
   const { status, stdout } = await runCommand(['start', '--nodes', '3', '--json'], { input });
   const { result, error } = JSON.parse(stdout).commands.at(-1);

@@ -1,4 +1,4 @@
-/** The command line as a user meets it: real processes, real clusters, small workloads. */
+/** Tests the CLI end to end, with real processes, real clusters and small workloads. */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -44,16 +44,19 @@ const commands = [
 ];
 
 for (const args of [[], ...commands.map((command) => command.split(' '))]) {
-  test.serial(`help of ${JSON.stringify(args.join(' '))}`, async (t) => {
-    const { status, stdout, stderr } = await runBriefly([...args, '--help']);
-    t.notRegex(stdout, /default: \[\]/);
-    t.is(status, 0);
-    t.true(stdout.startsWith(`Usage: ringlet ${args.join(' ')}`.trimEnd()));
-    t.regex(stdout, /^Examples?:\n/m);
-    t.regex(stdout, /^Exit status:\n {2}0 +\w/m);
-    t.notRegex(stdout, /^.{81}/m);
-    t.is(stderr, '');
-  });
+  test.serial(
+    `--help prints the usage, examples and exit statuses of ${JSON.stringify(['ringlet', ...args].join(' '))}`,
+    async (t) => {
+      const { status, stdout, stderr } = await runBriefly([...args, '--help']);
+      t.notRegex(stdout, /default: \[\]/);
+      t.is(status, 0);
+      t.true(stdout.startsWith(`Usage: ringlet ${args.join(' ')}`.trimEnd()));
+      t.regex(stdout, /^Examples?:\n/m);
+      t.regex(stdout, /^Exit status:\n {2}0 +\w/m);
+      t.notRegex(stdout, /^.{81}/m);
+      t.is(stderr, '');
+    },
+  );
 }
 
 const badInput: [args: string[], message: RegExp][] = [
@@ -112,16 +115,19 @@ const badInput: [args: string[], message: RegExp][] = [
 ];
 
 for (const [args, message] of badInput) {
-  test.serial(`bad input: ${args.join(' ')}`, async (t) => {
-    const { status, stdout, stderr } = await runBriefly(args);
-    t.is(status, 2);
-    t.regex(stderr, message);
-    t.regex(stderr, /^ringlet: [^\n]+\n$/, 'one line');
-    t.is(stdout, '');
-  });
+  test.serial(
+    `invalid arguments exit with 2 and a one-line error: ${args.join(' ')}`,
+    async (t) => {
+      const { status, stdout, stderr } = await runBriefly(args);
+      t.is(status, 2);
+      t.regex(stderr, message);
+      t.regex(stderr, /^ringlet: [^\n]+\n$/, 'one line');
+      t.is(stdout, '');
+    },
+  );
 }
 
-test.serial('a Node.js that is too old gets one line', async (t) => {
+test.serial('the CLI exits with a one-line error on an unsupported Node.js version', async (t) => {
   const old = "Object.defineProperty(process.versions, 'node', { value: '20.11.0' })";
   const { status, stdout, stderr } = await runCommand(['bench'], {
     nodeOptions: ['--import', `data:text/javascript,${encodeURIComponent(old)}`],
@@ -132,7 +138,7 @@ test.serial('a Node.js that is too old gets one line', async (t) => {
 });
 
 test.serial(
-  'bench: a standard workload needs no file, and a file of its name wins [slow]',
+  'bench: YCSB workloads are built in, and a local file of the same name takes precedence [slow]',
   async (t) => {
     const workingFolder = process.cwd();
     t.teardown(() => process.chdir(workingFolder));
@@ -178,7 +184,7 @@ test.serial(
 );
 
 test.serial(
-  'bench: Ctrl-C releases a data folder, which keeps its records, and an open loop its rate [slow]',
+  'bench: a data directory is reusable after Ctrl-C, and --target limits the request rate [slow]',
   async (t) => {
     const data = ['-p', 'recordcount=100', '--data', join(folder, 'bench-data'), '--threads', '1'];
     const loaded = await runBriefly(['bench', '--load-only', ...data, '--json']);
@@ -197,41 +203,44 @@ test.serial(
     t.is(status, 0, stderr);
     const result = JSON.parse(stdout);
     t.like(result, { operations: 200, notFound: 0, load: null });
-    // 200 operations at 400 a second start over half a second, however fast the answers are.
+    // 200 operations at 400 ops/s take 0.5 s to start, regardless of their latency.
     t.true(result.seconds >= 0.49, `${result.seconds}`);
   },
 );
 
-test.serial('replay: faults, broken lines, and nothing missing', async (t) => {
-  const lines = invoices(40, 25);
-  lines.splice(500, 0, 'a,broken line', '536999,1,"not closed,1,2010,1,1,UK');
-  const file = await fileOf('invoices.csv', [HEADER, ...lines]);
-  const { status, stdout, stderr } = await runBriefly([
-    ...['replay', 'carts', file, ...SMALL, '--json'],
-  ]);
-  t.is(status, 0, stderr);
-  const result = JSON.parse(stdout);
-  t.like(result, { lines: 1000, carts: 40, missing: 0, invented: 0, failed: 0, brokenLines: 2 });
-  t.like(result, { diverged: 0, hints: 0, chaos: null });
-  t.true(result.siblingsResolved > 0);
-  t.deepEqual(result.faults.map(({ what }: { what: string }) => what).sort(), [
-    'links cut: a b | c d e',
-    'links healed',
-    'node c killed',
-    'node c restarted',
-  ]);
-  t.is(
-    stderr,
-    [
-      'Skipped line 502: 2 columns, expected 8',
-      'Skipped line 503: a field contains an unescaped quote',
-      '',
-    ].join('\n'),
-  );
-});
+test.serial(
+  'replay: no write is lost under faults, and malformed CSV lines are skipped',
+  async (t) => {
+    const lines = invoices(40, 25);
+    lines.splice(500, 0, 'a,broken line', '536999,1,"not closed,1,2010,1,1,UK');
+    const file = await fileOf('invoices.csv', [HEADER, ...lines]);
+    const { status, stdout, stderr } = await runBriefly([
+      ...['replay', 'carts', file, ...SMALL, '--json'],
+    ]);
+    t.is(status, 0, stderr);
+    const result = JSON.parse(stdout);
+    t.like(result, { lines: 1000, carts: 40, missing: 0, invented: 0, failed: 0, brokenLines: 2 });
+    t.like(result, { diverged: 0, hints: 0, chaos: null });
+    t.true(result.siblingsResolved > 0);
+    t.deepEqual(result.faults.map(({ what }: { what: string }) => what).sort(), [
+      'links cut: a b | c d e',
+      'links healed',
+      'node c killed',
+      'node c restarted',
+    ]);
+    t.is(
+      stderr,
+      [
+        'Skipped line 502: 2 columns, expected 8',
+        'Skipped line 503: a field contains an unescaped quote',
+        '',
+      ].join('\n'),
+    );
+  },
+);
 
 test.serial(
-  'replay: --chaos, and nothing is missing, invented, diverged or hinted [slow]',
+  'replay: after --chaos, no write is lost, all replicas agree and no hints remain [slow]',
   async (t) => {
     const dataFolder = process.env.RINGLET_DATA;
     if (dataFolder === undefined) t.log('with RINGLET_DATA it is the start of a real shop');
@@ -269,7 +278,7 @@ test.serial(
 );
 
 test.serial(
-  'replay: --chaos finds the directory of each node, and spares other data [slow]',
+  'replay: --chaos works with per-node directories, and rejects a cluster that has other data [slow]',
   async (t) => {
     const file = await fileOf('disks.csv', [HEADER, ...invoices(10, 10)]);
     const nodes = [...'abcde'].map((id) => ({ id, folder: `${file}-${id}` }));
@@ -295,7 +304,7 @@ const chaosless: [args: string[], message: RegExp][] = [
 ];
 
 for (const [args, message] of chaosless) {
-  test.serial(`replay: --chaos and ${args.join(' ')}`, async (t) => {
+  test.serial(`replay: --chaos is rejected with ${args.join(' ')}`, async (t) => {
     const file = await fileOf('chaosless.csv', [HEADER, ...invoices(1, 3)]);
     const { status, stderr } = await runBriefly(['replay', 'carts', file, '--chaos', ...args]);
     t.is(status, 2);
@@ -303,7 +312,7 @@ for (const [args, message] of chaosless) {
   });
 }
 
-test.serial('replay: --strict stops at a broken line', async (t) => {
+test.serial('replay: --strict stops at the first malformed line', async (t) => {
   const file = await fileOf('strict.csv', [HEADER, ...invoices(1, 3), 'a,broken line']);
   const { status, stdout, stderr } = await runBriefly([
     ...['replay', 'carts', file, '--strict', ...SMALL, '--json'],
@@ -331,7 +340,7 @@ const script = [
   'get never',
 ];
 
-test.serial('start: a script from a pipe', async (t) => {
+test.serial('start: the REPL runs a script from stdin until `quit`', async (t) => {
   const { status, stdout, stderr } = await runBriefly(['start', ...SMALL], {
     input: script.join('\n'),
   });
@@ -352,51 +361,57 @@ test.serial('start: a script from a pipe', async (t) => {
   ]);
 });
 
-test.serial('start: --json, and the status of a script that fails [slow]', async (t) => {
-  const input = 'put k one\nget k\nkill z\nfly\n';
-  const { status, stdout, stderr } = await runCommand(['start', ...SMALL, '--json'], { input });
-  t.is(status, 1);
-  const { commands } = JSON.parse(stdout);
-  t.deepEqual(commands[1], { command: 'get k', result: ['one'] });
-  t.regex(commands[2].error, /no node "z"/);
-  t.regex(commands[3].error, /Unknown command `fly`/);
-  t.is(stderr.trimEnd().split('\n').length, 2);
-});
+test.serial(
+  'start: --json reports the result of each command, and a failed command sets exit status 1 [slow]',
+  async (t) => {
+    const input = 'put k one\nget k\nkill z\nfly\n';
+    const { status, stdout, stderr } = await runCommand(['start', ...SMALL, '--json'], { input });
+    t.is(status, 1);
+    const { commands } = JSON.parse(stdout);
+    t.deepEqual(commands[1], { command: 'get k', result: ['one'] });
+    t.regex(commands[2].error, /no node "z"/);
+    t.regex(commands[3].error, /Unknown command `fly`/);
+    t.is(stderr.trimEnd().split('\n').length, 2);
+  },
+);
 
-test.serial('start: a map [slow]', async (t) => {
-  const lines: [command: string, answer: string][] = [
-    ['put tea 4 minutes', 'stored'],
-    ['get tea', '4 minutes'],
-    ['set ["ann","1"] milk', 'stored'],
-    ['get ["ann","1"]', 'milk'],
-    ['put ["ann","1"] oat milk', 'stored'],
-    ['set "[draft\\u00201]" text', 'stored'],
-    ['get "[draft\\u00201]"', 'text'],
-    ['keys a', '["ann","1"]'],
-    ['delete tea', 'deleted'],
-    ['get tea', '(nothing)'],
-    ['put tea again', 'stored'],
-    ['maps', 'notes'],
-    ['buckets', '(none)'],
-  ];
-  const args = ['start', ...SMALL, '--map', 'notes'];
-  const input = [...lines.map(([command]) => command), 'keys'].join('\n');
-  const { status, stdout, stderr } = await runBriefly(args, { input });
-  t.is(status, 0, stderr);
-  const [head, ...answers] = stdout.trimEnd().split('\n');
-  t.notRegex(head!, /bucket/);
-  t.deepEqual(
-    answers.slice(0, lines.length),
-    lines.map(([, answer]) => answer),
-  );
-  t.deepEqual(answers.slice(lines.length).sort(), ['"[draft\\u00201]"', '["ann","1"]', 'tea']);
-  const both = await runBriefly([...args, '--bucket', 'carts']);
-  t.is(both.status, 2);
-  t.regex(both.stderr, /'--map <name>' cannot be used with option '--bucket <name>'/);
-});
+test.serial(
+  'start: with --map, the REPL reads and writes map items, including grouped keys [slow]',
+  async (t) => {
+    const lines: [command: string, answer: string][] = [
+      ['put tea 4 minutes', 'stored'],
+      ['get tea', '4 minutes'],
+      ['set ["ann","1"] milk', 'stored'],
+      ['get ["ann","1"]', 'milk'],
+      ['put ["ann","1"] oat milk', 'stored'],
+      ['set "[draft\\u00201]" text', 'stored'],
+      ['get "[draft\\u00201]"', 'text'],
+      ['keys a', '["ann","1"]'],
+      ['delete tea', 'deleted'],
+      ['get tea', '(nothing)'],
+      ['put tea again', 'stored'],
+      ['maps', 'notes'],
+      ['buckets', '(none)'],
+    ];
+    const args = ['start', ...SMALL, '--map', 'notes'];
+    const input = [...lines.map(([command]) => command), 'keys'].join('\n');
+    const { status, stdout, stderr } = await runBriefly(args, { input });
+    t.is(status, 0, stderr);
+    const [head, ...answers] = stdout.trimEnd().split('\n');
+    t.notRegex(head!, /bucket/);
+    t.deepEqual(
+      answers.slice(0, lines.length),
+      lines.map(([, answer]) => answer),
+    );
+    t.deepEqual(answers.slice(lines.length).sort(), ['"[draft\\u00201]"', '["ann","1"]', 'tea']);
+    const both = await runBriefly([...args, '--bucket', 'carts']);
+    t.is(both.status, 2);
+    t.regex(both.stderr, /'--map <name>' cannot be used with option '--bucket <name>'/);
+  },
+);
 
-test.serial('tour: nothing acknowledged is lost', async (t) => {
-  // In a short tour on a busy machine no client may get to read a basket with two versions.
+test.serial('tour: no acknowledged write is lost, and siblings are resolved', async (t) => {
+  // A short tour on a busy machine may end before any client reads a cart with siblings.
   let siblingsResolved = 0;
   for (let seconds = 1; siblingsResolved === 0 && seconds <= 16; seconds *= 4) {
     const args = ['--seconds', String(seconds), ...SMALL, '--json'];
@@ -422,21 +437,24 @@ test.serial('tour: nothing acknowledged is lost', async (t) => {
   t.true(siblingsResolved > 0);
 });
 
-test.serial('start: a folder keeps its nodes, however many are the default [slow]', async (t) => {
-  const data = ['--data', join(folder, 'three')];
-  const first = [...data, '--nodes', '3', ...SMALL];
-  t.is((await runBriefly(['start', ...first], { input: 'put k v\n' })).status, 0);
-  const elsewhere = ['start', ...data, ...SMALL, '--bucket', 'carts'];
-  t.regex((await runBriefly(elsewhere, { input: 'get k' })).stdout, /\n\(nothing\)\n$/);
-  const input = 'get k\nring\nkill c\njoin d\n';
-  const again = await runBriefly(['start', ...data, ...SMALL], { input });
-  t.is(again.status, 0, again.stderr);
-  t.regex(
-    again.stdout,
-    /^3 nodes on .*; data directory .*\nv\nring epoch 1, .*\na +member .*\nb +member .*\nc +member /,
-  );
-  t.regex((await runBriefly(['inspect', data[1]!])).stdout, /^pending +join d$/m);
-  const other = await runBriefly(['start', ...data, '--nodes', '5']);
-  t.is(other.status, 2);
-  t.regex(other.stderr, /nodes/);
-});
+test.serial(
+  'start: an existing data directory keeps its node count instead of using the default [slow]',
+  async (t) => {
+    const data = ['--data', join(folder, 'three')];
+    const first = [...data, '--nodes', '3', ...SMALL];
+    t.is((await runBriefly(['start', ...first], { input: 'put k v\n' })).status, 0);
+    const elsewhere = ['start', ...data, ...SMALL, '--bucket', 'carts'];
+    t.regex((await runBriefly(elsewhere, { input: 'get k' })).stdout, /\n\(nothing\)\n$/);
+    const input = 'get k\nring\nkill c\njoin d\n';
+    const again = await runBriefly(['start', ...data, ...SMALL], { input });
+    t.is(again.status, 0, again.stderr);
+    t.regex(
+      again.stdout,
+      /^3 nodes on .*; data directory .*\nv\nring epoch 1, .*\na +member .*\nb +member .*\nc +member /,
+    );
+    t.regex((await runBriefly(['inspect', data[1]!])).stdout, /^pending +join d$/m);
+    const other = await runBriefly(['start', ...data, '--nodes', '5']);
+    t.is(other.status, 2);
+    t.regex(other.stderr, /nodes/);
+  },
+);

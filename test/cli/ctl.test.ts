@@ -116,13 +116,13 @@ test('every REPL command works from another process', async (t) => {
   );
 });
 
-test('an attached script stays alive until its ring change has finished', async (t) => {
+test('a REPL script in a client process stays alive until its membership change has finished', async (t) => {
   const { dataDir, cluster } = await start(t);
   t.is((await runCommand(['start', '--data', dataDir], { input: 'join g\nwait\n' })).status, 0);
   t.like(cluster.ring().members.at(-1), { id: 'g', rack: 'zone-1' });
 });
 
-test('wait in a later process returns only when the old replicas are gone', async (t) => {
+test('`ctl wait` returns only after rebalancing has removed the old replicas', async (t) => {
   const { cluster, ctl } = await start(t);
   await cluster
     .map('items')

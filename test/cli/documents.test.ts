@@ -24,24 +24,28 @@ test.after.always(() => {
 
 const block = (fence: string, text: string) => `\`\`\`${fence}\n${text}\n\`\`\`\n`;
 
-test.serial('a page fails if a block fails, prints something else, or cannot be run', async (t) => {
-  const project = await readerProject();
-  const broken = [
-    [block('ts', 'console.log(1 + 1); // 3'), /The page shows\n3/],
-    [block('ts', 'throw new Error();'), /exited with 1/],
-    [block('sh', 'false\ntrue'), /exited with 1/],
-    [block('sh status=1', 'true'), /exited with 0/],
-    [block('sh', 'npm install no-such-package'), /unknown package/],
-    [block('sh', 'echo 12 ops/s') + block('text output', '3 puts/s'), /The page shows\n3 puts/],
-    [block('text', '$ npx ringlet start\n> set a b\nsaved'), /The page shows\nsaved/],
-    [block('js', '1'), /No test runs a "js" block/],
-  ] as const;
-  for (const [page, message] of broken) await t.throwsAsync(followPage(page, project), { message });
-  await followPage(
-    block('sh', 'echo 1,200 ops/s in all') + block('text output', '3 ops/s ...'),
-    project,
-  );
-});
+test.serial(
+  'the docs checker fails a page whose code block fails, prints other output or cannot be run',
+  async (t) => {
+    const project = await readerProject();
+    const broken = [
+      [block('ts', 'console.log(1 + 1); // 3'), /The page shows\n3/],
+      [block('ts', 'throw new Error();'), /exited with 1/],
+      [block('sh', 'false\ntrue'), /exited with 1/],
+      [block('sh status=1', 'true'), /exited with 0/],
+      [block('sh', 'npm install no-such-package'), /unknown package/],
+      [block('sh', 'echo 12 ops/s') + block('text output', '3 puts/s'), /The page shows\n3 puts/],
+      [block('text', '$ npx ringlet start\n> set a b\nsaved'), /The page shows\nsaved/],
+      [block('js', '1'), /No test runs a "js" block/],
+    ] as const;
+    for (const [page, message] of broken)
+      await t.throwsAsync(followPage(page, project), { message });
+    await followPage(
+      block('sh', 'echo 1,200 ops/s in all') + block('text output', '3 ops/s ...'),
+      project,
+    );
+  },
+);
 
 for (const name of documents) {
   if (codeBlocks(readText(name)).length === 0) continue;

@@ -1,4 +1,4 @@
-/** `ringlet export` and `ringlet import`: folders, files and pipes. */
+/** Tests `ringlet export` and `ringlet import` with data directories, files and pipes. */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import fs from 'node:fs';
@@ -27,7 +27,7 @@ function createSession() {
   return { remarks, output, signal: new AbortController().signal };
 }
 
-test('a folder becomes a file, and what comes through a pipe another folder', async (t) => {
+test('export writes a data directory to JSON Lines, and import reads them from stdin', async (t) => {
   const parent = quickFolder(t);
   const [from, to, file] = ['from', 'to', 'lines.jsonl'].map((name) => path.join(parent, name));
   const cluster = await Cluster.open({ dataDir: from!, nodes: 3, threads: 1, ...patient });
@@ -68,7 +68,7 @@ test('a folder becomes a file, and what comes through a pipe another folder', as
   );
 });
 
-test('a folder that a program has open is exported, and the program keeps it [slow]', async (t) => {
+test('export reads a data directory that an application has open, without disturbing the application [slow]', async (t) => {
   const dataDir = quickFolder(t);
   const { cluster } = await openThreads(t, { dataDir, nodes: 3, threads: 1, ...patient });
   const bucket = cluster.bucket('notes', { codec: string });
@@ -94,7 +94,7 @@ test('a folder that a program has open is exported, and the program keeps it [sl
   await bucket.put('later', 'v');
 });
 
-test('what cannot be read or written is said before anything is made', async (t) => {
+test('export and import reject unusable paths before they create any files', async (t) => {
   const parent = quickFolder(t);
   const [folder, file] = ['none', 'file'].map((name) => path.join(parent, name));
   fs.writeFileSync(file!, '');
@@ -118,7 +118,7 @@ async function exported(t: ExecutionContext, folder: string): Promise<Map<string
   return new Map(lines.map((line) => JSON.parse(line)).map(({ key, text }) => [key, text]));
 }
 
-test.serial('each key is in the file, however many there are [slow]', async (t) => {
+test.serial('an export of 300 large records contains every key [slow]', async (t) => {
   const dataDir = quickFolder(t);
   const { cluster } = await openThreads(t, { dataDir, nodes: 1, ...patient });
   const value = 'x'.repeat(1000);
@@ -129,57 +129,57 @@ test.serial('each key is in the file, however many there are [slow]', async (t) 
   t.deepEqual(await exported(t, dataDir), new Map(keys.sort().map((key) => [key, value])));
 });
 
-test.serial('what nodes hold for others is in the file too [slow]', async (t) => {
-  const dataDir = quickFolder(t);
-  const options = { dataDir, nodes: 5, threads: 1, partitions: 8, ...patient };
-  const { cluster, replicasOf } = await openThreads(t, options);
-  const owners = replicasOf('b', 'key0');
-  const keys = keysOf('key', 3000).filter(
-    (key) => replicasOf('b', key).sort().join() === owners.sort().join(),
-  );
-  for (const id of owners) await cluster.node(id).kill();
-  const bucket = cluster.bucket('b', { codec: string });
-  await Promise.all(keys.map((key) => bucket.put(key, key)));
-  await cluster.close();
-
-  // No replica node has these keys, so the export must wait for the hints to be delivered.
-  t.deepEqual(await exported(t, dataDir), new Map(keys.sort().map((key) => [key, key])));
-});
-
 test.serial(
-  'an export from fewer replicas does not begin while a node reports hints',
+  'export waits for hinted handoff, so it includes keys that exist only as hints [slow]',
   async (t) => {
     const dataDir = quickFolder(t);
-    const { cluster } = await openThreads(t, { dataDir, nodes: 3, ...patient });
+    const options = { dataDir, nodes: 5, threads: 1, partitions: 8, ...patient };
+    const { cluster, replicasOf } = await openThreads(t, options);
+    const owners = replicasOf('b', 'key0');
+    const keys = keysOf('key', 3000).filter(
+      (key) => replicasOf('b', key).sort().join() === owners.sort().join(),
+    );
+    for (const id of owners) await cluster.node(id).kill();
+    const bucket = cluster.bucket('b', { codec: string });
+    await Promise.all(keys.map((key) => bucket.put(key, key)));
     await cluster.close();
 
-    // Real hints may be delivered before an export could miss them, so the first report has a fake one.
-    // The reports do not involve the nodes, so a slow node cannot use up the export's time limit.
-    const { export: exportLines } = Cluster.prototype;
-    const steps: string[] = [];
-    Cluster.prototype.stats = async () => {
-      const hintCount = steps.length === 0 ? 1 : 0;
-      steps.push(hintCount === 0 ? 'no hints' : 'hints');
-      const threads = [{ nodes: [{ counters: { hintCount, behindCount: 0 } }] }];
-      return threads as unknown as Awaited<ReturnType<Cluster['stats']>>;
-    };
-    Cluster.prototype.export = function (options) {
-      steps.push('export');
-      return exportLines.call(this, options);
-    };
-    t.teardown(() => {
-      for (const name of ['stats', 'export']) Reflect.deleteProperty(Cluster.prototype, name);
-    });
-    const session = createSession();
-    const given = { bucket: [], replication: { n: 3, r: 2, w: 2, pr: 0, pw: 0, strict: false } };
-    await exportDirectory(dataDir, path.join(quickFolder(t), 'lines.jsonl'), given, session);
-    t.deepEqual(steps, ['hints', 'no hints', 'export']);
-    t.deepEqual(session.remarks, ['Exported 0 keys.']);
+    // No replica node has these keys, so the export must wait for the hints to be delivered.
+    t.deepEqual(await exported(t, dataDir), new Map(keys.sort().map((key) => [key, key])));
   },
 );
 
+test.serial('an export with R < N does not start while a node still has hints', async (t) => {
+  const dataDir = quickFolder(t);
+  const { cluster } = await openThreads(t, { dataDir, nodes: 3, ...patient });
+  await cluster.close();
+
+  // Real hints may be delivered before an export could miss them, so the first report has a fake one.
+  // The reports do not involve the nodes, so a slow node cannot use up the export's time limit.
+  const { export: exportLines } = Cluster.prototype;
+  const steps: string[] = [];
+  Cluster.prototype.stats = async () => {
+    const hintCount = steps.length === 0 ? 1 : 0;
+    steps.push(hintCount === 0 ? 'no hints' : 'hints');
+    const threads = [{ nodes: [{ counters: { hintCount, behindCount: 0 } }] }];
+    return threads as unknown as Awaited<ReturnType<Cluster['stats']>>;
+  };
+  Cluster.prototype.export = function (options) {
+    steps.push('export');
+    return exportLines.call(this, options);
+  };
+  t.teardown(() => {
+    for (const name of ['stats', 'export']) Reflect.deleteProperty(Cluster.prototype, name);
+  });
+  const session = createSession();
+  const given = { bucket: [], replication: { n: 3, r: 2, w: 2, pr: 0, pw: 0, strict: false } };
+  await exportDirectory(dataDir, path.join(quickFolder(t), 'lines.jsonl'), given, session);
+  t.deepEqual(steps, ['hints', 'no hints', 'export']);
+  t.deepEqual(session.remarks, ['Exported 0 keys.']);
+});
+
 test.serial(
-  "tables become files for DynamoDB's import, also while they are served [slow]",
+  "export --dynamodb writes tables in DynamoDB's S3 export format, even while they are being served [slow]",
   async (t) => {
     const parent = quickFolder(t);
     const dataDir = path.join(parent, 'tables');
@@ -195,7 +195,7 @@ test.serial(
     await service.request('CreateTable', { ...definition, TableName: 'empty' });
     const items = Array.from({ length: 5 }, (_, number) => ({
       id: { S: `line\u2028${number}\n` },
-      // A page of the service has 1 MB, so there are two.
+      // A scan page is limited to 1 MB, so these items need two pages.
       bytes: { B: Buffer.alloc(300_000, number).toString('base64') },
     }));
     for (const Item of items) await service.request('PutItem', { TableName: 'users', Item });

@@ -1,4 +1,4 @@
-/** `ringlet import` with what DynamoDB has exported: files, folders with manifests, and what is wrong with them. */
+/** Tests `ringlet import` with DynamoDB exports: single files, directories with manifests, and invalid input. */
 import { createHash } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
@@ -68,7 +68,7 @@ const items: Item[] = [
 const linesOf = (contents: readonly object[]) =>
   contents.map((content) => `${JSON.stringify(content)}\n`).join('');
 
-/** Writes files as the service's export to S3 does. Incremental exports keep their data in a folder beside their own. */
+/** Writes files as DynamoDB's export to S3 does. Incremental exports keep their data in a sibling directory. */
 function writeExport(
   folder: string,
   files: readonly (readonly object[])[],
@@ -102,7 +102,7 @@ function writeExport(
   return root;
 }
 
-test('the folder of an export becomes a table, and changes of a later export are applied', async (t) => {
+test('import creates a table from a full DynamoDB export, and then applies an incremental export', async (t) => {
   const parent = quickFolder(t);
   const tables = path.join(parent, 'tables');
   const [first, second, third] = items.map((Item) => ({ Item }));
@@ -120,12 +120,12 @@ test('the folder of an export becomes a table, and changes of a later export are
   ];
   const exportType = 'INCREMENTAL_EXPORT';
   const later = writeExport(path.join(parent, 'later'), [[], changes], { exportType });
-  // The folder knows the key of the table.
+  // The existing table supplies the key schema.
   t.is((await importFile(tables, later)).status, ExitStatus.Ok);
   t.deepEqual((await readTables(tables)).teas!.items, [changed, items[2]!]);
 });
 
-test('what `ringlet export --dynamodb` writes comes back, with its indexes', async (t) => {
+test('tables round-trip through `export --dynamodb` and `import` with their items and key schemas', async (t) => {
   const parent = quickFolder(t);
   const [from, to, out] = ['from', 'to', 'out'].map((name) => path.join(parent, name));
   const file = path.join(parent, 'items.json');
@@ -145,7 +145,7 @@ test('what `ringlet export --dynamodb` writes comes back, with its indexes', asy
   t.deepEqual(found.orders!.keys, ['who', 'day']);
 });
 
-test('several exports of a table are imported in the order of their times', async (t) => {
+test('several exports of a table are imported in chronological order, with a warning about gaps', async (t) => {
   const parent = quickFolder(t);
   const Keys = { id: { S: '1' } };
   const Metadata = { WriteTimestampMicros: { N: '1680109764000000' } };
@@ -180,10 +180,10 @@ test('several exports of a table are imported in the order of their times', asyn
   });
 });
 
-test('lines may be items alone, as a scan has them', async (t) => {
+test('import accepts lines with bare items, without the Item wrapper', async (t) => {
   const parent = quickFolder(t);
   const file = path.join(parent, 'items.json.gz');
-  // An attribute may have the name of a type. In the line of an export it stands in an item.
+  // An attribute may be named like a type. The `Item` wrapper makes that unambiguous.
   const odd = { id: { S: '4' }, L: { S: 'a' } };
   fs.writeFileSync(file, gzipSync(linesOf([...items, { Item: odd }])));
   const tables = path.join(parent, 'tables');
@@ -196,7 +196,7 @@ test('lines may be items alone, as a scan has them', async (t) => {
   await t.throwsAsync(importFile(tables, file, given), { message: /^Line 1 of .*jq -c '\.Items/ });
 });
 
-test('data files may have been unpacked', async (t) => {
+test('import accepts an export whose data files have been decompressed', async (t) => {
   const parent = quickFolder(t);
   const root = writeExport(parent, [items.map((Item) => ({ Item }))]);
   fs.rmSync(path.join(root, 'data', '0.json.gz'));
@@ -205,7 +205,7 @@ test('data files may have been unpacked', async (t) => {
   t.deepEqual(lines, ['Imported 3 items into the table teas.']);
 });
 
-test('lines that cannot be used are named, and end the import or are left out [slow]', async (t) => {
+test('an invalid line is reported by number, and stops the import unless --skip-bad is set [slow]', async (t) => {
   const parent = quickFolder(t);
   const file = path.join(parent, 'items.json');
   const tables = path.join(parent, 'tables');
@@ -251,7 +251,7 @@ test('lines that cannot be used are named, and end the import or are left out [s
   t.is((await readTables(tables)).teas!.items.length, 4);
 });
 
-test('what is missing or unclear is asked for before a folder is made', async (t) => {
+test('import rejects missing options and corrupt exports before it creates the data directory', async (t) => {
   const parent = quickFolder(t);
   const tables = path.join(parent, 'tables');
   const file = path.join(parent, 'items.json.gz');

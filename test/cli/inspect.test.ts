@@ -39,14 +39,17 @@ function wordsOf(stdout: string, start: string): string[][] {
   return lines.map((line) => line.split(/ {2,}/));
 }
 
-test.serial('help says what the statuses mean and what it needs', async (t) => {
-  const { status, stdout, stderr } = await runBriefly(['inspect', '--help']);
-  t.is(status, 0);
-  t.true(stdout.startsWith('Usage: ringlet inspect [options] <dir>'));
-  t.regex(stdout, /temporary\sdirectory\sneeds\sspace/);
-  t.regex(stdout, /Exit status:\n +0 .*intact\n +1 .*corrupt or missing\n +2 /);
-  t.is(stderr, '');
-});
+test.serial(
+  'inspect --help describes the exit statuses and the need for temporary disk space',
+  async (t) => {
+    const { status, stdout, stderr } = await runBriefly(['inspect', '--help']);
+    t.is(status, 0);
+    t.true(stdout.startsWith('Usage: ringlet inspect [options] <dir>'));
+    t.regex(stdout, /temporary\sdirectory\sneeds\sspace/);
+    t.regex(stdout, /Exit status:\n +0 .*intact\n +1 .*corrupt or missing\n +2 /);
+    t.is(stderr, '');
+  },
+);
 
 const badInput: [args: () => string[], message: RegExp][] = [
   [() => [], /Missing required argument 'dir'/],
@@ -62,18 +65,21 @@ const badInput: [args: () => string[], message: RegExp][] = [
 ];
 
 for (const [index, [args, message]] of badInput.entries()) {
-  test.serial(`bad input ${index}: ${message.source}`, async (t) => {
-    for (const json of [[], ['--json']]) {
-      const { status, stdout, stderr } = await runBriefly(['inspect', ...args(), ...json]);
-      t.is(status, 2);
-      t.regex(stderr, message);
-      t.regex(stderr, /^ringlet: [^\n]+\n$/, 'one line');
-      t.is(stdout, '');
-    }
-  });
+  test.serial(
+    `inspect rejects invalid arguments with a one-line error (case ${index}: ${message.source})`,
+    async (t) => {
+      for (const json of [[], ['--json']]) {
+        const { status, stdout, stderr } = await runBriefly(['inspect', ...args(), ...json]);
+        t.is(status, 2);
+        t.regex(stderr, message);
+        t.regex(stderr, /^ringlet: [^\n]+\n$/, 'one line');
+        t.is(stdout, '');
+      }
+    },
+  );
 }
 
-test.serial('a sound folder [slow]', async (t) => {
+test.serial('inspect reports an intact data directory without modifying it [slow]', async (t) => {
   const before = snapshotOf(clean);
   const { status, stdout, stderr } = await runCommand(['inspect', clean]);
   t.is(status, 0);
@@ -95,7 +101,7 @@ test.serial('a sound folder [slow]', async (t) => {
   t.deepEqual(snapshotOf(clean), before);
 });
 
-test.serial('a folder with a map', async (t) => {
+test.serial('inspect reports the item count of a map and the transactions in flight', async (t) => {
   const copy = copyOfClean('map');
   await fillMap(copy);
   const { status, stdout } = await runBriefly(['inspect', copy]);
@@ -108,7 +114,7 @@ test.serial('a folder with a map', async (t) => {
   t.true(stdout.endsWith(`\n\n${names.join('\n')}\n\nThe data directory is intact.\n`), stdout);
 });
 
-test.serial('a damaged folder', async (t) => {
+test.serial('inspect reports corrupt records and missing files, and exits with 1', async (t) => {
   const copy = copyOfClean('damaged');
   const bytes = fs.readFileSync(`${copy}/b.db`);
   for (let at = bytes.indexOf(secretOf(3)); at >= 0; at = bytes.indexOf(secretOf(3), at + 1)) {
@@ -128,7 +134,7 @@ test.serial('a damaged folder', async (t) => {
   t.false(stdout.includes('secret'));
 });
 
-test.serial('the report uses the terms of the manual', async (t) => {
+test.serial('inspect describes a missing high-water mark in the terms of the manual', async (t) => {
   const copy = copyOfClean('words');
   fs.rmSync(`${copy}/marks/a.mark`);
   const { stdout } = await runBriefly(['inspect', copy]);
@@ -141,7 +147,7 @@ test.serial('the report uses the terms of the manual', async (t) => {
   );
 });
 
-test.serial('--json is one object', async (t) => {
+test.serial('inspect --json prints one object with the verdict and the problems', async (t) => {
   const copy = copyOfClean('json');
   fs.rmSync(`${copy}/marks/a.mark`);
   const { status, stdout, stderr } = await runBriefly(['inspect', copy, '--json']);
@@ -156,43 +162,49 @@ test.serial('--json is one object', async (t) => {
   t.is(report.nodes[0].opening.status, 'rolled-back');
 });
 
-test.serial('a folder in use [slow]', async (t) => {
-  const copy = path.join(folder, 'in-use');
-  const owner = await holdFolder(copy);
-  const { status, stdout } = await runBriefly(['inspect', copy]);
-  t.is(status, 0);
-  t.true(
-    stdout.includes(
-      `in use   by process ${owner.pid}, so the numbers may be slightly out of date\n`,
-    ),
-  );
-  t.is(wordsOf(stdout, 'a ')[0]![4], 'in use');
-  await owner.kill();
-  const killed = await runBriefly(['inspect', copy]);
-  t.is(killed.status, 0);
-  t.is(wordsOf(killed.stdout, 'a ')[0]![4], 'not closed');
-});
+test.serial(
+  'inspect reports a directory as in use, and as not closed after its process is killed [slow]',
+  async (t) => {
+    const copy = path.join(folder, 'in-use');
+    const owner = await holdFolder(copy);
+    const { status, stdout } = await runBriefly(['inspect', copy]);
+    t.is(status, 0);
+    t.true(
+      stdout.includes(
+        `in use   by process ${owner.pid}, so the numbers may be slightly out of date\n`,
+      ),
+    );
+    t.is(wordsOf(stdout, 'a ')[0]![4], 'in use');
+    await owner.kill();
+    const killed = await runBriefly(['inspect', copy]);
+    t.is(killed.status, 0);
+    t.is(wordsOf(killed.stdout, 'a ')[0]![4], 'not closed');
+  },
+);
 
-test.serial('the folder of a real cluster', async (t) => {
-  const data = path.join(folder, 'cluster');
-  const load = ['-p', 'recordcount=200', '--load-only', '--data', data, '--threads', '2'];
-  const loaded = await runBriefly(['bench', ...load]);
-  t.is(loaded.status, 0, loaded.stderr);
-  const { status, stdout } = await runBriefly(['inspect', data, '--json']);
-  t.is(status, 0, stdout);
-  const { nodes } = JSON.parse(stdout) as {
-    nodes: { content: { spaces: { records: { count: number } } } }[];
-  };
-  const counts = nodes.map(({ content }) => content.spaces.records.count);
-  t.is(counts.length, 5);
-  const copyCount = counts.reduce((sum, count) => sum + count, 0);
-  t.true(
-    copyCount >= 400 && copyCount <= 600,
-    `${copyCount}: two of three copies are acknowledged`,
-  );
-});
+test.serial(
+  'inspect counts the replicas in a data directory that `ringlet bench` has loaded',
+  async (t) => {
+    const data = path.join(folder, 'cluster');
+    const load = ['-p', 'recordcount=200', '--load-only', '--data', data, '--threads', '2'];
+    const loaded = await runBriefly(['bench', ...load]);
+    t.is(loaded.status, 0, loaded.stderr);
+    const { status, stdout } = await runBriefly(['inspect', data, '--json']);
+    t.is(status, 0, stdout);
+    const { nodes } = JSON.parse(stdout) as {
+      nodes: { content: { spaces: { records: { count: number } } } }[];
+    };
+    const counts = nodes.map(({ content }) => content.spaces.records.count);
+    t.is(counts.length, 5);
+    const copyCount = counts.reduce((sum, count) => sum + count, 0);
+    t.true(
+      copyCount >= 400 && copyCount <= 600,
+      `${copyCount}: two of three copies are acknowledged`,
+    );
+  },
+);
 
-test('sizes', (t) => {
+test('formatSize() formats byte counts in binary units', (t) => {
   const sizes: [number | null, string][] = [
     [null, '-'],
     [0, '0 B'],

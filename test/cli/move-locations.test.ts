@@ -15,7 +15,7 @@ async function openSource(t: ExecutionContext) {
   return { dataDir, source: await openLocation({ kind: 'directory', name: dataDir }, opening) };
 }
 
-test('the warning about a running application also covers one that started after the command', async (t) => {
+test('map migration: the warning about a running application covers one that started after the command', async (t) => {
   const { dataDir, source } = await openSource(t);
   await using _ = source;
   t.deepEqual(await source.leftovers(), []);

@@ -1,4 +1,4 @@
-/** `ringlet move --maps` as a user meets it: a command that is killed, a program that ends, and targets that refuse. */
+/** Tests `ringlet move --maps` when the command is killed, the application exits, or the target rejects items. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
@@ -19,7 +19,7 @@ test.after.always(() => server[Symbol.asyncDispose]());
 const small = { nodes: 1, threads: 1 };
 const ONLY_KEPT = { indexDelayMs: undefined };
 
-/** A folder, a table, and the command between them. */
+/** Creates the paths and arguments for a migration between a data directory and a table. */
 function routeOf(t: ExecutionContext, table: string, url = server.url) {
   const folder = quickFolder(t);
   const [dataDir, file] = [path.join(folder, 'data'), path.join(folder, 'progress.json')];
@@ -32,7 +32,7 @@ function routeOf(t: ExecutionContext, table: string, url = server.url) {
   return { dataDir, file, address, argsOf, args: argsOf(dataDir, address), openTarget };
 }
 
-/** Starts the command. It follows changes when this returns. */
+/** Starts the command, and waits until it is replicating changes. */
 async function untilFollowing(t: ExecutionContext, args: readonly string[]) {
   const [node, ...words] = commandLine(args);
   const child = spawn(node!, words);
@@ -62,7 +62,7 @@ async function contentOf(store: MapStore): Promise<unknown[]> {
 }
 
 test.serial(
-  'a killed move of maps writes only what has changed, and the way back [slow]',
+  'map migration: a killed run resumes with only the changed items, and --replace migrates back [slow]',
   async (t) => {
     const { dataDir, file, address, argsOf, args, openTarget } = routeOf(t, 'killed');
     await using home = await Cluster.open({ dataDir, shared: true, ...small });
@@ -121,31 +121,34 @@ test.serial(
   },
 );
 
-test.serial('items that a program writes to the target of maps are left alone', async (t) => {
-  const { dataDir, address, argsOf, args, openTarget } = routeOf(t, 'taken');
-  await using home = await Cluster.open({ dataDir, shared: true, ...small });
-  await home.map('teas').set('a', 'old');
-  const { child, ended } = await untilFollowing(t, argsOf(dataDir, address, 600));
-  await using table = await openTarget();
-  await table.map('teas').set('a', 'theirs');
-  await home.map('teas').set('a', 'new');
-  for (const key of ['b', 'c']) {
-    await home.map('teas').set(key, 'new');
-    await askUntil(() => table.map('teas').has(key));
-  }
-  child.kill('SIGKILL');
-  await ended;
-  const { status, stderr } = await runBriefly(args);
-  t.is(status, 2);
-  t.regex(
-    stderr,
-    /map "teas" in the target has items that this migration did not write, such as "a"/,
-  );
-  t.is(await table.map('teas').get('a'), 'theirs');
-});
+test.serial(
+  'map migration: items that another application has written to the target are not overwritten',
+  async (t) => {
+    const { dataDir, address, argsOf, args, openTarget } = routeOf(t, 'taken');
+    await using home = await Cluster.open({ dataDir, shared: true, ...small });
+    await home.map('teas').set('a', 'old');
+    const { child, ended } = await untilFollowing(t, argsOf(dataDir, address, 600));
+    await using table = await openTarget();
+    await table.map('teas').set('a', 'theirs');
+    await home.map('teas').set('a', 'new');
+    for (const key of ['b', 'c']) {
+      await home.map('teas').set(key, 'new');
+      await askUntil(() => table.map('teas').has(key));
+    }
+    child.kill('SIGKILL');
+    await ended;
+    const { status, stderr } = await runBriefly(args);
+    t.is(status, 2);
+    t.regex(
+      stderr,
+      /map "teas" in the target has items that this migration did not write, such as "a"/,
+    );
+    t.is(await table.map('teas').get('a'), 'theirs');
+  },
+);
 
 test.serial(
-  'a move of maps outlives the program, whose jobs go on in the table [slow]',
+  "map migration: the command survives the application's exit, and migrated jobs run on the table [slow]",
   async (t) => {
     const { dataDir, address, argsOf, openTarget } = routeOf(t, 'jobs');
     const program = await SharedProcess.start(t, { dataDir, ...small });
@@ -154,7 +157,7 @@ test.serial(
       await new JobQueue<string>(guest, 'mails').add('ann');
     }
     const { child, ended } = await untilFollowing(t, argsOf(dataDir, address, 1));
-    // The command hears nothing of the last writes, and finds the program gone.
+    // The suspended command misses the last writes, and resumes after the application has exited.
     child.kill('SIGSTOP');
     await program.call((cluster) => cluster.map('late').set('a', 1));
     await program.kill();
@@ -181,7 +184,7 @@ test.serial(
 );
 
 test.serial(
-  'what a table does not take of maps is named, also without a stream [slow]',
+  "map migration: items beyond DynamoDB's limits are reported, and a table without a stream can be the source [slow]",
   async (t) => {
     await using dynalite = await startDynalite();
     const { dataDir, address, argsOf, args, openTarget } = routeOf(t, 'limits', dynalite.url);
@@ -213,32 +216,38 @@ test.serial(
   },
 );
 
-test.serial('a move of maps that cannot begin says what to do [slow]', async (t) => {
-  const { dataDir, file, address, argsOf, args } = routeOf(t, 'never');
-  const refuses = async (words: readonly string[], expected: RegExp) => {
-    const { status, stderr } = await runBriefly(words);
-    t.is(status, 2, stderr);
-    t.regex(stderr, expected);
-  };
-  await refuses(argsOf(dataDir, server.url), /--to: .* a table URL/);
-  await refuses(argsOf(dataDir, '127.0.0.1:8000/shop'), /--to: .* a table URL/);
-  await refuses(argsOf(dataDir, `${dataDir}/.`), /the same data directory/);
-  await refuses(args, /no such file or directory/);
-  await refuses(argsOf(address, dataDir), /The table "never" does not exist/);
-  {
-    await using _alone = await Cluster.open({ dataDir, ...small });
-    await refuses(args, /Stop the application, or have it open the directory with `shared: true`/);
-  }
-  await using home = await Cluster.open({ dataDir, shared: true, ...small });
-  await refuses([...args, '--replace'], /The source has no maps to migrate/);
-  await home.map('teas').set('a', 1);
-  await refuses([...args, 'tees', '--replace'], /The source has no map named "tees"/);
-  await refuses(
-    argsOf(dataDir, path.dirname(file)),
-    /is not empty and is not a Ringlet data directory/,
-  );
-  const nodeOptions = ['--import', import.meta.resolve('../helpers/move/without-sdk.ts')];
-  const { stderr } = await runCommand(args, { nodeOptions });
-  t.regex(stderr, /npm install @aws-sdk\/client-dynamodb\n$/);
-  t.deepEqual(fs.readdirSync(path.dirname(file)), ['data']);
-});
+test.serial(
+  'map migration: an unusable source or target is rejected with advice [slow]',
+  async (t) => {
+    const { dataDir, file, address, argsOf, args } = routeOf(t, 'never');
+    const refuses = async (words: readonly string[], expected: RegExp) => {
+      const { status, stderr } = await runBriefly(words);
+      t.is(status, 2, stderr);
+      t.regex(stderr, expected);
+    };
+    await refuses(argsOf(dataDir, server.url), /--to: .* a table URL/);
+    await refuses(argsOf(dataDir, '127.0.0.1:8000/shop'), /--to: .* a table URL/);
+    await refuses(argsOf(dataDir, `${dataDir}/.`), /the same data directory/);
+    await refuses(args, /no such file or directory/);
+    await refuses(argsOf(address, dataDir), /The table "never" does not exist/);
+    {
+      await using _alone = await Cluster.open({ dataDir, ...small });
+      await refuses(
+        args,
+        /Stop the application, or have it open the directory with `shared: true`/,
+      );
+    }
+    await using home = await Cluster.open({ dataDir, shared: true, ...small });
+    await refuses([...args, '--replace'], /The source has no maps to migrate/);
+    await home.map('teas').set('a', 1);
+    await refuses([...args, 'tees', '--replace'], /The source has no map named "tees"/);
+    await refuses(
+      argsOf(dataDir, path.dirname(file)),
+      /is not empty and is not a Ringlet data directory/,
+    );
+    const nodeOptions = ['--import', import.meta.resolve('../helpers/move/without-sdk.ts')];
+    const { stderr } = await runCommand(args, { nodeOptions });
+    t.regex(stderr, /npm install @aws-sdk\/client-dynamodb\n$/);
+    t.deepEqual(fs.readdirSync(path.dirname(file)), ['data']);
+  },
+);

@@ -24,7 +24,7 @@ test.after.always(() => {
 });
 
 test.serial(
-  'help says which experiments there are, what they measure and what to look for',
+  'paper --help lists each experiment with what it measures and its expected result',
   async (t) => {
     const { status, stdout } = await runBriefly(['paper', '--help']);
     t.is(status, 0);
@@ -46,7 +46,7 @@ test.serial(
   },
 );
 
-test.serial('fig8: --json is one object, and its folder is made [slow]', async (t) => {
+test.serial('fig8: --json prints one object, and --out creates its directory [slow]', async (t) => {
   const out = path.join(folder, 'new', 'figures');
   const { status, stdout, stderr } = await runCommand([
     ...['paper', 'fig8', '--out', out, '--seed', '3', '--json'],
@@ -93,7 +93,7 @@ async function runShortly(name: string, run: Experiment['run']) {
   return { status, lines, result, csv: csv!, chart: chart! };
 }
 
-test('fig8: a table, a CSV file and a chart', async (t) => {
+test('fig8: the partitioning experiment prints a table, and writes a CSV file and a chart', async (t) => {
   const { status, lines, csv, chart } = await runShortly('fig8', (options) => fig8(options, 10));
   t.is(status, ExitStatus.Ok);
   const rows = csv.trimEnd().split('\n');
@@ -108,7 +108,7 @@ test('fig8: a table, a CSV file and a chart', async (t) => {
 });
 
 // `test/paper/section-6-balance.test.ts` checks the goal, with more requests.
-test('fig6: one object, a CSV file and a chart [slow]', async (t) => {
+test('fig6: the load balance experiment produces a JSON result, a CSV file and a chart [slow]', async (t) => {
   const { result, csv, chart } = await runShortly('fig6', (options) => fig6(options, 10_000));
   const { experiment, policies } = result as {
     experiment: string;
@@ -126,7 +126,7 @@ test('fig6: one object, a CSV file and a chart [slow]', async (t) => {
   t.regex(chart, /^<svg .*Time of day \(hours\).*<\/svg>\n$/s);
 });
 
-test('convergence: a table, one object, a CSV file and a chart [slow]', async (t) => {
+test('convergence: the gossip experiment produces a table, a JSON result, a CSV file and a chart [slow]', async (t) => {
   const { status, lines, result, csv, chart } = await runShortly('convergence', (options) =>
     convergence(options, { simulated: [[5, 1]], onThreads: [] }),
   );
@@ -140,7 +140,7 @@ test('convergence: a table, one object, a CSV file and a chart [slow]', async (t
   }
 });
 
-test('table2: client-driven coordination takes less than half the time [slow]', async (t) => {
+test('table2: client-driven coordination has less than half the mean latency of server-driven coordination [slow]', async (t) => {
   const { result, csv, chart } = await runShortly('table2', (options) => table2(options, 3000));
   const { rows, ratios } = result as {
     rows: { coordination: string; operation: string; meanMs: number; p999Ms: number }[];
@@ -159,7 +159,7 @@ test('table2: client-driven coordination takes less than half the time [slow]', 
   }
 });
 
-test('fig5: three clusters live through a day on threads and files [slow]', async (t) => {
+test('fig5: the write buffering experiment compares three store modes on real threads and files [slow]', async (t) => {
   t.timeout(120_000);
   const { result, csv, chart } = await runShortly('fig5', (options) =>
     fig5(options, { partCount: 2, partMs: 20, recordCount: 20 }),
@@ -174,7 +174,7 @@ test('fig5: three clusters live through a day on threads and files [slow]', asyn
   t.true(chart.includes('>Direct writes</text>'));
 });
 
-test('latency: writes take longer than reads, and both follow the load', async (t) => {
+test('latency: writes are slower than reads, and read latency rises with the load', async (t) => {
   const { lines, result, csv, chart } = await runShortly('latency', (options) =>
     latency(options, { hourMs: 60 }),
   );
@@ -193,7 +193,7 @@ test('latency: writes take longer than reads, and both follow the load', async (
   t.true(chart.includes('>Writes, p99.9</text>'));
 });
 
-test("latency: what exceeds the paper's limit is reported as missed [slow]", async (t) => {
+test("latency: the experiment fails if p99.9 exceeds the paper's limit of 300 ms [slow]", async (t) => {
   const latencyOf = (p999Ms: number) => ({ meanMs: 1, p999Ms });
   const judge = (readMs: number, writeMs: number) =>
     checkLatencyLimit({ read: latencyOf(readMs), write: latencyOf(writeMs) });
@@ -202,7 +202,7 @@ test("latency: what exceeds the paper's limit is reported as missed [slow]", asy
   t.like(judge(300.01, 20), { isKept: false, slowerOperation: 'read' });
   t.like(judge(20, 600), { isKept: false, slowerOperation: 'write', factor: 0.5 });
 
-  // Disks that take 100 ms for a sync make writes too slow.
+  // An fsync of 100 ms makes writes too slow.
   const slow = { hourMs: 60, syncMs: 100 };
   const { status, lines, result } = await runShortly('latency', (options) =>
     latency(options, slow),
@@ -212,7 +212,7 @@ test("latency: what exceeds the paper's limit is reported as missed [slow]", asy
   t.true(lines.some((line) => /exceeds the paper's limit of 300 ms\.$/.test(line)));
 });
 
-test('versions: programs that change a cart at once leave several, which become one again [slow]', async (t) => {
+test('versions: concurrent cart updates create siblings, but most reads see one version [slow]', async (t) => {
   const { result, csv, chart } = await runShortly('versions', (options) =>
     versions(options, 1500, 0.05),
   );
@@ -224,7 +224,7 @@ test('versions: programs that change a cart at once leave several, which become 
   t.true(chart.includes('>Reads (%), log scale</text>'));
 });
 
-test('durable: one synced copy is quicker than three [slow]', async (t) => {
+test("durable: waiting for one replica's fsync is faster than waiting for all three [slow]", async (t) => {
   const { status, result, csv, chart } = await runShortly('durable', (options) =>
     durable(options, 500),
   );
@@ -237,7 +237,7 @@ test('durable: one synced copy is quicker than three [slow]', async (t) => {
   t.true(chart.includes('>All three replicas fsync</text>'));
 });
 
-test('what is not as in the paper is said, and the status is 1', async (t) => {
+test('an experiment that deviates from the paper prints the deviation and exits with 1', async (t) => {
   const lines: string[] = [];
   const output = {
     isJson: false,
@@ -277,11 +277,14 @@ const badInput: [args: string[], message: RegExp][] = [
 ];
 
 for (const [args, message] of badInput) {
-  test.serial(`bad input: ${JSON.stringify(args)}`, async (t) => {
-    const { status, stdout, stderr } = await runBriefly(['paper', ...args]);
-    t.is(status, 2);
-    t.regex(stderr, message);
-    t.regex(stderr, /^ringlet: [^\n]+\n$/, 'one line');
-    t.is(stdout, '');
-  });
+  test.serial(
+    `invalid arguments exit with 2 and a one-line error: ${JSON.stringify(args)}`,
+    async (t) => {
+      const { status, stdout, stderr } = await runBriefly(['paper', ...args]);
+      t.is(status, 2);
+      t.regex(stderr, message);
+      t.regex(stderr, /^ringlet: [^\n]+\n$/, 'one line');
+      t.is(stdout, '');
+    },
+  );
 }

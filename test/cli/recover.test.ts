@@ -27,7 +27,7 @@ async function readAll(dataDir: string): Promise<unknown[]> {
 }
 
 test.serial(
-  'nothing changes before the user agrees, and then what is left is copied',
+  'recover changes nothing without --yes, and with it rebuilds the lost nodes from the surviving one',
   async (t) => {
     const dataDir = temporaryFolder(t);
     await writeRound({ dataDir, nodes: 3, replication: { w: 3 } }, 1);
@@ -58,14 +58,14 @@ test.serial(
 );
 
 test.serial(
-  'it says since when a lost disk was alone, and sets that aside when it comes back [slow]',
+  "recover reports since when writes may be lost, and quarantines the lost disk's files if it returns [slow]",
   async (t) => {
     const { folders, options } = await fillFolders(t, ['ac', 'b']);
     const [first = '', second = ''] = folders;
     const mountFirst = unmount(first);
     await writeRound(options, 2);
     mountFirst();
-    // The first folder gets the news, and nothing else.
+    // The first directory gets the newer cluster.json, but none of the data.
     const { folderId } = JSON.parse(fs.readFileSync(`${first}/cluster.json`, 'utf8'));
     const news = JSON.parse(fs.readFileSync(`${second}/cluster.json`, 'utf8'));
     fs.writeFileSync(`${first}/cluster.json`, JSON.stringify({ ...news, folderId }));
@@ -86,7 +86,7 @@ test.serial(
 );
 
 test.serial(
-  '--folder spreads one folder over disks, and gives lost nodes another place [slow]',
+  'recover --folder moves a node to another disk, and rebuilds a lost node in a new directory [slow]',
   async (t) => {
     const dataDir = temporaryFolder(t);
     const [second = '', third = ''] = planFolders(t, ['b', 'b']).folders;
@@ -116,7 +116,7 @@ test.serial(
 );
 
 test.serial(
-  'a folder in use, one of other things and an unknown node are bad input [slow]',
+  'recover rejects a directory that is in use or has no cluster, and an unknown node [slow]',
   async (t) => {
     const dataDir = temporaryFolder(t);
     const refuses = async (reason: RegExp, ...args: string[]) => {
@@ -133,24 +133,27 @@ test.serial(
   },
 );
 
-test.serial('a node stays where it is until its files are in the new folder', async (t) => {
-  const dataDir = temporaryFolder(t);
-  const [folder = ''] = planFolders(t, ['a']).folders;
-  await writeRound({ dataDir, nodes: 1 }, 1);
-  const shape = findCluster(dataDir)!;
-  const directory = openDataDirectory(dataDir, { shape, asked: [] });
-  const node = { id: 'a', weight: 1, rack: null, folder };
-  await t.throwsAsync(
-    directory.directories.addNode(node, () => Promise.reject(new Error('killed'))),
-  );
-  directory.close();
-  t.deepEqual(await readAll(dataDir), [0, 1]);
-});
+test.serial(
+  'an interrupted move of a node leaves it intact in its original directory',
+  async (t) => {
+    const dataDir = temporaryFolder(t);
+    const [folder = ''] = planFolders(t, ['a']).folders;
+    await writeRound({ dataDir, nodes: 1 }, 1);
+    const shape = findCluster(dataDir)!;
+    const directory = openDataDirectory(dataDir, { shape, asked: [] });
+    const node = { id: 'a', weight: 1, rack: null, folder };
+    await t.throwsAsync(
+      directory.directories.addNode(node, () => Promise.reject(new Error('killed'))),
+    );
+    directory.close();
+    t.deepEqual(await readAll(dataDir), [0, 1]);
+  },
+);
 
 const mountTest = needing('the right to mount', MountedDisk.isPossible('tmpfs'), test.serial);
 
 mountTest(
-  '--folder takes the files along from a disk that has become read-only [slow]',
+  "recover --folder copies a node's files from a disk that has become read-only [slow]",
   async (t) => {
     const disk = mountSmallDisk('16m')!;
     t.teardown(() => removeSmallDisk(disk));

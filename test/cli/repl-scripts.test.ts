@@ -27,7 +27,7 @@ test.serial('a failed assertion says what it expected and what it found', async 
   await rejects('assert valeu k x', /Usage: assert converged\|value\|/);
 });
 
-test.serial('`assert fails` passes on an outage, but not on a mistake', async (t) => {
+test.serial('`assert fails` passes for an outage, but not for an invalid command', async (t) => {
   const { run, rejects } = await openReplCluster(t, { nodes: 3 });
   await run('kill a,b,c', 'assert fails put k v', 'assert fails trace get k');
   await t.throwsAsync(run('assert missing k'), { name: 'RingletError' });
@@ -39,24 +39,27 @@ test.serial('`assert fails` passes on an outage, but not on a mistake', async (t
   }
 });
 
-test.serial('a cluster has not converged while anything remains', async (t) => {
-  const { cluster, run, rejects } = await openReplCluster(t, { nodes: 4 });
-  const remains = async (message: RegExp) => {
-    await rejects('converge 200ms', message);
-    await rejects('assert converged', message);
-  };
-  await run('assert converged', 'kill a,b,c,d');
-  await remains(/Node a is down.*Node d is down/);
-  await run('restart a,b,c,d', 'converge', 'freeze b');
-  await remains(/Node b is frozen/);
-  const bucket = cluster.bucket('entries', { codec: string });
-  const [cut, coordinator] = cluster.preferenceList(bucket, 'k');
-  await run('thaw b', `isolate ${cut}`);
-  await bucket.put('k', 'v', { coordinator, w: 3 });
-  await remains(/Pending hints for .*1 key whose replicas differ.*Network partition/);
-  await run('heal', 'converge', 'assert converged', 'link d a,b,c loss=1', 'weight a 2');
-  await remains(/Ring change: adjust a/);
-});
+test.serial(
+  '`converge` fails while there are down or frozen nodes, pending hints or membership changes',
+  async (t) => {
+    const { cluster, run, rejects } = await openReplCluster(t, { nodes: 4 });
+    const remains = async (message: RegExp) => {
+      await rejects('converge 200ms', message);
+      await rejects('assert converged', message);
+    };
+    await run('assert converged', 'kill a,b,c,d');
+    await remains(/Node a is down.*Node d is down/);
+    await run('restart a,b,c,d', 'converge', 'freeze b');
+    await remains(/Node b is frozen/);
+    const bucket = cluster.bucket('entries', { codec: string });
+    const [cut, coordinator] = cluster.preferenceList(bucket, 'k');
+    await run('thaw b', `isolate ${cut}`);
+    await bucket.put('k', 'v', { coordinator, w: 3 });
+    await remains(/Pending hints for .*1 key whose replicas differ.*Network partition/);
+    await run('heal', 'converge', 'assert converged', 'link d a,b,c loss=1', 'weight a 2');
+    await remains(/Ring change: adjust a/);
+  },
+);
 
 test.serial('`converge` does not wait for background anti-entropy', async (t) => {
   const { cluster, run, rejects } = await openReplCluster(t, {
@@ -73,7 +76,7 @@ test.serial('`converge` does not wait for background anti-entropy', async (t) =>
   t.is((await cluster.verify()).divergedCount, 0);
 });
 
-test('an interrupt or the user ends a `sleep`', async (t) => {
+test("the REPL's `sleep` can be interrupted, and rejects invalid durations", async (t) => {
   const interrupt = new AbortController();
   const sleeping = createRepl(createTarget(), null, interrupt.signal).execute('sleep 1h');
   interrupt.abort();

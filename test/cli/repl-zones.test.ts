@@ -23,7 +23,7 @@ test.serial('node faults and `stats` accept zones and lists', async (t) => {
   t.is(await cluster.node('f').diskDelayMs(), 5);
 });
 
-test.serial('network faults accept zones, and `isolate` keeps earlier cuts', async (t) => {
+test.serial('network faults accept zones, and `isolate` keeps earlier partitions', async (t) => {
   const { run, rejects } = await openReplCluster(t, ZONED);
   const faultAfter = async (...lines: string[]) => (await run('heal', ...lines, 'status'))[7];
   t.is(await faultAfter('partition zone-1|zone-2,c'), 'Network partition: a,d|b,e,c|f');
@@ -35,7 +35,7 @@ test.serial('network faults accept zones, and `isolate` keeps earlier cuts', asy
 });
 
 test.serial(
-  'an unknown name in a list changes nothing, and its error lists the choices',
+  'an unknown node or zone in a list fails the whole command, and the error lists the valid names',
   async (t) => {
     const { cluster, run, rejects } = await openReplCluster(t, ZONED);
     const before = await run('status');
@@ -80,12 +80,15 @@ test.serial('ring changes accept zones and lists, and `converge` waits for them'
   await run('kill zone-4', 'remove zone-4', 'converge', 'assert value k v');
 });
 
-test.serial('a leaving node shares the faults of its zone, but not a new weight', async (t) => {
-  const { cluster, run } = await openReplCluster(t, ZONED);
-  await run('kill f', 'leave a', 'weight zone-1 2');
-  t.is(cluster.ring().members.find(({ id }) => id === 'a')?.status, 'leaving');
-  t.deepEqual(await run('kill zone-1'), ['a, d killed']);
-});
+test.serial(
+  'a zone-wide `kill` includes a leaving node, but a zone-wide `weight` skips it',
+  async (t) => {
+    const { cluster, run } = await openReplCluster(t, ZONED);
+    await run('kill f', 'leave a', 'weight zone-1 2');
+    t.is(cluster.ring().members.find(({ id }) => id === 'a')?.status, 'leaving');
+    t.deepEqual(await run('kill zone-1'), ['a, d killed']);
+  },
+);
 
 test.serial('a node takes precedence over a zone of the same name', async (t) => {
   const nodes = ['a', 'zone-1', 'c'].map((id) => ({ id }));

@@ -28,7 +28,7 @@ function openTerminal(t: ExecutionContext, args: readonly string[]) {
   const chunks: AsyncIterator<string> = terminal.stdout.setEncoding('utf8')[Symbol.asyncIterator]();
   let shown = '';
   return {
-    /** Settles when it has ended, which it does not before all that it shows is read. */
+    /** Resolves when the process has exited, which requires reading all of its output. */
     async end() {
       const read = async () => {
         for await (const _ of { [Symbol.asyncIterator]: () => chunks });
@@ -37,7 +37,7 @@ function openTerminal(t: ExecutionContext, args: readonly string[]) {
       return status;
     },
     type: (keys: string) => terminal.stdin.write(keys),
-    /** Settles when a text has been shown since the last one. */
+    /** Resolves when the text appears after the previously matched output. */
     async sees(text: string): Promise<void> {
       while (!shown.includes(text)) {
         const { value, done } = await within(chunks.next(), () => shown);
@@ -49,69 +49,75 @@ function openTerminal(t: ExecutionContext, args: readonly string[]) {
   };
 }
 
-testWithTerminal('a session at the prompt, Ctrl-C, and `quit`', async (t) => {
-  const dataDir = path.join(quickFolder(t), 'data');
-  const { type, sees, end } = openTerminal(t, ['start', '--data', dataDir, '--threads', '1']);
-  const steps: [keys: string, text: string][] = [
-    ['put greeting hello\r', 'stored'],
-    ['ki\t', 'kill '],
-    ['b\r', 'b killed'],
-    ['get greeting\r', 'hello'],
-    ['heal\r', 'network healed'],
-    ['restart b\r', 'b restarted'],
-    ['plan\r', '`commit`'],
-    ['fly\r', 'Unknown command `fly`'],
-    ['help\r', 'close the cluster'],
-    ['sleep 1h\r', 'sleeping'],
-    ['\x03', 'stopped waiting'],
-    ['ring watch\r', 'member'],
-  ];
-  await sees('map entries> ');
-  for (const [keys, text] of steps) {
-    type(keys);
-    await sees(text);
-  }
-  // Ctrl-C ends `ring watch`, then clears the typed line, and then closes the cluster.
-  type('\x03');
-  await sees('map entries> ');
-  type('put greeting');
-  await sees('put greeting');
-  type('\x03');
-  type('get greeting\r');
-  await sees('hello');
-  await sees('map entries> ');
-  type('\x03');
-  await sees('interrupted');
-  t.is(await end(), 130);
+testWithTerminal(
+  'the interactive REPL handles commands, Tab, Ctrl-C and `quit`, and closes its files cleanly',
+  async (t) => {
+    const dataDir = path.join(quickFolder(t), 'data');
+    const { type, sees, end } = openTerminal(t, ['start', '--data', dataDir, '--threads', '1']);
+    const steps: [keys: string, text: string][] = [
+      ['put greeting hello\r', 'stored'],
+      ['ki\t', 'kill '],
+      ['b\r', 'b killed'],
+      ['get greeting\r', 'hello'],
+      ['heal\r', 'network healed'],
+      ['restart b\r', 'b restarted'],
+      ['plan\r', '`commit`'],
+      ['fly\r', 'Unknown command `fly`'],
+      ['help\r', 'close the cluster'],
+      ['sleep 1h\r', 'sleeping'],
+      ['\x03', 'stopped waiting'],
+      ['ring watch\r', 'member'],
+    ];
+    await sees('map entries> ');
+    for (const [keys, text] of steps) {
+      type(keys);
+      await sees(text);
+    }
+    // Ctrl-C ends `ring watch`, then clears the typed line, and then closes the cluster.
+    type('\x03');
+    await sees('map entries> ');
+    type('put greeting');
+    await sees('put greeting');
+    type('\x03');
+    type('get greeting\r');
+    await sees('hello');
+    await sees('map entries> ');
+    type('\x03');
+    await sees('interrupted');
+    t.is(await end(), 130);
 
-  const next = openTerminal(t, ['start', '--data', dataDir, '--threads', '1']);
-  await next.sees('map entries> ');
-  next.type('get greeting\r');
-  await next.sees('hello');
-  next.type('quit\r');
-  t.is(await next.end(), 0);
+    const next = openTerminal(t, ['start', '--data', dataDir, '--threads', '1']);
+    await next.sees('map entries> ');
+    next.type('get greeting\r');
+    await next.sees('hello');
+    next.type('quit\r');
+    t.is(await next.end(), 0);
 
-  await using cluster = await Cluster.open({ dataDir });
-  t.deepEqual(
-    cluster.events.recent.filter(({ type }) => type === 'store'),
-    [],
-    'all files were closed in good order',
-  );
-});
+    await using cluster = await Cluster.open({ dataDir });
+    t.deepEqual(
+      cluster.events.recent.filter(({ type }) => type === 'store'),
+      [],
+      'all files were closed in good order',
+    );
+  },
+);
 
-testWithTerminal('lines stay above a progress bar, and when it goes', async (t) => {
-  const printed = await text(spawnTerminal(['tour', '--seconds', '3', '--threads', '1']).stdout);
-  t.regex(printed, /npm run ringlet -- start --page/, 'it says how to go on');
-  const events = [...printed.matchAll(/(.{4}) *\d\.\d s {2}(?:Network|The network|Node)/gs)];
-  t.is(events.length, 4);
-  t.true(
-    events.some(([, before]) => before === '\x1b[2K'),
-    'the bar was there',
-  );
-  for (const [, before] of events) t.regex(before!, /^\x1b\[2K$|\n$/);
-  // The bar is removed at the saved position of the cursor. Lines in between would be overwritten.
-  const restored = printed.lastIndexOf('\x1b8');
-  const saved = printed.lastIndexOf('\x1b7', restored);
-  t.true(saved >= 0);
-  t.false(printed.slice(saved, restored).includes('\n'));
-});
+testWithTerminal(
+  'a progress bar does not overwrite output lines when it is redrawn or removed',
+  async (t) => {
+    const printed = await text(spawnTerminal(['tour', '--seconds', '3', '--threads', '1']).stdout);
+    t.regex(printed, /npm run ringlet -- start --page/, 'it says how to go on');
+    const events = [...printed.matchAll(/(.{4}) *\d\.\d s {2}(?:Network|The network|Node)/gs)];
+    t.is(events.length, 4);
+    t.true(
+      events.some(([, before]) => before === '\x1b[2K'),
+      'the bar was there',
+    );
+    for (const [, before] of events) t.regex(before!, /^\x1b\[2K$|\n$/);
+    // The bar is removed at the saved position of the cursor. Lines in between would be overwritten.
+    const restored = printed.lastIndexOf('\x1b8');
+    const saved = printed.lastIndexOf('\x1b7', restored);
+    t.true(saved >= 0);
+    t.false(printed.slice(saved, restored).includes('\n'));
+  },
+);

@@ -1,4 +1,4 @@
-/** `ringlet serve` as a user meets it: real processes and the AWS SDK. */
+/** Tests `ringlet serve` with real processes and the AWS SDK. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
@@ -62,7 +62,7 @@ const users = new CreateTableCommand({
   KeySchema: [{ AttributeName: 'id', KeyType: 'HASH' }],
 });
 
-test('serve: a folder keeps tables and keys, and idle connections do not delay the end [slow]', async (t) => {
+test('serve: --data persists tables across restarts, and idle connections do not delay shutdown [slow]', async (t) => {
   const data = ['--data', path.join(folder, 'kept')];
   // The longest key that DynamoDB has.
   const Item = { id: { S: 'k'.repeat(2048) }, name: { S: 'Ann' } };
@@ -83,7 +83,7 @@ test('serve: a folder keeps tables and keys, and idle connections do not delay t
   t.is(await end(second, 'SIGINT'), 0);
 });
 
-test('serve: a folder with another number of nodes keeps them, and requests have the time that a flag says [slow]', async (t) => {
+test('serve: an existing data directory keeps its node count, and --request-timeout-ms takes effect [slow]', async (t) => {
   const dataDir = path.join(folder, 'five nodes');
   const cluster = await Cluster.open({ dataDir, nodes: 5, threads: 1 });
   await cluster.close();
@@ -112,7 +112,7 @@ test('serve: the cluster options apply, and weak quorums do not weaken consisten
   t.regex(served.remarks.join(''), /R=1 and W=1 do not apply .* \(3 of 5\)/);
 });
 
-test('serve: another replication factor than that of the stored tables is rejected at startup [slow]', async (t) => {
+test('serve: a replication factor that differs from that of the stored tables is rejected at startup [slow]', async (t) => {
   const data = ['--data', path.join(folder, 'three replicas')];
   const first = await start(t, ...data);
   await first.client.send(users);
@@ -124,7 +124,7 @@ test('serve: another replication factor than that of the stored tables is reject
   t.regex(stderr, /have a replication factor of 3/);
 });
 
-test('serve: flags set faults, and another address can be served', async (t) => {
+test('serve: flags inject faults, and --host sets the listen address', async (t) => {
   const flags = ['--stale-reads', '1', '--latency-ms', '1', '--killed', 'b,c'];
   flags.push('--burst-seconds', '300', '--like', 'alternator', '--redis-reads', 'any');
   const served = await start(t, ...flags, '--host', '127.0.0.2');
@@ -164,44 +164,53 @@ const badInput: [args: string[], message: RegExp][] = [
 ];
 
 for (const [args, message] of badInput) {
-  test.serial(`serve: bad input: ${args.join(' ')}`, async (t) => {
-    const { status, stdout, stderr } = await runBriefly(['serve', '--port', '0', ...args]);
-    t.is(status, 2);
-    t.regex(stderr, message);
-    t.regex(stderr, /^ringlet: [^\n]+\n$/, 'one line');
-    t.is(stdout, '');
-  });
+  test.serial(
+    `serve: invalid arguments exit with 2 and a one-line error: ${args.join(' ')}`,
+    async (t) => {
+      const { status, stdout, stderr } = await runBriefly(['serve', '--port', '0', ...args]);
+      t.is(status, 2);
+      t.regex(stderr, message);
+      t.regex(stderr, /^ringlet: [^\n]+\n$/, 'one line');
+      t.is(stdout, '');
+    },
+  );
 }
 
-test.serial('serve: a port that is in use [slow]', async (t) => {
-  const server: Server = createServer().listen(0, '127.0.0.1');
-  t.teardown(() => server.close());
-  await once(server, 'listening');
-  const { port } = server.address() as { port: number };
-  for (const option of ['--port', '--redis-port']) {
-    // The last value of an option counts.
-    const args = ['serve', '--port', '0', option, `${port}`];
-    if (option === '--port') args.push('--redis-port', '0');
-    const { status, stdout, stderr } = await runBriefly(args);
-    t.is(stderr, `ringlet: Port ${port} is in use. Choose another port with ${option}.\n`);
-    t.is(status, 2);
-    t.is(stdout, '');
-  }
-});
+test.serial(
+  'serve: a port that is in use is reported with the option that changes it [slow]',
+  async (t) => {
+    const server: Server = createServer().listen(0, '127.0.0.1');
+    t.teardown(() => server.close());
+    await once(server, 'listening');
+    const { port } = server.address() as { port: number };
+    for (const option of ['--port', '--redis-port']) {
+      // The last value of an option counts.
+      const args = ['serve', '--port', '0', option, `${port}`];
+      if (option === '--port') args.push('--redis-port', '0');
+      const { status, stdout, stderr } = await runBriefly(args);
+      t.is(stderr, `ringlet: Port ${port} is in use. Choose another port with ${option}.\n`);
+      t.is(status, 2);
+      t.is(stdout, '');
+    }
+  },
+);
 
-test.serial('serve: beside a Redis that runs already [slow]', async (t) => {
-  const [redis, free] = [createServer(), createServer()];
-  t.teardown(() => redis.close());
-  // It does not matter who has the port.
-  redis.on('error', () => {}).listen(6379, '127.0.0.1');
-  await once(free.listen(0, '127.0.0.1'), 'listening');
-  const { port } = free.address() as { port: number };
-  await once(free.close(), 'close');
-  const { redisUrl, remarks } = await start(t, '--port', `${port}`);
-  t.not(new URL(redisUrl).port, '6379');
-  await askUntil(() => remarks.join('').includes('Port 6379 is in use'));
-  const client = connect(Number(new URL(redisUrl).port), '127.0.0.1');
-  t.teardown(() => client.destroy());
-  client.write('PING\r\n');
-  t.is(String((await once(client, 'data'))[0]), '+PONG\r\n');
-});
+test.serial(
+  'serve: the Redis API falls back to a free port if 6379 is in use [slow]',
+  async (t) => {
+    const [redis, free] = [createServer(), createServer()];
+    t.teardown(() => redis.close());
+    // The test also works if another process already uses the port.
+    redis.on('error', () => {}).listen(6379, '127.0.0.1');
+    await once(free.listen(0, '127.0.0.1'), 'listening');
+    const { port } = free.address() as { port: number };
+    await once(free.close(), 'close');
+    const { redisUrl, remarks } = await start(t, '--port', `${port}`);
+    t.not(new URL(redisUrl).port, '6379');
+    await askUntil(() => remarks.join('').includes('Port 6379 is in use'));
+    const client = connect(Number(new URL(redisUrl).port), '127.0.0.1');
+    t.teardown(() => client.destroy());
+    client.write('PING\r\n');
+    t.is(String((await once(client, 'data'))[0]), '+PONG\r\n');
+  },
+);

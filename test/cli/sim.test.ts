@@ -11,7 +11,7 @@ const QUICK = [
 ] as const;
 
 test.serial(
-  'help says what every option does, which faults and fields there are, what numbers mean',
+  'sim --help describes the options, fault kinds, plan fields and output metrics',
   async (t) => {
     const { status, stdout, stderr } = await runBriefly(['sim', '--help']);
     t.is(status, 0);
@@ -26,26 +26,29 @@ test.serial(
   },
 );
 
-test.serial('a sweep: one JSON object, the same on any number of threads [slow]', async (t) => {
-  const run = async (jobs: string) => {
-    const args = ['sim', '--seeds', '5', '--from', '3', '--jobs', jobs, '--json', ...QUICK];
-    const { status, stdout, stderr } = await runBriefly(args);
-    t.is(status, 0, stderr);
-    const { wallSeconds, messagesPerSecond, ...result } = JSON.parse(stdout);
-    t.true(messagesPerSecond > 0 && wallSeconds > 0);
-    return result;
-  };
-  const sum = await run('1');
-  t.like(sum, { seeds: 5, failures: 0, lostWrites: 0, failed: [] });
-  t.true(sum.acknowledgedWrites > 0 && sum.reads > 0 && sum.messages > 0);
-  t.true(sum.simulatedSeconds > 5);
-  t.true(sum.faults.loss > 0 && sum.faults.crash > 0);
-  t.true(requiredSometimes.every((id) => sum.sometimes[id] >= 0));
-  t.true(sum.neverSeen.every((id: string) => requiredSometimes.includes(id)));
-  t.deepEqual(await run('3'), sum);
-});
+test.serial(
+  'a seed sweep gives the same JSON result with any number of --jobs [slow]',
+  async (t) => {
+    const run = async (jobs: string) => {
+      const args = ['sim', '--seeds', '5', '--from', '3', '--jobs', jobs, '--json', ...QUICK];
+      const { status, stdout, stderr } = await runBriefly(args);
+      t.is(status, 0, stderr);
+      const { wallSeconds, messagesPerSecond, ...result } = JSON.parse(stdout);
+      t.true(messagesPerSecond > 0 && wallSeconds > 0);
+      return result;
+    };
+    const sum = await run('1');
+    t.like(sum, { seeds: 5, failures: 0, lostWrites: 0, failed: [] });
+    t.true(sum.acknowledgedWrites > 0 && sum.reads > 0 && sum.messages > 0);
+    t.true(sum.simulatedSeconds > 5);
+    t.true(sum.faults.loss > 0 && sum.faults.crash > 0);
+    t.true(requiredSometimes.every((id) => sum.sometimes[id] >= 0));
+    t.true(sum.neverSeen.every((id: string) => requiredSometimes.includes(id)));
+    t.deepEqual(await run('3'), sum);
+  },
+);
 
-test.serial('a seed alone comes to the same as in a sweep', async (t) => {
+test.serial('a seed gives the same result with --seed as within a sweep', async (t) => {
   const args = ['--jobs', '1', '--json', ...QUICK];
   const swept = await runBriefly(['sim', '--seeds', '1', '--from', '4', ...args]);
   const replayed = await runBriefly(['sim', '--seed', '4', '--json', ...QUICK]);
@@ -57,54 +60,63 @@ test.serial('a seed alone comes to the same as in a sweep', async (t) => {
   }
 });
 
-test.serial('a sweep for people: a table, faults, and what it shows [slow]', async (t) => {
-  const { status, stdout } = await runCommand(['sim', '--seeds', '2', '--jobs', '1', ...QUICK]);
-  t.is(status, 0);
-  t.true(stdout.startsWith('seeds     0 to 1, on 1 thread\n'));
-  t.regex(stdout, /^failures +0$/m);
-  t.regex(stdout, /^messages\/s per core +[\d,]+$/m);
-  t.regex(stdout, /^ {2}[a-z-]+ [\d,]+ {2}[a-z-]+ [\d,]+/m);
-  t.regex(stdout, /^Coverage: \d+ rare conditions did not occur /m);
-  t.regex(stdout, /\nEvery guarantee held: [^\n]+\n$/);
-  t.true(stdout.split('\n').length < 30);
-});
+test.serial(
+  'a seed sweep prints a short summary with fault counts and coverage [slow]',
+  async (t) => {
+    const { status, stdout } = await runCommand(['sim', '--seeds', '2', '--jobs', '1', ...QUICK]);
+    t.is(status, 0);
+    t.true(stdout.startsWith('seeds     0 to 1, on 1 thread\n'));
+    t.regex(stdout, /^failures +0$/m);
+    t.regex(stdout, /^messages\/s per core +[\d,]+$/m);
+    t.regex(stdout, /^ {2}[a-z-]+ [\d,]+ {2}[a-z-]+ [\d,]+/m);
+    t.regex(stdout, /^Coverage: \d+ rare conditions did not occur /m);
+    t.regex(stdout, /\nEvery guarantee held: [^\n]+\n$/);
+    t.true(stdout.split('\n').length < 30);
+  },
+);
 
-test.serial('last writer wins: losses beside none [slow]', async (t) => {
-  const args = ['--set', 'blindShare=0.5', '--set', 'keys=1', '--set', 'isWithinModel=true'];
-  const { status, stdout, stderr } = await runBriefly([
-    ...['sim', '--seeds', '4', '--last-writer-wins', '--json', ...QUICK, ...args],
-  ]);
-  t.is(status, 0, stderr);
-  const result = JSON.parse(stdout);
-  t.like(result, { seeds: 4, failures: 0, lostWrites: 0 });
-  t.true(result.lastWriterWins.acknowledgedWrites > 0);
-  t.true(result.lastWriterWins.lostWrites > 0);
-  t.true(result.lastWriterWins.faults['clock-skew'] > 0);
-});
+test.serial(
+  '--last-writer-wins shows lost writes where version vectors lose none [slow]',
+  async (t) => {
+    const args = ['--set', 'blindShare=0.5', '--set', 'keys=1', '--set', 'isWithinModel=true'];
+    const { status, stdout, stderr } = await runBriefly([
+      ...['sim', '--seeds', '4', '--last-writer-wins', '--json', ...QUICK, ...args],
+    ]);
+    t.is(status, 0, stderr);
+    const result = JSON.parse(stdout);
+    t.like(result, { seeds: 4, failures: 0, lostWrites: 0 });
+    t.true(result.lastWriterWins.acknowledgedWrites > 0);
+    t.true(result.lastWriterWins.lostWrites > 0);
+    t.true(result.lastWriterWins.faults['clock-skew'] > 0);
+  },
+);
 
-test.serial('a trace changes nothing, and a filter thins it [slow]', async (t) => {
-  const plain = await runCommand(['sim', '--seed', '5', ...QUICK]);
-  const traced = await runBriefly(['sim', '--seed', '5', '--trace', ...QUICK]);
-  const filtered = await runBriefly(['sim', '--seed', '5', '--trace', 'crash,dropped', ...QUICK]);
-  const fingerprintOf = (text: string) => /^fingerprint ([0-9a-f]{16})$/m.exec(text)?.[1];
-  t.truthy(fingerprintOf(plain.stdout));
-  for (const { stdout } of [traced, filtered]) {
-    t.is(fingerprintOf(stdout), fingerprintOf(plain.stdout));
-  }
-  const eventsOf = (text: string) => text.match(/^ *\d+ +\d+\.\d{3} {2}.*$/gm) ?? [];
-  const all = eventsOf(traced.stdout);
-  for (const what of ['client0 > ', 'ReplicaPut #', 'thread 0  turn', 'dropped: loss', 'crash']) {
-    t.true(
-      all.some((line) => line.includes(what)),
-      what,
+test.serial(
+  '--trace does not change the simulation, and its argument filters the events [slow]',
+  async (t) => {
+    const plain = await runCommand(['sim', '--seed', '5', ...QUICK]);
+    const traced = await runBriefly(['sim', '--seed', '5', '--trace', ...QUICK]);
+    const filtered = await runBriefly(['sim', '--seed', '5', '--trace', 'crash,dropped', ...QUICK]);
+    const fingerprintOf = (text: string) => /^fingerprint ([0-9a-f]{16})$/m.exec(text)?.[1];
+    t.truthy(fingerprintOf(plain.stdout));
+    for (const { stdout } of [traced, filtered]) {
+      t.is(fingerprintOf(stdout), fingerprintOf(plain.stdout));
+    }
+    const eventsOf = (text: string) => text.match(/^ *\d+ +\d+\.\d{3} {2}.*$/gm) ?? [];
+    const all = eventsOf(traced.stdout);
+    for (const what of ['client0 > ', 'ReplicaPut #', 'thread 0  turn', 'dropped: loss', 'crash']) {
+      t.true(
+        all.some((line) => line.includes(what)),
+        what,
+      );
+    }
+    t.deepEqual(
+      eventsOf(filtered.stdout),
+      all.filter((line) => /crash|dropped/i.test(line)),
     );
-  }
-  t.deepEqual(
-    eventsOf(filtered.stdout),
-    all.filter((line) => /crash|dropped/i.test(line)),
-  );
-  t.is(eventsOf(plain.stdout).length, 0);
-});
+    t.is(eventsOf(plain.stdout).length, 0);
+  },
+);
 
 test.serial('with --json a trace goes to stderr', async (t) => {
   const { stdout, stderr } = await runBriefly([
@@ -114,30 +126,33 @@ test.serial('with --json a trace goes to stderr', async (t) => {
   t.regex(stderr, /^ *\d+ +\d+\.\d{3} {2}.*crash/m);
 });
 
-test.serial('a break shows every node before the step, and ends there', async (t) => {
-  const { status, stdout } = await runBriefly([
-    ...['sim', '--seed', '5', '--break-at-step', '200', ...QUICK],
-  ]);
-  t.is(status, 0);
-  t.regex(stdout, /^State before step 200, at \d+\.\d{3} ms$/m);
-  t.is(stdout.match(/^[a-e] +(up|down|paused|syncing)\b/gm)?.length, 5);
-  t.regex(stdout, /^p\d+ b0\/k\d+$/m);
-  t.regex(stdout, /^ {2}[a-e] {2}\{/m);
-  t.regex(stdout, /^steps +199$/m);
-  const late = await runBriefly([
-    ...['sim', '--seed', '5', '--break-at-step', '1000000000', ...QUICK],
-  ]);
-  t.regex(late.stdout, /^The simulation finished before it reached step 1000000000\.$/m);
-});
+test.serial(
+  '--break-at-step stops before that step and prints the state of every node',
+  async (t) => {
+    const { status, stdout } = await runBriefly([
+      ...['sim', '--seed', '5', '--break-at-step', '200', ...QUICK],
+    ]);
+    t.is(status, 0);
+    t.regex(stdout, /^State before step 200, at \d+\.\d{3} ms$/m);
+    t.is(stdout.match(/^[a-e] +(up|down|paused|syncing)\b/gm)?.length, 5);
+    t.regex(stdout, /^p\d+ b0\/k\d+$/m);
+    t.regex(stdout, /^ {2}[a-e] {2}\{/m);
+    t.regex(stdout, /^steps +199$/m);
+    const late = await runBriefly([
+      ...['sim', '--seed', '5', '--break-at-step', '1000000000', ...QUICK],
+    ]);
+    t.regex(late.stdout, /^The simulation finished before it reached step 1000000000\.$/m);
+  },
+);
 
-test.serial('--off takes faults out one by one', async (t) => {
+test.serial('--off disables the given kind of fault', async (t) => {
   const { stdout } = await runBriefly(['sim', '--seed', '5', '--off', 'loss', '--json', ...QUICK]);
   const { plan, faults } = JSON.parse(stdout);
   t.deepEqual(plan.faults, ['delay', 'crash']);
   t.is(faults.loss, 0);
 });
 
-test.serial('where nothing fails there is nothing to shrink', async (t) => {
+test.serial('--shrink reports that a passing seed has nothing to shrink', async (t) => {
   const { status, stdout } = await runBriefly(['sim', '--seed', '5', '--shrink', ...QUICK]);
   t.is(status, 0);
   t.regex(stdout, /^The simulation passed, so there is nothing to shrink\.$/m);
@@ -179,16 +194,19 @@ const badInput: [args: string[], message: RegExp][] = [
 ];
 
 for (const [args, message] of badInput) {
-  test.serial(`bad input: ${args.join(' ')}`, async (t) => {
-    const { status, stdout, stderr } = await runBriefly(['sim', ...args]);
-    t.is(status, 2);
-    t.regex(stderr, message);
-    t.regex(stderr, /^ringlet: [^\n]+\n$/, 'one line');
-    t.is(stdout, '');
-  });
+  test.serial(
+    `invalid arguments exit with 2 and a one-line error: ${args.join(' ')}`,
+    async (t) => {
+      const { status, stdout, stderr } = await runBriefly(['sim', ...args]);
+      t.is(status, 2);
+      t.regex(stderr, message);
+      t.regex(stderr, /^ringlet: [^\n]+\n$/, 'one line');
+      t.is(stdout, '');
+    },
+  );
 }
 
-test.serial('Ctrl-C ends a sweep with what was done so far [slow]', async (t) => {
+test.serial('Ctrl-C stops a seed sweep and prints the partial results [slow]', async (t) => {
   const { status, stdout, stderr } = await runCommand(['sim', '--seeds', '1000000', ...QUICK], {
     signalAfter: { text: 'seeds', signal: 'SIGINT' },
   });
@@ -197,7 +215,7 @@ test.serial('Ctrl-C ends a sweep with what was done so far [slow]', async (t) =>
   t.is(stderr, 'ringlet: interrupted\n');
 });
 
-test.serial('Ctrl-C ends a replay at once', async (t) => {
+test.serial('Ctrl-C stops the replay of a seed immediately', async (t) => {
   const args = ['sim', '--seed', '5', ...QUICK, '--set', 'durationMs=3600000'];
   const { status, stdout } = await runCommand(args, {
     signalAfter: { text: 'seed', signal: 'SIGINT' },

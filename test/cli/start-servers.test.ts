@@ -48,7 +48,7 @@ async function start(t: ExecutionContext) {
   return { child, dynamo, redis, type, setFaults };
 }
 
-test('connected clients see the nodes that the REPL kills and restarts', async (t) => {
+test('DynamoDB and Redis clients fail and recover as the REPL kills and restarts nodes', async (t) => {
   const { child, dynamo, redis, type } = await start(t);
   const TableName = 'users';
   await dynamo.send(

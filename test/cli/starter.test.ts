@@ -1,4 +1,4 @@
-/** A command ends with the npm that has started it, which passes on no signal that kills it at once. */
+/** A command exits with the npm process that started it, because npm cannot forward SIGKILL. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import test from 'ava';
@@ -21,7 +21,7 @@ const scripts: [script: string, isStarted: boolean][] = [
   ['', false],
 ];
 for (const [script, isStarted] of scripts) {
-  test(`started by npm: ${script || 'no script'}`, (t) => {
+  test(`isStartedByNpm() returns ${isStarted} for the npm script: ${script || '(none)'}`, (t) => {
     t.is(isStartedByNpm({ npm_lifecycle_script: script }), isStarted);
   });
 }
@@ -29,28 +29,31 @@ for (const [script, isStarted] of scripts) {
 /** The shell that is killed starts another one, as npm does; with `exec` there is only one. */
 const shells = process.platform === 'linux' ? ['sh -c', 'exec sh -c'] : ['exec sh -c'];
 for (const shell of shells) {
-  posixTest(`a command ends when its starter is killed: ${shell}`, async (t) => {
-    const words = commandLine(['page', '--port', '0']).map((word) => `"${word}"`);
-    // What follows the command keeps the shell from becoming the command itself.
-    const starter = spawn('sh', ['-c', `${shell} '${words.join(' ')}; true'; true`], {
-      env: { ...process.env, npm_lifecycle_script: 'ringlet page' },
-      stdio: ['ignore', 'pipe', 'inherit'],
-      // A group of its own, so that nothing of it outlives a failed test.
-      detached: true,
-    });
-    t.teardown(() => {
-      try {
-        process.kill(-starter.pid!, 'SIGKILL');
-      } catch {
-        // All have ended.
-      }
-    });
-    const signal = AbortSignal.timeout(END_MS_MAX);
-    const [line] = await once(starter.stdout, 'data', { signal });
-    t.regex(String(line), /The web UI is at/);
-    starter.kill('SIGKILL');
-    // The command has the other end of the pipe.
-    await once(starter.stdout.resume(), 'end', { signal });
-    t.pass();
-  });
+  posixTest(
+    `a command exits when the npm process that started it is killed (${shell})`,
+    async (t) => {
+      const words = commandLine(['page', '--port', '0']).map((word) => `"${word}"`);
+      // What follows the command keeps the shell from becoming the command itself.
+      const starter = spawn('sh', ['-c', `${shell} '${words.join(' ')}; true'; true`], {
+        env: { ...process.env, npm_lifecycle_script: 'ringlet page' },
+        stdio: ['ignore', 'pipe', 'inherit'],
+        // A separate process group lets the teardown kill everything after a failure.
+        detached: true,
+      });
+      t.teardown(() => {
+        try {
+          process.kill(-starter.pid!, 'SIGKILL');
+        } catch {
+          // All processes have already exited.
+        }
+      });
+      const signal = AbortSignal.timeout(END_MS_MAX);
+      const [line] = await once(starter.stdout, 'data', { signal });
+      t.regex(String(line), /The web UI is at/);
+      starter.kill('SIGKILL');
+      // The command has the other end of the pipe.
+      await once(starter.stdout.resume(), 'end', { signal });
+      t.pass();
+    },
+  );
 }

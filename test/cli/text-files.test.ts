@@ -1,4 +1,7 @@
-/** Files as people save them, for each command that reads files: it reads them, or says what is wrong and where. */
+/**
+ * Tests input files in common encodings and formats. Each command either reads the file, or reports the
+ * problem and its location.
+ */
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
@@ -18,18 +21,26 @@ function save(t: ExecutionContext, name: string, content: string | Uint8Array): 
 const utf16 = (text: string) => Buffer.from(`\ufeff${text}`, 'utf16le');
 
 const workloads: [title: string, lines: string[], remark: string][] = [
-  ['a mark before the first property', ['\ufeffrecordcount=50', 'operationcount=60'], ''],
-  ['a mark before a remark', ['\ufeff# by Notepad', 'recordcount=50', 'operationcount=60'], ''],
-  ['no limits of scans, rates and time', ['recordcount=50', 'operationcount=60', 'target=0'], ''],
   [
-    'settings of a database',
+    'a byte order mark before the first property',
+    ['\ufeffrecordcount=50', 'operationcount=60'],
+    '',
+  ],
+  [
+    'a byte order mark before a comment',
+    ['\ufeff# by Notepad', 'recordcount=50', 'operationcount=60'],
+    '',
+  ],
+  ['target=0 for an unlimited rate', ['recordcount=50', 'operationcount=60', 'target=0'], ''],
+  [
+    'properties for another database',
     ['recordcount=50', 'operationcount=60', 'hosts=127.0.0.1', 'mongodb.url=x', 'maxscanrate=0'],
     'ignoring properties that are not part of the YCSB core workload: hosts, mongodb.url\n',
   ],
 ];
 
 for (const [title, lines, remark] of workloads) {
-  test.serial(`bench: a workload file with ${title}`, async (t) => {
+  test.serial(`bench: accepts a workload file with ${title}`, async (t) => {
     const file = save(t, 'own.properties', lines.join('\r\n'));
     const { status, stdout, stderr } = await runBriefly(['bench', '-P', file, ...SMALL, '--json']);
     t.is(stderr, remark === '' ? '' : `${file}: ${remark}`);
@@ -39,20 +50,24 @@ for (const [title, lines, remark] of workloads) {
 }
 
 const noWorkloads: [title: string, content: string | Uint8Array, message: RegExp][] = [
-  ['another class', 'workload=site.ycsb.workloads.TimeSeriesWorkload', /only CoreWorkload is/],
-  ['a misspelt name', 'recordcuont=5', /Did you mean `recordcount`/],
-  ['no property', '# nothing', /No workload properties were found in /],
   [
-    'a name that is no UTF-8',
-    Buffer.from('# é\ntable=é', 'latin1'),
-    /:2: the line is not valid UTF-8/,
+    'an unsupported workload class',
+    'workload=site.ycsb.workloads.TimeSeriesWorkload',
+    /only CoreWorkload is/,
   ],
-  ['a packed PDF', gzipSync('%PDF-1.7'), /is a PDF file\. Pass a YCSB property file in plain text/],
-  ['too much', 'a=1\n'.repeat(300_000), /larger than the limit of 1 MiB/],
+  ['a misspelled property', 'recordcuont=5', /Did you mean `recordcount`/],
+  ['no properties', '# nothing', /No workload properties were found in /],
+  ['invalid UTF-8', Buffer.from('# é\ntable=é', 'latin1'), /:2: the line is not valid UTF-8/],
+  [
+    'gzipped PDF content',
+    gzipSync('%PDF-1.7'),
+    /is a PDF file\. Pass a YCSB property file in plain text/,
+  ],
+  ['more than 1 MiB of text', 'a=1\n'.repeat(300_000), /larger than the limit of 1 MiB/],
 ];
 
 for (const [title, content, message] of noWorkloads) {
-  test.serial(`bench: refused is a file with ${title}`, async (t) => {
+  test.serial(`bench: rejects a workload file with ${title}`, async (t) => {
     const file = save(t, 'own.properties', content);
     const { status, stdout, stderr } = await runBriefly(['bench', '-P', file, ...SMALL]);
     t.regex(stderr, message);
@@ -63,7 +78,7 @@ for (const [title, content, message] of noWorkloads) {
 
 const line = '{"bucket":"notes","key":"n","text":"milk"}\r\n';
 
-test.serial('import: lines that PowerShell or gzip wrote', async (t) => {
+test.serial('import: accepts UTF-16 and gzipped files', async (t) => {
   for (const content of [utf16(line), gzipSync(line), gzipSync(utf16(line))]) {
     const file = save(t, 'lines.jsonl', content);
     const folder = path.join(path.dirname(file), 'data');
@@ -75,7 +90,7 @@ test.serial('import: lines that PowerShell or gzip wrote', async (t) => {
 
 const noLines: [title: string, content: string | Uint8Array, message: RegExp, args?: string[]][] = [
   [
-    'a number that JavaScript has not',
+    'a number that would lose precision',
     line.replace('"text":"milk"', '"json":9007199254740993'),
     /^ringlet: Line 1: .* the number 9007199254740993 would lose precision/,
   ],
@@ -84,16 +99,16 @@ const noLines: [title: string, content: string | Uint8Array, message: RegExp, ar
     line.replace('milk', 'x'.repeat(2 ** 23 + 1)),
     /^ringlet: Line 1: The value is 8388609 bytes/,
   ],
-  ['a list', `[${line.trim()}]`, /^ringlet: Line 1: The line is a JSON array/],
+  ['a JSON array', `[${line.trim()}]`, /^ringlet: Line 1: The line is a JSON array/],
   [
-    'a code page',
+    'Latin-1 text',
     Buffer.from(line.replace('milk', 'café'), 'latin1'),
     /^ringlet: Line 1: The line is not valid UTF-8/,
   ],
-  ['a workbook', 'PK\x03\x04 xl/', /an Excel workbook\. Pass a JSON Lines file/],
-  ['nothing', '\n', /nothing to import/],
+  ['an Excel workbook', 'PK\x03\x04 xl/', /an Excel workbook\. Pass a JSON Lines file/],
+  ['an empty file', '\n', /nothing to import/],
   [
-    'bad lines alone, left out',
+    'a file in which --skip-bad skips every line',
     '{\n\n}\n',
     /^Line 1: .*\nLine 3: .*\nringlet: There is nothing to import, because every line is invalid\. .*\n$/,
     ['--skip-bad'],
@@ -101,7 +116,7 @@ const noLines: [title: string, content: string | Uint8Array, message: RegExp, ar
 ];
 
 for (const [title, content, message, args = []] of noLines) {
-  test.serial(`import: no folder is made for ${title}`, async (t) => {
+  test.serial(`import: rejects ${title} without creating the data directory`, async (t) => {
     const file = save(t, 'lines.jsonl', content);
     const folder = path.join(path.dirname(file), 'data');
     const { status, stderr } = await runBriefly(['import', folder, file, ...args]);
@@ -111,7 +126,7 @@ for (const [title, content, message, args = []] of noLines) {
   });
 }
 
-test.serial('import: lines keep their numbers behind those that were left out first', async (t) => {
+test.serial('import: line numbers in errors stay correct after skipped lines', async (t) => {
   const file = save(t, 'lines.jsonl', `{\n\n${line}}\n`);
   const folder = path.join(path.dirname(file), 'data');
   const args = ['import', folder, file, '--skip-bad', '--nodes', '1', '--json'];
@@ -122,7 +137,7 @@ test.serial('import: lines keep their numbers behind those that were left out fi
 });
 
 test.serial(
-  'replay: the invoices of a German Excel, and none of a file that has none',
+  'replay: accepts CSV with semicolons and decimal commas, and rejects a file without valid lines',
   async (t) => {
     const header =
       'InvoiceNo;StockCode;Description;Quantity;InvoiceDate;UnitPrice;CustomerID;Country';
@@ -147,7 +162,7 @@ test.serial(
   },
 );
 
-test.serial('start: a script in UTF-16, and a line of one that is no text', async (t) => {
+test.serial('start: accepts a UTF-16 script, and rejects a line with invalid UTF-8', async (t) => {
   const good = await runBriefly(['start', ...SMALL], { input: utf16('put a milk\r\nget a\r\n') });
   t.is(good.stderr, '');
   t.regex(good.stdout, /\nstored\nmilk\n$/);
@@ -158,7 +173,7 @@ test.serial('start: a script in UTF-16, and a line of one that is no text', asyn
   t.regex(bad.stdout, /\n\(nothing\)\n$/);
 });
 
-test.serial('start: a file that is no script opens nothing', (t) => {
+test.serial('start: rejects a PDF file on stdin before it opens a cluster', (t) => {
   const [command, ...args] = commandLine(['start', ...SMALL]);
   const file = fs.openSync(save(t, 'script', '%PDF-1.7'), 'r');
   const options = { encoding: 'utf8' as const, stdio: [file, 'pipe' as const, 'pipe' as const] };

@@ -27,7 +27,7 @@ async function tryStore(folder: string, ...options: string[]) {
   return { ...result, ...report };
 }
 
-test('mistakes that no test notices are diagnosed once each, in two runs [slow]', async (t) => {
+test('ringlet try finds bugs that no test detects in two runs, and reports each once [slow]', async (t) => {
   const folder = openFolder(t);
   const sarif = path.join(folder, 'new', 'findings.sarif');
   const { status, stderr, findings } = await tryStore(folder, '--sarif', sarif, '--annotations');
@@ -98,13 +98,13 @@ test('a failed test makes a finding an error, and correct code gets a note at mo
   ]);
 });
 
-test('a stale read does not hide a small page of the same request [slow]', async (t) => {
+test('an injected stale read does not mask a pagination bug in the same request [slow]', async (t) => {
   const options = ['--json', '--only', 'small-pages,stale-reads', '--test', 'firstPage'];
   const { stdout } = await trySeverities(t, options);
   t.deepEqual(summarize(stdout), ['warning ignored-page firstPage']);
 });
 
-test('each unprotected write is one lost update, which a baseline may accept by its caller [slow]', async (t) => {
+test('each unconditional read-modify-write is reported as one lost update, which a baseline can accept by its caller [slow]', async (t) => {
   const file = path.join(openFolder(t), 'baseline.json');
   const entry = { fault: 'lost-updates', operation: 'UpdateItem', file: similar };
   const accepted = ['ship', 'cancel'].map((name) => ({ ...entry, function: name }));
@@ -120,7 +120,7 @@ test('each unprotected write is one lost update, which a baseline may accept by 
   t.true(JSON.parse(stdout).findings[3].isAccepted);
 });
 
-test('a suite in which most tests fail without faults does not pass [slow]', async (t) => {
+test('ringlet try exits with 3 if most tests fail without faults [slow]', async (t) => {
   process.env.BREAKS_TESTS = 'yes';
   t.teardown(() => {
     delete process.env.BREAKS_TESTS;
@@ -149,14 +149,14 @@ test('tests that fail whenever AWS_REGION is set are run without it [slow]', asy
   t.like(findings, [{ function: 'join' }]);
 });
 
-test('a budget that ends during the first run is not a pass [slow]', async (t) => {
+test('ringlet try exits with 3 if --budget expires during the first run [slow]', async (t) => {
   const given = ['try', '--port', '0', '--logs', openFolder(t), '--budget', '1s', '--'];
   const result = await runCommand([...given, process.execPath, '-e', 'setInterval(() => {}, 1e3)']);
   t.is(result.status, 3, result.stderr);
   t.regex(result.stdout, /The time budget .* was reached/);
 });
 
-test('a damaged baseline is rejected before the tests run, and is not overwritten', async (t) => {
+test('a corrupt baseline is rejected before the tests run, and is not overwritten', async (t) => {
   const file = path.join(openFolder(t), 'baseline.json');
   for (const [text, message] of [
     ['{"version":1,"accepted":[', /is not valid JSON/],

@@ -255,7 +255,7 @@ test('tests that can run only once are rejected instead of blamed on faults [slo
   t.regex(stdout + stderr, /can run repeatedly/);
 });
 
-test('a request that a mock passes through has no valid signature [slow]', async (t) => {
+test('ringlet try invalidates the AWS signature of a request that bypasses it through a mock agent [slow]', async (t) => {
   const folder = writeProject(t, {
     'app.mjs': app,
     'app.test.mjs': smallPagesTest(`

@@ -47,7 +47,7 @@ interface Report {
   }[];
 }
 
-/** The line that sends a request which has this text. */
+/** Returns the source location of the request that contains this text. */
 function lineOf(file: string, text: string): string {
   const lines = fs.readFileSync(file, 'utf8').split('\n');
   const end = lines.findIndex((line) => line.includes(text));
@@ -55,7 +55,7 @@ function lineOf(file: string, text: string): string {
   return `${path.relative(process.cwd(), file)}:${line + 1}`;
 }
 
-test('the five bugs of the shop are found at their call sites, also if tests use their own server [slow]', async (t) => {
+test('ringlet try finds the five bugs of the example shop at their call sites, even with ringlet/testing [slow]', async (t) => {
   const logs = openFolder(t);
   const command = [execPath, '--import', testing, '--test', shopTests];
   const { status, stdout, stderr } = await runCommand([
@@ -137,7 +137,7 @@ test('the fixed shop tolerates all faults at once [slow]', async (t) => {
     ],
   );
   for (const { met, metCount } of runs.filter(({ fault }) => fault === 'mixed')) {
-    // All requests meet these, and no request counts twice.
+    // These faults affect every request, and no request is counted twice.
     t.is(metCount, met.killed ?? met.latencyMs ?? metCount);
     t.true(metCount > 0);
   }
@@ -161,20 +161,20 @@ test('the bugs in a Redis rate limiter and lock are found, and the fixed version
   t.is(fixed.status, 0, fixed.stdout);
 });
 
-/** A program that asks the server, and what it does then. */
+/** Returns a program that sends one request to the server and then runs `then`. */
 const asking = (then: string) =>
   `await fetch(process.env.AWS_ENDPOINT_URL_DYNAMODB, { method: 'POST', headers: { 'content-type': 'application/json', 'x-amz-target': 'DynamoDB_20120810.ListTables', 'x-amz-date': 'x', authorization: 'AWS4- Credential=x SignedHeaders=x Signature=x' }, body: '{}' }); ${then}`;
 
 const mistakes: [name: string, options: string[], program: string, message: RegExp][] = [
-  ['without a request', [], '0', /The tests sent no requests to Ringlet's server/],
+  ['that sends no requests', [], '0', /The tests sent no requests to Ringlet's server/],
   [
-    'that fails anyway',
+    'that fails without faults',
     [],
     asking("throw new Error('never well')"),
     /failed before any fault was injected.*never well/,
   ],
   [
-    'without its server',
+    'that fails before its first request',
     [],
     "throw new Error('refused')",
     /: Error: refused .*\. The tests sent no requests/,
@@ -198,14 +198,19 @@ const mistakes: [name: string, options: string[], program: string, message: RegE
     /timed out before any fault/,
   ],
   [
-    'with no log directory',
+    'if the log directory cannot be created',
     ['--logs', '/dev/null/logs'],
     '0',
     /^ringlet: Cannot create the log directory .*\n$/,
   ],
-  ['with no fault', ['--only', 'mixed', '--mixed', '0'], '0', /--mixed 0 selects no runs/],
   [
-    'with an unknown fault',
+    'if no fault is selected',
+    ['--only', 'mixed', '--mixed', '0'],
+    '0',
+    /--mixed 0 selects no runs/,
+  ],
+  [
+    'if --only has an unknown fault',
     ['--only', 'rain'],
     '0',
     /Unknown fault "rain" in --only\. Valid faults are: .*stale-reads/,
@@ -286,7 +291,7 @@ test('tests that always fail or are flaky are not blamed on a fault [slow]', asy
   );
 });
 
-test('tests that exit their process hide no failure, and new items get no transaction conflicts [slow]', async (t) => {
+test('process.exit() in a test hides no earlier failure, and puts of new items get no injected conflicts [slow]', async (t) => {
   const file = fileURLToPath(new URL('../helpers/serve/ending-tests.ts', import.meta.url));
   const command = ['try', '--json', '--logs', openFolder(t), '--', execPath, file];
   const { status, stdout, stderr } = await runCommand(command);
@@ -332,7 +337,7 @@ test('a server that the tests leave running is killed before the next run [slow]
   t.is(status, 0, `${stdout}${stderr}`);
 });
 
-// Alone: beside the other tests of this file even a sound run may take longer than the limit.
+// This test runs alone, because under load even a run without faults may exceed the timeout.
 test('a hang or a process exit under a fault is traced to its request [slow]', async (t) => {
   const file = fileURLToPath(new URL('../helpers/serve/fragile-program.ts', import.meta.url));
   const run = (end: string) => {

@@ -1,4 +1,4 @@
-/** A command's cluster is closed however the command ends, and says if that fails. */
+/** A command closes its cluster however it exits, and reports a failure to close. */
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
@@ -8,7 +8,7 @@ import { findOwner } from '../../workers/directory/directory-lock.ts';
 import { SharedProcess, sharedOptions } from '../helpers/shared/shared-process.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';
 
-test('a command never runs the nodes of a program that shares its folder', async (t) => {
+test("failover: a CLI command that joined an application's cluster never becomes its host", async (t) => {
   const dataDir = path.join(quickFolder(t), 'data');
   const program = await SharedProcess.start(t, { dataDir });
   await program.call((cluster) => cluster.map('m').set('k', 1));
@@ -20,14 +20,14 @@ test('a command never runs the nodes of a program that shares its folder', async
     await t.throwsAsync(map.get('k', { timeoutMs: 500 }), { code: 'RINGLET_UNAVAILABLE' });
     t.is(findOwner(dataDir), null);
   });
-  // Where no program is, the command has to.
+  // If no application is running, the command hosts the cluster itself.
   const found = withCluster({ ...sharedOptions, dataDir }, terminal, (cluster) =>
     cluster.map<number>('m').get('k'),
   );
   t.is(await found, 1);
 });
 
-test('damage that a node notices when it closes is no failure if it was made on purpose', async (t) => {
+test('corruption that is detected on close fails a command, unless the command injected it', async (t) => {
   const dataDir = quickFolder(t);
   const terminal = { output: createOutput(true), signal: new AbortController().signal };
   const damage = (folder: string, hasInjectedCorruption: boolean) =>
