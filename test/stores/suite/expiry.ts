@@ -63,28 +63,31 @@ export function testExpiry(test: Suite): void {
       await one.transaction([[mine, 'a']], ([value]) => [withExpiry(value!, { expiresMs })]);
       return theirs.entry('a');
     };
-    // The same value with another end is another item.
+    // Changing only the expiry time also counts as a write.
     const moved = await moveTo(first! + 1);
     t.like(moved, { value: 3, expiresMs: first! + 1 });
     t.deepEqual(await moveTo(first! + 1), moved, 'it was not written again');
     t.like(await moveTo(null), { value: 3, expiresMs: null });
   });
 
-  test.needing('transactions')('each item of a transaction has its own end', async (t, stores) => {
-    const [mine, theirs] = stores.both<number>({ ttlMs: HOUR_MS });
-    const keys = ['usual', 'never', 'moment', 'past'];
-    const expiresMs = Date.now() + 2 * HOUR_MS;
-    await stores.one.transaction(itemsOf(mine, keys), () => [
-      1,
-      withExpiry(2, { expiresMs: null }),
-      withExpiry(3, { expiresMs }),
-      withExpiry(4, { expiresMs: Date.now() - 1000 }),
-    ]);
-    const entries = await Promise.all(keys.map((key) => theirs.entry(key)));
-    const [usual, ...others] = entries.map((entry) => entry.expiresMs);
-    t.is(Math.round((expiresMs - usual!) / HOUR_MS), 1);
-    t.deepEqual(others, [null, expiresMs, undefined]);
-  });
+  test.needing('transactions')(
+    'each item of a transaction can have its own expiry time',
+    async (t, stores) => {
+      const [mine, theirs] = stores.both<number>({ ttlMs: HOUR_MS });
+      const keys = ['usual', 'never', 'moment', 'past'];
+      const expiresMs = Date.now() + 2 * HOUR_MS;
+      await stores.one.transaction(itemsOf(mine, keys), () => [
+        1,
+        withExpiry(2, { expiresMs: null }),
+        withExpiry(3, { expiresMs }),
+        withExpiry(4, { expiresMs: Date.now() - 1000 }),
+      ]);
+      const entries = await Promise.all(keys.map((key) => theirs.entry(key)));
+      const [usual, ...others] = entries.map((entry) => entry.expiresMs);
+      t.is(Math.round((expiresMs - usual!) / HOUR_MS), 1);
+      t.deepEqual(others, [null, expiresMs, undefined]);
+    },
+  );
 
   test('an invalid expiry time is rejected', async (t, { both }) => {
     const [map] = both<number>();

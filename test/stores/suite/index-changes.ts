@@ -16,7 +16,7 @@ export function testIndexChanges(test: Suite): void {
     const change = async () => {
       while (isAsking) {
         const [key, v] = [keyAt(random.int(count)), random.int(4)];
-        // A fill has soon gone past these keys.
+        // These keys sort first, so the backfill soon passes them.
         await plain.add(`a${count++}`, { v });
         const changes = [
           () => plain.set(key, { v }, { ttlMs: HOUR_MS }),
@@ -65,7 +65,7 @@ export function testIndexChanges(test: Suite): void {
     t.is(await found(map, { index: 'i' }), 'x y');
     t.true(await plain.removeIndex('i'));
     t.false(await plain.removeIndex('i'));
-    // The map that has declared it does not bring it back.
+    // The handle that declared the index does not recreate it.
     await map.set('z', { a: 0, b: 3 });
     await t.throwsAsync(map.count({ index: 'i' }), { message: /The map has no index "i"/ });
     t.deepEqual(await map.indexNames(), ['kept']);

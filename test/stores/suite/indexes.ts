@@ -19,7 +19,7 @@ export async function found<T>(map: ClusterMap<T>, query: IndexQuery): Promise<s
 }
 
 export function testIndexes(test: Suite): void {
-  test('queries that run concurrently with writes do not remove valid entries', async (t, {
+  test('index queries that run concurrently with writes do not remove valid index entries', async (t, {
     both,
   }) => {
     const [mine, theirs] = both<Job>({ indexes: { state: 'state' } });
@@ -81,10 +81,14 @@ export function testIndexes(test: Suite): void {
     await askUntil(ofCopies, (keys) => keys === 'd g,c a b e');
   });
 
-  test('every writer maintains the indexes', async (t, { one, other, name }) => {
+  test('writes update the indexes, even through a store that did not declare them', async (t, {
+    one,
+    other,
+    name,
+  }) => {
     const plain = other.map<Job>(name);
     const [open, done] = [{ state: 'open' }, { state: 'done' }];
-    // This store has asked before there was an index.
+    // This store reads the index definitions before any index exists.
     t.deepEqual(await plain.indexNames(), []);
     const map = one.map<Job>(name, { indexes });
     await map.set('a', open);
@@ -111,7 +115,7 @@ export function testIndexes(test: Suite): void {
     t.is(await found(maps[0], { index: 'v' }), [1, 2, 0].map(keyAt).join(' '));
   });
 
-  test('values of all supported types have a sort order', async (t, { both }) => {
+  test('an index sorts values of all supported types in a defined order', async (t, { both }) => {
     const values = [
       ...[null, false, true, Number.NEGATIVE_INFINITY, -1e300, -2, -1.5, 0, 1e-300, 1, 256, 1e300],
       ...[-(2n ** 70n), -256n, -1n, 0n, 1n, 255n, 256n, 2n ** 70n],
@@ -132,7 +136,7 @@ export function testIndexes(test: Suite): void {
     }
   });
 
-  test('a value without a sort order or beyond a limit is rejected, and nothing is written', async (t, stores) => {
+  test('an indexed value that is unsortable or too large is rejected, and nothing is written', async (t, stores) => {
     const { one, name, traits } = stores;
     const map = one.map<unknown>(name, { indexes: { a: 'a.b', all: ['x', 'y'] } });
     const cases: [unknown, string, RegExp][] = [
@@ -196,7 +200,7 @@ export function testIndexes(test: Suite): void {
     await t.throwsAsync(rival.set('k', 1), refused);
   });
 
-  test('an index does not miss a value that its writer could not decode', async (t, stores) => {
+  test('a raw write that cannot be decoded for indexing is either rejected or indexed later', async (t, stores) => {
     const { one, other, name, traits } = stores;
     const codec = structured<Job>();
     const map = one.map(name, { codec, indexes });
@@ -235,7 +239,7 @@ export function testIndexes(test: Suite): void {
   });
 
   const writing = test.needing('transactions');
-  writing('a transaction keeps indexes, however many entries it has', async (t, stores) => {
+  writing('a transaction updates the indexes, even with 100 index entries', async (t, stores) => {
     const [mine, theirs] = stores.both<Job>({ indexes });
     const write = (keys: string[], jobs: (Job | undefined)[]) =>
       stores.one.transaction(itemsOf(mine, keys), () => jobs);

@@ -64,7 +64,7 @@ export function testInterruptions(test: Suite): void {
     await t.throwsAsync(map.getMany(['k'], options), { message: /^(?:keys\[0]: )?getMany\(\): / });
   });
 
-  test('a change that is aborted during its callback writes nothing', async (t, { both }) => {
+  test('an update that is aborted during its callback writes nothing', async (t, { both }) => {
     const [mine, theirs] = both<number>();
     const aborter = new AbortController();
     const { signal } = aborter;
@@ -90,7 +90,7 @@ export function testInterruptions(test: Suite): void {
     await t.throwsAsync(list(), { code: 'RINGLET_ABORTED' });
   });
 
-  test('a change whose callback runs past the deadline writes nothing', async (t, { both }) => {
+  test('an update whose callback runs past the deadline writes nothing', async (t, { both }) => {
     const [mine, theirs] = both<number>();
     const timeoutMs = 50;
     const slowly = () => {
@@ -132,21 +132,24 @@ export function testInterruptions(test: Suite): void {
     await t.notThrowsAsync(stores.both()[0].set('k', { v: 3 }));
   });
 
-  test.needing('watches')('watches end with their store, without an error', async (t, stores) => {
-    const spare = await stores.openSpare();
-    t.teardown(() => spare.close());
-    const map = spare.map<number>(stores.name);
-    const changes = map.watch();
-    await map.set('k', 1);
-    await nextOf(changes);
-    const waiting = [changes.next(), map.watch().next()];
-    await spare.close();
-    const end = { done: true, value: undefined };
-    t.deepEqual(await Promise.all(waiting), [end, end]);
-    const late = await map
-      .watch()
-      .next()
-      .catch(({ code }) => code);
-    t.deepEqual(late, stores.traits.refusesLateWatches ? 'RINGLET_CLOSED' : end);
-  });
+  test.needing('watches')(
+    'closing a store ends its watches without an error',
+    async (t, stores) => {
+      const spare = await stores.openSpare();
+      t.teardown(() => spare.close());
+      const map = spare.map<number>(stores.name);
+      const changes = map.watch();
+      await map.set('k', 1);
+      await nextOf(changes);
+      const waiting = [changes.next(), map.watch().next()];
+      await spare.close();
+      const end = { done: true, value: undefined };
+      t.deepEqual(await Promise.all(waiting), [end, end]);
+      const late = await map
+        .watch()
+        .next()
+        .catch(({ code }) => code);
+      t.deepEqual(late, stores.traits.refusesLateWatches ? 'RINGLET_CLOSED' : end);
+    },
+  );
 }

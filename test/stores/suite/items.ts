@@ -23,7 +23,9 @@ export function testItems(test: Suite): void {
     t.false(await users.has('ann'));
   });
 
-  test('a store does not assume that its own last write is the latest', async (t, { both }) => {
+  test("linearizability: a store sees another store's write that follows its own", async (t, {
+    both,
+  }) => {
     const [mine, theirs] = both<number>();
     const afterBoth = async (own: number | undefined, last: number | undefined) => {
       await mine.set('k', own ?? 0);
@@ -49,7 +51,7 @@ export function testItems(test: Suite): void {
     const [mine, theirs] = both<string>();
     const first = await mine.set('k', 'a');
     t.deepEqual(await theirs.entry('k'), { value: 'a', version: first, expiresMs: null });
-    // The same value is another write.
+    // Writing the same value creates a new version.
     const second = await theirs.set('k', 'a', { ifVersion: first });
     t.not(second, first);
     t.like(await t.throwsAsync(mine.set('k', 'b', { ifVersion: first })), {
@@ -60,7 +62,7 @@ export function testItems(test: Suite): void {
     await t.throwsAsync(mine.set('k', 'b', { ifVersion: 'no version' }), invalid);
     const third = await mine.set('k', 'c', { ifVersion: second });
     t.true(await theirs.delete('k', { ifVersion: third }));
-    // A key that was deleted is like one that never was.
+    // A deleted key behaves like one that never existed.
     const none = await mine.entry('k');
     t.deepEqual(none, await mine.entry('nobody'));
     t.like(none, { value: undefined, expiresMs: undefined });
@@ -71,7 +73,7 @@ export function testItems(test: Suite): void {
     await t.throwsAsync(theirs.set('k', 'e', { ifVersion: none.version }), stale);
   });
 
-  test('no concurrent update is lost', async (t, { both }) => {
+  test('linearizability: no concurrent update is lost', async (t, { both }) => {
     const maps = both<number>();
     const increase = (index: number) => maps[index % 2]!.update('k', (count = 0) => count + 1);
     const results = await Promise.all(upTo(30).map(increase));
@@ -79,7 +81,7 @@ export function testItems(test: Suite): void {
     t.is(await maps[0].get('k'), 30);
   });
 
-  test('exactly one of several concurrent adds, compare-and-sets or deletes succeeds', async (t, {
+  test('linearizability: exactly one of several concurrent adds, compare-and-sets or deletes succeeds', async (t, {
     both,
   }) => {
     const maps = both<number>();
@@ -142,7 +144,7 @@ export function testItems(test: Suite): void {
     t.like(await jobs.entry('job'), { value: { owner: 'ann' }, version });
   });
 
-  test('an update callback receives the entry only if an option requests it', async (t, {
+  test("an update callback receives the item's version and expiry only with withEntry", async (t, {
     one,
     both,
   }) => {
@@ -221,7 +223,10 @@ export function testItems(test: Suite): void {
     t.true(await theirs.delete(key));
   });
 
-  test('a key is either stored completely or rejected', async (t, { both, traits }) => {
+  test('a key that exceeds the size limit is rejected, never truncated', async (t, {
+    both,
+    traits,
+  }) => {
     const [mine, theirs] = both<number>();
     const tooLarge = { code: 'RINGLET_KEY_TOO_LARGE' };
     await t.throwsAsync(mine.set('k'.repeat(1025), 1), tooLarge);

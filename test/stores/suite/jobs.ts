@@ -5,7 +5,10 @@ import { askUntil, within } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { type Suite, upTo } from './fixture.ts';
 
-/** Lets each queue work until something has happened. @throws what ends a worker before */
+/**
+ * Runs a worker on each queue until `happening` resolves.
+ * @throws the error of a worker that fails first
+ */
 async function workUntil<Task, Result>(
   queues: readonly JobQueue<Task>[],
   handle: JobHandler<Task>,
@@ -68,7 +71,7 @@ export function testJobs(suite: Suite): void {
     t.is(await theirs.remove({ state: 'dead' }), 1);
   });
 
-  test('a pause and a replaced task apply to the workers of another store', async (t, stores) => {
+  test("pausing a queue and replacing a job's payload also affect the workers of another store", async (t, stores) => {
     const { one, other, name } = stores;
     const [mine, theirs] = [new JobQueue<string>(one, name), new JobQueue<string>(other, name)];
     await mine.pause();
@@ -104,7 +107,7 @@ export function testJobs(suite: Suite): void {
     t.like(await mine!.get(id), { state: 'dead', attempts: 1 });
   });
 
-  test('a job that is added again waits for the handler of the removed job', async (t, stores) => {
+  test('a job that is removed and added again does not start until its previous handler has finished', async (t, stores) => {
     const queues = [stores.one, stores.other].map(
       (store) => new JobQueue<string>(store, stores.name),
     );

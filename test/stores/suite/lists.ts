@@ -114,7 +114,7 @@ export function testLists(test: Suite): void {
 
   test('a scan crosses many pages and many deleted items', async (t, { both }) => {
     const [mine, theirs] = both<number>();
-    // In a group all lie in one partition, whose first page has 128.
+    // The items of a group are in one partition, whose first page has 128 items.
     const group = 'g';
     await mine.setMany(numbered(140).map(([key, value]) => [[group, key], value] as const));
     await mine.setMany([

@@ -3,7 +3,9 @@ import type { ItemKey } from '../../../lib/index.ts';
 import { HOUR_MS, invalid, keyAt, numbered, type Suite, upTo } from './fixture.ts';
 
 export function testManyItems(test: Suite): void {
-  test('many items are written, read and counted', async (t, { both }) => {
+  test('`setMany` and `getMany` write and read more than 100 items in one call', async (t, {
+    both,
+  }) => {
     const [mine, theirs] = both<unknown>();
     await theirs.setMany([
       [keyAt(3), 'old'],
@@ -21,7 +23,7 @@ export function testManyItems(test: Suite): void {
     t.deepEqual(await mine.getMany([]), []);
   });
 
-  test('the later of two entries with the same key wins', async (t, { both }) => {
+  test('in `setMany`, the later of two entries with the same key wins', async (t, { both }) => {
     const [map] = both<number>();
     await map.set('a', 0);
     await map.setMany([...'abaab'].map((key, index) => [key, index] as const));
@@ -29,7 +31,9 @@ export function testManyItems(test: Suite): void {
     t.is(await map.get('b'), 4);
   });
 
-  test('an error identifies the entry and stops the remaining writes', async (t, { both }) => {
+  test("an invalid entry stops `setMany`, and the error has the entry's index", async (t, {
+    both,
+  }) => {
     const [map] = both<unknown>();
     const cases: [string, readonly [string, unknown]][] = [
       ['RINGLET_VALUE_TYPE', ['b', () => {}]],
@@ -55,7 +59,10 @@ export function testManyItems(test: Suite): void {
     });
   });
 
-  test('an error of the store also identifies the entry', async (t, { both, traits }) => {
+  test('an entry that the store rejects in `setMany` is also identified by its index', async (t, {
+    both,
+    traits,
+  }) => {
     const [map] = both<unknown>({ indexes: { a: 'a' } });
     const unordered = map.setMany(Object.entries({ a: { a: 1 }, b: { a: {} } }));
     const error = await t.throwsAsync(unordered, { message: /^entries\[1\]: / });

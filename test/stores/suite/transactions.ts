@@ -6,64 +6,73 @@ import { invalid, itemsOf, keyAt, type Suite, upTo } from './fixture.ts';
 export function testTransactions(test: Suite): void {
   const writing = test.needing('transactions');
 
-  writing('a transaction writes, deletes and leaves items of several maps', async (t, stores) => {
-    const { one, other, name } = stores;
-    const [stock, theirs] = stores.both<number>();
-    const orders = one.map<string>(`${name}orders`);
-    const version = await theirs.set('price', 3);
-    await theirs.set('tea', 1);
-    const items = [
-      [stock, 'tea'],
-      [stock, 'price'],
-      [stock, 'none'],
-      [orders, ['ann', '7']],
-    ] as const;
-    const order = one.transaction(items, ([, price]) => [
-      undefined,
-      price,
-      undefined,
-      `${price} €`,
-    ]);
-    t.deepEqual(await order, [undefined, 3, undefined, '3 €']);
-    t.deepEqual(await listOf(theirs.items()), [
-      { key: 'price', value: 3, version, expiresMs: null },
-    ]);
-    t.is(await other.map(orders.name).get(['ann', '7']), '3 €');
-  });
+  writing(
+    'a transaction can write, delete and keep items across several maps',
+    async (t, stores) => {
+      const { one, other, name } = stores;
+      const [stock, theirs] = stores.both<number>();
+      const orders = one.map<string>(`${name}orders`);
+      const version = await theirs.set('price', 3);
+      await theirs.set('tea', 1);
+      const items = [
+        [stock, 'tea'],
+        [stock, 'price'],
+        [stock, 'none'],
+        [orders, ['ann', '7']],
+      ] as const;
+      const order = one.transaction(items, ([, price]) => [
+        undefined,
+        price,
+        undefined,
+        `${price} €`,
+      ]);
+      t.deepEqual(await order, [undefined, 3, undefined, '3 €']);
+      t.deepEqual(await listOf(theirs.items()), [
+        { key: 'price', value: 3, version, expiresMs: null },
+      ]);
+      t.is(await other.map(orders.name).get(['ann', '7']), '3 €');
+    },
+  );
 
-  writing('nobody finds money on its way between accounts', async (t, { one, other, both }) => {
-    const [stores, maps] = [[one, other], both<number>()];
-    const ids = upTo(4).map(keyAt);
-    await maps[0].setMany(ids.map((id) => [id, 10] as const));
-    const pay = (index: number) => {
-      const items = itemsOf(maps[index % 2]!, [ids[index % 3]!, ids[(index % 3) + 1]!]);
-      return stores[index % 2]!.transaction(items, ([from, to]) => [from! - 1, to! + 1]);
-    };
-    const look = async (index: number) => {
-      for (let count = 0; count < 5; count++) {
-        const values = await stores[index]!.transaction(itemsOf(maps[index]!, ids));
-        t.is(
-          values.reduce<number>((sum, value) => sum + value!, 0),
-          40,
-        );
+  writing(
+    'concurrent transfers between accounts preserve the total in every transactional read',
+    async (t, { one, other, both }) => {
+      const [stores, maps] = [[one, other], both<number>()];
+      const ids = upTo(4).map(keyAt);
+      await maps[0].setMany(ids.map((id) => [id, 10] as const));
+      const pay = (index: number) => {
+        const items = itemsOf(maps[index % 2]!, [ids[index % 3]!, ids[(index % 3) + 1]!]);
+        return stores[index % 2]!.transaction(items, ([from, to]) => [from! - 1, to! + 1]);
+      };
+      const look = async (index: number) => {
+        for (let count = 0; count < 5; count++) {
+          const values = await stores[index]!.transaction(itemsOf(maps[index]!, ids));
+          t.is(
+            values.reduce<number>((sum, value) => sum + value!, 0),
+            40,
+          );
+        }
+      };
+      await Promise.all([...upTo(18).map(pay), look(0), look(1)]);
+      t.deepEqual(await maps[1].getMany(ids), [4, 10, 10, 16]);
+    },
+  );
+
+  writing(
+    'transactions are serializable: items that are only read are protected against write skew',
+    async (t, stores) => {
+      const { one, other } = stores;
+      const [mine, theirs] = stores.both<string>();
+      // Each writes its own item, and only if the other one is missing.
+      const claim = (store: typeof one, map: typeof mine, keys: string[]) =>
+        store.transaction(itemsOf(map, keys), ([, rival]) => [rival ? undefined : 'mine', rival]);
+      for (const round of upTo(5)) {
+        const [a, b] = [`a${round}`, `b${round}`];
+        await Promise.all([claim(one, mine, [a, b]), claim(other, theirs, [b, a])]);
+        t.is((await mine.getMany([a, b])).filter(Boolean).length, 1);
       }
-    };
-    await Promise.all([...upTo(18).map(pay), look(0), look(1)]);
-    t.deepEqual(await maps[1].getMany(ids), [4, 10, 10, 16]);
-  });
-
-  writing('what a transaction only reads is still so when it writes', async (t, stores) => {
-    const { one, other } = stores;
-    const [mine, theirs] = stores.both<string>();
-    // Each writes its own item, and only if the other one is missing.
-    const claim = (store: typeof one, map: typeof mine, keys: string[]) =>
-      store.transaction(itemsOf(map, keys), ([, rival]) => [rival ? undefined : 'mine', rival]);
-    for (const round of upTo(5)) {
-      const [a, b] = [`a${round}`, `b${round}`];
-      await Promise.all([claim(one, mine, [a, b]), claim(other, theirs, [b, a])]);
-      t.is((await mine.getMany([a, b])).filter(Boolean).length, 1);
-    }
-  });
+    },
+  );
 
   writing(
     'after a read has seen part of a transaction, later reads see the rest',
@@ -84,7 +93,7 @@ export function testTransactions(test: Suite): void {
           const [first = 0, second = 0] = [await theirs.get(keys[0]!), await readLater(keys[1]!)];
           t.true(second >= first, `${keys} had ${first} and ${second}`);
           keys.reverse();
-          // Reads from shared memory leave the event loop no time.
+          // Reads from shared memory would otherwise starve the event loop.
           await new Promise((resolve) => setImmediate(resolve));
         }
       };
@@ -95,7 +104,7 @@ export function testTransactions(test: Suite): void {
   test('a read-only transaction sees a consistent snapshot', async (t, stores) => {
     const [mine, theirs] = stores.both<number>();
     const keys = upTo(4).map(keyAt);
-    // At each moment the numbers fall from the first item to the last, by one at most.
+    // In any snapshot, the values never increase from the first item to the last, and differ by at most 1.
     const write = async () => {
       for (const count of upTo(8)) for (const key of keys) await theirs.set(key, count + 1);
     };
@@ -110,17 +119,20 @@ export function testTransactions(test: Suite): void {
     await Promise.all([write(), read()]);
   });
 
-  writing('a transaction takes its greatest number of items, and no more', async (t, stores) => {
-    const [mine, theirs] = stores.both<number>();
-    const countMax = stores.traits.transactionItemCountMax;
-    const write = (count: number) =>
-      stores.one.transaction(itemsOf(mine, upTo(count).map(keyAt)), () => upTo(count));
-    const message = new RegExp(`(got|has) ${countMax + 1} items, .*${countMax}`);
-    await t.throwsAsync(write(countMax + 1), { ...invalid, message });
-    await t.throwsAsync(write(0), invalid);
-    await write(countMax);
-    t.deepEqual(await listOf(theirs.values()), upTo(countMax));
-  });
+  writing(
+    'a transaction accepts the maximum number of items, and rejects one more',
+    async (t, stores) => {
+      const [mine, theirs] = stores.both<number>();
+      const countMax = stores.traits.transactionItemCountMax;
+      const write = (count: number) =>
+        stores.one.transaction(itemsOf(mine, upTo(count).map(keyAt)), () => upTo(count));
+      const message = new RegExp(`(got|has) ${countMax + 1} items, .*${countMax}`);
+      await t.throwsAsync(write(countMax + 1), { ...invalid, message });
+      await t.throwsAsync(write(0), invalid);
+      await write(countMax);
+      t.deepEqual(await listOf(theirs.values()), upTo(countMax));
+    },
+  );
 
   test('items that total more than 4 MB can be read together and scanned', async (t, stores) => {
     const { one, other, traits } = stores;
@@ -136,7 +148,7 @@ export function testTransactions(test: Suite): void {
     }
     const countIn = (values: unknown[]) => values.filter((value) => value === large).length;
     t.is(countIn(await other.transaction(itemsOf(theirs, keys))), keys.length);
-    // A page of DynamoDB ends after 1 MB.
+    // A DynamoDB page is limited to 1 MB.
     t.is(countIn(await listOf(theirs.values({ group: 'g', limit: 4 }))), 4);
   });
 

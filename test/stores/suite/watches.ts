@@ -12,7 +12,7 @@ export async function nextOf<T>(changes: ItemChanges<T>) {
   return value;
 }
 
-/** The next changes, each as its key, what it was and what it is. */
+/** Returns the next changes, each formatted as its key, old value and new value. */
 async function told<T>(changes: ItemChanges<T>, count: number): Promise<string[]> {
   const texts: string[] = [];
   while (texts.length < count) {
@@ -23,8 +23,8 @@ async function told<T>(changes: ItemChanges<T>, count: number): Promise<string[]
 }
 
 /**
- * Waits until the watches of some items have begun, on any store. A table needs a read of their items, and a client an
- * answer of the thread with the nodes, which its reads may go past.
+ * Waits until watches are active on any kind of store. A table needs a read of the watched items. A client
+ * needs a response from the host thread, which its reads may bypass.
  */
 async function untilBegun<T>(
   map: ClusterMap<T>,
@@ -36,7 +36,7 @@ async function untilBegun<T>(
 export function testWatches(suite: Suite): void {
   const test = suite.needing('watches');
 
-  test('the changes of an item arrive in order, with the previous value', async (t, stores) => {
+  test('a watch delivers the changes of an item in order, with the previous value', async (t, stores) => {
     const [mine, theirs] = stores.both<number>();
     await mine.set('a', 1);
     await using changes = mine.watch();
@@ -72,7 +72,7 @@ export function testWatches(suite: Suite): void {
   });
 
   suite.needing('transactions', 'watches')(
-    'a transaction is told item by item, and no entry of an index',
+    'a watch reports each item that a transaction changes, but no index entries',
     async (t, { other, both }) => {
       const [mine, theirs] = both<{ v: number }>({ indexes: { v: 'v' } });
       await mine.setMany(['a', 'b'].map((key) => [key, { v: 1 }] as const));
@@ -121,7 +121,7 @@ export function testWatches(suite: Suite): void {
     t.throws(() => map.watch({ initial: 1 as never }), invalid);
   });
 
-  test('`initial` first reports the existing items', async (t, { both }) => {
+  test('a watch with `initial` first reports the existing items', async (t, { both }) => {
     const [mine, theirs] = both<number>();
     const keys: ItemKey[] = ['g', ['g', 'a'], ['g', 'deleted'], ['h', 'a']];
     await theirs.setMany(keys.map((key) => [key, 1] as const));
@@ -176,7 +176,7 @@ export function testWatches(suite: Suite): void {
     await theirs.set('a', 4);
     t.deepEqual(await told(second, 2), ['a 2>3', 'a 3>4']);
     await second.return();
-    // So is one that comes after all have ended.
+    // The same holds for a watch that starts after all others have closed.
     await theirs.set('a', 5);
     await using third = mine.watch();
     await mine.set('a', 6);
@@ -205,7 +205,7 @@ export function testWatches(suite: Suite): void {
     await untilBegun(theirs);
     await mine.set('a', 1, { ttlMs: 1 });
     for (const changes of [own, others]) t.deepEqual(await told(changes, 2), ['a ->1', 'a 1>-']);
-    // A value that replaces one that has ended comes after that end.
+    // The expiry of a value is reported before the write that replaces it.
     await mine.set('a', 2, { ttlMs: 1 });
     while (!(await theirs.add('a', 3)));
     const expected = ['a ->2', 'a 2>-', 'a ->3'];
@@ -217,7 +217,8 @@ export function testWatches(suite: Suite): void {
   }) => {
     const [mine, theirs] = both<number>();
     for (const initial of [false, true]) {
-      // On a busy machine the item may end before the watch begins. Then the next one gets more time.
+      // On a busy machine, the item may expire before the watch starts. The next attempt then doubles the
+      // TTL.
       for (let ttlMs = 150; ; ttlMs *= 2) {
         const key = `${initial} ${ttlMs}`;
         await theirs.set(key, 1, { ttlMs });
