@@ -1,4 +1,4 @@
-/** Shows that every benchmark still runs: each for a moment, with little data. The figures mean nothing. */
+/** Smoke tests: every benchmark runs briefly on little data. The measured figures are meaningless. */
 import { execFile } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
@@ -46,7 +46,7 @@ async function fail(
   throw new Error(`${file} ${parameters.join(' ')} did not fail`);
 }
 
-test.serial('the standard suite gives one object with every figure', async (t) => {
+test.serial('the standard benchmark suite prints one JSON object with all metrics', async (t) => {
   t.timeout(400_000);
   const out = path.join(folder, 'standard.jsonl');
   const stdout = await run(
@@ -92,7 +92,7 @@ test.serial('the standard suite gives one object with every figure', async (t) =
   t.deepEqual([...Object.keys(cost), ...Object.keys(latency)], [...caseNames]);
   for (const name of Object.keys(cost)) t.true(cost[name].cold > 0 && cost[name].warm > 0, name);
   t.true(cost['web-shared'].floor > 0 && cost['job-1'].floor > 0);
-  // Rates cannot be kept for so short a time, and a cluster at rest may take no time at all.
+  // The run is too short to sustain a rate, and an idle cluster may use no CPU time.
   t.true(host.processMegabytes > 0);
   const rowOf = (name: string) => rows.find((row: { name: string }) => row.name === name);
   t.true(rowOf('at rest').wakes.median > 0);
@@ -105,24 +105,27 @@ test.serial('the standard suite gives one object with every figure', async (t) =
   t.true(results.every((result) => result.commit === commit && result.node === process.version));
 });
 
-test.serial('points of the macro matrix run, and their results become a page', async (t) => {
-  t.timeout(120_000);
-  const out = path.join(folder, 'macro.jsonl');
-  const picks = ['--workload', 'f', '--in-flight', '1,16', '--keys', '200', '--link-ms', '1'];
-  const stdout = await run(
-    'main.ts',
-    ...['--suite', 'macro', '--trials', '1', '--seconds', '0.02', '--load', '50', '--json'],
-    ...['--durability', 'memory', '--nodes', '3', '--threads', '1', ...picks, '--out', out],
-  );
-  const { rows } = JSON.parse(stdout);
-  // Two values of --in-flight, each at its peak and at half of it, and one row for opening the cluster.
-  t.is(rows.length, 2 * 2 + 1);
-  t.regex(await run('report.ts', out), /macro\.html/);
-  const page = fs.readFileSync(path.join(folder, 'macro.html'), 'utf8');
-  t.regex(page, /<table>[\s\S]*workload f[\s\S]*<svg[\s\S]*ops\/s by inFlight/);
-  t.notRegex(page, /(?:src|href)=|url\(|@import/);
-  t.regex(await run('compare.ts', out, out), /0 differences larger than the noise/);
-});
+test.serial(
+  'the macro benchmark runs the selected configurations, and its results render as an HTML report',
+  async (t) => {
+    t.timeout(120_000);
+    const out = path.join(folder, 'macro.jsonl');
+    const picks = ['--workload', 'f', '--in-flight', '1,16', '--keys', '200', '--link-ms', '1'];
+    const stdout = await run(
+      'main.ts',
+      ...['--suite', 'macro', '--trials', '1', '--seconds', '0.02', '--load', '50', '--json'],
+      ...['--durability', 'memory', '--nodes', '3', '--threads', '1', ...picks, '--out', out],
+    );
+    const { rows } = JSON.parse(stdout);
+    // Two values of --in-flight, each at its peak and at half of it, and one row for opening the cluster.
+    t.is(rows.length, 2 * 2 + 1);
+    t.regex(await run('report.ts', out), /macro\.html/);
+    const page = fs.readFileSync(path.join(folder, 'macro.html'), 'utf8');
+    t.regex(page, /<table>[\s\S]*workload f[\s\S]*<svg[\s\S]*ops\/s by inFlight/);
+    t.notRegex(page, /(?:src|href)=|url\(|@import/);
+    t.regex(await run('compare.ts', out, out), /0 differences larger than the noise/);
+  },
+);
 
 const smokeTest = ['--scale', '0.002', '--trials', '1', '--no-floor', '--json'];
 
@@ -165,27 +168,30 @@ function createCheckout(patch: string): string {
   return directory;
 }
 
-test.serial('another checkout is measured as a side, with all of its steps', async (t) => {
-  t.timeout(120_000);
-  // This checkout repeats each update's write, and so needs more steps than the original.
-  const checkout = createCheckout(`
+test.serial(
+  'the cost benchmark compares another checkout, and counts its messages, writes and fsyncs',
+  async (t) => {
+    t.timeout(120_000);
+    // This checkout repeats each update's write, and so needs more steps than the original.
+    const checkout = createCheckout(`
     const update = store.update.bind(store);
     store.update = async (key, change) => store.set(key, await update(key, change))`);
-  const options = ['--checkout', checkout, '--steps', ...smokeTest];
-  const { rows } = JSON.parse(await run('cost/main.ts', 'update', ...options));
-  const [sqlite, other, own] = rows;
-  t.deepEqual(
-    [sqlite, other, own].map(({ settings }) => settings.store),
-    ['SQLite', checkout, 'Ringlet'],
-  );
-  t.is(sqlite.cpuRatio.median, 1);
-  // A write needs a turn, a message in each direction, and a write and an fsync on two replicas.
-  const minimum = { nodeTurns: 1, postMessages: 2, fileWrites: 2, fsyncs: 2 };
-  for (const [step, count] of Object.entries(minimum)) {
-    t.true(own[step].median >= count, step);
-    t.true(other[step].median >= 2 * count, step);
-  }
-});
+    const options = ['--checkout', checkout, '--steps', ...smokeTest];
+    const { rows } = JSON.parse(await run('cost/main.ts', 'update', ...options));
+    const [sqlite, other, own] = rows;
+    t.deepEqual(
+      [sqlite, other, own].map(({ settings }) => settings.store),
+      ['SQLite', checkout, 'Ringlet'],
+    );
+    t.is(sqlite.cpuRatio.median, 1);
+    // A write needs a turn, a message in each direction, and a write and an fsync on two replicas.
+    const minimum = { nodeTurns: 1, postMessages: 2, fileWrites: 2, fsyncs: 2 };
+    for (const [step, count] of Object.entries(minimum)) {
+      t.true(own[step].median >= count, step);
+      t.true(other[step].median >= 2 * count, step);
+    }
+  },
+);
 
 test.serial('a store that returns wrong results fails the cost benchmark', async (t) => {
   t.timeout(200_000);
@@ -212,7 +218,7 @@ test.serial('a queue that loses a job fails the cost benchmark', async (t) => {
   t.regex(JSON.parse(stdout).failures[0], /The number of unfinished jobs is 4 instead of 5/);
 });
 
-test('a stall in an open loop delays every operation that was due during it', async (t) => {
+test('the open-loop load generator includes queueing delay in its latencies (no coordinated omission)', async (t) => {
   const stallMs = 50;
   const load = { first: 0, count: 20, inFlight: 1, perSecond: 1000 };
   const latenciesMs = await generateLoad(load, (operation) => {
@@ -223,7 +229,7 @@ test('a stall in an open loop delays every operation that was due during it', as
   for (const [dueMs, latencyMs] of latenciesMs.entries()) t.true(latencyMs >= stallMs - dueMs);
 });
 
-test('nonsense is named, and nothing is measured', async (t) => {
+test('benchmark scripts reject invalid arguments with a clear message and exit status 2', async (t) => {
   const cases: [string, string[], RegExp][] = [
     ['main.ts', ['--keys', '10'], /--keys applies only to --suite macro/],
     ['main.ts', ['--only', 'sqlite,x'], /Expected one or more of cost, web, jobs,/],
@@ -263,7 +269,7 @@ function resultsOf(values: readonly number[], run = 'r'): Result[] {
   }));
 }
 
-test('a difference counts if it is greater than both ranges together', (t) => {
+test('a benchmark difference is significant only if it exceeds the sum of both ranges', (t) => {
   const old = resultsOf([100, 104, 108]);
   const verdict = (...values: number[]) => compareResults(old, resultsOf(values))[0]!.verdict;
   t.is(verdict(110, 112, 114), 'within the noise');
@@ -272,7 +278,7 @@ test('a difference counts if it is greater than both ranges together', (t) => {
   t.is(verdict(200), 'unknown');
 });
 
-test('a page of several runs shows how figures changed', (t) => {
+test('the HTML report of several runs shows the results in chronological order', (t) => {
   const page = drawReport([
     ...resultsOf([300, 100, 200], '2026-02'),
     ...resultsOf([400], '2026-01'),
@@ -282,7 +288,7 @@ test('a page of several runs shows how figures changed', (t) => {
   t.true(page.includes('&lt;x&gt;') && !page.includes('<x>'));
 });
 
-test('a goal that is missed is shown as missed, and one that is reached as reached', (t) => {
+test('benchmark goals are classified as reached, missed or not measured', (t) => {
   const row = (name: string, opsPerSecond: number, settings = {}, cpuMicros = 1) => {
     return { name, settings, figures: { opsPerSecond: [opsPerSecond], cpuMicros: [cpuMicros] } };
   };
@@ -311,7 +317,7 @@ test('a goal that is missed is shown as missed, and one that is reached as reach
   );
 });
 
-test('the processor time of requests does not count if they came later than they should', (t) => {
+test('a CPU time result is discarded if the benchmark did not sustain its target rate', (t) => {
   const row = (durability: string, opsPerSecond: number) => ({
     name: 'put at a rate',
     settings: { store: 'cluster', durability, perSecond: 2000 },
@@ -327,7 +333,7 @@ test('the processor time of requests does not count if they came later than they
   );
 });
 
-test('what a cluster costs its program is compared with the goals', (t) => {
+test('idle CPU use, memory use and the growth of write amplification are checked against their goals', (t) => {
   const rows = [
     { name: 'at rest', settings: { keys: 20_000 }, figures: { corePercent: [0.4, 0.6, 0.7] } },
     ...[0, 100_000].map((items) => ({
@@ -352,7 +358,7 @@ test('what a cluster costs its program is compared with the goals', (t) => {
   );
 });
 
-test("a cost goal applies to the median of this checkout's warm ratios", (t) => {
+test('a CPU cost goal is checked against the median warmed-up ratio of the current checkout', (t) => {
   const row = (name: string, store: string, ...cpuRatio: number[]) => ({
     name,
     settings: { store },
@@ -375,10 +381,10 @@ test("a cost goal applies to the median of this checkout's warm ratios", (t) => 
   );
 });
 
-test('the matrix combines what is picked, and varies one setting at a time otherwise', (t) => {
+test('the benchmark matrix combines the selected values, and by default varies one setting at a time', (t) => {
   const points = matrixPoints({ nodes: [3, 100], inFlight: [1, 16, 64] });
   t.is(new Set(points.map(({ nodes, inFlight }) => `${nodes} ${inFlight}`)).size, 6);
-  // Memory does not depend on the number of requests under way, so there is only one point for it.
+  // Memory use does not depend on the number of requests in flight, so it has only one configuration.
   t.is(matrixPoints({ workload: ['f', 'memory'], inFlight: [1, 16] }).length, 2 + 1);
   const changes = matrixPoints({}).map(
     (point) =>
@@ -392,7 +398,7 @@ test('the matrix combines what is picked, and varies one setting at a time other
 const turn = commitSeed() % 4;
 
 if (turn === 0)
-  test('a node that was away, and one that lost its files, get everything back', async (t) => {
+  test('recovery benchmark: a node that was down and a node that lost its files both catch up', async (t) => {
     t.timeout(60_000);
     const stdout = await run('away.ts', ...['--keys', '500', '--seconds', '0.1', '--json']);
     const { results } = JSON.parse(stdout);
@@ -404,7 +410,7 @@ if (turn === 0)
   });
 
 if (turn === 1)
-  test('a new owner is filled by transfers', async (t) => {
+  test('rebalancing benchmark: transfers copy the records to a new replica node', async (t) => {
     t.timeout(60_000);
     const stdout = await run('transfer.ts', ...['--records', '2000', '--runs', '1', '--json']);
     const { recordsPerSecond, megabytesPerSecond, runs } = JSON.parse(stdout);
@@ -413,7 +419,7 @@ if (turn === 1)
   });
 
 if (turn === 1)
-  test('a table is moved away and back while the command is killed', async (t) => {
+  test('migration benchmark: a table is unchanged after a round trip during which the command is killed', async (t) => {
     t.timeout(120_000);
     const stdout = await run(
       'move.ts',
@@ -425,7 +431,7 @@ if (turn === 1)
   });
 
 if (turn === 0)
-  test('maps are moved away and back', async (t) => {
+  test('migration benchmark: maps are unchanged after a round trip through a table', async (t) => {
     t.timeout(120_000);
     const stdout = await run(
       'move.ts',
@@ -435,7 +441,7 @@ if (turn === 0)
   });
 
 if (turn === 2)
-  test('a ring grows, changes and shrinks: no error reaches a caller, and nothing is lost', async (t) => {
+  test('rebalancing benchmark: adding, replacing and removing nodes causes no errors and loses no writes', async (t) => {
     t.timeout(120_000);
     const stdout = await run(
       'ring.ts',
@@ -543,7 +549,7 @@ test('the micro benchmarks run', async (t) => {
   t.regex(await run('micro/main.ts', '--smoke'), /pack ReplicaPut/);
 });
 
-test('small puts are measured beside large values', async (t) => {
+test('the large-value benchmark compares small puts with and without large values in the store', async (t) => {
   const sizes = ['--count', '2', '--megabytes', '1', '--rounds', '1'];
   const result = JSON.parse(await run('large.ts', ...sizes, '--json'));
   t.like(result, { largeCount: 2, largeBytes: 2 ** 20, ratioMax: 1.5 });

@@ -51,7 +51,7 @@ interface FileRule {
 
 const fileRules: readonly FileRule[] = [
   {
-    title: 'a file imports from its own layer or a lower rank',
+    title: 'a file imports only from its own layer or lower layers',
     check: checkRanks,
     bad: [
       ['lib/core/errors.ts', "import { resolveConfig } from './config/resolve-config.ts';"],

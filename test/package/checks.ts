@@ -23,7 +23,7 @@ const typesAdvice =
 
 /** Compiles the sample applications into the JavaScript that {@link moduleChecks} run. */
 export const typeCheck: PackageCheck = {
-  title: 'TypeScript: nodenext, as an ES module and as CommonJS',
+  title: 'the types compile with nodenext, as an ES module and as CommonJS',
   advice: typesAdvice,
   // TypeScript 7 takes a quarter of the time of TypeScript 6, which {@link otherChecks} use. Its
   // built-in declarations need no checking.
@@ -36,7 +36,7 @@ export const typeCheck: PackageCheck = {
 };
 
 export const publintCheck: PackageCheck = {
-  title: 'publint',
+  title: 'publint finds no packaging errors',
   advice: 'Fix package.json. publint.dev/rules explains each finding.',
   check: async (run, tarball) => {
     const { stdout } = await run(tool('publint'), 'run', tarball);
@@ -46,7 +46,7 @@ export const publintCheck: PackageCheck = {
 
 /** Runs one of the examples that ship with the package. */
 export const exampleCheck: PackageCheck = {
-  title: 'an example runs',
+  title: 'an example runs against the installed package',
   advice: 'Check `dist/examples` in build.js.',
   check: async (run) => {
     const { stdout } = await run('node', 'node_modules/ringlet/dist/examples/worker.js');
@@ -74,7 +74,7 @@ export const moduleChecks: readonly PackageCheck[] = [
     },
   },
   {
-    title: 'an ES module writes and reads',
+    title: 'an ES module can import the package, and write and read data',
     advice:
       'Check `exports` in package.json. To debug, run `npm run build` and import `dist/` directly.',
     check: async (run) => {
@@ -82,7 +82,7 @@ export const moduleChecks: readonly PackageCheck[] = [
     },
   },
   {
-    title: 'a CommonJS module writes and reads',
+    title: 'a CommonJS module can require the package, and write and read data',
     advice:
       'Remove any top-level `await` from the modules that lib/index.ts imports, because `require()` cannot load them.',
     check: async (run) => {
@@ -121,7 +121,7 @@ const commandAdvice = 'Check `bin` in package.json, and lib/cli/main.ts.';
 /** Checks of the CLI, on every supported Node.js version. */
 export const commandChecks: readonly PackageCheck[] = [
   {
-    title: 'npx ringlet --help and --version',
+    title: 'the installed CLI prints its help and version',
     advice: commandAdvice,
     check: async (run) => {
       const help = await run('npx', '--no', 'ringlet', '--', '--help');
@@ -131,7 +131,7 @@ export const commandChecks: readonly PackageCheck[] = [
     },
   },
   {
-    title: 'npx ringlet tour',
+    title: 'the installed CLI runs `ringlet tour`',
     advice: commandAdvice,
     check: async (run) => {
       const { stdout } = await run('npx', '--no', 'ringlet', '--', 'tour', '--seconds=2', '--json');
@@ -139,7 +139,7 @@ export const commandChecks: readonly PackageCheck[] = [
     },
   },
   {
-    title: 'npx ringlet sim --seeds 1',
+    title: 'the installed CLI runs `ringlet sim --seeds 1`',
     advice: commandAdvice,
     check: async (run) => {
       const { stdout } = await run('npx', '--no', 'ringlet', '--', 'sim', '--seeds', '1', '--json');
@@ -147,7 +147,7 @@ export const commandChecks: readonly PackageCheck[] = [
     },
   },
   {
-    title: 'npx ringlet page --out pages',
+    title: 'the installed CLI runs `ringlet page --out pages`',
     advice: commandAdvice,
     check: async (run) => {
       const { stdout } = await run('npx', '--no', 'ringlet', '--', 'page', '--out', 'pages');
@@ -197,23 +197,23 @@ function runnerCheck(name: string, ...command: [string, ...string[]]): PackageCh
 /** The remaining checks, which do not depend on the Node.js version. */
 export const otherChecks: readonly PackageCheck[] = [
   {
-    title: 'TypeScript: bundler',
+    title: 'the types compile with moduleResolution bundler',
     advice: typesAdvice,
     check: compile('--module', 'preserve', '--noEmit', 'module.mts'),
   },
   {
-    title: 'TypeScript: commonjs',
+    title: 'the types compile with module commonjs',
     advice: typesAdvice,
     check: compile('--module', 'commonjs', '--noEmit', 'commonjs.cts'),
   },
   {
-    title: 'TypeScript: node16, in which CommonJS cannot require an ES module',
+    title: 'the types compile with node16, in which CommonJS cannot require an ES module',
     advice:
       'Check the `require` conditions in the `exports` of package.json, and `dist/commonjs` in build.js.',
     check: compile('--module', 'node16', '--noEmit', 'commonjs.cts'),
   },
   {
-    title: 'TypeScript: moduleResolution node, which ignores `exports`',
+    title: 'the types compile with moduleResolution node, which ignores `exports`',
     advice: 'Check `typesVersions` in package.json.',
     check: compile(
       ...['--module', 'commonjs', '--moduleResolution', 'node10', '--ignoreDeprecations', '6.0'],
@@ -221,12 +221,12 @@ export const otherChecks: readonly PackageCheck[] = [
     ),
   },
   {
-    title: 'TypeScript: the simulator in a browser',
+    title: 'the types of the simulator compile for a browser',
     advice: 'Remove Node.js types from lib/simulator.ts and the modules that it imports.',
     check: compile('--module', 'preserve', '--lib', 'es2024,dom', '--noEmit', 'browser.mts'),
   },
   {
-    title: 'attw',
+    title: 'attw (Are the Types Wrong) finds no problems',
     advice:
       'Fix `exports` and `types` in package.json, or add a justified exception in test/package/checks.ts.',
     check: async (run, tarball) => {

@@ -1,6 +1,6 @@
 /**
- * A real Redis whose connections break after a write, before its answer: what `lostAnswers` does in Ringlet. A write that
- * comes again is answered.
+ * A proxy for a real Redis that drops the connection between a write and its reply, like Ringlet's
+ * `lostAnswers` fault. A retried write gets its reply.
  */
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
@@ -10,12 +10,12 @@ import { encode, openRealRedis } from '../helpers/serve/real-redis.ts';
 
 const WRITE = /^(?:set|del|incr\w*|eval(?:sha)?|publish)$/i;
 
-/** @returns its address */
+/** Starts Redis behind the proxy, and returns the proxy's URL. */
 export async function openLossyRedis(t: ExecutionContext, isLossy: boolean): Promise<string> {
   const path = await openRealRedis(t);
   const spared = new Set<string>();
   const isLost = (request: Request, reply: Buffer) => {
-    // Errors are answered: nothing has changed.
+    // Error replies are delivered, because nothing has changed.
     if (!isLossy || !WRITE.test(String(request[0])) || reply[0] === 0x2d) return false;
     const write = request.join(' ');
     if (spared.delete(write)) return false;
@@ -25,7 +25,7 @@ export async function openLossyRedis(t: ExecutionContext, isLossy: boolean): Pro
   const server = createServer((client) => {
     const redis = connect(path);
     const parser = new RequestParser(1024 * 1024);
-    // One request at a time, so that it is known whose reply comes.
+    // Requests are forwarded one at a time, so that each reply can be matched to its request.
     let present: Request | null = null;
     const proceed = () => {
       present ??= parser.next();

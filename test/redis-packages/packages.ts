@@ -1,6 +1,6 @@
 /**
- * Packages that keep limits, locks and messages in Redis. Each of them does the same with Ringlet, also if answers get lost:
- * then ioredis sends a command again that has taken place.
+ * Tests packages that use Redis for rate limits, locks and pub/sub. Each must behave the same with Ringlet,
+ * even if a response is lost and ioredis retries a command that was already applied.
  */
 import test, { type ExecutionContext } from 'ava';
 import { Redis } from 'ioredis';
@@ -13,13 +13,13 @@ import * as programs from './programs.ts';
 interface Outcomes {
   readonly program: programs.Program;
   readonly well: unknown;
-  /** The answer to each command gets lost once. */
+  /** The outcome if the response to each command is lost once. */
   readonly lost: unknown;
 }
 
 /** Each visit counts twice. */
 const limited = { well: [200, 200, 200, 429], lost: [200, 429, 429, 429] };
-/** The lock is refused to its own owner, and nobody has it. */
+/** The retry is denied the lock that its first attempt acquired, so no client can use it. */
 const locked = { well: [true, false, true], lost: [false, false, false] };
 
 const packages: Readonly<Record<string, Outcomes>> = {
@@ -28,8 +28,8 @@ const packages: Readonly<Record<string, Outcomes>> = {
   '@fastify/rate-limit': { program: programs.limitFastify, ...limited },
   '@nest-lab/throttler-storage-redis': { program: programs.limitNest, ...limited },
   redlock: { program: programs.lockOnce, ...locked },
-  'redis-semaphore, a mutex': { program: programs.lockMutex, ...locked },
-  'redis-semaphore, two places': {
+  'redis-semaphore (Mutex)': { program: programs.lockMutex, ...locked },
+  'redis-semaphore (Semaphore)': {
     program: programs.lockSemaphore,
     well: [true, true, false],
     lost: [true, false, false],
@@ -53,7 +53,8 @@ async function run(url: string, program: programs.Program): Promise<unknown> {
     return clients.at(-1)!;
   });
   await clients[0]!.flushall();
-  // A package that closes does not wait for the answers to its last commands. An answer to this one means that they are in.
+  // A package does not wait for its last replies when it closes. The reply to this PING shows that they have
+  // arrived.
   await Promise.all(clients.map((client) => client.ping()));
   await Promise.all(clients.map((client) => client.quit()));
   return found;
@@ -68,13 +69,16 @@ test.after.always(async () => {
 });
 
 for (const [name, { program, well, lost }] of Object.entries(packages)) {
-  test.serial(name, async (t: ExecutionContext) => {
-    await ringlet.setFaults();
-    t.deepEqual(await run(ringlet.redisUrl, program), well);
-    await ringlet.setFaults({ lostAnswers: 1, retriesSucceed: true });
-    t.deepEqual(await run(ringlet.redisUrl, program), lost);
-    if (!hasRedis) return;
-    t.deepEqual(await run(await openLossyRedis(t, false), program), well, 'Redis');
-    t.deepEqual(await run(await openLossyRedis(t, true), program), lost, 'Redis');
-  });
+  test.serial(
+    `${name} behaves as on Redis, with and without lost responses`,
+    async (t: ExecutionContext) => {
+      await ringlet.setFaults();
+      t.deepEqual(await run(ringlet.redisUrl, program), well);
+      await ringlet.setFaults({ lostAnswers: 1, retriesSucceed: true });
+      t.deepEqual(await run(ringlet.redisUrl, program), lost);
+      if (!hasRedis) return;
+      t.deepEqual(await run(await openLossyRedis(t, false), program), well, 'Redis');
+      t.deepEqual(await run(await openLossyRedis(t, true), program), lost, 'Redis');
+    },
+  );
 }

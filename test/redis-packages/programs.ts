@@ -1,5 +1,6 @@
 /**
- * A small program for each package, as its own documents teach it. What a program returns shows whether it did its work.
+ * A small program for each package, based on its documentation. The return value shows whether the package
+ * worked.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -29,7 +30,10 @@ export type Program = (connect: (options?: RedisOptions) => Redis) => Promise<un
 
 const VISIT_COUNT = 4;
 
-/** Visits a page that may be seen three times a minute. @returns the statuses */
+/**
+ * Requests a page that is limited to 3 requests per minute.
+ * @returns the status codes
+ */
 async function visit(url: string): Promise<number[]> {
   const statuses: number[] = [];
   while (statuses.length < VISIT_COUNT) statuses.push((await fetch(url)).status);
@@ -103,7 +107,7 @@ export const limitNest: Program = async (connect) => {
   return statuses;
 };
 
-/** Two owners want the same lock. The package's types know only earlier clients. */
+/** Two clients compete for a lock. The package's types cover only older ioredis versions. */
 export const lockOnce: Program = async (connect) => {
   const locks = new Redlock([connect() as never], { retryCount: 1, retryDelay: 1, retryJitter: 1 });
   const lock = () => locks.lock('locks:account:322456', 60_000).catch(() => null);
@@ -124,7 +128,7 @@ export const lockMutex: Program = async (connect) => {
   return outcomes;
 };
 
-/** Three want one of two places. */
+/** Three clients compete for two permits. */
 export const lockSemaphore: Program = async (connect) => {
   const client = connect();
   const options = { acquireAttemptsLimit: 1 };
@@ -135,7 +139,10 @@ export const lockSemaphore: Program = async (connect) => {
   return outcomes;
 };
 
-/** Two servers with a browser each. @returns what both browsers hear of a message that the first server sends */
+/**
+ * Starts two servers with one client each.
+ * @returns the messages that each client receives from the first server
+ */
 export const sendToSockets: Program = async (connect) => {
   const open = async () => {
     const http = createServer().listen(0, '127.0.0.1');
@@ -159,7 +166,10 @@ export const sendToSockets: Program = async (connect) => {
   return servers.map(({ heard }) => heard);
 };
 
-/** The package's types know only earlier clients. @returns what a subscription of GraphQL hears */
+/**
+ * The package's types cover only older ioredis versions.
+ * @returns the events that a GraphQL subscription receives
+ */
 export const sendToGraphql: Program = async (connect) => {
   const clients = { publisher: connect() as never, subscriber: connect() as never };
   const pubsub = new RedisPubSub(clients);
