@@ -77,7 +77,7 @@ async function assertNotRunning(t: ExecutionContext, data: string): Promise<void
   t.deepEqual(listing(data), before);
 }
 
-test('the servers are ready when start returns, and closed when stop returns', async (t) => {
+test('the servers are ready when `start --background` returns, and closed when `stop` returns', async (t) => {
   const data = newPath(t);
   const { pid, url, redisUrl, pageUrl, logFile } = await start(t, data, '--port', '0', '--page');
   const redis = new Redis(redisUrl, { retryStrategy: () => null });
@@ -125,7 +125,7 @@ test('`ringlet stop` does not stop a cluster that an application hosts', async (
   await application.call((cluster) => cluster.map('items').set('tea', 1));
 });
 
-test('invalid options are rejected before the directory is created', async (t) => {
+test('`start --background` rejects invalid options before it creates the directory', async (t) => {
   const data = newPath(t);
   for (const args of [
     ['--replication', '3,4,2'],
@@ -138,24 +138,27 @@ test('invalid options are rejected before the directory is created', async (t) =
   t.regex((await runBriefly(['start', '--background'])).stderr, /requires --data/);
 });
 
-linuxTest('a failed startup is reported and leaves no process', async (t) => {
-  const data = newPath(t);
-  const assertFails = async (message: RegExp, ...args: string[]) => {
-    const result = await start(t, data, ...args);
-    t.like(result, { status: 2, stdout: '' });
-    t.regex(result.stderr, message);
-    t.deepEqual(processesOf(data), []);
-  };
-  await using server = net.createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const port = String((server.address() as net.AddressInfo).port);
-  await assertFails(/is in use/, '--redis-port', port);
-  await assertFails(/web UI cannot listen/, '--port', '0', '--page', port);
-  await using _unshared = await Cluster.open({ dataDir: data });
-  await assertFails(/RINGLET_DATADIR_LOCKED/);
-});
+linuxTest(
+  '`start --background` reports a failed startup and leaves no process running',
+  async (t) => {
+    const data = newPath(t);
+    const assertFails = async (message: RegExp, ...args: string[]) => {
+      const result = await start(t, data, ...args);
+      t.like(result, { status: 2, stdout: '' });
+      t.regex(result.stderr, message);
+      t.deepEqual(processesOf(data), []);
+    };
+    await using server = net.createServer().listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    const port = String((server.address() as net.AddressInfo).port);
+    await assertFails(/is in use/, '--redis-port', port);
+    await assertFails(/web UI cannot listen/, '--port', '0', '--page', port);
+    await using _unshared = await Cluster.open({ dataDir: data });
+    await assertFails(/RINGLET_DATADIR_LOCKED/);
+  },
+);
 
-linuxTest('exactly one of two concurrent starts succeeds', async (t) => {
+linuxTest('exactly one of two concurrent `start --background` commands succeeds', async (t) => {
   const data = newPath(t);
   const results = await Promise.all([start(t, data), start(t, data)]);
   t.deepEqual(results.map(({ status }) => status).toSorted(), [0, 2]);

@@ -78,25 +78,33 @@ testWithRedis(
   },
 );
 
-testWithRedis('Redis: the benchmark stays below maxmemory, and evicts nothing', async (t) => {
-  const { port } = await startRedis(t, ['--maxmemory', '6mb', '--maxmemory-policy', 'allkeys-lru']);
-  const run = (...command: string[]) => ask(port, [command, ['QUIT']]);
-  await run('SET', 'mine', 'kept');
-  await run('ACL', 'SETUSER', 'limited', 'on', '>secret', '~*', '+@all', '-info', '-config');
-  const inserts = ['-p', 'insertproportion=1', '-p', 'operationcount=20000'];
-  for (const [options, user, expected, message] of [
-    [[], '', 0, /^/],
-    [['--records', '10000'], '', 2, /maxmemory leaves room for about/],
-    [inserts, '', 1, /close to its maxmemory/],
-    [[], 'limited:secret@', 2, /rejects INFO/],
-  ] as const) {
-    const against = ['--against', `redis://${user}127.0.0.1:${port}`];
-    const { status, stderr } = await runBriefly([...COUNTED, ...options, ...against]);
-    t.is(status, expected, stderr);
-    t.regex(stderr, message);
-    t.regex(await run('INFO'), /evicted_keys:0\r.*db0:keys=1,/s);
-  }
-});
+testWithRedis(
+  'bench against Redis: the benchmark stays below maxmemory, and evicts nothing',
+  async (t) => {
+    const { port } = await startRedis(t, [
+      '--maxmemory',
+      '6mb',
+      '--maxmemory-policy',
+      'allkeys-lru',
+    ]);
+    const run = (...command: string[]) => ask(port, [command, ['QUIT']]);
+    await run('SET', 'mine', 'kept');
+    await run('ACL', 'SETUSER', 'limited', 'on', '>secret', '~*', '+@all', '-info', '-config');
+    const inserts = ['-p', 'insertproportion=1', '-p', 'operationcount=20000'];
+    for (const [options, user, expected, message] of [
+      [[], '', 0, /^/],
+      [['--records', '10000'], '', 2, /maxmemory leaves room for about/],
+      [inserts, '', 1, /close to its maxmemory/],
+      [[], 'limited:secret@', 2, /rejects INFO/],
+    ] as const) {
+      const against = ['--against', `redis://${user}127.0.0.1:${port}`];
+      const { status, stderr } = await runBriefly([...COUNTED, ...options, ...against]);
+      t.is(status, expected, stderr);
+      t.regex(stderr, message);
+      t.regex(await run('INFO'), /evicted_keys:0\r.*db0:keys=1,/s);
+    }
+  },
+);
 
 testWithRedis(
   'bench against Redis: if INFO and CONFIG are disabled, the benchmark runs only on an empty server',
@@ -112,44 +120,50 @@ testWithRedis(
   },
 );
 
-testWithRedis('Redis: Ctrl-C removes the keys, and a stopped server is reported', async (t) => {
-  const { port, child } = await startRedis(t, ['--rename-command', 'CONFIG', '']);
-  const args = [...SMALL, '--duration', '1h', '--against', `redis://127.0.0.1:${port}`];
-  const keyCount = async () => Number(/\d+/.exec(await ask(port, [['DBSIZE'], ['QUIT']])));
-  const untilLoaded = () => askUntil(keyCount, (count) => count >= 20);
+testWithRedis(
+  "bench against Redis: Ctrl-C removes the benchmark's keys, and a stopped server is reported",
+  async (t) => {
+    const { port, child } = await startRedis(t, ['--rename-command', 'CONFIG', '']);
+    const args = [...SMALL, '--duration', '1h', '--against', `redis://127.0.0.1:${port}`];
+    const keyCount = async () => Number(/\d+/.exec(await ask(port, [['DBSIZE'], ['QUIT']])));
+    const untilLoaded = () => askUntil(keyCount, (count) => count >= 20);
 
-  const interrupted = spawn(process.execPath, commandLine(args).slice(1), { stdio: 'ignore' });
-  t.teardown(() => void interrupted.kill());
-  await untilLoaded();
-  interrupted.kill('SIGINT');
-  t.deepEqual(await once(interrupted, 'exit'), [130, null]);
-  t.is(await keyCount(), 0);
+    const interrupted = spawn(process.execPath, commandLine(args).slice(1), { stdio: 'ignore' });
+    t.teardown(() => void interrupted.kill());
+    await untilLoaded();
+    interrupted.kill('SIGINT');
+    t.deepEqual(await once(interrupted, 'exit'), [130, null]);
+    t.is(await keyCount(), 0);
 
-  const running = runCommand(args);
-  await untilLoaded();
-  child.kill('SIGKILL');
-  const { status, stdout, stderr } = await running;
-  t.is(status, 1);
-  t.regex(stdout, /durability +at most periodic snapshots/);
-  t.regex(stderr, /^ringlet: Redis [\d.:]+ failed: .*keys that match ringlet-bench-\w+:\*/s);
+    const running = runCommand(args);
+    await untilLoaded();
+    child.kill('SIGKILL');
+    const { status, stdout, stderr } = await running;
+    t.is(status, 1);
+    t.regex(stdout, /durability +at most periodic snapshots/);
+    t.regex(stderr, /^ringlet: Redis [\d.:]+ failed: .*keys that match ringlet-bench-\w+:\*/s);
 
-  const down = await runBriefly(args);
-  t.like(down, { status: 2, stdout: '' });
-  t.regex(down.stderr, /ECONNREFUSED.*Check that a Redis server is running/);
-});
+    const down = await runBriefly(args);
+    t.like(down, { status: 2, stdout: '' });
+    t.regex(down.stderr, /ECONNREFUSED.*Check that a Redis server is running/);
+  },
+);
 
-testWithRedis('Redis: connections survive the idle timeout of the server', async (t) => {
-  const { port } = await startRedis(t, ['--timeout', '3']);
-  await ask(port, [['ACL', 'SETUSER', 'guest', 'on', 'nopass', '~*', '+@all'], ['QUIT']]);
-  const address = parseRedisUrl(`redis://guest:@127.0.0.1:${port}?db=1`);
-  const target = await openRedis(address, 'Redis', null, new AbortController().signal);
-  // The server closes this newer connection only after the benchmark's have been idle for as long.
-  await once(connect(port, '127.0.0.1').resume(), 'close');
-  await target.store.insert('a', Uint8Array.of(1));
-  t.deepEqual(await target.store.read('a'), Buffer.of(1));
-  await target.close();
-  t.notRegex(await ask(port, [['INFO', 'keyspace'], ['QUIT']]), /keys=/);
-});
+testWithRedis(
+  'bench against Redis: connections survive the idle timeout of the server',
+  async (t) => {
+    const { port } = await startRedis(t, ['--timeout', '3']);
+    await ask(port, [['ACL', 'SETUSER', 'guest', 'on', 'nopass', '~*', '+@all'], ['QUIT']]);
+    const address = parseRedisUrl(`redis://guest:@127.0.0.1:${port}?db=1`);
+    const target = await openRedis(address, 'Redis', null, new AbortController().signal);
+    // The server closes this newer connection only after the benchmark's have been idle for as long.
+    await once(connect(port, '127.0.0.1').resume(), 'close');
+    await target.store.insert('a', Uint8Array.of(1));
+    t.deepEqual(await target.store.read('a'), Buffer.of(1));
+    await target.close();
+    t.notRegex(await ask(port, [['INFO', 'keyspace'], ['QUIT']]), /keys=/);
+  },
+);
 
 test.serial(
   'bench against DynamoDB: table setup is retried, and operation errors are classified as retryable or not',
@@ -189,14 +203,17 @@ test.serial(
   },
 );
 
-test.serial('DynamoDB: the workload runs on a table that is deleted afterward', async (t) => {
-  await using server = await startOwnServer();
-  const args = [...COUNTED, '-P', 'workloadf', '--against', server.url];
-  const { status, stdout, stderr } = await runBriefly(args);
-  t.is(status, 0, stderr);
-  t.like(sidesOf(stdout)[1], { operations: 105, errors: 0, notFound: 0, isInProcess: false });
-  t.deepEqual((await clientOf(server.url).send(new ListTablesCommand())).TableNames, []);
-});
+test.serial(
+  'bench against DynamoDB: the workload runs on a table that is deleted afterward',
+  async (t) => {
+    await using server = await startOwnServer();
+    const args = [...COUNTED, '-P', 'workloadf', '--against', server.url];
+    const { status, stdout, stderr } = await runBriefly(args);
+    t.is(status, 0, stderr);
+    t.like(sidesOf(stdout)[1], { operations: 105, errors: 0, notFound: 0, isInProcess: false });
+    t.deepEqual((await clientOf(server.url).send(new ListTablesCommand())).TableNames, []);
+  },
+);
 
 test.serial(
   'bench against DynamoDB: a stopped server fails the run, and the error names the leftover table',

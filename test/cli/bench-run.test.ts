@@ -50,16 +50,19 @@ test.serial('--api map runs every type of operation on a map [slow]', async (t) 
   t.is(count, 20 + result.byOperation.INSERT.operations);
 });
 
-test.serial('the output states the majority quorums of a map, and the zones', async (t) => {
-  const out = path.join(directory, 'map.html');
-  const { status, stdout, stderr } = await runBriefly([
-    ...['bench', ...SMALL, '--api', 'map', '--replication', '3,1,1', '--zones', '3'],
-    ...['--durability', 'memory', '-p', 'operationcount=10', '--out', out],
-  ]);
-  t.is(status, 0, stderr);
-  t.regex(stdout, /^cluster .*3 zones, N=3 R=2 W=2/m);
-  t.regex(fs.readFileSync(out, 'utf8'), /N=3 R=2 W=2.*<dd>3 zones</s);
-});
+test.serial(
+  'bench prints the zones and the majority quorums that a map actually uses',
+  async (t) => {
+    const out = path.join(directory, 'map.html');
+    const { status, stdout, stderr } = await runBriefly([
+      ...['bench', ...SMALL, '--api', 'map', '--replication', '3,1,1', '--zones', '3'],
+      ...['--durability', 'memory', '-p', 'operationcount=10', '--out', out],
+    ]);
+    t.is(status, 0, stderr);
+    t.regex(stdout, /^cluster .*3 zones, N=3 R=2 W=2/m);
+    t.regex(fs.readFileSync(out, 'utf8'), /N=3 R=2 W=2.*<dd>3 zones</s);
+  },
+);
 
 test.serial('Ctrl-C prints the results so far and removes the cluster [slow]', async (t) => {
   const temporary = fs.mkdtempSync(path.join(directory, 'tmp-'));

@@ -72,7 +72,7 @@ test.serial('a pause of all nodes appears in the p99 of a rate-limited run', asy
   t.true(timeline.series.some((point) => (point.p99 ?? 0) > pauseSeconds * 800));
 });
 
-test.serial('an invalid timeline is rejected without changing the cluster', async (t) => {
+test.serial('bench rejects an invalid fault timeline without changing the cluster', async (t) => {
   await using cluster = await Cluster.open({ nodes: 4, threads: 1, durability: 'memory' });
   const check = async (...at: string[]) => {
     const events = (await readTimeline({ at }))!;
@@ -115,33 +115,36 @@ test.serial('bench resets any slow disks at the end of a fault timeline', async 
   });
 });
 
-test.serial('a timeline is checked against the zones that exist at each event', async (t) => {
-  await using cluster = await Cluster.open({
-    nodes: 6,
-    zones: 3,
-    threads: 1,
-    durability: 'memory',
-  });
-  const check = async (at: readonly string[], kind: 'bucket' | 'map' = 'bucket') =>
-    checkEvents(
-      (await readTimeline({ at }))!,
-      replTargetOf(cluster, { kind, name: 't' }),
-      'memory',
-    );
-  await check(['1 join g,h rack=zone-4', '2 weight zone-4 2', '3 kill g,h', '4 remove zone-4']);
-  await check(['1 replace zone-1 g,h', '2 link zone-1 h loss=1', '3 quorum r=1 w=1']);
-  for (const [message, ...at] of [
-    [/"zone-4" at that time.*zone-1, zone-2, zone-3/, '1 kill a,zone-4', '2 join g rack=zone-4'],
-    [/"zone-1" at that time/, '1 rack zone-1 zone-2', '2 isolate zone-1'],
-    [/Node g is running/, '1 kill zone-1', '2 join g', '3 remove zone-1'],
-    [/Node d appears twice/, '1 partition zone-1|d'],
-    [/^--at "1 quorum w=4"/, '1 quorum w=4'],
-    [/sets no quorum/, '1 quorum'],
-  ] as const) {
-    await t.throwsAsync(check(at), { name: 'InputError', message });
-  }
-  await t.throwsAsync(check(['1 quorum r=1'], 'map'), { message: /majority.*--api bucket/ });
-});
+test.serial(
+  'a fault timeline is validated against the zones that exist at each event',
+  async (t) => {
+    await using cluster = await Cluster.open({
+      nodes: 6,
+      zones: 3,
+      threads: 1,
+      durability: 'memory',
+    });
+    const check = async (at: readonly string[], kind: 'bucket' | 'map' = 'bucket') =>
+      checkEvents(
+        (await readTimeline({ at }))!,
+        replTargetOf(cluster, { kind, name: 't' }),
+        'memory',
+      );
+    await check(['1 join g,h rack=zone-4', '2 weight zone-4 2', '3 kill g,h', '4 remove zone-4']);
+    await check(['1 replace zone-1 g,h', '2 link zone-1 h loss=1', '3 quorum r=1 w=1']);
+    for (const [message, ...at] of [
+      [/"zone-4" at that time.*zone-1, zone-2, zone-3/, '1 kill a,zone-4', '2 join g rack=zone-4'],
+      [/"zone-1" at that time/, '1 rack zone-1 zone-2', '2 isolate zone-1'],
+      [/Node g is running/, '1 kill zone-1', '2 join g', '3 remove zone-1'],
+      [/Node d appears twice/, '1 partition zone-1|d'],
+      [/^--at "1 quorum w=4"/, '1 quorum w=4'],
+      [/sets no quorum/, '1 quorum'],
+    ] as const) {
+      await t.throwsAsync(check(at), { name: 'InputError', message });
+    }
+    await t.throwsAsync(check(['1 quorum r=1'], 'map'), { message: /majority.*--api bucket/ });
+  },
+);
 
 test.serial('bench removes zone-wide faults at the end of a fault timeline', async (t) => {
   const events = ['0s isolate zone-1', '0s freeze zone-1', '0s kill a'];

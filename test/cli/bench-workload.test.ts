@@ -57,26 +57,29 @@ test.serial(
   },
 );
 
-test.serial('a comparison sets up, verifies and tears down each cluster', async (t) => {
-  const text = withOperation(
-    "if (state !== cluster) throw new Error('wrong state');",
-    `setup: ({ cluster }) => (console.log('@setup'), cluster),
+test.serial(
+  '--compare runs the setup, verify and teardown hooks of a workload for each cluster',
+  async (t) => {
+    const text = withOperation(
+      "if (state !== cluster) throw new Error('wrong state');",
+      `setup: ({ cluster }) => (console.log('@setup'), cluster),
      verify: () => console.log('@verify'),
      teardown: ({ signal }) => console.log('@teardown', signal.aborted)`,
-  );
-  const { status, stdout, stderr } = await bench(
-    save('sides.js', text),
-    '--duration=1s',
-    '--compare=nodes=3 nodes=4',
-    '--json',
-  );
-  t.is(status, 0, stderr);
-  t.notThrows(() => JSON.parse(stdout));
-  t.deepEqual(
-    stderr.match(/@.*/g)?.sort(),
-    ['@setup', '@teardown true', '@verify'].flatMap((line) => [line, line]),
-  );
-});
+    );
+    const { status, stdout, stderr } = await bench(
+      save('sides.js', text),
+      '--duration=1s',
+      '--compare=nodes=3 nodes=4',
+      '--json',
+    );
+    t.is(status, 0, stderr);
+    t.notThrows(() => JSON.parse(stdout));
+    t.deepEqual(
+      stderr.match(/@.*/g)?.sort(),
+      ['@setup', '@teardown true', '@verify'].flatMap((line) => [line, line]),
+    );
+  },
+);
 
 test.serial('an SLO search measures the operations of a custom workload', async (t) => {
   const text = withOperation('await new Promise((resolve) => setTimeout(resolve, 20));');

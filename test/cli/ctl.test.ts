@@ -134,7 +134,7 @@ test('`ctl wait` returns only after rebalancing has removed the old replicas', a
   t.is((await cluster.verify()).strayCount, 0);
 });
 
-test('shell arguments are stored exactly as they were passed', async (t) => {
+test('`ctl set` stores keys and values with spaces and quotes exactly as they were passed', async (t) => {
   const { cluster, ctl, run } = await start(t);
   const bucket = cluster.bucket('entries', { codec: string });
   for (const text of [

@@ -6,7 +6,7 @@ import { runCommand } from '../helpers/command/command.ts';
 import { openReplCluster } from '../helpers/command/repl-cluster.ts';
 import { createTarget, openRepl } from '../helpers/command/repl-target.ts';
 
-test.serial('a failed assertion says what it expected and what it found', async (t) => {
+test.serial('a failed REPL assertion prints the expected and the actual state', async (t) => {
   const { cluster, run, rejects } = await openReplCluster(t, { nodes: 3 });
   const fails = (line: string, text: string) =>
     rejects(line, `Assertion failed: expected ${text}.`);

@@ -47,26 +47,29 @@ test.serial('`status` shows a ring change and the node that it waits for', async
   t.regex((await run('status')).join('\n'), /^Ring change: join d \(agreeing; waiting for .*b/m);
 });
 
-test.serial('`replicas` and `status` show the hints of a bucket', async (t) => {
-  const { cluster, run } = await openReplCluster(
-    t,
-    { nodes: 4 },
-    { kind: 'bucket', name: 'carts' },
-  );
-  const carts = cluster.bucket('carts', { codec: string });
-  const [down, first, second, fallback] = cluster.preferenceList(carts, 'cart', 4);
-  t.is((await run('replicas cart')).at(-1), 'No running node has this key.');
-  await run(`kill ${down}`);
-  await carts.put('cart', 'book', { coordinator: first, w: 3 });
-  t.deepEqual((await run('replicas cart')).slice(2), [
-    `${down} down replica unknown - -`,
-    `${first} running replica current ${first}:1 book`,
-    `${second} running replica current ${first}:1 book`,
-    `${fallback} running hint for ${down} current ${first}:1 book`,
-    `Replicas on nodes that are down cannot be read: ${down}.`,
-  ]);
-  t.true((await run('status')).includes(`Pending hints for ${down}: 1 on ${fallback}`));
-});
+test.serial(
+  "the REPL's `replicas` and `status` show writes that are waiting for hinted handoff",
+  async (t) => {
+    const { cluster, run } = await openReplCluster(
+      t,
+      { nodes: 4 },
+      { kind: 'bucket', name: 'carts' },
+    );
+    const carts = cluster.bucket('carts', { codec: string });
+    const [down, first, second, fallback] = cluster.preferenceList(carts, 'cart', 4);
+    t.is((await run('replicas cart')).at(-1), 'No running node has this key.');
+    await run(`kill ${down}`);
+    await carts.put('cart', 'book', { coordinator: first, w: 3 });
+    t.deepEqual((await run('replicas cart')).slice(2), [
+      `${down} down replica unknown - -`,
+      `${first} running replica current ${first}:1 book`,
+      `${second} running replica current ${first}:1 book`,
+      `${fallback} running hint for ${down} current ${first}:1 book`,
+      `Replicas on nodes that are down cannot be read: ${down}.`,
+    ]);
+    t.true((await run('status')).includes(`Pending hints for ${down}: 1 on ${fallback}`));
+  },
+);
 
 for (const kind of ['map', 'bucket'] as const) {
   test.serial(`\`replicas\` finds the stale replica of a key in a ${kind}`, async (t) => {

@@ -5,7 +5,7 @@ import { openReplCluster } from '../helpers/command/repl-cluster.ts';
 /** The zones are a,d and b,e and c,f. */
 const ZONED = { nodes: 6, zones: 3 };
 
-test.serial('node faults and `stats` accept zones and lists', async (t) => {
+test.serial("the REPL's fault commands and `stats` accept zones and lists of nodes", async (t) => {
   const { cluster, repl, run } = await openReplCluster(t, ZONED);
   const resultOf = async (line: string) => (await repl.execute(line)).result;
   t.deepEqual(await run('kill zone-1,b,a'), ['a, d, b killed']);
@@ -90,7 +90,7 @@ test.serial(
   },
 );
 
-test.serial('a node takes precedence over a zone of the same name', async (t) => {
+test.serial('the REPL resolves a name to a node if a zone has the same name', async (t) => {
   const nodes = ['a', 'zone-1', 'c'].map((id) => ({ id }));
   const { run } = await openReplCluster(t, { nodes, zones: 2 });
   t.deepEqual(await run('kill zone-1'), ['zone-1 killed']);
@@ -113,17 +113,20 @@ test.serial('Tab completes zones, lists and assertions', async (t) => {
   t.deepEqual(repl.complete('assert down b'), [['b '], 'b']);
 });
 
-test.serial('`quorum` applies to buckets until it is reset', async (t) => {
-  const { run, rejects } = await openReplCluster(t, { nodes: 3 });
-  t.deepEqual(await run('quorum r=1', 'quorum W=1', 'quorum'), ['n=3 r=1 w=1']);
-  await t.throwsAsync(run('quorum r=2 w=4'), { code: 'RINGLET_QUORUM_IMPOSSIBLE' });
-  await rejects('quorum n=1', /^Invalid quorum setting "n=1"/);
-  await run('use map users');
-  await rejects('quorum r=1', /^A map always reads and writes a majority/);
-  await run('use bucket carts', 'kill a,b', 'put k v', 'assert value k v');
-  t.deepEqual(await run('quorum default'), ['n=3 r=2 w=2']);
-  await run('assert fails get k');
-});
+test.serial(
+  "the REPL's `quorum` command overrides R and W for buckets until it is reset",
+  async (t) => {
+    const { run, rejects } = await openReplCluster(t, { nodes: 3 });
+    t.deepEqual(await run('quorum r=1', 'quorum W=1', 'quorum'), ['n=3 r=1 w=1']);
+    await t.throwsAsync(run('quorum r=2 w=4'), { code: 'RINGLET_QUORUM_IMPOSSIBLE' });
+    await rejects('quorum n=1', /^Invalid quorum setting "n=1"/);
+    await run('use map users');
+    await rejects('quorum r=1', /^A map always reads and writes a majority/);
+    await run('use bucket carts', 'kill a,b', 'put k v', 'assert value k v');
+    t.deepEqual(await run('quorum default'), ['n=3 r=2 w=2']);
+    await run('assert fails get k');
+  },
+);
 
 test.serial(
   'one session writes on both sides of a partition and merges the siblings',

@@ -106,7 +106,7 @@ test('ringlet try finds the five bugs of the example shop at their call sites, e
   );
 });
 
-test('the fixed shop tolerates all faults at once [slow]', async (t) => {
+test('ringlet try passes the corrected example shop, even with mixed faults [slow]', async (t) => {
   const options = ['--only', 'stale-reads,lost-answers,conflicts,mixed', '--mixed', '2'];
   const { status, stdout } = await runCommand(
     [
@@ -228,7 +228,7 @@ for (const [name, options, program, message] of mistakes) {
   });
 }
 
-test('a port that is in use is reported', async (t) => {
+test('ringlet try suggests --port if its port is in use', async (t) => {
   await using server = net.createServer();
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as net.AddressInfo;

@@ -34,7 +34,7 @@ for (const { title, advice, check } of [typeCheck, ...moduleChecks, publintCheck
   });
 }
 
-test('the API records and the API reference match the package', (t) => {
+test('the committed API reports and API reference match the built package', (t) => {
   for (const { record, text } of describeSurfaces(installed)) {
     t.is(text, readText(record), 'If the change is intended, run `npm run docs`.');
   }

@@ -45,40 +45,48 @@ test.serial(
   },
 );
 
-test.serial('metrics count the map operations that fail on the minority side', async (t) => {
-  await using cluster = await Cluster.open({ ...shape, location: 'zone-1' });
-  const map = cluster.map('m');
-  await map.set('k', 1);
-  await cluster.network.partition([ZONE_1]);
-  await t.throwsAsync(map.get('k'), cutOff);
-  await t.throwsAsync(map.set('k', 2), cutOff);
-  await t.throwsAsync(
-    map.update('k', () => 3),
-    cutOff,
-  );
-  t.like(cluster.latencies(), { get: { failedCount: 1 }, put: { failedCount: 2 } });
-});
+test.serial(
+  'metrics count the map operations that fail on the minority side of a network partition',
+  async (t) => {
+    await using cluster = await Cluster.open({ ...shape, location: 'zone-1' });
+    const map = cluster.map('m');
+    await map.set('k', 1);
+    await cluster.network.partition([ZONE_1]);
+    await t.throwsAsync(map.get('k'), cutOff);
+    await t.throwsAsync(map.set('k', 2), cutOff);
+    await t.throwsAsync(
+      map.update('k', () => 3),
+      cutOff,
+    );
+    t.like(cluster.latencies(), { get: { failedCount: 1 }, put: { failedCount: 2 } });
+  },
+);
 
-test.serial('each client of a shared directory has its own location', async (t) => {
-  const options = { ...shape, dataDir: newDirectory(t), shared: true };
-  const host = await SharedProcess.start(t, { ...options, location: 'zone-2' });
-  await using early = await Cluster.open({ ...options, location: 'zone-1' });
-  await early.map('m').set('k', 1);
-  t.is(await early.map('m').get('k'), 1);
-  await early.network.partition([ZONE_1]);
-  await using late = await Cluster.open({ ...options, location: 'zone-1', host: false });
-  for (const client of [early, late]) {
-    await t.throwsAsync(client.map('m').get('k'), cutOff);
-    await t.throwsAsync(client.map('m').set('k', 3), cutOff);
-    await t.throwsAsync(client.bucket('b').get('k', { strict: true }), cutOff);
-  }
-  await host.call((cluster) => cluster.map('m').set('k', 2));
-  await t.throwsAsync(Cluster.open({ ...options, location: 'z' }), { message: /Unknown location/ });
-  // The partition ends with its host.
-  await host.call((cluster) => cluster.close());
-  t.is(await late.map('m').get('k'), 2);
-  t.is(await late.map('m').count(), 1);
-});
+test.serial(
+  'each client process of a shared directory can be located in a different zone',
+  async (t) => {
+    const options = { ...shape, dataDir: newDirectory(t), shared: true };
+    const host = await SharedProcess.start(t, { ...options, location: 'zone-2' });
+    await using early = await Cluster.open({ ...options, location: 'zone-1' });
+    await early.map('m').set('k', 1);
+    t.is(await early.map('m').get('k'), 1);
+    await early.network.partition([ZONE_1]);
+    await using late = await Cluster.open({ ...options, location: 'zone-1', host: false });
+    for (const client of [early, late]) {
+      await t.throwsAsync(client.map('m').get('k'), cutOff);
+      await t.throwsAsync(client.map('m').set('k', 3), cutOff);
+      await t.throwsAsync(client.bucket('b').get('k', { strict: true }), cutOff);
+    }
+    await host.call((cluster) => cluster.map('m').set('k', 2));
+    await t.throwsAsync(Cluster.open({ ...options, location: 'z' }), {
+      message: /Unknown location/,
+    });
+    // The partition ends with its host.
+    await host.call((cluster) => cluster.close());
+    t.is(await late.map('m').get('k'), 2);
+    t.is(await late.map('m').count(), 1);
+  },
+);
 
 test.serial('opening with an unknown `location` fails without creating a cluster', async (t) => {
   const dataDir = newDirectory(t);

@@ -112,7 +112,9 @@ export function testLists(test: Suite): void {
     ]);
   });
 
-  test('a scan crosses many pages and many deleted items', async (t, { both }) => {
+  test('a scan returns the right items across page boundaries and long runs of tombstones', async (t, {
+    both,
+  }) => {
     const [mine, theirs] = both<number>();
     // The items of a group are in one partition, whose first page has 128 items.
     const group = 'g';

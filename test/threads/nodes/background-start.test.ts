@@ -82,7 +82,7 @@ for (const name of ['d.db.new', 'cluster.json.new']) {
 }
 
 posixTest(
-  'a second kill and a wipe wait until the files of a killed node are closed',
+  'a second kill() and a wipe() wait until the files of a killed node are closed',
   async (t) => {
     const { dataDir, node, holdFsync, assertServes, openFiles } = await openCluster(t);
     const held = holdFsync('b.db');
@@ -127,7 +127,7 @@ test.serial('closing the cluster cancels the start of a node and closes its file
   await t.throwsAsync(started);
 });
 
-test.serial('control calls and a backup wait for a start that is in progress', async (t) => {
+test.serial('pause(), resume() and backup() wait for a node that is still starting', async (t) => {
   const { cluster, node, started, release, assertServes } = await openStarting(t);
   const dataDir = path.join(temporaryFolder(t), 'backup');
   const calls = [node.skewClock(5), node.pause(), node.resume(), cluster.backup(dataDir)];

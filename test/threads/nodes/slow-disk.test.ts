@@ -32,7 +32,7 @@ test('a slow disk delays writes, also after its node or thread restarts', async 
   t.is(await node.diskDelayMs(), 200);
 });
 
-test('close() does not wait for the delay of a write in flight', async (t) => {
+test('close() does not wait for a write that is delayed by slowDisk()', async (t) => {
   const { cluster } = await openThreads(t, options);
   const node = cluster.node('a');
   const map = cluster.map<number>('m');

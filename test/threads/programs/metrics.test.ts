@@ -107,7 +107,7 @@ test('metrics() reports counters and histograms in valid Prometheus text format'
   );
 });
 
-test('latencies include those of failed requests', (t) => {
+test('latency percentiles and histograms include failed requests', (t) => {
   const latencies = new RequestLatencies();
   const nothing = { count: 0, failedCount: 0, meanMs: 0, p50Ms: 0, p99Ms: 0, p999Ms: 0, maxMs: 0 };
   t.deepEqual(latencies.report().get, nothing);

@@ -202,7 +202,7 @@ test('ttlMs sets the lifetime of a session whose cookie has none', async (t) => 
   t.is(Math.round((expiresMs! - Date.now()) / DAY_MS), 7);
 });
 
-test('invalid arguments and sessions are rejected', async (t) => {
+test('session store: invalid options and unserializable sessions are rejected', async (t) => {
   const invalid = { code: 'RINGLET_OPTION_INVALID' };
   t.throws(() => new SessionStore(Promise.resolve(cluster) as never), invalid);
   t.throws(() => new SessionStore(cluster, 'a', { ttlMs: 0 }), invalid);
@@ -213,7 +213,7 @@ test('invalid arguments and sessions are rejected', async (t) => {
   });
 });
 
-test('a request that a failover interrupts is retried', async (t) => {
+test('session store: a request that a failover interrupts is retried', async (t) => {
   let count = 0;
   const get = async () => {
     if (++count === 1) throw new RingletError('RINGLET_NODE_STOPPED', 'The host has exited');

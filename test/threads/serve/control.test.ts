@@ -115,15 +115,18 @@ test.serial(
   },
 );
 
-test.serial('a server that cannot listen leaves no faults in its cluster', async (t) => {
-  await server.setFaults();
-  const portOf = (url: string) => Number(new URL(url).port);
-  for (const ports of [
-    { port: portOf(server.url) },
-    { port: 0, redisPort: portOf(server.redisUrl) },
-  ]) {
-    const opening = serve(cluster, { ...ports, faults: { killed: ['c'] } });
-    await t.throwsAsync(opening, { code: 'EADDRINUSE' });
-    t.true(cluster.node('c').isUp);
-  }
-});
+test.serial(
+  'a server that cannot listen removes the faults that it injected into its cluster',
+  async (t) => {
+    await server.setFaults();
+    const portOf = (url: string) => Number(new URL(url).port);
+    for (const ports of [
+      { port: portOf(server.url) },
+      { port: 0, redisPort: portOf(server.redisUrl) },
+    ]) {
+      const opening = serve(cluster, { ...ports, faults: { killed: ['c'] } });
+      await t.throwsAsync(opening, { code: 'EADDRINUSE' });
+      t.true(cluster.node('c').isUp);
+    }
+  },
+);

@@ -145,7 +145,7 @@ test('a replay of a canceled transaction is still rejected after the conflicting
   t.is(await mine.get('other'), 0);
 });
 
-test('a slow delete does not replace a later tombstone in the archive', async (t) => {
+test('a delayed delete does not overwrite a newer archived tombstone', async (t) => {
   const { own, mine, theirs } = await openBoth('overtaken');
   await mine.set('k', 1);
   let later: unknown;
