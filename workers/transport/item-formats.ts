@@ -18,20 +18,10 @@ import {
 } from '../../lib/core/base/address.ts';
 import { NO_EXPIRY } from '../../lib/core/clock/version-set.ts';
 import type { Replication } from '../../lib/core/config/replication.ts';
+import { bytes, flag, optional, varint } from '../../lib/core/protocol/field-types.ts';
+import type { FieldType } from '../../lib/core/protocol/layout.ts';
 import { STAMP_FILE_ID } from './cache/stamp-file.ts';
-import {
-  boolean,
-  bytes,
-  checkValid,
-  constant,
-  type Format,
-  list,
-  milliseconds,
-  optional,
-  optionalBytes,
-  packed,
-  varint,
-} from './formats.ts';
+import { checkValid, constant, copiedBytes, list, milliseconds, packed } from './formats.ts';
 import type {
   CachedItem,
   ClientMethods,
@@ -45,7 +35,7 @@ import type {
 } from './item-messages.ts';
 import {
   either,
-  flag,
+  flag as flagSchema,
   integer,
   listOf,
   oneOf,
@@ -60,8 +50,8 @@ type Methods = ServerMethods & ClientMethods;
 /** The formats of the request and of the response of each method. */
 type MethodFormats = {
   readonly [Name in keyof Methods]: readonly [
-    request: Format<Parameters<Methods[Name]>[0]>,
-    response: Format<Awaited<ReturnType<Methods[Name]>>>,
+    request: FieldType<Parameters<Methods[Name]>[0]>,
+    response: FieldType<Awaited<ReturnType<Methods[Name]>>>,
   ];
 };
 
@@ -83,24 +73,24 @@ const INDEXED_END = keyAfterPrefix(INDEXED_PREFIX);
 export function methodFormats(partitionCount: number): MethodFormats {
   const locations = list(locationFormat(partitionCount));
   const partition = integer(0, partitionCount - 1);
-  const ofOneItem = <Body>(body: Format<Body>) =>
+  const ofOneItem = <Body>(body: FieldType<Body>) =>
     request(locations, body, (found) => found.locations.length === 1);
-  const ofNoItem = <Body>(body: Format<Body>) =>
+  const ofNoItem = <Body>(body: FieldType<Body>) =>
     request(locations, body, (found) => found.locations.length === 0);
   return {
     read: [ofOneItem(constant(null)), response(item)],
     set: [ofOneItem(sentValue), response(varint)],
     setMany: [request(locations, manyValues, hasValueForEachItem), response(nothing)],
     change: [request(locations, optional(proposal), isValidChange), response(list(varint))],
-    ready: [ofNoItem(constant(null)), response(boolean)],
+    ready: [ofNoItem(constant(null)), response(flag)],
     index: [ofNoItem(packed(indexCallSchema(partition))), response(packed())],
-    setEphemeral: [ofOneItem(boolean), response(packed())],
+    setEphemeral: [ofOneItem(flag), response(packed())],
     callService: [ofNoItem(serviceCall), response(bytes)],
     watch: [ofNoItem(packed(watchStartSchema(partition))), nothing],
     takeChanges: [varint, packed()],
     endWatch: [varint, nothing],
     createStampFile: [constant(null), packed(either(oneOf(null), isStampFileId))],
-    startCache: [boolean, nothing],
+    startCache: [flag, nothing],
     decide: [itemsToDecide, list(optionalValue)],
     readIndexed: [packed(), packed(either(oneOf(null), listOf(listOf(text))))],
     decideChain: [chainToDecide, list(optionalValue)],
@@ -136,10 +126,10 @@ const nothing = constant<void>(undefined);
 const optionalText = packed<string | undefined>(either(oneOf(undefined), text));
 
 function request<Body>(
-  locations: Format<readonly ItemLocation[]>,
-  body: Format<Body>,
+  locations: FieldType<readonly ItemLocation[]>,
+  body: FieldType<Body>,
   isValid: (request: ItemRequest<Body>) => boolean,
-): Format<ItemRequest<Body>> {
+): FieldType<ItemRequest<Body>> {
   return {
     write(writer, value) {
       writer.binaryString(value.operation);
@@ -174,17 +164,17 @@ function request<Body>(
   };
 }
 
-function response<Result>(result: Format<Result>): Format<ItemResponse<Result>> {
+function response<Result>(result: FieldType<Result>): FieldType<ItemResponse<Result>> {
   return {
     write(writer, value) {
       result.write(writer, value.result);
-      boolean.write(writer, value.isSettled);
+      flag.write(writer, value.isSettled);
     },
-    read: (reader) => ({ result: result.read(reader), isSettled: boolean.read(reader) }),
+    read: (reader) => ({ result: result.read(reader), isSettled: flag.read(reader) }),
   };
 }
 
-function locationFormat(partitionCount: number): Format<ItemLocation> {
+function locationFormat(partitionCount: number): FieldType<ItemLocation> {
   return {
     write(writer, { partition, recordKey }) {
       writer.varint(partition);
@@ -199,14 +189,14 @@ function locationFormat(partitionCount: number): Format<ItemLocation> {
   };
 }
 
-const replication: Format<Replication> = {
+const replication: FieldType<Replication> = {
   write(writer, { n, r, w, pr, pw, strict }) {
     writer.uint8(n);
     writer.uint8(r);
     writer.uint8(w);
     writer.uint8(pr);
     writer.uint8(pw);
-    boolean.write(writer, strict);
+    flag.write(writer, strict);
   },
   read(reader) {
     const n = reader.uint8();
@@ -216,26 +206,26 @@ const replication: Format<Replication> = {
     const pw = reader.uint8();
     const isValid = n <= REPLICA_COUNT_MAX && Math.min(r, w) >= 1 && Math.max(r, w, pr, pw) <= n;
     checkValid(isValid, 'replication');
-    return { n, r, w, pr, pw, strict: boolean.read(reader) };
+    return { n, r, w, pr, pw, strict: flag.read(reader) };
   },
 };
 
-const item: Format<Item> = {
+const item: FieldType<Item> = {
   write(writer, { ticket, value, expiresMs }) {
     writer.varint(ticket);
-    optionalBytes.write(writer, value);
+    copiedBytes.write(writer, value);
     writer.float64(expiresMs);
   },
   read: (reader) => ({
     ticket: reader.varint(),
-    value: optionalBytes.read(reader),
+    value: copiedBytes.read(reader),
     expiresMs: reader.float64(),
   }),
 };
 
 const items = list(item);
 
-export const cachedItem: Format<CachedItem> = {
+export const cachedItem: FieldType<CachedItem> = {
   write(writer, { key, slot, stamp, item: { ticket, value, expiresMs } }) {
     writer.binaryString(key);
     writer.varint(slot);
@@ -277,7 +267,7 @@ const chainToDecide: MethodFormats['decideChain'][0] = {
 };
 
 /** A TTL or an expiry time. A write that cannot be encoded would block its key permanently. */
-const expiry: Format<number> = {
+const expiry: FieldType<number> = {
   write: milliseconds.write,
   read(reader) {
     const value = milliseconds.read(reader);
@@ -288,42 +278,42 @@ const expiry: Format<number> = {
 
 const indexerNumber = optional(varint);
 
-const sentValue: Format<SentValue> = {
+const sentValue: FieldType<SentValue> = {
   write(writer, { value, ttlMs, expiresMs, indexer = null, isNew = false, ifConfirmed = false }) {
-    optionalBytes.write(writer, value);
+    copiedBytes.write(writer, value);
     expiry.write(writer, ttlMs);
     expiry.write(writer, expiresMs);
     indexerNumber.write(writer, indexer);
-    boolean.write(writer, isNew);
-    boolean.write(writer, ifConfirmed);
+    flag.write(writer, isNew);
+    flag.write(writer, ifConfirmed);
   },
   read: (reader) => ({
-    value: optionalBytes.read(reader),
+    value: copiedBytes.read(reader),
     ttlMs: expiry.read(reader),
     expiresMs: expiry.read(reader),
     indexer: indexerNumber.read(reader) ?? undefined,
-    isNew: boolean.read(reader),
-    ifConfirmed: boolean.read(reader),
+    isNew: flag.read(reader),
+    ifConfirmed: flag.read(reader),
   }),
 };
 
 const sentValues = list(sentValue);
 const optionalValue = optional(sentValue);
 
-const proposal: Format<Proposal> = {
+const proposal: FieldType<Proposal> = {
   write(writer, { ticket, hadValue, next }) {
     writer.varint(ticket);
-    boolean.write(writer, hadValue);
+    flag.write(writer, hadValue);
     optionalValue.write(writer, next);
   },
   read: (reader) => ({
     ticket: reader.varint(),
-    hadValue: boolean.read(reader),
+    hadValue: flag.read(reader),
     next: optionalValue.read(reader),
   }),
 };
 
-const manyValues: Format<ManyValues> = {
+const manyValues: FieldType<ManyValues> = {
   write(writer, { next, firstIndex }) {
     sentValues.write(writer, next);
     writer.varint(firstIndex);
@@ -331,7 +321,7 @@ const manyValues: Format<ManyValues> = {
   read: (reader) => ({ next: sentValues.read(reader), firstIndex: reader.varint() }),
 };
 
-const serviceCall: Format<ServiceCall> = {
+const serviceCall: FieldType<ServiceCall> = {
   write(writer, value) {
     writer.binaryString(value.service);
     bytes.write(writer, value.bytes);
@@ -346,8 +336,8 @@ function watchStartSchema(partition: Schema): Schema {
     from: isClientKey,
     to: text,
     partition: either(oneOf(null), partition),
-    isInitial: flag,
-    isLatestOnly: flag,
+    isInitial: flagSchema,
+    isLatestOnly: flagSchema,
   });
   return struct({ watch: integer(), wanted });
 }

@@ -10,9 +10,11 @@
  */
 import { ByteReader, ByteWriter, MalformedError } from '../../lib/core/base/bytes.ts';
 import type { ErrorData } from '../../lib/core/error-serialization.ts';
+import { flag } from '../../lib/core/protocol/field-types.ts';
+import type { FieldType } from '../../lib/core/protocol/layout.ts';
 import { setImmediate } from '../system/host-time.ts';
 import type { CallMessage } from './call-port.ts';
-import { boolean, checkValid, type Format, packed } from './formats.ts';
+import { checkValid, packed } from './formats.ts';
 import { cachedItem, methodFormats } from './item-formats.ts';
 import type { CacheUpdate } from './item-messages.ts';
 import type { MessageLink } from './message-link.ts';
@@ -36,8 +38,8 @@ export type ItemMessage = CallMessage | CacheUpdate;
 interface Method {
   readonly name: string;
   readonly code: number;
-  readonly request: Format<unknown>;
-  readonly response: Format<unknown>;
+  readonly request: FieldType<unknown>;
+  readonly response: FieldType<unknown>;
 }
 
 export class ItemLink {
@@ -101,7 +103,7 @@ export class ItemLink {
     switch (message.type) {
       case 'call': {
         const method = this.writeHeader(Type.Call, id, message.method);
-        boolean.write(batch, message.isCancelable !== false);
+        flag.write(batch, message.isCancelable !== false);
         method.request.write(batch, message.request);
         this.outgoing.set(id, method);
         return;
@@ -151,7 +153,7 @@ export class ItemLink {
         if (this.incomingCount >= CALL_COUNT_MAX)
           throw new MalformedError('Too many requests in flight');
         const { name, request } = this.readMethod(reader);
-        const isCancelable = boolean.read(reader);
+        const isCancelable = flag.read(reader);
         this.incomingCount++;
         return { type: 'call', id, method: name, isCancelable, request: request.read(reader) };
       }
