@@ -13,6 +13,7 @@ import '../workers/system/host-time.ts';
 import type { BackupOptions, BackupResult } from '../workers/host/cluster-backup.ts';
 import type { OpenedHost } from '../workers/host/open-host.ts';
 import { endWorkers, startWorkers } from '../workers/host/thread-worker.ts';
+import { preloadServices, registerService } from '../workers/transport/load-service.ts';
 import type { LatencyReport, RequestLatencies } from '../workers/transport/request-latencies.ts';
 import type { NodeStats, ThreadStats } from '../workers/transport/thread-messages.ts';
 import { RunningCluster } from './api/cluster/cluster.ts';
@@ -144,6 +145,9 @@ export type { DiskReport, FolderReport } from './core/runtime/host.ts';
 export type { TransferStatus } from './core/runtime/transfer.ts';
 export type { StoreStats } from './core/store/partition-store.ts';
 
+// Other threads and processes may use job queues even if this thread never imports `ringlet/jobs`.
+registerService('jobs', async () => (await import('./jobs/dispatch/service.ts')).dispatchService);
+
 type HostModule = typeof import('../workers/host/open-host.ts');
 
 /**
@@ -213,10 +217,7 @@ export class Cluster extends RunningCluster<NodeStats> {
     super(opened);
     this.hostModule = hostModule;
     this.openClientPort = async () => {
-      const [port] = await Promise.all([
-        opened.host.openClientPort(),
-        hostModule.preloadServices(),
-      ]);
+      const [port] = await Promise.all([opened.host.openClientPort(), preloadServices()]);
       return port;
     };
     this.backUp = (name, options) => opened.host.backUp(name, options);

@@ -1,4 +1,6 @@
 /** The `ringlet/jobs` entry point: a durable job queue that is stored in the maps of a cluster. */
+// This reference provides the global types of Node.js, regardless of the application's tsconfig.json.
+/// <reference types="node" preserve="true" />
 export type { JobAttempt, JobHandler, RunningJob } from '../jobs/attempt.ts';
 export { NonRetryableError } from '../jobs/failure.ts';
 export type { DoneJob, Job, JobState } from '../jobs/job.ts';

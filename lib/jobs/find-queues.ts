@@ -7,14 +7,18 @@
  */
 import { bytes } from '../core/base/codecs.ts';
 import { textOf } from '../core/base/json-form.ts';
+import type { ClusterConfig } from '../core/config/cluster-config.ts';
 import { listingQuorum } from '../core/config/replication.ts';
-import type { Cluster } from '../index.ts';
 import { LEGACY_INDEX } from './dispatch/lanes.ts';
 import type { DoneJob, Job } from './job.ts';
 import type { JobSource } from './job-queue.ts';
 import { DEAD_SUFFIX, DONE_SUFFIX, HELD_SUFFIX, ORDER_INDEX } from './job-store.ts';
 
-export type QueueSource = JobSource & Pick<Cluster, 'maps' | 'config'>;
+/** The part of a cluster that discovery uses. */
+export interface QueueSource extends JobSource {
+  readonly config: ClusterConfig;
+  maps(options: { readonly r: number }): Promise<string[]>;
+}
 
 /**
  * The number of items that are sampled to decide whether a map holds jobs. One is not enough,

@@ -3,11 +3,17 @@
  * that moves between the queue's maps keeps its position.
  */
 
-import { environmentOf, pageOptionNames, readPage } from '../api/map/internal.ts';
+import {
+  type ClusterMap,
+  environmentOf,
+  type Page,
+  type PageOptions,
+  pageOptionNames,
+  readPage,
+} from '../api/map/internal.ts';
 import { bytesOfBinaryString } from '../core/base/bytes.ts';
 import { checkOneOf, readOptions } from '../core/base/check.ts';
 import { binaryKey } from '../core/base/key.ts';
-import type { ClusterMap, Page, PageOptions } from '../index.ts';
 import { type DoneJob, isJob, type Job, type JobState, jobStates } from './job.ts';
 import type { JobStore } from './job-store.ts';
 import { type ListedJob, listedDone, listedJob } from './overview.ts';

@@ -3,9 +3,10 @@
  * Both check the stored state, and check it again whenever a watch reports a relevant change or a
  * poll is due.
  */
+
+import type { ItemChange, WatchOptions } from '../api/map/internal.ts';
 import { checkSignal, readOptions, show } from '../core/base/check.ts';
 import { checkAborted, RingletError } from '../core/errors.ts';
-import type { ItemChange, WatchOptions } from '../index.ts';
 import { isOutage } from './error-kinds.ts';
 import { errorOf } from './failure.ts';
 import { isJob, isSameJob, type Job } from './job.ts';

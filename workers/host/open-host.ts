@@ -43,7 +43,6 @@ import { endWorkers, startWorkers, type ThreadWorker } from './thread-worker.ts'
 
 // `Cluster` loads these functions with this module when it opens. A later import could fail, because an
 // upgrade may have replaced the package's files by then.
-export { preloadServices } from '../transport/load-service.ts';
 export { deleteOldBackups, nextBackupPath } from './backup-retention.ts';
 export { collectMetrics } from './metrics.ts';
 

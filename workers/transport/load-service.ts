@@ -5,11 +5,13 @@
 import type { Service } from '../../lib/api/map/services.ts';
 import { invalidOption } from '../../lib/core/base/check.ts';
 
-const loaders = new Map<string, () => Promise<Service>>([
-  ['jobs', async () => (await import('../../lib/jobs/dispatch/service.ts')).dispatchService],
-]);
-
+const loaders = new Map<string, () => Promise<Service>>();
 const loaded = new Map<string, Promise<Service>>();
+
+/** Makes a service available to remote clients. The entry point registers every service. */
+export function registerService(name: string, load: () => Promise<Service>): void {
+  loaders.set(name, load);
+}
 
 /**
  * Returns the same promise for every call with a name, so callers resume in the order of their

@@ -1,6 +1,7 @@
 /**
  * An internal entry point that the package does not export. It has the map functions that only the
- * job queue, `ringlet move` and `ringlet bench` need.
+ * job queue, `ringlet move` and `ringlet bench` need. It also re-exports the public declarations
+ * that the job queue uses, because `lib/index.ts` loads the queue's service and is in a higher layer.
  */
 import { keyAfter, type RecordKey } from '../../core/base/address.ts';
 import { noOptions } from '../../core/base/check.ts';
@@ -16,10 +17,10 @@ import type { ItemOptions } from './options.ts';
 import type { Service } from './services.ts';
 import type { ChangeListener } from './watch/change-feed.ts';
 
-export { pageOptionNames, readPage } from '../bucket/page.ts';
-// A service cannot import these from `lib/index.ts`, which itself loads services.
+export { type Page, type PageOptions, pageOptionNames, readPage } from '../bucket/page.ts';
 export type { RequestSettings } from '../client/client.ts';
 export { withExpiry } from './expiry.ts';
+export type { MapStore } from './map-access.ts';
 export type { WatchOptions } from './options.ts';
 export { rescanUntilSettled } from './rescan-until-settled.ts';
 export type { ItemOf } from './transact.ts';

@@ -73,6 +73,7 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
     ['workers/inspect/', 'Offline inspection of a data directory'],
     ['workers/shared/', 'Sharing a data directory between processes, with failover'],
   ],
+  [['lib/jobs/', 'The job queue']],
   [
     ['lib/index.ts', 'The entry point `ringlet`'],
     ['lib/simulator.ts', 'The entry point `ringlet/simulator`'],
@@ -80,7 +81,6 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
   ],
   [
     ['lib/charts/', 'SVG charts'],
-    ['lib/jobs/', 'The job queue'],
     ['lib/serve/', 'The DynamoDB and Redis servers'],
     ['lib/table/', 'The entry point `ringlet/dynamodb`: maps on a DynamoDB table'],
     ['lib/move/', '`ringlet move`, which migrates tables and maps'],
@@ -275,16 +275,6 @@ export function isHiddenFrom(file: string, imported: string): boolean {
   const areWithin = (paths: readonly string[], one: string) =>
     paths.some((path) => isWithin(one, path));
   return areWithin(guests, file) && !areWithin([...guests, ...guestImports], imported);
-}
-
-/**
- * Returns true for the one import that may lead to a higher layer. The sequencer's thread loads a
- * service on demand when a client in another thread or process calls it.
- */
-export function isServiceImport(file: string, imported: string): boolean {
-  return (
-    file === 'workers/transport/load-service.ts' && imported === 'lib/jobs/dispatch/service.ts'
-  );
 }
 
 /** Returns the innermost layer that contains a file, or `null` if there is none. */

@@ -4,15 +4,7 @@
  */
 import path from 'node:path';
 import ts from 'typescript';
-import {
-  HOST_RANK,
-  hostNames,
-  isHiddenFrom,
-  isServiceImport,
-  isWithin,
-  layerOf,
-  refusedIn,
-} from './tidy-layers.ts';
+import { HOST_RANK, hostNames, isHiddenFrom, isWithin, layerOf, refusedIn } from './tidy-layers.ts';
 import { lineOf, type SourceFile, walk } from './tidy-sources.ts';
 
 /** Files that are loaded by something other than an import, each with what loads it. */
@@ -63,7 +55,6 @@ export function checkRanks(file: SourceFile): string[] {
 }
 
 function mayImport(file: string, imported: string): boolean {
-  if (isServiceImport(file, imported)) return true;
   if (refusedIn(file).imports.some((path) => isWithin(imported, path))) return false;
   const from = layerOf(file)!;
   const to = layerOf(imported);
