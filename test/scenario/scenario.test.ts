@@ -1,6 +1,8 @@
 /**
- * Runs every script of this folder's folders: what its commands print must be what it says. After a change that was meant,
- * `npx ava test/scenario/scenario.test.ts -- --rewrite` writes what they print now; the difference is read in review.
+ * Runs every script in the subdirectories, and compares the output of its commands with the
+ * expected output in the script. The first line of a script is a comment that titles its test.
+ * After an intended change, `npx ava test/scenario/scenario.test.ts -- --rewrite` updates the
+ * expected output. Review the diff.
  */
 import fs from 'node:fs';
 import test from 'ava';
@@ -19,14 +21,14 @@ const names = fs
 const slowNames = ['deletes/writers-long-gone', 'load/restart-hot-key'];
 
 for (const name of names) {
-  test(slowNames.includes(name) ? `${name} [slow]` : name, (t) => {
-    const file = new URL(`${name}.txt`, folder);
-    const written = fs.readFileSync(file, 'utf8');
+  const file = new URL(`${name}.txt`, folder);
+  const written = fs.readFileSync(file, 'utf8');
+  const summary = /^# (.+)\.\r?\n/.exec(written)?.[1];
+  test(`${name}: ${summary}${slowNames.includes(name) ? ' [slow]' : ''}`, (t) => {
+    t.truthy(summary, 'the first line must be a comment that says in one sentence what is tested');
     const now = runScript(`test/scenario/${name}.txt`, written);
     if (shouldRewrite) fs.writeFileSync(file, now);
-    else
-      t.is(now, written, 'its commands print something else: see how to rewrite it in this test');
-    t.pass();
+    else t.is(now, written, 'the output has changed; if that is intended, run with --rewrite');
   });
 }
 
@@ -35,19 +37,19 @@ function scriptOf(...commands: string[]): string {
   return ['cluster nodes=3', '----', 'ok', '', ...commands, '----', ''].join('\n');
 }
 
-test('a script that is run again is its own result', (t) => {
+test('scenario runner: rewriting the expected output of a script is idempotent', (t) => {
   const once = runScript('s.txt', scriptOf('put k v coordinator=b', 'quiet', 'show k'));
   t.regex(once, /^put k v: stored by b \[b1:1]\nc a b {2}\{b1:1="v" \| \[b1:1]\}$/m);
   t.is(runScript('s.txt', once), once);
 });
 
-test('what a script says its commands print is replaced, comments and blank lines are kept', (t) => {
+test('scenario runner: a rewrite replaces the expected output, and keeps comments and blank lines', (t) => {
   const script = '# one\ncluster nodes=1\n----\nold\nlines\n\n# two\n\nnodes\n# three\n----\nold\n';
   const expected = '# one\ncluster nodes=1\n----\nok\n\n# two\n\nnodes\n# three\n----\na up\n';
   t.is(runScript('s.txt', script), expected);
 });
 
-test('`repeat` prints the last round alone', (t) => {
+test('scenario runner: `repeat` prints only its last iteration', (t) => {
   const script = scriptOf('repeat 3', 'put k v coordinator=a', 'show k');
   t.regex(runScript('s.txt', script), /----\nput k v: .*\n.*a1:3="v" a1:2="v" a1:1="v".*\n$/);
 });
@@ -81,18 +83,18 @@ const wrong: readonly (readonly [command: string, message: string])[] = [
 ];
 
 for (const [command, message] of wrong) {
-  test(`a script is told what is wrong with \`${command}\`, and where`, (t) => {
+  test(`scenario runner: the failing command \`${command}\` is reported with its line and the reason`, (t) => {
     const error = t.throws(() => runScript('s.txt', scriptOf(command)), { name: 'ScriptError' });
     t.true(error?.message.startsWith(`s.txt:5: ${message}`), error?.message);
   });
 }
 
-test('a script does not end while a request is under way', (t) => {
+test('scenario runner: a script fails if it ends with a request in flight', (t) => {
   const script = scriptOf('start put k v', 'run 0ms', 'start put k v');
   t.throws(() => runScript('s.txt', script), { message: 's.txt:9: requests under way: 1' });
 });
 
-test('a block without its end is refused', (t) => {
+test('scenario runner: a command block without its terminator is rejected', (t) => {
   const script = 'cluster nodes=1\n\n----\n';
   t.throws(() => runScript('s.txt', script), {
     message: /^s\.txt:1: a block of commands ends with/,
