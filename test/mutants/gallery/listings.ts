@@ -110,7 +110,7 @@ export const listingMutants: readonly Mutant[] = [
     ],
     test: {
       file: 'test/sim/listing-digests.test.ts',
-      title: 'a range reads from a quorum if a node reverts',
+      title: 'falls back to quorum reads if a node reverts',
     },
     seedCountMax: 0,
   },
