@@ -98,7 +98,10 @@ function valuesOfDots(fixture: VirtualFixture): Map<string, Set<string>> {
       values.set(dot, (values.get(dot) ?? new Set()).add(String(value)));
     }
   };
-  for (const { message } of fixture.sent) if ('record' in message) note(message.record);
+  for (const { message } of fixture.sent) {
+    if ('record' in message) note(message.record);
+    if ('copies' in message) for (const { record } of message.copies) note(record);
+  }
   return values;
 }
 
