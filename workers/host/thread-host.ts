@@ -22,7 +22,7 @@
 
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { HostReadCaches } from '../../lib/api/client/host-read-caches.ts';
-import type { NodeStatus } from '../../lib/api/client/node-selector.ts';
+import type { NodeStatus } from '../../lib/api/client/node-health.ts';
 import { CommitQueue } from '../../lib/api/cluster/ring/ring-commit.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { invalidOption, isNumber } from '../../lib/core/base/check.ts';

@@ -7,7 +7,7 @@ import type { MessagePort } from 'node:worker_threads';
 import type { NamedPeerStats, NodeCounters } from '../../actors/node.ts';
 import type { AdmissionStats } from '../../actors/replica/admission.ts';
 import type { SharedMemory } from '../../lib/api/client/direct-reads.ts';
-import type { NodeStatus } from '../../lib/api/client/node-selector.ts';
+import type { NodeStatus } from '../../lib/api/client/node-health.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import type { Durability } from '../../lib/core/config/durability.ts';

@@ -35,7 +35,8 @@ import {
   kindOfMapCall,
 } from './client-link.ts';
 import type { DirectReads } from './direct-reads.ts';
-import { NodeSelector, type NodeStatus } from './node-selector.ts';
+import type { NodeStatus } from './node-health.ts';
+import { NodeSelector } from './node-selector.ts';
 import { ReadCounts } from './read-counts.ts';
 import {
   ChangeRingRequest,
@@ -121,6 +122,7 @@ export class Client {
     this.direct = options.direct ?? null;
     const { address, ring, random, link, limits, onEnded = ignoreEnd } = options;
     this.nodes = new NodeSelector({ ring, random, link });
+    this.nodes.health.gate = this.direct?.gate ?? null;
     const firstId = 1 + random.int(2 ** 20) * 2 ** 32;
     const { nodes } = this;
     this.requests = new ClientRequests({
@@ -180,6 +182,7 @@ export class Client {
   moveTo(address: ActorAddress, direct: DirectReads | null): void {
     this.requests.address = address;
     this.direct = direct;
+    this.nodes.health.gate = direct?.gate ?? null;
   }
 
   get ring(): Ring {
@@ -196,7 +199,7 @@ export class Client {
 
   /** The number of times that any node has gone down. */
   get outageCount(): number {
-    return this.nodes.outageCount;
+    return this.nodes.health.outageCount;
   }
 
   /**
@@ -260,7 +263,10 @@ export class Client {
   /** Makes the same check as {@link recall}, but counts no request. */
   mayRecall(partition: PartitionId, settings: RequestSettings): boolean {
     const owners = this.nodes.lists.of(partition, settings.replication.n);
-    return this.directFor(settings)?.areResponsive(owners, this.ring.epoch) === true;
+    return (
+      this.directFor(settings) !== null &&
+      this.nodes.health.areReadyForReads(owners, this.ring.epoch)
+    );
   }
 
   /**
@@ -276,7 +282,7 @@ export class Client {
     const readers = delays.withoutSlow(lists.of(partition, n), nowMs).slice(0, r);
     if (readers.length < r) return null;
     if (disks !== null && !readers.some((node) => disks.areApart(readers[0]!, node))) return null;
-    return readers.every((node) => this.nodes.isResponsive(node, nowMs)) ? readers : null;
+    return readers.every((node) => this.nodes.health.isResponsive(node, nowMs)) ? readers : null;
   }
 
   /** Returns the cache reader, or `null` if a read with these settings must go to a node. */
@@ -287,7 +293,7 @@ export class Client {
     coordinatorId,
     location,
   }: RequestSettings): DirectReads | null {
-    if (this.nodes.downCount > 0 || this.isClosed) return null;
+    if (this.nodes.health.downCount > 0 || this.isClosed) return null;
     if (required.length > 0 || signal?.aborted === true || coordinatorId !== undefined) return null;
     return location === undefined && replication.local !== true ? this.direct : null;
   }
@@ -378,10 +384,10 @@ export class Client {
     const { partition, replicationFactor, writeQuorum } = request;
     const all = nodes.lists.of(partition, replicationFactor);
     // With several disks, only a coordinator can decide that one disk is enough.
-    const owners = nodes.disks === null ? nodes.upOf(all) : all;
+    const owners = nodes.disks === null ? nodes.health.upOf(all) : all;
     const needed = Math.min(writeQuorum, all.length);
-    if (owners.length < needed || !nodes.areHealthy(owners, nowMs)) return null;
-    const areReady = this.direct?.acceptWrites(owners, needed, this.ring.epoch) === true;
+    if (owners.length < needed || !nodes.health.areHealthy(owners, nowMs)) return null;
+    const areReady = nodes.health.areReadyForWrites(owners, needed, this.ring.epoch);
     return areReady || this.options.forcesDirectWrite?.() === true ? owners : null;
   }
 
@@ -557,10 +563,10 @@ export class Client {
   }
 
   onMemberStatus(member: ActorAddress, status: NodeStatus): void {
-    const { downCount } = this.nodes;
+    const { downCount } = this.nodes.health;
     this.nodes.onMemberStatus(member, status);
     if (status !== 'up') this.requests.onMemberDown(member);
-    else if (this.nodes.downCount < downCount) this.requests.directWrites.onMemberUp(member);
+    else if (this.nodes.health.downCount < downCount) this.requests.directWrites.onMemberUp(member);
     this.requests.onNodesChanged();
   }
 

@@ -28,7 +28,7 @@ interface DirectResult {
 }
 
 export class DirectReads {
-  private readonly gate: ReadGate;
+  readonly gate: ReadGate;
   private readonly copiesOf: (ReadCache | undefined)[] = [];
 
   constructor({ gate, copies }: SharedMemory) {
@@ -47,36 +47,6 @@ export class DirectReads {
 
   addNode(node: ActorAddress, copies: SharedArrayBuffer): void {
     this.copiesOf[node] = new ReadCache(copies);
-  }
-
-  /**
-   * Returns true if all these nodes would respond to a read immediately, and their links have
-   * neither injected faults nor zone latency.
-   */
-  areResponsive(owners: readonly ActorAddress[], ringEpoch: number): boolean {
-    const { gate } = this;
-    if (!gate.isOpen) return false;
-    for (let index = 0; index < owners.length; index++) {
-      const node = owners[index]!;
-      if (!gate.isAt(node, ringEpoch) || gate.isPaused(node)) return false;
-    }
-    return true;
-  }
-
-  /**
-   * Returns true if `needed` of these nodes would store a direct write immediately, none of them is
-   * paused, and their links have neither injected faults nor zone latency. The others may be starting.
-   */
-  acceptWrites(owners: readonly ActorAddress[], needed: number, ringEpoch: number): boolean {
-    const { gate } = this;
-    if (gate.isClosedByHost) return false;
-    let readyCount = 0;
-    for (let index = 0; index < owners.length; index++) {
-      const node = owners[index]!;
-      if (gate.isPaused(node)) return false;
-      if (gate.isAt(node, ringEpoch)) readyCount++;
-    }
-    return readyCount >= needed;
   }
 
   /**

@@ -18,7 +18,8 @@ import { type Message, withdrawRequest } from '../../core/protocol/messages.ts';
 import { rejectionOfRequest } from '../../core/protocol/rejections.ts';
 import type { Probe } from '../../core/runtime/actor.ts';
 import type { Reply } from './client-link.ts';
-import { type NodeSelector, UNRESPONSIVE_MS } from './node-selector.ts';
+import { UNRESPONSIVE_MS } from './node-health.ts';
+import type { NodeSelector } from './node-selector.ts';
 import {
   type ClientRequest,
   type GetRequest,

@@ -20,6 +20,7 @@ import type { Replication } from '../../core/config/replication.ts';
 import { RingletError } from '../../core/errors.ts';
 import type { PreferenceLists } from '../../core/ring/preference-lists.ts';
 import { KnownLinks } from './known-links.ts';
+import type { NodeHealth } from './node-health.ts';
 
 type Nodes = readonly ActorAddress[];
 
@@ -27,9 +28,7 @@ type Nodes = readonly ActorAddress[];
 interface NodeView {
   readonly lists: PreferenceLists;
   readonly membersUp: Nodes;
-  upOf(nodes: Nodes): Nodes;
-  isUpOrReturning(node: ActorAddress): boolean;
-  healthiestOf(operation: 'get' | 'put', nodes: Nodes, avoided: Nodes, nowMs: number): Nodes;
+  readonly health: NodeHealth;
 }
 
 /** The properties of a request that determine which nodes may coordinate it. */
@@ -64,7 +63,7 @@ export class LocationRouter {
   coordinator(route: LocatedRoute, avoided: Nodes, nowMs: number): ActorAddress | null {
     const { operation, preferred } = route;
     const tiers = this.tiersOf(route);
-    const healthy = this.nodes.healthiestOf(operation, tiers.flat(), avoided, nowMs);
+    const healthy = this.nodes.health.healthiestOf(operation, tiers.flat(), avoided, nowMs);
     for (const tier of tiers) {
       const best = tier.filter((node) => healthy.includes(node));
       if (best.length === 0) continue;
@@ -83,9 +82,9 @@ export class LocationRouter {
     const { nodes, links } = this;
     const { location, operation, replication, mayRelocate } = route;
     const all = this.votersOf(route);
-    const owners = nodes.upOf(all).filter((node) => this.hasQuorum(node, route));
+    const owners = nodes.health.upOf(all).filter((node) => this.hasQuorum(node, route));
     const here = this.addressesAt(location);
-    const entries = nodes.upOf(here).filter((node) => this.hasQuorum(node, route));
+    const entries = nodes.health.upOf(here).filter((node) => this.hasQuorum(node, route));
     if (entries.length === 0) return mayRelocate ? [owners] : [];
 
     const replicas = owners.filter((node) => entries.includes(node));
@@ -123,11 +122,11 @@ export class LocationRouter {
     const isRead = route.operation === 'get';
     const needed = isRead ? r : w;
     const all = this.votersOf(route);
-    const ownerCount = links.reachedFrom(node, nodes.upOf(all)).length;
+    const ownerCount = links.reachedFrom(node, nodes.health.upOf(all)).length;
     if (ownerCount >= needed) return true;
     if (strict || local === true || ownerCount < (isRead ? pr : pw)) return false;
     // As without a location, a read waits for a restarting replica node instead of using a fallback.
-    if (isRead && this.liveOf(all).length > nodes.upOf(all).length) return false;
+    if (isRead && this.liveOf(all).length > nodes.health.upOf(all).length) return false;
     return links.reachedFrom(node, nodes.membersUp).length >= needed;
   }
 
@@ -135,10 +134,12 @@ export class LocationRouter {
   forwardingMs(location: string, coordinator: ActorAddress): number {
     const here = this.addressesAt(location);
     if (here.includes(coordinator)) return 0;
-    const roundTrips = this.links.reachedFrom(coordinator, this.nodes.upOf(here)).map((node) => {
-      const zonesMs = this.rackOf(node) === this.rackOf(coordinator) ? 0 : 2 * this.zoneLatencyMs;
-      return zonesMs + this.links.roundTripMs(node, coordinator);
-    });
+    const roundTrips = this.links
+      .reachedFrom(coordinator, this.nodes.health.upOf(here))
+      .map((node) => {
+        const zonesMs = this.rackOf(node) === this.rackOf(coordinator) ? 0 : 2 * this.zoneLatencyMs;
+        return zonesMs + this.links.roundTripMs(node, coordinator);
+      });
     return roundTrips.length === 0 ? 0 : Math.min(...roundTrips);
   }
 
@@ -176,7 +177,7 @@ export class LocationRouter {
     if (here.length === 0) return unknownLocationError(location, this.nodes.lists.ring.members);
     const place = `the client's location ${show(location)}`;
     const [problem, advice] =
-      this.nodes.upOf(here).length === 0
+      this.nodes.health.upOf(here).length === 0
         ? [`no node is up at ${place}`, 'Restart a node there, or use another location.']
         : [
             `${place} cannot reach ${need}`,
@@ -186,7 +187,8 @@ export class LocationRouter {
   }
 
   private liveOf(nodes: Nodes): Nodes {
-    return nodes.filter((node) => this.nodes.isUpOrReturning(node));
+    const { health } = this.nodes;
+    return nodes.filter((node) => health.isUp(node) || health.isReturning(node));
   }
 
   private addressesAt(location: string): Nodes {

@@ -319,7 +319,7 @@ abstract class ReadRequest extends Request {
     nowMs: number,
   ): ActorAddress | null {
     const { routingPartition, reader } = this;
-    if (reader !== null && !avoided.includes(reader) && nodes.isResponsive(reader, nowMs))
+    if (reader !== null && !avoided.includes(reader) && nodes.health.isResponsive(reader, nowMs))
       return reader;
     const route = this.locatedRoute(nodes);
     if (route !== null) return nodes.locations.coordinator(route, avoided, nowMs);

@@ -275,7 +275,7 @@ export class ClientRequests {
   private mayAwaitNodes({ isThrottled, settings }: ClientRequest): boolean {
     const { limits, nodes } = this.options;
     const mayWait = isThrottled && limits.clientHeldCountMax > 0;
-    return mayWait && settings.coordinatorId === undefined && nodes.isAnyReturning;
+    return mayWait && settings.coordinatorId === undefined && nodes.health.isAnyReturning;
   }
 
   private unavailable(request: ClientRequest): RingletError {
@@ -345,7 +345,7 @@ export class ClientRequests {
     const leftMs = deadlineMs - nowMs;
     request.timeoutMs = Math.max(leftMs * COORDINATOR_SHARE, leftMs - REPLY_MS_MAX);
     request.ringEpoch = nodes.lists.ring.epoch;
-    if (nodes.downCount > 0 || request.isLowered) request.fitQuorums(nodes);
+    if (nodes.health.downCount > 0 || request.isLowered) request.fitQuorums(nodes);
     request.fitZone(nodes, coordinator);
     const message = this.tracer === null ? request : this.tracer.onSend(coordinator, request);
     const isNamed = request.settings.coordinatorId !== undefined;

@@ -11,7 +11,7 @@
  */
 import { Node } from '../../../actors/node.ts';
 import { type HostReadCaches, memoryOf } from '../../api/client/host-read-caches.ts';
-import type { NodeStatus } from '../../api/client/node-selector.ts';
+import type { NodeStatus } from '../../api/client/node-health.ts';
 import { type ActorAddress, nodeAddress } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import type { Prng } from '../../core/base/prng.ts';

@@ -4,7 +4,7 @@
 
 import { Client } from '../../api/client/client.ts';
 import type { DirectReads } from '../../api/client/direct-reads.ts';
-import type { NodeStatus } from '../../api/client/node-selector.ts';
+import type { NodeStatus } from '../../api/client/node-health.ts';
 import { type ActorAddress, CLIENT_ADDRESS_MIN, clientAddress } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import type { ClusterConfig } from '../../core/config/cluster-config.ts';

@@ -227,7 +227,7 @@ export const requestMutants: readonly Mutant[] = [
     checkers: ['I17', 'I21'],
     changes: [
       {
-        file: nodeChoice,
+        file: 'lib/api/client/node-health.ts',
         replace: "const isDown = status === 'up' ? 0 : 1;",
         by: "const isDown = status === 'up' ? this.isDown[member]! : 1;",
       },

@@ -3,10 +3,10 @@ import test from 'ava';
 import {
   ISOLATED_MS,
   NodeHealth,
-  NodeSelector,
   UNRESPONSIVE_MS,
   WRITE_RETRY_MS,
-} from '../../../lib/api/client/node-selector.ts';
+} from '../../../lib/api/client/node-health.ts';
+import { NodeSelector } from '../../../lib/api/client/node-selector.ts';
 import {
   type ActorAddress,
   nodeAddress,

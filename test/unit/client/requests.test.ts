@@ -7,7 +7,7 @@ import {
   type ClientPutResult,
   type RequestSettings,
 } from '../../../lib/api/client/client.ts';
-import { type NodeStatus, UNRESPONSIVE_MS } from '../../../lib/api/client/node-selector.ts';
+import { type NodeStatus, UNRESPONSIVE_MS } from '../../../lib/api/client/node-health.ts';
 import {
   type ActorAddress,
   bucketPrefix,
