@@ -3,8 +3,8 @@
  * request, and converts replies into results or typed errors.
  *
  * The client has no thread or timer of its own. A {@link ClientLink} transports its messages, and
- * the host calls {@link Client.sweep} periodically. `lib/api/client/requests.ts` implements
- * timeouts, retries and backpressure.
+ * the host calls {@link Client.sweep} periodically. `lib/api/client/requests.ts` tracks each
+ * request until it finishes.
  *
  * Each kind of request has a method that returns a promise, such as `get`, and one that takes
  * callbacks, such as `startGet`. Exactly one of the callbacks is called, exactly once.
@@ -54,6 +54,7 @@ import {
   type ScanResult,
   type SequencedWrite,
 } from './request.ts';
+import type { RequestSender } from './request-sender.ts';
 import { type ClientLimits, ClientRequests } from './requests.ts';
 import { quorumsAfterLoss } from './reread.ts';
 
@@ -91,12 +92,6 @@ interface ClientOptions {
 }
 
 /**
- * Larger records go to a coordinator, because they are then copied between threads only once
- * instead of once for each replica.
- */
-const DIRECT_WRITE_BYTES_MAX = 16 * 1024;
-
-/**
  * The client yields to the event loop after this many reads from the shared-memory cache, which
  * together take 1 to 2 ms.
  */
@@ -109,6 +104,7 @@ export class Client {
   private readonly options: ClientOptions;
   private readonly nodes: NodeSelector;
   private readonly requests: ClientRequests;
+  private readonly sender: RequestSender;
   private isClosed = false;
   /** The reader of the shared-memory cache, or `null` if the host has no such cache. */
   private direct: DirectReads | null;
@@ -134,8 +130,9 @@ export class Client {
       onEnded,
       probe: options.probe ?? { sometimes: () => {} },
       isDurable: options.isDurable ?? true,
-      directOwnersOf: (request, nowMs) => this.directOwnersOf(request, nowMs),
+      forcesDirectWrite: options.forcesDirectWrite,
     });
+    this.sender = this.requests.sender;
   }
 
   /**
@@ -147,11 +144,11 @@ export class Client {
   /** Sets the tracer for all subsequent requests. `null` stops tracing. */
   trace(tracer: ClientTracer | null): void {
     this.helper?.trace(tracer);
-    this.requests.tracer = tracer;
+    this.sender.tracer = tracer;
   }
 
   get address(): ActorAddress {
-    return this.requests.address;
+    return this.sender.address;
   }
 
   /**
@@ -180,7 +177,7 @@ export class Client {
 
   /** Completes a failover by switching to the new host, which runs the same nodes. */
   moveTo(address: ActorAddress, direct: DirectReads | null): void {
-    this.requests.address = address;
+    this.sender.address = address;
     this.direct = direct;
     this.nodes.health.gate = direct?.gate ?? null;
   }
@@ -207,7 +204,7 @@ export class Client {
    * finished direct writes did not wait for.
    */
   get pendingCount(): number {
-    return this.requests.table.count + this.requests.directWrites.pendingCount;
+    return this.requests.table.count + this.sender.directWrites.pendingCount;
   }
 
   /**
@@ -255,7 +252,7 @@ export class Client {
   ): void {
     if (this.mayRecall(partition, settings)) {
       this.options.onEnded?.('get', 0, false, NOT_SENT, null);
-      this.requests.tracer?.onCachedRead(recordKey);
+      this.sender.tracer?.onCachedRead(recordKey);
       this.endDirectly(true, onDone);
     } else onDone(false);
   }
@@ -275,7 +272,7 @@ export class Client {
    */
   directReaders(partition: PartitionId, settings: RequestSettings): readonly ActorAddress[] | null {
     if (!this.mayRecall(partition, settings) || settings.reader !== undefined) return null;
-    if (this.direct!.isObserved || this.requests.tracer !== null) return null;
+    if (this.direct!.isObserved || this.sender.tracer !== null) return null;
     const { n, r } = settings.replication;
     const { lists, disks, delays } = this.nodes;
     const nowMs = this.options.link.nowMs();
@@ -306,11 +303,11 @@ export class Client {
   ): GetResult | null {
     const direct = this.directFor(settings);
     // A trace shows each quorum read as messages, with the response of each replica.
-    if (direct === null || this.requests.tracer !== null) return null;
+    if (direct === null || this.sender.tracer !== null) return null;
     const { replication, reader } = settings;
     // A single replica may still cache the predecessor of a deferred write. A message to it arrives
     // after that write.
-    if (reader !== undefined && this.requests.directWrites.pendingCount > 0) return null;
+    if (reader !== undefined && this.sender.directWrites.pendingCount > 0) return null;
     const { link, onEnded } = this.options;
     const beganMs = link.nowMs();
     const owners = reader === undefined ? this.nodes.lists.of(partition, replication.n) : [reader];
@@ -371,37 +368,16 @@ export class Client {
   }
 
   /**
-   * Returns the live replica nodes of a sequencer's write if it can go to them directly. That requires
-   * that they are healthy and form a quorum. Direct writes bypass the links between nodes, so a coordinator is
-   * also needed while those links have faults or zone latency, and if the caller names one or has a
-   * location.
-   */
-  private directOwnersOf(request: PutRequest, nowMs: number): readonly ActorAddress[] | null {
-    if (request.bytes > DIRECT_WRITE_BYTES_MAX) return null;
-    if (request.settings.coordinatorId !== undefined) return null;
-    if (request.settings.location !== undefined) return null;
-    const { nodes } = this;
-    const { partition, replicationFactor, writeQuorum } = request;
-    const all = nodes.lists.of(partition, replicationFactor);
-    // With several disks, only a coordinator can decide that one disk is enough.
-    const owners = nodes.disks === null ? nodes.health.upOf(all) : all;
-    const needed = Math.min(writeQuorum, all.length);
-    if (owners.length < needed || !nodes.health.areHealthy(owners, nowMs)) return null;
-    const areReady = nodes.health.areReadyForWrites(owners, needed, this.ring.epoch);
-    return areReady || this.options.forcesDirectWrite?.() === true ? owners : null;
-  }
-
-  /**
    * Sends the records that direct writes have deferred, and calls `onDone` once their nodes have
    * replied or stopped.
    */
   drainWrites(onDone: () => void): void {
-    this.requests.directWrites.drain(onDone);
+    this.sender.directWrites.drain(onDone);
   }
 
   /** Tells the client whether the nodes have a modeled capacity. */
   setMetered(isMetered: boolean): void {
-    this.requests.directWrites.isMetered = isMetered;
+    this.sender.directWrites.isMetered = isMetered;
   }
 
   /**
@@ -488,7 +464,7 @@ export class Client {
   /** Handles a message to this client. */
   receive(source: ActorAddress, message: Message): void {
     if (message.kind === MessageKind.DirectPutReply) {
-      this.requests.directWrites.receive(source, message);
+      this.sender.directWrites.receive(source, message);
       return;
     }
     if (message.kind === MessageKind.MemberStatus) {
@@ -566,7 +542,7 @@ export class Client {
     const { downCount } = this.nodes.health;
     this.nodes.onMemberStatus(member, status);
     if (status !== 'up') this.requests.onMemberDown(member);
-    else if (this.nodes.health.downCount < downCount) this.requests.directWrites.onMemberUp(member);
+    else if (this.nodes.health.downCount < downCount) this.sender.directWrites.onMemberUp(member);
     this.requests.onNodesChanged();
   }
 

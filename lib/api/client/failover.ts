@@ -14,7 +14,6 @@
  * 4. A request with a location moves only to the coordinators that `location-router.ts` allows.
  */
 import type { ActorAddress } from '../../core/base/address.ts';
-import { type Message, withdrawRequest } from '../../core/protocol/messages.ts';
 import { rejectionOfRequest } from '../../core/protocol/rejections.ts';
 import type { Probe } from '../../core/runtime/actor.ts';
 import type { Reply } from './client-link.ts';
@@ -27,6 +26,8 @@ import {
   type PutRequest,
   type ScanRequest,
 } from './request.ts';
+import type { RequestRouter } from './request-router.ts';
+import type { RequestSender } from './request-sender.ts';
 
 /** A request waits for a silent coordinator for at most this fraction of its timeout. */
 const SILENCE_FRACTION_MAX = 1 / 3;
@@ -36,11 +37,8 @@ type MovableRequest = GetRequest | PutRequest | ScanRequest;
 interface FailoverOptions {
   readonly nodes: NodeSelector;
   readonly probe: Pick<Probe, 'sometimes'>;
-  /** Sends a request to a new coordinator. Returns `false` if that is not possible now. */
-  readonly resend: (request: ClientRequest, node: ActorAddress, nowMs: number) => boolean;
-  readonly send: (node: ActorAddress, message: Message) => void;
-  /** Returns true if a request without a quorum of live nodes may wait for nodes to restart. */
-  readonly mayAwaitNodes: (request: ClientRequest) => boolean;
+  readonly router: RequestRouter;
+  readonly sender: RequestSender;
 }
 
 export class Failover {
@@ -75,7 +73,7 @@ export class Failover {
   /** Sends a request to a second coordinator. The first successful reply wins. */
   private hedge(request: MovableRequest, node: ActorAddress, nowMs: number): void {
     const { coordinator, earlier } = request;
-    if (earlier.includes(node) || !this.options.resend(request, node, nowMs)) return;
+    if (earlier.includes(node) || !this.options.sender.send(request, node, nowMs)) return;
     request.isHedged = true;
     request.earlier = [...earlier, coordinator];
     request.onRepeated();
@@ -84,19 +82,19 @@ export class Failover {
   private withdraw(request: MovableRequest, nowMs: number): void {
     this.options.probe.sometimes('client: a write is withdrawn from its coordinator', true);
     request.withdrawnMs = nowMs;
-    this.options.send(request.coordinator, withdrawRequest({ requestId: request.requestId }));
+    this.options.sender.withdraw(request);
   }
 
   /** Continues a request whose coordinator has stopped. Returns `false` if it must fail. */
   onCoordinatorStopped(request: ClientRequest, nowMs: number): boolean {
     if (leaveToEarlier(request)) return true;
     if (!isMovable(request) || !request.isIdempotent) return false;
-    const { nodes, probe, resend } = this.options;
+    const { nodes, probe, sender } = this.options;
     request.onRepeated();
     const node = request.chooseNode(nodes, NO_NODES, nowMs);
     if (node === null) return request.operation !== 'put' && this.awaitRestart(request, nowMs);
     probe.sometimes('client: a request outlives its coordinator', true);
-    if (!resend(request, node, nowMs)) retryLater(request);
+    if (!sender.send(request, node, nowMs)) retryLater(request);
     return true;
   }
 
@@ -106,7 +104,7 @@ export class Failover {
    * @returns `false` if it is a read that must fail, because no other coordinator is possible
    */
   onLinksChanged(request: ClientRequest, nowMs: number): boolean {
-    const { nodes, resend } = this.options;
+    const { nodes, sender } = this.options;
     const route = request.locatedRoute(nodes);
     if (route === null || !isMovable(request) || !request.isIdempotent) return true;
     if (request.rejection !== null) return true;
@@ -115,7 +113,7 @@ export class Failover {
     if (node === null) return request.operation === 'put';
     request.onRepeated();
     request.earlier = NO_NODES;
-    if (!resend(request, node, nowMs)) retryLater(request);
+    if (!sender.send(request, node, nowMs)) retryLater(request);
     return true;
   }
 
@@ -151,8 +149,8 @@ export class Failover {
    * @returns `false` if the request does not wait
    */
   private awaitRestart(request: MovableRequest, nowMs: number): boolean {
-    const { nodes, mayAwaitNodes } = this.options;
-    if (!mayAwaitNodes(request)) return false;
+    const { nodes, router } = this.options;
+    if (!router.mayAwaitNodes(request)) return false;
     if (request.chooseNode(nodes, NO_NODES, nowMs) !== null) return false;
     retryLater(request);
     return true;

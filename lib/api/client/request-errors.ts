@@ -1,5 +1,6 @@
 /**
- * Builds the errors of a client's requests from a node's reply or from the state of the ring.
+ * Builds the errors of a client's requests from a node's reply, or from the state of the client or
+ * the ring.
  *
  * Invariant: an error is definite only if the operation was not applied and never will be.
  */
@@ -35,7 +36,7 @@ export const TIMEOUT_ADVICE =
   'Check `cluster.stats()` for slow or unreachable nodes, or increase `timeoutMs`.';
 
 /** Advice for a request that the client has no room to queue. */
-export const BACKPRESSURE_ADVICE = 'Await earlier requests before you start more, then retry.';
+const BACKPRESSURE_ADVICE = 'Await earlier requests before you start more, then retry.';
 
 const OVERLOAD_ADVICE = 'Reduce the number of concurrent requests, and retry with backoff.';
 
@@ -87,6 +88,52 @@ export function closedError(caller: string): RingletError {
   return new RingletError('RINGLET_CLOSED', `${callName(caller)}: the cluster is closed`, {
     advice: 'Await all requests before you call close(), or open the cluster again.',
   });
+}
+
+/** Returns the error for a request that was pending when the cluster was closed. */
+export function interruptedError({ caller }: FailedRequest, definite: boolean): RingletError {
+  const problem = `${callName(caller)}: the cluster was closed before the request finished`;
+  const advice = 'Await all requests before you call close().';
+  return new RingletError('RINGLET_INTERRUPTED', problem, { definite, advice });
+}
+
+export function queueFullError({ caller }: FailedRequest, pendingCount: number): RingletError {
+  const problem = `${callName(caller)}: the client's request queue is full, with ${pendingCount} requests pending (\`limits.clientHeldCountMax\`, \`limits.clientHeldBytesMax\`)`;
+  return new RingletError('RINGLET_OVERLOADED', problem, { advice: BACKPRESSURE_ADVICE });
+}
+
+export function pendingLimitError({ caller }: FailedRequest, pendingCount: number): RingletError {
+  const problem = `${callName(caller)}: the client already has ${pendingCount} pending requests, which is the limit (\`limits.clientCountMax\`)`;
+  return new RingletError('RINGLET_OVERLOADED', problem, { advice: BACKPRESSURE_ADVICE });
+}
+
+export function queueTimeoutError({ caller }: FailedRequest): RingletError {
+  const problem = `${callName(caller)}: timed out in the client's queue before it was sent, because the nodes are busy or unresponsive`;
+  const advice = 'Reduce the number of concurrent requests, or increase `timeoutMs`.';
+  return new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice });
+}
+
+/** Returns the error for a request in flight to which `nodes` did not respond before its deadline. */
+export function timeoutError(
+  { caller }: FailedRequest,
+  nodes: string,
+  definite: boolean,
+): RingletError {
+  const problem = `${callName(caller)}: timed out with no response from ${nodes}`;
+  return new RingletError('RINGLET_TIMEOUT', problem, { definite, advice: TIMEOUT_ADVICE });
+}
+
+/** Returns the error for a request that depended on a node that has stopped. */
+export function stoppedError(
+  { caller }: FailedRequest,
+  node: string,
+  definite: boolean,
+): RingletError {
+  const problem = `${callName(caller)}: ${node} stopped while the request was in flight`;
+  const advice = definite
+    ? 'Retry the request.'
+    : 'See `cluster.events.recent` for why it stopped.';
+  return new RingletError('RINGLET_NODE_STOPPED', problem, { definite, advice });
 }
 
 /** Describes the nodes that must be up for a request. */

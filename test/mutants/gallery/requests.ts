@@ -8,6 +8,7 @@ const requestIds = 'actors/replica/request-ids.ts';
 const putCore = 'actors/request/writes/put-core.ts';
 const mailbox = 'lib/core/runtime/mailbox.ts';
 const clientRequests = 'lib/api/client/requests.ts';
+const rejectionRetries = 'lib/api/client/rejection-retries.ts';
 const nodeChoice = 'lib/api/client/node-selector.ts';
 
 export const requestMutants: readonly Mutant[] = [
@@ -26,8 +27,8 @@ export const requestMutants: readonly Mutant[] = [
     changes: [
       {
         file: clientRequests,
-        replace: 'timeoutMs, timeoutMs);\n    const definite = request.hasNoEffect;',
-        by: 'timeoutMs, timeoutMs);\n    const definite = true;',
+        replace: 'timeoutError(request, nodes, request.hasNoEffect)',
+        by: 'timeoutError(request, nodes, true)',
       },
     ],
     // The plan has no reads, and later writes replace the failed ones, so only the check after
@@ -57,8 +58,8 @@ export const requestMutants: readonly Mutant[] = [
     changes: [
       {
         file: clientRequests,
-        replace: 'RingletError {\n  const definite = !isWriting(operation);',
-        by: 'RingletError {\n  const definite = true;',
+        replace: "'the coordinator node', !isWriting(request.operation)",
+        by: "'the coordinator node', true",
       },
     ],
     plan: { faults: ['crash', 'thread-death'] },
@@ -98,7 +99,7 @@ export const requestMutants: readonly Mutant[] = [
     checkers: ['I3', 'I2', 'I5', 'I6'],
     changes: [
       {
-        file: clientRequests,
+        file: rejectionRetries,
         replace: 'if (made !== null) request.onMade(',
         by: 'if (false && made !== null) request.onMade(',
       },
@@ -113,7 +114,7 @@ export const requestMutants: readonly Mutant[] = [
     changes: [
       {
         file: clientRequests,
-        replace: 'if (nowMs >= this.queuedDueMs) this.expireQueued(nowMs);',
+        replace: 'this.expireQueued(nowMs);',
         by: '',
       },
     ],
@@ -126,7 +127,7 @@ export const requestMutants: readonly Mutant[] = [
     checkers: ['I3', 'I2', 'I5', 'I6'],
     changes: [
       {
-        file: clientRequests,
+        file: rejectionRetries,
         replace: "if (!hasMoved && !isUnavailable && reply.status !== 'overloaded') return false;",
         by: "if (!hasMoved && !isUnavailable && reply.status !== 'overloaded' && reply.status !== 'timeout') return false;",
       },
@@ -140,7 +141,7 @@ export const requestMutants: readonly Mutant[] = [
     checkers: ['I3', 'I2', 'I5', 'I6'],
     changes: [
       {
-        file: clientRequests,
+        file: rejectionRetries,
         replace: "const isUnavailable = reply.status === 'unavailable' || isFull;",
         by: "const isUnavailable = reply.status === 'unavailable' || reply.status === 'quorum-unmet';",
       },
@@ -154,7 +155,7 @@ export const requestMutants: readonly Mutant[] = [
     checkers: ['scenario'],
     changes: [
       {
-        file: clientRequests,
+        file: rejectionRetries,
         replace: '    request.rejection = reply;\n    if (!hasMoved)',
         by: '    if (request.redirectCount === REDIRECT_COUNT_MAX) return false;\n    request.rejection = reply;\n    if (!hasMoved)',
       },
