@@ -5,8 +5,8 @@
  * preserves all guarantees, provided that a read fails when it cannot reach that disk.
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
+import { isReliableQuorum, ReplyState, type Tally } from '../../lib/core/protocol/quorum.ts';
 import type { RingDisks } from '../../lib/core/ring/disks.ts';
-import { isReliableQuorum, ReplyState, type Tally } from './quorum.ts';
 
 /**
  * True if a read may have missed writes that exist on only one of the cluster's two disks. Two

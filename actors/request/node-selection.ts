@@ -6,8 +6,8 @@
  * second disk are the exception (see `writes/second-disk.ts`).
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
+import { ReplyState, type Tally } from '../../lib/core/protocol/quorum.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
-import { ReplyState, type Tally } from './quorum.ts';
 import type { RequestServices } from './request-services.ts';
 
 /** The nodes of a request, in the order in which its quorum tally numbers them (their slots). */

@@ -10,9 +10,9 @@ import {
   type ClientScan,
   MessageKind,
 } from '../../lib/core/protocol/messages.ts';
+import { ReplyState, type Tally } from '../../lib/core/protocol/quorum.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { countUp, nodeAt, type RequestNodes } from './node-selection.ts';
-import { ReplyState, type Tally } from './quorum.ts';
 import type { RequestServices } from './request-services.ts';
 
 /**

@@ -41,14 +41,6 @@ import {
   requestStalled,
   type ScanStatus,
 } from '../../lib/core/protocol/messages.ts';
-import { rejectionOfRequest } from '../../lib/core/protocol/rejections.ts';
-import type { MembershipView } from '../../lib/core/ring/membership.ts';
-import type { Context } from '../../lib/core/runtime/actor.ts';
-import { digestOfPage, hasLargeRecords } from '../replica/page-digests.ts';
-import { mergePages, type OwnerPage, withoutDeleted } from '../replica/page-reader.ts';
-import { mayMissSoleReplicas } from './excluded-disk-reads.ts';
-import { localScanReply } from './local-scans.ts';
-import { unqueriedOwners } from './node-selection.ts';
 import {
   abandon,
   countReply,
@@ -59,7 +51,15 @@ import {
   ReplyState,
   receivedCount,
   type Tally,
-} from './quorum.ts';
+} from '../../lib/core/protocol/quorum.ts';
+import { rejectionOfRequest } from '../../lib/core/protocol/rejections.ts';
+import type { MembershipView } from '../../lib/core/ring/membership.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
+import { digestOfPage, hasLargeRecords } from '../replica/page-digests.ts';
+import { mergePages, type OwnerPage, withoutDeleted } from '../replica/page-reader.ts';
+import { mayMissSoleReplicas } from './excluded-disk-reads.ts';
+import { localScanReply } from './local-scans.ts';
+import { unqueriedOwners } from './node-selection.ts';
 import { awaitsOwner, isStalled, rejectionReason } from './request-policy.ts';
 import type { RequestServices } from './request-services.ts';
 

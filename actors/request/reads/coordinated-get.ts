@@ -2,10 +2,10 @@
 import type { ActorAddress, RequestId } from '../../../lib/core/base/address.ts';
 import { mergeRecords } from '../../../lib/core/clock/version-set.ts';
 import type { ClientGet, CollectionEpoch } from '../../../lib/core/protocol/messages.ts';
+import { ReplyState } from '../../../lib/core/protocol/quorum.ts';
 import type { MembershipView } from '../../../lib/core/ring/membership.ts';
 import type { Linked } from '../../../lib/core/runtime/request-list.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
-import { ReplyState } from '../quorum.ts';
 import { type GetCore, mergedRecord } from './get-core.ts';
 
 /** A client that waits for the result of a coalesced read. */

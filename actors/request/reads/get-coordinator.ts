@@ -39,6 +39,12 @@ import {
   replicaGet,
   requestStalled,
 } from '../../../lib/core/protocol/messages.ts';
+import {
+  abandon,
+  quorumOutcome,
+  ReplyState,
+  receivedCount,
+} from '../../../lib/core/protocol/quorum.ts';
 import { rejectionOfRequest } from '../../../lib/core/protocol/rejections.ts';
 import type { MembershipView } from '../../../lib/core/ring/membership.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
@@ -46,7 +52,6 @@ import { RequestList } from '../../../lib/core/runtime/request-list.ts';
 import { mayMissSoleReplicas } from '../excluded-disk-reads.ts';
 import { LatencyQuantile } from '../latency-quantile.ts';
 import { slotOf } from '../node-selection.ts';
-import { abandon, quorumOutcome, ReplyState, receivedCount } from '../quorum.ts';
 import { RequestBatches } from '../request-batches.ts';
 import { awaitsOwner, isStalled, rejectionReason, resendDelayMs } from '../request-policy.ts';
 import type { RequestServices } from '../request-services.ts';

@@ -14,8 +14,6 @@ import type {
   GetStatus,
   ReplicaReadResult,
 } from '../../../lib/core/protocol/messages.ts';
-import type { DigestedRecord } from '../../../lib/core/store/digested-record.ts';
-import { CORRUPT, type StoredRecord } from '../../../lib/core/store/partition-store.ts';
 import {
   addFallback,
   countReply,
@@ -24,7 +22,9 @@ import {
   isReliableQuorum,
   quorumOutcome,
   type Tally,
-} from '../quorum.ts';
+} from '../../../lib/core/protocol/quorum.ts';
+import type { DigestedRecord } from '../../../lib/core/store/digested-record.ts';
+import { CORRUPT, type StoredRecord } from '../../../lib/core/store/partition-store.ts';
 
 export interface GetCore {
   readonly tally: Tally;

@@ -14,10 +14,10 @@ import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { copyBytes } from '../../../lib/core/base/bytes.ts';
 import { withReplicationFactor } from '../../../lib/core/clock/version-set.ts';
 import { replicaPut } from '../../../lib/core/protocol/messages.ts';
+import { ReplyState } from '../../../lib/core/protocol/quorum.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import type { Replica } from '../../replica/replica.ts';
 import { noReplyIdOf } from '../../replica/request-ids.ts';
-import { ReplyState } from '../quorum.ts';
 import type { CoordinatedGet } from './coordinated-get.ts';
 import { hasOldRecord, mergedRecord, staleSlots } from './get-core.ts';
 

@@ -4,11 +4,11 @@
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import type { ReplicaRead } from '../../../lib/core/protocol/messages.ts';
+import { markSent, quorumOutcome, ReplyState } from '../../../lib/core/protocol/quorum.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import type { HeldRecord } from '../../replica/replica.ts';
 import { nextFallback, nodeAt, unqueriedOwners } from '../node-selection.ts';
-import { markSent, quorumOutcome, ReplyState } from '../quorum.ts';
 import type { RequestBatches } from '../request-batches.ts';
 import type { RequestServices } from '../request-services.ts';
 import { type CoordinatedGet, mayQueryFallback } from './coordinated-get.ts';

@@ -43,6 +43,7 @@ import {
   statusOfWrite,
   type WithdrawRequest,
 } from '../../../lib/core/protocol/messages.ts';
+import { abandon, markSent, receivedCount } from '../../../lib/core/protocol/quorum.ts';
 import { rejectionOfPut } from '../../../lib/core/protocol/rejections.ts';
 import type { RingDisks } from '../../../lib/core/ring/disks.ts';
 import type { MembershipView } from '../../../lib/core/ring/membership.ts';
@@ -51,7 +52,6 @@ import { RequestList } from '../../../lib/core/runtime/request-list.ts';
 import type { CoordinateResult } from '../../replica/replica.ts';
 import { LatencyQuantile } from '../latency-quantile.ts';
 import { countUp, slotOf } from '../node-selection.ts';
-import { abandon, markSent, receivedCount } from '../quorum.ts';
 import { RequestBatches } from '../request-batches.ts';
 import { isStalled, rejectionReason, resendDelayMs } from '../request-policy.ts';
 import type { RequestServices } from '../request-services.ts';

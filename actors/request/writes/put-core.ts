@@ -18,7 +18,7 @@ import {
   quorumOutcome,
   ReplyState,
   type Tally,
-} from '../quorum.ts';
+} from '../../../lib/core/protocol/quorum.ts';
 
 /**
  * The number of acknowledgments that a write waits for, and how many must come from replica nodes.

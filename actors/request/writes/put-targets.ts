@@ -10,10 +10,10 @@ import type {
   CollectionEpoch,
   ReplicaWrite,
 } from '../../../lib/core/protocol/messages.ts';
+import { ReplyState } from '../../../lib/core/protocol/quorum.ts';
 import type { RingDisks } from '../../../lib/core/ring/disks.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import { nextFallback, nodeAt } from '../node-selection.ts';
-import { ReplyState } from '../quorum.ts';
 import type { RequestBatches } from '../request-batches.ts';
 import type { RequestServices } from '../request-services.ts';
 import { addFallbackFor, type CoordinatedPut } from './coordinated-put.ts';

@@ -9,11 +9,11 @@
  * unresponsive or overloaded.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { ReplyState } from '../../../lib/core/protocol/quorum.ts';
 import type { RingDisks } from '../../../lib/core/ring/disks.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import type { FailureDetector } from '../../replica/failure-detector.ts';
 import { nodeAt } from '../node-selection.ts';
-import { ReplyState } from '../quorum.ts';
 import type { CoordinatedPut } from './coordinated-put.ts';
 import { ownerOf } from './put-core.ts';
 

@@ -29,6 +29,13 @@ import {
   type ReplicaWrite,
   rangeOwed,
 } from '../../core/protocol/messages.ts';
+import {
+  countReply,
+  createTally,
+  markSent,
+  quorumOutcome,
+  type Tally,
+} from '../../core/protocol/quorum.ts';
 import type { RingDisks } from '../../core/ring/disks.ts';
 import type { Probe } from '../../core/runtime/actor.ts';
 import type { ClientLink } from './client-link.ts';
@@ -76,12 +83,10 @@ interface DirectWrite extends ReplicaWrite {
   readonly request: PutRequest;
   readonly owners: readonly ActorAddress[];
   readonly ringEpoch: number;
-  /** The number of acknowledgments that the quorum still needs. */
-  neededCount: number;
+  /** The replies, in the order of `owners`. A deferred record counts as outstanding. */
+  readonly tally: Tally;
   /** The ring's disks while the write still needs a second one, and otherwise `null`. */
   disks: RingDisks | null;
-  /** The number of replica nodes for which the record is queued or in flight. */
-  openCount: number;
   /** The first node that stored the write. */
   holder: ActorAddress | null;
   /** True if a node may have the write without having acknowledged it. */
@@ -162,14 +167,16 @@ export class DirectWrites {
       request,
       owners,
       ringEpoch: lists.ring.epoch,
-      neededCount: writeQuorum,
+      tally: createTally(owners.length, writeQuorum, 0),
       disks: spansDisks ? disks : null,
-      openCount: owners.length,
       holder: null,
       isUncertain: false,
       isIncomplete: owners.length < lists.of(partition, request.replicationFactor).length,
     };
-    for (let index = 0; index < owners.length; index++) this.enqueue(owners[index]!, write);
+    for (let slot = 0; slot < owners.length; slot++) {
+      markSent(write.tally, slot);
+      this.enqueue(owners[slot]!, write);
+    }
     this.prompt.addQuorum(owners, writeQuorum, write.disks, nowMs);
     if (this.isMetered) for (const node of owners) this.prompt.add(node);
     this.roundCount++;
@@ -322,12 +329,12 @@ export class DirectWrites {
     status: DirectWriteStatus | 'lost',
     nowMs: number,
   ): void {
-    const { request } = write;
+    const { request, owners, tally } = write;
     this.options.onReply(request, node, status);
-    write.openCount--;
-    if (status === 'stored') {
+    const isStored = status === 'stored';
+    if (!countReply(tally, owners.indexOf(node), isStored)) return;
+    if (isStored) {
       write.holder ??= node;
-      write.neededCount--;
       if (write.disks?.areApart(write.holder, node) === true) write.disks = null;
     } else {
       if (status === 'lost' || status === 'superseded') write.isUncertain = true;
@@ -335,13 +342,14 @@ export class DirectWrites {
       if (request.isDirect) this.expedite(write);
     }
 
-    if (write.openCount === 0 && write.isIncomplete && write.holder !== null) {
+    if (tally.outstanding === 0 && write.isIncomplete && write.holder !== null) {
       this.options.probe.sometimes('client: a replica misses a direct write', true);
       this.incomplete.set(write.partition, write.holder);
     }
     if (!request.isDirect) return;
-    if (write.neededCount <= 0 && write.disks === null) this.options.onStored(request, nowMs);
-    else if (write.openCount === 0) this.handBack(write, nowMs);
+    if (quorumOutcome(tally) === 'met' && write.disks === null)
+      this.options.onStored(request, nowMs);
+    else if (tally.outstanding === 0) this.handBack(write, nowMs);
   }
 
   /** Stops deferring a write, because its quorum now needs the other replica nodes. */
@@ -364,9 +372,9 @@ export class DirectWrites {
     if (this.queued.has(node)) this.prompt.add(node);
   }
 
-  private handBack({ request, holder, isUncertain, openCount }: DirectWrite, nowMs: number): void {
+  private handBack({ request, holder, isUncertain, tally }: DirectWrite, nowMs: number): void {
     this.options.probe.sometimes('client: a direct write needs a coordinator', true);
-    this.options.onMissed(request, holder !== null || isUncertain || openCount > 0, nowMs);
+    this.options.onMissed(request, holder !== null || isUncertain || tally.outstanding > 0, nowMs);
   }
 
   // ------------------------------------------------------ Handling timeouts and node failures

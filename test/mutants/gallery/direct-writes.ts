@@ -31,7 +31,13 @@ export const directWriteMutants: readonly Mutant[] = [
     id: 'direct-write-needs-one-replica',
     bug: 'a direct write succeeds at its first acknowledgment instead of waiting for W replicas',
     checkers: ['I19', 'I20', 'I22', 'I23'],
-    changes: [{ file: client, replace: 'neededCount: writeQuorum,', by: 'neededCount: 1,' }],
+    changes: [
+      {
+        file: client,
+        replace: 'createTally(owners.length, writeQuorum,',
+        by: 'createTally(owners.length, 1,',
+      },
+    ],
     plan: {
       ...direct,
       syncMs: 5,
@@ -68,7 +74,11 @@ export const directWriteMutants: readonly Mutant[] = [
     bug: 'a direct write that a node has rejected counts toward the quorum',
     checkers: ['I19', 'I20', 'I22', 'I23'],
     changes: [
-      { file: client, replace: "if (status === 'stored') {", by: "if (status !== 'lost') {" },
+      {
+        file: client,
+        replace: "isStored = status === 'stored'",
+        by: "isStored = status !== 'lost'",
+      },
     ],
     plan: { ...direct, faults: ['join', 'leave'], faultsPerSecond: 2, gossipMs: 100 },
     seedCountMax: 200,

@@ -10,7 +10,7 @@ const replica = 'actors/replica/replica.ts';
 const getCore = 'actors/request/reads/get-core.ts';
 const putCore = 'actors/request/writes/put-core.ts';
 const readRepair = 'actors/request/reads/read-repair.ts';
-const quorum = 'actors/request/quorum.ts';
+const quorum = 'lib/core/protocol/quorum.ts';
 const ownRecords = 'actors/replica/own-records.ts';
 const directReads = 'lib/api/client/direct-reads.ts';
 

@@ -5,15 +5,6 @@
 import { fc, testProp } from '@fast-check/ava';
 import test, { type ExecutionContext } from 'ava';
 import {
-  abandon,
-  addFallback,
-  countReply,
-  createTally,
-  markSent,
-  quorumOutcome,
-  type Tally,
-} from '../../../actors/request/quorum.ts';
-import {
   addGetFailure,
   addReader,
   addRecord,
@@ -47,6 +38,15 @@ import {
   type VersionSet,
 } from '../../../lib/core/clock/version-set.ts';
 import { createActorId } from '../../../lib/core/clock/version-vector.ts';
+import {
+  abandon,
+  addFallback,
+  countReply,
+  createTally,
+  markSent,
+  quorumOutcome,
+  type Tally,
+} from '../../../lib/core/protocol/quorum.ts';
 import '../../helpers/runner/same-cases.ts';
 
 /**

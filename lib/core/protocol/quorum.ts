@@ -1,6 +1,6 @@
 /**
- * Quorum counting, shared by reads, writes and scans (Dynamo §4.5, §4.6). A tally counts each
- * node's reply at most once. It is plain data without messages or clocks, and
+ * Quorum counting, shared by the coordinators and by the client's direct writes (Dynamo §4.5, §4.6).
+ * A tally counts each node's reply at most once. It is plain data without messages or clocks, and
  * `test/property/cluster/quorum.test.ts` checks it against a naive count.
  *
  * Each node has a slot. The primaries (replica nodes) come first, in the order of the preference
@@ -14,8 +14,8 @@
  * 2. Once the quorum is met, further replies do not change the outcome.
  * 3. An abandoned node still counts if it replies.
  */
-import { assert } from '../../lib/core/base/assert.ts';
-import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/replication.ts';
+import { assert } from '../base/assert.ts';
+import { REPLICATION_FACTOR_MAX } from '../config/replication.ts';
 
 /** During a ring change, a key has the replica nodes of both rings. */
 const OWNER_COUNT_MAX = 2 * REPLICATION_FACTOR_MAX;
