@@ -91,7 +91,7 @@ for (const [command, message] of wrong) {
 
 test('scenario runner: a script fails if it ends with a request in flight', (t) => {
   const script = scriptOf('start put k v', 'run 0ms', 'start put k v');
-  t.throws(() => runScript('s.txt', script), { message: 's.txt:9: requests under way: 1' });
+  t.throws(() => runScript('s.txt', script), { message: 's.txt:9: requests still in flight: 1' });
 });
 
 test('scenario runner: a command block without its terminator is rejected', (t) => {

@@ -71,7 +71,7 @@ const requestCommands: Readonly<Record<string, Command>> = {
     run: (scenario, words, options) => startRequest(scenario, ['get', ...words], options)(),
   },
   scan: {
-    usage: `KEY COUNT [keys] ${quorumUsage}; the first keys of KEY's partition, with values or without`,
+    usage: `KEY COUNT [keys] ${quorumUsage}; scans KEY's partition, and \`keys\` omits the values`,
     words: [2, 3],
     options: quorumOptions,
     run: (scenario, [key, count, what], options) => {
@@ -81,7 +81,7 @@ const requestCommands: Readonly<Record<string, Command>> = {
     },
   },
   start: {
-    usage: 'put|delete|get … as without it; the script goes on before the request has ended',
+    usage: 'put|delete|get …; starts the request without waiting for its result',
     words: [2, 3],
     options: requestOptions,
     run: (scenario, words, options) => {
@@ -92,7 +92,7 @@ const requestCommands: Readonly<Record<string, Command>> = {
 
 const workCommands: Readonly<Record<string, Command>> = {
   flood: {
-    usage: `COUNT put|get KEY ${quorumUsage}; all at once, without a context`,
+    usage: `COUNT put|get KEY ${quorumUsage}; sends concurrent requests without a context`,
     words: [3, 3],
     options: quorumOptions,
     run: (scenario, [count, operation, key], options) => {
@@ -103,17 +103,17 @@ const workCommands: Readonly<Record<string, Command>> = {
     },
   },
   repair: {
-    usage: 'KEY, and all that shares its partition',
+    usage: 'KEY; repairs the partition of the key',
     words: [1, 1],
     run: (scenario, [key]) => scenario.repair(key!),
   },
   converge: {
-    usage: '[TIME]; until replicas agree and no hints are left',
+    usage: '[TIME]; waits until replicas agree and no hints are left',
     words: [0, 1],
     run: (scenario, [time = '10m']) => scenario.converge(parseMs(time)),
   },
   collect: {
-    usage: '[TIME]; until no deleted or expired key is left',
+    usage: '[TIME]; waits until no deleted or expired key is left',
     words: [0, 1],
     run: (scenario, [time = '10m']) => scenario.collect(parseMs(time)),
   },
@@ -123,7 +123,7 @@ const workCommands: Readonly<Record<string, Command>> = {
     run: (scenario, [names = '*']) => scenario.showHints(parseNodes(scenario, names)),
   },
   peers: {
-    usage: 'NODE, and what it makes of the others',
+    usage: 'NODE; prints the status of each peer as this node sees it',
     words: [1, 1],
     run: (scenario, [name]) => {
       const { world } = scenario;

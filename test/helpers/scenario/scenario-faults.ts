@@ -53,7 +53,7 @@ const nodeCommands: Readonly<Record<string, Command>> = {
     },
   },
   restore: {
-    usage: 'NODE IMAGE [file]; with `file` what the node has beside its file stays',
+    usage: 'NODE IMAGE [file]; `file` restores only the store file',
     words: [2, 3],
     run: (scenario, [name, image, what = 'directory']) => {
       if (what !== 'directory' && what !== 'file')
@@ -180,7 +180,7 @@ const networkCommands: Readonly<Record<string, Command>> = {
   delay: onMessages('delay'),
   duplicate: onMessages('duplicate'),
   release: {
-    usage: 'NAME, of a rule; what it held is delivered',
+    usage: 'NAME; removes the rule and delivers the messages that it held',
     words: [1, 1],
     run: (scenario, [id]) => scenario.world.applyNetwork({ type: 'remove-rule', id: id! }),
   },

@@ -34,7 +34,7 @@ export class ScenarioNames {
 
   /** Describes a record: its siblings with their dots, and the rest of its version vector. */
   record(record: StoredRecord): string {
-    return record === CORRUPT ? 'damaged' : this.rename(describeRecord(record));
+    return record === CORRUPT ? 'corrupt' : this.rename(describeRecord(record));
   }
 
   private nameOf(node: string, incarnation: string): string {

@@ -64,7 +64,7 @@ function isSettled({ world }: Scenario): boolean {
 
 export const ringCommands: Readonly<Record<string, Command>> = {
   join: {
-    usage: 'NAME [weight=1] [rack=] [via=NODE]; a new node on an empty disk',
+    usage: 'NAME [weight=1] [rack=] [via=NODE]; adds a node with an empty disk',
     words: [1, 1],
     options: ['weight', 'rack', 'via'],
     run: (scenario, [id], options) => {
@@ -75,7 +75,7 @@ export const ringCommands: Readonly<Record<string, Command>> = {
     },
   },
   leave: {
-    usage: 'NODE [via=NODE]; it gives everything away, and departs',
+    usage: 'NODE [via=NODE]; the node transfers its partitions and leaves',
     words: [1, 1],
     options: ['via'],
     run: (scenario, [name], options) => {
@@ -83,7 +83,7 @@ export const ringCommands: Readonly<Record<string, Command>> = {
     },
   },
   remove: {
-    usage: 'NODE [via=NODE]; it is gone with its disk',
+    usage: 'NODE [via=NODE]; removes the node and its data permanently',
     words: [1, 1],
     options: ['via'],
     run: (scenario, [name], options) => {
@@ -93,7 +93,7 @@ export const ringCommands: Readonly<Record<string, Command>> = {
     },
   },
   weigh: {
-    usage: 'NODE WEIGHT [rack=] [via=NODE] [id=NUMBER]; with the same id it is asked for again',
+    usage: 'NODE WEIGHT [rack=] [via=NODE] [id=NUMBER]; reusing an id retries that change',
     words: [2, 2],
     options: ['rack', 'via', 'id'],
     run: (scenario, [name, weight], options) => {
@@ -112,17 +112,19 @@ export const ringCommands: Readonly<Record<string, Command>> = {
       const counts = members.map(({ id, address }) => {
         return `${id} ${owners.filter((owner) => owner === address).length}`;
       });
-      scenario.print(`acts by: ${stages.join('  ')}`);
+      scenario.print(`ring epochs: ${stages.join('  ')}`);
       scenario.print(`partitions: ${counts.join('  ')}`);
     },
   },
   'settle-ring': {
-    usage: '[TIME]; until no change of the ring is under way',
+    usage: '[TIME]; waits until no ring change is in progress',
     words: [0, 1],
     run: (scenario, [time = '10m']) => {
       // The change request must reach the member first, or the ring would still appear settled.
       scenario.run(HEARD_MS);
-      scenario.until('a change of the ring is under way', parseMs(time), () => isSettled(scenario));
+      scenario.until('a ring change is still in progress', parseMs(time), () =>
+        isSettled(scenario),
+      );
     },
   },
 };

@@ -161,11 +161,11 @@ export class Scenario {
   end(): void {
     const [failure] = this.opened?.failures ?? [];
     if (failure !== undefined) throw failure.error;
-    if (this.pendingCount > 0) throw new Error(`requests under way: ${this.pendingCount}`);
+    if (this.pendingCount > 0) throw new Error(`requests still in flight: ${this.pendingCount}`);
   }
 
   get world(): World {
-    if (this.opened === null) throw new Error('a script begins with `cluster`');
+    if (this.opened === null) throw new Error('a script must begin with `cluster`');
     return this.opened;
   }
 
@@ -195,7 +195,7 @@ export class Scenario {
   quiet(): void {
     const { world } = this;
     world.runUntil(world.nowMs + QUIET_MS_MAX, () => world.isAtRest);
-    if (!world.isAtRest) throw new Error(`not quiet after ${QUIET_MS_MAX} ms`);
+    if (!world.isAtRest) throw new Error(`the cluster is not idle after ${QUIET_MS_MAX} ms`);
   }
 
   /**
@@ -256,7 +256,7 @@ export class Scenario {
       const onDone = ({ context: after, dot, coordinator }: ClientPutResult) => {
         known?.onWritten(context, after, dot);
         this.remember(words.as, after === null ? null : { vector: after, coordinator });
-        const what = after === null ? 'beside others' : describeVector(after);
+        const what = after === null ? 'with siblings' : describeVector(after);
         onEnd(`stored by ${describeAddress(coordinator)} ${what}`);
       };
       const onFailed = (error: RingletError) => onEnd(describeFailedPut(error));
@@ -304,10 +304,11 @@ export class Scenario {
       const onDone = ({ page: { keys, records, through } }: ScanResult) => {
         const entries = keys.map((found, index) => {
           const record = records[index]!;
-          const values = record === null ? 'alone' : shownValues(record, world.wallMs).join(' ');
+          const values =
+            record === null ? '(key only)' : shownValues(record, world.wallMs).join(' ');
           return `${splitRecordKey(found).key} ${values}`;
         });
-        onEnd([...entries, through === null ? 'no more' : 'maybe more'].join(', '));
+        onEnd([...entries, through === null ? 'end of scan' : 'more may follow'].join(', '));
       };
       world.clients[0]!.startScan(wanted, settings, onDone, ({ code }) => onEnd(code));
     });
@@ -338,7 +339,7 @@ export class Scenario {
     const endMs = world.nowMs + settings.timeoutMs + LATE_MS_MAX;
     return () => {
       world.runUntil(endMs, () => hasEnded);
-      if (!hasEnded) throw new Error(`${title}: did not end by its deadline`);
+      if (!hasEnded) throw new Error(`${title}: did not complete by its deadline`);
     };
   }
 
@@ -396,7 +397,7 @@ export class Scenario {
       }
     }
     world.runUntil(world.nowMs + settings.timeoutMs + LATE_MS_MAX, () => left === 0);
-    if (left > 0) throw new Error(`${left} requests did not end by their deadline`);
+    if (left > 0) throw new Error(`${left} requests did not complete by their deadline`);
     const outcomes = [...counts].sort(([one], [other]) => (one < other ? -1 : 1));
     return outcomes.map(([how, times]) => `${times} ${how}`).join(', ');
   }
@@ -544,7 +545,7 @@ export class Scenario {
       if (!this.world.isUp(node)) continue;
       for (const { key, record } of this.world.store(node).allHints()) {
         const name = splitRecordKey(key).key;
-        const text = record === CORRUPT ? 'damaged' : this.describeHint(record);
+        const text = record === CORRUPT ? 'corrupt' : this.describeHint(record);
         this.print(`${describeAddress(node)}  ${name} ${text}`);
         count++;
       }
@@ -572,7 +573,8 @@ export class Scenario {
         throw new Error(`${describeAddress(owner)} holds ${held}, not ${wanted}`);
     }
     const texts = [...records.values()].filter((record) => record !== null).map(exactText);
-    if (new Set(texts).size > 1) throw new Error('the replicas know different things');
+    if (new Set(texts).size > 1)
+      throw new Error('the replicas have the same values but different versions');
   }
 }
 
@@ -588,7 +590,7 @@ function shownValues(record: Uint8Array, nowMs: number): string[] {
 
 /** Formats a record's values in sorted order, as scripts write them after `expect`. */
 function heldValues(record: StoredRecord): string {
-  if (record === CORRUPT) return '(damaged)';
+  if (record === CORRUPT) return '(corrupt)';
   if (record === null) return '(nothing)';
   const values = siblingsOf(decodeVersionSet(record)).map(({ value }) =>
     value === null ? '(deleted)' : decoder.decode(value),
@@ -601,5 +603,5 @@ function isGone(record: StoredRecord, nowMs: number): boolean {
 }
 
 function exactText(record: Uint8Array | typeof CORRUPT): string {
-  return record === CORRUPT ? '(damaged)' : record.join(' ');
+  return record === CORRUPT ? '(corrupt)' : record.join(' ');
 }
