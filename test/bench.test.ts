@@ -73,7 +73,7 @@ test.serial('the standard benchmark suite prints one JSON object with all metric
   const ratios = ['put', 'putNormal', 'get', 'keys1M', 'keys5M', 'nodes100', 'bufferP999'];
   t.deepEqual(Object.keys(ratio), ratios);
   const { bulkRatio, ...ownMap } = map;
-  t.is(bulkRatio > 0, hasClients('lmdb'), 'it is measured beside lmdb, if that is installed');
+  t.is(bulkRatio > 0, hasClients('lmdb'), 'the bulk ratio is measured only if lmdb is installed');
   t.true(single.simulatorWritesPerSecond > 0 && single.simulatorMessagesPerSecond > 0);
   const warm = [steady.ratio, steady.cpuMicros];
   for (const figures of [

@@ -203,9 +203,9 @@ test('the code that an application loads is unaffected by its fake timers', (t) 
   );
   const source = 'lib/core/base/time.ts, workers/system/host-time.ts';
   t.deepEqual(checkTime([loaded], [entry]), [
-    `workers/transport/loaded.ts:3: Date.now is not that of ${source}`,
-    `workers/transport/loaded.ts:4: performance is not that of ${source}`,
-    `workers/transport/loaded.ts:2: node:timers is not that of ${source}`,
+    `workers/transport/loaded.ts:3: Date.now must come from ${source}`,
+    `workers/transport/loaded.ts:4: performance must come from ${source}`,
+    `workers/transport/loaded.ts:2: node:timers must come from ${source}`,
   ]);
   t.deepEqual(checkTime(sources, publicEntries), []);
 });

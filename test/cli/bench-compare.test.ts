@@ -139,7 +139,7 @@ testInBrowser(
 
     const html = fs.readFileSync(out, 'utf8');
     t.notRegex(html, /\b(?:src|href|srcset)=|url\(|@import/);
-    t.false(html.includes(folder), 'no path of the machine');
+    t.false(html.includes(folder), 'the report contains no local path');
 
     const browser = await TestBrowser.open(browserCommand!);
     t.teardown(() => browser.close());

@@ -121,7 +121,7 @@ for (const [args, message] of badInput) {
       const { status, stdout, stderr } = await runBriefly(args);
       t.is(status, 2);
       t.regex(stderr, message);
-      t.regex(stderr, /^ringlet: [^\n]+\n$/, 'one line');
+      t.regex(stderr, /^ringlet: [^\n]+\n$/, 'the error message is a single line');
       t.is(stdout, '');
     },
   );
@@ -243,7 +243,7 @@ test.serial(
   'replay: after --chaos, no write is lost, all replicas agree and no hints remain [slow]',
   async (t) => {
     const dataFolder = process.env.RINGLET_DATA;
-    if (dataFolder === undefined) t.log('with RINGLET_DATA it is the start of a real shop');
+    if (dataFolder === undefined) t.log('Set RINGLET_DATA to replay data from a real shop.');
     const file =
       dataFolder === undefined
         ? await fileOf('chaos.csv', [HEADER, ...invoices(60, 50)])

@@ -231,7 +231,7 @@ test.serial(
       createSession(),
     );
     await t.throwsAsync(again, { instanceOf: InputError, message: /EEXIST/ });
-    t.is(read(entry.dataFileS3Key).length, data.length, 'what was there stays');
+    t.is(read(entry.dataFileS3Key).length, data.length, 'the existing file is unchanged');
     await service.close();
   },
 );

@@ -28,7 +28,7 @@ async function importFile(folder: string, file: string, given: Partial<ImportArg
   return { status, lines: session.lines };
 }
 
-/** All tables that `ringlet serve` finds in a folder. */
+/** Returns all tables that `ringlet serve` finds in a data directory. */
 async function readTables(dataDir: string) {
   await using cluster = await openOwnCluster({ dataDir, seed: 1 });
   const service = new DynamoService(cluster, noFaults);

@@ -72,7 +72,7 @@ for (const [index, [args, message]] of badInput.entries()) {
         const { status, stdout, stderr } = await runBriefly(['inspect', ...args(), ...json]);
         t.is(status, 2);
         t.regex(stderr, message);
-        t.regex(stderr, /^ringlet: [^\n]+\n$/, 'one line');
+        t.regex(stderr, /^ringlet: [^\n]+\n$/, 'the error message is a single line');
         t.is(stdout, '');
       }
     },
@@ -199,7 +199,7 @@ test.serial(
     const copyCount = counts.reduce((sum, count) => sum + count, 0);
     t.true(
       copyCount >= 400 && copyCount <= 600,
-      `${copyCount}: two of three copies are acknowledged`,
+      `found ${copyCount} replicas; each write needs two of three`,
     );
   },
 );

@@ -103,7 +103,11 @@ test.serial(
     const mistyped = await runBriefly([...args, 'tees']);
     t.regex(mistyped.stderr, /The source has no map named "tees"/);
     await teas.set('c', { kind: 'white' });
-    t.is((await runBriefly(args)).status, 0, 'it goes on as long as the program may write');
+    t.is(
+      (await runBriefly(args)).status,
+      0,
+      'the migration can be resumed while the source is still writable',
+    );
     t.deepEqual(await contentOf(table), await contentOf(home));
 
     await table.map('teas').delete('a');

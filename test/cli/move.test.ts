@@ -168,7 +168,7 @@ test.serial(
     const { status, stdout, stderr } = await runBriefly(args);
     t.is(status, 0, stderr);
     t.regex(stdout, /^sessions: source and target match/);
-    t.true(next < 60, 'items were left that had not expired');
+    t.true(next < 60, 'some items had not expired yet');
     t.deepEqual(await itemsOf('sessions'), sorted(source.items.values()));
     // The comparison reads all items, and may look at some once more.
     t.true(
@@ -235,7 +235,7 @@ test.serial(
     });
     await t.throwsAsync(moving);
     t.true(controller.signal.aborted);
-    t.true(count < 1000, 'it did not wait for the last change');
+    t.true(count < 1000, 'the migration did not wait for the last change');
   },
 );
 
@@ -422,7 +422,7 @@ test.serial(
     for (const [args, expected, message] of cases) {
       const { status, stdout, stderr } = await runBriefly(['move', ...common, ...args]);
       t.regex(stderr, message);
-      t.regex(stderr, /^ringlet: [^\n]+\n$/, 'one line');
+      t.regex(stderr, /^ringlet: [^\n]+\n$/, 'the error message is a single line');
       t.deepEqual([status, stdout], [expected, '']);
     }
     t.deepEqual(fs.readdirSync(folder).sort(), ['broken.json', 'other.json']);

@@ -97,7 +97,7 @@ testWithTerminal(
     t.deepEqual(
       cluster.events.recent.filter(({ type }) => type === 'store'),
       [],
-      'all files were closed in good order',
+      'all stores were closed cleanly',
     );
   },
 );
@@ -106,12 +106,12 @@ testWithTerminal(
   'a progress bar does not overwrite output lines when it is redrawn or removed',
   async (t) => {
     const printed = await text(spawnTerminal(['tour', '--seconds', '3', '--threads', '1']).stdout);
-    t.regex(printed, /npm run ringlet -- start --page/, 'it says how to go on');
+    t.regex(printed, /npm run ringlet -- start --page/, 'the output suggests the next command');
     const events = [...printed.matchAll(/(.{4}) *\d\.\d s {2}(?:Network|The network|Node)/gs)];
     t.is(events.length, 4);
     t.true(
       events.some(([, before]) => before === '\x1b[2K'),
-      'the bar was there',
+      'the status bar was erased before an event was printed',
     );
     for (const [, before] of events) t.regex(before!, /^\x1b\[2K$|\n$/);
     // The bar is removed at the saved position of the cursor. Lines in between would be overwritten.

@@ -27,7 +27,7 @@ interface Served {
   readonly url: string;
   readonly redisUrl: string;
   readonly client: DynamoDBClient;
-  /** What it has written to stderr. */
+  /** The output that the server has written to stderr. */
   readonly remarks: string[];
 }
 
@@ -135,7 +135,7 @@ test('serve: flags inject faults, and --host sets the listen address', async (t)
   const { hostname, port } = new URL(served.redisUrl);
   const redis = connect(Number(port), hostname);
   redis.end('GET tea\r\n');
-  t.is(String((await once(redis, 'data'))[0]), '$-1\r\n', 'one copy is enough');
+  t.is(String((await once(redis, 'data'))[0]), '$-1\r\n', 'one replica is enough');
   await t.throwsAsync(served.client.send(users), { name: 'InternalServerError' });
   const statement = new ExecuteStatementCommand({ Statement: 'SELECT * FROM users' });
   await t.throwsAsync(served.client.send(statement), {
@@ -170,7 +170,7 @@ for (const [args, message] of badInput) {
       const { status, stdout, stderr } = await runBriefly(['serve', '--port', '0', ...args]);
       t.is(status, 2);
       t.regex(stderr, message);
-      t.regex(stderr, /^ringlet: [^\n]+\n$/, 'one line');
+      t.regex(stderr, /^ringlet: [^\n]+\n$/, 'the error message is a single line');
       t.is(stdout, '');
     },
   );

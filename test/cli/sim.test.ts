@@ -200,7 +200,7 @@ for (const [args, message] of badInput) {
       const { status, stdout, stderr } = await runBriefly(['sim', ...args]);
       t.is(status, 2);
       t.regex(stderr, message);
-      t.regex(stderr, /^ringlet: [^\n]+\n$/, 'one line');
+      t.regex(stderr, /^ringlet: [^\n]+\n$/, 'the error message is a single line');
       t.is(stdout, '');
     },
   );

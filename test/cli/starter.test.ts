@@ -33,7 +33,7 @@ for (const shell of shells) {
     `a command exits when the npm process that started it is killed (${shell})`,
     async (t) => {
       const words = commandLine(['page', '--port', '0']).map((word) => `"${word}"`);
-      // What follows the command keeps the shell from becoming the command itself.
+      // The trailing `true` stops the shell from replacing itself with the command through exec.
       const starter = spawn('sh', ['-c', `${shell} '${words.join(' ')}; true'; true`], {
         env: { ...process.env, npm_lifecycle_script: 'ringlet page' },
         stdio: ['ignore', 'pipe', 'inherit'],

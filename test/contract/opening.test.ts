@@ -75,7 +75,7 @@ interface Finding {
   readonly records: readonly string[];
 }
 
-/** Opens a store and describes it, or the error that refuses it. */
+/** Opens a store, and describes its state or the error if opening fails. */
 function findingOf(open: () => PartitionStore & { readonly openReport: OpenReport }): Finding {
   try {
     const store = open();
@@ -298,7 +298,7 @@ class RealSide {
 // ----------------------------------------------------------------------------------
 
 class Story {
-  /** What the openings found, with the error codes of those that were refused. */
+  /** The status of each open, or its error code if it failed. */
   readonly statuses: string[] = [];
   private readonly t: ExecutionContext;
   private readonly simulated: SimulatedSide;

@@ -65,7 +65,7 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
     store.put(p0, keyOf('k'), bytesOf('two'));
     store.put(p0, keyOf('k'), bytesOf('three'));
     t.is(textOf(store.get(p0, keyOf('k'))), 'three');
-    t.is(store.get(p1, keyOf('k')), null, 'partitions are apart');
+    t.is(store.get(p1, keyOf('k')), null, 'partitions are isolated from each other');
     store.discard();
   });
 
@@ -210,7 +210,7 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
         while (store.maintain(1));
         check();
         records.put(p1, keyOf('a'), bytesOf('3'));
-        t.is(textOf(records.get(p1, keyOf('a'))), '3', 'it may come again');
+        t.is(textOf(records.get(p1, keyOf('a'))), '3', 'a removed key can be written again');
         for (const key of ['a', 'b']) records.remove(p1, keyOf(key));
         t.is(records.nextPartition(null), null);
         store.commit();
@@ -294,14 +294,14 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
       put(2);
       store.discard();
       store = open();
-      t.deepEqual(values(), ['records1', null, 'notes1'], 'all of it or nothing');
+      t.deepEqual(values(), ['records1', null, 'notes1'], 'a commit is atomic');
       put(3);
       store.commit();
       const { commitNumber } = store;
       store.discard();
       store = open();
       t.deepEqual(values(), valuesOf(3));
-      t.is(store.commitNumber, commitNumber, 'the commits go on from there');
+      t.is(store.commitNumber, commitNumber, 'the commit number is preserved');
     }
     store.discard();
   });
@@ -405,7 +405,7 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
     const store = createWorld(t).open();
     t.like(store.stats(), { commitCount: 0, putCount: 0, getCount: 0, bufferedBytes: 0 });
     store.commit();
-    t.is(store.stats().commitCount, 0, 'an empty commit is none');
+    t.is(store.stats().commitCount, 0, 'an empty commit is not counted');
     store.put(p0, keyOf('k'), bytesOf('12345'));
     store.get(p0, keyOf('k'));
     t.like(store.stats(), { bufferedCount: 1, bufferedBytes: 6 });

@@ -49,7 +49,7 @@ test('claim: the coordinator replicates a version with its vector clock, and rep
     t.true(message.kind === MessageKind.ReplicaPut);
   }
   const records = fixture.replicasOf('k').map((node) => fixture.recordAt(node, 'k'));
-  t.deepEqual(records, Array(3).fill(records[0]), 'the same clock everywhere, byte by byte');
+  t.deepEqual(records, Array(3).fill(records[0]), 'all replicas are byte-identical');
 });
 
 test('"If at least W-1 nodes respond then the write is considered successful"', async (t) => {
@@ -66,13 +66,13 @@ test('"If at least W-1 nodes respond then the write is considered successful"', 
       world.applyNetwork({ type: 'hold', source, target: coordinator });
     }
     await cluster.run(10);
-    t.is(isStored, w === 1, 'with no reply at all');
+    t.is(isStored, w === 1, 'only W=1 succeeds without a reply');
     world.applyNetwork({ type: 'release', source: first!, target: coordinator });
     await cluster.run(10);
-    t.is(isStored, w <= 2, 'with one reply');
+    t.is(isStored, w <= 2, 'one reply satisfies W=2 but not W=3');
     world.applyNetwork({ type: 'release', source: second!, target: coordinator });
     await cluster.run(10);
-    t.true(isStored, 'with both');
+    t.true(isStored, 'two replies satisfy every write quorum');
     await request;
   }
 });

@@ -30,8 +30,8 @@ test('hinted handoff: "if node A is temporarily down [...] then a replica that w
   const hinted = fixture.sentOf('ReplicaPut').filter(({ target }) => target === d);
   t.is(hinted.length, 1);
   t.is(copiesIn(hinted[0]!.message)[0]?.hintFor, a);
-  t.deepEqual(targetsAt(fixture, d!, 'k'), [a], 'a hint that suggests which node was intended');
-  t.is(fixture.recordAt(d!, 'k'), null, 'apart from what the node keeps as an owner');
+  t.deepEqual(targetsAt(fixture, d!, 'k'), [a], 'the hint identifies the intended replica node');
+  t.is(fixture.recordAt(d!, 'k'), null, "hints are stored separately from the node's own replicas");
   t.deepEqual(
     [b, c].map((node) => fixture.valuesAt(node!, 'k')),
     [['v'], ['v']],

@@ -1,4 +1,7 @@
-/** Dynamo §4.8.1, Ring Membership: how soon all nodes know of a change. As `ringlet paper convergence`, with fewer runs. */
+/**
+ * Dynamo §4.8.1, Ring Membership: how quickly all nodes learn of a change. This runs `ringlet paper
+ * convergence` with fewer runs.
+ */
 import test from 'ava';
 import { convergence } from '../../lib/paper/convergence.ts';
 

@@ -25,7 +25,7 @@ test('"the coordinator updates those nodes with the latest version": read repair
   t.deepEqual(fixture.valuesEverywhere('k'), [['v2'], ['v2'], ['v2']]);
   const repaired = fixture.sentOf('ReplicaPut').map(({ target }) => target);
   const isLocal = fixture.lastCoordinator('ClientGet') === stale;
-  t.deepEqual(repaired, isLocal ? [] : [stale], 'only who is stale is written to');
+  t.deepEqual(repaired, isLocal ? [] : [stale], 'read repair writes only to the stale replica');
 });
 
 test('read repair "waits for a small period of time to receive any outstanding responses" without delaying the read', async (t) => {
@@ -51,7 +51,11 @@ test('read repair "waits for a small period of time to receive any outstanding r
     await cluster.run(5_000);
     for (const node of fixture.nodes) t.is(world.node(node).queueDepth, 0);
   }
-  t.deepEqual(fixture.valuesAt(stale, 'k'), ['v'], 'what came within the period was repaired');
+  t.deepEqual(
+    fixture.valuesAt(stale, 'k'),
+    ['v'],
+    'a stale replica that replied in time was repaired',
+  );
 });
 
 test('"the node that replied fastest to the previous read" coordinates the write', async (t) => {

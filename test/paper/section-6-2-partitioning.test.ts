@@ -1,4 +1,7 @@
-/** Dynamo §6.2, Ensuring Uniform Load distribution: figure 8. As `ringlet paper fig8`, with fewer rings. */
+/**
+ * Dynamo §6.2, Ensuring Uniform Load distribution: figure 8. This runs `ringlet paper fig8` with
+ * fewer rings.
+ */
 import test from 'ava';
 import type { ExperimentReport } from '../../lib/paper/experiment.ts';
 import { fig8 } from '../../lib/paper/fig8.ts';

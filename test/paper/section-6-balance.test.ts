@@ -1,4 +1,7 @@
-/** Dynamo §6, figure 6: nodes out of balance over a day. As `ringlet paper fig6`, with fewer requests. */
+/**
+ * Dynamo §6, figure 6: nodes out of balance over a day. This runs `ringlet paper fig6` with fewer
+ * requests.
+ */
 import test from 'ava';
 import type { ExperimentReport } from '../../lib/paper/experiment.ts';
 import { fig6 } from '../../lib/paper/fig6.ts';

@@ -38,13 +38,16 @@ function closureOf(entry: string): Map<string, readonly string[]> {
 
 test('the simulator imports no Node.js built-in, no npm package and no worker thread code', (t) => {
   const closure = closureOf('lib/simulator.ts');
-  t.true(closure.size > 50, 'it is more than the entry');
+  t.true(closure.size > 50, 'the import graph was traversed');
   for (const [file, foreign] of closure) {
     t.deepEqual(foreign, [], file);
     t.false(file.startsWith('workers/'), file);
   }
   const threads = closureOf('lib/index.ts');
-  t.true([...threads.values()].flat().length > 0, 'the other entry does');
+  t.true(
+    [...threads.values()].flat().length > 0,
+    'the check does find such imports in the main entry point',
+  );
 });
 
 const page = `<!doctype html><meta charset="utf-8"><title>seeds</title><script type="module">

@@ -65,8 +65,8 @@ function tryMerge(resolve: Merge, seeds: number): Promise<SimulateReport> {
       const { value = {} } = await cluster.bucket('carts', options).get('cart:42');
       for (const item of sure) if (!(item in value)) throw new Error(`${item} is lost`);
       for (const [item, count] of Object.entries(value)) {
-        if (!tried.includes(item)) throw new Error(`${item} was never put in`);
-        if (count !== 1) throw new Error(`${item} was put in once and is there ${count} times`);
+        if (!tried.includes(item)) throw new Error(`${item} was never added`);
+        if (count !== 1) throw new Error(`${item} was added once but appears ${count} times`);
       }
     },
   });
@@ -91,5 +91,5 @@ test('the simulator finds no failing seed for a correct cart merge [slow]', asyn
   const report = await tryMerge(takeFurthest, 20);
   t.deepEqual(report.failures, []);
   t.is(report.seeds, 20);
-  t.true(Object.keys(report.faults).length > 10, 'and not because nothing went wrong');
+  t.true(Object.keys(report.faults).length > 10, 'many kinds of faults were injected');
 });

@@ -41,12 +41,13 @@ test('counters neither lose nor duplicate an increment under random faults [slow
       );
       for (const bit of sure) if (!counted.includes(bit)) throw new Error(`${bit} is lost`);
       for (const bit of counted) {
-        if (!sure.includes(bit) && !possible.includes(bit)) throw new Error(`${bit} is too much`);
+        if (!sure.includes(bit) && !possible.includes(bit))
+          throw new Error(`increment ${bit} was counted but cannot have been applied`);
       }
       if (sum >= 2 ** (3 * ADDITION_COUNT)) throw new Error(`${sum} is more than was added`);
     },
   });
   t.deepEqual(report.failures.map(describeFailure), []);
   t.is(report.seeds, SEED_COUNT);
-  t.true(Object.keys(report.faults).length > 10, 'and not because nothing went wrong');
+  t.true(Object.keys(report.faults).length > 10, 'many kinds of faults were injected');
 });

@@ -168,7 +168,8 @@ class Rig {
   /** Returns the values that each node stores. */
   held(): string[][] {
     return this.world.recordsOf(partitionOf(this.world.ring, KEY), KEY).map(({ record }) => {
-      if (record === CORRUPT) throw new Error('nothing rots here');
+      if (record === CORRUPT)
+        throw new Error('a record is corrupt although no corruption was injected');
       return record === null ? [] : valuesOf(record);
     });
   }
@@ -237,7 +238,8 @@ function forEveryDeath(
         for (let steps = 0, isDone = false; !isDone; steps++) {
           const { scheduler, seed } = order;
           findings.label = `${scheduler} ${seed}: dies after ${steps} steps, cut off from [${lost}]`;
-          if (steps > STEP_COUNT_MAX) throw new Error(`${findings.label}: never done`);
+          if (steps > STEP_COUNT_MAX)
+            throw new Error(`${findings.label}: the step limit was exceeded`);
           isDone = check({ ...order, steps, lost }, findings);
         }
       }

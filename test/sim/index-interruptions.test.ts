@@ -107,7 +107,7 @@ test('an index matches its item and keeps no stale entry if an outage interrupts
     // An in-doubt write of an index entry does not change the item.
     if (end !== 'ok') await written.catch(({ definite }) => t.is(definite, !isChanged, moment));
     t.deepEqual(await listed(), isChanged ? ['b 2', 'a 3'] : ['a 1', 'b 2'], moment);
-    t.is(await countEntries(), 2, `the question removes what is wrong, ${moment}`);
+    t.is(await countEntries(), 2, `the query removes stale index entries, ${moment}`);
   });
   t.true(ends.size > 1);
 });

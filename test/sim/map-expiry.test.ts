@@ -49,7 +49,7 @@ test('an update sees the expiry time of an item, and can keep or change it', asy
     );
   t.is(await count(), 1);
   const first = await endOf('a');
-  t.true(first! > cluster.wallMs, 'an item that is new has the usual end');
+  t.true(first! > cluster.wallMs, 'a new item gets the default TTL');
   await cluster.run(1000);
   t.is(await count(), 2);
   t.is(await endOf('a'), first);
@@ -73,7 +73,7 @@ test('an update sees the expiry time of an item, and can keep or change it', asy
   const moved = await cluster.settle(map.entry('a'));
   t.not(moved.version, version);
   t.deepEqual(await moveTo(first!), [2]);
-  t.is((await cluster.settle(map.entry('a'))).version, moved.version, 'it was not written again');
+  t.is((await cluster.settle(map.entry('a'))).version, moved.version, 'the item was not rewritten');
   await moveTo(null);
   t.is(await endOf('a'), null);
   await cluster.settle(map.set('a', 3, { expiresMs: cluster.wallMs - 1 }));

@@ -105,7 +105,7 @@ async function whileRunning<T>(cluster: SimulatedCluster, promise: Promise<T>): 
   });
   ended.catch(() => {});
   for (let round = 0; round < 1000 && !hasEnded; round++) await cluster.run(10);
-  if (!hasEnded) throw new Error('it has not ended in ten seconds');
+  if (!hasEnded) throw new Error('the operation did not complete within ten seconds');
   return ended;
 }
 
@@ -125,12 +125,12 @@ test('in-doubt writes are searched for only after an unclean shutdown', async (t
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const own = environmentOf(cluster);
   const first = openItems(own);
-  t.true(await cluster.settle(first.ready(settings(own))), 'there was none before');
+  t.true(await cluster.settle(first.ready(settings(own))), 'the first start needs no recovery');
   await cluster.settle(new ClusterMap('m', {}, { ...own, items: first }).set('tea', 1));
   const second = openItems(own);
   t.false(await cluster.settle(second.ready(settings(own))));
   await cluster.run(10_000);
-  t.true(second.isSettled, 'all copies were compared');
+  t.true(second.isSettled, 'all replicas were compared');
   await cluster.settle(second.close()!);
   const map = new ClusterMap('m', {}, { ...own, items: second });
   await t.throwsAsync(cluster.settle(map.set('tea', 2)), { code: 'RINGLET_CLOSED' });

@@ -109,7 +109,7 @@ const changes: readonly (readonly [string, ChangeRequest, readonly ActorAddress[
 for (const [name, request, victims] of changes) {
   test(`rebalancing: a ${name} completes without data loss if a node crashes at any step [slow]`, (t) => {
     const stepCount = play(request, null);
-    if (stepCount === null) return t.fail('it does not end without a crash');
+    if (stepCount === null) return t.fail('the ring change does not complete even without a crash');
     const stuck: string[] = [];
     // Disabling the globals once is faster than doing so on every run of every world.
     withForbiddenGlobals(() => {

@@ -46,7 +46,7 @@ for (const seed of seeds) {
     all.catch(() => {});
     // `settle` would give up when the cluster is idle, which happens when all clients sleep.
     while (!hasEnded && cluster.nowMs < LIMIT_MS) await cluster.run(100);
-    t.true(hasEnded, 'it comes to an end');
+    t.true(hasEnded, 'the scan terminates');
     await all;
     t.deepEqual(cluster.failures, []);
     t.log(fixture.summary);

@@ -57,7 +57,8 @@ test('bucket.set() replaces every previously acknowledged value under faults', a
               ([other, { beganMs }]) =>
                 other !== value && write !== undefined && write.endedMs < beganMs,
             );
-            if (later !== undefined) throw new Error(`${value} is there after ${later[0]}`);
+            if (later !== undefined)
+              throw new Error(`${value} survived the later write ${later[0]}`);
           }
         }
       }

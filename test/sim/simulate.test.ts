@@ -94,7 +94,7 @@ test('simulate() reports an error with the phase that threw it: workload, check 
   for (const [phase, message, run] of cases) {
     const options = { seeds: 3, nodes: 1, limitMs: 60_000, faults: [], ...run };
     const { failures, seeds } = await simulate(options);
-    t.is(seeds, 1, 'it stops at the first');
+    t.is(seeds, 1, 'the run stops at the first failing seed');
     t.is(failures[0]?.phase, phase);
     t.regex(String(failures[0]?.error), message);
     t.true(failures[0]?.isReproducible);

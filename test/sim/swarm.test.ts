@@ -19,9 +19,9 @@ test(`all invariants hold under random faults with the fixed seeds ${FIXED_SEEDS
   for (const report of reports) t.is(describeViolation(report), null);
   const sum = (field: 'acknowledgedWrites' | 'reads' | 'messageCount') =>
     reports.reduce((total, report) => total + report[field], 0);
-  t.true(sum('acknowledgedWrites') > 200, 'hardly anything was written');
-  t.true(sum('reads') > 200, 'hardly anything was read');
-  t.true(sum('messageCount') > 5_000, 'hardly anything was sent');
+  t.true(sum('acknowledgedWrites') > 200, 'too few writes were acknowledged');
+  t.true(sum('reads') > 200, 'too few reads ran');
+  t.true(sum('messageCount') > 5_000, 'too few messages were sent');
 });
 
 test('all invariants hold under random faults with the seeds of the current sweep [slow]', (t) => {

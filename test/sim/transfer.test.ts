@@ -67,7 +67,7 @@ class JoinFixture {
   runUntil(condition: () => boolean, durationMsMax = 600_000): void {
     const endMs = this.world.nowMs + durationMsMax;
     while (!condition()) {
-      if (this.world.nowMs >= endMs) throw new Error('it takes too long');
+      if (this.world.nowMs >= endMs) throw new Error('timed out waiting for the condition');
       this.world.runUntil(this.world.nowMs + 10);
     }
   }
@@ -77,7 +77,7 @@ class JoinFixture {
     const { transfers } = this.world.node(node);
     const hasBegun = () => transfers.counters.transferRecordCount > 0;
     this.world.runUntil(this.world.nowMs + 60_000, hasBegun);
-    assert(hasBegun() && !transfers.isIdle, 'there is more to come');
+    assert(hasBegun() && !transfers.isIdle, 'the transfer must have started but not finished');
   }
 
   /** Runs until all members use a new ring and no change is in progress. */

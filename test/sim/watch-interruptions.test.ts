@@ -92,7 +92,7 @@ test('a watch fails if an outage interrupts its initial listing, and a new watch
     const changes = map.watch({ initial: true });
     const readAll = async () => {
       for (const _ of keys)
-        if ((await changes.next()).done) t.fail(`it ends without an error, ${moment}`);
+        if ((await changes.next()).done) t.fail(`the watch ended without an error, ${moment}`);
     };
     if ((await interrupt(cluster, readAll())) === 'ok') await changes.return();
     t.is(items.watchCount, 0, moment);
@@ -261,7 +261,7 @@ test('a watch releases its listeners and stops its background work, however it i
     t.true((await changes.next()).done, how);
     const before = { ...counts };
     await cluster.run(200);
-    t.deepEqual(counts, before, `${how}: nobody deletes the item that has expired`);
+    t.deepEqual(counts, before, `${how}: the expired item is not deleted`);
   }
 });
 
@@ -339,7 +339,7 @@ test('backpressure: an initial listing that exceeds the watch buffer waits for i
   await unread.return();
   counts.scan = 0;
   await cluster.run(50);
-  t.is(counts.scan, 0, 'the list of a watch that has ended does not go on');
+  t.is(counts.scan, 0, 'a closed watch stops scanning');
 });
 
 test('a watch reports every expiry even if there are more than watchExpiryCountMax', async (t) => {
@@ -359,7 +359,7 @@ test('a watch reports every expiry even if there are more than watchExpiryCountM
     }
     counts.scan = 0;
     await cluster.run(200);
-    t.is(counts.scan, 0, 'nothing is left to ask for');
+    t.is(counts.scan, 0, 'no scan runs after all expiries were reported');
   }
 });
 

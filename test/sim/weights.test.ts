@@ -30,7 +30,7 @@ for (const threads of [1, 3]) {
     t.log(`${heavy} ${others}`);
     const mean = others.reduce((sum, work) => sum + work, 0) / others.length;
     const ratio = heavy! / mean;
-    t.true(ratio > 1.7 && ratio < 2.3, `${ratio} times as much`);
+    t.true(ratio > 1.7 && ratio < 2.3, `the ratio is ${ratio}, expected about 2`);
     t.true(Math.max(...others) / Math.min(...others) < 1.2, `${others}`);
   });
 }

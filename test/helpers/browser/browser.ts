@@ -134,7 +134,8 @@ export class TestBrowser {
       };
       look();
     })`);
-    if (isTrue !== true) throw new Error(`the page never came to ${expression}`);
+    if (isTrue !== true)
+      throw new Error(`timed out waiting for this condition in the browser: ${expression}`);
   }
 
   /** Presses a key in the focused element. */

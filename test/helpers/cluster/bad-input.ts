@@ -60,10 +60,13 @@ export async function refused(
   t.regex(error.message, message);
   const saysWhatToDo = adviceOf(error) !== undefined || error.message.includes('expected');
   t.true(saysWhatToDo, error.message);
-  t.notRegex(error.message, /[\x00-\x1f\x7f]/, 'one line');
-  t.true(error.message.length < 500, 'a short line');
-  t.false(error.message.includes(SECRET), 'a value was shown');
-  t.false(error.message.includes(String(utf8(SECRET))), 'the bytes of a value were shown');
+  t.notRegex(error.message, /[\x00-\x1f\x7f]/, 'the error message is a single line');
+  t.true(error.message.length < 500, 'the error message is short');
+  t.false(error.message.includes(SECRET), 'the error message leaks a value');
+  t.false(
+    error.message.includes(String(utf8(SECRET))),
+    'the error message leaks the bytes of a value',
+  );
   return error;
 }
 
@@ -99,9 +102,9 @@ export function checkRows(cluster: () => Cluster, rows: readonly Row[]): void {
       await world.text.put(title, 'before');
       await refused(t, { code, message, act: () => act(world) });
       const { value, context } = await world.text.get(title, { fanout: 'all' });
-      t.is(value, 'before', 'the key reads as it did');
+      t.is(value, 'before', 'the existing value is unchanged');
       await world.text.put(title, 'after', { context });
-      t.is((await world.text.get(title)).value, 'after', 'the cluster works');
+      t.is((await world.text.get(title)).value, 'after', 'the cluster still works');
     });
   }
 }

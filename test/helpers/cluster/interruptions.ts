@@ -75,7 +75,7 @@ export async function atEachMoment(
   const ends = new Set<string>();
   let isOver = false;
   for (let count = 0; !isOver; count++) {
-    assert(count < MOMENT_COUNT_MAX, 'the work ends');
+    assert(count < MOMENT_COUNT_MAX, 'the operation never completed before its interruption');
     // At 1.5 ms the nodes have received the first request, but their responses have not arrived.
     const momentMs = count === 0 ? 0 : 1.5 + (count - 1) * stepMs;
     await story(async (cluster, work, interruption = () => outage(cluster)) => {

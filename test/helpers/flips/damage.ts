@@ -90,7 +90,7 @@ function cut({ database, logs }: StoreFiles, random: Prng): string {
   // effect.
   const size = random.int(fs.readFileSync(file).findLastIndex((byte) => byte !== 0) + 1);
   fs.truncateSync(file, size);
-  return `${file} cut to ${size} bytes`;
+  return `${file} truncated to ${size} bytes`;
 }
 
 function remove({ database, logs, mark }: StoreFiles, random: Prng): string {

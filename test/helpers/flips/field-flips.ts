@@ -107,13 +107,14 @@ function checkGets(store: NodeStore, partition: PartitionId): string | null {
   for (let index = 0; index < KEY_COUNT; index++) {
     const found = textOf(store.get(partition, keyAt(index)));
     if (found !== 'CORRUPT' && found !== valueAt(index, 1))
-      return `get of ${keyAt(index)} is wrong`;
+      return `get() returns a wrong value for ${keyAt(index)}`;
   }
   return null;
 }
 
 function checkListing(store: NodeStore, partition: PartitionId, random: Prng): string | null {
-  if (store.nextPartition(partitionId(partition - 1)) !== partition) return 'a partition is hidden';
+  if (store.nextPartition(partitionId(partition - 1)) !== partition)
+    return 'nextPartition() skips a partition';
   return checkRange(store, partition, 0, KEY_COUNT, random.pick(['ascending', 'descending']));
 }
 

@@ -9,13 +9,17 @@ import { runFlips } from './byte-flips.ts';
 import type { FlipCounts } from './store-flips.ts';
 
 const { count, seed } = new Command('npm run verify -- flips')
-  .description('Change bytes in files of stores and clusters, and see whether that is noticed.')
-  .option('--count <count>', 'how many', Number, 500)
-  .option('--seed <number>', 'decides which', Number, Date.now() % 1e9)
+  .description(
+    'Corrupt bytes in the files of stores and clusters, and check that this is detected.',
+  )
+  .option('--count <count>', 'number of bytes to corrupt', Number, 500)
+  .option('--seed <number>', 'random seed', Number, Date.now() % 1e9)
   .parse()
   .opts<{ count: number; seed: number }>();
 const clusterCount = Math.ceil(count * 0.08);
-console.log(`seed ${seed}: ${count} bytes, ${clusterCount} of them under a cluster`);
+console.log(
+  `seed ${seed}: corrupting ${count} bytes, ${clusterCount} of them in the files of a cluster`,
+);
 
 const folder = openQuickFolder();
 try {
@@ -26,8 +30,8 @@ try {
     storeLossCount: Math.ceil(count * 0.1),
     clusterLossCount: Math.ceil(count * 0.02),
   });
-  console.log(`changed bytes:             ${describe(flips)}`);
-  console.log(`files cut off or removed:  ${describe(losses)}`);
+  console.log(`corrupted bytes:            ${describe(flips)}`);
+  console.log(`truncated or deleted files: ${describe(losses)}`);
   const problems = [...flips.wrong, ...losses.wrong];
   for (const problem of problems) console.log(`WRONG ${problem}`);
   process.exitCode = problems.length > 0 ? 1 : 0;

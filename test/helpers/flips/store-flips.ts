@@ -164,9 +164,10 @@ class Trial {
       const found = contentOf(spaceOf(store, place.space).get(place.partition, place.key));
       if (found === 'damaged' || found === (this.image.newest.get(name) ?? null)) continue;
       if (found !== null && !this.image.history.has(`${name}=${found}`)) {
-        return `${name} is something that was never written`;
+        return `${name} has a value that was never written`;
       }
-      if (found !== null && !isReported) return `${name} is of turn ${turnOf(found)}`;
+      if (found !== null && !isReported)
+        return `${name} has a stale value from turn ${turnOf(found)}`;
       silent.push(name);
     }
     for (const [space, { partition, key, record }] of allEntries(store)) {

@@ -8,9 +8,9 @@ import { openQuickFolder } from '../store/quick-folder.ts';
 import { describeOverload, runOverload } from './overload.ts';
 
 const { seconds, factor, json } = new Command('npm run verify -- overload')
-  .description('Give a cluster more than it can bear, and see what becomes of it.')
-  .option('--seconds <count>', 'for how long', Number, 10)
-  .option('--factor <number>', 'how many times as much as it can bear', Number, 10)
+  .description('Overload a cluster, and report its throughput, memory use and recovery.')
+  .option('--seconds <count>', 'duration of the overload', Number, 10)
+  .option('--factor <number>', 'offered load, as a multiple of the peak throughput', Number, 10)
   .option('--json', 'print one JSON object and nothing else')
   .parse()
   .opts<{ seconds: number; factor: number; json?: true }>();

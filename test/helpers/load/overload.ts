@@ -270,12 +270,12 @@ export function describeOverload(report: OverloadReport): string[] {
   const rate = (perSecond: number) => `${Math.round(perSecond)}/s`;
   const percent = (part: number) => `${Math.round((part * 100) / peak)} % of the peak`;
   return [
-    `done at the peak ${rate(peak)}, in the overload ${rate(during)} (${percent(during)})`,
-    `done with ${IN_FLIGHT} under way: before ${rate(before)}, after ${rate(after)}`,
-    `a single put: before ${singlePutMsBefore.toFixed(2)} ms, a second after ${singlePutMsAfter.toFixed(2)} ms`,
-    `asked for in the overload: ${rate(offered)} (${percent(offered)}); failed: ${JSON.stringify(failures)}`,
-    `memory at its peak: ${Math.round(memoryBytes / MEBIBYTE)} MiB more than before`,
+    `throughput: ${rate(peak)} at the peak, ${rate(during)} under overload (${percent(during)})`,
+    `throughput with ${IN_FLIGHT} requests in flight: ${rate(before)} before, ${rate(after)} after`,
+    `latency of a single put: ${singlePutMsBefore.toFixed(2)} ms before, ${singlePutMsAfter.toFixed(2)} ms one second after`,
+    `offered load: ${rate(offered)} (${percent(offered)}); failures: ${JSON.stringify(failures)}`,
+    `peak memory growth: ${Math.round(memoryBytes / MEBIBYTE)} MiB`,
     `longest mailbox: ${report.mailboxCount} of ${report.mailboxCountMax}; expired: ${report.expiredCount}`,
-    `statistics asked ${report.statsCount} times, ${Math.round(report.statsMsMax)} ms at most; nodes taken for down: ${report.downCount}`,
+    `stats calls: ${report.statsCount}, slowest ${Math.round(report.statsMsMax)} ms; nodes marked down: ${report.downCount}`,
   ];
 }

@@ -68,7 +68,9 @@ function mayImport(file: string, imported: string): boolean {
 export function checkGuests(file: SourceFile): string[] {
   return file.imports
     .filter(({ path }) => path !== null && isHiddenFrom(file.path, path))
-    .map(({ line, specifier }) => at(file, line, `${specifier} is no entry of the library`));
+    .map(({ line, specifier }) =>
+      at(file, line, `${specifier} is not an entry point of the library`),
+    );
 }
 
 /** Checks that there are no import cycles, including those through type-only imports. */
@@ -159,7 +161,7 @@ export function checkTime(files: readonly SourceFile[], entries: readonly Source
       return [
         ...used.filter(({ what }) => fakedNames.includes(what) && !taken.includes(what)),
         ...foreign.filter(({ what }) => timeModules.includes(what)),
-      ].map(({ what, line }) => at(file, line, `${what} is not that of ${timeSources.join(', ')}`));
+      ].map(({ what, line }) => at(file, line, `${what} must come from ${timeSources.join(', ')}`));
     });
 }
 
@@ -304,7 +306,7 @@ export function checkWaits(file: SourceFile): string[] {
     const isEndless = ts.isForStatement(node) && !node.condition && !node.incrementor;
     const waited = ts.isWhileStatement(node) ? node.expression : isEndless ? node.statement : null;
     if (waited !== null && hasAwait(waited))
-      problems.push(at(file, lineOf(node), 'waits without end'));
+      problems.push(at(file, lineOf(node), 'polls in a loop without a limit'));
   });
   return problems;
 }
@@ -327,7 +329,7 @@ export function checkSeeds(file: SourceFile): string[] {
     const isNamed = ts.isVariableDeclaration(node) || ts.isPropertyAssignment(node);
     if (!isNamed || !/seed$/i.test(node.name.getText(file.tree))) return;
     if (/\b(?:Date\.now|Math\.random)\(/.test(node.initializer?.getText(file.tree) ?? '')) {
-      problems.push(at(file, lineOf(node), 'draws another seed in each run'));
+      problems.push(at(file, lineOf(node), 'uses a different random seed in each run'));
     }
   });
   return problems;
@@ -346,7 +348,8 @@ function hasAwait(node: ts.Node): boolean {
 export function checkComments(file: SourceFile): string[] {
   return file.comments.flatMap(({ text, line }) => {
     const problems = [];
-    if (/@ts-(?:ignore|nocheck|expect-error)\b/.test(text)) problems.push('silences the compiler');
+    if (/@ts-(?:ignore|nocheck|expect-error)\b/.test(text))
+      problems.push('suppresses a compiler error');
     if (/\bFIXME\b/.test(text)) problems.push('FIXME');
     if (/\bTODO\b(?!\([a-z][\w-]*\):)/.test(text)) problems.push('TODO without an owner');
     return problems.map((problem) => at(file, line, problem));

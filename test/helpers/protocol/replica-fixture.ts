@@ -110,7 +110,7 @@ export class ReplicaMachine {
   private createContext(random: Prng): Context {
     const machine = this;
     const refuse = (): never => {
-      throw new Error('no timers here');
+      throw new Error('this fixture does not support timers');
     };
     return {
       self: this.address,

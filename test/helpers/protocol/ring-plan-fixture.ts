@@ -125,7 +125,10 @@ export class PlannedRing {
       },
       createChangeId: () => ring.nextChange++,
       addNode: (member) => {
-        assert(!ring.nodes.some(({ address }) => address === member.address), 'it is free');
+        assert(
+          !ring.nodes.some(({ address }) => address === member.address),
+          'the address of the new node is already in use',
+        );
         ring.nodes = [...ring.nodes, member];
         return note('add', member.address);
       },

@@ -89,7 +89,7 @@ export class SyncNode extends ReplicaMachine {
     const before = this.read(partition, key);
     assert(
       this.turn(({ records }) => records.change(partition, key, before, record)),
-      'there is room',
+      'the store rejected the write',
     );
   }
 
@@ -99,7 +99,7 @@ export class SyncNode extends ReplicaMachine {
 
   /** Silently corrupts a record. The node must detect the corruption on its own. */
   rot(partition: PartitionId, key: RecordKey): void {
-    assert(this.read(partition, key) !== null, 'there is a record');
+    assert(this.read(partition, key) !== null, 'the record does not exist');
     this.damage('records', partition, key);
   }
 
@@ -209,16 +209,16 @@ export class SyncFixture extends LinkedMachines<SyncNode> {
       case MessageKind.SyncKeysReply:
         return antiEntropy.onSyncKeysReply(context, source, message);
       case MessageKind.ReplicaPut:
-        assert(message.requestId === 0, 'a repair wants no reply');
+        assert(message.requestId === 0, 'a repair must not request a reply');
         for (const { partition, key, record, epoch, hintFor } of message.copies) {
-          assert(hintFor === null, 'a repair is for an owner');
+          assert(hintFor === null, 'a repair must not be a hinted write');
           node.parts.replica.repair(context, partition, key, record, epoch, null);
         }
         return;
       case MessageKind.RepairRange:
         return antiEntropy.repair(context, source, message);
       default:
-        throw new Error(`${kindName(message.kind)} is none of these parts' business`);
+        throw new Error(`this fixture does not handle ${kindName(message.kind)} messages`);
     }
   }
 
@@ -278,7 +278,7 @@ export class SyncFixture extends LinkedMachines<SyncNode> {
           const isSame = other instanceof Uint8Array && equalBytes(other, record);
           if (!isSame && !this.down.has(owner.address)) {
             found.add(
-              `${partition} ${key} is not the same at ${owner.address} as at ${holder.address}`,
+              `${partition} ${key} differs between nodes ${owner.address} and ${holder.address}`,
             );
           }
         }

@@ -22,7 +22,7 @@ export const anyCharacter = fc
  */
 function indexOf(text: unknown): number {
   const [first, ...others] = typeof text === 'string' ? text : '';
-  if (first === undefined || others.length > 0) throw new Error('not one character');
+  if (first === undefined || others.length > 0) throw new Error('expected exactly one character');
   const point = first.codePointAt(0)!;
   return point < SURROGATE_MIN ? point : point - SURROGATE_COUNT;
 }

@@ -24,7 +24,8 @@ export async function askUntil<T>(
   for (;;) {
     const answer = await ask();
     if (isAccepted(answer)) return answer;
-    if (performance.now() > endMs) throw new Error(`still ${inspect(answer)}: ${ask}`);
+    if (performance.now() > endMs)
+      throw new Error(`timed out polling ${ask}; last result: ${inspect(answer)}`);
     // If `ask` does no I/O, the loop would starve the event loop without this yield.
     await setImmediate();
   }
@@ -38,7 +39,7 @@ export async function askUntil<T>(
 export async function within<T>(promise: Promise<T>, seen: () => unknown): Promise<T> {
   const late = Promise.withResolvers<never>();
   const timer = setTimeout(
-    () => late.reject(new Error(`nothing came after ${inspect(seen(), { depth: 4 })}`)),
+    () => late.reject(new Error(`timed out; last observed: ${inspect(seen(), { depth: 4 })}`)),
     WAIT_MS_MAX,
   );
   try {
@@ -74,7 +75,8 @@ export async function atOnce<T>(promise: Promise<T>): Promise<T> {
 export function limitPages(): (hasMore: boolean) => boolean {
   let count = 0;
   return (hasMore) => {
-    if (hasMore && ++count === PAGE_COUNT_MAX) throw new Error(`still more after ${count} pages`);
+    if (hasMore && ++count === PAGE_COUNT_MAX)
+      throw new Error(`the pagination has not ended after ${count} pages`);
     return hasMore;
   };
 }

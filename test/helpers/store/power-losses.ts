@@ -193,7 +193,7 @@ class World {
       store.discard();
       if (problem !== null) return `loss ${number}, ${status}: ${detail}: ${problem}`;
     }
-    return this.losses.length > 10 ? null : 'the power has hardly ever failed';
+    return this.losses.length > 10 ? null : 'too few power losses were injected';
   }
 
   private problemWith(store: NodeStore, loss: Loss): string | null {
@@ -202,11 +202,14 @@ class World {
     );
     const possible = this.states.slice(loss.durableIndex, loss.lastIndex + 1);
     const index = possible.findLastIndex(({ content }) => content === found);
-    if (index === -1) return 'something durable is missing';
+    if (index === -1) return 'a durable commit was lost';
     const hasForgotten = index < possible.length - 1;
-    if (hasForgotten && store.incarnation === loss.incarnation) return 'dots are given again';
+    if (hasForgotten && store.incarnation === loss.incarnation)
+      return 'the store lost commits but kept its incarnation, so it would reuse versions';
     const isAccused = !/created|opened|recovered/.test(store.openReport.status);
-    return isAccused && this.durability === 'full' ? 'a sound store is accused' : null;
+    return isAccused && this.durability === 'full'
+      ? 'an intact store was reported as corrupt or rolled back'
+      : null;
   }
 
   private async open(): Promise<NodeStore> {

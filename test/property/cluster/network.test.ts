@@ -182,7 +182,7 @@ class Run {
   };
 }
 
-/** The counters of every link agree with what was seen from outside. */
+/** Checks that the counters of every link match the observed messages. */
 function isConserved(run: Run): boolean {
   return run.network.counters().every((counters) => {
     const linkId = `${counters.source}>${counters.target}`;
@@ -225,7 +225,7 @@ testProp(
     const run = new Run(seed, heldCountMax);
     for (const step of steps) run.step(step);
     run.finish();
-    // Sorting is stable, so it only groups by link what is in order already.
+    // The sort is stable, so it groups arrivals by link and preserves their order.
     const byLink = run.arrivals.toSorted((x, y) => x.linkId.localeCompare(y.linkId));
     const inOrder = byLink.toSorted((x, y) => x.linkId.localeCompare(y.linkId) || x.id - y.id);
     t.deepEqual(byLink, inOrder);
@@ -250,7 +250,7 @@ testProp(
   'simulated network: replaying activeFaultCommands() reproduces the active faults',
   [seed, fc.array(fc.oneof(...orderly, ...disorderly), { maxLength: 20 })],
   (t, seed, commands) => {
-    const deliver = () => t.fail('nothing was sent');
+    const deliver = () => t.fail('a message was delivered although none was sent');
     const first = new Network({ seed, heldCountMax: 1 });
     const second = new Network({ seed, heldCountMax: 1 });
     for (const command of commands) first.apply(resolveCommand(command, NODE_COUNT), 0, deliver);

@@ -55,7 +55,7 @@ interface NaiveRead {
   readonly known: readonly NaiveWrite[];
 }
 
-/** Answers every question by a search through all writes. */
+/** A reference oracle that evaluates every query by searching all writes. */
 class NaiveOracle {
   private readonly lastWriterWins: boolean;
   private readonly writes: NaiveWrite[] = [];
@@ -171,7 +171,7 @@ class NaiveOracle {
     this.collected.push(...writes.filter((write) => write !== undefined));
   }
 
-  /** Those of some writes that no collected tombstone of their key covers. */
+  /** Returns the writes that no garbage-collected tombstone of their key covers. */
   private uncollected(writes: readonly NaiveWrite[]): NaiveWrite[] {
     return writes.filter((write) => {
       const collected = this.collected.filter(({ key }) => key === write.key);
@@ -554,8 +554,8 @@ class ToyStore {
   }
 
   /**
-   * Makes all replicas agree on a deleted key, and removes it. From then on they refuse older
-   * records of it.
+   * Makes all replicas agree on a deleted key, and removes it. They then reject older records of
+   * that key.
    */
   private collect(key: string): void {
     const merged = this.merged(key, [0, 1, 2]);

@@ -35,7 +35,7 @@ interface Read {
   values: readonly string[] | null;
 }
 
-/** What a client may base a write on. */
+/** A context that a client can use for a write, and the values that it covers. */
 interface Knowledge {
   readonly context: string;
   readonly seen: readonly string[];
@@ -51,9 +51,9 @@ interface Plan {
   readonly keys: readonly string[];
   readonly clientCount: number;
   readonly stepCount: number;
-  /** Whether one node may lose its store. W - 1 other copies keep what was acknowledged. */
+  /** Whether one node may lose its store. W - 1 other replicas keep each acknowledged write. */
   readonly mayWipe: boolean;
-  /** Then acknowledged writes may be lost to newer ones, but replicas still agree on one value. */
+  /** If true, newer writes may discard acknowledged ones, but replicas must agree on one value. */
   readonly lastWriterWins: boolean;
 }
 
@@ -62,7 +62,7 @@ interface Plan {
  * the same key.
  */
 const TIMEOUT_MS = 400;
-/** How late an answer may be: the client looks at its deadlines every ten milliseconds. */
+/** The tolerance for late responses. The client checks its deadlines every 10 ms. */
 const LATE_MS_MAX = 10;
 
 class Run {
@@ -73,7 +73,7 @@ class Run {
   private readonly writes: Write[] = [];
   private readonly reads: Read[] = [];
   private readonly problems: string[] = [];
-  /** By client and key: what it read or wrote, the newest last. */
+  /** The contexts from each client's reads and writes of each key, oldest first. */
   private readonly knowledge = new Map<string, Knowledge[]>();
   private readonly down = new Set<ActorAddress>();
   private readonly paused = new Set<ActorAddress>();
@@ -133,7 +133,7 @@ class Run {
     else this.track(this.write(client, key));
   }
 
-  /** Every request settles in time, whatever happens. */
+  /** Checks that a request settles by its deadline under any fault. */
   private track(request: Promise<void>): void {
     const { cluster } = this.fixture;
     const startMs = cluster.nowMs;
@@ -163,13 +163,14 @@ class Run {
       this.learn(client, { context, seen: siblings });
     } catch (error) {
       if (!isRingletError(error)) throw error;
-      if (!error.definite) this.problems.push(`a read ended indefinite: ${error.code}`);
+      if (!error.definite)
+        this.problems.push(`a read failed with an indefinite error: ${error.code}`);
     }
   }
 
   private async write(client: string, key: string): Promise<void> {
     const known = this.knowledge.get(client) ?? [];
-    // The newest context mostly, an old one at times, none at times.
+    // Most writes use the newest context. Some use a stale one or none.
     const base = this.random.chance(0.6) ? known.at(-1) : known[this.random.int(known.length + 1)];
     const { context, seen } = base ?? { context: undefined, seen: [] };
     const isDelete = context !== undefined && this.random.chance(0.1);
@@ -339,14 +340,14 @@ class Run {
     }
   }
 
-  /** What was read was written to this key by a write that may have happened. */
+  /** Checks that each value read comes from a write to this key that may have been applied. */
   private checkInvention(key: string, values: readonly string[]): void {
     for (const value of values) {
       const write = this.writes.find(({ id }) => id === value);
       if (write === undefined || write.key !== key)
-        this.problems.push(`${key}: ${value} was invented`);
+        this.problems.push(`${key}: ${value} was read but never written`);
       else if (write.outcome === 'fail')
-        this.problems.push(`${key}: ${value} had failed for certain`);
+        this.problems.push(`${key}: ${value} was read although its write definitely failed`);
     }
   }
 
@@ -361,7 +362,7 @@ class Run {
     for (const node of fixture.nodes) {
       const isStranger = !replicas.includes(node) && fixture.recordAt(node, key) !== null;
       if (isStranger)
-        this.problems.push(`${key}: node ${node} of ${plan.nodes} holds a stray copy`);
+        this.problems.push(`${key}: node ${node} of ${plan.nodes} holds a stray replica`);
     }
     const siblings = first ? siblingsOf(decodeVersionSet(first)) : [];
     const values = siblings.flatMap(({ value }) =>
@@ -369,14 +370,14 @@ class Run {
     );
     this.checkInvention(key, values);
     if (plan.lastWriterWins) {
-      if (siblings.length > 1) this.problems.push(`${key}: more than one last writer`);
+      if (siblings.length > 1) this.problems.push(`${key}: has siblings despite last-writer-wins`);
       return;
     }
     this.checkAcknowledged(key, values);
     this.checkConcurrent(key, values);
   }
 
-  /** No acknowledged write is lost. */
+  /** Checks that no acknowledged write is lost. */
   private checkAcknowledged(key: string, values: readonly string[]): void {
     const superseded = this.supersededValues(key);
     for (const { id, key: written, outcome, isDelete } of this.writes) {
@@ -385,26 +386,26 @@ class Run {
     }
   }
 
-  /** No value is in the past of an acknowledged write, or of another value that is there. */
+  /** Checks that no value causally precedes an acknowledged write or one of its own siblings. */
   private checkConcurrent(key: string, values: readonly string[]): void {
     const acknowledged = this.writes.filter((w) => w.key === key && w.outcome === 'ok');
     const present = this.writes.filter(({ id }) => values.includes(id));
     for (const write of [...acknowledged, ...present]) {
       for (const value of this.pastOf(write)) {
         if (values.includes(value))
-          this.problems.push(`${key}: ${value} is back, ${write.id} had seen it`);
+          this.problems.push(`${key}: ${value} was resurrected after ${write.id} replaced it`);
       }
     }
     if (new Set(values).size !== values.length) this.problems.push(`${key}: a value occurs twice`);
   }
 
-  /** Values of a key that a write which may have happened had read. */
+  /** Returns the values of a key that were read by a write that may have been applied. */
   private supersededValues(key: string): Set<string> {
     const possible = this.writes.filter((w) => w.key === key && w.outcome !== 'fail');
     return new Set(possible.flatMap(({ seen }) => seen));
   }
 
-  /** What a write had seen, and what that had seen, and so on. */
+  /** Returns the causal history of a write: all values that it has seen, transitively. */
   private pastOf(write: Write): Set<string> {
     const past = new Set<string>();
     const open = [...write.seen];
@@ -424,10 +425,12 @@ class Run {
     const before = this.fixture.commitCount;
     for (const key of this.plan.keys) await cluster.settle(bucket.get(key, { fanout: 'all' }));
     await cluster.run(1_000);
-    if (this.fixture.commitCount !== before) this.problems.push('a read of equal replicas wrote');
-    if (this.fixture.sentOf('ReplicaPut').length > 0) this.problems.push('a repair of nothing');
-    if (!world.isAtRest) this.problems.push('something is under way');
-    if (world.clients[0]!.pendingCount > 0) this.problems.push('the client waits');
+    if (this.fixture.commitCount !== before)
+      this.problems.push('a read of identical replicas caused a commit');
+    if (this.fixture.sentOf('ReplicaPut').length > 0)
+      this.problems.push('an unnecessary read repair was sent');
+    if (!world.isAtRest) this.problems.push('the cluster is not idle');
+    if (world.clients[0]!.pendingCount > 0) this.problems.push('the client has pending requests');
     for (const node of nodes) {
       if (world.node(node).queueDepth > 0) this.problems.push(`node ${node} has requests left`);
     }

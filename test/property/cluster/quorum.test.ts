@@ -109,7 +109,7 @@ function checkTally(t: ExecutionContext, setup: Setup, all: readonly Step[]) {
   const steps = sensible(all);
   const tally = createTally(n, needed, primariesNeeded);
   for (let slot = n; slot < count; slot++) {
-    if (addFallback(tally) !== slot) t.fail('slots follow each other');
+    if (addFallback(tally) !== slot) t.fail('fallback slots are not consecutive');
   }
   let isMet = false;
   for (const [index, step] of steps.entries()) {
@@ -118,7 +118,7 @@ function checkTally(t: ExecutionContext, setup: Setup, all: readonly Step[]) {
     const hasReplied = before.some(({ act }) => act === 'succeed' || act === 'fail');
     const wasAbandoned = before.some(({ act }) => act === 'give up');
     const counts = !hasReplied && (step.act !== 'give up' || !wasAbandoned);
-    if (isCounted !== counts) t.fail('counted twice or not at all');
+    if (isCounted !== counts) t.fail('a reply was counted twice or not at all');
     const { outcome, ...naive } = naiveOutcome(setup, steps.slice(0, index + 1));
     // Objects are not compared as a whole, because there are a million steps.
     if (
@@ -129,7 +129,7 @@ function checkTally(t: ExecutionContext, setup: Setup, all: readonly Step[]) {
     ) {
       t.fail(`${JSON.stringify({ setup, steps, index })}: ${quorumOutcome(tally)}`);
     }
-    if (isMet && outcome !== 'met') t.fail('what was met is met no longer');
+    if (isMet && outcome !== 'met') t.fail('a quorum that was met is no longer met');
     isMet = outcome === 'met';
   }
 }
@@ -332,8 +332,13 @@ testProp(
     t.deepEqual(merged, naiveMerge([a!, b!]));
     t.deepEqual(merged, mergeRecords(b!, a!), 'commutative');
     t.deepEqual(mergeRecords(merged, c!), mergeRecords(a!, mergeRecords(b!, c!)), 'associative');
-    t.is(mergeRecords(merged, merged), merged, 'idempotent, and without a copy');
-    if (equalBytes(merged, a!)) t.is(merged, a!, 'what adds nothing costs no encoding');
+    t.is(
+      mergeRecords(merged, merged),
+      merged,
+      'merging a record with itself returns the same object',
+    );
+    if (equalBytes(merged, a!))
+      t.is(merged, a!, 'a merge that adds nothing does not re-encode the record');
   },
 );
 

@@ -47,8 +47,8 @@ testProp(
         t.false(table.remove(chosen));
       }
     }
-    t.is(table.get((id + 1) as RequestId), null, 'it was never sent');
-    if (oracle.size === 0) t.is(table.slotCount, 8, 'an empty table is small again');
+    t.is(table.get((id + 1) as RequestId), null, 'an unused request ID is not found');
+    if (oracle.size === 0) t.is(table.slotCount, 8, 'an empty table shrinks to its initial size');
     for (const message of oracle.values()) {
       t.is(table.get(message.requestId), message);
       t.is(table.get((message.requestId + 2 ** 20) as RequestId), null);

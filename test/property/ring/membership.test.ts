@@ -85,7 +85,7 @@ class Gossiping {
     if (isCalm && !peer.isUp) peer.isUp = true;
     if (random.chance(0.3)) peer.isBusy = !isCalm && random.chance(0.5);
     if (!peer.isUp) {
-      // What the member had not told any other may be lost.
+      // State that the member has not sent to any peer may be lost.
       peer.membership = new Membership(peer.address, peer.saved);
       return;
     }
@@ -110,11 +110,11 @@ class Gossiping {
     // If all living members are leaving, a dead one cannot be removed: the last member with a
     // weight must stay.
     this.ask(first, { type: 'adjust', address: first.address, weight: 1, rack: null });
-    // The member that was told of a death may have died too.
+    // The member that received a removal request may also have failed.
     for (const address of this.dead) this.ask(first, { type: 'remove', address });
   }
 
-  /** @returns `false` if the member knows of too many changes already */
+  /** @returns `false` if the member already has too many changes */
   private ask({ address: issuer, membership }: Peer, request: ChangeRequest): boolean {
     const id = 1 + this.random.int(2 ** 32);
     const isTaken = membership.add({ id, issuer, issuedMs: this.timeMs++, request });
@@ -194,7 +194,7 @@ class Gossiping {
       this.rings.set(settled.epoch, known);
       if (!isSameRing(known, settled)) throw new Error(`two rings of epoch ${settled.epoch}`);
     }
-    // A removed member may have told one member something that the others never hear.
+    // A removed member may have sent state to one member that never reaches the others.
     if (this.hasDeaths) return;
     for (const view of views) {
       const read = readRing(view);
@@ -238,7 +238,7 @@ function readRing({ settled, planned, isReading }: MembershipView): Ring {
   return isReading ? planned! : settled;
 }
 
-/** The text of each ring, made once, because rings are compared at every step. */
+/** Caches the serialization of each ring, because rings are compared at every step. */
 const contents = new WeakMap<Ring, string>();
 
 function contentOf(ring: Ring): string {
@@ -253,7 +253,7 @@ function isSameRing(a: Ring, b: Ring): boolean {
   return a === b || contentOf(a) === contentOf(b);
 }
 
-/** Plays one seed after the other. @returns how many changes there were */
+/** Runs all seeds, and returns the total number of ring changes. */
 function playAll(hasDeaths: boolean): number {
   let changeCount = 0;
   for (let seed = 1; seed <= SEED_COUNT; seed++) {
@@ -262,7 +262,7 @@ function playAll(hasDeaths: boolean): number {
       for (let step = 0; step < 400; step++) gossiping.step(false);
       gossiping.heal();
       for (let step = 0; step < 20_000 && !gossiping.isSettled; step++) gossiping.step(true);
-      if (!gossiping.isSettled) throw new Error('it does not settle');
+      if (!gossiping.isSettled) throw new Error('the membership does not converge');
     } catch (error) {
       throw new Error(`seed ${seed}: ${(error as Error).message}\n${gossiping.describe()}`);
     }

@@ -62,8 +62,8 @@ function naiveCrowdedWindowCount(owners: Uint16Array, size: number): number {
 }
 
 /**
- * The exact shares: cap the nodes above the cap, give what is left to the others, until none is
- * above.
+ * Computes the exact shares by capping nodes and redistributing the excess, until no node exceeds
+ * the cap.
  */
 function naiveShares(
   weights: readonly number[],

@@ -66,7 +66,7 @@ const ring = createRing({
 });
 const preferenceLists = new PreferenceLists(ring);
 
-/** What may happen to a partition. */
+/** An operation on a partition. */
 type Change =
   | { readonly type: 'put'; readonly key: RecordKey; readonly record: Uint8Array }
   | { readonly type: 'remove'; readonly key: RecordKey }
@@ -162,7 +162,7 @@ class Partition {
         expected.toggle(key, record);
       }
       const isRight = tree !== null && equalBytes(tree.leaves(), expected.leaves());
-      if (!isRight) t.fail(`the tree for N = ${factor}`);
+      if (!isRight) t.fail(`the Merkle tree for N=${factor} is wrong`);
     }
   }
 }
@@ -267,7 +267,10 @@ testProp(
     fixture.faults.loss = 0;
     const tookMs = fixture.runUntil(() => fixture.isConverged, 60_000);
     if (!Number.isFinite(tookMs)) t.fail(fixture.differences().join('; '));
-    t.true(Number.isFinite(fixture.runUntil(() => isQuiet(fixture), 60_000)), 'comes to rest');
+    t.true(
+      Number.isFinite(fixture.runUntil(() => isQuiet(fixture), 60_000)),
+      'the nodes become idle',
+    );
     for (const node of fixture.nodes) t.deepEqual(node.wrongRanges(4), []);
     const writeCount = fixture.nodes.reduce((sum, node) => sum + node.changes.length, 0);
     fixture.sent = [];

@@ -217,7 +217,7 @@ class Model {
       this.mail.push({ type: 'delivered', source: target, target: source, key, record });
     }
     if (status !== 'stale') return;
-    // The sender hears the new epoch, and sends its present record.
+    // The sender learns the new epoch, and sends its current record.
     const known = this.machines[target]!.parts.metadata.epochOf(HOME);
     this.turn(source, ({ replica }, { context }) => replica.observeEpoch(context, HOME, known));
     if (!isHandoff) this.spread(source, target, key);
@@ -257,7 +257,7 @@ class Model {
     this.rounds.push({ key, epoch, tombstone, unasked, isClear: true, removed: new Set() });
   }
 
-  /** The latest collection asks a member whether it is clear, and what it has of the key. */
+  /** Asks a member, for the latest GC round, whether it is clear and which record it has. */
   ask(node: number): void {
     const round = this.rounds.at(-1);
     if (round === undefined || !round.unasked.delete(node)) return;
@@ -327,7 +327,7 @@ class Model {
     this.machines[node]!.putBack(image);
   }
 
-  /** A store is put back to before a collection in which it took part. */
+  /** Restores a store to its state before a GC round in which it took part. */
   forgetCollection(node: number, key: RecordKey): void {
     this.snapshot(node);
     this.collectNow(key);
@@ -471,14 +471,18 @@ class Model {
       for (const other of others) {
         assert(
           other === null || first === null ? other === first : isEqualVersionSet(other, first),
-          'owners agree',
+          'the replicas differ',
         );
       }
     }
-    for (const { parts } of this.machines) assert(parts.hints.count === 0, 'hints are delivered');
+    for (const { parts } of this.machines)
+      assert(parts.hints.count === 0, 'some hints were not delivered');
     if (this.hasForgotten) return;
     for (const { parts } of this.machines) {
-      assert(parts.replica.counters.amnesiaCount === 0, 'nothing was forgotten');
+      assert(
+        parts.replica.counters.amnesiaCount === 0,
+        'a node reported data loss although it lost nothing',
+      );
     }
   }
 
@@ -486,16 +490,16 @@ class Model {
     const write = this.writes.find(
       (other) => other.key === key && other.actor === actor && other.counter === counter,
     );
-    assert(write !== undefined, `${actor}:${counter} was written`);
+    assert(write !== undefined, `version ${actor}:${counter} was never written`);
     const isGone = this.isReplaced(write, (other) => !this.excused.has(other));
-    assert(!isGone, `write ${write.value} came back`);
+    assert(!isGone, `write ${write.value} was resurrected`);
   }
 
   private checkDots(): void {
     const values = new Map<string, number | null>();
     for (const { key, actor, counter, value } of this.writes) {
       const dot = `${key},${actor},${counter}`;
-      assert(!values.has(dot), `${dot} was made twice`);
+      assert(!values.has(dot), `version ${dot} was assigned twice`);
       values.set(dot, value);
     }
     for (const key of keys) {
@@ -522,7 +526,7 @@ function checkHints({ store, hints }: ReplicaParts, countMax: number): void {
     if (record instanceof Uint8Array) assert(decodeHint(record).targets.length > 0, 'a target');
   }
   assert(hints.count === count && count <= countMax, `${hints.count} of ${count} hints`);
-  assert(hints.hasAny(HOME) === count > 0, 'hints of a partition');
+  assert(hints.hasAny(HOME) === count > 0, 'hasAny() disagrees with the hint count');
   assert(Number.isNaN(bytes) || hints.bytes === bytes, `${hints.bytes} of ${bytes} bytes`);
 }
 

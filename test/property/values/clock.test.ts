@@ -137,7 +137,7 @@ function sorted(ids: Iterable<number>): number[] {
   return [...ids].sort((a, b) => a - b);
 }
 
-/** Every write that the model has heard of. */
+/** Returns the IDs of all writes that the model knows. */
 function knownIds(model: Model): ReadonlySet<number> {
   return union(model.seen, model.replaced);
 }

@@ -507,9 +507,16 @@ for (const [name, arbitrary] of Object.entries(arbitraries)) {
       const bytes = encode(message);
       const decoded = decode(bytes);
       t.deepEqual(decoded, { message, end: bytes.length });
-      t.deepEqual(Object.keys(decoded!.message), Object.keys(message), 'one shape for each kind');
+      t.deepEqual(
+        Object.keys(decoded!.message),
+        Object.keys(message),
+        'decoding preserves the fields and their order',
+      );
       t.is(message.kind, MessageKind[name as keyof typeof MessageKind]);
-      t.true(bytes.length <= messageBytes(message) + 16, 'the estimate of links is not far off');
+      t.true(
+        bytes.length <= messageBytes(message) + 16,
+        'messageBytes() underestimates by at most 16 bytes',
+      );
     },
   );
 
@@ -584,7 +591,7 @@ function buildFrame(content: readonly [ActorAddress, ActorAddress, Message][], b
   return builder.take(bytes);
 }
 
-/** What a frame delivers, and how many of its messages are malformed. */
+/** Decodes a frame, and returns its messages and the number of malformed ones. */
 function openFrame(frame: Uint8Array) {
   const delivered: [ActorAddress, ActorAddress, Message][] = [];
   let malformedCount = 0;

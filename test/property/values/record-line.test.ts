@@ -66,7 +66,11 @@ testProp(
     // A file may begin with a byte order mark.
     t.deepEqual(parseRecord(`\ufeff${line}`), record);
     t.deepEqual(parseRecord(encode(`\ufeff${line}`)), record);
-    t.deepEqual(parseRecord(JSON.stringify(JSON.parse(line))), record, 'written anew by others');
+    t.deepEqual(
+      parseRecord(JSON.stringify(JSON.parse(line))),
+      record,
+      'the line still parses after another tool has re-serialized it',
+    );
   },
 );
 

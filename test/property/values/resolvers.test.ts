@@ -198,7 +198,7 @@ testProp(
     });
     await Promise.all(additions);
     const sum = key.sum(lateMask);
-    t.is(sum & sure, sure, 'an addition is lost');
-    t.is(sum & ~possible, 0n, 'an addition is doubled, or was refused');
+    t.is(sum & sure, sure, 'an acknowledged increment was lost');
+    t.is(sum & ~possible, 0n, 'an increment was applied twice, or despite being rejected');
   },
 );

@@ -96,7 +96,11 @@ testProp(
     const isKept = earlier.sequenceNumber > write.sequenceNumber;
     const actorsOf = ({ siblings }: VersionSet) => siblings.map(({ actor }) => actor);
     t.deepEqual(actorsOf(merged), isKept ? [SEQUENCER, NODE_ACTOR] : [SEQUENCER]);
-    t.deepEqual(actorsOf(mergeVersionSets(merged, old)), actorsOf(merged), 'it does not return');
+    t.deepEqual(
+      actorsOf(mergeVersionSets(merged, old)),
+      actorsOf(merged),
+      'a second merge does not resurrect the replaced write',
+    );
     const { sequenceNumber } = findItem(encodeVersionSet(merged), true);
     t.is(sequenceNumber, Math.max(earlier.sequenceNumber, write.sequenceNumber));
   },

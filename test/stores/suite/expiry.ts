@@ -55,7 +55,7 @@ export function testExpiry(test: Suite): void {
       });
     await count(mine);
     const { expiresMs: first } = await theirs.entry('a');
-    t.true(first! > Date.now(), 'an item that is new has the usual end');
+    t.true(first! > Date.now(), 'a new item gets the default TTL');
     await count(mine);
     await count(theirs);
     t.like(await mine.entry('a'), { value: 3, expiresMs: first });
@@ -66,7 +66,7 @@ export function testExpiry(test: Suite): void {
     // Changing only the expiry time also counts as a write.
     const moved = await moveTo(first! + 1);
     t.like(moved, { value: 3, expiresMs: first! + 1 });
-    t.deepEqual(await moveTo(first! + 1), moved, 'it was not written again');
+    t.deepEqual(await moveTo(first! + 1), moved, 'the item was not rewritten');
     t.like(await moveTo(null), { value: 3, expiresMs: null });
   });
 

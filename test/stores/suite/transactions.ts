@@ -91,7 +91,7 @@ export function testTransactions(test: Suite): void {
       const read = async () => {
         for (const _ of upTo(20)) {
           const [first = 0, second = 0] = [await theirs.get(keys[0]!), await readLater(keys[1]!)];
-          t.true(second >= first, `${keys} had ${first} and ${second}`);
+          t.true(second >= first, `inconsistent snapshot: ${keys} had ${first} and ${second}`);
           keys.reverse();
           // Reads from shared memory would otherwise starve the event loop.
           await new Promise((resolve) => setImmediate(resolve));

@@ -162,7 +162,7 @@ test.serial(
     const after = incarnationsIn(await inspectFolder(target));
     for (const [id, incarnation] of before) t.not(after.get(id), incarnation, id);
 
-    t.log(`${storedCount} acknowledged writes are in the copy`);
+    t.log(`${storedCount} acknowledged writes are in the backup`);
   },
 );
 
@@ -256,7 +256,7 @@ test.serial(
         dataDir: quickFolder(t),
       });
       const target = quickFolder(t);
-      let outcome = 'under way';
+      let outcome = 'in progress';
       void outcomeOf(host.backUp(target, {})).then((end) => {
         outcome = end;
       });

@@ -155,12 +155,16 @@ test.serial(
     });
     outcomes.clear();
     for (let more = 0; more < 3; more++) await writeAll();
-    t.deepEqual([...outcomes], ['stored'], 'other nodes take the writes');
+    t.deepEqual([...outcomes], ['stored'], 'other nodes accept the writes');
 
     const own = await threads.bucketAt('a', 'b');
     const owned = keys.filter((key) => replicasOf('b', key).includes('a'));
     for (const key of owned) {
-      t.is((await own.get(key, { r: 1, strict: true })).siblings.length, 1, 'old copies are read');
+      t.is(
+        (await own.get(key, { r: 1, strict: true })).siblings.length,
+        1,
+        'existing replicas are still readable',
+      );
     }
     for (const key of keys)
       t.deepEqual(problemsWith(log, key, (await bucket.get(key)).siblings), []);
@@ -204,7 +208,7 @@ for (const durability of ['full', 'normal'] as const) {
           for (const [space, text] of texts) expected.set(`${space} ${key}`, text);
           store.maintain(2);
         } catch {
-          // The turn is one commit, so either all three records are there or none.
+          // The turn is one atomic commit, so either all three records exist or none does.
           store.discard();
           store = open();
         }

@@ -28,7 +28,7 @@ async function filledFolder(t: ExecutionContext, nodes: number): Promise<string>
   return dataDir;
 }
 
-/** Opens the folder and counts the keys that are there. */
+/** Opens the data directory and counts its keys. */
 async function countKeys(dataDir: string): Promise<number> {
   await using cluster = await Cluster.open({ dataDir, threads: 1, requestTimeoutMs: 30_000 });
   let count = 0;
@@ -69,7 +69,7 @@ for (const [what, lose] of Object.entries(losses)) {
     t.deepEqual(damagedFiles(dataDir), before);
 
     for (const id of ['a', 'b', 'c']) fs.copyFileSync(`${copy}/${id}.db`, `${dataDir}/${id}.db`);
-    t.is(await countKeys(dataDir), KEY_COUNT, 'put back');
+    t.is(await countKeys(dataDir), KEY_COUNT, 'all keys are readable after the files are restored');
   });
 }
 
@@ -95,7 +95,7 @@ test('if all nodes detect corruption at run time, the cluster becomes unavailabl
     ({ size }) => size >= 2,
   );
   const kept = fs.readdirSync(dataDir).filter((name) => name.includes('corrupt'));
-  t.true(kept.length <= 1, 'only while all others had everything');
+  t.true(kept.length <= 1, 'at most one store is quarantined');
   const { code } = await t.throwsAsync<RingletError>(cluster.bucket('b').get('k1'));
   t.is(code, 'RINGLET_UNAVAILABLE');
 });

@@ -48,7 +48,7 @@ for (const [lane, durability] of (['full', 'normal'] as const).entries()) {
   });
 }
 
-/** A folder, and the turns that its stores must have. */
+/** A data directory, and the turns that its stores must contain. */
 class World {
   /** The number of turns that are in the stores. */
   turnCount = 0;
@@ -93,8 +93,8 @@ class World {
   }
 
   /**
-   * Compares the stores with the turns. If the turn that was in progress is there, it counts from
-   * now on.
+   * Compares the stores with the expected turns. If the interrupted turn was committed, later
+   * checks expect it too.
    */
   check(round: number): void {
     const stores = storeNames.map((name) => this.open(name));

@@ -54,7 +54,7 @@ function recordsOf(store: NodeStore): Located[] {
 /** Adds a sibling to a record in one store alone. */
 function change(store: NodeStore, { partition, key }: Located): void {
   const record = store.get(partition, key);
-  assert(record instanceof Uint8Array, 'a sound record');
+  assert(record instanceof Uint8Array, 'the record must be intact');
   const actor = createActorId(0, 12_345);
   const write = { value: bytesOf('planted'), timestamp: 0 };
   const changed = updateVersionSet(decodeVersionSet(record), [], actor, write);
@@ -66,7 +66,7 @@ function damage(file: string, { partition, key }: Located): void {
   const sql = 'UPDATE record SET sealed = zeroblob(length(sealed)) WHERE partition = ? AND key = ?';
   const { changes } = database.prepare(sql).run(partition, Buffer.from(key, 'latin1'));
   database.close();
-  assert(changes === 1, 'the row is in its table');
+  assert(changes === 1, 'exactly one row must change');
 }
 
 test('verify() finds missing, diverged and corrupt replicas, and anti-entropy repairs them', async (t) => {

@@ -66,7 +66,7 @@ test('control RPC: a remote error keeps its code, message and `definite` flag', 
   t.regex(refusal.message, /^no room/);
   const bug = await t.throwsAsync(control.call('fail'), { name: 'TypeError', message: 'a bug' });
   t.is((bug as Error & { code?: string }).code, 'ERR_BUG');
-  t.true(bug.stack?.includes('control.test.ts'), 'the stack is that of the other side');
+  t.true(bug.stack?.includes('control.test.ts'), 'the error keeps its remote stack trace');
 });
 
 test('control RPC: a MessagePort argument is transferred to the other side', async (t) => {
@@ -97,13 +97,13 @@ test('control RPC: the timeout of a starting thread counts CPU time, up to a wal
   const waited = (): number => performance.now() - beganMs;
   const starved = open(() => 0);
   await t.throwsAsync(starved.control.call('never'), { code: 'RINGLET_TIMEOUT' });
-  t.true(waited() >= 200, `${waited()} ms: ten times as long`);
+  t.true(waited() >= 200, `waited ${waited()} ms, expected ten times the timeout`);
   const workingMs = performance.now();
   let usedMs = 0;
   const working = open(() => (usedMs += 15));
   await t.throwsAsync(working.control.call('never'), { code: 'RINGLET_TIMEOUT' });
   t.is(working.ends.length, 1);
-  t.true(usedMs <= 45 && performance.now() - workingMs >= 20, `${usedMs} ms of processor time`);
+  t.true(usedMs <= 45 && performance.now() - workingMs >= 20, `${usedMs} ms of CPU time`);
 });
 
 test("control RPC: a response that arrives while the caller's thread is blocked is accepted after the deadline", async (t) => {
@@ -136,7 +136,7 @@ test('control RPC: an argument that cannot be cloned rejects the call and cancel
   const unsendable = (() => {}) as unknown as string;
   await t.throwsAsync(control.call('later', unsendable), { name: 'DataCloneError' });
   await t.throwsAsync(control.call('never'));
-  t.is(timeouts.length, 1, 'the deadline of the second call alone');
+  t.is(timeouts.length, 1, 'only the second call times out');
 });
 
 /** Starts a thread whose methods block it. */
@@ -180,7 +180,7 @@ test('control RPC: reported progress restarts the timeout of a call', async (t) 
   control.recordProgress();
   await t.throwsAsync(call, { code: 'RINGLET_TIMEOUT' });
   t.true(performance.now() - signMs >= timeoutMs);
-  t.is(timeouts.length, 1, 'it ends once there are none');
+  t.is(timeouts.length, 1, 'the call times out once progress stops');
 });
 
 /** Starts a fleet of one thread, which exits when the test says so. Its port stays open. */

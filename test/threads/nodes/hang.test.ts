@@ -56,7 +56,7 @@ test('requests to a hung thread fail when they time out or when the thread is te
   t.deepEqual([...new Set(brief)], ['RINGLET_TIMEOUT indefinite']);
 
   const patient = Promise.all(keys.map((key) => outcomeOf(bucket.put(key, key, { w: 3 }))));
-  t.is((await cluster.stats()).length, 1, 'only the other thread answers');
+  t.is((await cluster.stats()).length, 1, 'only the other thread responds');
   for (const reason of await events.members('down', nodesOf(1))) t.regex(reason, /did not respond/);
   const outcomes = new Set(await within(patient, () => events.all));
   t.true(outcomes.has('RINGLET_NODE_STOPPED indefinite'), [...outcomes].join());

@@ -230,5 +230,5 @@ test('a wiped node starts empty, and gets its records back [slow]', async (t) =>
   t.false(node.isUp);
   await node.restart();
   await Promise.allSettled([node.wipe(), node.restart()]);
-  t.is(node.isUp, filesOf().includes('b.db'), 'a node that runs has its files');
+  t.is(node.isUp, filesOf().includes('b.db'), 'the store file exists exactly if the node is up');
 });

@@ -39,9 +39,9 @@ test('a write that times out during a network partition is in doubt, and appears
   t.deepEqual(
     [...new Set(siblings)].sort(),
     ['before', 'during'],
-    'what was indefinite did happen',
+    'the in-doubt write was applied',
   );
-  t.true(siblings.length <= 1 + putCount, 'and once');
+  t.true(siblings.length <= 1 + putCount, 'no write was applied twice');
   await bucket.put('k', 'after', { context });
   t.is((await readOwners(bucket)).value, 'after');
 });
@@ -61,7 +61,7 @@ test('a one-way network fault drops only one direction, so a write can be stored
   const { cluster, replicasOf } = await openThreads(t, options);
   const bucket = cluster.bucket('b', { codec: string });
   const replicas = replicasOf('b', 'k');
-  // Requests arrive and answers do not, so every write is stored and none is acknowledged.
+  // Only replies are dropped, so every write is stored and none is acknowledged.
   await cluster.network.rule('deaf', { kinds: ['ReplicaPutReply'] }, { type: 'drop' });
   const putCount = await putUnanswered(t, cluster, bucket, 'stored');
   await cluster.network.heal();
@@ -158,7 +158,7 @@ test('network faults and observers persist across thread restarts [slow]', async
     (outcome) => outcome === 'ok',
   );
   await reviveAll(threads);
-  t.is(await outcomeOf(bucket.put('k', 'v', { w: 3 })), 'ok', 'what was healed stays so');
+  t.is(await outcomeOf(bucket.put('k', 'v', { w: 3 })), 'ok', 'the network stays healed');
 });
 
 test('a network partition that is injected while a thread restarts also applies to that thread [slow]', async (t) => {

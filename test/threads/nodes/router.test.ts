@@ -129,7 +129,7 @@ test('backpressure: a link without credit queues messages up to linkBacklogBytes
   const taken = Array.from({ length: 50 }, (_, index) => sendPing(near, index + 2));
   t.is(taken.filter((isTaken) => isTaken).length, countMax);
   near.flush();
-  t.false(sendPing(near, 98), 'what waits has not left');
+  t.false(sendPing(near, 98), 'the backlog is still full');
   await until(1 + countMax);
   t.deepEqual(
     received,

@@ -26,7 +26,7 @@ test('opening fails and releases the lock if a store file belongs to another clu
   t.regex(await openInChild(t, own), /^RINGLET_DATADIR_FOREIGN true .*b\.db/);
 
   const error = await t.throwsAsync(Cluster.open({ dataDir: own, nodes: 3 }));
-  t.true(isRingletError(error, 'RINGLET_DATADIR_FOREIGN'), 'the lock was given up as well');
+  t.true(isRingletError(error, 'RINGLET_DATADIR_FOREIGN'), 'the lock was also released');
 });
 
 test('opening fails if another process has locked the data directory', async (t) => {

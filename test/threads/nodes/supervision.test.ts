@@ -234,7 +234,10 @@ test('a crashed node is restarted without affecting the other nodes on its threa
   t.regex(reason!, /the address of a node/);
   await events.members('up', [failing!]);
   const after = (await cluster.node(neighbour!).stats())!.store.putCount;
-  t.true(before > 0 && after >= before, 'a store that was opened anew counts from 0');
+  t.true(
+    before > 0 && after >= before,
+    'the other store was not reopened, which would reset its counter',
+  );
   await writeEverywhere(t, threads);
 });
 

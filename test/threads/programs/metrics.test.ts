@@ -23,7 +23,7 @@ const SAMPLE =
  * samples follow that header, and no sample occurs twice.
  */
 function parse(text: string): Map<string, Family> {
-  assert(text.endsWith('\n'), 'the last line ends');
+  assert(text.endsWith('\n'), 'the output must end with a newline');
   const families = new Map<string, Family>();
   const lines = text.slice(0, -1).split('\n');
   let current = '';
@@ -32,7 +32,7 @@ function parse(text: string): Map<string, Family> {
     const head = HEAD.exec(line)?.groups;
     if (head !== undefined) {
       current = head.name!;
-      assert(!families.has(current), `${current} has one head`);
+      assert(!families.has(current), `${current} has more than one header`);
       const [, type] = new RegExp(`^# TYPE ${current} (counter|gauge|histogram)$`).exec(
         lines[++index]!,
       )!;
@@ -44,9 +44,9 @@ function parse(text: string): Map<string, Family> {
     const { type, samples } = families.get(current)!;
     const name =
       type === 'histogram' ? sample.name!.replace(/_(bucket|sum|count)$/, '') : sample.name;
-    assert(name === current, `${line} is of ${current}`);
+    assert(name === current, `${line} does not belong to the metric ${current}`);
     const id = `${sample.name}${sample.labels ?? ''}`;
-    assert(!samples.has(id), `${id} comes once`);
+    assert(!samples.has(id), `the sample ${id} is duplicated`);
     const value = Number(sample.value);
     assert(Number.isFinite(value), line);
     samples.set(id, value);
@@ -93,7 +93,7 @@ test('metrics() reports counters and histograms in valid Prometheus text format'
   t.deepEqual(
     counts,
     counts.toSorted((a, b) => a - b),
-    'each bucket has those before it',
+    'histogram buckets are cumulative',
   );
   t.regex(buckets.at(-1)![0], /le="\+Inf"/);
   t.is(counts.at(-1), 21);

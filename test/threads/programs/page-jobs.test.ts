@@ -75,7 +75,10 @@ testWithBrowser('web UI: a user can inspect, retry, cancel and remove jobs', asy
     field.dispatchEvent(new Event('input'));
   }`);
   await counts('100000');
-  t.true(await browser.evaluate(`${find('#all-jobs')}.hidden`), 'they would reach hidden jobs');
+  t.true(
+    await browser.evaluate(`${find('#all-jobs')}.hidden`),
+    'bulk actions are hidden while a filter is active',
+  );
 
   // The panel refreshes whenever the URL changes, unless it is hidden.
   const asked = await browser.evaluate(`new Promise((resolve) => {

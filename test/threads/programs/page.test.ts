@@ -87,9 +87,9 @@ test.serial('web UI: requests through a forwarded local port are accepted', asyn
   for (const host of ['localhost:9000', '127.0.0.1', '[::1]:80']) {
     t.is(await send('/', { headers: { host } }), 200, host);
     const own = { ...kill, headers: { ...json, host, origin: `http://${host}` }, body: '{' };
-    t.is(await send('/calls/act', own), 400, `${host}, its own page`);
+    t.is(await send('/calls/act', own), 400, `${host}, same origin`);
     const other = { ...own, headers: { ...own.headers, origin: 'http://localhost:3000' } };
-    t.is(await send('/calls/act', other), 403, `${host}, another page`);
+    t.is(await send('/calls/act', other), 403, `${host}, cross-origin`);
   }
 });
 

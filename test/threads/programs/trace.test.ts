@@ -70,7 +70,10 @@ test('traces show replica requests and hinted handoff, and traces and metrics ar
     t.is(parent, 0);
     t.is(from, request!.to);
     t.is(status, 'stored');
-    t.true(request!.startMs < startMs && startMs < endMs!, 'threads have one clock');
+    t.true(
+      request!.startMs < startMs && startMs < endMs!,
+      'timestamps are comparable across threads',
+    );
   }
 
   t.is(inspect(cluster.node('a')), 'ClusterNode(a, up)');

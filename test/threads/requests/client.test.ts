@@ -202,7 +202,7 @@ test('connecting through an unresponsive port times out', async (t) => {
   port1.ref();
   const startMs = performance.now();
   const error = await t.throwsAsync(RemoteClient.connect(port2, 10));
-  t.true(performance.now() - startMs < 10_000, 'it waited for longer than it was told to');
+  t.true(performance.now() - startMs < 10_000, 'the call exceeded its timeout');
   t.true(isRingletError(error, 'RINGLET_TIMEOUT') && error.definite);
   await once(port1, 'close');
 });

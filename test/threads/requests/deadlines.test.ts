@@ -55,7 +55,7 @@ test('a write that is aborted in flight fails with an indefinite error and may s
   t.true(error instanceof RingletError && error.code === 'RINGLET_ABORTED' && !error.definite);
   t.is(await get, 'RINGLET_ABORTED definite');
   await cluster.network.heal();
-  t.is((await bucket.get('k', { r: 3 })).value, 'v', 'it did happen');
+  t.is((await bucket.get('k', { r: 3 })).value, 'v', 'the write was applied');
 });
 
 test('an AbortSignal shared by many requests leaks no listeners and causes no warning', async (t) => {
@@ -84,7 +84,7 @@ test('stalled requests fail with RINGLET_TIMEOUT after their timeoutMs', async (
   t.deepEqual(outcomes.slice(0, 2), ['RINGLET_TIMEOUT indefinite', 'RINGLET_TIMEOUT definite']);
   t.regex(outcomes[2]!, /^RINGLET_TIMEOUT/);
   const durationMs = performance.now() - startedMs;
-  t.true(durationMs >= 89, `${durationMs} ms: the coordinator has nine tenths of the time`);
+  t.true(durationMs >= 89, `took ${durationMs} ms; the coordinator gets 90% of the timeout`);
   t.true(durationMs < 10_000, `${durationMs} ms`);
 });
 

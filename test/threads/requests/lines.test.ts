@@ -114,7 +114,7 @@ test('export and import preserve the groups and expiry times of map items', asyn
   t.deepEqual(value, { name: 'Ann' });
   t.deepEqual(await others.get('bob'), { name: 'Bob' });
   t.deepEqual(await target.import(lines), { writtenCount: 0, unchangedCount: 5, badCount: 0 });
-  t.is((await others.entry('ann')).version, version, 'it was not written again');
+  t.is((await others.entry('ann')).version, version, 'the item was not rewritten');
   const copied = target.map('orders', { codec: string });
   for (const key of keys) t.is(await copied.get(key), 'tea');
   await others.delete('bob');
@@ -137,7 +137,7 @@ test('an invalid line stops an import, or is skipped if onBadLine is set', async
   });
   t.true(isRingletError(error, 'RINGLET_LINE_INVALID'));
   const keys = await Promise.all(['a', 'b', 'c'].map((key) => notes.has(key)));
-  t.deepEqual(keys, [true, true, false], 'all before it are there, and none after it');
+  t.deepEqual(keys, [true, true, false], 'only the records before the failure were imported');
 
   const bad: number[] = [];
   const result = await cluster.import(lines, { onBadLine: (_, line) => bad.push(line) });

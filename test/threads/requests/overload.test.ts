@@ -33,7 +33,7 @@ test('backpressure: under 10x overload, requests are queued or rejected with err
   const report = await runOverload(t, { dataDir: quickFolder(t), durationMs: 1500, factor: 10 });
   for (const line of describeOverload(report)) t.log(line);
   const { failures } = report;
-  // Requests may only be refused with a definite error, or reach their deadline.
+  // A request may fail only by being rejected with a definite error or by timing out.
   const codes = Object.keys(failures);
   const expected = ['RINGLET_OVERLOADED', 'RINGLET_TIMEOUT', 'RINGLET_QUORUM_UNMET'];
   t.deepEqual(
@@ -42,7 +42,7 @@ test('backpressure: under 10x overload, requests are queued or rejected with err
   );
   t.true(report.mailboxCount <= report.mailboxCountMax);
   t.true(report.memoryBytes < 400 * 2 ** 20, 'memory is bounded');
-  // The nodes still answer calls for statistics.
+  // The nodes still respond to stats calls.
   t.true(report.statsCount > 1);
   t.true(report.statsMsMax < 5000);
   t.is(report.downCount, 0);

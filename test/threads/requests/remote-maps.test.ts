@@ -129,7 +129,7 @@ test('linearizability: sequential reads from another client never see a partly a
   while (!isDone) {
     const first = (await remote.get(keys[0]!)) ?? 0;
     const second = (await remote.get(keys[1]!)) ?? 0;
-    if (second < first) t.fail(`${keys} had ${first} and ${second}`);
+    if (second < first) t.fail(`inconsistent snapshot: ${keys} had ${first} and ${second}`);
     keys.reverse();
     // Reads from shared memory would otherwise starve the event loop.
     await new Promise((resolve) => setImmediate(resolve));

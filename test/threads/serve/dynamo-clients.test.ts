@@ -47,7 +47,7 @@ interface Order extends Key {
   readonly total: number;
 }
 
-/** The program, as it is written with one of the libraries. It reads what was written last. */
+/** The application, as implemented with one of the libraries. Its reads see the latest write. */
 interface Orders {
   /** Rejects an order that already exists. */
   add(order: Order): Promise<unknown>;

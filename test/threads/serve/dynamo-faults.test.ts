@@ -237,7 +237,7 @@ test.serial('partial batches: retrying the unprocessed items completes a batch',
   t.deepEqual(
     server.faultsMet().counts,
     { partialBatches: 4 },
-    'nothing was left of the last ones',
+    'the last batches had no unprocessed items',
   );
   await server.setFaults();
 });
@@ -348,7 +348,7 @@ test.serial(
     const ids = Array.from({ length: 100 }, (_, index) => `crowd ${index}`);
     await Promise.all(ids.map((id) => usual.send(visit(id))));
     const { lostAnswers = 0 } = server.faultsMet().counts;
-    t.true(lostAnswers >= 20, 'as many as the SDK sends again');
+    t.true(lostAnswers >= 20, 'at least 20 responses were lost and retried');
     await Promise.all(Array.from({ length: 50 }, () => usual.send(visit('one of them'))));
     usual.destroy();
     await server.setFaults();
@@ -391,8 +391,16 @@ test.serial(
     await server.setFaults({ smallPages: 1, retriesSucceed: true });
     const first = await read();
     t.deepEqual(first, { ids: [all.ids[0]], next: { id: all.ids[0] } });
-    t.deepEqual((await read(first.next)).ids, all.ids.slice(1), 'the rest comes at once');
-    t.is((await read(undefined, 1000)).ids.length, all.ids.length, 'a limit asks for so many');
+    t.deepEqual(
+      (await read(first.next)).ids,
+      all.ids.slice(1),
+      'the second page has all remaining items',
+    );
+    t.is(
+      (await read(undefined, 1000)).ids.length,
+      all.ids.length,
+      'a request with a Limit gets a full page',
+    );
     t.deepEqual(server.faultsMet().counts, { smallPages: 1 });
     await server.setFaults({ smallPages: 1 });
     const found: unknown[] = [];
@@ -576,7 +584,7 @@ test.serial(
     t.deepEqual(
       server.faultsMet().counts,
       { partialTransactions: n },
-      'a canceled one is never visible',
+      'a canceled transaction is never visible',
     );
   },
 );

@@ -220,7 +220,7 @@ testProp(
       text = text.slice(0, start) + by + text.slice(start + length);
     }
     const [whole, parts] = await Promise.all([talk([text]), talk([text[0]!, text.slice(1)])]);
-    // What comes after the first answer depends on how soon the connection ends.
+    // Only the first response is compared. The rest depends on when the connection closes.
     const seen = (answers: string) => {
       const [, first = ''] = answers.split('HTTP/1.1 ');
       const [head, body] = first.split('\r\n\r\n');

@@ -117,7 +117,7 @@ test('Query supports the legacy KeyConditions, QueryFilter and AttributesToGet',
       ExpressionAttributeValues: { ':n': 0 },
     }),
   );
-  t.is(count, 3, 'KeyConditions go with a FilterExpression');
+  t.is(count, 3, 'KeyConditions can be combined with a FilterExpression');
   const Keys = [{ customer, number: 1 }];
   const { Responses: responses } = await client.send(
     new BatchGetCommand({
@@ -172,7 +172,7 @@ test('the legacy AttributeUpdates supports PUT, ADD and DELETE', async (t) => {
     list: { Action: 'ADD', Value: [2] },
   } as const;
   t.deepEqual(await update(second), { ...Key, visits: -3, tags: new Set(['b']), list: [1, 2] });
-  // An expression of as many actions would be refused.
+  // An update expression with this many actions would be rejected.
   const names = Array.from({ length: 400 }, (_, index) => `attribute ${index}`);
   const many = await update(Object.fromEntries(names.map((name) => [name, { Value: name }])));
   t.is(many?.['attribute 399'], 'attribute 399');

@@ -132,7 +132,7 @@ test('PartiQL: INSERT, UPDATE and DELETE change items and honor conditions and R
   });
   const remove = `DELETE FROM albums ${where} AND price = 8.5 RETURNING ALL OLD *`;
   t.is((await find(remove)).length, 1);
-  t.deepEqual(await find(remove), [], 'it is gone already');
+  t.deepEqual(await find(remove), [], 'the item is already deleted');
 });
 
 test('PartiQL: a SELECT returns the matching items, and uses key conditions to avoid a full scan', async (t) => {
@@ -220,7 +220,11 @@ test('PartiQL: a SELECT on an index returns items in index order', async (t) => 
   const local = 'FROM "indexed"."local" WHERE team = \'x\' ORDER BY points DESC';
   t.deepEqual(await find(`SELECT note ${local}`), [{ note: 'a' }, { note: 'c' }, { note: 'b' }]);
   const [first] = await find(`SELECT * ${local}`);
-  t.deepEqual(first, { id: 'a', team: 'x', points: 3 }, 'the index has no more');
+  t.deepEqual(
+    first,
+    { id: 'a', team: 'x', points: 3 },
+    'only the projected attributes are returned',
+  );
   const ids: unknown[] = [];
   let NextToken: string | undefined;
   const isPage = limitPages();
@@ -442,7 +446,11 @@ test('PartiQL: faults are injected into each statement of a batch independently'
   });
   const Statement = "SELECT * FROM faulty WHERE artist IN ['a', 'b']";
   await hasty.send(new ExecuteStatementCommand({ Statement }));
-  t.deepEqual(drawn, ['throttled', 'staleReads'], 'all reads of a statement share a draw');
+  t.deepEqual(
+    drawn,
+    ['throttled', 'staleReads'],
+    'faults are drawn once for all reads of a statement',
+  );
   await t.throwsAsync(hasty.send(new ExecuteStatementCommand({ Statement })), {
     name: 'ProvisionedThroughputExceededException',
   });

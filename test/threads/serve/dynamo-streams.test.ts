@@ -183,5 +183,5 @@ test.serial('a stream contains each change exactly once, in order for each item'
   t.is(names.filter((name) => name === 'INSERT').length, 3);
   t.is(names.at(-1), 'REMOVE');
   const { Records } = await streams.send(new GetRecordsCommand({ ShardIterator: next }));
-  t.deepEqual(Records, [], 'to delete nothing is no change');
+  t.deepEqual(Records, [], 'deleting a missing item creates no stream record');
 });

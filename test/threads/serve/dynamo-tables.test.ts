@@ -235,7 +235,7 @@ test('DescribeTable reports the item count and size of a table and its indexes',
     const [index] = GlobalSecondaryIndexes;
     return [ItemCount, TableSizeBytes, index!.ItemCount, index!.IndexSizeBytes];
   };
-  // On a busy machine an answer may have earlier counts.
+  // On a busy machine, a response may have stale counts.
   const countedAs = (...expected: number[]) =>
     askUntil(count, (found) => String(found) === String(expected));
   t.deepEqual(await count(), [0, 0, 0, 0]);
@@ -358,11 +358,7 @@ test('requests may name a table by its ARN', async (t) => {
     const { ConsumedCapacity } = (await service.request(operation, counted)) as {
       readonly ConsumedCapacity: { readonly TableName: string };
     };
-    t.is(
-      ConsumedCapacity.TableName,
-      arn,
-      `${operation} calls the table what the request has called it`,
-    );
+    t.is(ConsumedCapacity.TableName, arn, `${operation} echoes the table ARN of the request`);
   }
   const TransactItems = [{ Delete: { TableName: arn, Key } }];
   await service.request('TransactWriteItems', { TransactItems });

@@ -168,7 +168,7 @@ for (const RESP of [2, 3] as const) {
     await client.connect();
     t.is(await client.clientGetName(), 'test');
     t.like(await client.hello(RESP), { proto: RESP, role: 'master' });
-    // What the adapters of Keyv and cache-manager send, and connect-redis.
+    // These are the commands that connect-redis and the Keyv and cache-manager adapters send.
     t.is(await client.set('ns:a', '{"value":1}', { PX: 60_000 }), 'OK');
     await client.set('ns:b', 'x', { expiration: { type: 'EX', value: 60 } });
     t.deepEqual(await client.multi().set('ns:c', '1').set('ns:d', '2', { PX: 5000 }).exec(), [

@@ -327,7 +327,7 @@ testWithRedis('random command sequences get the same replies as from a real Redi
   const property = fc.asyncProperty(conversation, async (requests) => {
     const compare = () => Promise.all([answersOf(socket, requests), answersOf(port, requests)]);
     let [expected, found] = await compare();
-    // A second may begin between both answers, and `TTL` shows it.
+    // Retry once, because `TTL` differs if a second boundary falls between the two replies.
     if (found !== expected) [expected, found] = await compare();
     if (found === expected) return;
     throw new Error(`Redis: ${JSON.stringify(expected)}\nRinglet: ${JSON.stringify(found)}`);
@@ -392,7 +392,8 @@ async function compareTurns(
 }
 
 testWithRedis('pub/sub: two clients receive the same messages as from a real Redis', (t) => {
-  // The message of a script comes before its answer, although that to `PING` is known at once.
+  // A message that a script publishes precedes the script's reply, although the reply to `PING` is
+  // available immediately.
   const publish = ['EVAL', "return redis.call('PUBLISH', KEYS[1], 'x')", '1', 'a'];
   const requests = [['HELLO', '3'], ['SUBSCRIBE', 'a'], publish, ['PUBLISH', 'a', 'y']];
   return compareTurns(t, turns, [requests.map((found) => ({ from: 0, requests: [found] }))]);

@@ -104,7 +104,7 @@ test('a script that became the host by failover exits when its own work is done,
     console.log('open');
     await new Promise((resolve) => process.stdin.once('end', resolve).resume());
     await cluster.map('signs').get('done');
-    // Another module of it opens the folder too.
+    // Another module of the same application also opens the directory.
     await Cluster.open(${JSON.stringify(options)});
     const changes = cluster.map('signs').watch();
     const change = changes.next();

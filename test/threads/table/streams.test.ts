@@ -93,7 +93,7 @@ test('all watches of a store share one stream reader, which stops when they are 
   await map.setMany(watches.map((_, at) => [`k${at}`, at]));
   for (const [at, watch] of watches.entries()) t.is((await watch.next()).value?.value, at);
   t.is(own.operations.filter((operation) => operation === 'DescribeStream').length, 1);
-  t.false(own.operations.includes('Query'), 'no item has an end, so none is listed');
+  t.false(own.operations.includes('Query'), 'no item has a TTL, so no query is sent');
   await Promise.all(watches.map((watch) => watch.return()));
   await map.get('k0');
   own.operations.length = 0;

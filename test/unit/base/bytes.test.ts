@@ -172,7 +172,11 @@ test('reusing a ByteWriter does not modify the bytes that it returned earlier', 
   const writer = new ByteWriter();
   writer.raw(Uint8Array.of(1, 2, 3));
   const taken = writer.take();
-  t.is(taken.byteLength, taken.buffer.byteLength, 'it may be transferred');
+  t.is(
+    taken.byteLength,
+    taken.buffer.byteLength,
+    'the bytes fill their buffer, so it can be transferred',
+  );
   writer.raw(Uint8Array.of(9, 9));
   const small = writer.takeSmall();
   writer.raw(new Uint8Array(2 ** 20 + 1));
@@ -188,7 +192,7 @@ testProp('bytes round-trip through a binary string', [fc.uint8Array()], (t, byte
   t.deepEqual(bytesOfBinaryString(text), bytes);
   const target = new Uint8Array(bytes.length + 2).fill(0xaa);
   writeBinaryString(target, 1, text);
-  t.deepEqual([...target], [0xaa, ...bytes, 0xaa], 'nothing beside it is touched');
+  t.deepEqual([...target], [0xaa, ...bytes, 0xaa], 'adjacent bytes are unchanged');
 });
 
 testProp(

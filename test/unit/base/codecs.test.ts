@@ -297,7 +297,7 @@ test('the JSON codec rejects an invalid depthMax', (t) => {
 });
 
 test('the JSON codec never calls Buffer.toJSON, and rejects oversized Buffers early', (t) => {
-  const toJSON = () => t.fail('a list of its bytes');
+  const toJSON = () => t.fail('Buffer.toJSON was called');
   const photo = Object.assign(Buffer.from('abc'), { toJSON });
   const values = [photo, { photo, at: new Date(0) }, [1, [photo, photo]]];
   for (const value of values) {

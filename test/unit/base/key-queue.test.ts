@@ -84,7 +84,7 @@ test('backpressure: a key lock is granted in FIFO order, and a full queue reject
 test('50,000 waiters can release a key lock synchronously without a stack overflow', (t) => {
   const { queue } = openQueue();
   let count = 0;
-  const onFailed = () => t.fail('nobody is refused');
+  const onFailed = () => t.fail('a waiter was rejected');
   t.true(queue.tryAcquire(['k']));
   for (let number = 0; number < 50_000; number++) {
     const begin = () => {
@@ -118,7 +118,7 @@ test('a multi-key waiter starts only with all its locks, and releases them if it
   take('ba', ['b', 'a']);
   take('c', ['c']);
   queue.release(['a']);
-  t.deepEqual(log, ['a', 'b'], 'nobody passes those who came first');
+  t.deepEqual(log, ['a', 'b'], 'waiters are served in FIFO order');
   aborter.abort();
   t.deepEqual(log, ['a', 'b', 'RINGLET_ABORTED', 'c']);
   queue.release(['b']);
@@ -150,7 +150,7 @@ test('when a lock holder fails, waiters that have exceeded stallTimeoutMs time o
   take(3, ['k'], { stallTimeoutMs: 300 });
   time.runUntil(90);
   queue.release(['k'], true);
-  t.deepEqual(log.splice(0), [0, 1], 'it has not waited for long');
+  t.deepEqual(log.splice(0), [0, 1], 'the waiter has not exceeded its timeout yet');
   time.runUntil(200);
   queue.release(['k']);
   time.runUntil(400);
@@ -171,7 +171,7 @@ test(`key locks are mutually exclusive and deadlock-free under random calls (see
   let openCount = 0;
   const begin = (keys: string[]) => {
     for (const key of keys) {
-      if (holders.has(key)) t.fail(`two have ${key}`);
+      if (holders.has(key)) t.fail(`the lock on ${key} has two holders`);
       holders.add(key);
     }
     under.push({ keys });

@@ -196,7 +196,7 @@ test('TTL: an expired value is invisible to get, has, getMany and scans', async 
   await cluster.run(900);
   await update('k', (value) => `${value}+`);
   await cluster.run(900);
-  t.is((await get('k')).value, 'old+', 'each write begins anew');
+  t.is((await get('k')).value, 'old+', 'each write resets the TTL');
   const { context: ifContext } = await get('k');
   await cluster.run(100);
   t.deepEqual((await get('k')).siblings, []);
@@ -208,7 +208,11 @@ test('TTL: an expired value is invisible to get, has, getMany and scans', async 
   await put('kept', 'v', { ttlMs: Number.POSITIVE_INFINITY });
   t.deepEqual(await settle(keysOf(bucket, 1)), ['kept']);
   await put('k', 'new', { ifContext });
-  t.deepEqual((await get('k')).siblings, ['new'], 'its context has been seen all the same');
+  t.deepEqual(
+    (await get('k')).siblings,
+    ['new'],
+    'the context of the expired value still satisfies ifContext',
+  );
 });
 
 test('TTL: the ttlMs of a write overrides the bucket default', async (t) => {
@@ -281,7 +285,7 @@ test('a delete with a context preserves concurrent writes', async (t) => {
   await put('k', 'unseen');
   await remove('k', { context });
   const entry = await get('k');
-  t.deepEqual(entry.siblings, ['unseen'], 'a tombstone is no sibling');
+  t.deepEqual(entry.siblings, ['unseen'], 'a tombstone is not returned as a sibling');
   t.is(entry.value, 'unseen');
 });
 

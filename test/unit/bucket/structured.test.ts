@@ -36,7 +36,7 @@ test('the structured codec stores only the viewed bytes of a buffer and preserve
   });
   t.true(Buffer.isBuffer(found.part));
   t.is(found.numbers.buffer.byteLength, 3);
-  t.true(codec.encode(Buffer.from('x')).length < 20, 'without the memory around it');
+  t.true(codec.encode(Buffer.from('x')).length < 20, 'the rest of the Buffer pool is not encoded');
   const back = roundTrip(circle) as [{ circle: unknown }];
   t.is(back[0].circle, back);
 });

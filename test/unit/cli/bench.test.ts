@@ -71,5 +71,5 @@ test('bench: a comparison reports a difference only if most rounds agree', (t) =
   t.is(wordsFor([99, 99, 99, ...half.slice(3)]), 'no clear difference');
   t.is(wordsFor(first), 'no clear difference');
   t.is(wordsFor(first.map((value) => value * 1.004)), 'no clear difference');
-  t.is(wordsFor([1]), '', 'rounds that are no pairs');
+  t.is(wordsFor([1]), '', 'runs with different numbers of rounds are not compared');
 });

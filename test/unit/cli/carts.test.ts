@@ -71,7 +71,7 @@ testProp(
     const carts = lists.map((ids) => [...new Set([...common, ...ids])].map((id) => line(id)));
     const merged = mergeCarts(carts.map(cartWith));
     t.deepEqual(linesIn(merged), unionOf(carts));
-    t.is(merged.length, cartWith(unionOf(carts)).length, 'each line once');
+    t.is(merged.length, cartWith(unionOf(carts)).length, 'the merged cart has no duplicate lines');
   },
 );
 

@@ -105,5 +105,9 @@ test('a request is matched to the test name that its runner prints', (t) => {
   ]) {
     t.deepEqual(recordedNamesOf(name, recorded), ['carts shows a book'], name);
   }
-  t.deepEqual(recordedNamesOf('carts › other', recorded), ['carts'], 'a suite prepares its tests');
+  t.deepEqual(
+    recordedNamesOf('carts › other', recorded),
+    ['carts'],
+    'an unrecorded test matches the setup requests of its suite',
+  );
 });

@@ -63,14 +63,14 @@ test('chaos: a plan is deterministic per seed, has one node down at a time, and 
       lastShare = share;
       const isHurt = action.type === 'wipe' || action.type === 'damage';
       if (isHurt || action.type === 'kill') {
-        t.false(down, `seed ${seed}: one node at a time`);
+        t.false(down, `seed ${seed}: only one node is down at a time`);
         down = true;
       } else if (action.type === 'restart') down = false;
       else if (action.type === 'repair') {
         t.false(down);
         isRepaired = true;
       } else if (action.type === 'cut') {
-        t.false(isCut, `seed ${seed}: one cut at a time`);
+        t.false(isCut, `seed ${seed}: only one network partition exists at a time`);
         isCut = true;
         const nodes =
           action.cut.type === 'groups' ? action.cut.groups : [action.cut.from, action.cut.to];
@@ -78,7 +78,7 @@ test('chaos: a plan is deterministic per seed, has one node down at a time, and 
         t.deepEqual(nodes.flat().sort(), nodeIds);
       } else if (action.type === 'heal') isCut = false;
       if (!isHurt) continue;
-      t.true(isRepaired, `seed ${seed}: copies are whole before they are hurt`);
+      t.true(isRepaired, `seed ${seed}: replicas are repaired before the next fault damages them`);
       isRepaired = false;
       hurtCount++;
     }

@@ -83,7 +83,11 @@ test('REPL: tab completion suggests commands and their arguments', (t) => {
   t.deepEqual(complete('link a b'), [['b '], 'b']);
   t.deepEqual(complete('trace pu'), [['put '], 'pu']);
   t.deepEqual(complete('qui'), [['quit '], 'qui']);
-  t.deepEqual(complete('trace qui'), [[], 'qui'], 'that is no request');
+  t.deepEqual(
+    complete('trace qui'),
+    [[], 'qui'],
+    'only request commands are completed after `trace`',
+  );
   t.deepEqual(complete('ring w'), [['watch '], 'w']);
   t.deepEqual(complete('get k'), [[], 'k']);
   t.deepEqual(complete('fly '), [[], '']);

@@ -1,4 +1,4 @@
-/** What all commands share: options, errors, tables and latencies. */
+/** Tests the code that all commands share: options, errors, tables and latencies. */
 import test from 'ava';
 import { checkNodeVersion } from '../../../lib/core/base/node-version.ts';
 import { untilAborted } from '../../../lib/core/base/until-aborted.ts';

@@ -105,7 +105,7 @@ test('the text reader flags only the lines with invalid encoding or NUL bytes', 
   t.deepEqual(
     await withFile(lone.subarray(0, -1), readLines),
     ['a', null, null],
-    'half a character',
+    'the file ends in a truncated character',
   );
   t.deepEqual(await withFile(Buffer.of(), readLines), []);
 });

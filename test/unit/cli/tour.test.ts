@@ -35,5 +35,5 @@ test('tour: the shopping workload resolves siblings and detects a lost write', a
     if (name === key) store.versions.set(key, versions);
     return get.call(store, name);
   };
-  t.is(await shoppers.countLost(), 0, 'what comes later is not lost');
+  t.is(await shoppers.countLost(), 0, 'a write that becomes visible later does not count as lost');
 });

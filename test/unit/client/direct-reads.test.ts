@@ -129,7 +129,7 @@ test('the read cache misses on evicted and oversized records', (t) => {
   }
   t.is(node.find(hash, partition, key), 0);
   node.offer(partition, key, new DigestedRecord(key, new Uint8Array(1_000_000)), synced);
-  t.is(node.find(hash, partition, key), 0, 'nor one that would take all of it');
+  t.is(node.find(hash, partition, key), 0, 'an oversized record is not cached');
 });
 
 test('a read cache of any size uses over 70% of its memory, even when its offsets wrap around', (t) => {
@@ -201,7 +201,7 @@ test('a record that was read recently is read again without a message, until it 
   await fixture.settle(fixture.bucket.put('k', 'three', { context }));
   t.deepEqual(await askedFor(fixture, 'k'), [1, 'three']);
   await fixture.settle(fixture.bucket.get('k', { fanout: 'all' }));
-  t.is(fixture.sentOf('ClientGet').length, 2, 'all are asked who are to be asked');
+  t.is(fixture.sentOf('ClientGet').length, 2, 'a read with fanout "all" bypasses the cache');
 });
 
 test('a loop of shared-memory reads does not starve the event loop', async (t) => {

@@ -59,7 +59,7 @@ test('a node with a higher weight receives more requests, including after a ring
   t.is(choice.lists.ring, later, 'an older ring changes nothing');
   const other = reviseRing(ring, weightedMembers([1, 4, 1]));
   choice.updateRing(other);
-  t.is(choice.lists.ring, other, 'nodes that lost a ring may agree on another of its epoch');
+  t.is(choice.lists.ring, other, 'a different ring with the same epoch is accepted');
 });
 
 test('coordinator selection avoids down, unresponsive and partitioned nodes while others are available', (t) => {
@@ -77,7 +77,7 @@ test('coordinator selection avoids down, unresponsive and partitioned nodes whil
     apply(choice, a);
     apply(choice, c);
     const last = choice.coordinator('get', partition, replication, null, [], UNRESPONSIVE_MS);
-    t.is(last === null, how === 'down', `${how}: all of them`);
+    t.is(last === null, how === 'down', `all nodes are ${how}`);
   }
 });
 
@@ -109,7 +109,7 @@ test('a read waits for a restarting replica node instead of using a fallback tha
   t.not(ask('get'), null, 'two owners are up');
   choice.onMemberStatus(second!, 'down');
   t.is(ask('get'), null);
-  t.is(ask('put'), third!, 'a fallback takes the other copy');
+  t.is(ask('put'), third!, 'a fallback stores the other replica');
   choice.onMemberStatus(first!, 'down');
   t.is(ask('get'), third!);
 });
@@ -122,7 +122,10 @@ test('a node is marked unresponsive when its oldest request goes unanswered for 
   silence.onSent(a, 300);
   t.false(silence.isUnresponsive(a, 99 + UNRESPONSIVE_MS));
   t.true(silence.isUnresponsive(a, 100 + UNRESPONSIVE_MS));
-  t.false(silence.isUnresponsive(b, 100 + UNRESPONSIVE_MS), 'nothing was asked of it');
+  t.false(
+    silence.isUnresponsive(b, 100 + UNRESPONSIVE_MS),
+    'a node without pending requests is not unresponsive',
+  );
   silence.onMessage(a);
   t.false(silence.isUnresponsive(a, 100 + UNRESPONSIVE_MS));
 });
@@ -138,7 +141,10 @@ test('an unresponsive node is periodically probed with a read', (t) => {
   }
   // All requests of the first half second, and then one every 4.5 seconds.
   t.true(tryCount > 50 && tryCount <= 65, `${tryCount}`);
-  t.false(silence.isHealthy(a, 60_000, WRITE_RETRY_MS), 'reads try it, so that writes need not');
+  t.false(
+    silence.isHealthy(a, 60_000, WRITE_RETRY_MS),
+    'writes do not probe a node that reads already probe',
+  );
 });
 
 test('without reads, a single write probes an unresponsive node after a longer interval', (t) => {
@@ -147,7 +153,7 @@ test('without reads, a single write probes an unresponsive node after a longer i
   t.false(silence.isHealthy(a, WRITE_RETRY_MS - 1, WRITE_RETRY_MS));
   t.true(silence.isHealthy(a, WRITE_RETRY_MS, WRITE_RETRY_MS));
   silence.onSent(a, WRITE_RETRY_MS);
-  t.false(silence.isHealthy(a, WRITE_RETRY_MS, WRITE_RETRY_MS), 'one write, not all');
+  t.false(silence.isHealthy(a, WRITE_RETRY_MS, WRITE_RETRY_MS), 'only one write probes the node');
 });
 
 test('a partitioned node is avoided temporarily but is not marked unresponsive', (t) => {

@@ -142,7 +142,7 @@ class Fixture {
     for (let number = 0; number < count; number++) this.put(number);
   }
 
-  /** Answers the oldest message. */
+  /** Replies to the oldest message. */
   answer(status: PutStatus = 'stored'): void {
     const { target, message } = this.sent.shift()!;
     this.client.receive(target, {
@@ -172,7 +172,7 @@ test('backpressure: requests beyond the send window are queued and sent in order
   const count = 5000;
   fixture.putAll(count);
   t.is(fixture.sent.length, WINDOW);
-  t.is(fixture.flushCount, 1, 'the nodes begin while more is asked for');
+  t.is(fixture.flushCount, 1, 'the first requests are flushed while more are submitted');
   t.is(fixture.client.pendingCount, count);
   const order: number[] = [];
   let underWayMax = 0;
@@ -219,7 +219,7 @@ test('backpressure: link credit limits how many large values are in flight', (t)
   t.true(fixture.sent.length < 5);
   fixture.put(10, {}, 50_000);
   while (fixture.sent.length > 0) fixture.answer();
-  t.is(fixture.endsOf('stored').length, 11, 'one that is larger than all room as well');
+  t.is(fixture.endsOf('stored').length, 11, 'a value larger than the total credit is also stored');
 });
 
 test('the default timeout of a request starts when it is sent, not when it is queued', (t) => {
@@ -234,7 +234,10 @@ test('the default timeout of a request starts when it is sent, not when it is qu
   }
   t.true(fixture.nowMs > 3 * TIMEOUT_MS);
   t.deepEqual(fixture.sent.map(numberOf), [last]);
-  t.true(fixture.sent[0]!.message.timeoutMs > TIMEOUT_MS * 0.8, 'the nodes have all of it');
+  t.true(
+    fixture.sent[0]!.message.timeoutMs > TIMEOUT_MS * 0.8,
+    'the nodes get almost the full timeout',
+  );
   fixture.answer();
   t.is(fixture.endsOf('stored').length, last + 1);
 });
@@ -268,7 +271,7 @@ test('a timeout that includes queueing time can expire before the request is sen
   fixture.pass(1);
   t.deepEqual([...fixture.ends], [[WINDOW, 'RINGLET_TIMEOUT definite']]);
   fixture.answer();
-  t.true(fixture.sent.at(-1)!.message.timeoutMs <= 100, 'the nodes have what is left');
+  t.true(fixture.sent.at(-1)!.message.timeoutMs <= 100, 'the nodes get the remaining timeout');
 });
 
 test('aborting a queued request fails it immediately, and the next one is sent instead', (t) => {
@@ -330,7 +333,7 @@ test('backpressure: a request rejected as overloaded is retried with a delay unt
   fixture.put(1);
   for (let again = 0; again < 5; again++) {
     fixture.answer('overloaded');
-    t.is(fixture.sent.length, 0, 'not at once');
+    t.is(fixture.sent.length, 0, 'the request is not sent immediately');
     fixture.pass(20);
     t.is(fixture.sent.length, 1);
   }
@@ -360,7 +363,7 @@ test('a request rejected as overloaded is retried past its timeout while other r
   t.is(fixture.sent.length, 1);
   t.true(
     fixture.sent[0]!.message.timeoutMs > TIMEOUT_MS * 0.8,
-    'the nodes have all its time again',
+    'the nodes get almost the full timeout',
   );
   fixture.answer();
   t.is(fixture.ends.get(0), 'stored');
@@ -374,7 +377,7 @@ test('a request that is redirected during rebalancing is retried until its timeo
   for (; fixture.nowMs < TIMEOUT_MS / 2; fixture.pass(20)) {
     for (; fixture.sent.length > 0; sentCount++) fixture.answer('moved');
   }
-  t.true(sentCount > 50 && sentCount < 100, `${sentCount}: not all the time`);
+  t.true(sentCount > 50 && sentCount < 100, `sent ${sentCount} times; retries must back off`);
   t.is(fixture.ends.size, 0);
   fixture.answer();
   t.is(fixture.endsOf('stored').length, 1);
@@ -434,7 +437,11 @@ test('a request waits for restarting nodes, but no longer than its timeout', (t)
   fixture.put(3);
   t.deepEqual([...fixture.ends], [[3, 'RINGLET_OVERLOADED definite']]);
   tell(a, 'up');
-  t.deepEqual([fixture.sent.length, fixture.ends.size], [0, 1], 'W=2, and one is up');
+  t.deepEqual(
+    [fixture.sent.length, fixture.ends.size],
+    [0, 1],
+    'W=2 cannot be met with one node up',
+  );
   tell(b, 'up');
   t.deepEqual(fixture.sent.map(numberOf), [1, 2]);
   fixture.answer();
@@ -460,7 +467,11 @@ test('a request waits for restarting nodes, but no longer than its timeout', (t)
   fixture.sent.length = 0;
   tell(a, 'returning');
   fixture.put(6, { coordinatorId: ring.members[0]!.id });
-  t.is(fixture.ends.get(6), 'RINGLET_UNAVAILABLE definite', 'the caller has named a node');
+  t.is(
+    fixture.ends.get(6),
+    'RINGLET_UNAVAILABLE definite',
+    'the caller requested a specific coordinator',
+  );
   t.is(fixture.client.pendingCount, 0);
 });
 
@@ -475,7 +486,7 @@ test('a write that is always rejected as overloaded eventually fails, even while
     fixture.pass(50);
   }
   t.is(fixture.ends.get(0), 'RINGLET_OVERLOADED definite');
-  t.true(fixture.nowMs > 5 * TIMEOUT_MS, 'others are waited for');
+  t.true(fixture.nowMs > 5 * TIMEOUT_MS, 'the write keeps retrying while other writes succeed');
 });
 
 // --- Coordinator failover ------------------------------------------------------------------------
@@ -504,7 +515,7 @@ test('failover: a write whose coordinator is partitioned moves to another node w
   for (let number = 2; number < 50; number++) fixture.put(number);
   t.false(
     fixture.sent.some((sent) => sent.target === target),
-    'others avoid the node',
+    'other requests avoid the node',
   );
 });
 
@@ -576,7 +587,7 @@ test('a response from a reduced strict quorum is not accepted once the excluded 
   const { target, requestId } = fixture.scans.shift()!;
   const page = { ...samples.ClientScanReply, requestId, needed: 1, received: 1 };
   fixture.client.receive(target, { ...page, status: 'read' });
-  t.is(fixture.scans.length, 1, 'the scan is made again');
+  t.is(fixture.scans.length, 1, 'the scan is retried');
 });
 
 test('failover: a write that one coordinator has stored outlasts rejections and times out with an unknown outcome', (t) => {
@@ -601,10 +612,10 @@ test('failover: if all coordinators are partitioned, the first to succeed comple
   const first = stall(fixture);
   stall(fixture);
   stall(fixture);
-  t.is(fixture.sent.length, 0, 'each node is asked once');
+  t.is(fixture.sent.length, 0, 'each node is tried once');
   const reply = { ...samples.ClientPutReply, requestId: first.message.requestId };
   fixture.client.receive(first.target, { ...reply, status: 'timeout' });
-  t.is(fixture.ends.size, 0, 'another one is still at work');
+  t.is(fixture.ends.size, 0, 'another attempt is still in flight');
   fixture.client.receive(first.target, reply);
   t.is(fixture.ends.get(1), 'stored');
 });
@@ -617,7 +628,7 @@ test('failover: a scan completes on its second coordinator after the first one f
   const [second] = fixture.scans;
   t.not(second!.target, first.target);
   fixture.answerScan(first, 'quorum-unmet');
-  t.is(fixture.ends.size, 0, 'the second one is still at work');
+  t.is(fixture.ends.size, 0, 'the second attempt is still in flight');
   fixture.answerScan(second!, 'read');
   t.is(fixture.ends.get(1), 'read');
   t.deepEqual(fixture.failures, [false]);
@@ -636,7 +647,7 @@ test('failover: if the second coordinator stops, the response of the first one i
     fixture.put(1);
     const first = stall(fixture);
     fixture.client.onMemberStatus(fixture.sent[0]!.target, 'down');
-    t.is(fixture.ends.size, 0, 'the first one is still at work');
+    t.is(fixture.ends.size, 0, 'the first attempt is still in flight');
     const { requestId } = first.message;
     fixture.client.receive(first.target, { ...samples.ClientPutReply, requestId, status });
     t.is(fixture.ends.get(1), status === 'stored' ? 'stored' : 'RINGLET_TIMEOUT indefinite');
@@ -737,7 +748,7 @@ const ends: Readonly<Record<string, (fixture: Fixture, abort: () => void) => voi
   },
   'failed over': (fixture) => {
     stall(fixture);
-    // The next coordinator has it now, behind what was sent before.
+    // The retry on the next coordinator was sent last, so move it to the front.
     fixture.sent.unshift(fixture.sent.pop()!);
     fixture.answer();
   },
@@ -762,7 +773,7 @@ for (const [how, end] of Object.entries(ends)) {
       for (const [index, { signal }] of controllers.entries()) {
         fixture.put(11 * round + index, { signal });
       }
-      t.is(fixture.ends.size, 11 * round, `round ${round}: all have room`);
+      t.is(fixture.ends.size, 11 * round, `round ${round}: no request is rejected`);
       for (let step = 0; fixture.client.pendingCount > 0 && step < 100; step++) {
         const [first] = fixture.sent;
         const number = first === undefined ? 0 : numberOf(first);
@@ -772,7 +783,7 @@ for (const [how, end] of Object.entries(ends)) {
       fixture.sent.length = 0;
     }
     fixture.put(1000);
-    t.is(fixture.sent.length, 1, 'the last one is sent at once, as the first was');
+    t.is(fixture.sent.length, 1, 'the last request is sent immediately, like the first');
   });
 }
 

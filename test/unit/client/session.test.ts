@@ -83,7 +83,11 @@ test('monotonic reads: a session gets RINGLET_SESSION_BEHIND instead of an older
   }
   const error = await fixture.errorOf(bucket.get('k', { session }));
   t.true(isRingletError(error, 'RINGLET_SESSION_BEHIND') && error.definite);
-  t.is((await fixture.settle(bucket.get('k'))).value, undefined, 'others are shown what there is');
+  t.is(
+    (await fixture.settle(bucket.get('k'))).value,
+    undefined,
+    'a read outside the session may be stale',
+  );
   world.restart(holder);
   await cluster.run(10);
   t.is((await fixture.settle(bucket.get('k', { session }))).value, 'v');
@@ -122,7 +126,11 @@ test('a write in a session replaces only what the session has seen and written',
   await fixture.settle(bucket.put('k', 'other'));
   await fixture.settle(bucket.put('k', '3', { session }));
   const { siblings } = await fixture.settle(bucket.get('k', { session }));
-  t.deepEqual(siblings.toSorted(), ['3', 'other'], 'what it had not seen stays');
+  t.deepEqual(
+    siblings.toSorted(),
+    ['3', 'other'],
+    'a value that the session has not seen survives as a sibling',
+  );
   await fixture.settle(bucket.put('k', '4', { session }));
   t.deepEqual((await fixture.settle(bucket.get('k'))).siblings, ['4'], 'writes follow reads');
 });
@@ -189,7 +197,11 @@ test('after tombstone GC, a session reads the key as missing and sees later writ
     await cluster.run(1_000);
     count++;
   }
-  t.deepEqual(fixture.valuesEverywhere('k'), Array(3).fill(undefined), 'it was collected');
+  t.deepEqual(
+    fixture.valuesEverywhere('k'),
+    Array(3).fill(undefined),
+    'the tombstone was garbage-collected',
+  );
 
   const [early, late] = sessions;
   t.is((await fixture.settle(bucket.get('k', { session: early! }))).value, undefined);
@@ -200,7 +212,7 @@ test('after tombstone GC, a session reads the key as missing and sees later writ
     fixture.nodes.reduce((sum, n) => sum + world.node(n).counters.sessionSearchCount, 0);
   const before = searches();
   t.is((await fixture.settle(bucket.get('k', { session: late! }))).value, 'new');
-  t.is(searches(), before, 'it has learned that its past is gone');
+  t.is(searches(), before, 'the session does not search again for the collected version');
 });
 
 test('a session cannot confirm that a key was garbage-collected while any node is down', async (t) => {
@@ -250,7 +262,7 @@ test('a session restored from its token keeps the contexts of its keys', async (
     await fixture.settle(bucket.put(key, 'v', { session }));
   }
   await fixture.settle(bucket.get('none', { session }));
-  t.is(session.keyCount, 3, 'what was not there takes no room');
+  t.is(session.keyCount, 3, 'the session does not track missing keys');
   const { token } = session;
   t.regex(token, /^[\w-]+$/);
   const copy = Session.from(token, options);
@@ -258,7 +270,7 @@ test('a session restored from its token keeps the contexts of its keys', async (
   await fixture.settle(bucket.put('a', 'w', { session: copy }));
   t.deepEqual((await fixture.settle(bucket.get('a'))).siblings, ['w']);
   const error = await fixture.errorOf(bucket.put('unseen', 'w', { session: copy }));
-  t.is(error.code, 'RINGLET_CONFLICT', 'what it has not seen is part of it');
+  t.is(error.code, 'RINGLET_CONFLICT', 'the token also records that a key has unseen siblings');
   t.not(copy.token, token);
 });
 

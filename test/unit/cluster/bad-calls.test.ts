@@ -106,7 +106,7 @@ test.serial(
     const two = { code: 'RINGLET_UNAVAILABLE', message: /\(1 of 3\).* needs 2 / } as const;
     await refused(t, { ...two, act: () => text.put('lonely', SECRET) });
     await refused(t, { ...two, act: () => text.delete('lonely') });
-    t.is((await text.get('lonely', { r: 1 })).value, 'before', 'one replica still answers one');
+    t.is((await text.get('lonely', { r: 1 })).value, 'before', 'one replica still satisfies R=1');
     await cluster.node('b').restart();
     await cluster.node('c').restart();
     t.deepEqual((await text.get('lonely', { fanout: 'all' })).siblings, ['before']);

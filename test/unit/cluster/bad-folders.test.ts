@@ -176,7 +176,7 @@ test.serial(
   },
 );
 
-/** What a program in another process imports. */
+/** The entry point that child processes import. */
 const ENTRY = new URL('../../../lib/index.ts', import.meta.url).href;
 
 /** Runs a program in another process, and waits for its first output. */
@@ -308,7 +308,7 @@ test.serial(
       t.true(report?.detail !== '');
       if (status === 'quarantined') {
         const name = /renamed to "(.*\.db\.corrupt-\d+)"/.exec(report!.detail)![1]!;
-        t.deepEqual(fs.readFileSync(name), tampered, 'what was there is kept');
+        t.deepEqual(fs.readFileSync(name), tampered, 'the existing file is unchanged');
       }
       t.deepEqual((await bucket.get('k', { fanout: 'all' })).siblings, [title]);
     }

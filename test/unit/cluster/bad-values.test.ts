@@ -296,7 +296,7 @@ test.serial('keys with special characters are accepted and do not collide', asyn
   for (const [title, key] of Object.entries(oddKeys)) await text.put(key, title);
   for (const [title, key] of Object.entries(oddKeys)) {
     t.is((await text.get(key)).value, title);
-    t.is((await text.get(utf8(key))).value, title, 'the bytes of a text are the same key');
+    t.is((await text.get(utf8(key))).value, title, 'a string and its UTF-8 bytes are the same key');
   }
 });
 

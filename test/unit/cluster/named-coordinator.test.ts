@@ -46,7 +46,7 @@ test('a requested coordinator that is not a replica forwards the request to the 
   t.deepEqual(await routeOf(() => bucket.put('k', 'v', { coordinator })), routeTo(first!, 'put'));
   t.deepEqual(await routeOf(() => bucket.get('k', { coordinator })), routeTo(first!, 'get'));
   const [copy] = cluster.replicas(bucket, 'k').filter(({ node }) => node === coordinator);
-  t.is(copy?.state ?? 'missing', 'missing', 'it keeps nothing');
+  t.is(copy?.state ?? 'missing', 'missing', 'the forwarding node stores no replica');
 
   cluster.node(first!).crash();
   await cluster.run(100);

@@ -62,7 +62,7 @@ test('a trace shows a write to a fallback node and its hinted handoff after the 
     '0 d > c hint a: stored',
     '2 c > a handoff: stored',
   ]);
-  t.true(cluster.nowMs < 1000, 'nothing is waited for any more');
+  t.true(cluster.nowMs < 1000, 'the trace does not wait for a timeout');
   // The next write is not traced, so its hint has no trace id.
   cluster.node('a').crash();
   await cluster.settle(bucket.put('k', 'w'));

@@ -79,8 +79,11 @@ test('split brain: a disk has diverged if it ran alone and the newest cluster.js
     started: [{ id: 'a', commitNumber, incarnations: [1] }],
     cover: { alone: times.map((sinceMs) => ({ disk: 'disk:a', sinceMs })) },
   });
-  t.true(hasDiverged(state(7, 1000), state(7)), 'notes can lag behind the writes');
-  t.false(hasDiverged(state(7, 1000), state(8)), 'it has run with the others since then');
+  t.true(
+    hasDiverged(state(7, 1000), state(7)),
+    'the recorded commit number can lag behind the writes',
+  );
+  t.false(hasDiverged(state(7, 1000), state(8)), 'the disk has since rejoined the other disks');
   t.false(hasDiverged(state(7, 1000), state(7, 1000)));
   t.false(hasDiverged(state(7), state(7)));
 });

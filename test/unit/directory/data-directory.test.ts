@@ -64,7 +64,7 @@ test('a new data directory has owner-only permissions and persists its cluster I
     shape: { ...options.shape, seed: 43, partitions: 128 },
   });
   t.is(again.clusterId, first.clusterId);
-  t.deepEqual(again.shape, options.shape, 'what was not asked for is taken as it is found');
+  t.deepEqual(again.shape, options.shape, 'omitted options keep their stored values');
   again.close();
 });
 
@@ -134,7 +134,7 @@ test('cleanup removes only temporary directories that are unlocked and whose pro
     await left(),
     all.filter((name) => name !== 'ringlet-opened'),
   );
-  // As after the restart of a container: another process has the same pid.
+  // This simulates a container restart, after which another process has the same PID.
   label('ringlet-living', `ringlet-living ${process.pid} 1`);
   const isTold = fs.existsSync('/proc/self/stat');
   t.is((await left()).includes('ringlet-living'), !isTold);

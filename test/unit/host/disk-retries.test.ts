@@ -8,6 +8,6 @@ test('a node with a failing disk restarts immediately a few times, and then with
   const [first, second] = [nodeAddress(0), nodeAddress(1)];
   const pauses = Array.from({ length: 16 }, () => retries.nextBackoffMs(first));
   t.deepEqual(pauses.slice(0, 8), [0, 0, 0, 0, 0, 100, 200, 400]);
-  t.deepEqual(pauses.slice(-3), [25_600, 30_000, 30_000], 'no pause is longer');
-  t.is(retries.nextBackoffMs(second), 0, 'each node has its own');
+  t.deepEqual(pauses.slice(-3), [25_600, 30_000, 30_000], 'the backoff is capped');
+  t.is(retries.nextBackoffMs(second), 0, 'each node has its own backoff');
 });

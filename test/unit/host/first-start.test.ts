@@ -26,7 +26,7 @@ test('nodes that lost their files restart empty only if the others may still hol
   t.is(lossMax(3, 3, 1), 2);
   t.is(lossMax(3, 3, 3), 2);
   t.is(lossMax(2, 2, 2), 1);
-  t.is(lossMax(5, 3, 2), 2, 'with three lost some keys have no copy left');
+  t.is(lossMax(5, 3, 2), 2, 'losing three nodes leaves some keys without a replica');
   t.is(lossMax(4, 1, 1), 0);
 });
 

@@ -68,7 +68,7 @@ test.after.always((t) => {
   const folder = process.env.TMPDIR!;
   const left = fs.readdirSync(folder).filter((name) => /^ringlet-\w{6}$/.test(name));
   fs.rmSync(folder, { recursive: true });
-  t.deepEqual(left, [], 'copies are removed');
+  t.deepEqual(left, [], 'temporary copies are removed');
 });
 
 function copyOf(t: ExecutionContext, name: keyof typeof made): string {
@@ -81,7 +81,7 @@ function copyOf(t: ExecutionContext, name: keyof typeof made): string {
 async function inspect(t: ExecutionContext, folder: string): Promise<DirectoryReport> {
   const before = snapshotOf(folder);
   const report = await inspectFolder(folder);
-  t.deepEqual(snapshotOf(folder), before, 'nothing changes');
+  t.deepEqual(snapshotOf(folder), before, 'the directory is unchanged');
   return report;
 }
 
@@ -187,8 +187,8 @@ test('inspect includes the records in the write-ahead log after a process was ki
     const { records, hints, notes } = content!.spaces;
     t.deepEqual([records.count, hints.count, notes.count], [FILLED_COUNT, 1, 1]);
     t.true(content!.journal.rowCount > 0);
-    t.true(records.tableCount < FILLED_COUNT, 'some records are in the journal alone');
-    t.is(hints.journalCount, 2, 'the hint that was removed is one of them');
+    t.true(records.tableCount < FILLED_COUNT, 'some records are only in the journal');
+    t.is(hints.journalCount, 2, 'the journal count includes the removed hint');
   }
 });
 
@@ -216,7 +216,7 @@ test('inspect reports no false corruption during concurrent writes', async (t) =
     for (const { session } of nodes) if (session !== null) seen.add(session.commitNumber);
   }
   await owner.kill();
-  t.true(seen.size > 3, 'it was written to');
+  t.true(seen.size > 3, 'the stores were written to during the inspections');
   t.is((await inspect(t, folder)).verdict, 'sound');
 });
 
@@ -615,7 +615,7 @@ test('inspect follows a symbolic link to a directory, and rejects a path that is
   t.throws(() => surveyDirectory(`${folder}/a.db`), { code: 'RINGLET_DATADIR' });
   t.throws(() => surveyDirectory(`${folder}/nowhere`), { code: 'RINGLET_DATADIR' });
   t.throws(() => surveyDirectory(''), { code: 'RINGLET_DATADIR_NAME' });
-  t.false(fs.existsSync(`${folder}/nowhere`), 'nothing is made');
+  t.false(fs.existsSync(`${folder}/nowhere`), 'no directory is created');
 });
 
 test('inspect rejects symbolic links inside a data directory', (t) => {

@@ -60,7 +60,7 @@ test('anti-entropy: identical replicas exchange only Merkle roots and write noth
     writeCounts,
   );
   for (const { antiEntropy } of fixture.nodes) {
-    t.true(antiEntropy.counters.syncRangeCount >= 5, 'each node asked');
+    t.true(antiEntropy.counters.syncRangeCount >= 5, 'each node initiated exchanges');
     t.is(antiEntropy.counters.syncDifferentCount, 0);
   }
 });
@@ -112,11 +112,14 @@ test('anti-entropy: only the records that differ are transferred', (t) => {
     return sum + antiEntropy.counters.syncSentCount;
   }, 0);
   t.is(stored, fixture.keysSent().length);
-  t.true(stored <= 3 + 4, 'what one lacks once, and both sides of what two have differently');
+  t.true(
+    stored <= 3 + 4,
+    'a missing record is sent once, and a divergent record in both directions',
+  );
   const named = fixture.sent.flatMap(({ message }) =>
     message.kind === MessageKind.SyncKeys ? message.keys : [],
   );
-  t.true(named.length <= 12, `of sixty keys ${named.length} were named`);
+  t.true(named.length <= 12, `${named.length} of 60 keys were listed`);
 });
 
 test('anti-entropy: differences caused by in-flight writes do not trigger transfers', (t) => {
@@ -174,7 +177,7 @@ test('anti-entropy: a peer that is still building its Merkle tree is retried lat
   fixture.run(3_000);
   t.true(fixture.seen.has('anti-entropy: a peer has no complete tree'));
   t.not(first!.metadata.syncReason(P), null);
-  t.truthy(first!.read(P, keyOf('k05')), 'the third owner has it too');
+  t.truthy(first!.read(P, keyOf('k05')), 'the third replica also has the record');
   fixture.admission.admit = () => true;
   sweepAll(fixture);
   t.true(fixture.isConverged);
@@ -192,9 +195,9 @@ test('anti-entropy: an exchange with an unresponsive peer is retried, abandoned 
   const roots = fixture.sent.filter(({ message }) => message.kind === MessageKind.SyncRoots);
   const ids = new Set(roots.map(({ message }) => (message as { requestId: number }).requestId));
   t.true(first!.antiEntropy.counters.syncFailedCount >= 1);
-  t.true(roots.length > ids.size, 'a question is repeated');
+  t.true(roots.length > ids.size, 'a request is retried');
   t.true(roots.length <= 5 * ids.size);
-  t.not(first!.metadata.syncReason(P), null, 'nothing is settled without answers');
+  t.not(first!.metadata.syncReason(P), null, 'the partition stays unsynced without replies');
   fixture.faults.loss = 0;
   t.true(Number.isFinite(fixture.runUntil(() => first!.metadata.owedCount === 0, 5_000)));
   t.true(fixture.isConverged);
@@ -301,7 +304,7 @@ test('anti-entropy: messages stay within their key and byte limits', (t) => {
       const sent = message.copies.reduce((sum, { record }) => sum + record.length, 0);
       const bytes = (bursts.get(link) ?? 0) + sent;
       bursts.set(link, bytes);
-      // A node may ask one and answer another question of the same peer.
+      // A node may have one outgoing and one incoming exchange with the same peer.
       t.true(bytes <= 2 * (256 * 1024 + 30_100), `${bytes} bytes at once`);
     } else {
       bursts.delete(link);
@@ -390,7 +393,7 @@ test('anti-entropy: a pending sync waits for a down replica without sending mess
   first!.metadata.requireSync(P);
   t.false(first!.antiEntropy.isIdle);
   t.true(Number.isFinite(fixture.runUntil(() => first!.antiEntropy.isIdle, 3_000)));
-  t.truthy(first!.read(P, keyOf('k01')), 'the other one was asked');
+  t.truthy(first!.read(P, keyOf('k01')), 'the record was fetched from the other peer');
   t.not(first!.metadata.syncReason(P), null);
   fixture.sent = [];
   fixture.run(10_000);
@@ -488,8 +491,8 @@ test('scrub: every record is read once per period, and progress is reported', (t
     return first!.scrub.counters.scrubPassCount === 2;
   }, 3_000);
   t.is(first!.scrub.counters.scrubReadCount, 2 * names.length);
-  t.is(first!.scrub.counters.scrubBuiltCount, 8, 'trees are compared, not built');
-  t.true(seen.size > 1, 'something between nothing and all');
+  t.is(first!.scrub.counters.scrubBuiltCount, 8, 'trees are verified, not rebuilt');
+  t.true(seen.size > 1, 'intermediate progress is reported');
   t.is(first!.scrub.counters.scrubMismatchCount, 0);
   fixture.run(30_100);
   t.is(first!.scrub.counters.scrubPassCount, 5);
@@ -510,7 +513,7 @@ test('scrub: corrupt records are detected and repaired from other replicas', (t)
   t.is(owed(fixture.nodes), 0);
   for (const node of fixture.nodes) t.deepEqual(node.wrongRanges(8), []);
   t.is(first!.scrub.counters.scrubCorruptCount, 1);
-  t.is(first!.scrub.counters.scrubMismatchCount, 0, 'damage is no fault of the trees');
+  t.is(first!.scrub.counters.scrubMismatchCount, 0, 'corruption does not count as a tree mismatch');
   t.is(first!.scrub.counters.scrubBuiltCount, 8, 'a repair needs no scan');
 });
 
@@ -522,7 +525,11 @@ test('anti-entropy repairs a corrupt record even if a healthy peer initiates the
   first!.trees.markCorrupt(P, keyOf('k30'));
   fixture.admission.admit = (work) => work === 'scrub';
   fixture.runUntil(() => first!.scrub.isIdle, 2_000);
-  t.not(first!.metadata.syncReason(P), null, 'it would have asked itself');
+  t.not(
+    first!.metadata.syncReason(P),
+    null,
+    'the corrupt node has also scheduled its own exchange',
+  );
   first!.metadata.finishSync(P);
   fixture.admission.admit = () => true;
   second!.metadata.requireSync(P);
@@ -848,6 +855,9 @@ test('the key range of a prefix contains every key with that prefix', (t) => {
       t.true(within.includes(key), `${JSON.stringify(prefix)} has ${JSON.stringify(key)}`);
     }
     const others = within.filter((key) => !key.startsWith(prefix));
-    t.true(others.length <= 1, `at most the key after the last: ${JSON.stringify(others)}`);
+    t.true(
+      others.length <= 1,
+      `the range includes at most one key without the prefix: ${JSON.stringify(others)}`,
+    );
   }
 });

@@ -78,7 +78,11 @@ async function leastShare(background: Partial<Background>): Promise<number> {
 test('background work is throttled according to latencyMsMax and latencyWindowMs [slow]', async (t) => {
   t.is(await leastShare({ latencyMsMax: 20 }), FRACTION_MIN);
   t.is(await leastShare({ latencyMsMax: 1000 }), 1);
-  t.is(await leastShare({ latencyMsMax: 20, latencyWindowMs: 50 }), 1, 'it is forgotten soon');
+  t.is(
+    await leastShare({ latencyMsMax: 20, latencyWindowMs: 50 }),
+    1,
+    'a short window discards the high latency',
+  );
 });
 
 for (const gossipMs of [1000, 1010, 1500]) {

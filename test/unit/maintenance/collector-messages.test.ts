@@ -149,11 +149,11 @@ test('tombstone GC removes only unchanged tombstones, and only on members that k
   members.nodes[2]!.damage('records', HOME, k);
   send(2);
   t.is(members.recordAt(2, l), null);
-  t.deepEqual(members.mail, [], 'no answer while something is left');
+  t.deepEqual(members.mail, [], 'no reply is sent while a tombstone remains');
   members.nodes[2]!.damaged.clear();
   members.nodes[2]!.isFull = true;
   send(2);
-  t.deepEqual(members.mail, [], 'nor here');
+  t.deepEqual(members.mail, [], 'no reply is sent while the disk is full');
   members.nodes[2]!.isFull = false;
   send(2);
   t.like(members.mail.pop()?.message, { removedCount: 1 });
@@ -187,7 +187,11 @@ test('tombstone GC preserves a key that is rewritten concurrently', (t) => {
   late.deliverAll();
   t.is(late.recordAt(0, k), null);
   t.is(late.recordAt(1, k), null);
-  t.deepEqual(valuesOf(late.recordAt(2, k)), ['new'], 'it spreads from there');
+  t.deepEqual(
+    valuesOf(late.recordAt(2, k)),
+    ['new'],
+    'the new value survives on the node that received it',
+  );
 });
 
 test('tombstone GC: a write in flight from an earlier epoch cannot resurrect the deleted value', (t) => {

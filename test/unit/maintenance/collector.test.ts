@@ -30,7 +30,7 @@ test('tombstone GC removes a key deleted on all replicas, with or without last-w
     members.run(0, 5 * COLLECT_MS);
     t.deepEqual(mail, []);
     t.true(members.nowMs > nowMs);
-    t.is(members.counters(0).collectionCount, 1, 'and there is nothing more to do');
+    t.is(members.counters(0).collectionCount, 1, 'no further GC round runs');
   }
 });
 

@@ -155,7 +155,7 @@ class Rig extends ReplicaMachine {
     this.handoff.onPeerUp(this.context, peer);
   }
 
-  /** @returns `false` if the node was not waiting for the answer */
+  /** @returns `false` if the node was not waiting for the reply */
   answer({ target, message }: Sent, status: Status = 'stored', epoch: CollectionEpoch = 0) {
     const { requestId } = message;
     const others = status === 'stored' ? [] : [{ index: 0, status, epoch }];
@@ -244,7 +244,7 @@ test('hinted handoff resumes from stored hints after a restart', (t) => {
   rig.run(2_000);
   t.is(rig.hints.count, 0);
   rig.restart();
-  t.is(rig.hints.count, 0, 'and durably gone');
+  t.is(rig.hints.count, 0, 'the removal of the hint is durable');
 });
 
 test('hinted handoff ignores unsolicited, duplicate and wrong-node acknowledgments', (t) => {
@@ -283,7 +283,7 @@ test('hinted handoff: a large backlog drains as acknowledgments arrive, within t
     if (next === undefined) break;
     rig.answer(next);
   }
-  t.is(rig.hints.count, 0, 'without another tick');
+  t.is(rig.hints.count, 0, 'the hints are delivered without another tick');
   t.is(mostCount, 8);
 });
 
@@ -341,7 +341,7 @@ test('hinted handoff wakes from idle on the first hint for a live target', (t) =
   t.true(rig.handoff.onHintAdded(first));
   t.false(rig.handoff.isIdle);
   rig.add(keyOf(2), [first]);
-  t.false(rig.handoff.onHintAdded(first), 'it was asked for');
+  t.false(rig.handoff.onHintAdded(first), 'a wake-up is already scheduled');
   rig.tick();
   checkNames(t, rig.sent, [`${first} ${keyOf(1)}`, `${first} ${keyOf(2)}`]);
 });
@@ -394,22 +394,22 @@ test('hinted handoff backs off after rejections, and resets when the target acce
     rig.take();
     rig.peerUp(first);
     const [sent] = rig.take();
-    t.truthy(sent, 'at once');
+    t.truthy(sent, 'the hint is sent as soon as the target is up');
     rig.answer(sent!, status);
     rig.wait(200);
-    t.is(rig.sent.length, 1, 'and the pauses begin anew');
+    t.is(rig.sent.length, 1, 'the backoff resets when the target comes up');
     rig.answer(rig.take()[0]!);
     t.is(rig.hints.count, 0);
 
     rig.add(keyOf(1), [first]);
     rig.run(20_000, status);
     rig.run(10_000);
-    t.is(rig.hints.count, 0, 'a pause has its end');
+    t.is(rig.hints.count, 0, 'the backoff is capped');
     rig.add(keyOf(2), [first]);
     rig.wait(HANDOFF_MS * 10);
     rig.answer(rig.take()[0]!, status);
     rig.wait(200);
-    t.is(rig.sent.length, 1, 'and they begin anew here too');
+    t.is(rig.sent.length, 1, 'the backoff resets when the target accepts a hint');
   }
 });
 
@@ -450,7 +450,7 @@ test('hinted handoff sends only as many hints as admission control allows', (t) 
   t.is(rig.sent.length, 3);
   rig.admittedCount = 4;
   rig.tick();
-  t.is(rig.sent.length, 7, 'it goes on where it was stopped');
+  t.is(rig.sent.length, 7, 'the handoff resumes where it stopped');
   t.is(new Set(rig.sent.map(({ message }) => message.copies[0]!.key)).size, 7);
 });
 
@@ -461,7 +461,7 @@ test("hinted handoff: a hint rejected as stale is resent with the target's GC ep
   rig.add(keyOf(0), [first]);
   rig.tick();
   rig.answer(rig.take()[0]!, 'stale', 5);
-  t.is(rig.hints.count, 1, 'never given up');
+  t.is(rig.hints.count, 1, 'the hint is never dropped');
   t.is(rig.counters.handoffStaleCount, 1);
   rig.wait(HANDOFF_MS);
   t.is(rig.sent[0]!.message.copies[0]!.epoch, 5);
@@ -505,7 +505,11 @@ test('hinted handoff: a node that has become a replica applies its own hint loca
   rig.add(keyOf(0), [stranger], recordOf('v', 1, n));
   rig.mergeStatus = 'overloaded';
   rig.run(1_000);
-  t.like(rig.hints.get(home, keyOf(0)), { targets: [self] }, 'all other owners have it');
+  t.like(
+    rig.hints.get(home, keyOf(0)),
+    { targets: [self] },
+    'the hint was delivered to all other replica nodes',
+  );
   t.false(rig.handoff.isIdle);
   rig.mergeStatus = 'stored';
   rig.run(1_000);

@@ -28,7 +28,9 @@ test('rebalancing: a corrupt record that the node may still own is left to the s
       epochOf: () => 0,
       observeEpoch: () => true,
     },
-    removal: { release: () => t.fail('its owners may have nothing else') },
+    removal: {
+      release: () => t.fail('the record was deleted, although it may be the only replica'),
+    },
     trees,
     losses: { detectLoss: () => true },
     peers: { isDown: () => false },
@@ -38,6 +40,6 @@ test('rebalancing: a corrupt record that the node may still own is left to the s
   });
   t.false(handover.isIdle);
   handover.tick(context);
-  t.true(handover.isIdle, 'it does not read the record again and again');
+  t.true(handover.isIdle, 'the record is not read in a busy loop');
   t.is(trees.invalidPartition, partition);
 });

@@ -23,7 +23,7 @@ test('an idle node wakes up at most five times per second', async (t) => {
   fixture.forget();
   const counts = await turnsIn(fixture, 60_000);
   t.true(Math.max(...counts) <= 5 * 60, `${counts}`);
-  t.true(Math.min(...counts) >= 30, `each node still looks around: ${counts}`);
+  t.true(Math.min(...counts) >= 30, `each node still wakes up periodically: ${counts}`);
   for (const kind of ['GossipDigest', 'Ping', 'SyncRoots'] as const) {
     t.true(fixture.sentOf(kind).length > 0, kind);
   }

@@ -161,7 +161,11 @@ for (const [name, faults] of Object.entries(links)) {
     t.deepEqual(fixture.states, ['filled']);
     t.true(fixture.owner.transfers.isIdle);
     const { transferRecordCount } = fixture.owner.transfers.counters;
-    t.is(transferRecordCount, names.length * fixture.newPartitions.length, 'each record once');
+    t.is(
+      transferRecordCount,
+      names.length * fixture.newPartitions.length,
+      'each record is transferred once',
+    );
   });
 }
 

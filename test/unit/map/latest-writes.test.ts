@@ -95,7 +95,7 @@ test('the oldest writes are evicted when the cache is full', (t) => {
   const oldest = kept.findIndex((sequenceNumber) => sequenceNumber !== undefined);
   t.true(oldest >= 100 - 32 && oldest <= 100 - 16, `${oldest}`);
   latest.put(keyOf(0), write(0, new Uint8Array(100 * 1024 * 1024)));
-  t.is(latest.take(keyOf(0)), null, 'it is too large');
+  t.is(latest.take(keyOf(0)), null, 'an oversized write is not cached');
 });
 
 test('write cache: all entries are invalidated after a node outage', (t) => {

@@ -51,7 +51,7 @@ test('map writes that wait for recovery share its requests instead of each sendi
     const location = { partition: partitionOf(ring, key), recordKey: key };
     run(
       sequencer.set('put', location, REMOVAL, settings),
-      () => t.fail('nothing can be stored'),
+      () => t.fail('the write must not succeed'),
       (error) => codes.push((error as RingletError).code),
     );
   }
@@ -73,7 +73,7 @@ class Fixture {
   endMs = 0;
   /** If true, writes of the item fail with an unknown outcome. */
   isFailing = false;
-  /** The nodes' answer to a read of the item. */
+  /** The record that the nodes return for a read of the item. */
   record: Uint8Array | null = null;
   isAgreed = true;
   /** Writes of the item. */
@@ -136,7 +136,7 @@ class Fixture {
   }
 
   /**
-   * @param busyMs How long the program lets no answer in after the call.
+   * @param busyMs How long the application blocks the event loop after the call.
    * @returns `null` if it succeeded
    */
   failureOf(steps: Steps<unknown>, busyMs = 0): RingletError | null {
@@ -149,7 +149,7 @@ class Fixture {
     });
     this.time.nowMs += busyMs;
     for (let task = this.tasks.shift(); task !== undefined; task = this.tasks.shift()) task();
-    assert(failure !== undefined, 'all tasks have run, so it has ended');
+    assert(failure !== undefined, 'the operation must have failed once all tasks have run');
     return failure;
   }
 }
@@ -172,7 +172,7 @@ test('a map operation that fails before its own write is sent is reported as not
   const fixture = new Fixture();
   const { sequencer, location, settings } = fixture;
   fixture.isFailing = true;
-  t.false(fixture.failureOf(fixture.set())!.definite, 'it may have been stored');
+  t.false(fixture.failureOf(fixture.set())!.definite, 'the write may have been applied');
   const remove = () => [REMOVAL];
   const later = [
     fixture.set(),

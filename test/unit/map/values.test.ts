@@ -46,7 +46,7 @@ for (const length of [10, 10_000]) {
       // The second call waits for the first one.
       const calls = [map.set('k', Uint8Array.of(1)), write(given, fixture)];
       await cluster.settle(Promise.all(calls));
-      t.deepEqual(given, new Uint8Array(length), 'the application has overwritten it');
+      t.deepEqual(given, new Uint8Array(length), 'the application has overwritten its buffer');
       const written = new Uint8Array(length).fill(7);
       t.deepEqual(await cluster.settle(map.get('k')), written);
       let found: Uint8Array | undefined;
@@ -55,7 +55,7 @@ for (const length of [10, 10_000]) {
         return Uint8Array.of(1);
       };
       await cluster.settle(map.update('k', change));
-      t.deepEqual(found, written, 'as the next change finds it');
+      t.deepEqual(found, written, 'the next update sees the original value');
     });
   }
 }

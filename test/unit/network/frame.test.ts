@@ -120,7 +120,11 @@ testProp(
       inbox.sizes.reduce((sum, size) => sum + size, HEADER_SIZE),
       frame.length,
     );
-    t.is(frame.buffer.byteLength, frame.length, 'transferring it sends nothing else');
+    t.is(
+      frame.buffer.byteLength,
+      frame.length,
+      'the frame fills its buffer, so a transfer sends no other data',
+    );
   },
 );
 

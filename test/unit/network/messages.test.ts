@@ -29,7 +29,7 @@ test('every message kind has a unique one-byte tag, a factory and an entry in th
   for (const [name, kind] of Object.entries(MessageKind)) {
     t.is(kindName(kind), name as keyof typeof MessageKind);
     t.is(samples[name as keyof typeof MessageKind].kind, kind);
-    t.true(kind >= 1 && kind <= 255, 'fits the byte that frames give it');
+    t.true(kind >= 1 && kind <= 255, 'the message kind fits in one byte');
   }
 });
 
@@ -104,12 +104,12 @@ test('one-way messages get no rejection reply, and wrapped requests are rejected
     t.deepEqual(
       rejectionOf(wrapped, node),
       rejectionOf(samples.ClientPut, node),
-      'as what it carries',
+      'a wrapped request is rejected like its payload',
     );
     t.deepEqual(diskFullReplyOf(wrapped), diskFullReplyOf(samples.ClientPut));
     t.is(queueTimeoutMs(wrapped), queueTimeoutMs(samples.ClientPut));
   }
-  t.is(requesterOf(node, routed), routed.client, 'also if a node has sent it on');
+  t.is(requesterOf(node, routed), routed.client, 'a forwarded request keeps its original client');
   for (const message of Object.values(others)) {
     const { name, reply } = messageTraits[message.kind];
     if (reply === null) t.is(rejectionOf(message, node), null, name);

@@ -239,7 +239,7 @@ test('simulated network: a bandwidth limit paces messages by their size', (t) =>
   ]);
   bench.sendMessage(a, b, put(4, 132 - HEADER_BYTES));
   bench.runUntil(2000);
-  t.deepEqual(bench.times().at(-1), [1137, 4], 'an idle link saves up nothing');
+  t.deepEqual(bench.times().at(-1), [1137, 4], 'an idle link accumulates no burst capacity');
 });
 
 test('simulated network: a bandwidth-limited link drops messages when its queue is full', (t) => {
@@ -386,7 +386,7 @@ test('simulated network: messages sent after a link reset do not overtake delaye
   bench.setLink(a, b, { latencyMs: 50 });
   bench.send(a, b);
   bench.apply({ type: 'reset-link', source: a, target: b });
-  t.false(bench.network.canBypass, 'the order still has to be kept');
+  t.false(bench.network.canBypass, 'the network cannot be bypassed while a message is delayed');
   bench.nowMs = 10;
   bench.send(a, b);
   bench.send(b, a);
@@ -492,7 +492,7 @@ test('removing a network fault rule delivers the messages that it held, in order
   bench.send(a, b);
   t.deepEqual(bench.ids(), [1]);
   bench.apply({ type: 'release', source: a, target: b });
-  t.deepEqual(bench.ids(), [1], 'release is for what the link held');
+  t.deepEqual(bench.ids(), [1], 'releasing a link does not release messages that a rule holds');
   bench.apply({ type: 'remove-rule', id: 'puts' });
   t.deepEqual(bench.ids(), [1, 100, 101, 102]);
 });

@@ -31,7 +31,7 @@ test('web UI: items can be listed, edited, deleted and restored without extendin
   t.deepEqual(
     listed.map(({ kind, name }) => `${kind} ${name}`),
     ['bucket own', 'map own', `bucket ${REQUESTS_BUCKET}`],
-    'what programs have written comes first',
+    'application data is listed first',
   );
   const stores = listed.slice(0, 2);
   const read = async (store: StoreName) => {
@@ -71,5 +71,9 @@ test('web UI: items can be listed, edited, deleted and restored without extendin
     ['a', 'b'],
   );
   const added = await cluster.settle(latest.items({ gte: 'b' }).next());
-  t.like(added.value, { key: 'b', lastWriterWins: true }, 'the page writes as the program does');
+  t.like(
+    added.value,
+    { key: 'b', lastWriterWins: true },
+    "the web UI uses the application's conflict policy",
+  );
 });

@@ -71,10 +71,10 @@ test('admission control: an idle node adopts the lowest background rate that its
   t.is(admission.fraction(1600), 0.5);
   admission.follow(0, 1700);
   t.is(admission.fraction(1700), FRACTION_MIN);
-  t.is(admission.fraction(2700), 1, 'nobody has said anything for a second');
+  t.is(admission.fraction(2700), 1, 'no load has been reported for one second');
   serve(admission, 2700, CONTROL_MS, 1);
   admission.follow(0.1, 2700 + CONTROL_MS);
-  t.is(admission.fraction(2700 + CONTROL_MS), 1, 'it has requests of its own, and they are quick');
+  t.is(admission.fraction(2700 + CONTROL_MS), 1, "the node's own requests have low latency");
 });
 
 test('admission control: background work runs at full rate without client requests', (t) => {

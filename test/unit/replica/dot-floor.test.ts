@@ -63,7 +63,7 @@ test('the version counter floor is not raised in memory if a full disk rejects i
   const { floor } = machine.parts;
   machine.isFull = true;
   t.false(floor.raise(P, setOf(floor.actor, 5)));
-  t.false(floor.raise(P, setOf(floor.actor, 5)), 'nor the second time');
+  t.false(floor.raise(P, setOf(floor.actor, 5)), 'a retry also fails');
   t.is(floor.of(P, false), 0);
   machine.isFull = false;
   t.true(machine.turn(() => floor.raise(P, setOf(floor.actor, 5))));
@@ -77,12 +77,12 @@ test('a corrupt version counter floor makes the node switch to a new actor ID', 
   machine.damage('notes', P, 'floor' as RecordKey);
   machine.restart();
   const { floor } = machine.parts;
-  t.false(floor.isIncarnationRetired, 'not known yet');
+  t.false(floor.isIncarnationRetired, 'the corruption has not been detected yet');
   t.is(floor.of(P, false), 0);
   t.true(floor.isIncarnationRetired);
   machine.turn(() => floor.raise(P, setOf(floor.actor, 2)));
   machine.restart();
-  t.not(machine.parts.floor.actor, floor.actor, 'renewed at the start');
+  t.not(machine.parts.floor.actor, floor.actor, 'the actor ID is renewed at startup');
   t.false(machine.parts.floor.isIncarnationRetired);
   machine.turn(() => {});
   const { actor } = machine.parts.floor;
@@ -116,6 +116,6 @@ test('a node switches to a new actor ID after handing off a sibling that it wrot
     t.is(floor.isIncarnationRetired, isLive);
     const { actor } = floor;
     machine.restart();
-    t.is(machine.parts.floor.actor !== actor, isLive, 'over a restart');
+    t.is(machine.parts.floor.actor !== actor, isLive, 'the retirement survives a restart');
   }
 });

@@ -46,16 +46,13 @@ function sum(numbers: readonly number[]): number {
   return numbers.reduce((total, each) => total + each, 0);
 }
 
-/** How a peer answers. */
+/** How a peer responds. */
 interface Behaviour {
   isAlive: boolean;
   latencyMs: number;
 }
 
-/**
- * One node's view of its peers. They answer after a while or not at all, over links that may lose
- * messages.
- */
+/** One node's view of its peers. They reply after a delay or not at all, over lossy links. */
 class Neighbourhood {
   readonly detector: FailureDetector;
   readonly behaviours: Behaviour[];
@@ -246,7 +243,7 @@ test('failure detector: a local pause does not mark peers down', (t) => {
   world.run(1000, () => world.ask(a));
   world.ask(a);
   world.nowMs += 5000;
-  // The timer fires first, and the answers arrive after it.
+  // The timer fires before the replies arrive.
   world.sweep();
   t.deepEqual(world.changes, []);
   world.takeReplies();
@@ -570,26 +567,29 @@ test('failure detector: a peer that stops replying is soon unresponsive, unless 
   t.false(detector.isUnresponsive(a, muteMs - 1));
   t.true(detector.isUnresponsive(a, muteMs));
   detector.onReply(b, 1, 1);
-  t.false(detector.isUnresponsive(b, muteMs), 'it owes nothing');
+  t.false(detector.isUnresponsive(b, muteMs), 'the peer has no outstanding requests');
   detector.onMessage(a, muteMs);
   detector.check(200);
-  t.true(detector.isUnresponsive(a, 400), 'it may hear nothing of this node');
+  t.true(detector.isUnresponsive(a, 400), "the peer may not be receiving this node's messages");
   detector.onReply(a, 400, 1);
   t.false(detector.isUnresponsive(a, 400));
 
   detector.check(500);
   detector.onSent(a, 600);
-  t.false(detector.isUnresponsive(a, 60_000), 'answers may be waiting since the last sweep');
+  t.false(
+    detector.isUnresponsive(a, 60_000),
+    'replies may have been queued while this node was paused',
+  );
 });
 
 test('failure detector: a check is stable only if no reply is pending and no peer has timed out', (t) => {
   const detector = createDetector(3);
-  t.true(detector.check(100).isStable, 'it has just sent the first probes');
-  t.false(detector.check(200).isStable, 'no answers yet');
+  t.true(detector.check(100).isStable, 'the detector has just sent its first probes');
+  t.false(detector.check(200).isStable, 'no replies have arrived yet');
   for (const peer of [a, b]) detector.onReply(peer, 210, 110);
   t.true(detector.check(300).isStable);
   detector.onMemberStatus(a, 'down', 310);
-  t.true(detector.check(400).isStable, 'the host tells when it is back');
+  t.true(detector.check(400).isStable, 'the host reports when the peer is up again');
   detector.onSent(b, 410);
   for (let nowMs = 500; nowMs < 2_000; nowMs += SWEEP_MS) t.false(detector.check(nowMs).isStable);
   t.is(detector.healthOf(b), 'down');

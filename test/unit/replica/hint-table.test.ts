@@ -143,7 +143,7 @@ test('backpressure: hints beyond hintCountMax are rejected', (t) => {
   t.is(hints.put(Q, k, recordOf(1), a), 'stored');
   t.is(hints.put(P, l, recordOf(1), a), 'overloaded');
   t.is(hints.get(P, l), null);
-  t.is(hints.put(P, k, recordOf(2), b), 'stored', 'no new one');
+  t.is(hints.put(P, k, recordOf(2), b), 'stored', 'updating an existing hint is allowed');
   t.is(hints.counters.hintRefusedCount, 1);
   checkCounts(t, machine);
   hints.acknowledge(machine.context, Q, k, recordOf(1), a);
@@ -166,8 +166,12 @@ test('hintBytesMax is enforced exactly, per partition', (t) => {
     t.is(hints.put(P, k, recordOf(1, 50), a), 'stored');
     t.is(hints.put(P, l, recordOf(1, 20), a), status);
     t.is(hints.put(Q, l, recordOf(1, 20), a), 'stored', 'another partition');
-    t.is(hints.put(P, k, recordOf(2, 500), b), 'overloaded', 'what is there cannot grow beyond it');
-    t.is(hints.put(P, k, recordOf(2, 1), a), 'stored', 'but can shrink');
+    t.is(
+      hints.put(P, k, recordOf(2, 500), b),
+      'overloaded',
+      'an existing hint cannot grow beyond the limit',
+    );
+    t.is(hints.put(P, k, recordOf(2, 1), a), 'stored', 'an existing hint can shrink');
     checkCounts(t, machine);
     machine.turn(() => {});
     machine.restart();
@@ -234,9 +238,9 @@ test("dropping a corrupt hint retires the node's actor ID", (t) => {
       hints.acknowledge(machine.context, P, k, recordOf(1, 100), a);
       hints.retarget(P, k, [b]);
       t.is(hints.count, 2);
-      t.true(hints.drop(machine.context, P, l), 'which is sound');
+      t.true(hints.drop(machine.context, P, l), 'drop() succeeds for an intact hint');
       t.true(hints.drop(machine.context, P, k));
-      t.true(hints.drop(machine.context, P, k), 'which is gone');
+      t.true(hints.drop(machine.context, P, k), 'drop() is idempotent');
       t.is(hints.get(P, k), null);
       t.is(hints.counters.hintDroppedCount, 1);
       t.deepEqual(hints.takeDropped(), [P]);
@@ -289,7 +293,7 @@ test("a fallback node clears a partition's rollback flag once its hints are deli
     hints.acknowledge(machine.context, FOREIGN, k, recordOf(1), a);
     hints.acknowledge(machine.context, P, k, recordOf(1), a);
     t.false(metadata.suspects.has(FOREIGN));
-    t.true(metadata.suspects.has(P), 'its own copy is');
+    t.true(metadata.suspects.has(P), "the node's own partition stays flagged");
   });
 });
 

@@ -35,9 +35,17 @@ test('the recorded commit number of a peer never decreases, even if messages are
   marks.observe(peer, { incarnation: 2, commitNumber: 9 });
   t.deepEqual(marks.of(peer), { incarnation: 2, commitNumber: 9 });
   marks.observe(peer, { incarnation: 1, commitNumber: 4 });
-  t.deepEqual(marks.of(peer), { incarnation: 1, commitNumber: 5 }, 'a late message');
+  t.deepEqual(
+    marks.of(peer),
+    { incarnation: 1, commitNumber: 5 },
+    'a delayed message does not lower the number',
+  );
   marks.observe(peer, { incarnation: 2, commitNumber: 2 });
-  t.deepEqual(marks.of(peer), { incarnation: 2, commitNumber: 9 }, 'it was put back');
+  t.deepEqual(
+    marks.of(peer),
+    { incarnation: 2, commitNumber: 9 },
+    'a rollback of the peer does not lower the number',
+  );
   t.is(marks.of(nodeAddress(2)), null);
 });
 
@@ -49,7 +57,7 @@ test("commit numbers are remembered only for a peer's last few incarnations", (t
   marks.observe(peer, { incarnation: 2, commitNumber: 1 });
   t.is(marks.of(peer)?.commitNumber, 100);
   marks.observe(peer, { incarnation: 1, commitNumber: 1 });
-  t.is(marks.of(peer)?.commitNumber, 1, 'the first one is forgotten');
+  t.is(marks.of(peer)?.commitNumber, 1, 'the oldest incarnation is evicted');
 });
 
 test('a node detects a rollback if a peer has seen a later commit of its current incarnation', (t) => {

@@ -63,7 +63,10 @@ test('a corrupt GC epoch marks only its own partition as lagging and possibly ro
   t.false(metadata.suspects.has(Q));
   const foreign = withDamagedEpoch(FOREIGN);
   t.true(foreign.parts.metadata.suspects.has(FOREIGN));
-  t.true(foreign.parts.metadata.isBehind(FOREIGN), 'so that it agrees to no collection');
+  t.true(
+    foreign.parts.metadata.isBehind(FOREIGN),
+    'the partition counts as lagging, which blocks tombstone GC',
+  );
   t.deepEqual(toCompare(foreign), []);
 });
 
@@ -96,7 +99,7 @@ test('a new or rolled-back store counts as lagging until all its partitions are 
     machine.turn(({ metadata }) => metadata.finishSync(id(partition)));
   t.deepEqual(toCompare(machine), [3]);
   machine.restart();
-  t.is(machine.parts.metadata.behindCount, 4, 'which ones is not remembered');
+  t.is(machine.parts.metadata.behindCount, 4, 'partial sync progress does not survive a restart');
   for (const partition of [0, 1, 2, 3])
     machine.turn(({ metadata }) => metadata.finishSync(id(partition)));
   machine.restart();
@@ -209,7 +212,7 @@ test("a partition's rollback flag cannot be cleared while the disk is full", (t)
   metadata.markWritten(P, k);
   machine.isFull = true;
   t.false(metadata.markWritten(P, l));
-  t.true(metadata.markWritten(P, k), 'which is known to be');
+  t.true(metadata.markWritten(P, k), 'a key that is already marked needs no write');
   t.false(metadata.clearSuspect(P));
   t.true(metadata.suspects.has(P));
   t.true(metadata.isWrittenSince(P, k));

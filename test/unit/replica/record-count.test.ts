@@ -10,7 +10,7 @@ const record = (size: number) => new Uint8Array(size).fill(1);
 
 /** A node that can be restarted with the same store. */
 class Machine {
-  /** What its hash trees have read of the store. */
+  /** The totals that the Merkle trees have read from the store. */
   readonly trees = { size: { count: 0, bytes: 0 }, completeCount: 0 };
   private readonly image = createMemoryImage();
   private store = this.openStore();
@@ -56,7 +56,11 @@ test('the record count is exact after a clean restart', (t) => {
   machine.restart('closed');
   t.deepEqual(machine.count.counters, exact);
   machine.restart('closed');
-  t.deepEqual(machine.count.counters, exact, 'also if nothing changed');
+  t.deepEqual(
+    machine.count.counters,
+    exact,
+    'the count stays exact after a restart without writes',
+  );
 });
 
 test('after a crash, the record count is flagged as approximate until the store is scanned', (t) => {
@@ -77,7 +81,7 @@ test('after a crash, the record count is flagged as approximate until the store 
   t.deepEqual(machine.count.counters, exact);
   machine.put('more', 5);
   machine.restart('killed');
-  t.is(machine.count.counters.uncountedCount, 8, 'a change takes back that the note is exact');
+  t.is(machine.count.counters.uncountedCount, 8, 'a write invalidates the saved count');
 });
 
 test('overwriting a corrupt record flags the record count as approximate', (t) => {

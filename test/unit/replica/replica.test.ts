@@ -123,7 +123,7 @@ test('a write replaces the versions in its context and becomes a sibling of the 
   t.deepEqual(first.after, [first.dot]);
   t.deepEqual(machine.record(P, k), decodeVersionSet(first.record));
   const second = written(machine, 2);
-  t.deepEqual(second.after, [], 'its writer has not seen the first');
+  t.deepEqual(second.after, [], 'the second writer has not seen the first write');
   checkValues(t, machine, [1, 2]);
   written(machine, 3, { context: first.after });
   checkValues(t, machine, [2, 3]);
@@ -192,7 +192,10 @@ test('a bucket that changes to last-writer-wins replaces the earlier values', (t
   t.true(dot.counter >= machine.wallMs * 2048);
   machine.wallMs += 5;
   const later = written(machine, 4);
-  t.true(later.dot.counter >= machine.wallMs * 2048, 'a time, whatever the writer thinks');
+  t.true(
+    later.dot.counter >= machine.wallMs * 2048,
+    'the counter stays a timestamp even without lastWriterWins',
+  );
   checkValues(t, machine, [4]);
 });
 
@@ -229,7 +232,11 @@ test("a full hint table rejects new hints but not the node's own records", (t) =
   written(machine, 1, { hintFor: b });
   t.is(write(machine, 1, { hintFor: b, key: l }).status, 'overloaded');
   t.is(merge(machine, setOf(1), { hintFor: b, key: l }), 'overloaded');
-  t.is(write(machine, 1, { key: l }).status, 'stored', 'an own record');
+  t.is(
+    write(machine, 1, { key: l }).status,
+    'stored',
+    "a write to the node's own replica succeeds",
+  );
 });
 
 test("after hinted handoff, a fallback's next blind write does not supersede the delivered value", (t) => {
@@ -251,7 +258,7 @@ test('a fallback keeps its actor ID after hinted handoff if its own write was al
   machine.turn(({ hints }, context) => hints.acknowledge(context, P, k, record, b));
   const second = written(machine, 3, { hintFor: b });
   t.is(second.dot.actor, actor);
-  t.is(second.dot.counter, 2, 'and makes no dot twice');
+  t.is(second.dot.counter, 2, 'no version is reused');
 });
 
 test('a node updates its existing record instead of a hint if a lower N makes it a fallback', (t) => {
@@ -267,7 +274,7 @@ test('a node updates its existing record instead of a hint if a lower N makes it
 test("a write includes the node's existing hint if a higher N makes it a replica", (t) => {
   const machine = new ReplicaMachine();
   const hinted = written(machine, 1, { hintFor: b, replicationFactor: 1 });
-  t.is(merge(machine, hinted.record), 'stored', 'no surprise');
+  t.is(merge(machine, hinted.record), 'stored', 'the node recognizes its own hinted write');
   machine.turn(({ removal }, context) => removal.collect(context, P, k));
   written(machine, 2, { replicationFactor: 3 });
   checkValues(t, machine, [1, 2]);
@@ -339,9 +346,13 @@ test('a key rewritten after tombstone GC gets a higher version counter than befo
     t.is(again.dot.actor, deleted.dot.actor);
     t.is(again.dot.counter, deleted.dot.counter + 1);
     const met = mergeVersionSets(decodeVersionSet(deleted.record), decodeVersionSet(again.record));
-    t.deepEqual(valuesOf(met), [2], 'the tombstone does not cover it');
+    t.deepEqual(valuesOf(met), [2], 'the tombstone does not cover the new value');
     t.is(merge(machine, deleted.record), 'stored');
-    t.is(write(machine, 3, { context: deleted.after }).status, 'stored', 'an old context');
+    t.is(
+      write(machine, 3, { context: deleted.after }).status,
+      'stored',
+      'a write with an old context succeeds',
+    );
     t.is(machine.parts.replica.counters.amnesiaCount, 0);
   }
 });
@@ -384,7 +395,7 @@ test('a node that sees one of its own writes that it has lost takes a new actor 
     t.is(replica.counters.amnesiaCount, 1);
     t.true(metadata.isBehind(Q));
     t.true(metadata.suspects.has(P));
-    t.false(metadata.suspects.has(Q), 'nothing is there');
+    t.false(metadata.suspects.has(Q), 'an empty partition is not flagged');
     machine.restart();
     t.true(machine.parts.metadata.suspects.has(P));
     t.is(written(machine, 6).dot.actor, floor.actor);
@@ -457,7 +468,11 @@ test('a late duplicate of a garbage-collected tombstone is ignored for a limited
   t.not(machine.record(P, l), null);
   machine.nowMs += KEEP_MS;
   merge(machine, record);
-  t.not(machine.record(P, k), null, 'who has it still must find others that agree');
+  t.not(
+    machine.record(P, k),
+    null,
+    'the tombstone is accepted again later, so that replicas can converge',
+  );
 });
 
 test('tombstone GC does not remove a corrupt record', (t) => {
@@ -499,8 +514,8 @@ test('a replica with a full disk rejects writes without side effects, and recove
     t.is(merge(machine, setOf(2), { hintFor }), 'disk-full');
     t.is(merge(machine, setOf(2), { hintFor, key: l }), 'disk-full');
     t.is(merge(machine, setOf(2, { actor: dot.actor, counter: 9 }), { hintFor }), 'disk-full');
-    t.is(merge(machine, record, { hintFor, epoch: 1 }), 'disk-full', 'an epoch');
-    t.is(merge(machine, record, { hintFor }), 'stored', 'is known');
+    t.is(merge(machine, record, { hintFor, epoch: 1 }), 'disk-full', 'a new epoch needs a write');
+    t.is(merge(machine, record, { hintFor }), 'stored', 'a known record needs no write');
     t.false(machine.turn(({ replica }, turn) => replica.observeEpoch(turn, P, 1)));
     if (hintFor === null)
       t.false(machine.turn(({ removal }, context) => removal.collect(context, P, k)));
@@ -513,7 +528,11 @@ test('a replica with a full disk rejects writes without side effects, and recove
     t.deepEqual(copy, decodeVersionSet(record));
     t.is(machine.parts.store.incarnation, incarnation);
     written(machine, 2, { hintFor, context });
-    t.not(written(machine, 2, { hintFor, key: l }).dot.actor, dot.actor, 'it was damaged');
+    t.not(
+      written(machine, 2, { hintFor, key: l }).dot.actor,
+      dot.actor,
+      'overwriting the corrupt record renews the actor ID',
+    );
   }
 });
 

@@ -81,15 +81,15 @@ test('a hedged read bypasses a slow replica and ignores its late reply', async (
     const startMs = cluster.nowMs;
     t.is((await fixture.settle(bucket.get('k'))).value, 'v');
     const tookMs = cluster.nowMs - startMs;
-    t.true(tookMs <= 32, `took ${tookMs} ms: the delay, and at most one look at the clock`);
+    t.true(tookMs <= 32, `took ${tookMs} ms, expected the delay plus at most one timer tick`);
     if (tookMs >= 10) hedgedCount++;
   }
-  t.true(hedgedCount > 0, 'the slow replica was asked first at times');
+  t.true(hedgedCount > 0, 'some reads queried the slow replica first');
   const counted = fixture.nodes.reduce((sum, n) => sum + world.node(n).counters.hedgeCount, 0);
   t.is(counted, hedgedCount);
   fixture.forget();
   await cluster.run(1_000);
-  t.true(fixture.sentOf('ReplicaGetReply').length > 0, 'late replies came');
+  t.true(fixture.sentOf('ReplicaGetReply').length > 0, 'the late replies arrived');
   t.deepEqual(fixture.sentOf('ReplicaPut'), []);
   await checkIdle(t, fixture);
 });
@@ -113,7 +113,7 @@ test('the automatic hedge delay adapts to the observed latency', async (t) => {
   for (let count = 0; count < 400; count++) await fixture.settle(bucket.get('k'));
   const before = hedgeCount();
   for (let count = 0; count < 100; count++) await fixture.settle(bucket.get('k'));
-  t.true(hedgeCount() - before <= 15, 'later few replies are late');
+  t.true(hedgeCount() - before <= 15, 'few reads are hedged once the delay has adapted');
 });
 
 test('read repair updates a replica that missed a write while it was down', async (t) => {
@@ -129,7 +129,11 @@ test('read repair updates a replica that missed a write while it was down', asyn
 
   t.is((await fixture.settle(bucket.get('k', { fanout: 'all' }))).value, 'v');
   await cluster.run(5);
-  t.deepEqual(fixture.valuesEverywhere('k'), [['v'], ['v'], ['v']], 'as soon as all have answered');
+  t.deepEqual(
+    fixture.valuesEverywhere('k'),
+    [['v'], ['v'], ['v']],
+    'read repair runs as soon as all replicas have replied',
+  );
   t.deepEqual(fixture.recordAt(missing!, 'k'), fixture.recordAt(fixture.replicasOf('k')[0]!, 'k'));
 });
 
@@ -170,7 +174,11 @@ test('read repair also uses replies that arrive after the quorum', async (t) => 
   for (const key of keys) {
     await fixture.settle(bucket.get(key, { fanout: 'all' }));
     if (fixture.lastCoordinator('ClientGet') === stale) continue;
-    t.is(fixture.valuesAt(stale, key), undefined, 'answered before the stale replica was heard');
+    t.is(
+      fixture.valuesAt(stale, key),
+      undefined,
+      'the read returned before the stale replica replied',
+    );
     await cluster.run(1_000);
     t.deepEqual(fixture.valuesAt(stale, key), ['v']);
     lateCount++;

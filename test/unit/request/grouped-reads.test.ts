@@ -54,7 +54,7 @@ test('the reply to a batch of large reads is split into several messages', async
   t.true(cluster.nowMs - startMs < 100, 'no read had to ask another node');
   const answers = countsIn(fixture.sentOf('ReplicaGetReply').map(({ message }) => message));
   t.is(sum(answers), 2 * keys.length);
-  t.true(Math.max(...answers) <= 3, 'few long records in a message');
+  t.true(Math.max(...answers) <= 3, 'a message holds at most three large records');
   await checkIdle(t, fixture);
 
   // Only the reads whose replies were lost are retried on other nodes.

@@ -63,7 +63,7 @@ test('a write is acknowledged when W nodes have it and DW of them have fsynced i
       syncedCounts.add(synced.length);
     }
     const least = Math.min(...syncedCounts);
-    t.true(dw === 3 ? least >= 3 : least === dw, `${least} copies synced with DW=${dw}`);
+    t.true(dw === 3 ? least >= 3 : least === dw, `${least} replicas were fsynced with DW=${dw}`);
   }
 });
 
@@ -99,7 +99,11 @@ test('under a steady write load, replicas outside the quorum defer their acknowl
     });
   await fixture.settle(bucket.put('k', 'v'));
   await cluster.run(1000);
-  t.deepEqual(answersOf('ReplicaPut'), ['synced', 'synced'], 'after a pause');
+  t.deepEqual(
+    answersOf('ReplicaPut'),
+    ['synced', 'synced'],
+    'no acknowledgment is deferred after an idle period',
+  );
 
   for (let count = 0; count < 20; count++) await fixture.settle(bucket.put(`k${count}`, 'v'));
   fixture.forget();
@@ -111,7 +115,7 @@ test('under a steady write load, replicas outside the quorum defer their acknowl
     // The count includes deferred replies to earlier writes. Nodes that were briefly idle do not
     // defer.
     t.true(answers.length >= 80 && answers.length < 84, `${answers.length} messages`);
-    t.true(lateCount > 30 && lateCount < 44, `${lateCount} late copies`);
+    t.true(lateCount > 30 && lateCount < 44, `${lateCount} acknowledgments were deferred`);
   }
   for (let count = 0; count < 60; count++) {
     t.deepEqual(fixture.valuesEverywhere(`k${count}`), [['v'], ['v'], ['v']]);
@@ -164,8 +168,8 @@ test('a strict write that cannot reach W replicas is rejected and stored nowhere
 test('a coordinator that knows the quorum is unreachable rejects a write before storing it', async (t) => {
   const fixture = new VirtualFixture({ seed: 3, nodes: 3, replication: { n: 3, r: 2, w: 3 } });
   const { cluster, world, bucket } = fixture;
-  // The client has not yet heard of the crash when it sends. The coordinator has heard of it when
-  // the request arrives.
+  // The client sends before it learns of the crash. The coordinator knows of the crash when the
+  // request arrives.
   const request = bucket.put('k', 'v');
   const coordinator = fixture.lastCoordinator('ClientPut');
   const other = fixture.nodes.find((node) => node !== coordinator)!;
@@ -189,7 +193,7 @@ test('W counts distinct replicas: a repeated acknowledgement counts once', async
   world.applyNetwork({ type: 'block', sources: [coordinator], targets: [cut] });
   await checkError(t, fixture, request, 'RINGLET_TIMEOUT', false);
   const replies = fixture.sentOf('ReplicaPutReply');
-  t.true(replies.length >= 2, 'the other one acknowledged at least twice');
+  t.true(replies.length >= 2, 'the other replica acknowledged at least twice');
   t.deepEqual([...new Set(replies.map(({ source }) => source))].length, 1);
 });
 
@@ -217,7 +221,7 @@ test('replication is idempotent under duplicated and reordered messages', async 
   for (let count = 0; count < 20; count++) {
     const options = context === undefined ? {} : { context };
     ({ context } = await fixture.settle(bucket.put('k', `v${count}`, options)));
-    t.not(context, undefined, 'one writer makes no siblings');
+    t.not(context, undefined, 'a single writer creates no siblings');
     t.is((await fixture.settle(bucket.get('k', { fanout: 'all' }))).value, `v${count}`);
   }
   await cluster.run(1_000);
@@ -254,7 +258,11 @@ test('a client does not wait for a stuck coordinator beyond its deadline', async
   t.true(cluster.nowMs <= 2 * 310);
   for (const node of fixture.nodes) world.resume(node);
   await cluster.run(1_000);
-  t.deepEqual(fixture.valuesEverywhere('k'), Array(3).fill(undefined), 'nobody waits any more');
+  t.deepEqual(
+    fixture.valuesEverywhere('k'),
+    Array(3).fill(undefined),
+    'the expired write is not applied',
+  );
   await checkIdle(t, fixture);
 });
 

@@ -76,7 +76,7 @@ test('replica requests are batched into one message per node and group', (t) => 
   fixture.add(a, '4', fixture.request(), 1);
   fixture.add(a, '5');
   t.true(fixture.batches.hasPending);
-  t.deepEqual(fixture.sent, [], 'nothing leaves before the turn ends');
+  t.deepEqual(fixture.sent, [], 'nothing is sent before the turn ends');
   t.deepEqual(fixture.endTurn(), [['1', '3', '5'], ['2'], ['4']]);
   t.false(fixture.batches.hasPending);
   fixture.add(a, '6');
@@ -119,7 +119,7 @@ test('a batch reply is accepted only once, and only from the queried node', (t) 
     requests,
   );
   t.is(message?.sentMs, 0);
-  t.is(fixture.load.of(a), 160, 'the load in the reply is known');
+  t.is(fixture.load.of(a), 160, 'the load that the reply reports is recorded');
   t.is(fixture.batches.matchReply(fixture, a, reply), null);
 });
 

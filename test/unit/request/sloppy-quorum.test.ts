@@ -113,7 +113,7 @@ test('sloppy quorum: the delay before using a fallback adapts to the observed la
   const before = fixture.nodes.reduce((sum, n) => sum + world.node(n).counters.fallbackCount, 0);
   for (let count = 0; count < 100; count++) await fixture.settle(bucket.put(`k${count % 10}`, 'v'));
   const after = fixture.nodes.reduce((sum, n) => sum + world.node(n).counters.fallbackCount, 0);
-  t.true(before > 0, 'at first it is too short');
+  t.true(before > 0, 'the initial delay is too short, so fallbacks are used');
   t.is(after - before, 0);
 });
 
@@ -130,7 +130,11 @@ test('sloppy quorum: an unresponsive replica gets a hint even after the write wa
   await cluster.run(200);
   t.deepEqual(replacedOwners(fixture), [second!]);
   t.deepEqual(fixture.valuesAt(third!, 'k'), ['v']);
-  t.deepEqual(fixture.valuesAt(second!, 'k'), ['v'], 'the fallback reaches it');
+  t.deepEqual(
+    fixture.valuesAt(second!, 'k'),
+    ['v'],
+    'the fallback delivers the write to the replica node',
+  );
   await cluster.run(5_000);
   t.deepEqual(owed, []);
 });
@@ -169,8 +173,8 @@ test('sloppy quorum: a late acknowledgment from a replaced primary still counts 
   world.applyNetwork({ type: 'rule', id: 'slow', rule });
   const startMs = cluster.nowMs;
   await fixture.settle(putThrough(fixture, first!, 'k'));
-  t.true(cluster.nowMs - startMs >= 100, 'PW waits for the owner');
-  t.deepEqual(replacedOwners(fixture), [second!], 'a fallback had it meanwhile');
+  t.true(cluster.nowMs - startMs >= 100, 'PW waits for the primary replica');
+  t.deepEqual(replacedOwners(fixture), [second!], 'a fallback stored the write in the meantime');
 });
 
 test('a strict write fails instead of using fallback nodes', async (t) => {
@@ -281,7 +285,7 @@ test('sloppy quorum: a read finds a write that only fallback nodes hold', async 
   await cluster.run(10);
   t.is((await fixture.settle(bucket.get('k'))).value, 'v');
   await cluster.run(100);
-  t.deepEqual(fixture.valuesAt(owners[0]!, 'k'), ['v'], 'and it is repaired');
+  t.deepEqual(fixture.valuesAt(owners[0]!, 'k'), ['v'], 'the replica is repaired');
   await checkError(t, fixture, bucket.get('k', { strict: true }), 'RINGLET_UNAVAILABLE', true);
   t.is((await fixture.settle(bucket.get('k', { strict: true, r: 1 }))).value, 'v');
 });

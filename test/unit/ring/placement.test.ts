@@ -212,7 +212,11 @@ test('the load of a failed node is dispersed across the remaining ones (Dynamo Â
     const owners = place(equalWeights(nodeCount), 256, 3);
     for (let failed = 0; failed < nodeCount; failed++) {
       const counts = standIns(owners, failed, 3);
-      t.is(counts.length, nodeCount - 1, `all of ${nodeCount} nodes stand in for node ${failed}`);
+      t.is(
+        counts.length,
+        nodeCount - 1,
+        `all other nodes of ${nodeCount} are fallbacks for node ${failed}`,
+      );
       const mean = counts.reduce((sum, count) => sum + count) / counts.length;
       t.true(Math.max(...counts) < 2.5 * mean, `nodes ${nodeCount}, failed ${failed}: ${counts}`);
     }

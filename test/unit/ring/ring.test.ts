@@ -89,7 +89,7 @@ test("ring balance is the highest ratio of owned partitions to a node's weighted
     partitionCounts: [16, 16, 16, 16],
     maxToMean: 1,
   });
-  // Of 64 partitions a fifth is 12.8.
+  // The mean is 64 / 5 = 12.8 partitions per node.
   t.deepEqual(ringBalance(openRing([1, 1, 1, 1, 1], 64)), {
     partitionCounts: [13, 13, 13, 13, 12],
     maxToMean: 13 / 12.8,

@@ -72,7 +72,7 @@ test('with three disks, a node counts as catching up until it is seen up and no 
   const since2 = { address: nodeAddress(1), sinceMs: 2 };
   t.deepEqual([after(null, 1), after(BEHIND, 2), after(null, 3)], [null, since2, since2]);
   t.deepEqual([after(BEHIND, 4), after({}, 5), aloneOf(cover)], [since2, null, '']);
-  t.is(after(BEHIND, 6, 'xyx'), null, 'of two disks the other one is alone');
+  t.is(after(BEHIND, 6, 'xyx'), null, 'with two disks, the other disk runs alone instead');
 });
 
 test('nodes that stop together leave no disk with sole replicas', (t) => {

@@ -69,7 +69,7 @@ test("a node's estimated load is its last report plus the requests sent to it si
   load.onSent(a);
   t.is(load.of(a), 2);
   load.onReply(a, 0);
-  t.is(load.of(a), 2, 'a reply that tells nothing');
+  t.is(load.of(a), 2, 'a reply without a load figure changes nothing');
   load.onReply(a, 160);
   t.is(load.of(a), 160);
   load.onSent(a);

@@ -116,7 +116,7 @@ function loggingStore(address: ActorAddress, log: Log, overrides: Overrides): Pa
   return store;
 }
 
-/** Answers every ping. */
+/** Replies to every ping. */
 const pong: Receive = (context, source, message) => {
   if (message.kind === MessageKind.Ping)
     context.send(source, { ...samples.PingReply, requestId: message.requestId });
@@ -495,7 +495,7 @@ test('group commit: replies wait for their fsync, and messages that arrive durin
   );
   t.true(rig.runner.hasWork(2));
   rig.runner.run(3, 3);
-  t.is(node.cell.store.commitNumber, 2, 'what gathered is one batch');
+  t.is(node.cell.store.commitNumber, 2, 'the queued messages are committed as one batch');
   t.false(isSent(rig));
   node.endSync(2);
   t.deepEqual(
@@ -533,7 +533,7 @@ test('deferred acknowledgments wait for an fsync without blocking the next turn'
   rig.log.length = 0;
   node.endSync(1);
   t.is(rig.sent.length, 1, 'the other commit is not synced yet');
-  t.true(rig.log.includes('released'), 'what has left is sent on');
+  t.true(rig.log.includes('released'), 'the released replies are flushed');
   node.endSync(2);
   t.is(rig.sent.length, 2);
   t.is(rig.runner.dueMs, Number.POSITIVE_INFINITY);
@@ -617,7 +617,7 @@ test('a node without a pending fsync replies immediately, but the next turn wait
   t.deepEqual(sources(), [quick]);
   deliver();
   rig.runner.run(2, 2);
-  t.deepEqual(sources(), [], 'the slow one is waited for');
+  t.deepEqual(sources(), [], 'the next turn waits for the slow fsync');
   node.endSync(1);
   t.true(rig.log.includes('released'));
   rig.runner.run(3, 3);
@@ -636,7 +636,7 @@ test('a thread stops waiting for a node that is killed, is paused or fails durin
     if (stop === 'kill') rig.runner.remove(slow);
     if (stop === 'pause') rig.runner.pause(slow);
     if (stop === 'fail') node.failSync();
-    t.true(rig.log.includes('released'), 'mail that gathered does not lie');
+    t.true(rig.log.includes('released'), 'the thread is woken to process its queued messages');
     t.true(rig.runner.hasWork(1), stop);
     rig.runner.run(2, 2);
     t.deepEqual(
@@ -655,7 +655,7 @@ test("a reply that may expose a commit waits for that commit's fsync", (t) => {
   rig.runner.run(1, 1);
   rig.runner.deliver(asker, target, numbered(0), 1, 0);
   rig.runner.run(2, 2);
-  t.false(isSent(rig), 'what it read may not be durable');
+  t.false(isSent(rig), 'the data that was read may not be durable yet');
   node.endSync(1);
   t.is(rig.sent.length, 1);
 });

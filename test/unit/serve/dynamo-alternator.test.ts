@@ -2,7 +2,7 @@
 import test from 'ava';
 import { checkAlternatorSupport } from '../../../lib/serve/dynamo/alternator.ts';
 
-/** Together they have 220 characters. */
+/** The two names have 220 characters in total. */
 const [TableName, IndexName] = ['a'.repeat(192), 'b'.repeat(28)];
 const tooLong = (index: string, max: number) =>
   `The total length of table name ('${TableName}') and index name ('${index}') cannot exceed ${max} characters`;

@@ -75,7 +75,7 @@ test('backpressure: requests start in FIFO order as the memory budget has room f
   begin('d', 1);
   t.deepEqual(begun, ['a', 'b']);
   await end(40);
-  t.deepEqual(begun, ['a', 'b'], 'nobody overtakes');
+  t.deepEqual(begun, ['a', 'b'], 'requests start in FIFO order');
   t.true(memory.hold(45));
   await end(60);
   t.deepEqual(begun, ['a', 'b', 'c', 'd']);
@@ -84,7 +84,7 @@ test('backpressure: requests start in FIFO order as the memory budget has room f
   t.true(memory.hold(55));
   begin('e', 1000);
   begin('f', 1);
-  t.is(begun.at(-1), 'e', 'one always begins, whatever answers hold');
+  t.is(begun.at(-1), 'e', 'one request always starts, however much memory the responses hold');
   t.false(memory.hold(1));
   memory.change(-100);
   // A reservation above the budget is capped at the budget.
@@ -158,7 +158,7 @@ test('a read is rejected if its response exceeds the memory budget, but an appli
   const { ask } = openService(memory);
   const statusOf = async (operation: string, request: object) => {
     const { status, heldBytes } = await ask(operation, request);
-    t.is(memory.hold(1), heldBytes === 0, 'the answer of a write counts');
+    t.is(memory.hold(1), heldBytes === 0, 'the response to a write counts toward the budget');
     memory.change(heldBytes === 0 ? -1 : -heldBytes);
     return status;
   };

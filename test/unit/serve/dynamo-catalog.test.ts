@@ -30,7 +30,7 @@ test('DynamoDB: the catalog does not cache a table that is deleted during its lo
   await catalog.drop(record);
   reads[0]!.resolve(record);
   for (let turn = 0; turn < 100; turn++) await null;
-  t.is(reads.length, 2, 'it reads again');
+  t.is(reads.length, 2, 'the catalog is read again');
   reads[1]!.resolve(undefined);
   t.is(await early, undefined);
 });

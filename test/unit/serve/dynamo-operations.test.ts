@@ -49,7 +49,7 @@ test('DynamoDB: BatchGetItem returns at most 16 MB, and the rest as UnprocessedK
   const left = { large: { Keys: keys.slice(5 + found), ConsistentRead: true } };
   t.deepEqual({ ...first.UnprocessedKeys }, left);
   const turned = await read({ ...left, small: given.small });
-  t.deepEqual(turned.Responses.small, [], 'nothing fits any more');
+  t.deepEqual(turned.Responses.small, [], 'the response has no room for more items');
   t.deepEqual(turned.UnprocessedKeys.small, given.small);
 });
 

@@ -48,7 +48,7 @@ test("throttling: a table's capacity refills every second, and accumulates for u
     [60, 300],
   ] as const) {
     const { countWrites, wait } = openTable({ burstSeconds });
-    t.is(countWrites(), saved, 'full at first');
+    t.is(countWrites(), saved, 'the burst capacity starts full');
     wait(0.4);
     t.is(countWrites(), 2);
     wait(1);
@@ -93,7 +93,7 @@ test('throttling: a global index has its own capacity, and throttles table write
   const read = { CapacityUnits: 1, GlobalSecondaryIndexes: { byDay: { CapacityUnits: 1 } } };
   t.is(send('Read', read, 'byDay'), null);
   t.is(send('Read', read, 'byDay')?.reason, 'IndexReadProvisionedThroughputExceeded');
-  t.is(send('Read', without), null, 'the table has its own');
+  t.is(send('Read', without), null, 'the table has its own capacity');
 });
 
 test('throttling: an on-demand table and its indexes are limited to their maximum throughput', (t) => {
@@ -106,7 +106,7 @@ test('throttling: an on-demand table and its indexes are limited to their maximu
   wait(1);
   t.is(countWrites(), 3);
   const readThrice = (index?: string) => [1, 2, 3].map(() => send('Read', undefined, index)).at(-1);
-  t.is(readThrice(), null, '-1 takes a maximum away');
+  t.is(readThrice(), null, '-1 removes the maximum');
   t.is(readThrice('byDay')?.reason, 'IndexReadMaxOnDemandThroughputExceeded');
   // A table keeps its on-demand maximums in provisioned mode, but they no longer apply.
   t.is(openTable({ burstSeconds: 0 }, tableOf({ onDemand })).countWrites(), 5);

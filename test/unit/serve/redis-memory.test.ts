@@ -145,7 +145,7 @@ test('Redis: under memory pressure a started write gets its reply, and one that 
   t.is(await talk(keyspace, memory, 'INCR a\r\n'), ':1\r\n');
   t.is(await talk(keyspace, memory, `INCR ${'a'.repeat(100)}\r\n`), '');
   t.is(writeCount, 1);
-  t.is(await talk(keyspace, memory, 'INCR a\r\n'), ':2\r\n', 'nothing is left behind');
+  t.is(await talk(keyspace, memory, 'INCR a\r\n'), ':2\r\n', 'no reserved memory is leaked');
 });
 
 test('Redis: an in-flight write gets its reply even if its client then exceeds the memory budget', async (t) => {
@@ -159,7 +159,7 @@ test('Redis: an in-flight write gets its reply even if its client then exceeds t
   resolve(1);
   socket.push(null);
   t.is(await closed, ':1\r\n');
-  t.true(memory.hold(1000), 'nothing is left behind');
+  t.true(memory.hold(1000), 'no reserved memory is leaked');
 });
 
 const LARGE = 'v'.repeat(20_000);
@@ -199,7 +199,7 @@ test('Redis: a write fails with OOM and has no effect if its reply exceeds the m
     memory.change(-20_000);
     t.is(await talk(keyspace, memory, `${command}\r\n`), `$${LARGE.length}\r\n${LARGE}\r\n`);
     t.not(items.get('a')?.length, LARGE.length + 1, command);
-    t.true(memory.hold(30_000), 'nothing is left behind');
+    t.true(memory.hold(30_000), 'no reserved memory is leaked');
   }
 });
 

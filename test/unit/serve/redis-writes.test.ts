@@ -82,7 +82,7 @@ test('Redis: queued writes to one key are applied in order and stored together',
     keyspace.write(name, write),
   );
   await new Promise(setImmediate);
-  t.is(waiting.length, 2, 'both stand in the queue of the map');
+  t.is(waiting.length, 2, "both commands wait in the map's queue");
   await next();
   t.is(await replies[0], 'OK');
   await next();

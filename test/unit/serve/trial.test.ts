@@ -89,9 +89,9 @@ test('requests from test code get no faults, unless there is no application code
     trial.begin('PutItem', 'carts {}', sender, 0).mayInject('lostAnswers');
   const trial = new Trial(options);
   t.deepEqual([mayInject(trial, byTest), mayInject(trial, byProgram)], [false, true]);
-  t.true(mayInject(trial, null), 'nobody knows');
+  t.true(mayInject(trial, null), 'a request from an unknown sender gets faults');
   const byTool = senderAt([], { test: '' });
-  t.false(mayInject(new Trial(options), byTool), 'it prepares the tables');
+  t.false(mayInject(new Trial(options), byTool), 'a setup tool gets no faults');
   t.true(mayInject(new Trial({ ...options, meetsTests: true }), byTest));
 });
 
@@ -101,11 +101,11 @@ test('a request is attributed to the innermost call site that is not a wrapper',
   trial.begin('PutItem', 'carts {}', senderAt(places), 0);
   trial.begin('PutItem', 'carts {}', senderAt([]), 0);
   const { asked } = trial.report();
-  t.deepEqual(trial.report().asked, [], 'each is told once');
+  t.deepEqual(trial.report().asked, [], 'each request is reported once');
   t.deepEqual(
     asked.map(({ place, count }) => [place, count]),
     [['src/cart.ts:4', 2]],
-    'a client that sends it again does so by itself',
+    'an SDK retry is attributed to the original call site',
   );
 });
 

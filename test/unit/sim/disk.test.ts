@@ -83,11 +83,11 @@ test('a simulated power loss drops a suffix of the unsynced commits, and no fsyn
     lostCounts.add(lostCount);
     t.is(disk.durableCount, 7 - lostCount);
     const again = openDisk(disk, { bootId: 'boot-2' });
-    t.is(again.openReport.status, 'recovered', 'nothing that was durable is missing');
+    t.is(again.openReport.status, 'recovered', 'no durable commit was lost');
     t.not(
       again.incarnation,
       store.incarnation,
-      'others may know of a dot that went with the power',
+      'peers may know a version that was lost in the power loss',
     );
     t.deepEqual(keysFound(again), numbersTo(7 - lostCount));
     t.is(again.commitNumber, 7 - lostCount);
@@ -100,9 +100,9 @@ test('with durability normal, a power loss drops only recent commits, and the st
     const disk = createDisk('normal');
     const store = openDisk(disk);
     fill(store, 1000);
-    t.is(store.durableNumber, 1000, 'what the durability asks for is done');
+    t.is(store.durableNumber, 1000, 'all commits count as durable at this durability level');
     const { durableCount } = disk;
-    t.true(durableCount > 500 && durableCount < 1000, 'there is a checkpoint now and then');
+    t.true(durableCount > 500 && durableCount < 1000, 'checkpoints run periodically');
     store.discard();
     const lostCount = disk.losePower(new Prng(seed));
     t.true(lostCount <= 1000 - durableCount);
@@ -181,11 +181,11 @@ test('group commit: fsyncs run one at a time, cover all earlier commits, and eac
   fill(store, 4, 1);
   t.is(syncs.count, 1);
   t.deepEqual([store.durableNumber, store.commitNumber, disk.durableCount], [0, 4, 0]);
-  t.deepEqual(heard, [], 'not from within commit');
+  t.deepEqual(heard, [], 'the callback is not called synchronously from commit()');
   syncs.end();
   t.deepEqual(heard, [[null, 1]]);
   t.is(disk.durableCount, 1);
-  t.is(syncs.count, 1, 'the next has begun');
+  t.is(syncs.count, 1, 'the next fsync has started');
   syncs.end();
   t.deepEqual(heard.at(-1), [null, 4]);
   t.is(disk.durableCount, 4);
@@ -213,14 +213,14 @@ test('a failed fsync fails the simulated store, is not retried, and leaves its c
   syncs.end(new Error('input/output error'));
   t.is(heard.length, 1);
   t.true(isRingletError(heard[0], 'RINGLET_STORE_FAILED'));
-  t.is(syncs.count, 0, 'it is never tried again');
+  t.is(syncs.count, 0, 'the fsync is never retried');
   t.is(store.durableNumber, 0);
   t.throws(() => store.put(p0, keyOf('k'), bytesOf('v')));
   store.discard();
   t.is(disk.durableCount, 0);
   const again = openDisk(disk);
   t.deepEqual(keysFound(again), numbersTo(3));
-  t.is(disk.durableCount, 3, 'an open syncs');
+  t.is(disk.durableCount, 3, 'opening the store runs an fsync');
 });
 
 test('an fsync that completes after its process has crashed still makes its commits durable', (t) => {
@@ -228,7 +228,7 @@ test('an fsync that completes after its process has crashed still makes its comm
   const syncs = new Syncs();
   const store = openDisk(disk, { startSync: syncs.start });
   fill(store, 1);
-  store.onDurable = () => t.fail('nobody is there to hear of it');
+  store.onDurable = () => t.fail('onDurable was called after the crash');
   store.discard();
   t.is(disk.durableCount, 0);
   syncs.end();
@@ -275,7 +275,10 @@ test('full disk: a commit fails without effect, and the reopened store is read-o
   t.throws(() => again.renewIncarnation(5), { code: 'RINGLET_DISK_FULL' });
 
   disk.isFull = false;
-  t.false(again.put(p0, keyOf('k3'), bytesOf('v')), 'nobody has looked yet');
+  t.false(
+    again.put(p0, keyOf('k3'), bytesOf('v')),
+    'the store has not detected the free space yet',
+  );
   again.maintain(2);
   t.false(again.stats().isReadOnly);
   putAndCommit(again, 'k3', 'after');
@@ -311,7 +314,11 @@ test('full disk: background maintenance makes a store read-only before a commit 
   t.is(textAt(store, 'k2'), null);
   store.close();
   disk.isFull = false;
-  t.is(openDisk(disk).openReport.status, 'recovered', 'it could not say that it was closed');
+  t.is(
+    openDisk(disk).openReport.status,
+    'recovered',
+    'the store could not record its clean shutdown',
+  );
 });
 
 test('full disk: a store cannot be created, and a rollback is reported until it can be recorded', (t) => {
@@ -329,7 +336,11 @@ test('full disk: a store cannot be created, and a rollback is reported until it 
   t.is(readOnly.openReport.status, 'rolled-back');
   readOnly.discard();
   disk.isFull = false;
-  t.is(openDisk(disk).openReport.status, 'rolled-back', 'as long as it could not be written down');
+  t.is(
+    openDisk(disk).openReport.status,
+    'rolled-back',
+    'the rollback is reported until it has been recorded',
+  );
 });
 
 test('a commit that fails with an I/O error stores none of its writes', (t) => {
@@ -342,12 +353,12 @@ test('a commit that fails with an I/O error stores none of its writes', (t) => {
   fill(store, 2);
   t.throws(() => putAndCommit(store, 'k2', 'v'), { code: 'RINGLET_STORE_FAILED' });
   t.is(committed.length, 2);
-  t.throws(() => store.commit(), undefined, 'a failed store is not used');
+  t.throws(() => store.commit(), undefined, 'a failed store rejects further commits');
   store.discard();
   const again = openDisk(disk);
   t.is(again.openReport.status, 'recovered');
   t.deepEqual(keysFound(again), [0, 1]);
-  t.notThrows(() => putAndCommit(again, 'k2', 'v'), 'it fails once');
+  t.notThrows(() => putAndCommit(again, 'k2', 'v'), 'the fault is injected only once');
 });
 
 for (const durability of ['full', 'memory'] as const) {
@@ -359,7 +370,7 @@ for (const durability of ['full', 'memory'] as const) {
     store.onCommitted = (puts) => committed.push(puts);
     disk.failCommit(0, 'lost-send');
     t.throws(() => putAndCommit(store, 'k0', 'v'), { instanceOf: SimulatedCrash });
-    t.is(committed.length, 1, 'it was kept');
+    t.is(committed.length, 1, 'the commit completed before the crash');
     t.is(syncs.count, 0);
     store.discard();
     t.deepEqual(keysFound(openDisk(disk)), durability === 'full' ? [0] : []);
@@ -424,7 +435,7 @@ test('a corrupt record is reported as corrupt across restarts until it is overwr
   t.is(hit.partition, p0);
   store.discard();
   store = openDisk(disk);
-  t.is(store.openReport.status, 'recovered', 'nobody has looked at it');
+  t.is(store.openReport.status, 'recovered', 'the corruption has not been detected yet');
   t.is(textAt(store, hit.key), 'CORRUPT');
   t.is(textAt(store, `k${(number + 1) % 4}`), `value ${(number + 1) % 4}`);
   t.deepEqual(
@@ -440,7 +451,11 @@ test('a corrupt record is reported as corrupt across restarts until it is overwr
   store = openDisk(disk);
   store.put(p0, hit.key, bytesOf('not committed'));
   t.is(textAt(store, hit.key), 'not committed');
-  t.throws(() => disk.rotRecord(new Prng(1)), undefined, 'not in the middle of a turn');
+  t.throws(
+    () => disk.rotRecord(new Prng(1)),
+    undefined,
+    'corruption cannot be injected during a turn',
+  );
   store.discard();
   store = openDisk(disk);
   t.is(textAt(store, hit.key), 'CORRUPT');
@@ -532,7 +547,7 @@ test('removed records reappear if the commits that removed them are lost', (t) =
       const left = [third, third.hints, third.notes].map((space) => space.nextPartition(p0));
       const isThere = left.map((partition) => partition === p1);
       if (how === 'hole') t.is(isThere.filter(Boolean).length, 1);
-      else t.deepEqual(isThere, [...isThere].sort(), 'the last ones come back first');
+      else t.deepEqual(isThere, [...isThere].sort(), 'the most recent removals are lost first');
       t.deepEqual(keysFound(third), numbersTo(3));
     }
   }
@@ -554,7 +569,7 @@ test('the high-water mark detects a truncated journal', (t) => {
     t.deepEqual(keysFound(again), numbersTo(5 - lostCount));
     fill(again, 6, 5);
     again.discard();
-    t.is(openDisk(disk).openReport.status, 'recovered', 'it is reported once');
+    t.is(openDisk(disk).openReport.status, 'recovered', 'the problem is reported only once');
   }
   t.deepEqual([...lostCounts].sort(), [1, 2, 3, 4, 5]);
 });

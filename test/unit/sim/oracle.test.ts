@@ -790,18 +790,18 @@ test("consistency checker: counts weak reads that miss their session's earlier w
   const { oracle } = trial;
   const own = trial.write({ session: 1 });
   trial.read(false, 2);
-  t.is(oracle.staleReads, 0, 'another session knows nothing');
+  t.is(oracle.staleReads, 0, 'sessions are independent');
   trial.read(false, 1);
-  t.is(oracle.staleReads, 1, 'an own write was missed');
+  t.is(oracle.staleReads, 1, 'the session missed its own write');
   trial.read(false, 1);
-  t.is(oracle.staleReads, 2, 'and again');
+  t.is(oracle.staleReads, 2, 'a second stale read is also counted');
   const open = trial.write({ seen: [own], outcome: 'info', session: 2 });
   trial.read(false, 1, open);
   t.is(oracle.staleReads, 2, 'seeing its successor is enough');
   trial.read(false, 1, own);
-  t.is(oracle.staleReads, 3, 'what was read once was missed');
+  t.is(oracle.staleReads, 3, 'the session missed a value that it had read before');
   trial.read(false, null);
-  t.is(oracle.staleReads, 3, 'reads without a session are not judged');
+  t.is(oracle.staleReads, 3, 'reads without a session are not checked');
   t.deepEqual(trial.violations, []);
 });
 

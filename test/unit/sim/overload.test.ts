@@ -57,8 +57,8 @@ test('backpressure: throughput does not drop under a tenfold overload [slow]', a
   });
   await cluster.runUntilQuiet();
   const after = await countDone(usualLoad);
-  t.log(`done before: ${before}, during the overload: ${during}, after it: ${after}`);
+  t.log(`completed requests: ${before} before, ${during} during and ${after} after the overload`);
   t.true(before > 0);
   t.true(during >= before);
-  t.true(after > 0.8 * before, 'it recovers');
+  t.true(after > 0.8 * before, 'throughput recovers');
 });

@@ -161,7 +161,7 @@ testProp(
     const run: RunPlan = (plan) => {
       const { seed: _, ...fields } = plan;
       t.deepEqual(drawPlan(seed, fields), plan);
-      t.is(seen.size + 1, seen.add(JSON.stringify(plan)).size, 'runs twice');
+      t.is(seen.size + 1, seen.add(JSON.stringify(plan)).size, 'the same plan was run twice');
       return isBad(plan) ? violation('I1 lost write') : null;
     };
     const { plan, violation: found } = shrink(drawPlan(seed), run, BUDGET);

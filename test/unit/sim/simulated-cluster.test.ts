@@ -138,7 +138,7 @@ test('read-your-writes: a session reads its own write or fails with RINGLET_SESS
       ),
     );
   }
-  t.deepEqual([...outcomes], ['v'], 'a node that lacks the write is not the last that is asked');
+  t.deepEqual([...outcomes], ['v'], 'the read continues past nodes that are missing the write');
   for (const { node, state } of cluster.replicas(bucket, 'k')) {
     if (state === 'stored') cluster.node(node).crash();
   }
@@ -190,7 +190,7 @@ test('virtual time does not advance during processing, and run() advances it by 
   await cluster.run(12.5);
   t.is(cluster.nowMs, 12.5);
   await Promise.all([cluster.run(10), cluster.run(20)]);
-  t.is(cluster.nowMs, 32.5, 'runs side by side do not turn time back');
+  t.is(cluster.nowMs, 32.5, 'concurrent runs do not move the clock backward');
 });
 
 test('a simulated message arrives after exactly the latency of its link', async (t) => {
@@ -249,7 +249,7 @@ test('runUntilQuiet() returns as soon as no request or replication is in flight'
   await request;
   t.deepEqual(copies('k'), ['v', 'v', 'v']);
   const { nowMs, step } = cluster;
-  t.true(nowMs < startMs + 1_000, 'it stops there');
+  t.true(nowMs < startMs + 1_000, 'the run stops early');
   await cluster.runUntilQuiet();
   t.deepEqual([cluster.nowMs, cluster.step], [nowMs, step]);
 });
@@ -410,7 +410,7 @@ test('failCommit() stops a node with an I/O error, a crash before sending, or an
     t.is(node.restart()?.status, how === 'lost-send' ? 'recovered' : 'suspect');
     t.deepEqual(copies('first'), ['v']);
     t.deepEqual(copies('k'), [how === 'io-error' ? 'missing' : 'v'], how);
-    t.deepEqual(cluster.failures, [], 'nobody is to blame');
+    t.deepEqual(cluster.failures, [], 'an injected fault does not count as a failure');
   }
 });
 
@@ -671,7 +671,7 @@ test('a fork of a simulated cluster starts in an identical state after any fault
     const { cluster, bucket } = await play(seed);
     const lines: string[] = [];
     const fork = cluster.fork({ trace: (line) => lines.push(line) });
-    t.deepEqual(lines, [], 'what was is not shown again');
+    t.deepEqual(lines, [], 'past events are not traced again');
     t.is(fork.fingerprint, cluster.fingerprint);
     t.is(fork.nowMs, cluster.nowMs);
     for (const key of ['k0', 'k1', 'k2']) {
@@ -681,7 +681,7 @@ test('a fork of a simulated cluster starts in an identical state after any fault
       each.heal();
       await each.runUntilQuiet();
     }
-    t.is(fork.fingerprint, cluster.fingerprint, 'nobody has made a difference');
+    t.is(fork.fingerprint, cluster.fingerprint, 'the same actions lead to the same state');
     t.true(lines.length > 0);
     fork.node('a').crash();
     await fork.run(1);

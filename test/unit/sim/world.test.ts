@@ -75,7 +75,7 @@ test('runUntil() runs events at their virtual times, and stops at the given time
   world.at(5, () => times.push(world.nowMs));
   world.at(2.5, () => world.at(0, () => times.push(world.nowMs)));
   world.runUntil(4);
-  t.deepEqual(times, [2.5], 'an event that is late happens now');
+  t.deepEqual(times, [2.5], 'an overdue event runs immediately');
   t.is(world.nowMs, 4);
   t.is(world.nextEventMs, 5);
   world.runUntil(100);
@@ -119,7 +119,7 @@ test('a delayed replica write keeps a simulation busy, but a delayed heartbeat d
   cluster.put('k', 'v', { w: 1 });
   world.runUntil(world.nowMs + 100);
   t.deepEqual(cluster.outcomes, ['k stored']);
-  t.false(world.isAtRest, 'its copies are under way');
+  t.false(world.isAtRest, 'replica writes are in flight');
 });
 
 test('a pending fsync keeps a simulation busy, but messages queued for a paused node do not', (t) => {
@@ -135,7 +135,7 @@ test('a pending fsync keeps a simulation busy, but messages queued for a paused 
   cluster.put('k', 'w', { w: 1 });
   world.runUntil(world.nowMs + 1_100);
   t.is(cluster.outcomes.at(-1), 'k RINGLET_TIMEOUT indefinite');
-  t.true(world.isAtRest, 'it may be paused for ever');
+  t.true(world.isAtRest, 'a paused node does not keep the simulation busy');
 });
 
 for (const scheduler of [
@@ -197,7 +197,7 @@ test('a power loss can drop unsynced writes, but keeps all acknowledged ones', (
     for (const key of stored) t.true(found.includes(`${key} found`), `seed ${seed}`);
     lost += found.filter((outcome) => outcome.endsWith('missing')).length;
   }
-  t.true(lost > 0, 'the power took something');
+  t.true(lost > 0, 'the power loss dropped some commits');
 });
 
 test('with durability normal, a power loss can drop acknowledged writes, and stores report the rollback', (t) => {
@@ -228,7 +228,7 @@ test('a crash between commit and send keeps the write, and the client gets an in
   cluster.put('k', 'v', { w: 1 });
   t.deepEqual(cluster.run(10), ['k RINGLET_NODE_STOPPED indefinite']);
   t.false(cluster.world.isUp(a));
-  t.deepEqual(cluster.world.failures, [], 'asked for');
+  t.deepEqual(cluster.world.failures, [], 'an injected fault does not count as a failure');
   cluster.world.restart(a);
   cluster.get('k', { r: 1 });
   t.deepEqual(cluster.run(10), ['k found']);

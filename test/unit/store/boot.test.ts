@@ -17,10 +17,16 @@ test('a reboot is detected from the boot time, with a tolerance for clock drift'
   const before = nameBoot(nowMs, 100);
   const after = (passedS: number, uptimeS: number) => nameBoot(nowMs + passedS * 1000, uptimeS);
   t.true(isSameBoot(before, after(0, 100)));
-  t.true(isSameBoot(before, after(HOUR_S, HOUR_S + 103)), 'rounded, and corrected a little');
-  t.true(isSameBoot(before, after(1000 * HOUR_S, 1000 * HOUR_S - 100)), 'a clock that drifts');
-  t.false(isSameBoot(before, after(60, 30)), 'started anew');
-  t.false(isSameBoot(before, after(HOUR_S, 120)), 'started anew, and up for longer');
+  t.true(
+    isSameBoot(before, after(HOUR_S, HOUR_S + 103)),
+    'rounding and small clock adjustments are tolerated',
+  );
+  t.true(isSameBoot(before, after(1000 * HOUR_S, 1000 * HOUR_S - 100)), 'clock drift is tolerated');
+  t.false(isSameBoot(before, after(60, 30)), 'the machine rebooted');
+  t.false(
+    isSameBoot(before, after(HOUR_S, 120)),
+    'the machine rebooted, and has a longer uptime than before',
+  );
   t.false(isSameBoot(before, after(HOUR_S, 2 * HOUR_S)), 'the clock was set');
 });
 

@@ -69,7 +69,7 @@ test('recovery skips a corrupt journal commit entirely, and keeps later commits'
   t.is(again.openReport.status, 'rolled-back');
   t.not(again.incarnation, store.incarnation);
   t.is(again.stats().corruptCount, 1);
-  t.is(prefixLength(t, again), 10, 'k3 is what it was before');
+  t.is(prefixLength(t, again), 10, 'k3 has its previous value');
   t.is(textAt(again, 'other'), null);
   t.is(textAt(again, 'later'), 'v');
   again.discard();
@@ -158,7 +158,7 @@ test('a get or scan that reads a corrupt page fails, and the file is quarantined
     const { file, open } = createLongFile(t);
     damagePageOf(file, 'key 302');
     const store = open();
-    t.is(store.openReport.status, 'opened', 'not all is read');
+    t.is(store.openReport.status, 'opened', 'opening does not read every record');
     t.throws(() => meet(store), { code: 'RINGLET_STORE_FAILED' });
     store.discard();
     await checkSetAside(t, open);

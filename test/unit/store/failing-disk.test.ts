@@ -58,7 +58,7 @@ for (const limits of [defaultLimits, smallLimits]) {
         t.true(isRingletError(error, 'RINGLET_DISK_FULL') && error.definite);
         store.discard();
         store = open();
-        t.is(textAt(store, key), null, 'a failed commit never happened');
+        t.is(textAt(store, key), null, 'a failed commit has no effect');
         continue;
       }
       committed.set(key, value);
@@ -72,7 +72,7 @@ for (const limits of [defaultLimits, smallLimits]) {
       t.false(store.put(p0, keyOf('refused'), bytesOf('x')));
       t.is(textAt(store, 'refused'), null);
       store.commit();
-      t.false(store.maintain(2), 'waiting for space is no work');
+      t.false(store.maintain(2), 'waiting for space does not count as work');
       t.throws(() => store.renewIncarnation(5), { code: 'RINGLET_DISK_FULL' });
     } finally {
       performance.now = now;

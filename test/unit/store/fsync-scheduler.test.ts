@@ -60,7 +60,7 @@ test('an fsync starts immediately in the background when batching is off', async
   t.deepEqual(sync.events, ['begin']);
   await sync.ended;
   t.deepEqual(sync.events, ['begin', 'end']);
-  t.false(syncs.run(true), 'nothing was gathered');
+  t.false(syncs.run(true), 'no fsync was batched');
 });
 
 test('batched fsyncs start on the next run(), inline if the thread is allowed to block', async (t) => {
@@ -78,7 +78,7 @@ test('batched fsyncs start on the next run(), inline if the thread is allowed to
     t.deepEqual([one.events, other.events], Array(2).fill(['begin', 'end']));
     const late = new TestSync(descriptor);
     syncs.add(late);
-    t.deepEqual(late.events, ['begin'], 'the next one waits for no run');
+    t.deepEqual(late.events, ['begin'], 'a later fsync starts without waiting for run()');
     await late.ended;
   }
 });
@@ -94,7 +94,7 @@ test('slow fsyncs move to the background, so that they do not block the thread',
   };
   whileSyncsTake(4, () => {
     let count = 0;
-    while (runOne().isDone) t.true(++count < 10, 'the thread goes on standing still');
+    while (runOne().isDone) t.true(++count < 10, 'slow fsyncs keep blocking the thread');
   });
   // The scheduler occasionally tries an inline fsync again.
   let count = 1;

@@ -82,8 +82,8 @@ test('each 32-bit half of a record digest rarely collides among 2,000 keys', (t)
   const record = bytesOf('the same record');
   const high = new Set(keys.map((key) => recordDigest(key, record).high));
   const low = new Set(keys.map((key) => recordDigest(key, record).low));
-  t.true(high.size >= keys.length - 2, 'the high half spreads');
-  t.true(low.size >= keys.length - 2, 'the low half spreads');
+  t.true(high.size >= keys.length - 2, 'the high half of the hash is well distributed');
+  t.true(low.size >= keys.length - 2, 'the low half of the hash is well distributed');
 });
 
 test('a record digest is encoded as eight bytes', (t) => {
@@ -131,7 +131,7 @@ test('Merkle tree: the root changes with every write, and is cached between writ
   for (const key of keys.slice(0, 100)) {
     tree.toggle(key, bytesOf('r'));
     roots.add(JSON.stringify(tree.root));
-    t.is(tree.root, tree.root, 'computed once');
+    t.is(tree.root, tree.root, 'the root hash is cached');
   }
   t.is(roots.size, 100);
 });

@@ -39,7 +39,7 @@ test('a high-water mark file with any corrupt byte returns only a value that was
     if (index === 0) ignoredCount++;
     flipByte(file, offset);
   }
-  t.is(ignoredCount, 32, 'the newer one, with each of its bytes wrong');
+  t.is(ignoredCount, 32, 'corrupting any byte of the newer mark falls back to the older one');
 });
 
 /** Destroys each sector in turn, and returns the commit number that is read each time. */
@@ -90,6 +90,10 @@ for (const count of [1, 2, 3, 4]) {
     next.write({ commitNumber: 90, incarnation: 8 });
     next.write({ commitNumber: 91, incarnation: 8 });
     next.close();
-    t.deepEqual(seqsWithoutSector(file).sort(), [90, 91], 'no old mark counts again');
+    t.deepEqual(
+      seqsWithoutSector(file).sort(),
+      [90, 91],
+      'no mark from before the migration reappears',
+    );
   });
 }

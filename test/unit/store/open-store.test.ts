@@ -61,7 +61,11 @@ test('a new store needs one fsync per file, and then survives a power loss', asy
   let syncCount = 0;
   files.onSync = () => syncCount++;
   const store = openNodeStore(storeOptions(path.join(folder, 'a.db')));
-  t.is(syncCount, 2, 'the store and its mark: the log files have nothing yet');
+  t.is(
+    syncCount,
+    2,
+    'only the store and its high-water mark are fsynced, because the logs are empty',
+  );
 
   putAndCommit(store, 'k', 'v');
   await untilDurable(store);
@@ -71,7 +75,7 @@ test('a new store needs one fsync per file, and then survives a power loss', asy
   const survivor = openNodeStore(storeOptions(path.join(disk, 'a.db'), { bootId: 'boot-2' }));
   t.is(survivor.openReport.status, 'recovered');
   t.is(textAt(survivor, 'k'), 'v');
-  t.not(survivor.incarnation, store.incarnation, 'others may know more of its writes');
+  t.not(survivor.incarnation, store.incarnation, 'peers may know writes that this store has lost');
   survivor.close();
 });
 
@@ -196,7 +200,7 @@ for (const [title, lose] of Object.entries(losses)) {
     again.close();
 
     const third = openImage();
-    t.is(third.openReport.status, 'opened', 'it is reported once');
+    t.is(third.openReport.status, 'opened', 'the problem is reported only once');
     t.is(third.incarnation, again.incarnation);
     third.discard();
     store.discard();
@@ -249,12 +253,16 @@ test('a store without peers that has lost commits fails to open until its files 
 
   fs.rmSync(`${image}-log0`);
   const error = t.throws(alone, { code: 'RINGLET_STORE_ROLLED_BACK' });
-  t.true(error?.message.includes('ringlet recover'), 'it says how to go on');
-  t.throws(alone, { code: 'RINGLET_STORE_ROLLED_BACK' }, 'and says so again');
+  t.true(error?.message.includes('ringlet recover'), 'the error suggests `ringlet recover`');
+  t.throws(
+    alone,
+    { code: 'RINGLET_STORE_ROLLED_BACK' },
+    'a second attempt fails with the same error',
+  );
 
   fs.writeFileSync(`${image}-log0`, log);
   const restored = alone();
-  t.is(prefixLength(t, restored), 10, 'what was put back is all there');
+  t.is(prefixLength(t, restored), 10, 'the restored data is complete');
   restored.discard();
 
   fs.rmSync(image);
@@ -310,7 +318,7 @@ test('a store reopens as suspect with a new incarnation after an I/O error', (t)
   damaged.close();
 
   const last = open();
-  t.is(last.openReport.status, 'opened', 'the file does not remember it');
+  t.is(last.openReport.status, 'opened', 'the suspect status is not persisted');
   t.is(last.incarnation, damaged.incarnation);
   last.discard();
 });
@@ -372,7 +380,7 @@ test('a store whose process died while creating it counts as new', (t) => {
   }
   fs.rmSync(`${file}.mark`);
   const store = open();
-  t.is(store.openReport.status, 'rolled-back', 'there was something to lose');
+  t.is(store.openReport.status, 'rolled-back', 'the store had commits that could be lost');
   store.close();
 });
 

@@ -85,7 +85,7 @@ test('a replication slot retains nothing if it has expired, or if its next rows 
     const store = open();
     commitMany(store, 5);
     store.close();
-    t.false(hasLogs(), `a note of ${ageMs} ms`);
+    t.false(hasLogs(), `with a slot that is ${ageMs} ms old`);
   }
 });
 

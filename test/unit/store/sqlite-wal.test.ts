@@ -168,7 +168,7 @@ test('the backup of a closed store has all records even if its checkpointed WAL 
     const backup = path.join(temporaryFolder(t), 'backup.db');
     await copyClosedStore(filesOf(image), filesOf(backup));
     const store = open(backup);
-    t.deepEqual(valuesIn(store), ['new'], `cut to ${size}`);
+    t.deepEqual(valuesIn(store), ['new'], `truncated to ${size} bytes`);
     store.discard();
   }
   end();

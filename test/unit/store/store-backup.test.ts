@@ -72,7 +72,11 @@ test('an online backup ends at the requested commit, and excludes later ones', a
   copy.close();
   store.close();
   const again = openCopy();
-  t.is(again.incarnation, copy.incarnation, 'it is a store like others from then on');
+  t.is(
+    again.incarnation,
+    copy.incarnation,
+    'the restored store keeps its incarnation when it is reopened',
+  );
   again.close();
 });
 

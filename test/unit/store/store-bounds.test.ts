@@ -1,4 +1,4 @@
-/** The memory and the files of a store stay bounded, and its background work comes to an end. */
+/** Tests that a store's memory and files stay bounded, and that its background work terminates. */
 import test from 'ava';
 import Database from 'better-sqlite3';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
@@ -60,7 +60,7 @@ test('store maintenance flushes the buffer in a bounded number of steps, and the
     store.put(p0, keyOf(`key ${index}`), bytesOf(`value ${index}`));
   }
   store.commit();
-  t.false(store.maintain(2), 'waiting for a sync is no work');
+  t.false(store.maintain(2), 'waiting for an fsync does not count as work');
   await untilDurable(store);
   let calls = 0;
   while (store.maintain(2)) calls++;
@@ -129,9 +129,9 @@ test('a buffer flush is paced by incoming writes, and can finish early when the 
   putUpTo(bufferCountMax);
   await untilDurable(store);
   putUpTo(1.25 * bufferCountMax);
-  t.is(store.stats().bufferedCount, 1.25 * bufferCountMax, 'the full buffer is still there');
+  t.is(store.stats().bufferedCount, 1.25 * bufferCountMax, 'the full buffer is still in memory');
   putUpTo(1.75 * bufferCountMax);
-  t.is(store.stats().bufferedCount, 0.75 * bufferCountMax, 'it is gone');
+  t.is(store.stats().bufferedCount, 0.75 * bufferCountMax, 'the full buffer was released');
 
   putUpTo(2 * bufferCountMax);
   await untilDurable(store);

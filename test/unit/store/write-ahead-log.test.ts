@@ -93,7 +93,11 @@ test('after a power loss, log recovery stops at the first corrupt commit that wa
   append(log, 4);
   const file = store + logSuffixes[0];
   flipByte(file, ends[2]! + 30);
-  t.deepEqual(read(t, store, 0, 0), [1, 2, 3, 5, 6, 7, 8], 'later rows tell that 4 was synced');
+  t.deepEqual(
+    read(t, store, 0, 0),
+    [1, 2, 3, 5, 6, 7, 8],
+    'later rows prove that commit 4 was fsynced',
+  );
   fs.truncateSync(file, ends[3]!);
   t.deepEqual(read(t, store, 0, 0), [1, 2, 3]);
 
@@ -101,8 +105,12 @@ test('after a power loss, log recovery stops at the first corrupt commit that wa
   const [, second] = append(other.log, 4);
   flipByte(other.store + logSuffixes[0], second! + 30);
   t.deepEqual(read(t, other.store, 0, 0), [1, 2]);
-  t.deepEqual(read(t, other.store, 0, 3), [1, 2, 4], 'the mark tells that 3 was synced');
-  t.deepEqual(read(t, other.store), [1, 2, 4], 'the power has not failed');
+  t.deepEqual(
+    read(t, other.store, 0, 3),
+    [1, 2, 4],
+    'the high-water mark proves that commit 3 was fsynced',
+  );
+  t.deepEqual(read(t, other.store), [1, 2, 4], 'there was no power loss');
 });
 
 test('a recycled log file returns none of its old commits', (t) => {
@@ -168,7 +176,7 @@ test('a log that is retained for a backup does not grow beyond retainedBytesMax'
   t.true(lastEnd > 9000 && lastEnd <= 10_000, `${lastEnd} bytes`);
   t.deepEqual(read(t, store, log.commitNumber), []);
   append(log, 1);
-  t.true(fs.existsSync(files[1]!) && log.end < 1000, 'the other file goes on');
+  t.true(fs.existsSync(files[1]!) && log.end < 1000, 'the log continues in the other file');
 });
 
 test('the log of another store is not read', (t) => {

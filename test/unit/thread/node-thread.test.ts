@@ -96,7 +96,11 @@ test('a thread reports progress while it opens a store and while it closes one [
   told.push(isTold());
   // It closes its ports.
   await setImmediate();
-  t.deepEqual(told, [true, false, true], 'when the journal was read, and when it was written out');
+  t.deepEqual(
+    told,
+    [true, false, true],
+    'progress is reported when the journal is replayed and when it is flushed',
+  );
 });
 
 test('a node quarantines its store if it hits a corrupt page while loading its metadata', async (t) => {
@@ -120,5 +124,9 @@ test('a node quarantines its store if it hits a corrupt page while loading its m
   await thread.stop();
   // It closes its ports.
   await setImmediate();
-  t.deepEqual(statuses, ['quarantined', 'rolled-back', 'recovered'], 'until the node has noted it');
+  t.deepEqual(
+    statuses,
+    ['quarantined', 'rolled-back', 'recovered'],
+    'the loss is reported until the node has recorded it',
+  );
 });

@@ -221,7 +221,7 @@ test('the six YCSB core workloads A to F are built in', (t) => {
   t.deepEqual([...standardWorkloads.keys()], names);
 });
 
-/** These tests are skipped unless RINGLET_DATA names a folder with `ycsb/` in it. */
+/** These tests are skipped unless RINGLET_DATA is a directory that contains `ycsb/`. */
 const testWithFiles = needing('RINGLET_DATA', hasFiles, test);
 
 for (const [name, properties] of standardWorkloads) {
