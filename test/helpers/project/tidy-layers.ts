@@ -23,10 +23,8 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
     ['lib/core/clock/', 'Version vectors, dots and causal contexts'],
     ['lib/core/ring/', 'Partitions, replica placement and membership changes'],
   ],
-  [
-    ['lib/core/config/', 'Options, limits and their defaults'],
-    ['lib/core/protocol/', 'Messages and their binary encoding'],
-  ],
+  [['lib/core/config/', 'Options, limits and their defaults']],
+  [['lib/core/protocol/', 'Messages, their binary encoding, and quorum counting']],
   [
     ['lib/core/network/', 'Simulated links between nodes, with fault injection'],
     ['lib/core/store/', 'The storage interface, and Merkle trees for anti-entropy'],

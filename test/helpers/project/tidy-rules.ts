@@ -383,8 +383,14 @@ export function checkFileBlock(file: SourceFile): string[] {
 
 /** Checks that every export of a public entry point has a docstring at its declaration. */
 export function checkPublicDocstrings(entry: SourceFile, files: readonly SourceFile[]): string[] {
+  const hasDocumentation = (file: SourceFile | undefined, name: string): boolean =>
+    file !== undefined &&
+    (isDocumented(file, name) ||
+      exportsOf(file, files).some(
+        (next) => next.name === name && hasDocumentation(next.file, name),
+      ));
   return exportsOf(entry, files)
-    .filter(({ file, name }) => file === undefined || !isDocumented(file, name))
+    .filter(({ file, name }) => !hasDocumentation(file, name))
     .map(({ node, name, target }) =>
       at(entry, lineOf(node), `${name} has no docstring in ${target}`),
     );
