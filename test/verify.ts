@@ -1,5 +1,7 @@
 /** `npm run verify -- NAME`: runs one of the checks that are too slow for the test suite. */
+
 import { listSubcommands, runNode, type Subcommand } from '../bench/harness/subcommands.ts';
+import { suites } from './faults/suites.ts';
 
 const AVA = 'node_modules/ava/entrypoints/cli.js';
 const RINGLET = 'lib/cli/main.ts';
@@ -45,29 +47,7 @@ const rows: readonly (readonly [name: string, description: string, ...program: s
   ['redis', 'compare packages on Redis and on Ringlet', 'test/redis-packages/main.ts'],
   ['bench', 'check that every benchmark still runs', AVA, '--config', 'test/bench.config.js'],
   ['mutants', 'check that the simulator finds known bugs', 'test/mutants/main.ts'],
-  ['kills', 'kill a process while it writes', 'test/helpers/crash/kills-command.ts'],
-  [
-    'shared-kills',
-    'kill or suspend the host of a shared directory',
-    'test/helpers/shared/shared-kills-command.ts',
-  ],
-  [
-    'table-kills',
-    'kill the writers of a DynamoDB table',
-    'test/helpers/table/table-kills-command.ts',
-  ],
-  ['job-kills', 'kill job workers', 'test/helpers/jobs/job-kills-command.ts'],
-  [
-    'follow-kills',
-    'destroy the source of a continuous backup',
-    'test/helpers/follow/follow-kills-command.ts',
-  ],
-  ['migration-kills', 'kill processes during a store migration', 'test/faults/migration/suite.ts'],
-  [
-    'disk-faults',
-    'make real file systems fail (needs root)',
-    'test/helpers/disks/disk-faults-command.ts',
-  ],
+  ...suites.map(([name, description]) => [name, description, 'test/faults/main.ts', name] as const),
   ['flips', 'corrupt the files of stores and clusters', 'test/helpers/flips/flips-command.ts'],
   [
     'overload',

@@ -1,13 +1,13 @@
 /** Tests `ringlet backup --follow` in a separate process. */
+
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { Prng } from '../../lib/core/base/prng.ts';
-import { destroyOnce } from '../faults/follow/suite.ts';
+import { suite } from '../faults/follow/suite.ts';
+import { runSuite } from '../faults/supervisor/suite.ts';
 import { runBriefly } from '../helpers/command/command.ts';
 import { FollowedCluster } from '../helpers/follow/followed-cluster.ts';
 import { FollowerProcess } from '../helpers/follow/follower-process.ts';
-import { quickFolder } from '../helpers/store/quick-folder.ts';
 
 test('restore points are saved after changes, a signal triggers a final pass, and the backup can be restored', async (t) => {
   const followed = new FollowedCluster(t);
@@ -94,11 +94,9 @@ test('`backup --follow` reports invalid options and unusable directories', async
 });
 
 test('the backup is a consistent snapshot after the application and its directory are destroyed under load [slow]', async (t) => {
-  const { problems, linkCount } = await destroyOnce(quickFolder(t), new Prng(27));
-  // The lag of the backup depends on the machine's load.
-  t.deepEqual(
-    problems.filter((problem) => !problem.endsWith('ms old')),
-    [],
-  );
-  t.true(linkCount > 0);
+  // The age of the backup is not checked, because it depends on the load of the machine.
+  const options = { seed: 27, rounds: 1, ageMsMax: Number.POSITIVE_INFINITY };
+  const { problems, counts } = await runSuite(suite, options, t.log);
+  t.deepEqual(problems, []);
+  t.truthy(counts.get('links restored'));
 });

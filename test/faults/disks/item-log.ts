@@ -2,7 +2,7 @@
  * A checker for map items that have one writer at a time. An item must hold the value of its last
  * acknowledged write, or of a later write whose outcome is unknown.
  */
-import type { Outcome } from '../lists/list-checker.ts';
+import type { Outcome } from '../supervisor/ack-log.ts';
 
 /** The placeholder value of an item that was deleted or never set. */
 export const NO_VALUE = 'none';
@@ -26,7 +26,8 @@ export class ItemLog {
   check(key: string, value: string): string[] {
     const values = this.valuesOf(key);
     const at = values.indexOf(value);
-    if (at < 0) return [`item ${key} is ${value}, not ${values.join(' or ')}`];
+    if (at < 0)
+      return [`stale read or lost write: item ${key} is ${value}, expected ${values.join(' or ')}`];
     this.values.set(key, values.slice(at));
     return [];
   }

@@ -69,13 +69,14 @@ export async function readLedger(cluster: Cluster): Promise<LedgerReading> {
   const problems: string[] = [];
   let sum = 0;
   for await (const [, amount] of cluster.map<number>('accounts').entries()) sum += amount;
-  if (sum !== 0) problems.push(`the accounts add up to ${sum}`);
+  if (sum !== 0) problems.push(`inconsistent snapshot: the balances total ${sum}, not 0`);
   const counts = new Map<string, number>();
   const links = new Set<string>();
   for await (const [key] of cluster.map<number>('links').entries()) {
     const [chain = '', index] = String(key).split('/');
     const expected = counts.get(chain) ?? 0;
-    if (Number(index) !== expected) problems.push(`${linkKey(chain, expected)} is missing`);
+    if (Number(index) !== expected)
+      problems.push(`inconsistent snapshot: a chain has a gap at ${linkKey(chain, expected)}`);
     counts.set(chain, Number(index) + 1);
     links.add(String(key));
   }

@@ -1,19 +1,19 @@
-/**
- * A process that writes the ledger until it is killed, or closes its cluster on SIGTERM. Its
- * arguments are the cluster options as JSON and the run number. It prints each acknowledged link
- * with the time.
- */
-import { Prng } from '../../../lib/core/base/prng.ts';
+/** Writes the ledger until it is killed or closed, and logs each acknowledged link as `link KEY`. */
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
-import { printLine } from '../../helpers/crash/print-line.ts';
+import { record, serveCommands, workloadContext } from '../supervisor/workload.ts';
 import { writeLedger } from './ledger.ts';
 
-const [options = '{}', run = '0'] = process.argv.slice(2);
+const { name, random, settings } = workloadContext<ClusterOptions>();
+const cluster = await Cluster.open(settings);
+const firstLink = Promise.withResolvers<void>();
 let isOver = false;
-process.on('SIGTERM', () => {
-  isOver = true;
+const onLink = (key: string) => firstLink.resolve(record(`link ${key}`));
+const writing = writeLedger(cluster, name, random, () => isOver, onLink);
+await firstLink.promise;
+serveCommands({
+  async close() {
+    isOver = true;
+    await writing;
+    await cluster.close();
+  },
 });
-const cluster = await Cluster.open(JSON.parse(options) as ClusterOptions);
-const onLink = (key: string) => printLine(`${key} ${Date.now()}`);
-await writeLedger(cluster, run, new Prng(Number(run)), () => isOver, onLink);
-await cluster.close();

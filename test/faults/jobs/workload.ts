@@ -1,18 +1,17 @@
 /**
  * A process that adds and processes the jobs of a queue in a shared data directory until it is
- * killed. Its arguments are the directory, the event log's path, its name, a seed, and `built` or
- * `sources`.
- *
- * It notifies its parent once the directory is open. On a message from the parent, it stops adding
- * jobs and replies.
+ * killed. Under disk faults, it also scans the jobs and items continuously, and retries failed reads.
  */
+
 import { setTimeout } from 'node:timers/promises';
-import { importPackage } from '../../../bench/macro/package.ts';
+import { importJobs, importPackage } from '../../../bench/macro/package.ts';
 import type { AddOptions, RunningJob } from '../../../lib/adapters/jobs.ts';
-import { Prng } from '../../../lib/core/base/prng.ts';
-import { openJobFolder, type Task } from '../../helpers/jobs/job-folder.ts';
-import type { Outcome } from '../lists/list-checker.ts';
-import { type Event, JobNotes } from '../supervisor/ack-log.ts';
+import type { ClusterOptions } from '../../../lib/index.ts';
+import { listOf } from '../../helpers/runner/list-of.ts';
+import { clusterCommands, retry } from '../disks/cluster-commands.ts';
+import type { Outcome } from '../supervisor/ack-log.ts';
+import { record, serveCommands, workloadContext } from '../supervisor/workload.ts';
+import type { JobEvent } from './checker.ts';
 
 const CONCURRENCY = 8;
 const ADDER_COUNT = 2;
@@ -30,18 +29,40 @@ const PAUSE_MS = 20;
 /** One job in five is long, so that most kills interrupt a handler. */
 const SHORT_MS_MAX = 10;
 const LONG_MS_MAX = 400;
+const SCAN_PAUSE_MS_MAX = 200;
+/** This is just below the supervisor's timeout, so that stuck jobs can still be reported. */
+const DRAIN_MS_MAX = 55_000;
 
-const [dataDir = '', file = '', name = '', seed, library] = process.argv.slice(2);
-process.on('disconnect', () => process.exit());
-const random = new Prng(Number(seed));
-const notes = new JobNotes(file);
-const note = (event: Event) => notes.add(name, event);
-const isBuilt = library === 'built';
-const { isRingletError } = await importPackage(isBuilt);
-const { cluster, queue, items } = await openJobFolder(dataDir, isBuilt);
+interface Task {
+  /** The job's unique name. */
+  readonly job: string;
+  readonly key: string | undefined;
+  readonly durationMs: number;
+}
+
+const { name, random, settings } = workloadContext<{
+  options: ClusterOptions;
+  built?: boolean;
+  hasDiskFaults?: boolean;
+}>();
+const { built = false, hasDiskFaults } = settings;
+const { Cluster, isRingletError } = await importPackage(built);
+const { JobQueue } = await importJobs(built);
+const cluster = await Cluster.open(settings.options);
+// With the default limit, five kills would move a job to the dead-letter queue.
+const queue = new JobQueue<Task>(cluster, 'mails', { attemptsMax: 1000 });
+/** The items that transactions add together with a job, keyed by the job's name. */
+const items = cluster.map<boolean>('orders');
+const note = (event: JobEvent) => record(JSON.stringify(event));
+/** A kill alone must not make a read fail. */
+const read: typeof retry = hasDiskFaults ? retry : (request) => request();
+const itemNames = async () => (await listOf(items.keys())).map(String);
+const closing = new AbortController();
 
 let jobCount = 0;
-let isAdding = true;
+let isAdding = false;
+let adding: Promise<unknown> | undefined;
+let working: Promise<unknown> | undefined;
 /**
  * The IDs, by job name, of jobs whose handlers have returned here but whose completion may not be
  * stored yet.
@@ -92,8 +113,7 @@ async function add(): Promise<void> {
 
 async function addAll(): Promise<void> {
   while (isAdding) {
-    let count = 0;
-    for await (const _ of queue.jobs.keys({ limit: JOB_COUNT_MAX })) count++;
+    const count = (await read(() => listOf(queue.jobs.keys({ limit: JOB_COUNT_MAX })))).length;
     const length = count < JOB_COUNT_MAX ? 1 + random.int(BURST_COUNT_MAX) : 0;
     await Promise.all(Array.from({ length }, add));
     await setTimeout(random.int(PAUSE_MS));
@@ -111,11 +131,11 @@ async function handle({ job, key, durationMs }: Task, { id }: RunningJob): Promi
  * Logs each job whose completion is stored. Every worker is killed eventually, so without these
  * events the checker would have to accept a rerun of any job.
  */
-async function noteStoredEnds(): Promise<never> {
-  for (;;) {
+async function noteStoredEnds(): Promise<void> {
+  while (!closing.signal.aborted) {
     await setTimeout(PAUSE_MS);
     const jobs = [...ended];
-    const found = await queue.jobs.getMany(jobs.map(([, id]) => id));
+    const found = await read(() => queue.jobs.getMany(jobs.map(([, id]) => id)));
     for (const [index, [job]] of jobs.entries()) {
       if (found[index]?.task.job === job) continue;
       ended.delete(job);
@@ -124,11 +144,48 @@ async function noteStoredEnds(): Promise<never> {
   }
 }
 
-const adding = Promise.all(Array.from({ length: ADDER_COUNT }, addAll));
-process.on('message', async () => {
+async function scan(): Promise<void> {
+  note({ type: 'scanning' });
+  const [jobs, names] = await Promise.all([read(() => listOf(queue.list())), read(itemNames)]);
+  note({ type: 'scanned', jobs: jobs.map(({ task }) => task.job), items: names });
+}
+
+async function scanAll(): Promise<void> {
+  while (isAdding) await scan().then(() => setTimeout(random.int(SCAN_PAUSE_MS_MAX)));
+}
+
+/** Stops the producers and the scans. The worker keeps running. */
+async function pause(): Promise<void> {
   isAdding = false;
   await adding;
-  process.send!('paused');
+}
+
+serveCommands({
+  ...(hasDiskFaults && clusterCommands(cluster, name)),
+  pause,
+  scan,
+  items: () => read(itemNames),
+  go() {
+    const options = { concurrency: CONCURRENCY, signal: closing.signal };
+    isAdding = true;
+    adding = Promise.all([
+      ...Array.from({ length: ADDER_COUNT }, addAll),
+      hasDiskFaults && scanAll(),
+    ]);
+    working ??= Promise.all([queue.work(handle, options), noteStoredEnds()]);
+  },
+  async drain() {
+    const signal = AbortSignal.timeout(DRAIN_MS_MAX);
+    await queue.drain({ signal }).catch((error: unknown) => {
+      if (!signal.aborted) throw error;
+    });
+    for (const { id, state } of await read(() => listOf(queue.list()))) {
+      record(`problem the queue did not drain: job ${id} is still ${state}`);
+    }
+  },
+  async close() {
+    closing.abort();
+    await Promise.all([pause(), working]);
+    await cluster.close();
+  },
 });
-process.send!('open');
-await Promise.all([queue.work(handle, { concurrency: CONCURRENCY }), noteStoredEnds()]);

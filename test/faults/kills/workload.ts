@@ -1,23 +1,22 @@
 /**
  * A process that performs every kind of atomic write until it is killed: map writes, transactions,
- * writes to a DynamoDB table with two global indexes, and Redis commands. Its arguments are the
- * data directory and the round number. It prints `go` when it has started writing.
+ * writes to a DynamoDB table with two global indexes, and Redis commands.
  */
-import fs from 'node:fs';
+
 import { CreateTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { DeleteCommand, DynamoDBDocumentClient, PutCommand } from '@aws-sdk/lib-dynamodb';
 import { Redis } from 'ioredis';
-import { Prng } from '../../../lib/core/base/prng.ts';
 import { Cluster } from '../../../lib/index.ts';
 import { serve } from '../../../lib/serve/serve.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
-import { INDEXED, KEY_COUNT, killedOptions, TABLE } from './suite.ts';
+import { serveCommands, workloadContext } from '../supervisor/workload.ts';
+import { INDEXED, KEY_COUNT, killedOptions, TABLE } from './checker.ts';
 
 /** The number of concurrent writers for each kind of write. */
 const WRITER_COUNT = 24;
 
-const [dataDir = '', round = '0'] = process.argv.slice(2);
-const random = new Prng(Number(round));
+const { random, settings } = workloadContext<{ dataDir: string; round: number }>();
+const { dataDir, round } = settings;
 const cluster = await Cluster.open({ dataDir, ...killedOptions });
 const served = await serve(cluster, { port: 0 });
 const client = new DynamoDBClient(settingsOf(served.url));
@@ -25,7 +24,7 @@ const documents = DynamoDBDocumentClient.from(client);
 const redis = new Redis(served.redisUrl);
 const map = cluster.map<string>('items');
 const pairs = cluster.map<string>('pairs');
-if (round === '0') await createTable();
+if (round === 0) await createTable();
 
 let count = 0;
 /**
@@ -93,5 +92,5 @@ async function createTable(): Promise<void> {
 const writers = kinds.flatMap((change) =>
   Array.from({ length: WRITER_COUNT }, () => write(change)),
 );
-fs.writeSync(1, 'go\n');
+serveCommands({});
 await Promise.all(writers);

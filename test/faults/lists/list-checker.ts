@@ -2,21 +2,16 @@
  * A checker for the writes of several processes to shared maps. An acknowledged write must appear
  * exactly once, a rejected write never, and any other write at most once.
  */
+import type { Outcome } from '../supervisor/ack-log.ts';
 
-/** The name of the map whose items are never modified. */
-export const FILLED_MAP = 'filled';
-
-/**
- * The outcome of a change. It is `unknown` if the error was indefinite or the process was killed.
- */
-export type Outcome = 'stored' | 'refused' | 'unknown';
+const adjectives = { stored: 'acknowledged', refused: 'rejected', unknown: 'in-doubt' };
 
 /**
  * The lists of a round. Each change appends its ID to one list, or to two lists in a transaction.
  */
 export type Lists = Readonly<Record<string, readonly string[]>>;
 
-export class SharedLog {
+export class ListChecker {
   private readonly outcomes = new Map<string, Outcome>();
   /** The IDs of the changes that were attempted on each list. */
   private readonly changes = new Map<string, string[]>();
@@ -67,13 +62,15 @@ export class SharedLog {
         const outcome = this.outcomes.get(id)!;
         const isRight =
           outcome === 'unknown' ? count <= 1 : count === (outcome === 'stored' ? 1 : 0);
-        if (!isRight) problems.push(`${list}: ${id} was ${outcome}, and is there ${count} times`);
+        if (!isRight)
+          problems.push(`list ${list} has the ${adjectives[outcome]} write ${id} ${count} times`);
         halves.set(id, (halves.get(id) ?? 0) + (count === 0 ? 1 : -1));
       }
-      for (const id of counts.keys()) problems.push(`${list}: nobody has written ${id}`);
+      for (const id of counts.keys())
+        problems.push(`list ${list} has ${id}, which was never written`);
     }
     for (const [id, sum] of halves) {
-      if (sum === 0) problems.push(`half of transaction ${id} is missing`);
+      if (sum === 0) problems.push(`transaction ${id} was applied partially`);
     }
     return problems;
   }

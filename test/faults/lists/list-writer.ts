@@ -1,12 +1,14 @@
 /**
- * Appends to lists in a map with updates and transactions. It prints `try ID LIST...` before each
- * change and `OUTCOME ID` after it, from which a `SharedLog` in another process derives what the
+ * Appends to lists in a map with updates and transactions. It logs `try ID LIST...` before each
+ * change and `OUTCOME ID` after it, from which a `ListChecker` in another process derives what the
  * lists must contain.
  */
+
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import type { MapStore } from '../../../lib/index.ts';
-import { printLine } from '../../helpers/crash/print-line.ts';
-import type { Lists, Outcome } from './list-checker.ts';
+import type { Outcome } from '../supervisor/ack-log.ts';
+import { record } from '../supervisor/workload.ts';
+import type { Lists } from './list-checker.ts';
 
 /** The number of lists in each round. */
 const LIST_COUNT = 16;
@@ -32,7 +34,7 @@ export class ListWriter {
   }
 
   /**
-   * Runs a write under a new ID, and prints the attempt and its outcome.
+   * Runs a write under a new ID, and logs the attempt and its outcome.
    * @param lists The lists to which `write` appends the ID.
    */
   async change(
@@ -40,9 +42,9 @@ export class ListWriter {
     write: (id: string) => Promise<unknown>,
   ): Promise<Outcome> {
     const id = `${this.name}.${this.changeCount++}`;
-    printLine(`try ${id} ${lists.join(' ')}`);
+    record(`try ${id} ${lists.join(' ')}`);
     const outcome = await write(id).then((): Outcome => 'stored', this.outcomeOf);
-    printLine(`${outcome} ${id}`);
+    record(`${outcome} ${id}`);
     return outcome;
   }
 
@@ -52,7 +54,7 @@ export class ListWriter {
     const write = (id: string) => lists.update(list, (ids = []) => [...ids, id]);
     if ((await this.change([list], write)) !== 'stored') return;
     if (!(await lists.get(list))?.some((one) => one.startsWith(`${name}.`))) {
-      printLine(`problem ${list} has nothing of ${name}, which has just written to it`);
+      record(`problem stale read: list ${list} is missing this process's own write`);
     }
   }
 

@@ -1,12 +1,14 @@
-/** Opens a data directory, prints a line for each step of its migration, and waits to be killed. */
-import { Cluster } from '../../../lib/index.ts';
+/** Opens a data directory, logs each step of its migration, and waits to be killed. */
+import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
+import { record, serveCommands, workloadContext } from '../supervisor/workload.ts';
 
-const [dataDir, threads] = process.argv.slice(2);
-process.stdin.on('end', () => process.exit(1)).resume();
-await Cluster.open({
-  dataDir,
-  threads: Number(threads),
-  onMigrationProgress: ({ node, migratedBytes, totalBytes }) =>
-    console.log(`${node} ${Math.floor((100 * migratedBytes) / totalBytes)}%`),
+serveCommands({
+  async open() {
+    await Cluster.open({
+      ...workloadContext<ClusterOptions>().settings,
+      onMigrationProgress: ({ node, migratedBytes, totalBytes }) =>
+        record(`${node} ${Math.floor((100 * migratedBytes) / totalBytes)}%`),
+    });
+    record('open');
+  },
 });
-console.log('open');

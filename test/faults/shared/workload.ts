@@ -1,22 +1,14 @@
 /**
- * A process that writes to a shared data directory until it is killed. Its arguments are the
- * directory, its name, a seed, the number of prefilled items, and the library's entry point.
- *
- * It prints `loaded` and waits for `open`, before which the parent may send `intrude`. The parent
- * then sends `go ROUND`, `pause`, `probe`, `copy`, `read ROUND`, `block` and `signal`. The process
- * prints:
- *
- * - `intruded`, `open`, `paused`, `answered`, `copied`, `read JSON`, `blocked`, `unblocked` and
- *   `signaled` in response to commands.
- * - `try ID LIST...` before a change, and `stored ID`, `refused ID` or `unknown ID` after it.
- * - `problem TEXT` for each violation.
+ * A process that writes to a shared data directory until it is killed. It opens the directory only
+ * on command, because loading the library takes longer than some faults last.
  */
-import { once } from 'node:events';
+
 import fs from 'node:fs';
-import { Prng } from '../../../lib/core/base/prng.ts';
-import { printLine } from '../../helpers/crash/print-line.ts';
-import { FILLED_MAP } from '../lists/list-checker.ts';
+import { importPackage } from '../../../bench/macro/package.ts';
+import type * as Ringlet from '../../../lib/index.ts';
 import { ListWriter } from '../lists/list-writer.ts';
+import type { Outcome } from '../supervisor/ack-log.ts';
+import { record, serveCommands, workloadContext } from '../supervisor/workload.ts';
 
 /** The number of concurrent request loops. */
 const WRITER_COUNT = 12;
@@ -28,61 +20,55 @@ const REQUEST_TIMEOUT_MS = 60_000;
 const WARM_UP_COUNT = 5;
 const POLL_MS = 10;
 
-const [dataDir, name, seed, itemCount, entry] = process.argv.slice(2) as [
-  string,
-  string,
-  string,
-  string,
-  string,
-];
-const { Cluster, isRingletError, json } = (await import(
-  entry
-)) as typeof import('../../../lib/index.ts');
-const random = new Prng(Number(seed));
+const { name, random, settings } = workloadContext<{ dataDir: string; built: boolean }>();
+const { dataDir } = settings;
+const { Cluster, isRingletError, json } = await importPackage(settings.built);
 const parentPid = process.ppid;
 const signalFileOf = (key: string) => `${dataDir} signal ${key}`;
-process.on('disconnect', () => process.exit());
 
 /** Tries to open the directory exclusively, which must be rejected. */
 async function intrude(): Promise<void> {
   try {
     await (await Cluster.open({ dataDir })).close();
-    printLine(`problem ${name} has opened the folder alone`);
+    record(`problem an exclusive open succeeded although the directory is in use`);
   } catch (error) {
     if (!isRingletError(error, 'RINGLET_DATADIR_LOCKED')) throw error;
   }
 }
 
-printLine('loaded');
-if ((await once(process, 'message'))[0] === 'intrude') {
-  await intrude();
-  printLine('intruded');
-  await once(process, 'message');
+async function open(): Promise<void> {
+  cluster = await Cluster.open({
+    dataDir,
+    shared: true,
+    requestTimeoutMs: REQUEST_TIMEOUT_MS,
+    // A process that joins during a failover waits up to this long, and failover is slow on a busy
+    // machine.
+    controlTimeoutMs: REQUEST_TIMEOUT_MS,
+  });
+  lists = new ListWriter(cluster, name, random, outcomeOf);
+  clocks = cluster.map('clocks');
+  signals = cluster.map('signals');
+  bucket = cluster.bucket('clocks', { codec: json<number>() });
 }
-const cluster = await Cluster.open({
-  dataDir,
-  shared: true,
-  requestTimeoutMs: REQUEST_TIMEOUT_MS,
-  // A process that joins during a failover waits up to this long, and failover is slow on a busy
-  // machine.
-  controlTimeoutMs: REQUEST_TIMEOUT_MS,
-});
-const lists = new ListWriter(cluster, name, random, (error) => {
+
+function outcomeOf(error: unknown): Outcome {
   if (!isRingletError(error)) throw error;
   // Only an indefinite `RINGLET_NODE_STOPPED` is expected, because definite failures are retried
   // automatically and no request should time out.
   if (error.definite || error.code !== 'RINGLET_NODE_STOPPED') {
-    printLine(`problem a change failed: ${error.code} ${error.definite} ${error.message}`);
+    record(
+      `problem a write failed with ${error.code} (definite: ${error.definite}): ${error.message}`,
+    );
   }
   return error.definite ? 'refused' : 'unknown';
-});
-/** One increasing counter for each writer of each process. */
-const clocks = cluster.map<number>('clocks');
-const added = cluster.map<string>('added');
-const filled = cluster.map<number>(FILLED_MAP);
-const signals = cluster.map<boolean>('signals');
-const bucket = cluster.bucket<number>('clocks', { codec: json<number>() });
+}
 
+let cluster: Ringlet.Cluster;
+let lists: ListWriter;
+/** One increasing counter for each writer of each process. */
+let clocks: Ringlet.ClusterMap<number>;
+let signals: Ringlet.ClusterMap<boolean>;
+let bucket: Ringlet.Bucket<number>;
 let round = '';
 let isGoing = false;
 let running: Promise<unknown> = Promise.resolve();
@@ -95,7 +81,7 @@ const lastTicks = new Map<string, number>();
 
 async function add(): Promise<void> {
   await lists.change([], async (id) => {
-    if (!(await added.add(id, id))) printLine(`problem ${id} was added twice`);
+    if (!(await cluster.map('added').add(id, id))) record(`problem ${id} was added twice`);
   });
 }
 
@@ -109,7 +95,8 @@ async function tick(writer: number): Promise<void> {
   const other = random.pick([...known.keys()]);
   const before = known.get(other)!;
   const value = (await clocks.get(other)) ?? 0;
-  if (value < before) printLine(`problem clock ${other} was ${before}, and is ${value}`);
+  if (value < before)
+    record(`problem stale read: counter ${other} fell from ${before} to ${value}`);
   learn(other, value);
 }
 
@@ -125,7 +112,7 @@ async function tickBucket(writer: number): Promise<void> {
   if ((await lists.change([], () => bucket.put(key, next, { context }))) !== 'stored') return;
   const found = await bucket.get(key);
   if (!found.siblings.includes(next)) {
-    printLine(`problem ${key} has ${found.siblings}, not ${next}`);
+    record(`problem stale read: bucket key ${key} has ${found.siblings}, not ${next}`);
   }
 }
 
@@ -136,7 +123,7 @@ async function list(): Promise<void> {
   for (const [clock, value] of found) learn(clock, value);
   for (const [clock, value] of before) {
     const now = found.get(clock) ?? 0;
-    if (now < value) printLine(`problem the listed clock ${clock} was ${value}, and is ${now}`);
+    if (now < value) record(`problem stale scan: counter ${clock} fell from ${value} to ${now}`);
   }
 }
 
@@ -151,12 +138,14 @@ async function write(writer: number): Promise<void> {
       else if (draw < 19) await tickBucket(writer);
       else if (writer === 0) await list();
     } catch (error) {
-      printLine(`problem a read failed: ${String(error).replaceAll('\n', ' ')}`);
+      record(`problem a read failed: ${error}`);
     }
   }
 }
 
-const commands: Record<string, (parameter: string) => unknown> = {
+serveCommands({
+  open,
+  intrude,
   go(next) {
     round = next;
     isGoing = true;
@@ -165,13 +154,8 @@ const commands: Record<string, (parameter: string) => unknown> = {
   async pause() {
     isGoing = false;
     await running;
-    printLine('paused');
   },
-  async probe() {
-    const key = `${random.int(Number(itemCount))}`;
-    await filled.get(key);
-    printLine('answered');
-  },
+  get: (map, key) => cluster.map(map).get(key),
   /**
    * Copies the data directory, which releases all POSIX locks that this process holds on its files.
    */
@@ -185,7 +169,6 @@ const commands: Record<string, (parameter: string) => unknown> = {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
     }
     fs.rmSync(copy, { recursive: true });
-    printLine('copied');
   },
   /**
    * Caches an item, and blocks the event loop until another process has changed the item. It then
@@ -194,28 +177,20 @@ const commands: Record<string, (parameter: string) => unknown> = {
   async block(key) {
     await signals.set(key, false);
     for (let count = 0; count < WARM_UP_COUNT; count++) await signals.get(key);
-    printLine('blocked');
+    record('blocked');
     const never = new Int32Array(new SharedArrayBuffer(4));
     while (!fs.existsSync(signalFileOf(key))) {
       if (process.ppid !== parentPid) process.exit();
       Atomics.wait(never, 0, 0, POLL_MS);
     }
-    if (!(await signals.get(key))) printLine(`problem ${name} read the stale cached item ${key}`);
-    printLine('unblocked');
+    if (!(await signals.get(key)))
+      record(`problem stale read: the cached item ${key} was not invalidated`);
+    record('unblocked');
   },
   /** Changes the item that a blocked process has cached, and lets that process continue. */
   async signal(key) {
     await signals.set(key, true);
     fs.writeFileSync(signalFileOf(key), '');
-    printLine('signaled');
   },
-  async read(asked) {
-    printLine(`read ${JSON.stringify(await lists.read(asked))}`);
-  },
-};
-
-process.on('message', (message: string) => {
-  const [command, parameter] = message.split(' ') as [string, string];
-  void commands[command]!(parameter);
+  read: (asked) => lists.read(asked),
 });
-printLine('open');

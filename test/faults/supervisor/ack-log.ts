@@ -1,49 +1,60 @@
 /**
- * A log file to which several processes append job events. Each event is one synchronous append, so
- * it survives a kill, and the file has the events of all processes in order.
+ * The acknowledgment log: one file to which all processes append their attempts, outcomes and
+ * reads. Each entry is one synchronous append, so it survives a kill, and the file has the entries
+ * of all processes in order.
  */
 import fs from 'node:fs';
-import type { Outcome } from '../lists/list-checker.ts';
 
-/** An event in the log. `job` is the job's name, which unlike its ID is unique. */
-export type Event =
-  | { readonly type: 'adding'; readonly job: string; readonly hasItem: boolean }
-  | { readonly type: 'added'; readonly job: string; readonly outcome: Outcome }
-  | { readonly type: 'begun'; readonly job: string; readonly key: string | undefined }
-  /** The job's handler is about to return. */
-  | { readonly type: 'ended'; readonly job: string }
-  /** The job's worker has observed that the completion is stored. */
-  | { readonly type: 'gone'; readonly job: string }
-  /** A kill is logged before the signal is sent, so a few events of the process may follow it. */
-  | { readonly type: 'killed'; readonly blow: string };
+/** The outcome of a write. It is `unknown` if the error was indefinite or the process was killed. */
+export type Outcome = 'stored' | 'refused' | 'unknown';
 
-export type Note = Event & { readonly process: string; readonly wallMs: number };
+export interface Entry {
+  readonly wallMs: number;
+  readonly process: string;
+  readonly text: string;
+}
 
-export class JobNotes {
-  private readonly descriptor: number;
-  private readCount = 0;
+/** This entry precedes a kill or a shutdown, so a few entries of the process may follow it. */
+export const STOPPING = 'stopping';
+
+export function appendEntry(descriptor: number, process: string, text: string): void {
+  // A kill may tear a write. The last tab marks a complete entry, and the leading line break
+  // separates the next entry from a torn one.
+  fs.writeSync(descriptor, `\n${Date.now()}\t${process}\t${text.replaceAll(/[\t\n]/g, ' ')}\t\n`);
+}
+
+export class AckLog {
+  readonly descriptor: number;
+  private readonly file: string;
+  private offset = 0;
 
   constructor(file: string) {
+    this.file = file;
     this.descriptor = fs.openSync(file, 'a+');
   }
 
-  add(process: string, event: Event): void {
-    const note: Note = { wallMs: Date.now(), process, ...event };
-    // A kill may tear a write. The leading line break separates the next event from the torn line.
-    fs.writeSync(this.descriptor, `\n${JSON.stringify(note)}\n`);
+  /** Returns the entries that were appended since the last call. */
+  readNew(): Entry[] {
+    const bytes = Buffer.alloc(fs.fstatSync(this.descriptor).size - this.offset);
+    fs.readSync(this.descriptor, bytes, 0, bytes.length, this.offset);
+    const size = bytes.lastIndexOf('\n') + 1;
+    this.offset += size;
+    const rows = bytes
+      .toString('utf8', 0, size)
+      .split('\n')
+      .map((line) => line.split('\t'));
+    return rows
+      .filter((fields) => fields.length === 4)
+      .map(([wallMs, process, text]) => ({
+        wallMs: Number(wallMs),
+        process: process!,
+        text: text!,
+      }));
   }
 
-  /** Returns the events that were appended since the last call. */
-  readNew(): Note[] {
-    const bytes = Buffer.alloc(fs.fstatSync(this.descriptor).size - this.readCount);
-    fs.readSync(this.descriptor, bytes, 0, bytes.length, this.readCount);
-    const wholeCount = bytes.lastIndexOf('\n') + 1;
-    this.readCount += wholeCount;
-    const lines = bytes.toString('utf8', 0, wholeCount).split('\n');
-    return lines.filter((line) => line.endsWith('}')).map((line) => JSON.parse(line) as Note);
-  }
-
-  close(): void {
-    fs.closeSync(this.descriptor);
+  /** Discards all entries. The processes must be idle. */
+  truncate(): void {
+    fs.truncateSync(this.file);
+    this.offset = 0;
   }
 }

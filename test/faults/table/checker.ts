@@ -1,13 +1,15 @@
 /**
- * Parses one round's output of `table-writer.ts` and feeds it to the checkers that clusters use.
- * Lists go to a `SharedLog`, item changes and reads to an `ItemHistory`, and watch events to a
+ * Parses one round's acknowledgment log and feeds it to the checkers that clusters use.
+ * Lists go to a `ListChecker`, item changes and reads to an `ItemHistory`, and watch events to a
  * `WatchChecker`.
  */
+
 import { mapPrefix, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
 import { ItemHistory, type ItemOperation } from '../../../lib/sim/checkers/item-history.ts';
 import { WatchChecker } from '../../../lib/sim/checkers/watch-checker.ts';
-import { type Lists, SharedLog } from '../lists/list-checker.ts';
+import { ListChecker, type Lists } from '../lists/list-checker.ts';
+import type { Report } from '../supervisor/report.ts';
 import {
   type Decision,
   type Found,
@@ -29,10 +31,9 @@ export interface TableState {
 
 const outcomes = { stored: 'done', refused: 'failed', unknown: 'open' } as const;
 
-export class TableLedger {
-  readonly log = new SharedLog();
-  /** The number of occurrences of each fault and error, and of the operations that were checked. */
-  readonly counts = new Map<string, number>();
+export class TableChecker {
+  readonly log = new ListChecker();
+  private readonly report: Report;
   /** The last attempt of each change. */
   private readonly decisions = new Map<string, Decision>();
   private readonly acknowledgedUs = new Map<string, number>();
@@ -44,16 +45,14 @@ export class TableLedger {
   /** Gives the position of a write among all writes, once the round has ended. */
   private orderOf = orderWrites([], [], new Map());
 
-  /** Processes one line of output. Returns `false` if the line is not meant for the checker. */
-  note(line: string): boolean {
-    if (line.startsWith('met ')) this.count(line.slice('met '.length));
-    else if (line.startsWith('{')) this.take(JSON.parse(line));
-    else return this.log.note(line);
-    return true;
+  constructor(report: Report) {
+    this.report = report;
   }
 
-  count(name: string, count = 1): void {
-    this.counts.set(name, (this.counts.get(name) ?? 0) + count);
+  note(line: string): void {
+    if (line.startsWith('count ')) this.report.count(line.slice('count '.length));
+    else if (line.startsWith('{')) this.take(JSON.parse(line));
+    else this.log.note(line);
   }
 
   private take(note: ItemNote): void {
@@ -67,8 +66,8 @@ export class TableLedger {
   }
 
   /** Checks the round against its final state, and returns the problems found. */
-  judge({ lists, items }: TableState): string[] {
-    this.count('reads judged', this.readings.length);
+  check({ lists, items }: TableState): string[] {
+    this.report.count('reads checked', this.readings.length);
     const keys = [...new Set([...this.decisions.values()].flatMap(({ writes }) => writes))];
     const last = new Map(keys.map((key) => [key, items[key] ?? null]));
     const endedUs = nowUs();
@@ -78,13 +77,13 @@ export class TableLedger {
     this.orderOf = orderWrites([...this.decisions.values()], this.readings, this.acknowledgedUs);
     return [
       ...this.log.check('list.', lists),
-      ...this.judgeSteps(),
-      ...this.judgeIndex(),
-      ...this.judgeWatch(last),
+      ...this.checkHistory(),
+      ...this.checkIndex(),
+      ...this.checkWatch(last),
     ];
   }
 
-  private judgeSteps(): string[] {
+  private checkHistory(): string[] {
     const history = new ItemHistory();
     const notes = [...this.decisions.values(), ...this.readings];
     const operations = notes.map(({ keys, beganUs }) =>
@@ -130,24 +129,24 @@ export class TableLedger {
    * unaware of a new index may arrive after the backfill. Its writer then adds the entry, which is
    * therefore required only once the write is acknowledged.
    */
-  private judgeIndex(): string[] {
+  private checkIndex(): string[] {
     const knownUs = this.declaredUs + (1000 * INDEX_DELAY_MS) / 2;
     return this.misses.flatMap(({ key, value: { shadedBy }, beganUs }) => {
       const isAware = this.decisions.get(shadedBy)!.sequenceNumber > knownUs;
       if (isAware || (this.acknowledgedUs.get(shadedBy) ?? beganUs) < beganUs) {
-        return [`the index misses ${key} with the shade that ${shadedBy} gave it`];
+        return [`an index query missed ${key}, whose indexed field was written by ${shadedBy}`];
       }
-      this.count('entries missed after an open write from before the index');
+      this.report.count('index misses explained by an in-doubt write that predates the index');
       return [];
     });
   }
 
-  private judgeWatch(last: ReadonlyMap<string, Found>): string[] {
+  private checkWatch(last: ReadonlyMap<string, Found>): string[] {
     if (this.told === null) return [];
-    this.count('told changes judged', this.told.length);
+    this.report.count('watch events checked', this.told.length);
     const problems: string[] = [];
     const report = (checker: string, problem: string) => problems.push(`${checker}: ${problem}`);
-    const judge = new WatchChecker(report, () => true);
+    const watch = new WatchChecker(report, () => true);
     const tell = (key: string, sequenceNumber: number, value: Found, before: Found) => {
       const place = locationOf(key);
       const change = {
@@ -155,7 +154,7 @@ export class TableLedger {
         before: bytesOf(before),
         isInitial: false,
       };
-      judge.onChange({ ...change, recordKey: place.recordKey }, place);
+      watch.onChange({ ...change, recordKey: place.recordKey }, place);
     };
     for (const key of last.keys()) tell(key, 0, null, null);
     /** The first and last sequence numbers that the watch reported for each item. */
@@ -177,10 +176,10 @@ export class TableLedger {
       for (const key of this.acknowledgedUs.has(id) ? writes : []) {
         const [from, to] = spans.get(key) ?? [0, 0];
         const isDue = sequenceNumber > from && sequenceNumber < to && !deletes.includes(key);
-        if (isDue) judge.onChanged(recordKeyOf(key), sequenceNumber);
+        if (isDue) watch.onChanged(recordKeyOf(key), sequenceNumber);
       }
     }
-    for (const [key, value] of last) judge.onRead(locationOf(key), itemOf(0, value));
+    for (const [key, value] of last) watch.onRead(locationOf(key), itemOf(0, value));
     return problems;
   }
 }

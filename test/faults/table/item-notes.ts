@@ -7,7 +7,7 @@
  * processes on a machine share. A change computes its value after reading the previous one, so
  * these times increase like sequence numbers. See `write-order.ts` for the one exception.
  */
-import { printLine } from '../../helpers/crash/print-line.ts';
+import { record } from '../supervisor/workload.ts';
 
 /** The table's `indexDelayMs` option. Most delayed requests arrive within half of this time. */
 export const INDEX_DELAY_MS = 2000;
@@ -81,5 +81,5 @@ export function nowUs(): number {
 }
 
 export function printNote(note: ItemNote): void {
-  printLine(JSON.stringify(note));
+  record(JSON.stringify(note));
 }

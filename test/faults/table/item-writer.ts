@@ -2,12 +2,13 @@
  * Changes, reads, queries and watches the items of one map, and prints the events that a
  * `TableLedger` checks.
  */
+
 import { setTimeout } from 'node:timers/promises';
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import type { ItemOptions, MapStore } from '../../../lib/index.ts';
-import { printLine } from '../../helpers/crash/print-line.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import type { ListWriter } from '../lists/list-writer.ts';
+import { record } from '../supervisor/workload.ts';
 import { type Found, nowUs, printNote, type Value } from './item-notes.ts';
 
 /**
@@ -136,7 +137,7 @@ export class ItemWriter {
       const [next] = decide([value], [this.random.chance(0.5) ? 'delete' : 'write']);
       if (next !== undefined) await this.items.set(key, next, { ...options, ifVersion });
       else if (!(await this.items.delete(key, { ...options, ifVersion }))) {
-        printLine(`problem ${key} had ${value.id}, and its delete has found nothing`);
+        record(`problem delete() did not find ${key}, which had the value ${value.id}`);
       }
     });
   }
@@ -162,7 +163,7 @@ export class ItemWriter {
       const value = decide([undefined], ['write'])[0]!;
       if (this.random.chance(0.5)) await this.items.setMany([[key, value]], options);
       else if (!(await this.items.add(key, value, options))) {
-        printLine(`problem ${key} was added twice`);
+        record(`problem ${key} was added twice`);
       }
     });
   }
@@ -228,11 +229,11 @@ export class ItemWriter {
     const all = (await listOf(this.items.entries())) as [string, Value][];
     const indexed = await listOf(this.items.keys({ index: 'shade' }));
     const keys = new Set(indexed);
-    if (keys.size < indexed.length) printLine('problem the index lists an item twice');
+    if (keys.size < indexed.length) record('problem the index lists an item twice');
     for (const [key, value] of all) {
       if (!keys.delete(key)) printNote({ type: 'missed', key, value, beganUs });
     }
-    for (const key of keys) printLine(`problem only the index lists ${key}`);
+    for (const key of keys) record(`problem the index lists ${key}, which is not in the map`);
     const { watched } = this;
     const hasCaughtUp = () =>
       watched.size === all.length && all.every(([key, { id }]) => watched.get(key)?.id === id);

@@ -1,19 +1,7 @@
 /**
- * A process that writes to a shared table until it is killed. Its arguments are its name, a seed,
- * the kind of server, and whether the workload is light. The light workload has more items, and
- * consists mostly of updates that do not affect the index.
- *
- * The process accepts these commands, whose responses are in parentheses:
- *
- * - `go URL MODE` (`going`) opens a server's table and starts writing. In the mode `archive`,
- *   tombstones are archived as in a job queue.
- * - `declare` (`declared`) declares an index.
- * - `query` (`querying`) starts querying the index, and `watch` (`watching`) starts a watch.
- * - `pause` (`paused`) waits until none of the process's writes is in flight.
- * - `read` (`read JSON`) reads all data and closes the table.
- *
- * In addition to the output of a `ListWriter` and an `ItemWriter`, it prints `met NAME` for each
- * injected fault and each error.
+ * A process that writes to a shared table until it is killed. The light workload has more items,
+ * and consists mostly of updates that do not affect the index. In addition to the entries of a
+ * `ListWriter` and an `ItemWriter`, it logs `count NAME` for each injected fault and each error.
  */
 
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
@@ -21,9 +9,9 @@ import { registerQueueMap } from '../../../lib/api/map/internal.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { isRingletError, type RingletError } from '../../../lib/core/errors.ts';
 import { openTable } from '../../../lib/table/table-store.ts';
-import { printLine } from '../../helpers/crash/print-line.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 import { ListWriter } from '../lists/list-writer.ts';
+import { record, serveCommands, workloadContext } from '../supervisor/workload.ts';
 import { FaultyHandler, type RequestHandler } from './faulty-handler.ts';
 import { INDEX_DELAY_MS } from './item-notes.ts';
 import { ItemWriter } from './item-writer.ts';
@@ -50,18 +38,16 @@ const expectedCodes = [
   'RINGLET_UNAVAILABLE',
 ] as const;
 
-const [name, seed, server, light] = process.argv.slice(2) as [string, string, string, string];
-const isLight = light === 'true';
+const { name, random, settings } = workloadContext<{ server: string; light?: boolean }>();
+const { server, light: isLight } = settings;
 /** The number of concurrent request loops. */
 const writerCount = isLight ? 40 : 6;
 const hasTransactions = server !== 'dynalite';
-const random = new Prng(Number(seed));
-process.on('disconnect', () => process.exit());
 
 /** Reports an expected error. Any other error is rethrown, which ends the process. */
 function noteError(error: unknown): RingletError {
   if (!isRingletError(error) || !expectedCodes.some((code) => code === error.code)) throw error;
-  printLine(`met ${error.code}${error.definite ? '' : ', indefinite'}`);
+  record(`count error ${error.code}${error.definite ? '' : ', indefinite'}`);
   return error;
 }
 
@@ -76,18 +62,15 @@ async function insist<Result>(work: () => Promise<Result>): Promise<Result> {
 }
 
 /**
- * Opens the table and starts writing. Returns the handlers of the other commands, each of which
- * returns its response.
+ * Opens the table and starts writing. Returns the handlers of the other commands.
+ * @param mode With `archive`, tombstones are archived as in a job queue.
  */
-async function go(
-  url: string,
-  mode: string,
-): Promise<Record<string, () => Promise<string> | string>> {
+async function go(url: string, mode: string) {
   const plain = new DynamoDBClient(settingsOf(url));
   const handler = new FaultyHandler(
     plain.config.requestHandler as RequestHandler,
     new Prng(random.uint32()),
-    (fault) => printLine(`met ${fault}`),
+    (fault) => record(`count network fault ${fault}`),
   );
   const quick = plainClient(url, handler) as never;
   const clients = isLight
@@ -127,25 +110,21 @@ async function go(
   return {
     async declare() {
       await insist(() => items.declare());
-      return 'declared';
     },
     query() {
       // The first query waits for the index backfill, during which the writers must keep running.
       filling = insist(() => items.awaitIndex()).then(() => {
         isQuerying = true;
       });
-      return 'querying';
     },
     watch() {
       void insist(() => items.watch());
-      return 'watching';
     },
     async pause() {
       isGoing = false;
       handler.heal();
       await Promise.all(running);
       await handler.awaitWrites();
-      return 'paused';
     },
     async read() {
       await filling;
@@ -153,15 +132,14 @@ async function go(
       const state = await insist(read);
       await store.close();
       plain.destroy();
-      return `read ${JSON.stringify(state)}`;
+      return state;
     },
   };
 }
 
-let commands: Awaited<ReturnType<typeof go>>;
-process.on('message', async (message: string) => {
-  const [command, url, mode] = message.split(' ') as [string, string, string];
-  if (command === 'go') commands = await go(url, mode);
-  printLine(command === 'go' ? 'going' : await commands[command]!());
-});
-printLine('loaded');
+const commands = {
+  async go(url: string, mode: string) {
+    Object.assign(commands, await go(url, mode));
+  },
+};
+serveCommands(commands);

@@ -1,0 +1,11 @@
+/** The fault suites of `npm run verify`. Each file exports a `Suite` as `suite`. */
+export const suites: readonly (readonly [name: string, description: string, file: string])[] = [
+  ['kills', 'kill a process while it writes', './kills/suite.ts'],
+  ['shared-kills', 'kill or suspend the host of a shared directory', './shared/suite.ts'],
+  ['table-kills', 'kill the writers of a DynamoDB table', './table/suite.ts'],
+  ['job-kills', 'kill job workers', './jobs/suite.ts'],
+  ['follow-kills', 'destroy the source of a continuous backup', './follow/suite.ts'],
+  ['migration-kills', 'kill processes during a store migration', './migration/suite.ts'],
+  ['disk-faults', 'make real file systems fail (needs root)', './disks/suite.ts'],
+  ['job-disk-faults', 'run jobs and scans while disks fail (needs root)', './jobs/disk-suite.ts'],
+];
