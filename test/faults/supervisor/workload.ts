@@ -1,4 +1,5 @@
 /** The interface between a workload process and its supervisor. */
+import { flushCompileCache } from 'node:module';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { appendEntry } from './ack-log.ts';
 
@@ -23,5 +24,7 @@ export function serveCommands(commands: Record<string, (...words: string[]) => u
     if (command === 'close') process.off('disconnect', process.exit).disconnect();
     else process.send!([id, result]);
   });
+  // Node.js would write the cache only at a normal exit, which most workloads never reach.
+  flushCompileCache();
   process.send!([0]);
 }
