@@ -40,18 +40,21 @@ export const suite: Suite<{ ageMsMax?: number }> = {
     const followers: FollowerProcess[] = [];
     let destroyedMs = 0;
 
+    const nextEvent = (type: string) =>
+      run.wait(followers.at(-1)!.next(type), `the follower to report "${type}"`);
+
     async function startFollower(): Promise<FollowerProcess> {
       const follower = new FollowerProcess(dataDir, target);
       followers.push(follower);
       run.resources.defer(async () => void (await follower.end('SIGKILL')));
-      await run.wait(follower.next('following'), 'the follower to start');
+      await nextEvent('following');
       return follower;
     }
 
     async function inject(): Promise<void> {
       let application = await run.spawn(options);
       let follower = await startFollower();
-      if (hasBothCopies) await follower.next('advanced');
+      if (hasBothCopies) await nextEvent('advanced');
       for (const [index, step] of steps.entries()) {
         await setTimeout(pausesMs[index]);
         if (step.endsWith('application')) {
@@ -69,7 +72,7 @@ export const suite: Suite<{ ageMsMax?: number }> = {
       await Promise.all([application.stop('kill'), isFollowerKilled && follower.end('SIGKILL')]);
       // The removal needs retries, because the follower may be writing its replication slot.
       fs.rmSync(dataDir, { recursive: true, maxRetries: 3 });
-      if (!isFollowerKilled) await follower.next('behind');
+      if (!isFollowerKilled) await nextEvent('behind');
       await follower.end('SIGKILL');
     }
 
