@@ -11,7 +11,13 @@ stage() {
   shift
   echo "== $name: $*"
   "$@" 2>&1 | tee "$results/$name.log" || result=FAILED
-  if [ $result = FAILED ]; then echo "$name" >> "$results/failed"; fi
+  if [ $result = FAILED ]; then
+    echo "$name" >> "$results/failed"
+  elif grep -q '^skipped: ' "$results/$name.log"; then
+    result=skipped
+  elif grep -q '^Some tests were skipped' "$results/$name.log"; then
+    name+=' (with skipped tests)'
+  fi
   echo "$(duration $((SECONDS - start)))  $result  $name${lane:+ ($lane)}" | tee -a "$results/times"
 }
 
