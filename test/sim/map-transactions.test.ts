@@ -123,7 +123,7 @@ test('a delete that waits for the removal of an intent can be aborted', async (t
   t.true(cluster.wallMs - beganMs < 100);
 });
 
-test('an item that the nodes lose during its transaction is not cached', async (t) => {
+test('the write of a transaction is not cached if all replicas are wiped before it completes', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const { map, write } = startProcess(cluster);
   const written = write('a', 'slow', 1);

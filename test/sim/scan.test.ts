@@ -77,7 +77,7 @@ test('a keys-only scan transfers no values', async (t) => {
   t.true(sentBytes < value.length, `${sentBytes} bytes for ${keys.length} keys`);
 });
 
-test('reading the first item of a group stays cheap behind 950 tombstones', async (t) => {
+test('skipping 950 tombstones increases the network traffic of a scan less than fivefold', async (t) => {
   let sentBytes = 0;
   const cluster = SimulatedCluster.open({
     nodes: 3,

@@ -88,7 +88,7 @@ test('backpressure: writes that queue for one key are rejected above a byte limi
   t.deepEqual(outcomes, ['', '', '', 'RINGLET_OVERLOADED', 'RINGLET_OVERLOADED']);
 });
 
-test('the short deadline of the first request does not fail other requests', async (t) => {
+test('a timeout of the first request on a map does not fail a concurrent request', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 3, nodes: 5, links: { latencyMs: 50 } });
   const map = cluster.map<number>('m');
   const hasty = map.get('a', { timeoutMs: 60 }).catch((error: { code: string }) => error.code);

@@ -43,8 +43,7 @@ export interface MessageFilter {
    */
   readonly to?: readonly string[] | undefined;
   /**
-   * The message kinds to match, such as `ReplicaPut`. The type `MessageKindName` lists them all,
-   * and docs/fault-injection.md has examples.
+   * The message kinds to match, such as `ReplicaPut`. See {@link MessageKindName}.
    * @default any kind
    */
   readonly kinds?: readonly MessageKindName[] | undefined;

@@ -69,7 +69,8 @@ const removedKinds = { HeatReport: 38, HeatRequest: 39 } as const;
 
 /**
  * The name of a type of message between nodes, such as `'ReplicaPut'`, for use in network fault
- * rules and filters. See docs/fault-injection.md.
+ * rules and filters. Your editor suggests all names, and `cluster.network.observe()` shows the ones
+ * that a request sends.
  */
 export type MessageKindName = SentKindName | keyof typeof removedKinds;
 

@@ -146,7 +146,9 @@ function paragraphs(texts: readonly string[]): string {
 
 function commentOf(node: ts.Declaration): string {
   const labeled = (tag: string, label: string): string[] =>
-    tagsOf(node, tag).map((text) => `${label}${text}${/[.?!]$/.test(text) ? '' : '.'}`);
+    tagsOf(node, tag).map(
+      (text, index) => `${index === 0 ? label : ''}${text}${/[.?!]$/.test(text) ? '' : '.'}`,
+    );
   return [
     descriptionOf(node),
     ...labeled('param', ''),

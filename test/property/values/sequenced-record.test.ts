@@ -111,7 +111,7 @@ test("a new incarnation never has the sequencer's actor ID", (t) => {
   t.not(createActorId(0, drawIncarnation(zeros)), SEQUENCER);
 });
 
-test('a store retires its actor ID if an earlier release gave it the one reserved for the sequencer', (t) => {
+test('a store retires a legacy actor ID that collides with the reserved ID of the sequencer', (t) => {
   const floorOf = (node: number) =>
     new DotFloor(nodeAddress(node), openMemoryStore({ incarnation: 0 }));
   t.is(floorOf(0).actor, SEQUENCER);

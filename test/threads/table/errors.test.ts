@@ -193,7 +193,7 @@ test('a permanent error fails a call immediately, and a transient one at its dea
   t.is(await map.get('k'), 0);
 });
 
-test('a call to a server that is down or unresponsive fails at its deadline', async (t) => {
+test('a write fails as unavailable if the server is down, and times out if it is unresponsive', async (t) => {
   const gone = await startDynalite();
   await using store = await storeOn(gone, 'gone');
   await gone[Symbol.asyncDispose]();

@@ -25,7 +25,7 @@ test('the server is reset once for a test with subtests, when that test ends', a
   t.deepEqual(calls, ['reset']);
 });
 
-test('the last of several concurrent tests resets the server, and the next test waits for that', async (t) => {
+test('the test server is reset after all concurrent tests end and before the next one begins', async (t) => {
   const { promise, resolve } = Promise.withResolvers<void>();
   const events: string[] = [];
   const reset = async () => {

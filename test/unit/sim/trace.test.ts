@@ -62,7 +62,7 @@ function envelope(message: Message) {
   return { source: clientAddress(0), target: b, message, timeMs: 1, step: 1, encoded };
 }
 
-test('a trace formats every kind of message, network, store and node event', (t) => {
+test('a trace formats message deliveries, link faults, commits and node lifecycle events', (t) => {
   const lines = linesOf(({ observer }) => {
     observer.onMessage?.(envelope(memberStatus({ member: a, status: 'up' })));
     const link = { timeMs: 1, source: a, target: b, kind: MessageKind.ReplicaPut };
