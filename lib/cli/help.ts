@@ -235,7 +235,7 @@ ${exitStatuses({
   0: 'passed: there is no new finding with the severity of --fail-on',
   1: 'there is such a finding, or the test command failed with faults and\nthe cause was not found',
   2: 'the tests could not be run: the arguments are invalid, the test command\nfails without faults, or no request reached the server',
-  3: 'nothing meaningful was tested: most tests fail without faults,\nno fault or check applied to a request, or the time budget ended\nbefore the first run with faults did',
+  3: 'nothing meaningful was tested: most tests fail without faults,\nno fault or check applied to a request, or the time budget ended\nbefore the first run with faults did or before a failure was explained',
 })}`,
 };
 
