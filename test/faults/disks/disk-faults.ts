@@ -189,6 +189,16 @@ export class DiskFaults {
     if (heal !== null) {
       const isHealed = () => heal(this.disks[plan.diskIndex]!, plan.stopBefore === null) !== false;
       await setTimeout(POLL_MS);
+      if (isHealed()) return;
+      if (this.workload.processCount > 1) {
+        // A client that connected through a socket on the disk keeps it busy (`docs/disks.md`).
+        const host = await run.findHost(this.healthyFolder(plan));
+        await this.stop(
+          'close',
+          run.children.filter((child) => child !== host),
+        );
+        await this.start();
+      }
       await run.until(isHealed, 'the cluster to close its files on the failed disk', POLL_MS);
     } else if (plan.usesRecover) {
       await this.stop('close');

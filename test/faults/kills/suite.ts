@@ -2,7 +2,7 @@
 import type { Suite } from '../supervisor/suite.ts';
 import { checkRecovery } from './checker.ts';
 
-/** The maximum time between a process's first write and its kill. */
+/** The maximum time between the start of the load and the kill. */
 const LIFE_MS_MAX = 400;
 
 export const suite: Suite = {

@@ -89,6 +89,8 @@ async function createTable(): Promise<void> {
   );
 }
 
+// On a busy machine, the kill could otherwise come before the first write is stored.
+await Promise.all(kinds.map((change) => change()));
 const writers = kinds.flatMap((change) =>
   Array.from({ length: WRITER_COUNT }, () => write(change)),
 );
