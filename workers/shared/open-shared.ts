@@ -230,10 +230,13 @@ export function isHostProcess(dataDir: string): boolean {
  * @returns the directory's real path, or `null` if the names do not lead to such a cluster
  */
 function findHome(names: readonly string[]): string | null {
-  const folders = searchQuietly(names)?.folders.filter(({ trouble }) => trouble === null) ?? [];
-  const paths = folders.map(({ path }) => realPathOf(path));
-  const usable = paths.filter(isWritable);
+  const usable = usableDirectories(names);
   return usable.find(InProcessHost.isIn) ?? usable.find(hasSocket) ?? usable[0] ?? null;
+}
+
+function usableDirectories(names: readonly string[]): string[] {
+  const folders = searchQuietly(names)?.folders.filter(({ trouble }) => trouble === null) ?? [];
+  return folders.map(({ path }) => realPathOf(path)).filter(isWritable);
 }
 
 function hasSocket(directory: string): boolean {
@@ -408,7 +411,7 @@ class SharedDirectory implements ItemSource {
       // The socket is tried before the lock, because an attempt to lock a directory that is in use
       // blocks this thread.
       this.hostUser = findSocketUser(directory) ?? this.hostUser;
-      const client = InProcessHost.isIn(directory) ? null : await this.join(directory);
+      const client = InProcessHost.isIn(directory) ? null : await this.joinAny(directory);
       // Another cluster object in this process may have become the host in the meantime, and is
       // reached without a socket.
       if (InProcessHost.isIn(directory)) client?.close();
@@ -428,6 +431,20 @@ class SharedDirectory implements ItemSource {
       this.checkMayWait(found, endMs);
       await hostTime.sleep(POLL_MS);
     }
+  }
+
+  /**
+   * Connects to the host process through `home`, or else through another directory of the cluster.
+   * A failed disk can appear writable, and keep a stale socket that the host cannot remove.
+   */
+  private async joinAny(home: string): Promise<ProcessClient | null> {
+    let client = await this.join(home);
+    if (client !== null || !hasSocket(home)) return client;
+    for (const directory of usableDirectories([home, ...this.others])) {
+      if (directory !== home && !InProcessHost.isIn(directory))
+        client ??= await this.join(directory);
+    }
+    return client;
   }
 
   /** Connects to the host process. The timeout is extended while that process migrates stores. */

@@ -1,11 +1,13 @@
 /**
  * Tests data directories on separately mounted file systems. These tests are skipped without root.
  */
+
 import fs from 'node:fs';
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { Cluster } from '../../../lib/index.ts';
 import { untilResponsive } from '../../../workers/directory/disk-probes.ts';
+import { isServed } from '../../../workers/directory/socket-path.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';
 import { runCommand } from '../../helpers/command/command.ts';
 import { type FileSystem, MountedDisk } from '../../helpers/disks/mounted-disk.ts';
@@ -13,6 +15,7 @@ import { canPartition, mountPartitions } from '../../helpers/disks/partitioned-d
 import { askUntil, within } from '../../helpers/runner/ask-until.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 import test from '../../helpers/runner/serial.ts';
+import { SharedProcess } from '../../helpers/shared/shared-process.ts';
 import {
   eventsOf,
   isNews,
@@ -179,3 +182,20 @@ ext4Test('a store on a file system that returns EIO does not report a full disk'
   const error = t.throws(() => store.allowLoss(), { code: 'RINGLET_STORE_FAILED' });
   t.regex(error.message, /EIO/);
 });
+
+ext4Test(
+  'a process joins a shared cluster although a failed disk has a stale socket',
+  async (t) => {
+    const disks = [mount(t, 'ext4'), mount(t), mount(t)];
+    const nodes = disks.map((disk, index) => ({ id: `n${index}`, folder: disk.path }));
+    const options = { nodes, partitions: 8, shared: true };
+    await writeRound(options, 1);
+    await SharedProcess.start(t, options);
+    await using client = await Cluster.open(options);
+    disks[0]!.abort();
+    await setInTheEnd(client, 2);
+    await askUntil(async () => !(await isServed(disks[0]!.path)));
+    await using newcomer = await Cluster.open({ ...options, host: false });
+    t.deepEqual(await valuesOf(newcomer), [2]);
+  },
+);
