@@ -1,6 +1,7 @@
 /**
  * The listening socket of a shared cluster's host in one data directory.
  */
+import fs from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
 import {
   findSocket,
@@ -41,6 +42,8 @@ export class DirectoryListener {
    */
   async listen(): Promise<void> {
     if (this.server !== null && (await this.isFound())) return;
+    // An empty directory may be the mount point of an unmounted disk, which must stay empty.
+    if (this.server !== null && fs.readdirSync(this.directory).length === 0) return;
     // The old server stays open until the new one is listening, because the socket's second hard
     // link still leads to it. A directory that was moved away may also be moved back with the old
     // socket in it.

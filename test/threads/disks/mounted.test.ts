@@ -8,6 +8,7 @@ import type { ExecutionContext } from 'ava';
 import { Cluster } from '../../../lib/index.ts';
 import { untilResponsive } from '../../../workers/directory/disk-probes.ts';
 import { isServed } from '../../../workers/directory/socket-path.ts';
+import { DirectoryListener } from '../../../workers/shared/directory-listener.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';
 import { runCommand } from '../../helpers/command/command.ts';
 import { type FileSystem, MountedDisk } from '../../helpers/disks/mounted-disk.ts';
@@ -199,3 +200,13 @@ ext4Test(
     t.deepEqual(await valuesOf(newcomer), [2]);
   },
 );
+
+mountTest('the host does not recreate its socket in an empty mount point', async (t) => {
+  const disk = mount(t);
+  const listener = new DirectoryListener(disk.path, (socket) => socket.destroy());
+  t.teardown(() => listener.close());
+  await listener.listen();
+  disk.unmount();
+  await listener.listen();
+  t.deepEqual(disk.strays, []);
+});
