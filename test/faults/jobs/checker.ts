@@ -3,7 +3,7 @@
  * fails, so these invariants must hold:
  *
  * 1. A job that was acknowledged or started completes. A job that was rejected never starts.
- * 2. A job restarts only if its previous worker was killed before the job's completion was stored.
+ * 2. A job restarts only if its previous worker was killed or closed before its completion was stored.
  * 3. No two jobs with the same key run concurrently in live workers.
  * 4. A transaction's job exists if and only if its item does.
  * 5. A scan returns, once each, all jobs and items that existed throughout it. It returns no job
@@ -40,8 +40,9 @@ export class JobChecker {
   fault = 'kill';
   private readonly report: Report;
   private readonly states = new Map<string, JobState>();
-  /** The time at which each process was killed or closed. */
+  /** The time at which each process was killed. */
   private readonly kills = new Map<string, number>();
+  private readonly closing = new Set<string>();
   /** The start event of each job's latest handler, until that handler returns. */
   private readonly running = new Map<string, Start>();
   /** The state of all jobs when each process started its current scan. */
@@ -63,7 +64,8 @@ export class JobChecker {
   }
 
   readonly onEntry = (entry: Entry): void => {
-    if (entry.text === STOPPING) this.kills.set(entry.process, entry.wallMs);
+    if (entry.text === STOPPING.kill) this.kills.set(entry.process, entry.wallMs);
+    else if (entry.text === STOPPING.close) this.closing.add(entry.process);
     else if (entry.text.startsWith('{')) this.take({ ...entry, ...JSON.parse(entry.text) });
   };
 
@@ -91,9 +93,11 @@ export class JobChecker {
       const killedMs = this.kills.get(state.worker);
       const again = `${process} restarted job ${job}`;
       if (state.isGone) this.report.fail(`${again} after its completion was stored`);
-      else if (killedMs === undefined)
-        this.report.fail(`${again} although its worker ${state.worker} is alive`);
-      else if (this.running.has(job)) {
+      else if (killedMs === undefined) {
+        // A worker that shuts down during an outage waits for its handlers, but cannot store their results.
+        const isAbandoned = state.isDone && this.closing.has(state.worker);
+        if (!isAbandoned) this.report.fail(`${again} although its worker ${state.worker} is alive`);
+      } else if (this.running.has(job)) {
         this.report.time(
           `${this.fault}, time until an interrupted job restarts`,
           note.wallMs - killedMs,

@@ -14,8 +14,8 @@ export interface Entry {
   readonly text: string;
 }
 
-/** This entry precedes a kill or a shutdown, so a few entries of the process may follow it. */
-export const STOPPING = 'stopping';
+/** These entries precede a kill and a shutdown, so other entries of the process may follow them. */
+export const STOPPING = { kill: 'stopping kill', close: 'stopping close' } as const;
 
 export function appendEntry(descriptor: number, process: string, text: string): void {
   // A kill may tear a write. The last tab marks a complete entry, and the leading line break

@@ -74,7 +74,7 @@ export class Child {
 
   /** Kills the process or lets it close its cluster, and waits for it to exit. */
   stop(how: 'kill' | 'close'): Promise<void> {
-    appendEntry(this.parent.log.descriptor, this.name, STOPPING);
+    appendEntry(this.parent.log.descriptor, this.name, STOPPING[how]);
     this.state = how === 'kill' ? 'killed' : 'closing';
     if (how === 'kill') this.signal('SIGKILL');
     else this.send('close');
