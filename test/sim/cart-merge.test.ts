@@ -74,7 +74,7 @@ function tryMerge(resolve: Merge, seeds: number): Promise<SimulateReport> {
 
 for (const [name, merge, finding] of [
   ['that keeps only the largest sibling', takeLargest, /is lost/],
-  ['that counts shared items twice', addUp, /is there \d times/],
+  ['that counts shared items twice', addUp, /appears \d times/],
 ] as const) {
   test(`the simulator finds a failing seed for a cart merge ${name}`, async (t) => {
     const { failures } = await tryMerge(merge, 20);
