@@ -34,7 +34,7 @@ const { exports: entries, version: packageVersion } = JSON.parse(
 const buildHash = hashSources();
 
 // Scripts read the output of `npm pack`, so this message goes to stderr.
-console.error('Building ringlet, which takes some seconds …');
+console.error('Building Ringlet. This takes a few seconds.');
 fs.rmSync('dist', { recursive: true, force: true });
 runNode(
   'node_modules/typescript-native/bin/tsc',

@@ -65,7 +65,7 @@ async function move(dataDir: string): Promise<string> {
   assert.deepEqual(await linesOf(cluster, single), copied);
   assert.equal(await cluster.map(OWN_MAP).count(), count);
   await cluster.close();
-  return `${all.length} keys and ${count} written meanwhile, ${copied.length} of several copies`;
+  return `migrated ${all.length} keys (${copied.length} replicated) during ${count} concurrent writes`;
 }
 
 const [parent = '.'] = process.argv.slice(2);
