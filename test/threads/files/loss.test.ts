@@ -13,6 +13,7 @@ import { openThreads } from '../../helpers/cluster/cluster-threads.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
 import { snapshotOf } from '../../helpers/store/data-folder.ts';
+import { copyLiveDirectory } from '../../helpers/store/live-copy.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 const KEY_COUNT = 20;
@@ -121,8 +122,8 @@ test('a copy of a live data directory without its write-ahead logs is rejected a
   const copy = `${temporaryFolder(t)}/copy`;
   await using cluster = await Cluster.open({ dataDir, nodes: 3, threads: 1 });
   await cluster.bucket('b', { codec: string }).put('k', 'v', { w: 3 });
-  const filter = (file: string) => !/wal$|log\d$|lock$/.test(file);
-  fs.cpSync(dataDir, copy, { recursive: true, filter });
+  await copyLiveDirectory(dataDir, copy);
+  for (const file of fs.globSync(`${copy}/*.db-{wal*,log?}`)) fs.rmSync(file);
   await t.throwsAsync(Cluster.open({ dataDir: copy }), { code: 'RINGLET_STORE_ROLLED_BACK' });
 });
 
@@ -206,7 +207,7 @@ test("a cluster opens although one node's store file is older than its write-ahe
   // A node finds such damage in its first moments, sometimes before the others have started.
   for (let count = 0; count < 3; count++) {
     const copy = `${temporaryFolder(t)}/copy`;
-    fs.cpSync(dataDir, copy, { recursive: true, filter: (name) => !name.endsWith('.lock') });
+    await copyLiveDirectory(dataDir, copy);
     fs.writeFileSync(`${copy}/a.db`, older);
     const opened = await Cluster.open({ dataDir: copy, threads: 1 });
     try {
