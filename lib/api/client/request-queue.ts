@@ -19,7 +19,7 @@ const QUEUED_TIMEOUTS_MAX = 3;
 
 type QueueLimits = Pick<Limits, 'clientHeldCountMax' | 'clientHeldBytesMax'>;
 
-/** What a queued request waits for: room in the send window, or nodes that are restarting. */
+/** The reason that a request is queued: the send window is full, or nodes are restarting. */
 type Awaited = 'window' | 'nodes';
 
 export class RequestQueue {
