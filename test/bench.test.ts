@@ -394,7 +394,7 @@ test('the benchmark matrix combines the selected values, and by default varies o
   t.is(changes.filter((count) => count === 0).length, 1);
 });
 
-/** Four tests fill whole clusters, which takes long. Only one of them runs, chosen by the commit. */
+/** These tests fill whole clusters, which is slow, so the commit selects one of four groups. */
 const turn = commitSeed() % 4;
 
 if (turn === 0)
