@@ -129,9 +129,12 @@ for (const fault of ['definite', 'indefinite'] as const) {
       map.update('hot', fail),
       map.update('hot', increment),
     ]);
-    const [reader, writer] = ['RINGLET_ABORTED true', `RINGLET_ABORTED ${fault === 'definite'}`];
-    t.deepEqual(outcomes, [1, false, writer, reader, reader, writer]);
-    t.deepEqual(await outcomesOf([map.get('hot')]), [fault === 'definite' ? 1 : 3]);
+    const [reader, writer] = ['RINGLET_ABORTED true', 'RINGLET_ABORTED false'];
+    // After a definite error, each change runs again alone.
+    const shared =
+      fault === 'definite' ? [2, false, 'thrown', 3] : [writer, reader, reader, writer];
+    t.deepEqual(outcomes, [1, false, ...shared]);
+    t.deepEqual(await outcomesOf([map.get('hot')]), [3]);
   });
 }
 

@@ -212,6 +212,10 @@ export class Sequencer {
       requests,
       queue: this.queue,
       writer: this.writer,
+      appliedIntents: this.appliedIntents,
+      intentPartition: partition,
+      mayBeInDoubt: (location) =>
+        this.unfinished.has(location.recordKey) || this.inDoubtWrites.mayBeIn(location.partition),
       latest: this.latest,
       indexes: this.indexes,
       changes: this.changes,

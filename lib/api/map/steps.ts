@@ -184,6 +184,15 @@ export class Task<Result> {
     });
   }
 
+  /** Waits until the running task finishes, but for no longer than `durationMs`. */
+  *waitAtMost(time: StepTiming, durationMs: number): Steps<void> {
+    // A sleep cannot be canceled, so it must not keep the task's result in memory.
+    let waiting: Task<Result> | null = this;
+    void time.sleep(durationMs, true).then(() => waiting?.wake());
+    yield* this.waitUntilWoken();
+    waiting = null;
+  }
+
   wake(): void {
     const { onWoken } = this;
     this.onWoken = null;

@@ -70,6 +70,7 @@ interface WaitList {
  * removed from its front.
  */
 interface WaitListEntry {
+  readonly key: string;
   readonly waiter: Waiter;
   readonly waitList: WaitList;
   before: WaitListEntry | null;
@@ -205,35 +206,37 @@ export class KeyQueue {
     if (this.beginning.length > 0) this.beginNext();
   }
 
-  /**
-   * Lets the holder of `keys` take over the waiters that could start if it released them, and then
-   * the waiters behind those. Neither callback of such a waiter is called. The holder does the
-   * waiter's work, and must release the waiter's keys too.
-   *
-   * @param accept Returns true to take over a waiter, after which the holder has `keyCount` keys.
-   * Waiters are offered in an order in which they could have run.
-   */
-  absorb(keys: readonly string[], accept: (caller: Caller, keyCount: number) => boolean): void {
-    const unchecked = keys.map((key) => this.waitLists.get(key)!);
-    const owned = new Set(unchecked);
-    let keyCount = keys.length;
-    // The loop also visits the wait lists that it appends.
-    for (const { first } of unchecked) {
-      if (first === null || !isNextIn(owned, first.waiter)) continue;
-      const { waiter } = first;
-      if (!accept(waiter.caller, keyCount + waiter.held.length)) continue;
-      keyCount += waiter.held.length;
-      this.endWait(waiter);
-      for (const entry of waiter.entries) {
-        this.dequeue(entry);
-        unchecked.push(entry.waitList);
-      }
-      for (const key of waiter.held) {
-        const waitList = this.waitLists.get(key)!;
-        owned.add(waitList);
-        unchecked.push(waitList);
-      }
+  /** Returns the first waiter of a key, if it could start once the `held` keys were released. */
+  nextOf(key: string, held: ReadonlySet<string>): Caller | null {
+    const waiter = this.waitLists.get(key)?.first?.waiter;
+    if (waiter === undefined) return null;
+    for (const entry of waiter.entries) {
+      if (entry.before !== null || !held.has(entry.key)) return null;
     }
+    return waiter.caller;
+  }
+
+  /**
+   * Lets the holder of a key take over the waiter that {@link nextOf} has just returned. Neither
+   * callback of the waiter is called. The holder does its work, and must release its keys too.
+   */
+  takeOver(key: string): void {
+    const { waiter } = this.waitLists.get(key)!.first!;
+    this.endWait(waiter);
+    for (const entry of waiter.entries) this.dequeue(entry);
+  }
+
+  /**
+   * Reverses {@link takeOver}: the caller waits ahead of all others, except those that skip the queue.
+   * The holder must still have all of the keys, and must release them afterward.
+   */
+  requeue(
+    keys: readonly string[],
+    caller: Caller,
+    begin: () => void,
+    reject: (error: unknown) => void,
+  ): void {
+    this.wait(keys, caller, begin, reject, true);
   }
 
   /**
@@ -284,6 +287,7 @@ export class KeyQueue {
     caller: Caller,
     begin: () => void,
     reject: (error: unknown) => void,
+    isRequeued = false,
   ): void {
     const { operation, endMs = Number.POSITIVE_INFINITY, signal, bytes = 0 } = caller;
     if (signal?.aborted === true) {
@@ -291,7 +295,7 @@ export class KeyQueue {
       return;
     }
     const { waitingCountMax = WAITING_COUNT_MAX, time } = this.options;
-    if (this.waitingCount >= waitingCountMax || !this.hasRoom(bytes)) {
+    if (!isRequeued && (this.waitingCount >= waitingCountMax || !this.hasRoom(bytes))) {
       reject(this.overload(caller));
       return;
     }
@@ -308,7 +312,7 @@ export class KeyQueue {
     };
     for (const key of keys) {
       if (this.tryAcquire([key])) waiter.held.push(key);
-      else waiter.entries.add(this.enqueue(key, waiter));
+      else waiter.entries.add(this.enqueue(key, waiter, isRequeued));
     }
     this.waitingCount++;
     this.heldBytes += bytes;
@@ -323,16 +327,16 @@ export class KeyQueue {
     this.alarm.set(endMs);
   }
 
-  private enqueue(key: string, waiter: Waiter): WaitListEntry {
+  private enqueue(key: string, waiter: Waiter, isRequeued: boolean): WaitListEntry {
     let waitList = this.waitLists.get(key)!;
     if (waitList === UNCONTENDED) {
       waitList = { ...UNCONTENDED };
       this.waitLists.set(key, waitList);
     }
-    const isFirst = waiter.caller.skipsQueue === true;
-    const before = isFirst ? null : waitList.last;
-    const after = isFirst ? waitList.first : null;
-    const entry: WaitListEntry = { waiter, waitList, before, after };
+    let after = isRequeued || waiter.caller.skipsQueue === true ? waitList.first : null;
+    while (isRequeued && after?.waiter.caller.skipsQueue === true) after = after.after;
+    const before = after === null ? waitList.last : after.before;
+    const entry: WaitListEntry = { key, waiter, waitList, before, after };
     if (before === null) waitList.first = entry;
     else before.after = entry;
     if (after === null) waitList.last = entry;
@@ -448,12 +452,4 @@ export class KeyQueue {
       advice: 'Await earlier requests before you start more, then retry.',
     });
   }
-}
-
-/** True if a waiter waits only in the given lists, and is the first in each of them. */
-function isNextIn(waitLists: ReadonlySet<WaitList>, { entries }: Waiter): boolean {
-  for (const { before, waitList } of entries) {
-    if (before !== null || !waitLists.has(waitList)) return false;
-  }
-  return true;
 }

@@ -64,8 +64,8 @@ export const mapMutants: readonly Mutant[] = [
     changes: [
       {
         file: combined,
-        replace: '    try {\n      if (!(yield* this.store',
-        by: '    for (const decided of changes) if (decided.writes.length > 0) report(decided);\n    try {\n      if (!(yield* this.store',
+        replace: '    try {\n      const cleanups',
+        by: '    for (const decided of changes) if (decided.writes.length > 0) report(decided);\n    try {\n      const cleanups',
       },
       // Without a watch, only the loss of an acknowledged write can reveal the bug.
       {
@@ -105,6 +105,32 @@ export const mapMutants: readonly Mutant[] = [
     test: {
       file: 'test/sim/map-hot-keys.test.ts',
       title: 'a read does not return a combined write',
+    },
+    seedCountMax: 0,
+  },
+  {
+    id: 'combined-write-joins-unrelated-items',
+    bug: 'updates of different items share a transaction, and fail if the intent partition is unavailable',
+    checkers: ['test'],
+    changes: [
+      {
+        file: combined,
+        replace:
+          '    if (addsItem && (this.items.size === 1 || writes.length === 1)) return false;\n',
+        by: '',
+      },
+      // The batch keeps the locks of a read-only transaction, which connect the items.
+      {
+        file: 'lib/api/map/combining/change-batch.ts',
+        replace: '      this.releaseUnused(keys);\n',
+        by: '',
+      },
+      { file: combined, replace: 'if (this.changes.length === 1) return', by: 'return' },
+      { file: combined, replace: 'changes.length > 1 && isRingletError(error)', by: 'false' },
+    ],
+    test: {
+      file: 'test/sim/map-combining-isolation.test.ts',
+      title: 'unavailable intent partition: updates behind a read-only transaction',
     },
     seedCountMax: 0,
   },

@@ -221,9 +221,13 @@ test('a lock holder batches queued waiters in order, stopping at one that needs 
     );
   for (const keys of ['a', 'x', 'ab', 'bc', 'ax', 'ad']) acquire(keys, keys);
   acquire('read', 'a', true);
-  const absorbed: string[] = [];
-  queue.absorb(['a'], ({ operation }, keyCount) => absorbed.push(`${operation} ${keyCount}`) > 0);
-  t.deepEqual(absorbed, ['read 1', 'ab 2', 'bc 3']);
+  const held = new Set('abc');
+  const taken = [...'aabab'].map((key) => {
+    const next = queue.nextOf(key, held);
+    if (next !== null) queue.takeOver(key);
+    return next?.operation;
+  });
+  t.deepEqual(taken, ['read', 'ab', 'bc', undefined, undefined]);
   queue.release([...'abcx']);
   t.deepEqual(started, ['a', 'x', 'ax']);
 });

@@ -12,10 +12,11 @@ import type { Indexer, ItemIndexes } from '../index/item-indexes.ts';
 import { type FoundItem, type Item, itemAt } from '../item.ts';
 import { type Decision, writeOf } from '../item-change.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from '../item-requests.ts';
-import { all, awaited, type Steps, Task } from '../steps.ts';
+import { all, awaited, type Steps } from '../steps.ts';
 import type { UnfinishedChanges } from '../unfinished-changes.ts';
 import type { ChangeFeed } from '../watch/change-feed.ts';
 import type { DecidedChange, StagedWrite } from './combined-write.ts';
+import type { PrefetchedItems } from './prefetcher.ts';
 import type { WaitingChange } from './waiting-change.ts';
 
 export interface BatchItemsOptions {
@@ -33,41 +34,28 @@ export interface BatchItemsOptions {
 
 export class BatchItems {
   private readonly options: BatchItemsOptions;
-  private readonly hasSeveralKeys: boolean;
   private readonly items = new Map<RecordKey, FoundItem>();
-  private readonly prefetches = new Map<WaitingChange, Task<unknown>>();
+  private isClosed = false;
 
-  constructor(options: BatchItemsOptions, hasSeveralKeys: boolean) {
+  constructor(options: BatchItemsOptions) {
     this.options = options;
-    this.hasSeveralKeys = hasSeveralKeys;
   }
 
-  /**
-   * Starts reading all items concurrently. Each read belongs to the first member that needs the item:
-   * it has that member's deadline and signal, and its error fails only that member.
-   */
-  prefetch(members: readonly WaitingChange[]): void {
-    if (!this.hasSeveralKeys) return;
-    const seen = new Set<RecordKey>();
-    for (const change of members) {
-      const own = change.request.locations.filter(({ recordKey }) => !seen.has(recordKey));
-      if (own.length === 0 || change.isSettled) continue;
-      for (const { recordKey } of own) seen.add(recordKey);
-      this.prefetches.set(change, new Task(this.readAll(change, own)));
-    }
+  has(key: RecordKey): boolean {
+    return this.items.has(key);
   }
 
   /** Computes the writes of a change without applying them. Any error is part of the result. */
-  *decide(change: WaitingChange): Steps<DecidedChange> {
+  *decide(change: WaitingChange, prefetched: PrefetchedItems | undefined): Steps<DecidedChange> {
     const { time, indexes, bytesIndexer, nextSequenceNumber } = this.options;
     const { locations, keys, action, settings } = change.request;
     try {
-      const prefetch = this.prefetches.get(change);
-      if (this.prefetches.delete(change)) yield* prefetch!.join();
       const missing = locations.filter(({ recordKey }) => !this.items.has(recordKey));
-      if (missing.length > 0 && !change.isSettled) yield* this.readAll(change, missing);
+      if (missing.length > 0 && !change.isSettled)
+        yield* all(missing.map((location) => this.read(change, location, prefetched)));
       // A callback must not run after its caller has received an error.
-      if (change.isSettled) return { change, writes: [], sequenceNumbers: null, error: null };
+      if (change.isSettled || this.isClosed)
+        return { change, writes: [], sequenceNumbers: null, error: null };
       const found = keys.map((key) => this.items.get(key) ?? null);
       const seenMs = time.wallMs;
       const decided =
@@ -105,30 +93,36 @@ export class BatchItems {
     }
   }
 
-  /** Discards the values of a write that did not succeed, so that its items are read again. */
+  /** Discards the values of items whose locks the batch releases. */
   discard(keys: Iterable<RecordKey>): void {
     for (const key of keys) this.items.delete(key);
   }
 
-  private readAll(change: WaitingChange, locations: readonly ItemLocation[]): Steps<unknown> {
-    return all(locations.map((location) => this.read(change, location)));
+  /** Stops a change that is still reading from running its callback, because a write has failed. */
+  close(): void {
+    this.isClosed = true;
   }
 
   /** Reads an item, unless the change is an unconditional write that does not need the old value. */
-  private *read({ request }: WaitingChange, location: ItemLocation): Steps<void> {
+  private *read(
+    { request }: WaitingChange,
+    location: ItemLocation,
+    prefetched: PrefetchedItems | undefined,
+  ): Steps<void> {
     const { requests, indexes, changes, unfinished, current } = this.options;
     const { action, settings } = request;
     const { recordKey } = location;
     const isUnconditional = typeof action !== 'function';
     if (isUnconditional) {
       yield* unfinished.finishFirst(recordKey, settings);
-      // A transaction cannot detect that it was superseded, so it needs all old sequence numbers.
-      const needsOldValue =
-        this.hasSeveralKeys || indexes.of(recordKey) !== null || changes.isWatched(recordKey);
-      if (!needsOldValue) return;
+      if (indexes.of(recordKey) === null && !changes.isWatched(recordKey)) return;
     }
     try {
-      const found = yield* current(location, settings);
+      const prefetch = prefetched?.get(recordKey);
+      let found = prefetch === undefined ? null : yield* prefetch.join();
+      if (!this.isClosed) found ??= yield* current(location, settings);
+      // The change may no longer hold the item's lock.
+      if (found === null || this.isClosed) return;
       yield* requests.writeBack(location, found, settings);
       this.items.set(recordKey, found);
     } catch (error) {

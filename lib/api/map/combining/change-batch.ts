@@ -1,123 +1,216 @@
 /**
- * Applies a batch of changes in order, while it holds the locks of all their items. Normally one
- * combined write stores the whole batch. The changes so far are stored earlier if their values grow
- * too large or deciding takes too long, for example because a callback runs in a busy process.
+ * Takes changes from the lock queue one at a time, decides them in order, and stores them with combined
+ * writes. A write is sent when the next change cannot join it or is slow to decide, for example because
+ * its callback runs in a busy process.
  *
  * Invariants:
  *
  * 1. At most one write of the batch is in flight.
  * 2. A decision is used only if every value that it saw is durable or part of the same write.
- * 3. A key stays locked until the last member that uses it has finished.
+ * 3. The batch holds only the locks of the changes in its write and of the one that it is deciding. All
+ *    others stay in the queue, so a stalled change blocks only the keys that it would block alone.
  */
 import type { RecordKey } from '../../../core/base/address.ts';
 import { Alarm } from '../../../core/base/alarm.ts';
-import type { KeyQueue } from '../../../core/base/key-queue.ts';
-import { type Steps, sleep, Task } from '../steps.ts';
+import { run, type Steps, sleep, Task } from '../steps.ts';
 import { BatchItems, type BatchItemsOptions } from './batch-items.ts';
 import { CombinedWrite, type CombinedWriteOptions, type DecidedChange } from './combined-write.ts';
-import type { WaitingChange } from './waiting-change.ts';
+import type { Prefetcher, PrefetcherOptions } from './prefetcher.ts';
+import { WaitingChange } from './waiting-change.ts';
 
-export interface ChangeBatchOptions extends BatchItemsOptions, CombinedWriteOptions {
-  readonly queue: KeyQueue;
-}
+export interface ChangeBatchOptions
+  extends BatchItemsOptions,
+    CombinedWriteOptions,
+    Pick<PrefetcherOptions, 'queue' | 'mayBeInDoubt'> {}
 
 /** How long a batch decides changes before it stores them, or at least yields to the event loop. */
 const SLICE_MS = 10;
+const SLICE_CHANGE_COUNT_MAX = 2048;
 /** A decided change waits for later ones for at most this fraction of its remaining time. */
 const WAIT_FRACTION_MAX = 0.125;
 
 export class ChangeBatch {
   private readonly options: ChangeBatchOptions;
-  private readonly members: readonly WaitingChange[];
-  private readonly isFull: boolean;
+  private readonly first: WaitingChange;
+  private readonly prefetcher: Prefetcher;
+  private readonly deadlines: Alarm;
   private readonly items: BatchItems;
-  /** For each key, the index of the last member that uses it. */
-  private readonly lastUses = new Map<RecordKey, number>();
-  /** The write for the members from `finishedCount` up to `decidedCount`. */
+  private readonly held = new Set<RecordKey>();
+  /** The held keys whose next waiter may be able to join. */
+  private readonly unchecked: RecordKey[] = [];
+  private readonly signals = new Set<AbortSignal>();
   private write: CombinedWrite;
-  private finishedCount = 0;
-  private decidedCount = 0;
-  private sliceEndMs: number;
+  /** The change that has left the queue, but is not part of the write yet. */
+  private current: WaitingChange | null = null;
   private deciding: Task<DecidedChange> | null = null;
-  private readonly alarm: Alarm;
+  private sliceEndMs = 0;
+  private sliceChangeCount = 0;
+  private readonly sliceAlarm: Alarm;
 
-  /** @param isFull True if more changes would have joined the batch without its size limit. */
-  constructor(options: ChangeBatchOptions, members: readonly WaitingChange[], isFull: boolean) {
+  /**
+   * @param first A change that holds its locks.
+   * @param deadlines An alarm that calls {@link rejectAbandoned}.
+   */
+  constructor(
+    options: ChangeBatchOptions,
+    first: WaitingChange,
+    prefetcher: Prefetcher,
+    deadlines: Alarm,
+  ) {
     this.options = options;
-    this.members = members;
-    this.isFull = isFull;
-    members.forEach(({ request }, index) => {
-      for (const key of request.keys) this.lastUses.set(key, index);
-    });
-    this.items = new BatchItems(options, this.lastUses.size > 1);
+    this.first = first;
+    this.prefetcher = prefetcher;
+    this.deadlines = deadlines;
+    this.items = new BatchItems(options);
     this.write = new CombinedWrite(options);
-    this.sliceEndMs = options.time.nowMs + SLICE_MS;
-    this.alarm = new Alarm(options.time, () => this.deciding?.wake());
+    this.sliceAlarm = new Alarm(options.time, () => this.deciding?.wake());
   }
 
-  /** Gives every member its outcome, and releases all locks. */
+  /** Gives every member its outcome or returns it to the queue, and releases all locks. */
   *apply(): Steps<void> {
-    const { members } = this;
     const { time } = this.options;
-    this.items.prefetch(members);
-    while (this.finishedCount < members.length) {
-      do yield* this.decideNext();
-      while (this.decidedCount < members.length && time.nowMs < this.sliceEndMs);
-      const { write } = this;
+    this.startSlice();
+    this.admit(this.first);
+    while (this.current !== null) {
+      const { keys } = this.current.request;
+      if (!(yield* this.decide(this.current))) break;
+      if (++this.sliceChangeCount < SLICE_CHANGE_COUNT_MAX && time.nowMs < this.sliceEndMs)
+        this.admitNext();
       // Changes that write nothing never wait for a node, so they could starve the event loop.
-      const hasMore = this.isFull || this.decidedCount < members.length;
-      if (write.isEmpty && hasMore) yield* sleep(time, 0);
-      if (!(yield* this.flush())) this.items.discard(write.keys);
+      else if (this.write.isEmpty) yield* sleep(time, 0);
+      this.releaseUnused(keys);
+    }
+    yield* this.flush();
+  }
+
+  /** Fails the members that are aborted or late, and sets the alarm for the others. */
+  readonly rejectAbandoned = (): void => {
+    const { nowMs } = this.options.time;
+    for (const change of [...this.write.members, this.current]) {
+      change?.rejectIfAbandoned(nowMs);
+      if (change?.isSettled === false) this.deadlines.set(change.endMs);
+    }
+  };
+
+  private startSlice(): void {
+    if (this.first.trace === undefined) this.prefetcher.start();
+    this.sliceEndMs = this.options.time.nowMs + SLICE_MS;
+    this.sliceChangeCount = 0;
+  }
+
+  /** Takes a change that waits only for this batch, if there is one. */
+  private admitNext(): void {
+    const { queue, mayBeInDoubt } = this.options;
+    while (this.unchecked.length > 0) {
+      const key = this.unchecked.pop()!;
+      const next = queue.nextOf(key, this.held);
+      if (!this.first.combinesWith(next)) continue;
+      // Resolving a write needs the item's lock throughout, but `flush` may requeue the change.
+      const hasToResolve = next.request.locations.some(
+        (location) => !this.items.has(location.recordKey) && mayBeInDoubt(location),
+      );
+      if (hasToResolve && !this.write.isEmpty) continue;
+      queue.takeOver(key);
+      this.admit(next);
+      return;
     }
   }
 
-  /** Decides the next member and adds it to the write, unless it has to be decided again. */
-  private *decideNext(): Steps<void> {
+  private admit(change: WaitingChange): void {
+    const { signal, endMs, request } = change;
+    this.current = change;
+    for (const key of request.keys) {
+      this.held.add(key);
+      this.unchecked.push(key);
+    }
+    this.deadlines.set(endMs);
+    if (signal === null || this.signals.has(signal)) return;
+    this.signals.add(signal);
+    signal.addEventListener('abort', this.rejectAbandoned);
+  }
+
+  /** Decides a change and adds it to the write. Returns false if an earlier write ended the batch. */
+  private *decide(change: WaitingChange): Steps<boolean> {
     const { time } = this.options;
     const { write } = this;
-    const change = this.members[this.decidedCount]!;
     const startMs = time.nowMs;
     change.rejectIfAbandoned(startMs);
-    const task = new Task(this.items.decide(change));
+    const task = new Task(this.items.decide(change, this.prefetcher.remove(change.request)));
     // A synchronous callback cannot be interrupted, but it must not make earlier changes time out.
     const blockedMs = time.nowMs - startMs;
     if (blockedMs > SLICE_MS) write.extendDeadlines(blockedMs);
     this.deciding = task;
     while (!task.isDone && !write.isEmpty && time.nowMs < this.sliceEndMs) {
-      this.alarm.set(this.sliceEndMs);
+      this.sliceAlarm.set(this.sliceEndMs);
       yield* task.waitUntilWoken();
     }
-    this.deciding = null;
-    if (!task.isDone || !write.hasRoomFor(task.result)) {
-      const isStored = yield* this.flush();
+    if (!task.isDone || !write.accepts(task.result)) {
+      if (!(yield* this.flush())) return false;
+      yield* this.serveReads(change.request.keys);
       yield* task.join();
-      this.sliceEndMs = time.nowMs + SLICE_MS;
-      if (!isStored) {
-        this.items.discard(write.keys);
-        return;
-      }
+      this.startSlice();
     }
-    this.decidedCount++;
-    if (change.isSettled) return;
+    this.deciding = null;
+    this.current = null;
+    if (change.isSettled) return true;
     this.items.apply(task.result);
     this.write.add(task.result);
     const { nowMs } = time;
     this.sliceEndMs = Math.min(this.sliceEndMs, nowMs + (change.endMs - nowMs) * WAIT_FRACTION_MAX);
+    return true;
   }
 
-  /** Stores the decided changes, and starts a new slice. Returns false if that did not succeed. */
+  /**
+   * Stores the write, and releases all locks that the current change does not need. If that does not
+   * succeed, it returns false, and every change without an outcome returns to the queue.
+   */
   private *flush(): Steps<boolean> {
-    const outcome = this.write.isEmpty ? 'stored' : yield* this.write.commit();
-    if (outcome === 'superseded') this.decidedCount = this.finishedCount;
+    const { write, current } = this;
+    const isStored = write.isEmpty || (yield* write.commit());
     this.write = new CombinedWrite(this.options);
-    const unused: RecordKey[] = [];
-    for (; this.finishedCount < this.decidedCount; this.finishedCount++) {
-      for (const key of this.members[this.finishedCount]!.request.keys) {
-        if (this.lastUses.get(key) === this.finishedCount) unused.push(key);
+    if (!isStored) {
+      this.items.close();
+      this.current = null;
+      if (current !== null) this.requeue(current, this.deciding);
+      for (const change of write.members.reverse()) this.requeue(change, null);
+    }
+    for (const signal of this.signals) {
+      if (signal === this.current?.signal) continue;
+      signal.removeEventListener('abort', this.rejectAbandoned);
+      this.signals.delete(signal);
+    }
+    this.unchecked.splice(0, this.unchecked.length, ...(this.current?.request.keys ?? []));
+    this.releaseUnused([...this.held]);
+    return isStored;
+  }
+
+  /** Lets a change run again without others, once its obsolete decision has finished. */
+  private requeue(change: WaitingChange, obsolete: Task<unknown> | null): void {
+    if (change.isSettled) return;
+    change.isCombinable = false;
+    const resume = () => change.continueAlone();
+    const begin = obsolete === null ? resume : () => run(obsolete.join(), resume, resume);
+    this.options.queue.requeue(change.request.keys, change, begin, (error) => change.reject(error));
+  }
+
+  /** Serves the reads that waited for the last write, because they precede the current change. */
+  private *serveReads(keys: readonly RecordKey[]): Steps<void> {
+    const { queue } = this.options;
+    for (const key of keys) {
+      while (this.items.has(key)) {
+        const next = queue.nextOf(key, this.held);
+        if (!(next instanceof WaitingChange && next.skipsQueue)) break;
+        queue.takeOver(key);
+        this.write.add(yield* this.items.decide(next, undefined));
       }
     }
+  }
+
+  private releaseUnused(keys: readonly RecordKey[]): void {
+    const { write, current } = this;
+    const unused = keys.filter((key) => !write.uses(key) && !current?.request.keys.includes(key));
+    for (const key of unused) this.held.delete(key);
+    this.items.discard(unused);
     this.options.queue.release(unused);
-    this.sliceEndMs = this.options.time.nowMs + SLICE_MS;
-    return outcome === 'stored';
   }
 }

@@ -38,10 +38,11 @@ export class WaitingChange implements Caller {
   /** The trace that records the change's requests, if any. */
   readonly trace: unknown;
   endMs: number;
-  /** True once the change's writes are part of a combined write, which cannot omit them again. */
+  /** True once the change's writes are part of a combined write. */
   mayBeStored = false;
   isSettled = false;
-  private readonly onDone: (sequenceNumbers: readonly number[]) => void;
+  isCombinable: boolean;
+  private readonly onDone: (sequenceNumbers: readonly number[] | null) => void;
   private readonly onFailed: (error: unknown) => void;
 
   constructor(
@@ -58,8 +59,22 @@ export class WaitingChange implements Caller {
     this.bytes = typeof action === 'function' ? 0 : (action.value?.length ?? 0);
     this.skipsQueue = request.skipsQueue;
     this.endMs = settings.endMs;
+    // A write with `ifConfirmed` runs alone, because it checks its item on the nodes.
+    this.isCombinable = typeof action === 'function' || action.ifConfirmed !== true;
     this.onDone = onDone;
     this.onFailed = onFailed;
+  }
+
+  /** True if another waiter is a change that may be in the same batch. */
+  combinesWith(other: Caller | null): other is WaitingChange {
+    if (!(other instanceof WaitingChange && other.isCombinable && this.isCombinable)) return false;
+    // A trace records all requests of its own changes, and no others.
+    return other.trace === this.trace && haveSameRoute(this.request, other.request);
+  }
+
+  /** Passes the change's locks to its caller, which then applies it without combining. */
+  continueAlone(): void {
+    this.onDone(null);
   }
 
   resolve(sequenceNumbers: readonly number[]): void {
@@ -101,4 +116,12 @@ export class WaitingChange implements Caller {
       this.reject(new RingletError('RINGLET_TIMEOUT', problem, options));
     }
   }
+}
+
+/** True if two changes have the same coordinator and write quorum. */
+function haveSameRoute(
+  { settings: one }: ChangeRequest,
+  { settings: other }: ChangeRequest,
+): boolean {
+  return one.coordinatorId === other.coordinatorId && one.replication.w === other.replication.w;
 }
