@@ -214,6 +214,7 @@ export class Sequencer {
       writer: this.writer,
       appliedIntents: this.appliedIntents,
       intentPartition: partition,
+      isHealthy: (partition, settings) => client.mayRecall?.(partition, settings) === true,
       mayBeInDoubt: (location) =>
         this.unfinished.has(location.recordKey) || this.inDoubtWrites.mayBeIn(location.partition),
       latest: this.latest,

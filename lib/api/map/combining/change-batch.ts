@@ -102,7 +102,7 @@ export class ChangeBatch {
   private admitNext(): void {
     const { queue, mayBeInDoubt } = this.options;
     while (this.unchecked.length > 0) {
-      const key = this.unchecked.pop()!;
+      const key = this.unchecked.shift()!;
       const next = queue.nextOf(key, this.held);
       if (!this.first.combinesWith(next)) continue;
       // Resolving a write needs the item's lock throughout, but `flush` may requeue the change.
@@ -209,6 +209,7 @@ export class ChangeBatch {
   private releaseUnused(keys: readonly RecordKey[]): void {
     const { write, current } = this;
     const unused = keys.filter((key) => !write.uses(key) && !current?.request.keys.includes(key));
+    if (unused.length === 0) return;
     for (const key of unused) this.held.delete(key);
     this.items.discard(unused);
     this.options.queue.release(unused);

@@ -36,25 +36,26 @@ export class ChangeCombiner {
    * @returns The sequence number of each item after the change, or `null` if it was not combined.
    * The caller then holds the locks, and must apply the change and release them.
    */
-  *lockOrApply(request: ChangeRequest): Steps<readonly number[] | null> {
-    const { traceScope, queue } = this.options;
-    const resume: Resume = traceScope ? resumeIn(traceScope) : (work) => work();
-    const trace = traceScope?.getStore();
-    if (trace === undefined) this.prefetcher.add(request);
-    try {
-      return yield* wait<readonly number[] | null>((onDone, onFailed) => {
-        const change = new WaitingChange(request, trace, onDone, onFailed);
-        const begin = () => {
-          const held = new Set(request.keys);
-          if (request.keys.some((key) => change.combinesWith(queue.nextOf(key, held))))
-            resume(() => this.start(change, resume));
-          else change.continueAlone();
-        };
-        queue.acquire(request.keys, change, begin, onFailed);
+  lockOrApply(request: ChangeRequest): Steps<readonly number[] | null> {
+    return wait((onDone, onFailed) => {
+      const { traceScope, queue } = this.options;
+      const resume: Resume = traceScope ? resumeIn(traceScope) : (work) => work();
+      const change = new WaitingChange(request, traceScope?.getStore(), onDone, onFailed);
+      const begin = () => {
+        const held = new Set(request.keys);
+        if (request.keys.some((key) => change.combinesWith(queue.nextOf(key, held)))) {
+          resume(() => this.start(change, resume));
+        } else {
+          this.prefetcher.remove(request);
+          change.continueAlone();
+        }
+      };
+      if (change.trace === undefined) this.prefetcher.add(request);
+      queue.acquire(request.keys, change, begin, (error) => {
+        this.prefetcher.remove(request);
+        onFailed(error);
       });
-    } finally {
-      this.prefetcher.remove(request);
-    }
+    });
   }
 
   private start(first: WaitingChange, resume: Resume): void {

@@ -7,8 +7,8 @@
  * 1. Either all of the changes take effect or none does.
  * 2. No outcome is reported before the write is on a majority. That includes reads, failed conditions
  *    and the errors of callbacks, because they depend on the values of earlier changes.
- * 3. Nothing is committed until every partition that only some of the changes need has responded. If
- *    one does not, or the write fails with a definite error, each change runs again alone.
+ * 3. Nothing is committed until every partition that only some of the changes need is available. If
+ *    one is not, or the write fails with a definite error, each change runs again alone.
  */
 import { type PartitionId, type RecordKey, SEQUENCE_KEY } from '../../../core/base/address.ts';
 import type { StepTime } from '../../../core/base/time.ts';
@@ -30,6 +30,8 @@ export interface CombinedWriteOptions {
   readonly requests: ItemRequests;
   readonly appliedIntents: AppliedIntents;
   readonly intentPartition: PartitionId;
+  /** True if all replica nodes of a partition are known to be up and reachable. */
+  readonly isHealthy: (partition: PartitionId, settings: TimedSettings) => boolean;
   readonly writer: ChangeWriter;
   readonly latest: LatestWrites;
   readonly indexes: ItemIndexes;
@@ -176,7 +178,7 @@ export class CombinedWrite {
    * they can be abandoned.
    */
   private *prepare(settings: TimedSettings): Steps<Cleanups> {
-    const { requests, appliedIntents, intentPartition } = this.options;
+    const { requests, appliedIntents, intentPartition, isHealthy } = this.options;
     const entries = new Task(this.addEntries(settings));
     const written = Array.from(this.items.values(), ({ last }) => last);
     if (written.length === 1) {
@@ -187,7 +189,10 @@ export class CombinedWrite {
       // An intent cannot be withdrawn, so one unavailable partition would block all of its items.
       const probes = new Map(written.map(({ location }) => [location.partition, location]));
       probes.set(intentPartition, { partition: intentPartition, recordKey: SEQUENCE_KEY });
-      yield* all(Array.from(probes.values(), (location) => requests.read(location, settings)));
+      const unknown = [...probes.values()].filter(
+        ({ partition }) => !isHealthy(partition, settings),
+      );
+      yield* all(unknown.map((location) => requests.read(location, settings)));
     }
     return yield* entries.join();
   }
