@@ -5,6 +5,7 @@
 // This reference provides the types of `node:worker_threads`, regardless of the application's
 // tsconfig.json.
 /// <reference types="node" preserve="true" />
+import { AsyncResource } from 'node:async_hooks';
 import type { MessagePort } from 'node:worker_threads';
 import { assertNodeVersion } from '../workers/system/assert-node-version.ts';
 import { assertUnbundled, explainChangedPackage } from '../workers/thread/assert-unbundled.ts';
@@ -17,6 +18,7 @@ import { preloadServices, registerService } from '../workers/transport/load-serv
 import type { LatencyReport, RequestLatencies } from '../workers/transport/request-latencies.ts';
 import type { NodeStats, ThreadStats } from '../workers/transport/thread-messages.ts';
 import { RunningCluster } from './api/cluster/cluster.ts';
+import { bindContext, enableAsyncContext } from './core/base/async-context.ts';
 import { checkInteger, readOptions } from './core/base/check.ts';
 import { formatMetrics, type MetricFamily } from './core/base/metric-text.ts';
 import type { ClusterOptions } from './core/config/cluster-options.ts';
@@ -144,6 +146,8 @@ export type { Steward } from './core/ring/steward.ts';
 export type { DiskReport, FolderReport } from './core/runtime/host.ts';
 export type { TransferStatus } from './core/runtime/transfer.ts';
 export type { StoreStats } from './core/store/partition-store.ts';
+
+enableAsyncContext(AsyncResource);
 
 // Other threads and processes may use job queues even if this thread never imports `ringlet/jobs`.
 registerService('jobs', async () => (await import('./jobs/dispatch/service.ts')).dispatchService);
@@ -321,7 +325,8 @@ export class Cluster extends RunningCluster<NodeStats> {
    */
   async backup(folder: string, options: BackupOptions = {}): Promise<BackupResult> {
     const names = { keep: true, signal: true, onProgress: true } as const;
-    const { keep, ...others } = readOptions('backup option', options, names);
+    const { keep, signal, onProgress } = readOptions('backup option', options, names);
+    const others = { signal, onProgress: onProgress && bindContext(onProgress) };
     if (keep === undefined || typeof folder !== 'string') return this.backUp(folder, others);
     checkInteger('keep', keep, 1, Number.MAX_SAFE_INTEGER);
     const retention = this.hostModule;

@@ -2,6 +2,8 @@
  * The `ringlet/simulator` entry point: deterministic clusters that run in virtual time, for testing
  * your application's code. It does not depend on Node.js, so it also runs in a browser.
  */
+import { enableAsyncContext } from './core/base/async-context.ts';
+
 export type { NamedPeerStats, NodeCounters } from '../actors/node.ts';
 export type { BatchOperation, BatchOutcome } from './api/bucket/batch.ts';
 export { Bucket, type ListedKey, type ListedValue } from './api/bucket/bucket.ts';
@@ -88,3 +90,7 @@ export { type RunHooks, runSeed, type SeedReport, type Violation } from './sim/s
 export type { WorldObserver } from './sim/world/observers.ts';
 export type { SchedulerOptions } from './sim/world/scheduler.ts';
 export type { World } from './sim/world/world.ts';
+
+// A static import of this module would fail in a browser.
+const asyncHooks = globalThis.process?.getBuiltinModule?.('node:async_hooks');
+if (asyncHooks !== undefined) enableAsyncContext(asyncHooks.AsyncResource);

@@ -35,6 +35,7 @@ const featureFiles = filesOf([
   'threads/nodes/ring',
   'threads/nodes/supervision',
   'threads/programs/adapters',
+  'threads/programs/async-context',
   'threads/programs/metrics',
   'threads/programs/page-items',
   'threads/programs/recipes',

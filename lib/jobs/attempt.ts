@@ -6,6 +6,7 @@
  * its outcome is decided, although the handler may still be running.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { bindContext, runIsolated } from '../core/base/async-context.ts';
 import { invalidOption } from '../core/base/check.ts';
 import { json } from '../core/base/json.ts';
 import { RingletError } from '../core/errors.ts';
@@ -122,6 +123,8 @@ export class Attempt<Task> {
    * `signal`.
    */
   private controller: AbortController | null = null;
+  /** Aborts the signal. Its listeners run in the async context in which the handler first read it. */
+  private abortSignal: ((reason: Error) => void) | null = null;
   private aborted: { readonly outcome: Outcome; readonly reason: Error } | null = null;
   /** The latest progress value, encoded, if it has not been stored yet. */
   private unreported: Uint8Array | null = null;
@@ -157,7 +160,7 @@ export class Attempt<Task> {
       try {
         // The task of a kept job is stored again with its result, so the handler gets a copy.
         const task = job.keepMs === undefined ? job.task : copyOf(job.task);
-        return await handle(task, running);
+        return await runIsolated(handle, task, running);
       } finally {
         context.isRunning = false;
       }
@@ -185,7 +188,7 @@ export class Attempt<Task> {
     const reason = new RingletError('RINGLET_ABORTED', `Job aborted. ${why}`, { definite: true });
     this.aborted = { outcome, reason };
     this.deadlineMs = this.options.awakeMs() + ABORT_GRACE_MS;
-    this.controller?.abort(reason);
+    this.abortSignal?.(reason);
   }
 
   onDeadline(): void {
@@ -201,6 +204,7 @@ export class Attempt<Task> {
 
   private get signal(): AbortSignal {
     this.controller ??= new AbortController();
+    this.abortSignal ??= bindContext((reason: Error) => this.controller!.abort(reason));
     if (this.aborted !== null) this.controller.abort(this.aborted.reason);
     return this.controller.signal;
   }

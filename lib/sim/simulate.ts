@@ -9,6 +9,7 @@
 
 import type { Bucket } from '../api/bucket/bucket.ts';
 import type { BucketOptions } from '../api/bucket/options.ts';
+import { runIsolated } from '../core/base/async-context.ts';
 import { checkBoolean, checkFunction, checkInteger, checkNumber } from '../core/base/check.ts';
 import { Prng } from '../core/base/prng.ts';
 import { resolveConfig } from '../core/config/resolve-config.ts';
@@ -225,7 +226,7 @@ export async function simulate<Result = void>(
     report.simulatedMs += cluster.nowMs;
     for (const [kind, count] of faultCounts) faults[kind] = (faults[kind] ?? 0) + count;
     if (failure !== null) failures.push(failure);
-    await onSeed?.(seed, failure);
+    await runIsolated(() => onSeed?.(seed, failure));
     if (failure !== null && stopAtFirst) break;
   }
   return report;
@@ -378,7 +379,10 @@ class SeedRun<Result> {
   }
 
   private settle<T>(act: () => Promise<T> | T): Promise<T> {
-    return this.cluster.settle((async () => act())(), this.limitMs);
+    return this.cluster.settle(
+      runIsolated(async () => act()),
+      this.limitMs,
+    );
   }
 
   /**

@@ -27,6 +27,7 @@ import type { MapEnvironment } from '../api/map/map-environment.ts';
 import { openItems } from '../api/map/open-items.ts';
 import { type ActorAddress, nodeAddress } from '../core/base/address.ts';
 import { unreachable } from '../core/base/assert.ts';
+import { bindContext } from '../core/base/async-context.ts';
 import { checkInteger, checkNumber } from '../core/base/check.ts';
 import { inspect } from '../core/base/console.ts';
 import type { Key } from '../core/base/key.ts';
@@ -219,7 +220,8 @@ export class SimulatedCluster extends MapAccess {
     this.options = options;
     this.company = company;
     const filter = createTraceFilter(traceFilter);
-    const trace = write === undefined ? null : new MessageTrace({ write, filter });
+    const trace =
+      write === undefined ? null : new MessageTrace({ write: bindContext(write), filter });
     let isPresent = origin === null;
     const own: WorldObserver = { onNode: (event) => this.onNode(event) };
     const observers = [own, company.watch?.observer, trace?.observer, observer];

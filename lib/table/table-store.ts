@@ -57,6 +57,7 @@ import { TombstoneSweeper } from './tombstone-sweeper.ts';
 // Without this import, the bundler would split the package's chunks into those that a table needs
 // and the rest, and every application would load more files.
 import '../index.ts';
+import { runDetached } from '../core/base/async-context.ts';
 
 /** Options for {@link openTable}. */
 export interface TableOptions {
@@ -264,6 +265,7 @@ export class TableStore extends MapAccess implements MapStore {
       awaitWatches: (key, call) => watches.awaitStart(key, keyAfter(key), call),
     });
     const reads = openTableReads(records, lists, watches, settings);
+    const callService = hostServices(() => this.mapEnvironment);
     const items: ItemAccess = {
       read: (location, own) => fromCaller(reads.readerOf(undefined, own).read(location)),
       set: (...request) => fromCaller(changes.set(...request)),
@@ -275,7 +277,8 @@ export class TableStore extends MapAccess implements MapStore {
       // A table cannot detect that a process has exited, so ephemeral items are never deleted. Only
       // missed heartbeats reveal an exit.
       setEphemeral: async () => ({ term: 0, isBeside: false }),
-      callService: hostServices(() => this.mapEnvironment),
+      // A service works for all callers, and its requests run the middleware of the SDK client.
+      callService: (...request) => runDetached(() => callService(...request)),
     };
     this.table = config.table;
     this.requests = requests;

@@ -16,6 +16,7 @@ import { ChangeQueue } from '../api/map/watch/change-queue.ts';
 import type { ChangeSource, WatchRequest } from '../api/map/watch/change-source.ts';
 import { ExpiryQueue } from '../api/map/watch/expiry-queue.ts';
 import { type RecordKey, splitRecordKey } from '../core/base/address.ts';
+import { runDetached } from '../core/base/async-context.ts';
 import { FailureStreak } from '../core/base/failure-streak.ts';
 import { isTransient } from '../core/base/transient.ts';
 import { NO_EXPIRY } from '../core/clock/version-set.ts';
@@ -85,7 +86,7 @@ export class TableWatches {
       time: hostTime,
       onDue: (location) => this.expire(location),
       onReloadNeeded: () => {
-        for (const watch of this.started) void this.loadExpiries(watch);
+        for (const watch of this.started) void runDetached(() => this.loadExpiries(watch));
       },
     });
   }
@@ -105,7 +106,7 @@ export class TableWatches {
       request.isInitial ? this.list(watch, settings) : this.loadExpiries(watch),
     );
     this.wake.resolve();
-    if (!this.isReading) void this.keepReading();
+    if (!this.isReading) void runDetached(() => this.keepReading());
     return { take: () => queue.take(), close: () => queue.close(null) };
   }
 
@@ -292,7 +293,7 @@ export class TableWatches {
 
   private expire(location: ItemLocation): void {
     this.due.set(location.recordKey, location);
-    if (this.expiringCount < EXPIRING_COUNT_MAX) void this.expireDue();
+    if (this.expiringCount < EXPIRING_COUNT_MAX) void runDetached(() => this.expireDue());
   }
 
   private async expireDue(): Promise<void> {

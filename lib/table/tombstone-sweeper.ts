@@ -9,6 +9,7 @@ import { hostTime } from '../../workers/system/host-time.ts';
 import type { RequestSettings } from '../api/client/client.ts';
 import type { ItemLocation } from '../api/map/item-requests.ts';
 import { type RecordKey, splitRecordKey } from '../core/base/address.ts';
+import { runDetached } from '../core/base/async-context.ts';
 import { FailureStreak } from '../core/base/failure-streak.ts';
 import { isRingletError } from '../core/errors.ts';
 import type { MapCatalog } from './map-catalog.ts';
@@ -67,7 +68,7 @@ export class TombstoneSweeper {
         : isGuarded === true && !isNew;
     if (!isWanted || nowMs < this.pausedUntilMs || this.backlog.size >= BACKLOG_COUNT_MAX) return;
     this.backlog.set(location.recordKey, [location, record]);
-    if (this.inFlightCount < IN_FLIGHT_COUNT_MAX) void this.sweepBacklog();
+    if (this.inFlightCount < IN_FLIGHT_COUNT_MAX) void runDetached(() => this.sweepBacklog());
   }
 
   private async sweepBacklog(): Promise<void> {

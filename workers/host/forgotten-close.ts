@@ -2,6 +2,8 @@
  * Warns when nothing but an open cluster keeps the process running. Most likely `close()` was
  * forgotten.
  */
+
+import { runDetached } from '../../lib/core/base/async-context.ts';
 import { clearTimeout, setTimeout } from '../system/host-time.ts';
 
 /**
@@ -20,7 +22,7 @@ export function watchForForgottenClose(countPorts: () => number): () => void {
   return watchForIdleness(countPorts, CHECK_INTERVAL_MS, () => {
     const text =
       'An open Ringlet cluster appears to be the only thing keeping this process alive. Call `cluster.close()` to let the process exit.';
-    process.emitWarning(text, { code: 'RINGLET_STILL_OPEN' });
+    runDetached(() => process.emitWarning(text, { code: 'RINGLET_STILL_OPEN' }));
   });
 }
 

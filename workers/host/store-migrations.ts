@@ -5,6 +5,8 @@
  * Invariant: only one store of a cluster is migrated at a time, because it needs space for a second
  * file.
  */
+
+import { bindContext } from '../../lib/core/base/async-context.ts';
 import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
 import { hasOlderFormat } from '../store/store-file.ts';
 import type { StoreProgress, StoreStart } from '../transport/thread-messages.ts';
@@ -17,7 +19,7 @@ export class StoreMigrations {
   private readonly onProgress: ClusterOptions['onMigrationProgress'];
 
   constructor(onProgress: ClusterOptions['onMigrationProgress']) {
-    this.onProgress = onProgress;
+    this.onProgress = onProgress && bindContext(onProgress);
   }
 
   /**

@@ -1,4 +1,6 @@
 /** Emits the process warning `RINGLET_BACKGROUND_FAILING`, at most once a minute per activity. */
+
+import { runDetached } from '../../lib/core/base/async-context.ts';
 import type { HostTime } from '../../lib/core/base/time.ts';
 import { messageOf } from '../../lib/core/errors.ts';
 
@@ -13,6 +15,6 @@ export function backgroundWarnings(nowMsOf: () => number): NonNullable<HostTime[
     warnedMs.set(activity, nowMs);
     const text = `${activity} has been failing for ${Math.round(durationMs / 1000)} s, and is still being retried. ${messageOf(cause)}`;
     const fields = { name: 'Warning', code: 'RINGLET_BACKGROUND_FAILING' };
-    process.emitWarning(Object.assign(new Error(text, { cause }), fields));
+    runDetached(() => process.emitWarning(Object.assign(new Error(text, { cause }), fields)));
   };
 }

@@ -5,6 +5,7 @@
  */
 
 import { type ActorAddress, splitRecordKey } from '../../core/base/address.ts';
+import { bindContext } from '../../core/base/async-context.ts';
 import { type Batches, flatten } from '../../core/base/batches.ts';
 import {
   checkBoolean,
@@ -14,7 +15,7 @@ import {
   noOptions,
   readOptions,
 } from '../../core/base/check.ts';
-import type { Codec } from '../../core/base/codec.ts';
+import { type Codec, hasCustomDecode } from '../../core/base/codec.ts';
 import { bytes as bytesCodec } from '../../core/base/codecs.ts';
 import { inspect } from '../../core/base/console.ts';
 import { type Key, publicKey } from '../../core/base/key.ts';
@@ -591,7 +592,9 @@ export class Bucket<T> {
   }
 
   private read(located: Located, fanout: 'quorum' | 'all', settings: Settings): Promise<Entry<T>> {
-    return this.requests.read(located, fanout, settings, (result) => this.entryOf(located, result));
+    const view = (result: GetResult): Entry<T> => this.entryOf(located, result);
+    const bound = hasCustomDecode(this.codec) ? bindContext(view) : view;
+    return this.requests.read(located, fanout, settings, bound);
   }
 
   private scan(options: ScanOptions, keysOnly: boolean): Batches<ScannedRecord> {

@@ -8,6 +8,7 @@
  */
 
 import { keyAfter } from '../../core/base/address.ts';
+import { bindContext } from '../../core/base/async-context.ts';
 import { type Batches, regroup } from '../../core/base/batches.ts';
 import {
   checkBoolean,
@@ -18,7 +19,7 @@ import {
   noOptions,
   readOptions,
 } from '../../core/base/check.ts';
-import type { Codec } from '../../core/base/codec.ts';
+import { type Codec, hasCustomDecode } from '../../core/base/codec.ts';
 import { inspect } from '../../core/base/console.ts';
 import { json } from '../../core/base/json.ts';
 import type { GroupedKey, ItemKey } from '../../core/base/key.ts';
@@ -288,13 +289,14 @@ export class ClusterMap<T> {
     entries: Iterable<readonly [ItemKey, T]>,
     expiry: ExpiryOptions,
   ): Generator<PlannedWrite, void, void> {
+    const indexer = this.boundIndexer();
     let index = 0;
     try {
       for (const entry of entries) {
         // A string can be destructured too: 'ab' would become the key `a` with the value `b`.
         if (!Array.isArray(entry)) throw invalidOption('entry', entry, 'a [key, value] pair');
         const [key, value] = entry as readonly [ItemKey, T];
-        yield { location: this.format.locate(key), next: this.newValue(value, expiry) };
+        yield { location: this.format.locate(key), next: this.newValue(value, expiry, indexer) };
         index++;
       }
     } catch (error) {
@@ -362,7 +364,7 @@ export class ClusterMap<T> {
     checkBoolean('withEntry', withEntry);
     checkFunction('change', change);
     let changed!: T;
-    const decide = ([item]: readonly Item[]) => {
+    const decide = bindContext(([item]: readonly Item[]) => {
       const entry = withEntry ? this.entryOf(key, item!) : null;
       // Without `withEntry`, no second argument is passed, so a default parameter of the callback
       // applies.
@@ -372,7 +374,7 @@ export class ClusterMap<T> {
       if (value === undefined) throw nothingReturned();
       changed = value;
       return [this.newValue(value, expiry)];
-    };
+    });
     const settings = this.reads.settingsOf(given);
     if (this.ownIndexes?.isMissing) await this.ownIndexes.ensureDefined(settings);
     await this.environment.items.change('update', [this.format.locate(key)], decide, settings);
@@ -397,11 +399,12 @@ export class ClusterMap<T> {
     settings: RequestSettings,
     ifVersion?: string,
   ): Promise<boolean> {
+    const { removal } = this;
     let isDeleted = false;
     const decide = ([item]: readonly Item[]) => {
       if (ifVersion !== undefined) checkVersion(ifVersion, item!);
       isDeleted = item!.value !== null;
-      return [isDeleted ? this.removal : null];
+      return [isDeleted ? removal : null];
     };
     const { items } = this.environment;
     try {
@@ -410,7 +413,7 @@ export class ClusterMap<T> {
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT') || ifVersion !== undefined) throw error;
       // A corrupt item cannot be read, but it can be overwritten with a tombstone.
-      await items.set('delete', location, this.removal, settings);
+      await items.set('delete', location, removal, settings);
       return true;
     }
   }
@@ -713,7 +716,14 @@ export class ClusterMap<T> {
 
   /** The write that deletes an item together with its index entries. */
   private get removal(): NewValue {
-    return { ...REMOVAL, indexer: this.indexer };
+    return { ...REMOVAL, indexer: this.boundIndexer() };
+  }
+
+  /** Returns an indexer that calls the application's codec in the current async context. */
+  private boundIndexer(): LocalIndexer {
+    const { codec } = this.valueFormat;
+    const isCustom = hasCustomDecode(codec) || codec.fieldAt !== undefined;
+    return isCustom ? bindContext(this.indexer) : this.indexer;
   }
 
   private decode(key: ItemKey, { value }: Item): T | undefined {
@@ -736,10 +746,14 @@ export class ClusterMap<T> {
    *
    * @throws {RingletError} if the value or the expiry is invalid.
    */
-  private newValue(value: T, given: ExpiryOptions): NewValue {
+  private newValue(
+    value: T,
+    given: ExpiryOptions,
+    indexer: LocalIndexer = this.boundIndexer(),
+  ): NewValue {
     const { ttlMs, expiresMs } =
       given === noOptions ? this.expiry : checkExpiry(given, this.expiry);
-    return { value: this.valueFormat.encode(value), ttlMs, expiresMs, indexer: this.indexer };
+    return { value: this.valueFormat.encode(value), ttlMs, expiresMs, indexer };
   }
 }
 

@@ -2,6 +2,8 @@
  * Implements `setMany` with bounded concurrency. It creates no promise per write, and applies
  * backpressure by taking the next entry from the iterator only when there is room for it.
  */
+
+import { bindContext } from '../../core/base/async-context.ts';
 import { withIndex } from '../../core/base/lists.ts';
 import { indefinite, isRingletError } from '../../core/errors.ts';
 import type { NewValue } from './item-change.ts';
@@ -38,6 +40,9 @@ export function writeMany(
 ): Promise<void> {
   return new Promise((resolve, reject) => {
     const rest = writes[Symbol.iterator]();
+    // The iterator runs the application's generator and codec, mostly when another write completes.
+    const takeNext = bindContext(() => rest.next());
+    const closeIterator = bindContext(() => rest.return?.());
     let nextIndex = firstIndex;
     let inFlightCount = 0;
     let bytes = 0;
@@ -52,7 +57,7 @@ export function writeMany(
       if (failure !== null) return;
       failure = { error };
       // Closing the iterator lets the application's generator run its cleanup code.
-      rest.return?.();
+      closeIterator();
     };
     const begin = (write: PlannedWrite) => {
       const index = nextIndex++;
@@ -81,7 +86,7 @@ export function writeMany(
       isBeginning = true;
       try {
         while (!isOver && inFlightCount < writer.countMax && bytes < BYTES_MAX) {
-          const write = rest.next();
+          const write = takeNext();
           if (write.done === true) isOver = true;
           else begin(write.value);
         }

@@ -2,6 +2,8 @@
  * Implements `cluster.transaction()`: it validates the items, decodes their values for the
  * callback, and submits the result to the store as one atomic change.
  */
+
+import { bindContext } from '../../core/base/async-context.ts';
 import { equalBytes } from '../../core/base/bytes.ts';
 import {
   checkBoolean,
@@ -118,7 +120,7 @@ export async function transact<Items extends readonly ItemOf[]>(
   const missing =
     change === undefined ? [] : parts.flatMap((part) => part.ensureIndexes(settings) ?? []);
   if (missing.length > 0) await Promise.all(missing);
-  await access.change('transaction', locations, decide, settings);
+  await access.change('transaction', locations, bindContext(decide), settings);
   return values as ValuesOf<Items>;
 }
 

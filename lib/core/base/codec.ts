@@ -62,6 +62,11 @@ export function readOnlyDecode<Own extends Decode>(decode: Own): Own {
   return decode;
 }
 
+/** True if decoding runs application code. Only Ringlet's own codecs use {@link readOnlyDecode}. */
+export function hasCustomDecode<T>(codec: Codec<T>): boolean {
+  return !readOnly.has(codec.decode);
+}
+
 /**
  * Decodes bytes that caches, watches or a write in flight may also use. An application's codec gets
  * a copy, and must be called only through this function.

@@ -15,6 +15,7 @@ import {
   type RecordKey,
   recordKey,
 } from '../../../core/base/address.ts';
+import { bindContext } from '../../../core/base/async-context.ts';
 import { type Batches, flatten, regroup } from '../../../core/base/batches.ts';
 import { NO_BYTES } from '../../../core/base/bytes.ts';
 import { checkBoolean, noOptions, show } from '../../../core/base/check.ts';
@@ -333,7 +334,7 @@ export async function* scanIndex(
     // The index entry looks stale, but its item may be in the middle of a write. The store
     // therefore verifies the entry again before it deletes it.
     if (!reader.mayBeStale)
-      indexes.check(location, entryLocation, map.indexer, settings).catch(() => {});
+      indexes.check(location, entryLocation, bindContext(map.indexer), settings).catch(() => {});
     return false;
   };
   let { from, to, limit } = scan;
@@ -378,11 +379,12 @@ async function backfillIndexes(
   reader: ItemReader,
   settings: RequestSettings,
 ): Promise<void> {
+  const indexer = bindContext(map.indexer);
   for (;;) {
     const fill = await indexes.beginFill(map.name, settings);
     if (fill === null) return;
     await eachRecord(reader, mapPrefix(map.name), (location) =>
-      indexes.fill(location, map.indexer, settings),
+      indexes.fill(location, indexer, settings),
     );
     await indexes.endFill(map.name, fill, settings);
   }
