@@ -280,7 +280,7 @@ export class ScanCoordinator {
    */
   private awaitsOwners(context: Context, scan: ScanRequest): boolean {
     if (isReliableQuorum(scan.tally, scan.behind.length)) return false;
-    while (this.queryNext(context, scan));
+    this.queryRemaining(context, scan);
     const isAwaited = awaitsOwner(this.shared, context, scan);
     context.probe.sometimes('coordinator: a scan waits for an owner that lost nothing', isAwaited);
     return isAwaited;
@@ -384,6 +384,16 @@ export class ScanCoordinator {
     return true;
   }
 
+  /**
+   * Queries all replica nodes that have not been queried yet and are not down.
+   * @returns `false` if there is none
+   */
+  private queryRemaining(context: Context, scan: ScanRequest): boolean {
+    if (!this.queryNext(context, scan)) return false;
+    while (this.queryNext(context, scan));
+    return true;
+  }
+
   private send(context: Context, scan: ScanRequest, node: ActorAddress): void {
     const { load, peers, ring, zones } = this.shared;
     const { id: requestId, wanted, epoch, passesDeleted, expected } = scan;
@@ -411,21 +421,27 @@ export class ScanCoordinator {
         continue;
       }
       this.reportIfStalled(context, scan);
-      if (context.nowMs >= scan.nextHedgeMs) {
-        scan.hedgeDelayMs *= 2;
-        scan.nextHedgeMs = context.nowMs + scan.hedgeDelayMs;
-        if (!this.queryNext(context, scan)) this.resend(context, scan);
-      }
+      if (context.nowMs >= scan.nextHedgeMs) this.hedge(context, scan);
     }
   }
 
+  /** Like a get, a slow scan first queries one more replica node, and then all the rest. */
+  private hedge(context: Context, scan: ScanRequest): void {
+    const isFirst = scan.hedgeDelayMs === HEDGE_DELAY_MS;
+    scan.hedgeDelayMs *= 2;
+    scan.nextHedgeMs = context.nowMs + scan.hedgeDelayMs;
+    const isQueried = isFirst ? this.queryNext(context, scan) : this.queryRemaining(context, scan);
+    if (!isQueried) this.resend(context, scan);
+  }
+
   /**
-   * Notifies the client if too few replica nodes respond, because another coordinator may be able
-   * to reach them.
+   * Queries the remaining replica nodes if too few respond. If none is left, it notifies the client,
+   * because another coordinator may be able to reach them.
    */
   private reportIfStalled(context: Context, scan: ScanRequest): void {
     const nodes = { owners: scan.owners, fallbacks: [] };
-    if (scan.isStalled || !isStalled(this.shared, context, nodes, scan.tally)) return;
+    if (!isStalled(this.shared, context, nodes, scan.tally)) return;
+    if (this.queryRemaining(context, scan) || scan.isStalled) return;
     scan.isStalled = true;
     context.probe.sometimes('coordinator: a scan is passed on', true);
     const { requestId } = scan.message;

@@ -63,7 +63,8 @@ export interface CoordinatedGet extends Linked<CoordinatedGet> {
    * its next write there.
    */
   fastest: ActorAddress | null;
-  isHedged: boolean;
+  /** The number of times that the read has been hedged. */
+  hedgeCount: number;
   /** True if the clients were notified that too few nodes respond. */
   isStalled: boolean;
   /**

@@ -4,9 +4,9 @@
  * 1. The coordinator reads its local replica and queries as many other replica nodes as R requires.
  *    It sends its record's digest, and they return their record only if it differs. For a sample of
  *    reads, it fetches the complete records of all replica nodes.
- * 2. If the replies are slow, it sends a hedged request to one more replica node. In place of a
- *    node that is down or fails, it queries a fallback node, which replies with its hint. If a node
- *    that replied has lost records, it queries all replica nodes.
+ * 2. If the replies are slow, it sends a hedged request to one more replica node, and then to all
+ *    the rest. In place of a node that is down or fails, it queries a fallback node, which replies
+ *    with its hint. If a node that replied has lost records, it queries all replica nodes.
  * 3. With R replies, it merges the records and responds to the client.
  * 4. It waits briefly for the remaining replies. Read repair then sends the merged record to the
  *    stale replicas.
@@ -25,6 +25,7 @@
  * 6. A response never contains records that were read before the request arrived.
  * 7. Nodes that have lost records count toward the quorum only if all other replica nodes have
  *    replied or are unresponsive.
+ * 8. A read does not wait for unresponsive nodes while a live replica node has not been queried.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { vectorOf } from '../../../lib/core/clock/version-set.ts';
@@ -192,7 +193,7 @@ export class GetCoordinator {
       state: 'unanswered',
       fastest: null,
       resendDelayMs: resendDelayMs(message),
-      isHedged: false,
+      hedgeCount: 0,
       isStalled: false,
       isSearching: false,
       firstRound: null,
@@ -319,7 +320,7 @@ export class GetCoordinator {
     request.epoch = this.shared.replica.epochOf(message.partition);
     request.firstRound = null;
     request.isSearching = false;
-    request.isHedged = false;
+    request.hedgeCount = 0;
     this.restart(
       context,
       request,
@@ -372,7 +373,7 @@ export class GetCoordinator {
    * @returns `true` if the read should wait for another reply
    */
   private awaitsOwners(context: Context, request: CoordinatedGet): boolean {
-    while (this.targets.queryOwner(context, request));
+    this.targets.queryRemainingOwners(context, request);
     const { owners, startedMs, message, core } = request;
     const { tally } = core;
     const isAwaited = awaitsOwner(this.shared, context, { owners, tally, startedMs, message });
@@ -509,7 +510,10 @@ export class GetCoordinator {
 
   // ------------------------------------------------------------------------- hedging and timeouts
 
-  /** Sends a hedged request to one more node for each read that has waited too long. */
+  /**
+   * Hedges each read that has waited too long. One more node covers the usual case of one slow
+   * replica. If that is not enough, several may have failed, so the second hedge queries all.
+   */
   hedge(context: Context): void {
     if (context.probe.buggify('coordinator: hedge later')) return;
     const isEarly = context.probe.buggify('coordinator: hedge at once');
@@ -519,10 +523,15 @@ export class GetCoordinator {
       const request = following;
       // The next link is saved first, because the read may finish and leave the list below.
       following = request.next;
-      if (request.isSearching ? request.sentMs > beforeMs : request.isHedged) continue;
+      const { isSearching, hedgeCount } = request;
+      if (hedgeCount >= 2 && !isSearching) continue;
+      if ((isSearching || hedgeCount > 0) && request.sentMs > beforeMs) continue;
       if (request.roundTripMs > 0 && request.sentMs + request.roundTripMs > beforeMs) continue;
-      request.isHedged = true;
-      const isQueried = this.targets.queryOneMore(context, request);
+      request.hedgeCount++;
+      const isQueried =
+        isSearching || hedgeCount === 0
+          ? this.targets.queryOneMore(context, request)
+          : this.targets.queryRemainingOwners(context, request);
       context.probe.sometimes('coordinator: a read is hedged', isQueried);
       if (!isQueried) continue;
       this.shared.counters.hedgeCount++;
@@ -531,13 +540,15 @@ export class GetCoordinator {
   }
 
   /**
-   * Handles a read for which too few nodes respond. It tries a fallback node first, and otherwise
-   * notifies the clients, because another coordinator may be able to reach the nodes.
+   * Handles a read for which too few nodes respond. It tries the remaining replica nodes and then a
+   * fallback node. Otherwise it notifies the clients, because another coordinator may be able to
+   * reach the nodes.
    */
   private reportIfStalled(context: Context, request: CoordinatedGet): void {
     const { client, message, joined, isSearching, core } = request;
     const missingCount = isSearching ? 1 : 0;
     if (!isStalled(this.shared, context, request, core.tally, missingCount)) return;
+    if (this.targets.queryRemainingOwners(context, request)) return;
     // A client with a location may have no other coordinator, so a stalled read keeps trying.
     if (request.isStalled) return this.targets.replaceDownFallback(context, request);
     if (this.targets.queryForUnresponsive(context, request)) return;

@@ -119,6 +119,16 @@ export class ReadTargets {
   }
 
   /**
+   * Queries all replica nodes that have not been queried yet and are not down.
+   * @returns `false` if there is none
+   */
+  queryRemainingOwners(context: Context, request: CoordinatedGet): boolean {
+    if (!this.queryOwner(context, request)) return false;
+    while (this.queryOwner(context, request));
+    return true;
+  }
+
+  /**
    * Restricts a strict read's first remote request to nodes on another disk, so that the record can
    * be confirmed on two disks.
    */

@@ -14,6 +14,7 @@
  * 4. A request with a location moves only to the coordinators that `location-router.ts` allows.
  */
 import type { ActorAddress } from '../../core/base/address.ts';
+import { MessageKind } from '../../core/protocol/messages.ts';
 import { rejectionOfRequest } from '../../core/protocol/rejections.ts';
 import type { Probe } from '../../core/runtime/actor.ts';
 import type { Reply } from './client-link.ts';
@@ -25,11 +26,12 @@ import {
   NO_NODES,
   type PutRequest,
   type ScanRequest,
+  triedNodesOf,
 } from './request.ts';
 import type { RequestRouter } from './request-router.ts';
 import type { RequestSender } from './request-sender.ts';
 
-/** A request waits for a silent coordinator for at most this fraction of its timeout. */
+/** A request waits for a silent coordinator for at most this fraction of its remaining time. */
 const SILENCE_FRACTION_MAX = 1 / 3;
 
 type MovableRequest = GetRequest | PutRequest | ScanRequest;
@@ -50,30 +52,39 @@ export class Failover {
 
   /** Hedges or withdraws a request in flight if its coordinator keeps it waiting. */
   check(request: ClientRequest, nowMs: number): void {
-    if (!isMovable(request) || request.isHedged) return;
+    if (!isMovable(request)) return;
     const { nodes } = this.options;
-    const { coordinator, isIdempotent, settings, lastSentMs, withdrawnMs } = request;
-    const silenceMsMax = Math.min(UNRESPONSIVE_MS, settings.timeoutMs * SILENCE_FRACTION_MAX);
-    const isSilent = nodes.health.onAwaited(coordinator, nowMs) >= silenceMsMax;
+    const { coordinator, isIdempotent, isHedged, isolatedNodes, lastSentMs, withdrawnMs } = request;
+    const leftMs = request.deadlineMs - lastSentMs;
+    const silenceMsMax = Math.min(UNRESPONSIVE_MS, leftMs * SILENCE_FRACTION_MAX);
+    // A coordinator that has reported a missing quorum is healthy for the keys that have one.
+    const isStalled = isolatedNodes.includes(coordinator);
+    const isSilent = isStalled || nodes.health.onAwaited(coordinator, nowMs) >= silenceMsMax;
     const isDelayed = nodes.delays.of(coordinator, nowMs) > 0;
     if (!isSilent && !isDelayed) return;
     const isFirstSilence = isSilent && !isDelayed && withdrawnMs === null;
     const waitedMs = nowMs - (withdrawnMs ?? lastSentMs);
-    if (!isIdempotent && !isFirstSilence && waitedMs < silenceMsMax) return;
-    const other = request.chooseNode(nodes, [coordinator], nowMs);
-    if (other === null || other === coordinator) return;
+    if ((isIdempotent ? isHedged : !isFirstSilence) && waitedMs < silenceMsMax) return;
+    const tried = triedNodesOf(request);
+    const other = request.chooseNode(nodes, [...tried, ...request.withdrawnFrom], nowMs);
+    if (other === null || tried.includes(other)) {
+      const mayStartOver = isIdempotent && isolatedNodes.length > 0 && waitedMs >= silenceMsMax;
+      if (mayStartOver) this.awaitReconnect(request, nowMs);
+      return;
+    }
     const isOtherFaster = nodes.delays.isSlow(coordinator, [other], nowMs);
-    if (isIdempotent) {
-      if (isSilent || isOtherFaster) this.hedge(request, other, nowMs);
-    } else if (isDelayed ? isOtherFaster : nodes.health.silenceMs(other, nowMs) < silenceMsMax) {
-      this.withdraw(request, nowMs);
+    const isOtherResponsive = nodes.health.silenceMs(other, nowMs) < silenceMsMax;
+    if (!isIdempotent) {
+      if (isDelayed ? isOtherFaster : isOtherResponsive) this.withdraw(request, nowMs);
+    } else if (isHedged ? isSilent && isOtherResponsive : isSilent || isOtherFaster) {
+      this.hedge(request, other, nowMs);
     }
   }
 
-  /** Sends a request to a second coordinator. The first successful reply wins. */
+  /** Sends a request to one more coordinator. The first successful reply wins. */
   private hedge(request: MovableRequest, node: ActorAddress, nowMs: number): void {
     const { coordinator, earlier } = request;
-    if (earlier.includes(node) || !this.options.sender.send(request, node, nowMs)) return;
+    if (!this.options.sender.send(request, node, nowMs)) return;
     request.isHedged = true;
     request.earlier = [...earlier, coordinator];
     request.onRepeated();
@@ -81,6 +92,9 @@ export class Failover {
 
   private withdraw(request: MovableRequest, nowMs: number): void {
     this.options.probe.sometimes('client: a write is withdrawn from its coordinator', true);
+    // With a short timeout, the write moves before the node counts as unresponsive.
+    if (request.withdrawnMs === null)
+      request.withdrawnFrom = [...request.withdrawnFrom, request.coordinator];
     request.withdrawnMs = nowMs;
     this.options.sender.withdraw(request);
   }
@@ -128,16 +142,19 @@ export class Failover {
   }
 
   /**
-   * Lets a request with a location wait if its coordinators reach a quorum again, but their failure
-   * detectors have not noticed that yet.
+   * Starts a request over if its coordinators reach a quorum again, but their failure detectors may
+   * not have noticed that yet.
    *
    * @returns `false` if the request does not wait
    */
   private awaitReconnect(request: ClientRequest, nowMs: number): boolean {
     const { nodes } = this.options;
-    if (request.settings.location === undefined || !isMovable(request)) return false;
-    if (request.sawFullDisk || !nodes.locations.links.mayBeReconnecting(nowMs)) return false;
+    if (!isMovable(request) || request.sawFullDisk) return false;
+    if (!nodes.locations.links.mayBeReconnecting(nowMs)) return false;
     if (request.chooseNode(nodes, NO_NODES, nowMs) === null) return false;
+    // With a location, the choice of a coordinator has already considered the links.
+    if (request.settings.location === undefined && !isQuorumConnected(request, nodes)) return false;
+    request.earlier = NO_NODES;
     retryLater(request);
     return true;
   }
@@ -159,6 +176,17 @@ export class Failover {
 
 function isMovable(request: ClientRequest): request is MovableRequest {
   return request.isThrottled && request.settings.coordinatorId === undefined;
+}
+
+/** Returns true if some replica node has working links to enough running ones for the quorum. */
+function isQuorumConnected(request: MovableRequest, nodes: NodeSelector): boolean {
+  const { health, lists, locations } = nodes;
+  const { partition } = request.kind === MessageKind.ClientScan ? request.wanted : request;
+  const needed = request.kind === MessageKind.ClientPut ? request.writeQuorum : request.readQuorum;
+  const running = health
+    .upOf(lists.of(partition, request.replicationFactor))
+    .filter((node) => health.gate?.isPaused(node) !== true);
+  return running.some((node) => locations.links.reachedFrom(node, running).length >= needed);
 }
 
 /** Marks a request as rejected, so that each sweep tries to resend it until its deadline. */

@@ -180,9 +180,10 @@ export class NodeHealth {
    * Returns the best candidates among `nodes`, which are the first of these groups that is not
    * empty:
    *
-   * 1. The responsive nodes that are not isolated from their peers.
+   * 1. The responsive nodes that are not isolated from their peers, unless all are in `avoided`.
    * 2. The responsive nodes that are isolated, except those in `avoided`.
-   * 3. All nodes.
+   * 3. The responsive nodes that are not isolated.
+   * 4. All nodes.
    */
   responsiveOf(
     nodes: readonly ActorAddress[],
@@ -193,11 +194,12 @@ export class NodeHealth {
     for (let index = 0; index < nodes.length; index++) {
       if (this.isHealthy(nodes[index]!, nowMs, retryMs)) continue;
       const others = nodes.filter((node) => this.isHealthy(node, nowMs, retryMs));
-      if (others.length > 0) return others;
+      if (others.some((node) => !avoided.includes(node))) return others;
       const heard = nodes.filter(
         (node) => this.isOnlyIsolated(node, nowMs) && !avoided.includes(node),
       );
-      return heard.length > 0 ? heard : nodes;
+      if (heard.length > 0) return heard;
+      return others.length > 0 ? others : nodes;
     }
     return nodes;
   }

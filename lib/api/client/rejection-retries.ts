@@ -8,7 +8,7 @@
  * - If the node is no longer a replica node, the client retries until the deadline.
  * - If the node is overloaded, the client retries while that node responds to other requests, for at
  *   most {@link REJECTED_TIMEOUTS_MAX} times the timeout.
- * - If the node cannot reach a quorum or its disk is full, the client tries a few other nodes.
+ * - If the node cannot reach a quorum or its disk is full, the client tries each other coordinator once.
  *
  * Invariant: a write that leaves an isolated coordinator keeps its dot, so it is applied only once.
  */
@@ -17,7 +17,7 @@ import { copyBytes } from '../../core/base/bytes.ts';
 import type { ClientPutReply, RequestStalled } from '../../core/protocol/messages.ts';
 import type { Reply } from './client-link.ts';
 import type { NodeSelector } from './node-selector.ts';
-import { type ClientRequest, NO_NODES } from './request.ts';
+import { type ClientRequest, NO_NODES, triedNodesOf } from './request.ts';
 import type { RequestRouter } from './request-router.ts';
 import type { RequestSender } from './request-sender.ts';
 import type { SendWindow } from './send-window.ts';
@@ -27,9 +27,6 @@ import type { SendWindow } from './send-window.ts';
  * which gives the nodes time to agree on the ring.
  */
 const REDIRECT_COUNT_MAX = 16;
-
-/** A request fails once this many nodes have reported that they cannot reach a quorum. */
-const ISOLATED_COUNT_MAX = 3;
 
 /**
  * A request that overloaded nodes keep rejecting fails after this many times its timeout. An
@@ -117,16 +114,13 @@ export class RejectionRetries {
     return true;
   }
 
-  /**
-   * Sends the request to another coordinator. Returns `false` if there is none, or if too many have
-   * been tried.
-   */
+  /** Sends the request to a coordinator that it has not tried. Returns `false` if there is none. */
   private tryAnotherNode(request: ClientRequest, nowMs: number): boolean {
     if (request.settings.coordinatorId !== undefined) return false;
     request.isolatedNodes = [...request.isolatedNodes, request.coordinator];
-    if (request.isolatedNodes.length >= ISOLATED_COUNT_MAX) return false;
-    const node = this.options.router.coordinatorOf(request, request.isolatedNodes, nowMs);
-    if (node === null || request.isolatedNodes.includes(node)) return false;
+    const tried = triedNodesOf(request);
+    const node = this.options.router.coordinatorOf(request, tried, nowMs);
+    if (node === null || tried.includes(node)) return false;
     return this.options.sender.send(request, node, nowMs);
   }
 
@@ -143,7 +137,7 @@ export class RejectionRetries {
   resend(request: ClientRequest, nowMs: number): void {
     const { coordinator, rejection, settings, deadlineMs } = request;
     const hasMoved = rejection?.status === 'moved';
-    const avoided = hasMoved ? [coordinator] : NO_NODES;
+    const avoided = hasMoved ? [coordinator, ...request.withdrawnFrom] : NO_NODES;
     const node = this.options.router.coordinatorOf(request, avoided, nowMs);
     if (node === null) return;
     const keepsTime = hasMoved || request.countsWaiting;

@@ -91,10 +91,12 @@ export abstract class Request implements Linked<Request> {
    * awaited. The client's next periodic check of pending requests resends a rejected request.
    */
   rejection: Reply | null = null;
-  /** True if the request was also sent to a second node, because the first kept it waiting. */
+  /** True if the request was also sent to another node, because its coordinator kept it waiting. */
   isHedged = false;
   /** When the client last tried to withdraw the write from its current coordinator, if it has. */
   withdrawnMs: number | null = null;
+  /** The coordinators from which the client has tried to withdraw the write. */
+  withdrawnFrom: readonly ActorAddress[] = NO_NODES;
   /** The number of times that a node has redirected the request to another node. */
   redirectCount = 0;
   /** The nodes that reported that they cannot reach a quorum for this request. */
@@ -732,4 +734,9 @@ export class ChangeRingRequest extends Request implements ChangeRing {
       this.reject(new RingletError('RINGLET_OVERLOADED', problem, { advice }));
     }
   }
+}
+
+/** Returns the coordinators that are working on a request, or that have found no quorum for it. */
+export function triedNodesOf(request: ClientRequest): readonly ActorAddress[] {
+  return [request.coordinator, ...request.earlier, ...request.isolatedNodes];
 }
