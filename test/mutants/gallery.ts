@@ -6,6 +6,7 @@
  */
 
 import { antiEntropyMutants } from './gallery/anti-entropy.ts';
+import { availabilityMutants } from './gallery/availability.ts';
 import { deleteMutants } from './gallery/deletes.ts';
 import { directWriteMutants } from './gallery/direct-writes.ts';
 import { diskMutants } from './gallery/disks.ts';
@@ -29,6 +30,7 @@ export const gallery: readonly Mutant[] = [
   ...fsyncMutants,
   ...quorumMutants,
   ...requestMutants,
+  ...availabilityMutants,
   ...hintMutants,
   ...deleteMutants,
   ...antiEntropyMutants,

@@ -170,7 +170,8 @@ function settingsOf({ bucket }: LocatedKey, quorum: number, local = false): Requ
   return { replication, timeoutMs: TIMEOUT_MS, signal: null, required: [] };
 }
 
-function pageOf({ partition, key }: LocatedKey): PageRequest {
+/** Returns the request for a page that covers one key. */
+export function pageOf({ partition, key }: Pick<LocatedKey, 'partition' | 'key'>): PageRequest {
   return {
     partition,
     from: key,

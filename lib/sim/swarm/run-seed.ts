@@ -18,7 +18,8 @@
  *    for which they form a quorum (`liveness.ts`). In a plan with shared disks, one whole disk
  *    fails instead (`lost-disk.ts`).
  *
- * A plan with zone latency is first checked without any faults (`healthy-zones.ts`).
+ * A plan with zone latency is first checked without any faults (`healthy-zones.ts`). Each run ends
+ * with outages of a minority in a separate cluster (`availability/`).
  *
  * The oracle and the other checkers are in `lib/sim/checkers/`.
  *
@@ -48,6 +49,7 @@ import { zoneOptionsOf } from '../plan/zones.ts';
 import { withForbiddenGlobals } from '../world/forbidden-globals.ts';
 import { joinObservers } from '../world/observers.ts';
 import { type NodeEvent, World, type WorldObserver, type WorldOptions } from '../world/world.ts';
+import { checkAvailability } from './availability/availability.ts';
 import { checkHealthyZones } from './healthy-zones.ts';
 import { checkIsolatedNode } from './isolated-node.ts';
 import { checkLiveness } from './liveness.ts';
@@ -304,6 +306,7 @@ class Run {
     };
     if (hasDisks(plan)) checkLostDisk(last, maps);
     else checkLiveness(last);
+    if (!this.isOver) checkAvailability(shared);
   }
 
   /** Runs one round of the workloads under fault injection, and then heals all faults. */

@@ -1,0 +1,44 @@
+/** Mutants that make a request fail or wait although its keys have a responsive quorum. */
+import type { Mutant } from '../mutant.ts';
+
+const failover = 'lib/api/client/failover.ts';
+
+/** The availability check has its own cluster, so the rest of the run is as short as possible. */
+const detection = {
+  checkers: ['I28'],
+  plan: { nodes: 1, n: 1, zones: 0, faults: [], durationMs: 100 },
+  seedCountMax: 500,
+} as const satisfies Partial<Mutant>;
+
+export const availabilityMutants: readonly Mutant[] = [
+  {
+    id: 'read-hedges-once',
+    bug: 'a read replaces only one of its unresponsive replica nodes',
+    changes: [
+      {
+        file: 'actors/request/reads/read-targets.ts',
+        replace: 'if (!this.queryOwner(context, request)) return false;',
+        by: 'return false;',
+      },
+    ],
+    ...detection,
+  },
+  {
+    id: 'client-hedges-once',
+    bug: 'a request stays with its second coordinator although that is frozen too',
+    changes: [
+      {
+        file: failover,
+        replace: 'isHedged ? isSilent && isOtherResponsive',
+        by: 'isHedged ? false',
+      },
+    ],
+    ...detection,
+  },
+  {
+    id: 'healed-links-are-ignored',
+    bug: 'a request fails because failure detectors have not noticed that the network has healed',
+    changes: [{ file: failover, replace: '!isQuorumConnected(request, nodes)', by: 'true' }],
+    ...detection,
+  },
+];
