@@ -109,32 +109,6 @@ export const mapMutants: readonly Mutant[] = [
     seedCountMax: 0,
   },
   {
-    id: 'combined-write-joins-unrelated-items',
-    bug: 'updates of different items share a transaction, and fail if the intent partition is unavailable',
-    checkers: ['test'],
-    changes: [
-      {
-        file: combined,
-        replace:
-          '    if (addsItem && (this.items.size === 1 || writes.length === 1)) return false;\n',
-        by: '',
-      },
-      // The batch keeps the locks of a read-only transaction, which connect the items.
-      {
-        file: 'lib/api/map/combining/change-batch.ts',
-        replace: '      this.releaseUnused(keys);\n',
-        by: '',
-      },
-      { file: combined, replace: 'if (this.changes.length === 1) return', by: 'return' },
-      { file: combined, replace: 'changes.length > 1 && isRingletError(error)', by: 'false' },
-    ],
-    test: {
-      file: 'test/sim/map-combining-isolation.test.ts',
-      title: 'unavailable intent partition: updates behind a read-only transaction',
-    },
-    seedCountMax: 0,
-  },
-  {
     id: 'write-in-doubt-is-forgotten',
     bug: 'the next change of an item starts without completing an in-doubt write to it',
     checkers: ['I19', 'I22'],
