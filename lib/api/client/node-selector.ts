@@ -176,19 +176,37 @@ export class NodeSelector {
     return member === undefined || !this.health.isUp(member.address) ? null : member.address;
   }
 
-  /** Returns the first replica node of the partition that is up, or `null` if all are down. */
-  firstOwner(partition: PartitionId, replicationFactor: number): ActorAddress | null {
-    return this.health.upOf(this.lists.of(partition, replicationFactor))[0] ?? null;
+  /** Selects the replica node that runs a repair. Returns `null` if all are down or avoided. */
+  firstOwner(
+    partition: PartitionId,
+    replicationFactor: number,
+    avoided: readonly ActorAddress[],
+    nowMs: number,
+  ): ActorAddress | null {
+    const owners = this.health.upOf(this.lists.of(partition, replicationFactor));
+    return this.bestConnectedOf(owners, avoided, nowMs)[0] ?? null;
+  }
+
+  /** Selects a random member for a ring change. Returns `null` if all are down or avoided. */
+  member(avoided: readonly ActorAddress[], nowMs: number): ActorAddress | null {
+    const best = this.bestConnectedOf(this.membersUp, avoided, nowMs);
+    return best.length === 0 ? null : this.options.random.pick(best);
   }
 
   /**
-   * Returns a random member that is up and not in `avoided`, or `null` if there is none.
-   * Unresponsive and isolated members are considered only if there are no others.
+   * Returns the nodes outside `avoided` that reach the most others. Unresponsive and isolated nodes
+   * are considered only if there are no others.
    */
-  member(avoided: readonly ActorAddress[], nowMs: number): ActorAddress | null {
-    const awake = this.health.responsiveOf(this.membersUp, avoided, nowMs);
-    const others = awake.filter((node) => !avoided.includes(node));
-    return others.length === 0 ? null : this.options.random.pick(others);
+  private bestConnectedOf(
+    up: readonly ActorAddress[],
+    avoided: readonly ActorAddress[],
+    nowMs: number,
+  ): readonly ActorAddress[] {
+    const allowed = up.filter((node) => !avoided.includes(node));
+    const responsive = this.health.responsiveOf(allowed, avoided, nowMs);
+    const counts = responsive.map((node) => this.locations.links.reachedFrom(node, up).length);
+    const countMax = Math.max(...counts);
+    return responsive.filter((_, index) => counts[index] === countMax);
   }
 
   get membersUp(): readonly ActorAddress[] {

@@ -647,7 +647,7 @@ function versionedWriteOf({ record, sequenceNumber }: SequencedWrite): Versioned
 /** A request for a replica node to run anti-entropy with the other replicas of a partition. */
 export interface ClientRepair {
   readonly partition: PartitionId;
-  /** The number of replica nodes. The first of them that is up receives the request. */
+  /** The number of replica nodes. The first healthy one receives the request. */
   readonly replicationFactor: number;
   /** Limits the repair to keys with this prefix. An empty prefix matches all keys. */
   readonly prefix: string;
@@ -667,6 +667,10 @@ export class RepairRequest extends Request implements RepairRange {
   readonly partition: PartitionId;
   readonly prefix: string;
   readonly isThorough: boolean;
+  /** The nodes that received the request before its current coordinator. */
+  tried: readonly ActorAddress[] = NO_NODES;
+  /** When the client pinged the silent coordinator, or `null` if no ping is outstanding. */
+  pingedMs: number | null = null;
   private readonly replicationFactor: number;
   private readonly onDone: OnDone<ClientRepairResult>;
 
@@ -679,8 +683,12 @@ export class RepairRequest extends Request implements RepairRange {
     this.onDone = onDone;
   }
 
-  chooseNode(nodes: NodeSelector): ActorAddress | null {
-    return nodes.firstOwner(this.partition, this.replicationFactor);
+  chooseNode(
+    nodes: NodeSelector,
+    avoided: readonly ActorAddress[],
+    nowMs: number,
+  ): ActorAddress | null {
+    return nodes.firstOwner(this.partition, this.replicationFactor, avoided, nowMs);
   }
 
   settle(reply: Reply): void {
@@ -693,6 +701,8 @@ export class RepairRequest extends Request implements RepairRange {
 export class ChangeRingRequest extends Request implements ChangeRing {
   readonly kind = MessageKind.ChangeRing;
   readonly changes: readonly ProposedChange[];
+  /** The nodes that received the request before its current coordinator. */
+  tried: readonly ActorAddress[] = NO_NODES;
   private readonly readHeard: () => Uint8Array | null;
   private readonly onDone: OnDone<Uint8Array>;
 
@@ -728,7 +738,10 @@ export class ChangeRingRequest extends Request implements ChangeRing {
   settle(reply: Reply): void {
     assert(reply.kind === MessageKind.ChangeRingReply, 'a change is answered by its reply');
     if (reply.status === 'taken') this.onDone(reply.state);
-    else {
+    else if (this.mayHaveApplied) {
+      const problem = 'No member could store the ring change';
+      this.reject(new RingletError('RINGLET_OVERLOADED', problem, { definite: false }));
+    } else {
       const problem = 'The ring change was rejected, because too many changes are already pending';
       const advice = 'Wait for the pending changes to finish, then commit the plan again.';
       this.reject(new RingletError('RINGLET_OVERLOADED', problem, { advice }));

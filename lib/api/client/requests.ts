@@ -20,6 +20,7 @@ import { clientPutReply, MessageKind, type RequestStalled } from '../../core/pro
 import type { Probe } from '../../core/runtime/actor.ts';
 import { RequestList } from '../../core/runtime/request-list.ts';
 import { RequestTable } from '../../core/runtime/request-table.ts';
+import { AdminFailover, isAdminRequest } from './admin-failover.ts';
 import type { ClientLink, EndListener, Reply } from './client-link.ts';
 import { Failover } from './failover.ts';
 import { type NodeSelector, SLOW_WRITER_MS } from './node-selector.ts';
@@ -80,6 +81,7 @@ export class ClientRequests {
   readonly sender: RequestSender;
   private readonly window: SendWindow;
   private readonly failover: Failover;
+  private readonly adminFailover: AdminFailover;
   private readonly retries: RejectionRetries;
   /** All pending requests by ID. Each is also in either `sent` or `queue`. */
   readonly table = new RequestTable<ClientRequest>(TABLE_SLOT_COUNT_MIN);
@@ -109,6 +111,7 @@ export class ClientRequests {
     });
     const { router, sender, window } = this;
     this.failover = new Failover({ nodes, router, sender, probe });
+    this.adminFailover = new AdminFailover({ nodes, link, sender, nextId: this.nextId });
     this.retries = new RejectionRetries({ nodes, router, sender, window, mayQueue });
   }
 
@@ -250,6 +253,8 @@ export class ClientRequests {
 
     // A node that rejects a request has not applied it, so the request can be resent.
     const nowMs = link.nowMs();
+    if (isAdminRequest(request) && this.adminFailover.continuesAfter(request, source, reply, nowMs))
+      return;
     if (hasFailed) {
       if (request.isThrottled && this.retries.handleRejection(request, source, reply, nowMs))
         return;
@@ -364,6 +369,7 @@ export class ClientRequests {
       if (nowMs >= request.deadlineMs) this.endOverdue(request, nowMs);
       else if (request.isDirect) continue;
       else if (request.delayedReply !== null) this.deliverIfDue(request, nowMs);
+      else if (isAdminRequest(request)) this.adminFailover.check(request, nowMs);
       else if (request.rejection === null) this.failover.check(request, nowMs);
       else if (againCount++ < this.window.size) this.retries.resend(request, nowMs);
     }
@@ -403,7 +409,10 @@ export class ClientRequests {
         request.earlier = request.earlier.filter((node) => node !== member);
       }
       if (coordinator !== member || rejection !== null) continue;
-      if (this.failover.onCoordinatorStopped(request, this.options.link.nowMs())) continue;
+      const nowMs = this.options.link.nowMs();
+      if (isAdminRequest(request) && this.adminFailover.onCoordinatorStopped(request, nowMs))
+        continue;
+      if (this.failover.onCoordinatorStopped(request, nowMs)) continue;
       const lacksQuorum =
         request.operation === 'scan' && request.settings.coordinatorId === undefined;
       this.fail(

@@ -201,7 +201,8 @@ function rejectionOfReplicaPut(
 const QUEUE_TIMEOUT_FRACTION = 0.5;
 
 /**
- * Returns the time in milliseconds that a message may wait in the mailbox before it is rejected.
+ * Returns the time in milliseconds that a message may wait in the mailbox before it is rejected. This
+ * also keeps a node that was frozen from applying a request that its client has reported as failed.
  */
 export function queueTimeoutMs(message: Message): number {
   switch (message.kind) {
@@ -209,6 +210,7 @@ export function queueTimeoutMs(message: Message): number {
     case MessageKind.ClientPut:
     case MessageKind.ClientScan:
     case MessageKind.RepairRange:
+    case MessageKind.ChangeRing:
       return message.timeoutMs * QUEUE_TIMEOUT_FRACTION;
     case MessageKind.TracedRequest:
     case MessageKind.RoutedRequest:

@@ -75,7 +75,9 @@ export async function prepareNodes(
 }
 
 /**
- * Proposes the changes to a member. Joins are retried after a timeout, since a repeated join is
+ * Proposes the changes. Within one attempt, the client fails over from member to member.
+ *
+ * Joins are retried after a timeout, since a repeated join is
  * harmless. Other changes are proposed only once, because a delayed duplicate could undo a newer
  * change to the same member.
  *

@@ -10,7 +10,7 @@ import type { ActorAddress, PartitionId } from '../../../core/base/address.ts';
 import { inspect } from '../../../core/base/console.ts';
 import { rejectRestriction } from '../../../core/base/ignored-arguments.ts';
 import type { StepTiming } from '../../../core/base/time.ts';
-import { RingletError } from '../../../core/errors.ts';
+import { isRingletError, problemOf, RingletError } from '../../../core/errors.ts';
 import type { ProposedChange } from '../../../core/protocol/messages.ts';
 import type { MembershipState } from '../../../core/ring/membership.ts';
 import type { Ring } from '../../../core/ring/ring.ts';
@@ -124,7 +124,7 @@ export class RingTransition {
     const isFirst = this.changes.length === 0;
     if (isFirst) this.movedBefore = countMoved(await host.ringReports());
     const settings = { timeoutMs: config.requestTimeoutMs, signal: null };
-    const state = await client.changeRing(changes, settings);
+    const state = await client.changeRing(changes, settings).catch(explainUnknownOutcome);
     this.changes = [...this.changes, ...changes];
     await host.learnRing(state);
     if (isFirst) this.follow();
@@ -346,6 +346,16 @@ export class RingTransition {
     if (weight === 0) return { type: 'leave', address };
     return { type: 'adjust', address, weight, rack };
   }
+}
+
+/** Rethrows the error of a proposal, with a warning if some member may have accepted it. */
+function explainUnknownOutcome(error: unknown): never {
+  if (!isRingletError(error) || error.definite) throw error;
+  throw new RingletError(error.code, problemOf(error), {
+    definite: false,
+    advice:
+      'The ring change may still take effect. When the nodes have recovered, check `cluster.ring()`, or `ring` in the REPL, before you repeat it.',
+  });
 }
 
 const JOIN_AGAIN = 'To replace it, add a node with cluster.plan().join().';
