@@ -2,7 +2,7 @@
  * The REPL's `status` command. It reads the state from the cluster, so it also shows the faults that
  * the web UI, a server or another process injected.
  */
-import { zonesOf } from '../core/config/zones.ts';
+import { describeIncompleteZones, zonesOf } from '../core/config/zones.ts';
 import type { LinkSettings, NetworkFault, RingProgress, RingTransition } from '../index.ts';
 import { formatCount, plural } from '../terminal/output.ts';
 import type { ReplCommand, ReplTarget } from './command.ts';
@@ -54,10 +54,12 @@ export function statusCommand(target: ReplTarget): ReplCommand {
       ).length;
       const { zoneLatencyMs = 0 } = target;
       const zones = Object.fromEntries(zonesOf(target.ring().members));
+      const zoneWarning = describeIncompleteZones(target.ring().members);
       const idWidth = Math.max(...nodes.map(({ id }) => id.length));
       const text = [
         ...nodes.map(({ id, state }) => `${id.padEnd(idWidth)}  ${shownState(state)}`),
         ...formatZones(zones, zoneLatencyMs),
+        ...(zoneWarning === null ? [] : [zoneWarning]),
         ...(findings.length > 0 ? findings : ['No network faults, pending hints or ring changes.']),
         ...(lossyCount > 0
           ? [`Since startup, ${plural(lossyCount, 'link')} dropped messages.`]

@@ -134,6 +134,7 @@ test.serial(
     await check(['1 replace zone-1 g,h', '2 link zone-1 h loss=1', '3 quorum r=1 w=1']);
     for (const [message, ...at] of [
       [/"zone-4" at that time.*zone-1, zone-2, zone-3/, '1 kill a,zone-4', '2 join g rack=zone-4'],
+      [/node g would be in rack "zone2"/, '1 join g rack=zone2'],
       [/"zone-1" at that time/, '1 rack zone-1 zone-2', '2 isolate zone-1'],
       [/Node g is running/, '1 kill zone-1', '2 join g', '3 remove zone-1'],
       [/Node d appears twice/, '1 partition zone-1|d'],

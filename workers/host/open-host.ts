@@ -3,6 +3,7 @@
  * client. Everything that needs the native SQLite module is imported through this file, so that the
  * Node.js version can be checked before that module loads.
  */
+
 import { AsyncLocalStorage } from 'node:async_hooks';
 import fs from 'node:fs';
 import { availableParallelism } from 'node:os';
@@ -18,9 +19,11 @@ import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
 import { defaultReplication, resolveReplication } from '../../lib/core/config/replication.ts';
 import { resolveConfig } from '../../lib/core/config/resolve-config.ts';
+import { describeIncompleteZones } from '../../lib/core/config/zones.ts';
 import { adviceOf, isRingletError, problemOf, RingletError } from '../../lib/core/errors.ts';
 import { initialMembership } from '../../lib/core/ring/membership.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
+import { membersAfter } from '../../lib/core/ring/ring-change.ts';
 import type { ClusterHost, HostEvent } from '../../lib/core/runtime/host.ts';
 import { foundingRing } from '../directory/cluster-file.ts';
 import {
@@ -241,6 +244,8 @@ export async function startHost(
     const { shape, found } = directory;
     const membership = found.membership ?? initialMembership(foundingRing(shape)).state;
     const { ring } = membership;
+    const zoneWarning = describeIncompleteZones(membersAfter(ring.members, membership.changes));
+    if (zoneWarning !== null) process.emitWarning(zoneWarning, { code: 'RINGLET_ZONES_OFF' });
     const listeners = new Set<(event: HostEvent) => void>();
     const openEvents: HostEvent[] = [];
     let isOpen = false;

@@ -2,7 +2,7 @@
  * Tracks the effects of a timeline's commands on a cluster. It is used to check a timeline before the
  * run, and to find the faults that remain after the run.
  */
-import { smallestZone } from '../../core/config/zones.ts';
+import { smallestZone, type PlacedNode as WeightedNode } from '../../core/config/zones.ts';
 import { type PlacedNode, splitNames, Topology } from '../../repl/node-selection.ts';
 import { type ParsedCommand, parseDiskDelay } from '../../repl/parse.ts';
 import { parseJoinOptions, parseRack } from '../../repl/plan-commands.ts';
@@ -25,6 +25,11 @@ export class ClusterState {
   /** The nodes and zones that the commands so far are expected to produce. */
   get topology(): Topology {
     return new Topology([...this.nodes.values()], ' at that time');
+  }
+
+  /** The expected members of the ring. A node that is leaving has weight 0. */
+  get members(): WeightedNode[] {
+    return [...this.nodes.values()].map((node) => ({ ...node, weight: node.isLeaving ? 0 : 1 }));
   }
 
   /** True if `leave`, `replace` or `remove` has taken the node out of the cluster. */
@@ -50,11 +55,7 @@ export class ClusterState {
   }
 
   private add(id: string, given: string | null | undefined): void {
-    const members = [...this.nodes.values()].map((node) => ({
-      ...node,
-      weight: node.isLeaving ? 0 : 1,
-    }));
-    const rack = given === undefined ? smallestZone(members) : given;
+    const rack = given === undefined ? smallestZone(this.members) : given;
     this.nodes.set(id, { id, rack, isLeaving: false });
     this.down.delete(id);
     this.slowDisks.delete(id);

@@ -4,6 +4,7 @@ import { resolveCommand } from '../../../workers/internal.ts';
 import type { ActorAddress } from '../../core/base/address.ts';
 import { checkDiskDelay } from '../../core/config/disk-delay.ts';
 import type { Durability } from '../../core/config/durability.ts';
+import { zoneChangeProblems } from '../../core/config/zones.ts';
 import type { Cluster } from '../../index.ts';
 import { MAP_QUORUM_PROBLEM } from '../../repl/client-commands.ts';
 import { replTargetOf } from '../../repl/cluster-target.ts';
@@ -51,6 +52,7 @@ export async function checkEvents(
   // While a plan is open, the REPL validates ring changes without starting them.
   const planner = createRepl(target);
   await planner.execute('plan');
+  let committed = state.members;
   for (const event of events) {
     try {
       const { topology } = state;
@@ -68,6 +70,10 @@ export async function checkEvents(
         await planner.execute([event.name, ...words].join(' '));
       }
       state.apply(event, ids);
+      if (state.isPlanOpen) continue;
+      const [problem] = zoneChangeProblems(committed, state.members);
+      if (problem !== undefined) throw new InputError(`After this event, ${problem}.`);
+      committed = state.members;
     } catch (error) {
       throw eventError(event.origin, error);
     }

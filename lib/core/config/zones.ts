@@ -35,6 +35,41 @@ export function zonesOf(nodes: readonly PlacedNode[]): ReadonlyMap<string, reado
   return new Map(zones.map(([name, members]) => [name, members.map(({ id }) => id)]));
 }
 
+/**
+ * Returns the reasons to reject a ring change that would turn zones off by mistake. A change may take
+ * all nodes out of their zones, and a cluster without zones may get them one node at a time.
+ */
+export function zoneChangeProblems(
+  before: readonly PlacedNode[],
+  after: readonly PlacedNode[],
+): string[] {
+  const zones = [...zonesOf([...before, ...after].filter(({ rack }) => isZone(rack))).keys()];
+  if (zones.length === 0) return [];
+  const staying = after.filter(({ weight }) => weight > 0);
+  const needsZone = zonesOf(before).size > 0 && staying.some(({ rack }) => isZone(rack));
+  const isTypo = (rack: string | null): boolean =>
+    rack?.startsWith('zone') === true && !before.some((node) => node.rack === rack);
+  return staying
+    .filter(({ rack }) => !isZone(rack) && (needsZone || isTypo(rack)))
+    .map(
+      ({ id, rack }) =>
+        `node ${id} would be in ${describeRack(rack)}, but zones work only if every node is in one (use ${zones.join(', ')} or a new name of that form)`,
+    );
+}
+
+/** Explains why zones are off although some nodes are in one. Returns `null` in any other case. */
+export function describeIncompleteZones(nodes: readonly PlacedNode[]): string | null {
+  const staying = nodes.filter(({ weight }) => weight > 0);
+  const outside = staying.filter(({ rack }) => !isZone(rack));
+  if (outside.length === 0 || outside.length === staying.length) return null;
+  const list = outside.map(({ id, rack }) => `${id} (${describeRack(rack)})`).join(', ');
+  return `Zones are off, because these nodes are not in a zone: ${list}. Assign each one with \`cluster.plan().setRack()\`, or with a REPL command such as \`rack ${outside[0]!.id} zone-1\`.`;
+}
+
+function describeRack(rack: string | null): string {
+  return rack === null ? 'no rack' : `rack "${rack}"`;
+}
+
 /** Returns the first zone with the fewest nodes, or `null` if the nodes are not in zones. */
 export function smallestZone(nodes: readonly PlacedNode[]): string | null {
   const bySize = [...zonesOf(nodes)].sort(([, one], [, other]) => one.length - other.length);

@@ -22,7 +22,7 @@ import {
   type NodeOptions,
   resolveNode,
 } from '../../../core/config/node-options.ts';
-import { smallestZone } from '../../../core/config/zones.ts';
+import { smallestZone, zoneChangeProblems } from '../../../core/config/zones.ts';
 import { isRingletError, RingletError } from '../../../core/errors.ts';
 import { CHANGE_COUNT_MAX } from '../../../core/ring/membership.ts';
 import type { Ring, RingMember } from '../../../core/ring/ring.ts';
@@ -31,6 +31,7 @@ import {
   applyChanges,
   changeMembers,
   changeProblem,
+  membersAfter,
   type RingChange,
   ringAfter,
 } from '../../../core/ring/ring-change.ts';
@@ -106,7 +107,7 @@ export class RingPlan {
   /**
    * Adds a node to the cluster. The node starts with an empty store and receives its share of the
    * partitions. In a cluster with zones, it joins the zone with the fewest nodes unless you set
-   * `rack`.
+   * `rack` to another zone.
    *
    * If an earlier commit started the node but failed before any member learned of it, you can add
    * the same node again.
@@ -186,8 +187,9 @@ export class RingPlan {
    */
   replace(old: string, id: string, options: JoinOptions = {}): this {
     this.checkKnown(old);
-    const member = this.scope.host.membership.ring.members.find((known) => known.id === old);
-    const { weight = 1, rack = null } = member ?? {};
+    const { ring, changes } = this.scope.host.membership;
+    const members = [...membersAfter(ring.members, changes), ...ring.members];
+    const { weight = 1, rack } = members.find((known) => known.id === old) ?? {};
     const inherited = { ...(weight > 0 && { weight }), ...(!options?.folder && { rack }) };
     return this.join(id, { ...inherited, ...options }).leave(old);
   }
@@ -217,7 +219,8 @@ export class RingPlan {
 
   /**
    * Moves a node to another rack. This is not allowed in a cluster with several data directories,
-   * where a node's rack is its disk.
+   * where a node's rack is its disk. In a cluster with zones, the rack must be a zone, unless the plan
+   * takes all nodes out of their zones.
    *
    * @param rack The new rack. See `rack` in `NodeOptions`.
    * @throws {RingletError} RINGLET_NODE_UNKNOWN, RINGLET_OPTION_INVALID
@@ -338,6 +341,7 @@ export class RingPlan {
       else members = changeMembers(members, request);
       requests.push(request);
     }
+    if (disks === null) problems.push(...zoneChangeProblems(before.members, members));
     const applied = requests.map(
       (request, index): RingChange => ({
         id: index + 1,
@@ -359,10 +363,10 @@ export class RingPlan {
    *
    * @throws {RingletError} RINGLET_RING_CHANGE if {@link preview} reports problems or the plan was
    * already committed, and any error from starting a new node.
-   * @throws {RingletError} RINGLET_OVERLOADED, RINGLET_UNAVAILABLE or RINGLET_CLOSED if nothing was
-   * changed. You can extend the plan and commit it again.
-   * @throws {RingletError} RINGLET_TIMEOUT or RINGLET_NODE_STOPPED if the outcome is unknown. Check
-   * `cluster.ring()`. If the changes were not accepted, a new plan can add the same nodes.
+   * @throws {RingletError} RINGLET_OVERLOADED, RINGLET_UNAVAILABLE, RINGLET_CLOSED, RINGLET_TIMEOUT
+   * or RINGLET_NODE_STOPPED if no member confirmed the changes. If the error is `definite`, nothing
+   * was changed, and you can commit the plan again. Otherwise, check `cluster.ring()` when the nodes
+   * have recovered. If the changes were not accepted, a new plan can add the same nodes.
    * @example await (await plan.commit()).done;
    */
   commit(): Promise<RingTransition>;
