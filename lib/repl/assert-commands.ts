@@ -84,13 +84,15 @@ export function assertCommands({
     },
     'assert value': {
       usage: 'KEY VALUE',
-      about: 'check that `get` prints this value and no other',
-      run: (key, value) =>
-        assertKey(
+      about: 'check that a key has this value and no other; write it as you would for `set`',
+      run(key, value) {
+        const shown = selection.entries.normalize?.(value!) ?? value!;
+        return assertKey(
           key!,
-          describeValues([value!]),
-          (found) => found.length === 1 && found[0] === value,
-        ),
+          describeValues([shown]),
+          (found) => found.length === 1 && [value, shown].includes(found[0]!),
+        );
+      },
     },
     'assert siblings': {
       usage: 'KEY COUNT',
@@ -106,8 +108,6 @@ export function assertCommands({
     'assert missing': {
       usage: 'KEY',
       about: 'check that a key has no value',
-      // An extra word would otherwise become part of the key, and the assertion would always pass.
-      rejectsExtraWords: true,
       run: (key) => assertKey(key!, describeValues([]), (found) => found.length === 0),
     },
     'assert fails': {

@@ -31,6 +31,8 @@ export interface Entries {
   ): Promise<{ readonly context: string | undefined }>;
   delete(key: string): Promise<void>;
   keys(options: { readonly prefix: string; readonly limit: number }): AsyncIterable<Key>;
+  /** Returns what `get` prints after `set` has stored this text. Only maps have this method. */
+  normalize?(value: string): string;
   /** Sends the requests that would otherwise precede the first write. Only maps have this method. */
   prepareWrites?(): Promise<unknown>;
   /** Lists keys by a secondary index. Only maps have this method. */
@@ -150,13 +152,10 @@ export interface CommandOutput {
 
 export interface ReplCommand {
   /**
-   * The command's arguments as `help` shows them, with optional ones in brackets. The last argument
-   * takes the rest of the line, and settings such as `loss=NUMBER` together count as one argument.
-   * By default, a command has no arguments.
+   * The command's arguments as `help` shows them, with optional ones in brackets. Their names
+   * determine how `arguments.ts` reads them. By default, a command has no arguments.
    */
   readonly usage?: string;
-  /** True if the last argument is a single word instead of the rest of the line. */
-  readonly rejectsExtraWords?: boolean;
   readonly about: string;
   run(...words: string[]): Promise<CommandOutput>;
 }

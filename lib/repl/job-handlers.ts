@@ -157,8 +157,9 @@ export async function changeJobs(
   const hint = state === undefined ? '' : ` To select all ${state} jobs, use \`state=${state}\`.`;
   const problem = `Cannot ${change} job ${unchanged.map(quoted).join(', ')}: ${exceptions[change]}.${hint}`;
   if (count === 0) throw new InputError(problem);
-  const text = [report(count), ...(unchanged.length === 0 ? [] : [problem])];
-  return { text, result: { count, unchanged } };
+  const result = { count, unchanged };
+  if (unchanged.length === 0) return { text: [report(count)], result };
+  return { text: [report(count), problem], result, error: problem };
 }
 
 async function openQueue(source: QueueSource, name: string): Promise<JobQueue<unknown>> {

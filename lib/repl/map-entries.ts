@@ -22,6 +22,7 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
   };
   const encode = async (text: string) => bytesOfTyped(text, await detectPlainText());
   return {
+    normalize: (text) => shownValue(bytesOfTyped(text, false)),
     prepareWrites: detectPlainText,
     async get(name) {
       const { value, version } = await map.entry(itemOfName(name));
@@ -96,7 +97,7 @@ export function itemOfName(name: string): ItemKey {
     return parseItemKey(JSON.parse(name));
   } catch {
     throw new InputError(
-      `The key \`${name}\` starts like JSON but is not a valid JSON key. Check for a missing quote or bracket, and write a space inside brackets as \\u0020.`,
+      `The key \`${name}\` starts like JSON but is not a valid JSON key. Check for a missing quote or bracket, and put single quotes around a key that contains spaces.`,
     );
   }
 }

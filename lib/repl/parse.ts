@@ -5,48 +5,36 @@ import { suggestion } from '../core/base/suggestion.ts';
 import { DISK_DELAY_MS_MAX } from '../core/config/disk-delay.ts';
 import { parseDurationMs } from '../terminal/duration.ts';
 import { InputError } from '../terminal/exit.ts';
+import { readArguments } from './arguments.ts';
 import { type ReplCommands, usageError } from './command.ts';
-import { argumentsOfLine, wordsOfArguments } from './shell-arguments.ts';
-
-/** Matches the usage of a command whose arguments are arbitrary text, in which `#` is no comment. */
-const TEXT_USAGE = /(?<!=)\b(?:KEY|PREFIX|INDEX|NAME|DIR|QUEUE|COMMAND)\b(?!=)/;
+import { argumentsOfLine } from './shell-arguments.ts';
+import { ArgumentReader, LineReader } from './words.ts';
 
 export interface ParsedCommand {
   readonly name: string;
-  /** The arguments. The last one contains the rest of the line. */
+  /** The arguments, in the order of the parameters in the command's usage. */
   readonly words: readonly string[];
 }
 
 /**
  * Parses one input line.
+ * @param hasJsonKeys True if the selected collection is a map.
  * @throws {InputError} if the command is unknown or has the wrong number of arguments
  */
-export function parseLine(line: string, commands: ReplCommands): ParsedCommand {
+export function parseLine(
+  line: string,
+  commands: ReplCommands,
+  hasJsonKeys = false,
+): ParsedCommand {
   const args = argumentsOfLine(line);
   const { name, rest } = splitCommand(args?.join(' ') ?? line, commands);
   if (!Object.hasOwn(commands, name)) throw unknownCommandError(name, commands);
-  const { usage = '', rejectsExtraWords = false } = commands[name]!;
-  const countMax = countWords(usage);
-  const splitCountMax = rejectsExtraWords ? countMax + 1 : countMax;
+  const { usage = '' } = commands[name]!;
   const nameLength = name.split(' ').length;
   // In `ctl 'set tea' green`, the first argument has more than the command's name.
   if (args !== null && args.slice(0, nameLength).join(' ') !== name) throw usageError(name, usage);
-  const words =
-    args === null
-      ? wordsOfText(rest, usage, splitCountMax)
-      : wordsOfArguments(args.slice(nameLength), usage, splitCountMax);
-  if (words.length < countWords(usage.replace(/\[.*\]/, '')) || words.length > countMax) {
-    throw usageError(name, usage);
-  }
-  return { name, words };
-}
-
-function wordsOfText(text: string, usage: string, countMax: number): string[] {
-  const rest = TEXT_USAGE.test(usage) ? text : withoutComment(text);
-  const quoted = /^\[?(?:KEY|PREFIX)\b/.test(usage) ? readQuoted(rest) : null;
-  return quoted === null
-    ? splitWords(rest, countMax)
-    : [quoted.key, ...splitWords(quoted.rest, countMax - 1)];
+  const reader = args === null ? new LineReader(rest) : new ArgumentReader(args.slice(nameLength));
+  return { name, words: readArguments(name, usage, reader, hasJsonKeys) };
 }
 
 /** Removes a comment that starts with `#` at the beginning of a word. */
@@ -95,43 +83,4 @@ export function parseDiskDelay(text: string): number {
   throw new InputError(
     `Invalid delay ${JSON.stringify(shorten(text))}. Use a duration of at most ${DISK_DELAY_MS_MAX / 1000}s, such as 200ms, or 0 to remove the delay.`,
   );
-}
-
-/**
- * Counts the arguments in a usage string. All `name=value` settings together count as the last
- * argument.
- */
-function countWords(usage: string): number {
-  const words = usage.split(' ').filter((word) => word !== '');
-  const settings = words.findIndex((word) => word.includes('='));
-  return settings === -1 ? words.length : settings + 1;
-}
-
-/**
- * Reads a quoted key that contains whitespace from the start of `text`. Double quotes enclose a
- * JSON string, and single quotes enclose literal text. A key without whitespace keeps its quotes,
- * because a bucket can have such keys and a map parses them as JSON.
- * @returns `null` if the text does not begin with such a key
- * @throws {InputError} if an escape sequence is invalid
- */
-function readQuoted(text: string): { readonly key: string; readonly rest: string } | null {
-  const [, word = '', rest = ''] = /^("(?:[^"\\]|\\.)*"|'[^']*')(?:\s+(.*))?$/s.exec(text) ?? [];
-  if (!/\s/.test(word)) return null;
-  if (word.startsWith("'")) return { key: word.slice(1, -1), rest };
-  try {
-    return { key: JSON.parse(word) as string, rest };
-  } catch {
-    throw new InputError(
-      `The key ${word} is not a valid JSON string. Fix its escapes, or use single quotes to pass it literally.`,
-    );
-  }
-}
-
-/** Splits a text into at most `max` words. The last word takes the rest of the text. */
-function splitWords(text: string, max: number): string[] {
-  const words = text.split(/\s+/).filter((word) => word !== '');
-  if (words.length <= max || max === 0) return words;
-  const pattern = new RegExp(`^((?:\\S+\\s+){${max - 1}})(.*)$`, 's');
-  const last = pattern.exec(text)![2]!;
-  return [...words.slice(0, max - 1), last];
 }

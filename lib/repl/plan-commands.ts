@@ -26,11 +26,12 @@ interface PlanStep {
  * Creates the commands `join`, `leave`, `replace`, `remove`, `weight`, `rack`, `plan`, `preview`,
  * `commit` and `discard`.
  * @param onCommit Receives each ring change when it starts.
+ * @returns the commands, and a function that counts the changes that are waiting for `commit`
  */
 export function planCommands(
   target: ReplTarget,
   onCommit: (change: RingTransition) => void,
-): ReplCommands {
+): { readonly commands: ReplCommands; countPlanned(): number } {
   /**
    * The changes that are waiting for `commit`, or `null` if no plan is open and changes start
    * immediately.
@@ -99,7 +100,7 @@ export function planCommands(
       );
     },
   });
-  return {
+  const commands: ReplCommands = {
     join: change(
       'IDS [weight=NUMBER] [rack=NAME]',
       'add new nodes, such as f or f,g,h, and move data to them; rack=zone-2 selects their zone',
@@ -182,6 +183,7 @@ export function planCommands(
       },
     },
   };
+  return { commands, countPlanned: () => steps?.length ?? 0 };
 }
 
 export function parseJoinOptions(text: string): JoinOptions {

@@ -31,7 +31,15 @@ import { statusCommand } from './status-command.ts';
 import { viewCommands } from './view-commands.ts';
 import { waitCommands } from './wait-commands.ts';
 
+export interface OpenPlan {
+  readonly changeCount: number;
+  /** True if the latest command previewed the plan or tried to commit it, so it was not forgotten. */
+  readonly isReviewed: boolean;
+}
+
 export interface Repl {
+  /** The plan whose changes are waiting for `commit`, or `null` if there are no such changes. */
+  readonly openPlan: OpenPlan | null;
   /** The prompt, which names the current map or bucket, and the location if there is one. */
   readonly prompt: string;
   /** The settings that `quorum` has changed. */
@@ -87,8 +95,8 @@ export function createRepl(
       const [text, result] = [String(trace).split('\n'), trace.spans];
       try {
         // Reading `trace.result` throws if the traced command failed.
-        void trace.result;
-        return { text, result };
+        const { error } = trace.result;
+        return error === undefined ? { text, result } : { text: [...text, error], result, error };
       } catch (error) {
         return { text: [...text, messageOf(error)], result, error: messageOf(error) };
       }
@@ -106,6 +114,14 @@ export function createRepl(
   };
   const selection = new Selection(target);
   const check = new ConvergenceCheck(target, lastChange);
+  const planner = planCommands(target, (change) => {
+    committed = change;
+    // A blocked change continues once its cause is fixed, and then needs a new handle.
+    change.done.catch((error: unknown) => {
+      if (committed === change && !isRingletError(error, 'RINGLET_RING_CHANGE')) committed = null;
+    });
+  });
+  let lastName = '';
   const sections: Record<string, ReplCommands> = {
     'Read and write': {
       ...entryCommands(target, screen, selection),
@@ -113,13 +129,7 @@ export function createRepl(
     },
     'Job queues': jobCommands(target, selection),
     'Fault injection': { ...faultCommands(target), ...freezeCommands(target) },
-    'Add and remove nodes (ring changes)': planCommands(target, (change) => {
-      committed = change;
-      // A blocked change continues once its cause is fixed, and then needs a new handle.
-      change.done.catch((error: unknown) => {
-        if (committed === change && !isRingletError(error, 'RINGLET_RING_CHANGE')) committed = null;
-      });
-    }),
+    'Add and remove nodes (ring changes)': planner.commands,
     'Monitor and control ring changes': changeCommands(target, screen, lastChange),
     'Diagnostics and maintenance': {
       status: statusCommand(target),
@@ -146,13 +156,19 @@ export function createRepl(
       const { location } = selection.settings;
       return `${kind} ${name}${location === null ? '' : ` @${location}`}> `;
     },
+    get openPlan() {
+      const changeCount = planner.countPlanned();
+      const isReviewed = ['preview', 'plan', 'commit'].includes(lastName);
+      return changeCount === 0 ? null : { changeCount, isReviewed };
+    },
     get quorums() {
       return selection.settings.quorums;
     },
     complete: (line) => completeLine(line, commands, topologyOf(target).names),
     parse: (line) => parseLine(line, commands),
     async execute(line) {
-      const { name, words } = parseLine(line, commands);
+      const { name, words } = parseLine(line, commands, selection.collection.kind === 'map');
+      lastName = name;
       return commands[name]!.run(...words);
     },
   };

@@ -6,6 +6,7 @@ import { createInterface } from 'node:readline';
 import { shorten } from '../core/base/check.ts';
 import { adviceOf, isRingletError, messageOf } from '../core/errors.ts';
 import { ExitStatus } from '../terminal/exit.ts';
+import { plural } from '../terminal/output.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 import { openScript, type Script } from '../text/script.ts';
 import type { ReplTarget } from './command.ts';
@@ -79,7 +80,18 @@ async function runScript(
     if (output.isJson || record.error !== undefined) records.push(record);
   }
   lines.close();
-  return records;
+  return [...records, ...reportOpenPlan(repl, terminal)];
+}
+
+/**
+ * Reports a plan that the session has left uncommitted. That fails a script, unless the script is a
+ * dry run that ends with `preview`.
+ */
+function reportOpenPlan({ openPlan }: Repl, { output, signal }: Terminal): CommandRecord[] {
+  if (openPlan === null || signal.aborted) return [];
+  const error = `A plan with ${plural(openPlan.changeCount, 'change')} was never committed, so it had no effect. End a plan with \`commit\` or \`discard\`.`;
+  output.remark(error);
+  return openPlan.isReviewed ? [] : [{ command: 'plan', error }];
 }
 
 /** Runs the commands that a user types in a terminal, with line editing and tab completion. */
@@ -125,7 +137,7 @@ async function readInteractively(target: ReplTarget, terminal: Terminal): Promis
     if (!closing.signal.aborted) prompt();
   }
   lines.close();
-  return records;
+  return [...records, ...reportOpenPlan(repl, terminal)];
 }
 
 async function runCommand(

@@ -21,22 +21,6 @@ export function shownLine(line: string): string {
   return argumentsOfLine(line)?.map(quoteIfNeeded).join(' ') ?? line;
 }
 
-/**
- * Assigns arguments to the words of a command's usage. The last word takes all remaining arguments.
- * @param countMax The maximum number of words to return.
- */
-export function wordsOfArguments(
-  args: readonly string[],
-  usage: string,
-  countMax: number,
-): string[] {
-  if (usage === 'COMMAND' && args.length > 0) return [lineOfArguments(args)];
-  // The job commands split and unquote their words themselves.
-  const words = usage.includes('QUEUE') ? args.map(quoteIfNeeded) : [...args];
-  if (words.length <= countMax || countMax === 0) return words;
-  return [...words.slice(0, countMax - 1), words.slice(countMax - 1).join(' ')];
-}
-
 function quoteIfNeeded(argument: string): string {
   return /^$|^["']|\s/.test(argument) ? JSON.stringify(argument) : argument;
 }

@@ -43,20 +43,22 @@ test('REPL: keys with spaces can be quoted, in both buckets and maps', async (t)
     t.deepEqual(await run('set "two words" x  y'), ['stored']);
     t.deepEqual(await run('get "two words"'), ['x  y']);
     t.deepEqual(await run("put 'two words' z"), ['stored']);
-    t.deepEqual(await run('get two words'), ['z']);
+    t.deepEqual(await run('get "two words"'), ['z']);
     t.notDeepEqual(await run('keys "two w"'), ['(none)']);
     await run('set "say \\"hi\\"" x');
     t.deepEqual(await run(`get 'say "hi"'`), ['x']);
     await t.throwsAsync(run('set "two words"'), {
       message: 'Invalid arguments. Usage: set KEY VALUE',
     });
-    await t.throwsAsync(run('get "two words" x'), { message: 'Invalid arguments. Usage: get KEY' });
+    await t.throwsAsync(run('get "two words" x'), {
+      message: /^Unexpected argument "x".* Usage: get KEY$/,
+    });
     await t.throwsAsync(run('get "two \\words"'), { message: /is not a valid JSON/ });
     await run('delete "two words"');
-    t.deepEqual(await run('get two words'), ['(nothing)']);
+    t.deepEqual(await run('get "two words"'), ['(nothing)']);
   }
   // Scripts of earlier releases have written such keys.
-  await cluster.settle(openRepl({ entries: bucket })('set "one" "two words"'));
+  await cluster.settle(openRepl({ entries: bucket })(`set '"one"' "two words"`));
   t.is((await cluster.settle(bucket.get('"one"'))).value, '"two words"');
 });
 
