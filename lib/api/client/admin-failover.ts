@@ -17,6 +17,12 @@ import type { NodeSelector } from './node-selector.ts';
 import type { ChangeRingRequest, ClientRequest, RepairRequest } from './request.ts';
 import type { RequestSender } from './request-sender.ts';
 
+/**
+ * A node that reports a slow disk is still working on the request, and a second node would repeat that
+ * work. It therefore gets this fraction of the timeout to respond.
+ */
+const DELAYED_FRACTION_MAX = 1 / 3;
+
 type AdminRequest = RepairRequest | ChangeRingRequest;
 
 interface AdminFailoverOptions {
@@ -47,7 +53,9 @@ export class AdminFailover {
         ? request.lastSentMs
         : this.pingIfSilent(request, waitMs / 2, nowMs);
     if (askedMs === null || nowMs - askedMs < waitMs) return;
-    const { coordinator } = request;
+    const { coordinator, settings } = request;
+    const isDelayed = this.options.nodes.delays.of(coordinator, nowMs) > 0;
+    if (isDelayed && nowMs - askedMs < settings.timeoutMs * DELAYED_FRACTION_MAX) return;
     if (!this.sendToNext(request, nowMs)) return;
     request.earlier = [...request.earlier, coordinator];
     request.mayHaveApplied = true;
