@@ -78,6 +78,10 @@ export class RecordedClient {
     return this.client.collectedExpiryMs;
   }
 
+  takeCollectedExpiryMs(): number {
+    return this.client.takeCollectedExpiryMs();
+  }
+
   private get client(): Client {
     return this.recorded.world.clients[this.index]!;
   }

@@ -156,6 +156,8 @@ export class SimulatedNode {
   /**
    * Sets the node's wall clock ahead by `skewMs` milliseconds, or back if it is negative. Clock
    * skew affects last-writer-wins buckets. It lasts until the next call, even across restarts.
+   * Nodes whose clocks are ahead also garbage-collect values with a TTL early. That permanently
+   * deletes live items, and an index may miss the surviving items until the clocks are reset.
    */
   skewClock(skewMs: number): void {
     this.setClock({ skewMs });

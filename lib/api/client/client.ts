@@ -194,6 +194,11 @@ export class Client {
     return this.direct?.collectedExpiryMs ?? 0;
   }
 
+  /** Like {@link collectedExpiryMs}, for the values that were collected since the previous call. */
+  takeCollectedExpiryMs(): number {
+    return this.direct?.takeCollectedExpiryMs() ?? 0;
+  }
+
   /** The number of times that any node has gone down. */
   get outageCount(): number {
     return this.nodes.health.outageCount;

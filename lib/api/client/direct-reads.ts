@@ -40,6 +40,10 @@ export class DirectReads {
     return this.gate.collectedExpiryMs;
   }
 
+  takeCollectedExpiryMs(): number {
+    return this.gate.takeCollectedExpiryMs();
+  }
+
   /** True if quorum reads must use coordinators, so that the links' observers see them. */
   get isObserved(): boolean {
     return this.gate.isObserved;

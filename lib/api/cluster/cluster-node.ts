@@ -101,7 +101,9 @@ export class ClusterNode<NodeStats> {
 
   /**
    * Shifts the node's wall clock to simulate clock skew, which affects last-writer-wins. The skew
-   * lasts until the next call, even if the node restarts.
+   * lasts until the next call, even if the node restarts. Nodes whose clocks are ahead also
+   * garbage-collect values with a TTL early. That permanently deletes live items, and an index may
+   * miss the surviving items until the clocks are reset.
    *
    * @param skewMs The offset from the machine's clock in milliseconds. Negative values are behind
    * it.

@@ -87,6 +87,7 @@ export interface SequencerEnvironment {
         | 'mayRecall'
         | 'drainWrites'
         | 'collectedExpiryMs'
+        | 'takeCollectedExpiryMs'
         | 'zoneRoundTripMs'
       >
     >;
@@ -198,6 +199,7 @@ export class Sequencer {
     });
     this.indexes = new ItemIndexes({
       collectedExpiryMs: () => this.environment.client.collectedExpiryMs ?? 0,
+      takeCollectedExpiryMs: () => this.environment.client.takeCollectedExpiryMs?.() ?? 0,
       isSettled: () => this.isSettled,
       requests,
       ring,
@@ -608,6 +610,7 @@ export class Sequencer {
   *recordCleanShutdown(): Steps<void> {
     const { client, time } = this.environment;
     const settings = this.backgroundSettings(CLOSE_TIMEOUT_MS + 2 * (client.zoneRoundTripMs ?? 0));
+    yield* this.indexes.recordEarlyCollections(settings);
     yield* this.sequenceNumbers.close(settings);
     if (client.drainWrites === undefined) return;
     const drained = new Promise<void>((resolve) => client.drainWrites!(resolve));

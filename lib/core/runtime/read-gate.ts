@@ -36,10 +36,12 @@ const OBSERVED = PAUSES + NODE_COUNT_MAX;
 
 /** The offset of {@link ReadGate.collectedExpiryMs}, which is stored in minutes to fit in one word. */
 const COLLECTED = OBSERVED + 1;
+/** The offset of the same bound for the values since {@link ReadGate.takeCollectedExpiryMs}. */
+const RECENTLY_COLLECTED = COLLECTED + 1;
 const MINUTE_MS = 60_000;
 
 export function createReadGate(): SharedArrayBuffer {
-  return shareMemory(4 * (COLLECTED + 1));
+  return shareMemory(4 * (RECENTLY_COLLECTED + 1));
 }
 
 export class ReadGate {
@@ -108,11 +110,24 @@ export class ReadGate {
     return Atomics.load(this.words, COLLECTED) * MINUTE_MS;
   }
 
+  /**
+   * Like {@link collectedExpiryMs}, for the values that were collected since the previous call. Only
+   * the sequencer may call it.
+   */
+  takeCollectedExpiryMs(): number {
+    return Atomics.exchange(this.words, RECENTLY_COLLECTED, 0) * MINUTE_MS;
+  }
+
   /** Records that a node is about to garbage-collect a value with this expiry time. */
   onCollecting(expiresMs: number): void {
     const minutes = Math.min(2 ** 31 - 1, Math.ceil(expiresMs / MINUTE_MS));
-    let known = Atomics.load(this.words, COLLECTED);
-    while (known < minutes) known = Atomics.compareExchange(this.words, COLLECTED, known, minutes);
+    this.raise(COLLECTED, minutes);
+    this.raise(RECENTLY_COLLECTED, minutes);
+  }
+
+  private raise(offset: number, value: number): void {
+    let known = Atomics.load(this.words, offset);
+    while (known < value) known = Atomics.compareExchange(this.words, offset, known, value);
   }
 
   forget(node: ActorAddress): void {

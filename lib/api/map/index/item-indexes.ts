@@ -26,6 +26,7 @@ import type { Ring } from '../../../core/ring/ring.ts';
 import { type FoundItem, type ItemWrite, removalWith } from '../item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from '../item-requests.ts';
 import { all, runInBackground, type Steps, wait } from '../steps.ts';
+import { type CollectionSource, EarlyCollections } from './early-collections.ts';
 import { entryLocations } from './entry-keys.ts';
 import {
   type DeclaredIndexes,
@@ -75,7 +76,7 @@ export interface EntryChange {
   readonly oldEntries: ItemEntries | null;
 }
 
-interface ItemIndexesOptions {
+interface ItemIndexesOptions extends CollectionSource {
   readonly requests: ItemRequests;
   readonly ring: Ring;
   readonly time: { readonly wallMs: number };
@@ -84,14 +85,10 @@ interface ItemIndexesOptions {
   readonly nextSequenceNumber: (above: number, settings: TimedSettings) => number;
   /** Returns true if no in-doubt writes can exist. */
   readonly isSettled: () => boolean;
-  /** Returns the latest expiry time of any garbage-collected value, rounded up to a minute. */
-  readonly collectedExpiryMs: () => number;
   /** Acquires the lock of a key. The caller must {@link unlock} it. */
   readonly lock: (key: RecordKey, settings: TimedSettings) => Steps<void>;
   readonly unlock: (key: RecordKey) => void;
 }
-
-const MINUTE_MS = 60_000;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -103,11 +100,11 @@ export class ItemIndexes {
   private readonly provisional = new Map<string, readonly number[]>();
   /** The number of calls of {@link onInDoubtResolved}. */
   private resolutionCount = 0;
-  /** The expiry time up to which {@link invalidateIfCollectedEarly} has handled each map. */
-  private readonly handledExpiryMs = new Map<string, number>();
+  private readonly earlyCollections: EarlyCollections;
 
   constructor(options: ItemIndexesOptions) {
     this.options = options;
+    this.earlyCollections = new EarlyCollections(options);
   }
 
   get isEmpty(): boolean {
@@ -417,6 +414,7 @@ export class ItemIndexes {
       return;
     if (this.options.isSettled()) yield* this.save(withCompleteIndexes(present, ids), settings);
     else this.provisional.set(map, [...(this.provisional.get(map) ?? []), ...ids]);
+    this.earlyCollections.onBackfilled(map);
   }
 
   /**
@@ -424,11 +422,19 @@ export class ItemIndexes {
    * their clocks were ahead. They may have collected an entry but not its item.
    */
   *invalidateIfCollectedEarly(map: string, settingsOf: () => TimedSettings): Steps<void> {
-    const collectedMs = this.options.collectedExpiryMs();
-    const isEarly = collectedMs - MINUTE_MS > this.options.time.wallMs;
-    if (!isEarly || this.handledExpiryMs.get(map) === collectedMs) return;
+    const epoch = this.earlyCollections.pendingEpoch(map);
+    if (epoch === null) return;
     yield* this.markIncomplete(map, settingsOf());
-    this.handledExpiryMs.set(map, collectedMs);
+    this.earlyCollections.onInvalidated(map, epoch);
+  }
+
+  /**
+   * Stores all indexes as incomplete after an early garbage collection, which the next process could
+   * not detect. It takes no locks, so call it only at shutdown, when no change is in flight.
+   */
+  *recordEarlyCollections(settings: TimedSettings): Steps<void> {
+    if (!this.earlyCollections.hasOccurred) return;
+    yield* all([...this.maps.keys()].map((map) => this.markIncompleteLocked(map, settings)));
   }
 
   private markIncomplete(map: string, settings: TimedSettings): Steps<void> {
