@@ -113,11 +113,15 @@ test('each unconditional read-modify-write is reported as one lost update, which
   const { stdout } = await trySeverities(t, options);
   t.deepEqual(summarize(stdout), [
     'error lost-update buy',
+    'error lost-update addFirstTag',
+    'error lost-update countFirstView',
     'warning lost-update buyAfterOrder',
     'warning lost-update evict',
     'warning lost-update mark',
+    'warning lost-update claim',
+    'warning lost-update replace',
   ]);
-  t.true(JSON.parse(stdout).findings[3].isAccepted);
+  t.true(JSON.parse(stdout).findings[5].isAccepted);
 });
 
 test('ringlet try exits with 3 if most tests fail without faults [slow]', async (t) => {

@@ -5,10 +5,13 @@
  * Invariant: if the fault has made a test fail with a wrong result, the finding is an error, whatever
  * the source looks like.
  */
-import type { Mistake, Observation, Overwrite } from '../trial/observations.ts';
+
+import { derivedOverwrites, isTimestamp } from '../trial/concurrent-change.ts';
+import type { Mistake, Observation } from '../trial/observations.ts';
 import { operationOf } from '../trial/suspects.ts';
 import { isReportedError } from './diagnose-failures.ts';
 import type { Diagnosis } from './finding.ts';
+import { traceRead } from './read-usage.ts';
 import type { SourceCode, SourceLine } from './source-code.ts';
 
 /** Matches the names under which applications and libraries pass on a `LastEvaluatedKey`. */
@@ -144,14 +147,12 @@ function needsOneItem({ body }: Frame): boolean {
   return USES_FIRST_ITEM.test(body) || !USES_PAGE.test(otherUses);
 }
 
-/** These ways to overwrite a value show that the new value was computed from the read. */
-const derived: readonly Overwrite[] = ['collection', 'step', 'cleared', 'unchanged'];
-
 function diagnoseLostUpdate(
   { origin }: Observation,
   {
     overwrite,
     attribute,
+    keyNames,
     isOneCall,
     mayBeGuarded,
     readChain,
@@ -167,8 +168,25 @@ function diagnoseLostUpdate(
   // A test may pass the same values to two calls, or reset a value that it has just checked.
   if (!isOneCall) return overwrite === 'collection' || overwrite === 'step' ? warning : null;
   if (overwrite === 'created') return { ...warning, rule: 'racing-create' };
+  const reads = readChain
+    .slice(0, readChain.indexOf(reader ?? '') + 1)
+    .map((line) => source.at(line));
+  const write = source.at(
+    origin.chain.find((line) => functionOf(line) === functionOf(reader ?? '')) ?? '',
+  );
+  const usage =
+    write !== null && reads.every((read) => read !== null)
+      ? traceRead(reads, write, (name) => keyNames.includes(name) || isTimestamp(name))
+      : null;
+  const isAccessed = attribute.split('.').some((name) => usage?.properties.has(name));
+  // Setting a new attribute is a race only if the code has looked at that attribute.
+  if (overwrite === 'added') return isAccessed ? warning : null;
+  if (usage?.mayReachWrite === false) {
+    return overwrite === 'initialized' && !isAccessed ? null : warning;
+  }
   const isComputed =
-    derived.includes(overwrite) ||
+    derivedOverwrites.includes(overwrite) ||
+    (overwrite === 'initialized' && isAccessed) ||
     (overwrite === 'number' &&
       [place, reader ?? place].some((line) => hasArithmetic(source.at(line)?.body, attribute)));
   return isComputed && !mayBeGuarded ? { ...warning, severity: 'error' } : warning;

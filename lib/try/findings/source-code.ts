@@ -25,6 +25,8 @@ export interface SourceLine {
   readonly functionId: string;
   /** The code of that function or statement, without comments. */
   readonly body: string;
+  /** The index of the line among the lines of `body`. */
+  readonly bodyLine: number;
 }
 
 /** Splits a call site such as `src/cart.ts:12`. An unknown one has no file and line 0. */
@@ -73,6 +75,7 @@ export class SourceCode {
       functionName: name,
       functionId: `${file}:${start}`,
       body: withoutComments(lines.slice(start, end), file),
+      bodyLine: line - 1 - start,
     };
   }
 

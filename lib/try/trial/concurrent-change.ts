@@ -36,13 +36,22 @@ const strengths: readonly Overwrite[] = [
   'cleared',
   'unchanged',
   'number',
+  'initialized',
   'replaced',
+  'added',
 ];
+
+/** These ways to overwrite a value suggest that the new value was computed from the read. */
+export const derivedOverwrites: readonly Overwrite[] = strengths.slice(
+  0,
+  strengths.indexOf('number'),
+);
 
 /** Matches the names of timestamps, for which the last writer is meant to win. */
 const TIMESTAMP = /(?:^|_)(?:at|on|time|timestamp|date|ttl|expir\w*|modified|updated|created)$/;
 
 const PATH_COUNT_MAX = 100;
+const CHANGE_COUNT_MAX = 8;
 const OTHER = 'other';
 
 /** True if the same write would fail a second time, so only one of two concurrent callers wins. */
@@ -51,31 +60,33 @@ export function isExclusive({ decide, after }: AppliedWrite): boolean {
 }
 
 /**
- * Returns the concurrent change that a write would destroy, or `null` if there is none.
+ * Returns the concurrent changes that a write would destroy, with the strongest evidence first. There
+ * are several if only the source code can show which attribute was computed from the read.
  * @param read The item as the application read it.
  */
-export function findLostChange(
+export function findLostChanges(
   read: Item | undefined,
   write: AppliedWrite,
   keyNames: readonly string[],
-): LostChange | null {
+): LostChange[] {
   const { before, after } = write;
-  if ((read === undefined) !== (before === undefined)) return null;
+  if ((read === undefined) !== (before === undefined)) return [];
   if (after === undefined) return findDeletedChange(read ?? {}, write, keyNames);
-  if (isExclusive(write)) return null;
+  if (isExclusive(write)) return [];
   const written: readonly Path[] =
     write.paths.length > 0 ? write.paths : Object.keys(after).map((name) => [name]);
   const paths = written
     .filter(([name]) => !keyNames.includes(name) && !isTimestamp(name))
     .slice(0, PATH_COUNT_MAX);
   // A write that changes only timestamps still destroys concurrent changes of what it writes back.
-  if (isSameValue(before && { M: before }, { M: after })) return null;
+  if (isSameValue(before && { M: before }, { M: after })) return [];
   const candidates = paths.flatMap((path) => {
     const value = valueAt(after, path);
     const overwrite = read === undefined ? 'created' : overwriteOf(valueAt(read, path), value);
     return overwrite === null || value === undefined ? [] : [{ path, value, overwrite }];
   });
   candidates.sort((a, b) => strengths.indexOf(a.overwrite) - strengths.indexOf(b.overwrite));
+  const lost: LostChange[] = [];
   for (const { path, value, overwrite } of candidates) {
     const other = otherValue(value);
     if (other === null) continue;
@@ -84,14 +95,16 @@ export function findLostChange(
     if (result === undefined || !isSameValue(valueAt(result, path), value)) continue;
     const attribute = path.join('.');
     const [old, theirs, ours] = [read && valueAt(read, path), other, value].map(describeValue);
-    return {
+    lost.push({
       overwrite,
       attribute,
       change: `${attribute}: ${old} → ${theirs}`,
       result: `${attribute}: ${theirs} → ${ours}`,
-    };
+    });
+    const isConclusive = overwrite === 'created' || derivedOverwrites.includes(overwrite);
+    if (isConclusive || lost.length === CHANGE_COUNT_MAX) break;
   }
-  return null;
+  return lost;
 }
 
 /** A delete destroys any concurrent change, unless its condition checks more than the key. */
@@ -99,13 +112,13 @@ function findDeletedChange(
   read: Item,
   { checked = [] }: AppliedWrite,
   keyNames: readonly string[],
-): LostChange | null {
+): LostChange[] {
   const isData = (name: string) => !keyNames.includes(name);
   const attribute = Object.keys(read).find(isData);
-  if (attribute === undefined || checked.some(isData)) return null;
+  if (attribute === undefined || checked.some(isData)) return [];
   const old = read[attribute]!;
   const change = `${attribute}: ${describeValue(old)} → ${describeValue(otherValue(old) ?? { S: OTHER })}`;
-  return { overwrite: 'deleted', attribute, change, result: 'item deleted' };
+  return [{ overwrite: 'deleted', attribute, change, result: 'item deleted' }];
 }
 
 export function isTimestamp(name: string): boolean {
@@ -116,7 +129,10 @@ function overwriteOf(
   old: AttributeValue | undefined,
   next: AttributeValue | undefined,
 ): Overwrite | null {
-  if (old === undefined || next === undefined) return null;
+  if (next === undefined) return null;
+  const canAccumulate = 'N' in next || elementsOf(next) !== null;
+  if (old === undefined) return canAccumulate ? 'initialized' : 'added';
+  if ('NULL' in old && canAccumulate) return 'initialized';
   if (isSameValue(old, next)) return 'unchanged';
   if ('N' in old && 'N' in next) {
     if (Math.abs(Number(old.N) - Number(next.N)) !== 1) return 'number';
@@ -125,6 +141,7 @@ function overwriteOf(
   const [before, after] = [elementsOf(old), elementsOf(next)];
   if (before === null || after === null) return 'replaced';
   if (before.length + after.length === 1) return after.length === 0 ? 'cleared' : 'collection';
+  if (before.length === 0) return 'initialized';
   return isEdit(before, after, 'L' in next) ? 'collection' : 'replaced';
 }
 
@@ -153,6 +170,7 @@ function otherValue(value: AttributeValue): AttributeValue | null {
   if ('M' in value) return { M: { ...value.M, [OTHER]: { S: OTHER } } };
   if ('SS' in value) return { SS: [...value.SS, OTHER] };
   if ('NS' in value) return { NS: [...value.NS, '987654321'] };
+  if ('BS' in value) return { BS: [...value.BS, btoa(OTHER)] };
   if ('B' in value) return { B: btoa(OTHER) };
   if (!('N' in value)) return null;
   return { N: formatDecimal(addDecimals(parseDecimal(value.N), parseDecimal('100'))) };

@@ -7,7 +7,7 @@ import { canonicalText } from '../../serve/dynamo/operations/digests.ts';
 import { tableNameOf } from '../../serve/dynamo/tables/arns.ts';
 import type { Item } from '../../serve/dynamo/values/attribute-value.ts';
 import { itemSize } from '../../serve/dynamo/values/item-size.ts';
-import { findLostChange, isExclusive } from './concurrent-change.ts';
+import { findLostChanges, isExclusive } from './concurrent-change.ts';
 import { type Guard, guardOf, protectionOf } from './guards.ts';
 import type { EndedRequest, Observations } from './observations.ts';
 import { type RequestEvent, responseOf } from './request-events.ts';
@@ -92,21 +92,21 @@ export class LostUpdates {
     if (read.isListing && write.after === undefined) return;
     const protection = protectionOf(write, read.locks, siblings);
     if (protection === 'protected') return;
-    const lost = findLostChange(read.item, write, keyNames);
-    if (lost === null) return;
-    const { overwrite, attribute, change, result } = lost;
-    const other: RequestEvent = { ...event, request: '', place: '', detail: change };
-    this.observations.add({
-      mistake: {
-        ...({ kind: 'lost-update', overwrite, attribute, isOneCall } as const),
-        mayBeGuarded: protection === 'unknown',
-        readChain: read.origin.chain,
-      },
-      fault: null,
-      request,
-      origin,
-      events: [read.event, other, { ...event, detail: result }],
-    });
+    const lost = findLostChanges(read.item, write, keyNames);
+    for (const { overwrite, attribute, change, result } of lost) {
+      const other: RequestEvent = { ...event, request: '', place: '', detail: change };
+      this.observations.add({
+        mistake: {
+          ...({ kind: 'lost-update', overwrite, attribute, keyNames, isOneCall } as const),
+          mayBeGuarded: protection === 'unknown',
+          readChain: read.origin.chain,
+        },
+        fault: null,
+        request,
+        origin,
+        events: [read.event, other, { ...event, detail: result }],
+      });
+    }
   }
 
   private remember(name: string, read: Omit<Read, 'bytes'>): void {

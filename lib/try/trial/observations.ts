@@ -14,6 +14,8 @@ import type { RequestEvent } from './request-events.ts';
  * - `cleared`: It removes the last element, or changes a number from one to zero.
  * - `number`: It changes a number by another amount.
  * - `unchanged`: It writes the value back unchanged, together with other changes.
+ * - `initialized`: It sets a number or a collection where the read found no value, or an empty one.
+ * - `added`: It sets any other attribute that the read did not find.
  * - `replaced`: It sets another value.
  * - `created`: The read found no item.
  * - `deleted`: It deletes the item.
@@ -24,6 +26,8 @@ export type Overwrite =
   | 'cleared'
   | 'number'
   | 'unchanged'
+  | 'initialized'
+  | 'added'
   | 'replaced'
   | 'created'
   | 'deleted';
@@ -40,6 +44,7 @@ export type Mistake =
       readonly kind: 'lost-update';
       readonly overwrite: Overwrite;
       readonly attribute: string;
+      readonly keyNames: readonly string[];
       /** True if the read and the write belong to the same call into the application. */
       readonly isOneCall: boolean;
       /** True if a condition on another item might protect the write. See `guards.ts`. */

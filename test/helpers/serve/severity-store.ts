@@ -124,3 +124,41 @@ export async function cancel(p: string) {
   const { phase } = await read(p);
   if (phase === 'new') await mark(p, 'canceled');
 }
+
+export async function addFirstTag(p: string) {
+  const { tags = [] } = await read(p);
+  await db.update({
+    ...{ TableName, Key: key(p), UpdateExpression: 'SET score = :score, tags = :tags' },
+    ExpressionAttributeValues: { ':score': 1, ':tags': [...tags, 'sale'] },
+  });
+}
+
+export async function countFirstView(p: string) {
+  const item = await read(p);
+  const values = { ExpressionAttributeValues: { ':n': (item.viewCount ?? 0) + 1 } };
+  await db.update({ TableName, Key: key(p), UpdateExpression: 'SET viewCount = :n', ...values });
+}
+
+export async function countAtomically(p: string) {
+  if ((await read(p)).viewCount > 10) return;
+  const values = { ExpressionAttributeValues: { ':n': 1 } };
+  await db.update({ TableName, Key: key(p), UpdateExpression: 'ADD viewCount :n', ...values });
+}
+
+export async function claim(p: string) {
+  if ((await read(p)).assignee) return;
+  const values = { ExpressionAttributeValues: { ':a': 'ann' } };
+  await db.update({ TableName, Key: key(p), UpdateExpression: 'SET assignee = :a', ...values });
+}
+
+export async function setTags(p: string, input = { tags: ['sale'] }) {
+  if (!(await read(p))) return;
+  const values = { ExpressionAttributeValues: { ':tags': input.tags } };
+  await db.update({ TableName, Key: key(p), UpdateExpression: 'SET tags = :tags', ...values });
+}
+
+export async function replace(p: string) {
+  const item = await read(p);
+  if (item === undefined) throw new Error('The item was not found.');
+  await db.put({ TableName, Item: { p: item.p, s: item.s, phase: 'new', stock: 4 } });
+}
