@@ -99,6 +99,7 @@ export function configWithout(excluded) {
       // The loader uses `--require`, because `--import` would prevent worker threads from starting
       // in programs that are run with `--eval`.
       NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ''} --require ${JSON.stringify(loader)}`,
+      RINGLET_NODE_OPTIONS: `${process.env.RINGLET_NODE_OPTIONS ?? ''} --require ${JSON.stringify(loader)}`,
     },
   };
 }

@@ -1,6 +1,6 @@
 /**
  * Counts the calls of Node.js functions that cause a system call or wake another thread. The counts
- * cover all threads of a process, because `--import` also loads this module in each worker thread.
+ * cover all threads of a process, because this module is also preloaded in each worker thread.
  * Calls from native code, such as SQLite's own reads and writes, are not counted.
  */
 import fs from 'node:fs';
@@ -10,6 +10,8 @@ import { getEnvironmentData, MessagePort, setEnvironmentData } from 'node:worker
 
 const names = ['postMessages', 'fileReads', 'fileWrites', 'fsyncs', 'socketWrites'] as const;
 type CallName = (typeof names)[number];
+
+process.env.RINGLET_NODE_OPTIONS = `--import=${import.meta.url}`;
 
 const MEMORY_KEY = 'bench call counts';
 const memory =

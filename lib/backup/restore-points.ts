@@ -19,6 +19,7 @@ import {
   timedNames,
   timeOfName,
 } from '../../workers/internal.ts';
+import { childProcessOptions } from '../../workers/system/node-options.ts';
 import { renameFile } from '../../workers/system/rename-file.ts';
 import { createPrivateFile, syncDirectory } from '../../workers/system/sync-files.ts';
 import { messageOf, quote } from '../core/errors.ts';
@@ -159,7 +160,7 @@ function inspect(
   signal: AbortSignal,
 ): Promise<Pick<DirectoryReport, 'problems'>> {
   const words = [process.argv[1]!, 'inspect', directory, '--json'];
-  const options = { signal, maxBuffer: Number.POSITIVE_INFINITY };
+  const options = { signal, env: childProcessOptions().env, maxBuffer: Number.POSITIVE_INFINITY };
   return new Promise((resolve, reject) => {
     execFile(process.execPath, words, options, (error, stdout, stderr) => {
       try {

@@ -5,6 +5,7 @@
  * runs it.
  */
 import { Piscina } from 'piscina';
+import { threadOptions } from '../../workers/system/node-options.ts';
 import { inParallel } from '../core/base/parallel.ts';
 import { messageOf } from '../core/errors.ts';
 import {
@@ -309,6 +310,7 @@ function lastWriterWinsSummary(totals: RunTotals) {
 function openThreads(jobs: number): Runner {
   const pool: Piscina<Plan, RunResult> = new Piscina({
     filename: new URL('./worker.ts', import.meta.url).href,
+    ...threadOptions(),
     minThreads: jobs,
     maxThreads: jobs,
     atomics: 'disabled',

@@ -18,6 +18,7 @@ import {
   threadId,
   Worker,
 } from 'node:worker_threads';
+import { threadOptions } from '../../workers/system/node-options.ts';
 import { rejectRestriction } from '../core/base/ignored-arguments.ts';
 import { isRingletError, RingletError } from '../core/errors.ts';
 import type { FaultOptions, FaultsMet } from '../serve/fault-options.ts';
@@ -57,10 +58,7 @@ class TestServer {
     this.worker = new Worker(file, {
       workerData: { responses: port2, hasResponded, runConfig } satisfies TestThreadData,
       transferList: [port2],
-      // The thread must not inherit this process's Node.js options, which could make it load this
-      // module again.
-      execArgv: [],
-      env: { ...process.env, NODE_OPTIONS: '' },
+      ...threadOptions(),
     });
     this.worker.unref();
     Atomics.wait(hasResponded, 0, 0, START_MS_MAX);

@@ -6,6 +6,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { quoteNodeOption } from '../../workers/system/node-options.ts';
 import { clearAddresses, redirectClients, TRY_MARK } from '../serve/test-environment.ts';
 import { quoteForSh } from './command-line.ts';
 
@@ -60,7 +61,7 @@ export function environmentOf(
   env.GOFLAGS = joined(env.GOFLAGS, ' ', '-count=1');
   Object.assign(env, withoutCaches(directory), given);
   const option = preloadOption(env, directory);
-  env.NODE_OPTIONS = joined(env.NODE_OPTIONS, ' ', `${option[0]} ${quoted(option[1])}`);
+  env.NODE_OPTIONS = joined(env.NODE_OPTIONS, ' ', option.map(quoteNodeOption).join(' '));
   if (process.platform !== 'win32') {
     const first = writeNodeShim(directory, option);
     env.PATH = joined(first, path.delimiter, env.PATH ?? '');
@@ -119,12 +120,4 @@ exit 127
 `;
   fs.writeFileSync(path.join(own, 'node'), script, { mode: 0o755 });
   return own;
-}
-
-/**
- * Quotes a path for `NODE_OPTIONS`. Node.js splits that variable at spaces, and treats backslashes
- * inside quotes as escapes.
- */
-function quoted(file: string): string {
-  return `"${file.replace(/["\\]/g, '\\$&')}"`;
 }

@@ -10,6 +10,7 @@ import type { NamedTest } from './mutant.ts';
  */
 export function runTest({ file, title }: NamedTest, changes: readonly Change[]): string | null {
   const ava = fileURLToPath(new URL('cli.js', import.meta.resolve('ava')));
+  const preload = `--import=${new URL('./preload.ts', import.meta.url)}`;
   const { status, stdout, stderr } = spawnSync(
     process.execPath,
     [ava, file, '--tap', `--match=*${title}*`],
@@ -18,7 +19,8 @@ export function runTest({ file, title }: NamedTest, changes: readonly Change[]):
       encoding: 'utf8',
       env: {
         ...process.env,
-        NODE_OPTIONS: `--import=${new URL('./preload.ts', import.meta.url)}`,
+        NODE_OPTIONS: preload,
+        RINGLET_NODE_OPTIONS: preload,
         MUTANT_CHANGES: JSON.stringify(changes),
       },
     },

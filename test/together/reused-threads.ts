@@ -14,7 +14,7 @@ import threads, { type Transferable, type WorkerOptions } from 'node:worker_thre
 const { Worker } = threads;
 const usualEntry = new URL('../../workers/thread/thread-entry.ts', import.meta.url).href;
 
-/** The idle threads of the pool, keyed by their worker options as JSON. */
+/** The idle threads of the pool, keyed by their resource limits as JSON. */
 const idle = new Map<string, threads.Worker[]>();
 
 /**
@@ -26,7 +26,7 @@ class PooledThread extends EventEmitter {
 
   constructor(options: WorkerOptions | undefined) {
     super();
-    const key = JSON.stringify(options);
+    const key = JSON.stringify(options?.resourceLimits);
     const others = idle.get(key) ?? [];
     idle.set(key, others);
     const worker =

@@ -5,12 +5,15 @@
  *
  * This module is loaded with the package, so it has few imports.
  */
+
+import fs from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
 import { resolveConfig } from '../../lib/core/config/resolve-config.ts';
+import { threadOptions } from '../system/node-options.ts';
 import { releaseName } from '../system/release.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import type { ThreadTask } from '../transport/thread-messages.ts';
@@ -54,11 +57,12 @@ export class ThreadWorker implements ThreadRunner {
     // process and thread 0.5 MB and a few milliseconds.
     //
     // The worker imports its entry file through a data URL, because both alternatives fail. A
-    // worker inherits the flags of its process, and rejects a plain file under `--input-type`,
+    // worker that inherits the flags of its process rejects a plain file under `--input-type`,
     // which inline scripts need. A worker started with `eval` skips the modules that `--import`
     // names.
     const start = entry === undefined ? checkedStartScript() : `import ${JSON.stringify(entry)}`;
     const worker = new Worker(new URL(`data:text/javascript,${encodeURIComponent(start)}`), {
+      ...(needsCustomLoader() ? {} : threadOptions()),
       resourceLimits: {
         maxOldGenerationSizeMb: limits.threadHeapBytesMax / MEBIBYTE,
         maxYoungGenerationSizeMb: YOUNG_GENERATION_MIB,
@@ -99,6 +103,23 @@ export function startWorkers(options: ClusterOptions, entry?: string): ThreadWor
 /** Terminates the workers that were started in advance but never used, and empties the array. */
 export async function endWorkers(workers: ThreadWorker[]): Promise<void> {
   await Promise.all(workers.splice(0).map((worker) => worker.end(new Error('not needed'))));
+}
+
+/**
+ * True if neither `node_modules` nor Plug'n'Play provides the thread's dependencies. Any preload may
+ * then be the loader that finds them, so the thread must inherit all of them.
+ */
+function needsCustomLoader(): boolean {
+  if (process.versions.pnp !== undefined) return false;
+  const entry = defaultEntry();
+  return !entry.split('/').some((_, depth) => {
+    try {
+      return fs.existsSync(new URL(`${'../'.repeat(depth)}node_modules/better-sqlite3`, entry));
+    } catch {
+      // The permission model denies access to this directory.
+      return false;
+    }
+  });
 }
 
 /**

@@ -12,6 +12,5 @@ assertNodeVersion();
 const { NodeThread } = await import('./node-thread.ts');
 const task = await firstTask;
 new NodeThread(task);
-// The thread exits explicitly, because a module that the application preloads may keep a timer or
-// port open.
+// The thread exits explicitly, because a preloaded module may keep a timer or port open.
 task.controlPort.once('close', () => process.exit());

@@ -5,6 +5,7 @@ import { type ResolveHookSync, registerHooks } from 'node:module';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { inspect } from 'node:util';
+import { childProcessOptions } from '../../../workers/system/node-options.ts';
 import { isError, messageOf, quote, stacksOf } from '../../core/errors.ts';
 import { asInput, InputError } from '../../terminal/exit.ts';
 
@@ -80,8 +81,9 @@ export class WorkloadSource {
 
   /** Adds the position to a syntax error in an ES module, which Node.js prints but does not expose. */
   private locate(error: SyntaxError): void {
+    const { env } = childProcessOptions();
     for (const url of this.scriptUrls) {
-      const options = { input: fs.readFileSync(new URL(url)), encoding: 'utf8' } as const;
+      const options = { input: fs.readFileSync(new URL(url)), encoding: 'utf8', env } as const;
       const { stderr } = spawnSync(process.execPath, ['--check', '--input-type=module'], options);
       const line = /^\[stdin\]:(\d+)/.exec(stderr)?.[1];
       if (line === undefined || !stderr.includes(error.message)) continue;

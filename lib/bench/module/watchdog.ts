@@ -41,7 +41,13 @@ export function startWatchdog(check: (blockedMs: number) => Error | null): void 
     if (error !== null) exitWith(error);
     suspendSignalHandlers();
   });
-  const thread = new Worker(threadScript, { eval: true, workerData: missed, execArgv: [] });
+  // The thread imports no files, so it needs no preloads from the command line or the environment.
+  const thread = new Worker(threadScript, {
+    eval: true,
+    workerData: missed,
+    execArgv: [],
+    env: {},
+  });
   // If Node.js was built without the inspector, the benchmark runs without a watchdog.
   thread.on('error', () => {}).unref();
 }

@@ -33,3 +33,8 @@ export async function runChild(
   ]);
   return { code, stdout, stderr };
 }
+
+/** Returns the environment variable that makes Ringlet's threads run this code first. */
+export function threadPreload(code: string): Record<string, string> {
+  return { RINGLET_NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(code)}` };
+}

@@ -61,7 +61,12 @@ export async function createReaderProject(root: string): Promise<ReaderProject> 
   writeScript(path.join(bin, 'npx'), npx);
   writeScript(path.join(bin, 'npm'), npmScript(path.basename(tarball)));
   // The test runner's own settings must not reach a reader's programs.
-  const { NODE_OPTIONS: _options, npm_lifecycle_script: _script, ...inherited } = process.env;
+  const {
+    NODE_OPTIONS: _options,
+    RINGLET_NODE_OPTIONS: _threadOptions,
+    npm_lifecycle_script: _script,
+    ...inherited
+  } = process.env;
   const PATH = [bin, path.dirname(process.execPath), process.env.PATH].join(path.delimiter);
   return {
     env: { ...inherited, PATH },

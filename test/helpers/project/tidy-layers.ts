@@ -257,6 +257,7 @@ const guestImports = [
   'workers/internal.ts',
   // These utilities would be in `lib/core/base/` if that layer could use Node.js modules.
   'workers/system/host-time.ts',
+  'workers/system/node-options.ts',
   'workers/system/processes.ts',
   'workers/system/signals.ts',
   'workers/system/remote-path.ts',

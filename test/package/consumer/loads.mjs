@@ -6,6 +6,8 @@ import { writeSync } from 'node:fs';
 import { registerHooks } from 'node:module';
 import { isMainThread } from 'node:worker_threads';
 
+process.env.RINGLET_NODE_OPTIONS = `--import=${import.meta.url}`;
+
 const loaded = new Set();
 registerHooks({
   load(url, context, nextLoad) {

@@ -1,7 +1,7 @@
 /** A cluster on threads is opened, used, closed and opened again. It leaves nothing behind. */
 import fs from 'node:fs';
 import { Cluster, isRingletError, json, string } from '../../../lib/index.ts';
-import { runChild } from '../../helpers/cluster/cluster-process.ts';
+import { runChild, threadPreload } from '../../helpers/cluster/cluster-process.ts';
 import { keysOf, outcomeOf } from '../../helpers/cluster/cluster-threads.ts';
 import { askUntil, WAIT_MS_MAX, within } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
@@ -134,12 +134,13 @@ test('the temporary folder of a killed process is removed when the next cluster 
 });
 
 test('a cluster closes at once although a preloaded module keeps its threads running [slow]', async (t) => {
-  const module =
-    "import { isMainThread } from 'worker_threads'; if (!isMainThread) setInterval(() => {}, 1000);";
-  const preload = `--import=data:text/javascript,${encodeURIComponent(module)}`;
+  const preload = threadPreload('setInterval(() => {}, 1000);');
   // If the host waited for `controlTimeoutMs`, the process would outlast this test's patience.
   const options = JSON.stringify({ nodes: 5, threads: 2, controlTimeoutMs: 3 * WAIT_MS_MAX });
-  const { code } = await within(runChild('openAndClose', [options], [preload]), () => 'the start');
+  const { code } = await within(
+    runChild('openAndClose', [options], [], preload),
+    () => 'the start',
+  );
   t.is(code, 0);
 });
 

@@ -3,17 +3,17 @@ import fs from 'node:fs';
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { Cluster, isRingletError } from '../../../lib/index.ts';
-import { runChild } from '../../helpers/cluster/cluster-process.ts';
+import { runChild, threadPreload } from '../../helpers/cluster/cluster-process.ts';
 import test from '../../helpers/runner/serial.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 async function openInChild(
   t: ExecutionContext,
   dataDir: string,
-  nodeOptions: readonly string[] = [],
+  environment: Record<string, string> = {},
 ): Promise<string> {
   const options = JSON.stringify({ dataDir, nodes: 3, threads: 3 });
-  const { code, stdout, stderr } = await runChild('open', [options], nodeOptions);
+  const { code, stdout, stderr } = await runChild('open', [options], [], environment);
   t.is(stderr, '');
   t.is(code, 0);
   return stdout;
@@ -63,19 +63,15 @@ test('surplus worker threads exit if the cluster has fewer nodes than threads', 
 });
 
 test('opening fails with the cause if a worker thread throws while loading', async (t) => {
-  const module = `import { isMainThread } from 'node:worker_threads';
-    if (!isMainThread) throw new Error('this thread is broken');`;
-  const nodeOptions = ['--import', `data:text/javascript,${encodeURIComponent(module)}`];
-  const stdout = await openInChild(t, temporaryFolder(t), nodeOptions);
+  const environment = threadPreload("throw new Error('this thread is broken');");
+  const stdout = await openInChild(t, temporaryFolder(t), environment);
   t.regex(stdout, /^RINGLET_NODE_STOPPED \w+ Worker thread \d exited: this thread is broken/);
 });
 
 test('opening fails if a worker thread never responds', async (t) => {
-  const module = `import { isMainThread } from 'node:worker_threads';
-    if (!isMainThread) for (;;);`;
-  const nodeOptions = ['--import', `data:text/javascript,${encodeURIComponent(module)}`];
+  const environment = threadPreload('for (;;);');
   const options = JSON.stringify({ nodes: 2, threads: 2, controlTimeoutMs: 300 });
-  const { code, stdout } = await runChild('open', [options], nodeOptions);
+  const { code, stdout } = await runChild('open', [options], [], environment);
   t.regex(stdout, /^RINGLET_NODE_STOPPED \w+ Worker thread \d exited: .*did not respond/);
   t.is(code, 0);
 });
