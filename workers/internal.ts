@@ -57,6 +57,7 @@ export {
 export { hasOtherProcesses, isHostProcess } from './shared/open-shared.ts';
 export { ProcessClient } from './shared/process-client.ts';
 export { acceptStopRequests } from './shared/stop-requests.ts';
+export { inheritOwner } from './system/file-owner.ts';
 export type { ThreadLoadSample } from './thread/thread-load.ts';
 export { LatencyRecorder } from './transport/request-latencies.ts';
 export type { StoreSettings } from './transport/thread-messages.ts';

@@ -1,7 +1,10 @@
 /**
  * The background process of `ringlet start --background`. It runs the cluster and its servers until
- * `ringlet stop` or a signal ends it. Its stdout and stderr are the log file.
+ * `ringlet stop` or a signal ends it, or its data directory is deleted.
+ * Its stdout and stderr are the log file.
  */
+
+import fs from 'node:fs';
 import { acceptStopRequests, isHostProcess, isServed } from '../../workers/internal.ts';
 import { quote } from '../core/errors.ts';
 import type { Cluster } from '../index.ts';
@@ -17,13 +20,14 @@ import type { Output } from '../terminal/output.ts';
 import { openPage } from '../terminal/page.ts';
 import { openServers, serverOptionsOf } from '../terminal/start-servers.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
-import { alreadyRunningError, type BackgroundArguments, type StartupMessage } from './messages.ts';
+import { watchDirectories } from './directory-watch.ts';
+import { alreadyRunningError, type BackgroundTask, type StartupMessage } from './messages.ts';
 
 /** How long the servers may take to close after a signal, before the cluster closes anyway. */
 const SHUTDOWN_GRACE_MS = 5000;
 
 export async function runBackgroundProcess(
-  given: BackgroundArguments,
+  { given, descriptors }: BackgroundTask,
   terminal: Terminal,
 ): Promise<ExitStatus> {
   // A full disk must not stop the cluster merely because its log cannot be written.
@@ -50,6 +54,12 @@ export async function runBackgroundProcess(
       { output, signal, interruptGraceMs: SHUTDOWN_GRACE_MS },
       async (cluster) => {
         await checkControllable(cluster);
+        const directories = (await cluster.disks()).folders.map(({ path }) => path);
+        using _watch = watchDirectories(directories, () => {
+          log('The process is exiting, because its data directory was deleted or moved.');
+          // A normal shutdown would write to the path, which may already belong to a new cluster.
+          process.exit(ExitStatus.Failed);
+        });
         await using server = await openServers(given, cluster, output);
         await using page = await openPage(given.page, cluster, output, server);
         output.say(`${clusterLine(cluster.config)}; data directory ${cluster.dataDir}`);
@@ -64,6 +74,8 @@ export async function runBackgroundProcess(
           redisUrl: server?.redisUrl ?? null,
           pageUrl: page?.url ?? null,
         };
+        // The descriptors stay open during startup, because an option may name one, as in `/dev/fd/63`.
+        for (const descriptor of descriptors) fs.closeSync(descriptor);
         await send({ type: 'ready', addresses });
         await stopRequested;
       },

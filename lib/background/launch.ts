@@ -3,12 +3,14 @@
  *
  * Invariants:
  * 1. If this command fails or is interrupted, the background process has exited.
- * 2. The background process inherits no stream, so a shell that captures the output does not wait.
+ * 2. The background process keeps none of the caller's file descriptors, so it holds none of the
+ *    caller's locks, and a shell that captures the output does not wait.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
-import { isServed, prepareDirectory } from '../../workers/internal.ts';
+import { inheritOwner, isServed, prepareDirectory } from '../../workers/internal.ts';
+import { childProcessOptions } from '../../workers/system/node-options.ts';
 import { untilAborted } from '../core/base/until-aborted.ts';
 import { resolveConfig } from '../core/config/resolve-config.ts';
 import { quote } from '../core/errors.ts';
@@ -17,10 +19,12 @@ import { clusterOptionsOf } from '../terminal/options.ts';
 import type { Output } from '../terminal/output.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 import { runBackgroundProcess } from './background-process.ts';
+import { inheritableDescriptors } from './inherited-descriptors.ts';
 import {
   ARGUMENTS_VARIABLE,
   alreadyRunningError,
   type BackgroundArguments,
+  type BackgroundTask,
   type StartupMessage,
   type StartupOutcome,
 } from './messages.ts';
@@ -89,17 +93,22 @@ function spawnProcess(
   const log = asInput(`Cannot write to the log file ${quote(logFile)}`, () =>
     fs.openSync(logFile, O_WRONLY | O_APPEND | O_CREAT | O_NOFOLLOW, 0o600),
   );
+  inheritOwner(log, logFile);
+  const stdio: StdioOptions = ['ignore', log, log, 'ipc'];
+  const descriptors = inheritableDescriptors().filter((one) => one >= stdio.length);
+  const task: BackgroundTask = { given: { ...given, data: dataDir }, descriptors };
+  const options = childProcessOptions();
   // With this variable, the process would shut down when npm or npx exits.
-  const { npm_lifecycle_script: _, ...env } = process.env;
+  const { npm_lifecycle_script: _, ...env } = options.env;
   try {
     return spawn(
       process.execPath,
-      [...process.execArgv, main, 'start', '--background', '--data', dataDir],
+      [...options.execArgv, main, 'start', '--background', '--data', dataDir],
       {
         detached: true,
         windowsHide: true,
-        stdio: ['ignore', log, log, 'ipc'],
-        env: { ...env, [ARGUMENTS_VARIABLE]: JSON.stringify({ ...given, data: dataDir }) },
+        stdio,
+        env: { ...env, [ARGUMENTS_VARIABLE]: JSON.stringify(task) },
       },
     );
   } finally {

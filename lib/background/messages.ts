@@ -4,11 +4,17 @@ import { type ExitStatus, InputError } from '../terminal/exit.ts';
 import type { ClusterArguments } from '../terminal/options.ts';
 import type { ServerArguments } from '../terminal/start-servers.ts';
 
-/** The environment variable that marks the background process, and has its arguments as JSON. */
+/** The environment variable that marks the background process, and has its task as JSON. */
 export const ARGUMENTS_VARIABLE = 'RINGLET_BACKGROUND_ARGUMENTS';
 
 export interface BackgroundArguments extends ClusterArguments, ServerArguments {
   readonly page?: number | true;
+}
+
+export interface BackgroundTask {
+  readonly given: BackgroundArguments;
+  /** The file descriptors that the process has inherited from the caller, and must close. */
+  readonly descriptors: readonly number[];
 }
 
 /** The addresses of the servers. Each is `null` if its server was not requested. */

@@ -1,5 +1,5 @@
 /** `ringlet start --background` and `ringlet stop`. */
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import net from 'node:net';
@@ -7,7 +7,7 @@ import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { Redis } from 'ioredis';
 import { Cluster } from '../../lib/index.ts';
-import { isRunning, statusOf } from '../../workers/system/processes.ts';
+import { hasOpen, isRunning, statusOf } from '../../workers/system/processes.ts';
 import { commandLine, runBriefly, runCommand } from '../helpers/command/command.ts';
 import { askUntil } from '../helpers/runner/ask-until.ts';
 import { needing } from '../helpers/runner/prerequisites.ts';
@@ -16,6 +16,7 @@ import { SharedProcess } from '../helpers/shared/shared-process.ts';
 import { temporaryFolder } from '../helpers/store/store-fixture.ts';
 
 const linuxTest = needing('Linux', process.platform === 'linux', test);
+const rootTest = needing('root', process.getuid?.() === 0, test);
 
 const newPath = (t: ExecutionContext) => path.join(fs.realpathSync(temporaryFolder(t)), 'my data');
 const isAlive = (pid: number) => isRunning(pid) && statusOf(pid)?.isZombie !== true;
@@ -196,4 +197,57 @@ linuxTest('control uses only a private Unix domain socket, and SIGTERM removes i
   t.false(sockets.some(({ ino }) => networkInodes.includes(ino)));
   await kill(pid, 'SIGTERM');
   t.false(fs.existsSync(socket));
+});
+
+linuxTest("the background process closes its caller's file descriptors", (t) => {
+  const data = newPath(t);
+  const lock = `${data}.lock`;
+  const script = '"$@" 3>"$0" 9>"$0" 40>"$0" 200<"$0"';
+  const { stdout } = spawnSync('bash', ['-c', script, lock, ...commandLine(startArguments(data))]);
+  const { pid } = JSON.parse(String(stdout));
+  t.teardown(() => kill(pid));
+  t.false(hasOpen(pid, fs.statSync(lock, { bigint: true })));
+});
+
+rootTest('root gives all files to the owner of the data directory', async (t) => {
+  const data = newPath(t);
+  fs.mkdirSync(data);
+  fs.chownSync(data, 1234, 1234);
+  await start(t, data);
+  t.is((await stop(data)).status, 0);
+  const names = fs.readdirSync(data, { recursive: true, encoding: 'utf8' });
+  t.deepEqual(
+    names.filter((name) => fs.statSync(path.join(data, name)).uid !== 1234),
+    [],
+  );
+});
+
+const remove = (file: string) => fs.rmSync(file, { recursive: true, force: true, maxRetries: 5 });
+const losses: Record<string, (data: string) => void> = {
+  deleted: remove,
+  moved: (data) => fs.renameSync(data, `${data}.old`),
+  emptied(data) {
+    for (const name of fs.readdirSync(data)) remove(path.join(data, name));
+  },
+};
+
+for (const [name, lose] of Object.entries(losses)) {
+  linuxTest(`the background process exits if its directory is ${name}`, async (t) => {
+    const data = newPath(t);
+    const { pid } = await start(t, data);
+    lose(data);
+    await askUntil(() => !isAlive(pid));
+    await assertNotRunning(t, data);
+    t.is((await start(t, data)).status, 0);
+    t.is((await ctl(data, 'set', 'tea', 'green')).status, 0);
+  });
+}
+
+linuxTest('a background cluster on several disks survives the loss of one directory', async (t) => {
+  const nodes = ['a', 'b', 'c'].map((id) => ({ id, rack: id, folder: newPath(t) }));
+  await (await Cluster.open({ nodes })).close();
+  const { logFile, pid } = await start(t, nodes[0]!.folder);
+  remove(path.dirname(logFile));
+  t.is((await runCommand(['ctl', '--data', nodes[1]!.folder, 'set', 'tea', 'green'])).status, 0);
+  t.true(isAlive(pid));
 });
