@@ -79,7 +79,6 @@ export interface EntryChange {
 interface ItemIndexesOptions extends CollectionSource {
   readonly requests: ItemRequests;
   readonly ring: Ring;
-  readonly time: { readonly wallMs: number };
   /** The partition that stores the index definitions. */
   readonly partition: PartitionId;
   readonly nextSequenceNumber: (above: number, settings: TimedSettings) => number;
