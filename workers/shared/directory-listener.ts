@@ -3,7 +3,6 @@
  */
 import fs from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
-import path from 'node:path';
 import { CLUSTER_FILE } from '../directory/directory-names.ts';
 import {
   findSocket,
@@ -46,7 +45,7 @@ export class DirectoryListener {
     if (this.server !== null && (await this.isFound())) return;
     // A directory without a cluster may be the mount point of an unmounted disk, which must stay
     // empty. It may also have been recreated for a new cluster, which this socket would block.
-    if (this.server !== null && !fs.existsSync(path.join(this.directory, CLUSTER_FILE))) return;
+    if (this.server !== null && !fs.readdirSync(this.directory).includes(CLUSTER_FILE)) return;
     // The old server stays open until the new one is listening, because the socket's second hard
     // link still leads to it. A directory that was moved away may also be moved back with the old
     // socket in it.
