@@ -57,10 +57,9 @@ export class PartitionFill {
     );
   }
 
-  /** Stops waiting for the corrupt records of the {@link blocked} partitions. */
-  acceptLoss(): void {
-    const { blocked } = this;
-    this.lacking = this.lacking.filter((partition) => !blocked.includes(partition));
+  /** Stops waiting for the corrupt records of a {@link blocked} partition. The simulator uses this. */
+  acceptLoss(partition: PartitionId): void {
+    this.lacking = this.lacking.filter((other) => other !== partition);
   }
 
   /**

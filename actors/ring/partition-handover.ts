@@ -143,7 +143,7 @@ export class PartitionHandover {
   private units = 1;
   /** The partitions with a corrupt record that no replica node has confirmed. */
   private readonly unconfirmed = new Set<PartitionId>();
-  private acceptsLoss = false;
+  private readonly abandoned = new Set<PartitionId>();
   readonly counters: ReleaseCounters = { releasedCount: 0, releaseSentCount: 0 };
 
   constructor(options: PartitionHandoverOptions) {
@@ -165,9 +165,9 @@ export class PartitionHandover {
     return this.strays.filter((partition) => this.unconfirmed.has(partition));
   }
 
-  /** From now on, gives up corrupt records that would block the handover. The simulator uses this. */
-  acceptLoss(): void {
-    this.acceptsLoss = true;
+  /** Gives up the corrupt records of a {@link blocked} partition. The simulator uses this. */
+  acceptLoss(partition: PartitionId): void {
+    this.abandoned.add(partition);
   }
 
   /**
@@ -178,6 +178,7 @@ export class PartitionHandover {
     this.withdrawOffer();
     this.position = null;
     this.unconfirmed.clear();
+    this.abandoned.clear();
   }
 
   private withdrawOffer(): void {
@@ -251,7 +252,7 @@ export class PartitionHandover {
         // The record must be marked as corrupt, or it would count as belonging to other nodes.
         trees.markCorrupt(partition, key);
         if (trees.mayOwnCorrupt(partition)) return true;
-        const isAbandoned = this.acceptsLoss && this.unconfirmed.has(partition);
+        const isAbandoned = this.abandoned.has(partition);
         if (isDataKey(key) && !isAbandoned) corruptKeys.push(key);
         else this.discardCorrupt(context, partition, key);
         return corruptKeys.length < limits.syncCountMax;

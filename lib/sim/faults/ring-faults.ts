@@ -10,6 +10,8 @@ import { plannedDiskOf } from '../plan/disks.ts';
 import type { FaultKind } from '../plan/plan.ts';
 import { plannedZoneOf } from '../plan/zones.ts';
 import type { FaultScope } from './fault-scope.ts';
+import { memberCountMaxOf, memberCountMinOf } from '../plan/resize.ts';
+import { hasLostKey } from '../world/stored-keys.ts';
 
 const ringKinds: ReadonlySet<FaultKind> = new Set(['join', 'leave', 'reweigh', 'remove']);
 
@@ -20,12 +22,6 @@ export function isRingKind(kind: FaultKind): boolean {
   return ringKinds.has(kind);
 }
 
-/**
- * The cluster size at which no more nodes join. No nodes leave at or below
- * {@link MEMBER_COUNT_MIN}.
- */
-const MEMBER_COUNT_MAX = 12;
-const MEMBER_COUNT_MIN = 3;
 /**
  * The maximum number of membership changes per run. Each is slow to simulate, and a user's workload
  * may run for hours of virtual time.
@@ -66,9 +62,23 @@ export class RingFaults {
   }
 
   join(): void {
+    for (let count = this.drawNodeCount(); count > 0; count--) this.joinOne(count);
+  }
+
+  leave(): void {
+    for (let count = this.drawNodeCount(); count > 0; count--) this.leaveOne();
+  }
+
+  /** Majorities of sizes that differ by one always overlap, so resizing takes larger steps too. */
+  private drawNodeCount(): number {
+    const { plan, random } = this.scope;
+    return plan.resize === true ? 1 + random.int(4) : 1;
+  }
+
+  private joinOne(number: number): void {
     const { world, random } = this.scope;
-    if (world.nodes.length >= MEMBER_COUNT_MAX) return;
-    const id = `m${world.stepCount}`;
+    if (world.nodes.length >= memberCountMaxOf(this.scope.plan)) return;
+    const id = `m${world.stepCount}${number === 1 ? '' : `-${number}`}`;
     const address = world.addNode(id);
     const weight = random.pick([1, 1, 2, 0.5]);
     const rack = this.rackOf(address);
@@ -78,9 +88,9 @@ export class RingFaults {
     this.submit('join', request);
   }
 
-  leave(): void {
+  private leaveOne(): void {
     const { members, scope } = this;
-    if (members.length <= this.countMin) return;
+    if (members.length <= memberCountMinOf(scope.plan)) return;
     const address = scope.random.pick(members);
     this.leaving.add(address);
     this.submit('leave', { type: 'leave', address });
@@ -103,7 +113,7 @@ export class RingFaults {
     const { members, scope } = this;
     const { model, world, random } = scope;
     const candidates = members.filter((node) => model.mayDegrade(node));
-    if (candidates.length === 0 || members.length <= this.countMin) return;
+    if (candidates.length === 0 || members.length <= memberCountMinOf(scope.plan)) return;
     const address = random.pick(candidates);
     model.recordDegraded(address);
     world.retireNode(address);
@@ -115,12 +125,6 @@ export class RingFaults {
   private rackOf(address: ActorAddress): string | null {
     const { plan } = this.scope;
     return plannedDiskOf(plan, address) ?? plannedZoneOf(plan, address);
-  }
-
-  /** The minimum number of members that can still satisfy the plan's quorums. */
-  private get countMin(): number {
-    const { n, r, w } = this.scope.plan;
-    return Math.max(MEMBER_COUNT_MIN, r, w, Math.min(n, this.scope.plan.nodes));
   }
 
   private submit(kind: FaultKind, request: ChangeRequest): void {
@@ -168,14 +172,29 @@ export class RingFaults {
     this.sendPending();
     for (const node of world.nodes) {
       if (!world.isUp(node)) continue;
-      // A real administrator would overwrite lost keys, but that would hide them from the checkers.
-      world.node(node).fill.acceptLoss();
-      world.node(node).handover.acceptLoss();
+      this.acceptLostKeys(node);
       if (!world.node(node).gossip.hasDeparted) continue;
       log(`nemesis: ${describeAddress(node)} has left the ring`);
       world.retireNode(node);
     }
     return !this.resendLost() && this.pending.size === 0 && this.isSettled;
+  }
+
+  /**
+   * Unblocks the partitions in which a key has no intact replica left. A real administrator would
+   * overwrite such keys, but that would hide them from the checkers. The nodes must repair all other
+   * corrupt records themselves before the change can finish.
+   */
+  private acceptLostKeys(node: ActorAddress): void {
+    const { world, log } = this.scope;
+    const { fill, handover } = world.node(node);
+    for (const guard of [fill, handover]) {
+      for (const partition of guard.blocked) {
+        if (!hasLostKey(world, partition)) continue;
+        log(`nemesis: ${describeAddress(node)} gives up the lost keys of partition ${partition}`);
+        guard.acceptLoss(partition);
+      }
+    }
   }
 
   /** True if all members are up and use the latest ring, and none of them is leaving. */

@@ -6,7 +6,7 @@
  * `RequestOptions`. Each bucket has a second set of quorums for these requests.
  *
  * Invariant: a bucket depends only on the seed, its index, and the plan's quorums, zones, `strict`,
- * `lastWriterWins` and `ownQuorumShare`.
+ * `resize`, `lastWriterWins` and `ownQuorumShare`.
  */
 import {
   type ActorAddress,
@@ -28,6 +28,8 @@ interface PlannedBucket {
   /** The zone from which all requests come, if the bucket uses local quorums. */
   readonly location: string | undefined;
   readonly replication: Replication;
+  /** True if R and W are left at their default, which is a majority of a zone's replicas. */
+  readonly usesMajorities: boolean;
   /** The quorums of requests that override those of the bucket. */
   readonly ownReplication: Replication;
   /** The minimum number of replicas of any acknowledged write, which is the smallest W in use. */
@@ -79,13 +81,16 @@ function createBucket(plan: Plan, index: number): PlannedBucket {
   const replication = localize(plan, drawn);
   const ownReplication = localize(plan, drawOwn(drawn, random.split('own replication')));
   const used = plan.ownQuorumShare > 0 ? [replication, ownReplication] : [replication];
+  const usesMajorities = plan.resize === true && replication.local === true;
   return {
+    usesMajorities,
     prefix: bucketPrefix(`b${index}`),
     location: replication.local ? plannedZoneOf(plan, index)! : undefined,
     replication,
     ownReplication,
-    replicaCountMin: Math.min(...used.map((each) => each.w)),
-    syncedCountMin: Math.min(...used.map((each) => each.dw ?? each.w)),
+    // A zone can shrink to a single replica.
+    replicaCountMin: usesMajorities ? 1 : Math.min(...used.map((each) => each.w)),
+    syncedCountMin: usesMajorities ? 1 : Math.min(...used.map((each) => each.dw ?? each.w)),
     countsUnsynced: used.some(({ w, dw = w }) => dw < w),
     isStrict: used.every((each) => each.strict),
     lastWriterWins:

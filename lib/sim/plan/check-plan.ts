@@ -40,6 +40,7 @@ const checks: { readonly [Name in keyof Plan]?: Check } = {
   zoneLatencyMs: (name, value) =>
     value === undefined || checkNumber(name, value, 0, ZONE_LATENCY_MS_MAX),
   local: (name, value) => value === undefined || checkBoolean(name, value),
+  resize: (name, value) => value === undefined || checkBoolean(name, value),
   clients: whole(1, 64),
   buckets: whole(1, 100),
   durability: oneOf('full', 'normal'),

@@ -16,6 +16,7 @@ import { Prng } from '../../core/base/prng.ts';
 import { REPLICATION_FACTOR_MAX } from '../../core/config/replication.ts';
 import { checkPlan } from './check-plan.ts';
 import { type FaultKind, faultKinds, fitPlan, type Plan } from './plan.ts';
+import { withResizing } from './resize.ts';
 
 /**
  * Derives a random {@link Plan} for {@link runSeed} from a seed. The same seed always gives the
@@ -39,7 +40,7 @@ function draw(seed: number): Plan {
   const nodes = drawNodes(of('nodes'));
   const { n, r, w } = drawReplication(of('n'), nodes);
   const durationMs = drawDurationMs(of('durationMs'), nodes);
-  return {
+  const plan: Plan = {
     seed,
     nodes,
     threads: Math.min(nodes, of('threads').pick([1, 1, 2, 3, 4, 8])),
@@ -47,6 +48,7 @@ function draw(seed: number): Plan {
     zones: of('zones').pick([2, 3, ...new Array(10).fill(0)]),
     zoneLatencyMs: of('zoneLatencyMs').pick([0, 2, 10, 40, 40, 250]),
     local: of('local').chance(0.5),
+    resize: of('resize').chance(0.12),
     clients: 1 + of('clients').int(4),
     partitions: of('partitions').pick([8, 8, 16, 64]),
     n,
@@ -119,6 +121,7 @@ function draw(seed: number): Plan {
     awaitsCollection: of('awaitsCollection').chance(0.3),
     checkReplay: of('checkReplay').chance(0.05),
   };
+  return plan.resize === true ? withResizing(plan, root.split('sizes')) : plan;
 }
 
 function drawNodes(random: Prng): number {

@@ -103,6 +103,13 @@ export interface Plan
    * @default 0
    */
   readonly zones?: number;
+  /**
+   * If true, majorities change during the run. The `join` and `leave` faults change several nodes at
+   * once and may leave fewer than N, and buckets with local quorums use the default R and W.
+   *
+   * @default false
+   */
+  readonly resize?: boolean;
   /** The one-way latency between {@link zones}, from 0 to 250 milliseconds. @default 0 */
   readonly zoneLatencyMs?: number;
   /**

@@ -1,6 +1,6 @@
 /** Assigns the nodes of a plan to zones, and fits its quorums to them. */
 import type { ClusterOptions } from '../../core/config/cluster-options.ts';
-import type { Replication } from '../../core/config/replication.ts';
+import { defaultReplication, type Replication, resolveReplication } from '../../core/config/replication.ts';
 import { hasDisks } from './disks.ts';
 import type { Plan } from './plan.ts';
 
@@ -25,6 +25,14 @@ export function localize(plan: Plan, replication: Replication): Replication {
   const { n, r, w, dw = w } = replication;
   const count = Math.floor(Math.min(n, plan.nodes) / plan.zones!);
   if (count === 0) return replication;
+  if (plan.resize === true) {
+    const nodes = Array.from({ length: plan.nodes }, (_, address) => ({
+      id: String(address),
+      weight: 1,
+      rack: plannedZoneOf(plan, address),
+    }));
+    return resolveReplication({ n, strict: true, local: true }, defaultReplication(n), nodes);
+  }
   const fit = (quorum: number) => Math.min(quorum, count);
   return { n, r: fit(r), w: fit(w), dw: fit(dw), pr: 0, pw: 0, strict: true, local: true };
 }

@@ -130,6 +130,8 @@ export class MapSessions {
   private readonly locations: readonly ItemLocation[];
   private readonly history = new ItemHistory();
   private readonly ttlMs: number;
+  /** All operations share these quorums, like the requests of one call that lasts for the whole run. */
+  private readonly replication: RequestSettings['replication'];
   private process: MapProcess;
   /** All processes of the run so far, including the current one, oldest first. */
   private readonly processes: MapProcess[] = [];
@@ -144,6 +146,7 @@ export class MapSessions {
   constructor(options: MapSessionsOptions) {
     const { world } = options;
     this.options = options;
+    this.replication = majorityOf(world.config.replication, world.ring);
     this.ttlMs = hasExpirySteps(options.plan) ? ITEM_TTL_MS : NO_EXPIRY;
     this.locations = itemKeysOf(world.ring).map(({ key, partition }) => ({
       partition,
@@ -184,7 +187,7 @@ export class MapSessions {
   private get settings(): RequestSettings {
     const { world, plan } = this.options;
     return {
-      replication: majorityOf(world.config.replication, world.clients[0]!.ring),
+      replication: this.replication,
       timeoutMs: plan.timeoutMs + ROUND_TRIP_COUNT * 2 * world.config.zoneLatencyMs,
       signal: null,
       required: EMPTY_VECTOR,

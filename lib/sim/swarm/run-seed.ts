@@ -26,7 +26,6 @@
  * Invariant: a run depends only on its plan. Hooks do not affect it.
  */
 
-import { majorityOf } from '../../api/map/quorum.ts';
 import type { ActorAddress, PartitionId } from '../../core/base/address.ts';
 import { hashKey } from '../../core/base/hash.ts';
 import { Prng } from '../../core/base/prng.ts';
@@ -57,6 +56,7 @@ import { checkLostDisk } from './lost-disk.ts';
 import { MapSessions, mapPartitionsOf, mapSessionsOf } from './map-sessions.ts';
 import { SwarmProbe } from './swarm-probe.ts';
 import { Workload } from './workload.ts';
+import { memberCountMinOf } from '../plan/resize.ts';
 
 /** A violation of one of Ringlet's guarantees that was found in a run. */
 export interface Violation {
@@ -398,7 +398,8 @@ class Run {
   private itemsOf(world: World): readonly ModelledKey[] {
     if (mapSessionsOf(this.plan) === 0) return [];
     const { replication } = world.config;
-    const { w } = majorityOf(replication, world.ring);
+    const { n, nodes } = this.plan;
+    const w = Math.floor(Math.min(n, nodes, memberCountMinOf(this.plan)) / 2) + 1;
     const bucket = { replication, isStrict: true, syncedCountMin: w, countsUnsynced: false };
     return mapPartitionsOf(world.ring).map((partition) => ({ partition, bucket }));
   }

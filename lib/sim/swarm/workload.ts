@@ -100,7 +100,7 @@ export class Workload {
   inFlightCount = 0;
   private sharedCount = 0;
   private writeCount = 0;
-  /** For each key with local quorums, the most replicas that any ring has given its zone. */
+  /** For each key with explicit local quorums, the most replicas that any ring has given its zone. */
   private readonly voterCounts = new Map<LocatedKey, number>();
   private readonly sessions: readonly SwarmSession[];
 
@@ -169,8 +169,12 @@ export class Workload {
     client.startGet(partition, key, 'quorum', settings, onRead, onEnded);
   }
 
-  /** Returns true if a read quorum of `r` overlaps the quorum of every acknowledged write of a key. */
+  /**
+   * Returns true if a read quorum of `r` must overlap the quorum of every acknowledged write of a key.
+   * Default local quorums always must. Explicit ones must if R + W exceeds the zone's replicas.
+   */
   overlaps(located: LocatedKey, r: number): boolean {
+    if (located.bucket.usesMajorities) return true;
     if (located.bucket.location === undefined) return isQuorumRead(located.bucket, r);
     const { length } = votersOf(this.options.world.preferenceLists, located);
     const voterCount = Math.max(length, this.voterCounts.get(located) ?? 0);
@@ -361,8 +365,8 @@ class SwarmSession {
 
   /**
    * Returns the oracle's record of a read. A replica may have lost data while the read was in
-   * flight, or a ring change may have given its zone more replicas. In that case, the result is a
-   * weaker record, which does not require the read to see all acknowledged writes.
+   * flight, or a ring change may have given its zone too many replicas for explicit quorums. The
+   * result is then a weaker record, which does not require the read to see all acknowledged writes.
    */
   private downgradeIfDegraded(
     located: LocatedKey,

@@ -46,6 +46,16 @@ export function deliverableHintCount(world: World): number {
   return count;
 }
 
+/** Returns true if all nodes are up, and every stored replica of some key in the partition is corrupt. */
+export function hasLostKey(world: World, partition: PartitionId): boolean {
+  if (!world.nodes.every((node) => world.isUp(node))) return false;
+  return storedKeys(world).some(
+    (stored) =>
+      stored.partition === partition &&
+      !world.recordsOf(partition, stored.key).some(({ record }) => record instanceof Uint8Array),
+  );
+}
+
 export function isEqualEverywhere(world: World, { partition, key, n }: StoredKey): boolean {
   const replicas = world.preferenceLists.of(partition, n);
   const stored = world.recordsOf(partition, key).filter(({ node }) => replicas.includes(node));
