@@ -13,7 +13,7 @@ import type {
   RequestId,
 } from '../../lib/core/base/address.ts';
 import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
-import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/replication.ts';
+import { allFactors } from '../../lib/core/config/replication.ts';
 import type { RangeName } from '../../lib/core/protocol/messages.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { LossDetector } from '../replica/loss-detector.ts';
@@ -204,8 +204,3 @@ export function otherOwners(
   const factor = Math.max(trees.factorMax, replicationFactor);
   return ring.owners(partition, factor).filter((owner) => owner !== self);
 }
-
-const allFactors: readonly number[] = Array.from(
-  { length: REPLICATION_FACTOR_MAX },
-  (_, index) => index + 1,
-);

@@ -62,6 +62,7 @@ import { localScanReply } from './local-scans.ts';
 import { unqueriedOwners } from './node-selection.ts';
 import { awaitsOwner, isStalled, rejectionReason } from './request-policy.ts';
 import type { RequestServices } from './request-services.ts';
+import { readQuorumOf } from './ring-quorums.ts';
 
 interface ScanRequest {
   /** The ID of the requests to the replica nodes. It changes when the scan restarts. */
@@ -137,7 +138,8 @@ export class ScanCoordinator {
       return;
     }
     counters.scanCount++;
-    const { wanted, replicationFactor, readQuorum: needed, timeoutMs } = message;
+    const { wanted, replicationFactor, timeoutMs } = message;
+    const needed = readQuorumOf(ring, wanted.partition, message);
     const local = ring.localReaders(wanted.partition, replicationFactor, message.zone);
     const owners = local?.owners ?? ring.readers(wanted.partition, replicationFactor);
     const voters = local?.voters ?? owners;
@@ -350,7 +352,7 @@ export class ScanCoordinator {
       scan.voterCount = (local?.voters ?? scan.owners).length;
       scan.view = ring.current;
       scan.awaitsRing = false;
-      this.restart(context, scan);
+      this.restart(context, scan, readQuorumOf(ring, wanted.partition, scan.message));
     }
   }
 
@@ -358,10 +360,10 @@ export class ScanCoordinator {
    * Discards all replies and starts the scan again. Outstanding replies have the old ID and are
    * ignored.
    */
-  private restart(context: Context, scan: ScanRequest): void {
+  private restart(context: Context, scan: ScanRequest, needed: number = scan.tally.needed): void {
     this.scans.delete(scan.id);
     scan.id = this.shared.ids.take();
-    scan.tally = createScanTally(scan.owners.length, scan.tally.needed, scan.voterCount);
+    scan.tally = createScanTally(scan.owners.length, needed, scan.voterCount);
     scan.pages = [];
     scan.expected = null;
     scan.behind = [];
@@ -472,7 +474,7 @@ export class ScanCoordinator {
       clientScanReply({
         requestId: message.requestId,
         status,
-        needed: message.readQuorum,
+        needed: tally.needed,
         received: receivedCount(tally),
         isWhole: isRead && isReliableQuorum(tally, scan.behind.length),
         page,

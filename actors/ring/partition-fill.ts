@@ -3,6 +3,10 @@
  * it is ready (Dynamo §4.9). Transfers copy the records. Afterward, anti-entropy compares each new
  * partition with all its other replica nodes, including the old ones.
  *
+ * If a partition or its share of a zone shrinks, a majority of the remaining replicas can lack a write
+ * that a majority of the old ones acknowledged. A node that gives up such a replica therefore runs
+ * anti-entropy with the others before it reports that it is ready.
+ *
  * A corrupt record cannot be copied, and its key would read as absent from this node. A partition
  * therefore blocks the ring change until its corrupt records are repaired, overwritten or deleted.
  *
@@ -11,15 +15,18 @@
  * node.
  */
 import type { ActorAddress, PartitionId } from '../../lib/core/base/address.ts';
+import { allFactors } from '../../lib/core/config/replication.ts';
 import type { MembershipView } from '../../lib/core/ring/membership.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
+import type { RangeTrees } from '../replica/range-trees.ts';
 import type { Transfers } from './transfer.ts';
 
 interface PartitionFillOptions {
   readonly self: ActorAddress;
   readonly partitionCount: number;
-  readonly ring: Pick<RingView, 'current' | 'isNewOwner'>;
+  readonly ring: Pick<RingView, 'current' | 'isNewOwner' | 'shrinksAt'>;
+  readonly trees: Pick<RangeTrees, 'isComplete' | 'factorsOf'>;
   readonly metadata: Pick<PartitionMetadata, 'requireSync' | 'requireSyncOfNew' | 'syncReason'>;
   readonly transfers: Pick<Transfers, 'fill'>;
   /** The partitions in which anti-entropy last found corrupt data on another replica node. */
@@ -31,6 +38,8 @@ export class PartitionFill {
   /** The view of the ring for which the partitions to fetch ({@link lacking}) were computed. */
   private view: MembershipView | null = null;
   private lacking: readonly PartitionId[] = [];
+  /** The shrinking partitions whose remaining replica nodes may still lack this node's records. */
+  private shrinking: readonly PartitionId[] = [];
   /**
    * True while rebalancing is paused. The node then starts fetching no new partition, and does not
    * report that it is ready for the next ring.
@@ -71,10 +80,10 @@ export class PartitionFill {
     const { ring, metadata, transfers, corruptOnPeers, partitionCount, self } = this.options;
     if (this.view !== ring.current) {
       this.view = ring.current;
-      this.lacking = Array.from(
-        { length: partitionCount },
-        (_, index) => index as PartitionId,
-      ).filter((partition) => ring.isNewOwner(partition, self));
+      const all = Array.from({ length: partitionCount }, (_, index) => index as PartitionId);
+      this.shrinking = all.filter((partition) => this.shrinks(partition));
+      for (const partition of this.shrinking) metadata.requireSync(partition);
+      this.lacking = all.filter((partition) => ring.isNewOwner(partition, self));
       metadata.requireSyncOfNew(this.lacking);
       transfers.fill(this.lacking);
     }
@@ -85,6 +94,14 @@ export class PartitionFill {
     for (const partition of this.lacking) {
       if (metadata.syncReason(partition) === null) metadata.requireSync(partition);
     }
-    return this.lacking.length === 0;
+    this.shrinking = this.shrinking.filter((partition) => metadata.syncReason(partition) !== null);
+    return this.lacking.length === 0 && this.shrinking.length === 0;
+  }
+
+  /** True if this node may store records of the partition that will have fewer replicas without it. */
+  private shrinks(partition: PartitionId): boolean {
+    const { ring, trees, self } = this.options;
+    const factors = trees.isComplete(partition) ? trees.factorsOf(partition) : allFactors;
+    return factors.some((n) => ring.shrinksAt(partition, n, self));
   }
 }

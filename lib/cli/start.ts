@@ -48,7 +48,7 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
   return withCluster(options, terminal, async (cluster) => {
     const { output } = terminal;
     // A quorum of R is used for the lists, because reading all replicas fails while a node is down.
-    const r = listingQuorum(cluster.config);
+    const r = listingQuorum(cluster);
     const isInteractive = process.stdin.isTTY === true;
     const [maps, buckets] =
       given.data === undefined

@@ -17,6 +17,7 @@ import { DEAD_SUFFIX, DONE_SUFFIX, HELD_SUFFIX, ORDER_INDEX } from './job-store.
 /** The part of a cluster that discovery uses. */
 export interface QueueSource extends JobSource {
   readonly config: ClusterConfig;
+  readonly nodeIds: readonly string[];
   maps(options: { readonly r: number }): Promise<string[]>;
 }
 
@@ -32,7 +33,7 @@ const SAMPLE_COUNT = 4;
  */
 export async function findQueues(source: QueueSource): Promise<string[]> {
   // A read quorum is used because reading from all replica nodes would fail while one is down.
-  const maps = await source.maps({ r: listingQuorum(source.config) });
+  const maps = await source.maps({ r: listingQuorum(source) });
   const names = new Set(maps);
   for (const suffix of [DEAD_SUFFIX, DONE_SUFFIX, HELD_SUFFIX]) {
     for (const map of maps) if (map.endsWith(suffix)) names.add(map.slice(0, -suffix.length));

@@ -3,6 +3,7 @@
  * `read` is called, so an unwatched cluster pays nothing.
  */
 import type { Clocks } from '../core/base/time.ts';
+import { currentQuorums } from '../core/config/replication.ts';
 import type {
   ClusterConfig,
   ClusterEvents,
@@ -40,7 +41,7 @@ export interface WatchedThread {
 
 /** The subset of a cluster from which views are built. A real `Cluster` implements it directly. */
 export interface WatchedCluster<Thread extends WatchedThread> {
-  readonly config: Pick<ClusterConfig, 'replication' | 'zoneLatencyMs'>;
+  readonly config: Pick<ClusterConfig, 'quorums' | 'zoneLatencyMs'>;
   readonly events: Pick<ClusterEvents, 'follow'>;
   readonly network: Pick<ClusterNetwork, 'counters' | 'faults'>;
   readonly nodeIds: readonly string[];
@@ -141,7 +142,7 @@ export class ClusterWatch<Thread extends WatchedThread> {
     const [earlier] = this.requests;
     this.requests.push(totals);
     if (this.requests.length > WINDOW_COUNT) this.requests.shift();
-    const { n, r, w } = cluster.config.replication;
+    const { n, r, w } = currentQuorums(cluster.config.quorums, members);
     return {
       replication: { n, r, w },
       nodes,

@@ -13,6 +13,7 @@ import type { Series } from '../charts/line-chart.ts';
 import { clientAddress, type RequestId } from '../core/base/address.ts';
 import { assert } from '../core/base/assert.ts';
 import { Prng } from '../core/base/prng.ts';
+import { NO_RULE } from '../core/config/quorum-size.ts';
 import type { ObservedEnvelope } from '../sim/internal.ts';
 import { clientGet, MessageKind } from '../sim/internal.ts';
 import { type ExperimentOptions, type ExperimentReport, reportProgress } from './experiment.ts';
@@ -236,6 +237,7 @@ class MeasuredCluster {
       key,
       replicationFactor: n,
       readQuorum: r,
+      quorumRule: NO_RULE,
       primaryQuorum: pr,
       isStrict: strict,
       zone: null,

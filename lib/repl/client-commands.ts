@@ -1,6 +1,6 @@
 /** The REPL commands that set the location and the quorums of the session's requests. */
 import { show } from '../core/base/check.ts';
-import { resolveReplication } from '../core/config/replication.ts';
+import { currentQuorums, resolveReplication } from '../core/config/replication.ts';
 import { InputError } from '../terminal/exit.ts';
 import type { Quorums, ReplCommands, ReplTarget } from './command.ts';
 import type { Selection } from './selection.ts';
@@ -41,11 +41,9 @@ export function clientCommands(target: ReplTarget, selection: Selection): ReplCo
             quorums: { ...selection.settings.quorums, ...parseQuorums(text) },
           });
         }
-        const result = resolveReplication(
-          selection.settings.quorums,
-          target.replication,
-          target.ring().members,
-        );
+        const { members } = target.ring();
+        const quorums = resolveReplication(selection.settings.quorums, target.replication, members);
+        const result = currentQuorums(quorums, members);
         // Settings that have no effect are omitted.
         const shown = Object.entries(result).filter(([name, value]) =>
           name === 'dw' ? value !== result.w : Boolean(value),

@@ -19,7 +19,7 @@ export function replTargetOf(
 ): ReplTarget {
   // Listing with a quorum of R is enough to see the REPL's own writes. Reading all replicas would
   // fail while a node is down.
-  const r = listingQuorum(cluster.config);
+  const listing = () => ({ r: listingQuorum(cluster), location: null });
   const open = ({ kind, name }: CollectionRef, settings: ClientSettings) =>
     kind === 'bucket'
       ? cluster.bucket(name, {
@@ -32,17 +32,18 @@ export function replTargetOf(
     collection,
     zoneLatencyMs: cluster.config.zoneLatencyMs,
     location,
-    replication: cluster.config.replication,
+    replication: cluster.config.quorums,
     entries: open(collection, { location, quorums: {} }),
     open,
     get nodeIds() {
       return cluster.nodeIds;
     },
-    buckets: (options) => cluster.buckets({ r, location: null, ...options }),
-    maps: (options) => cluster.maps({ r, location: null, ...options }),
+    buckets: (options) => cluster.buckets({ ...listing(), ...options }),
+    maps: (options) => cluster.maps({ ...listing(), ...options }),
     replicas: (selected, key) => readReplicas(cluster, selected, key),
     queuesAt: (from) => ({
       config: cluster.config,
+      nodeIds: cluster.nodeIds,
       map: (name, options) => cluster.map(name, { ...options, location: from }),
       maps: (options) => cluster.maps({ ...options, location: from }),
       transaction: cluster.transaction.bind(cluster),

@@ -19,7 +19,7 @@ import type {
 import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../core/base/address.ts';
 import { contextOf, decodeVersionSet, NO_EXPIRY } from '../core/clock/version-set.ts';
 import type { VersionVector } from '../core/clock/version-vector.ts';
-import type { Replication } from '../core/config/replication.ts';
+import { currentQuorums, type Replication } from '../core/config/replication.ts';
 import type { RingletError } from '../core/errors.ts';
 import { describeKey } from '../core/protocol/describe.ts';
 import { mergeReplicas } from './checkers/convergence.ts';
@@ -160,8 +160,9 @@ export class RequestChecker {
     partition: PartitionId,
     key: RecordKey,
     { value, context, lastWriterWins, expiresMs = NO_EXPIRY }: ClientWrite,
-    { replication: { n, w, strict, local = false } }: RequestSettings,
+    { replication }: RequestSettings,
   ): TrackedWrite {
+    const { n, w, strict, local = false } = this.sized(replication);
     const tracked = this.track(key, partition, n, lastWriterWins);
     tracked.w = Math.min(tracked.w, w);
     tracked.isStrict &&= strict || local;
@@ -208,11 +209,13 @@ export class RequestChecker {
     this.oracle.waive(reason, key);
   }
 
-  private isRegular(
-    { partition, n, w, isStrict }: TrackedKey,
-    { r, strict }: Replication,
-  ): boolean {
+  private isRegular({ partition, n, w, isStrict }: TrackedKey, replication: Replication): boolean {
+    const { r, strict } = this.sized(replication);
     return isStrict && strict && r + w > n && this.model?.isIntact(partition) === true;
+  }
+
+  private sized(replication: Replication): Replication {
+    return currentQuorums(replication, this.world?.ring.members ?? null);
   }
 
   private get nowMs(): number {

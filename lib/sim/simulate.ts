@@ -420,6 +420,7 @@ function planOf<Result>(options: SimulateOptions<Result>, seed: number): Plan {
     nodes: config.nodes.length,
     zones: options.zones ?? 0,
     durability: config.durability === 'full' ? 'full' : 'normal',
+    resize: false,
     isWithinModel: true,
     ...(syncMs !== undefined && { syncMs }),
     ...(faults !== undefined && { faults }),

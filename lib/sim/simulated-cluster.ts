@@ -256,7 +256,7 @@ export class SimulatedCluster extends MapAccess {
 
   /** Returns the parts of the cluster that both buckets and maps depend on. */
   private environmentOf(client: RecordedClient) {
-    const { limits, replication, requestTimeoutMs, location } = this.config;
+    const { limits, quorums: replication, requestTimeoutMs, location } = this.config;
     return {
       location,
       client,

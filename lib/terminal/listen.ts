@@ -2,6 +2,8 @@
  * Starts the DynamoDB and Redis servers for a command. If a server cannot listen, the error names
  * the option to change.
  */
+
+import { MAJORITY, quorumSize } from '../core/config/quorum-size.ts';
 import type { Cluster, ClusterConfig } from '../index.ts';
 import type { FaultSelector } from '../serve/fault-selector.ts';
 import type { HealScope } from '../serve/link-faults.ts';
@@ -40,7 +42,7 @@ export async function listen(
 export function remarkOnQuorums({ replication, nodes }: ClusterConfig, output: Output): void {
   const { n, r, w, local } = replication;
   const replicaCount = Math.min(n, nodes.length);
-  const majority = Math.floor(replicaCount / 2) + 1;
+  const majority = quorumSize(MAJORITY, replicaCount);
   if (r === majority && w === majority && !local) return;
   output.remark(
     `${local ? 'The local quorums ' : ''}R=${r} and W=${w} do not apply to DynamoDB and Redis requests. Their writes and consistent reads always use a majority of the replicas (${majority} of ${replicaCount}).`,

@@ -15,6 +15,7 @@ import { hintMutants } from './gallery/hints.ts';
 import { jobMutants } from './gallery/jobs.ts';
 import { listingMutants } from './gallery/listings.ts';
 import { locationMutants } from './gallery/locations.ts';
+import { majorityMutants } from './gallery/majorities.ts';
 import { mapMutants } from './gallery/maps.ts';
 import { quorumMutants } from './gallery/quorums.ts';
 import { requestMutants } from './gallery/requests.ts';
@@ -29,6 +30,7 @@ export const gallery: readonly Mutant[] = [
   ...storeMutants,
   ...fsyncMutants,
   ...quorumMutants,
+  ...majorityMutants,
   ...requestMutants,
   ...availabilityMutants,
   ...hintMutants,

@@ -62,7 +62,7 @@ async function open({
     skewNodes(skewMs);
   };
   const exported = (r?: number) => {
-    const all = { ...environment, items, memberCount: 3, countHints: async () => new Map() };
+    const all = { ...environment, items, countHints: async () => new Map() };
     return listOf(exportLines(all, { maps: ['m'], r }));
   };
   const get = async () =>

@@ -12,6 +12,7 @@
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { queueMicrotask } from '../../lib/core/base/time.ts';
+import { currentQuorums } from '../../lib/core/config/replication.ts';
 import { quote } from '../../lib/core/errors.ts';
 import { diskOf } from '../../lib/core/ring/disks.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
@@ -275,7 +276,12 @@ export class HostDisks {
     const addresses = readable.map(([address]) => address);
     if (
       unreadable.length === 0 ||
-      canHaveAllWrites(ring(), config.replication, addresses, redundancy.state)
+      canHaveAllWrites(
+        ring(),
+        currentQuorums(config.quorums, ring().members),
+        addresses,
+        redundancy.state,
+      )
     )
       return;
     throw directory.directories.errorOf(unreadable[0]![1].id);

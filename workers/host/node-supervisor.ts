@@ -11,6 +11,7 @@ import { existsSync } from 'node:fs';
 import type { SharedMemory } from '../../lib/api/client/direct-reads.ts';
 import type { NodeStatus } from '../../lib/api/client/node-health.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
+import { currentQuorums } from '../../lib/core/config/replication.ts';
 import { decodeError } from '../../lib/core/error-serialization.ts';
 import { adviceOf, problemOf, quote, RingletError } from '../../lib/core/errors.ts';
 import { diskOf } from '../../lib/core/ring/disks.ts';
@@ -379,7 +380,9 @@ export class NodeSupervisor {
         existsSync(directory.filesOf(id).storePath),
     );
     const addresses = complete.map(([other]) => other);
-    return canHaveAllWrites(ring().latest.ring, config.replication, addresses, redundancy.state);
+    const latest = ring().latest.ring;
+    const quorums = currentQuorums(config.quorums, latest.members);
+    return canHaveAllWrites(latest, quorums, addresses, redundancy.state);
   }
 
   /** Reports a failed start, and schedules a retry if the error may be transient. */

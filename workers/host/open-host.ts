@@ -17,7 +17,6 @@ import type { OwnItems } from '../../lib/api/map/item-access.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
-import { defaultReplication, resolveReplication } from '../../lib/core/config/replication.ts';
 import { resolveConfig } from '../../lib/core/config/resolve-config.ts';
 import { describeIncompleteZones } from '../../lib/core/config/zones.ts';
 import { adviceOf, isRingletError, problemOf, RingletError } from '../../lib/core/errors.ts';
@@ -151,7 +150,7 @@ function sizeOf(file: string): number {
 
 /** Returns the services that the buckets and maps of a client use. */
 export function environmentOf(
-  { limits, replication, requestTimeoutMs, location }: ClusterConfig,
+  { limits, quorums: replication, requestTimeoutMs, location }: ClusterConfig,
   ring: Ring,
   client: Client,
 ): ClusterEnvironment {
@@ -342,14 +341,7 @@ function optionsOf(
     partitions,
     nodes,
     // The stored replication factor applies, regardless of the current number of nodes.
-    replication: resolveReplication(
-      replication,
-      {
-        ...defaultReplication(nodes.length),
-        n: shape.replicationFactor,
-      },
-      nodes,
-    ),
+    replication: { ...replication, n: replication.n ?? shape.replicationFactor },
     // The thread count is capped, because nodes may have left since the application set the option.
     ...(threads !== undefined && { threads: Math.min(threads, nodes.length) }),
   };

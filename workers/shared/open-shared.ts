@@ -632,7 +632,7 @@ class SharedDirectory implements ItemSource {
     former?.arrive(open);
     // This first request lets the host measure the normal transit time from this process. The host
     // needs that baseline to reject requests that arrive too late.
-    const { replication, requestTimeoutMs: timeoutMs } = config;
+    const { quorums: replication, requestTimeoutMs: timeoutMs } = config;
     const settings = { replication, timeoutMs, required: EMPTY_VECTOR, signal: null };
     items.ready({ ...settings, coordinatorId: undefined }).catch(() => {});
     // The connection must not keep an idle client process alive, because the nodes run elsewhere.

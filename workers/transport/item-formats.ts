@@ -17,6 +17,7 @@ import {
   type RecordKey,
 } from '../../lib/core/base/address.ts';
 import { NO_EXPIRY } from '../../lib/core/clock/version-set.ts';
+import { quorumSize } from '../../lib/core/config/quorum-size.ts';
 import type { Replication } from '../../lib/core/config/replication.ts';
 import { bytes, flag, optional, varint } from '../../lib/core/protocol/field-types.ts';
 import type { FieldType } from '../../lib/core/protocol/layout.ts';
@@ -204,7 +205,8 @@ const replication: FieldType<Replication> = {
     const w = reader.uint8();
     const pr = reader.uint8();
     const pw = reader.uint8();
-    const isValid = n <= REPLICA_COUNT_MAX && Math.min(r, w) >= 1 && Math.max(r, w, pr, pw) <= n;
+    const largest = Math.max(quorumSize(r, n), quorumSize(w, n), pr, pw);
+    const isValid = n <= REPLICA_COUNT_MAX && Math.min(r, w) >= 1 && largest <= n;
     checkValid(isValid, 'replication');
     return { n, r, w, pr, pw, strict: flag.read(reader) };
   },

@@ -154,7 +154,7 @@ export class RemoteClient extends MapAccess {
       client: endpoint.client,
       ring,
       limits: config.limits,
-      replication: config.replication,
+      replication: config.quorums,
       requestTimeoutMs: config.requestTimeoutMs,
       location: config.location,
       time: hostTime,
@@ -186,8 +186,7 @@ export class RemoteClient extends MapAccess {
 
   /** Returns the sorted names of all maps that contain at least one item, like `cluster.maps`. */
   maps(options: BucketsOptions = {}): Promise<string[]> {
-    const memberCount = this.endpoint.client.ring.members.length;
-    return listNames('maps', { ...this.environment, memberCount }, options);
+    return listNames('maps', this.environment, options);
   }
 
   /**

@@ -71,6 +71,7 @@ function isEqual(a: ClientGet, b: ClientGet): boolean {
     a.key === b.key &&
     a.replicationFactor === b.replicationFactor &&
     a.readQuorum === b.readQuorum &&
+    a.quorumRule === b.quorumRule &&
     a.primaryQuorum === b.primaryQuorum &&
     a.isStrict === b.isStrict &&
     a.zone === b.zone &&

@@ -56,6 +56,7 @@ import { slotOf } from '../node-selection.ts';
 import { RequestBatches } from '../request-batches.ts';
 import { awaitsOwner, isStalled, rejectionReason, resendDelayMs } from '../request-policy.ts';
 import type { RequestServices } from '../request-services.ts';
+import { primaryQuorumOf, readQuorumOf } from '../ring-quorums.ts';
 import { CoalescedReads } from './coalesced-reads.ts';
 import { type CoordinatedGet, mayBeCollected, mergedOf, NO_FALLBACKS } from './coordinated-get.ts';
 import {
@@ -123,7 +124,9 @@ export class GetCoordinator {
   onClientGet(context: Context, client: ActorAddress, message: ClientGet): void {
     const { shared } = this;
     const { ring, ownLoad, counters, readRepairSample } = shared;
-    const { partition, replicationFactor, readQuorum, primaryQuorum, fanout } = message;
+    const { partition, replicationFactor, fanout } = message;
+    const readQuorum = readQuorumOf(ring, partition, message);
+    const primaryQuorum = primaryQuorumOf(message, readQuorum);
     counters.getCount++;
 
     // 1. Reject the read immediately if it cannot succeed.
@@ -171,7 +174,9 @@ export class GetCoordinator {
     queriesAll: boolean,
   ): CoordinatedGet {
     const { ring, ids, replica } = this.shared;
-    const { partition, readQuorum, primaryQuorum } = message;
+    const { partition } = message;
+    const readQuorum = readQuorumOf(ring, partition, message);
+    const primaryQuorum = primaryQuorumOf(message, readQuorum);
     return {
       id: ids.take(),
       client,
@@ -305,16 +310,19 @@ export class GetCoordinator {
       request.voterCount = (local?.voters ?? request.owners).length;
       request.view = ring.current;
       request.awaitsRing = false;
-      this.startOver(context, request);
+      this.startOver(context, request, readQuorumOf(ring, partition, request.message));
     }
   }
 
-  private startOver(context: Context, request: CoordinatedGet): void {
+  private startOver(
+    context: Context,
+    request: CoordinatedGet,
+    readQuorum: number = request.core.tally.needed,
+  ): void {
     const { message, owners, voterCount } = request;
-    const { readQuorum } = message;
     // A new ring may have too few replica nodes. A strict read then fails for lack of R replies.
     const primaryQuorum = Math.min(
-      message.primaryQuorum,
+      primaryQuorumOf(message, readQuorum),
       message.isStrict ? owners.length : readQuorum,
     );
     request.epoch = this.shared.replica.epochOf(message.partition);

@@ -55,6 +55,7 @@ import { countUp, slotOf } from '../node-selection.ts';
 import { RequestBatches } from '../request-batches.ts';
 import { isStalled, rejectionReason, resendDelayMs } from '../request-policy.ts';
 import type { RequestServices } from '../request-services.ts';
+import { lacksJointQuorum, writeQuorumOf } from '../ring-quorums.ts';
 import { addFallbackFor, type CoordinatedPut } from './coordinated-put.ts';
 import { adoptForwardedWrite } from './forwarded-write.ts';
 import { FullNodes } from './full-nodes.ts';
@@ -66,7 +67,6 @@ import {
   isSafe,
   type PutCore,
   type PutQuorum,
-  putQuorum,
   putStatus,
 } from './put-core.ts';
 import { PutTargets, type ReplicaBatches } from './put-targets.ts';
@@ -141,7 +141,7 @@ export class PutCoordinator {
     const local = ring.localOwners(message.partition, message.replicationFactor, message.zone);
     const owners = local?.owners ?? ring.owners(message.partition, message.replicationFactor);
     const voters = local?.voters ?? owners;
-    const quorum = putQuorum(message, voters.length, local?.replicationFactor);
+    const quorum = writeQuorumOf(ring, message, voters, local?.replicationFactor);
     const ownSlot = owners.indexOf(context.self);
     const isOwner = ownSlot >= 0;
 
@@ -196,7 +196,7 @@ export class PutCoordinator {
     // Up to W - DW nodes may acknowledge the write before their fsync. Any W acknowledgments then
     // include DW durable ones. With DW=1, all other nodes may acknowledge early, because the
     // coordinator's own replica is durable.
-    const earlyCount = writeQuorum - durableQuorum;
+    const earlyCount = Math.max(0, Math.min(writeQuorum, core.quorum.size) - durableQuorum);
     let earlyLeft = earlyCount > 0 && durableQuorum === 1 ? owners.length : earlyCount;
     const mayDefer = earlyCount === 0 && this.mayDefer(context, request);
     if (mayDefer) request.handOffMs += DEFERRED_WRITE_MS;
@@ -227,7 +227,7 @@ export class PutCoordinator {
       const copy = { partition, key, epoch, hintFor: null, record };
       this.batches.add(context, node, request, owner, respond, copy, record.length);
     }
-    if (!isStrict && owners.length < writeQuorum) {
+    if (!isStrict && owners.length < core.quorum.leastNeeded) {
       this.targets.replaceRemovedMembers(context, request, own);
     }
   }
@@ -433,7 +433,7 @@ export class PutCoordinator {
     context: Context,
     message: ClientPut,
     owners: readonly ActorAddress[],
-    { leastNeeded, leastPrimaries }: PutQuorum,
+    quorum: PutQuorum,
     isOwner: boolean,
   ): PutStatus | null {
     const { ring, counters } = this.shared;
@@ -441,8 +441,9 @@ export class PutCoordinator {
       context.probe.sometimes('coordinator: a client writes to who is no owner any more', true);
       return 'moved';
     }
+    const { leastNeeded, leastPrimaries } = quorum;
     const reason =
-      message.isStrict && !isOwner
+      message.isStrict && (!isOwner || lacksJointQuorum(quorum, owners, this.shared.peers))
         ? 'unavailable'
         : rejectionReason(context, this.shared, message, owners, leastNeeded, leastPrimaries);
     if (reason !== null) counters.refusedCount++;

@@ -24,15 +24,28 @@ import {
  * The number of acknowledgments that a write waits for, and how many must come from replica nodes.
  */
 export interface PutQuorum {
+  /** W. During a ring change, it is the lower of both rings. */
+  readonly size: number;
   readonly needed: number;
   readonly primariesNeeded: number;
   /**
    * The reduced quorums that the write accepts if nodes are unresponsive. `leastNeeded` counts all
    * acknowledgments, and `leastPrimaries` counts those from replica nodes. They are lower than the
-   * usual quorums only for a sloppy write during a ring change.
+   * usual quorums only during a ring change, for a sloppy write or one with {@link rings}.
    */
   readonly leastNeeded: number;
   readonly leastPrimaries: number;
+  /**
+   * The joint quorum of a strict write with a quorum rule during a ring change, or else `null`. Any
+   * `needed` acknowledgments satisfy it, but fewer can be enough.
+   */
+  readonly rings: readonly RingQuorum[] | null;
+}
+
+/** The tally slots of one ring's voters, and how many of them may miss a write. */
+interface RingQuorum {
+  readonly slots: readonly number[];
+  readonly missedMax: number;
 }
 
 export interface PutCore {
@@ -64,10 +77,12 @@ export function putQuorum(
   const needed = writeQuorum + extraCount;
   const primariesNeeded = primaryQuorum === 0 ? 0 : primaryQuorum + extraCount;
   return {
+    size: writeQuorum,
     needed,
     primariesNeeded,
     leastNeeded: isStrict ? needed : writeQuorum,
     leastPrimaries: isStrict ? primariesNeeded : primaryQuorum,
+    rings: null,
   };
 }
 
@@ -134,12 +149,28 @@ export function hasFallbackInFlight({ tally, ownerSlots }: PutCore, owner: numbe
  * quorums.
  */
 export function putStatus(core: PutCore, hasUnresponsive: boolean): PutStatus | 'pending' {
+  if (core.quorum.rings !== null) return jointStatus(core, core.quorum.rings);
   const outcome = quorumOutcome(core.tally);
   if (outcome === 'met') return 'stored';
   if (outcome === 'pending' && !hasUnresponsive) return 'pending';
   if (hasEnough(core, 0, 0)) return 'stored';
   const { outstanding, primariesOutstanding } = core.tally;
   return hasEnough(core, outstanding, primariesOutstanding) ? 'pending' : 'quorum-unmet';
+}
+
+/** Returns the outcome of a write that needs a quorum in each ring. */
+function jointStatus(core: PutCore, rings: readonly RingQuorum[]): PutStatus | 'pending' {
+  const { states, outstanding, primariesOutstanding } = core.tally;
+  const isMetBy = (...counted: ReplyState[]) =>
+    rings.every(
+      ({ slots, missedMax }) =>
+        slots.filter((slot) => !counted.includes(states[slot]!)).length <= missedMax,
+    );
+  if (hasEnough(core, 0, 0) && isMetBy(ReplyState.succeeded)) return 'stored';
+  const isPossible =
+    hasEnough(core, outstanding, primariesOutstanding) &&
+    isMetBy(ReplyState.succeeded, ReplyState.inFlight);
+  return isPossible ? 'pending' : 'quorum-unmet';
 }
 
 /**

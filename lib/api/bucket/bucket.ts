@@ -34,6 +34,7 @@ import { checkTtl } from '../../core/config/durations.ts';
 import type { Limits } from '../../core/config/limits.ts';
 import { resolveLocation } from '../../core/config/location.ts';
 import {
+  currentQuorums,
   type Replication,
   replicationPaths,
   resolveReplication,
@@ -552,7 +553,8 @@ export class Bucket<T> {
 
   /** Returns the summary that `console.log()` prints for the bucket. */
   [inspect](): string {
-    const { n, r, w, local } = this.settings.replication;
+    const { members } = this.environment.client.ring;
+    const { n, r, w, local } = currentQuorums(this.settings.replication, members);
     return `Bucket(${this.name}, codec ${this.codec.name}, N=${n} R=${r} W=${w}${local ? ' local' : ''})`;
   }
 

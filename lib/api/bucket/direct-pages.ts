@@ -48,14 +48,14 @@ export async function readDirectPages(
   };
   await Promise.all(Array.from(new Set(reads.flatMap(({ readers }) => readers)), readFrom));
   return reads.map(({ readers, pages }) => {
-    const page = agreedPage(pages, settings.replication.r);
+    const page = agreedPage(pages, readers.length);
     return page === null ? null : { page, coordinator: readers[0]! };
   });
 }
 
 /** Returns the first page if there are at least `needed` pages and all are equal. */
 export function agreedPage(pages: readonly RecordPage[], needed: number): RecordPage | null {
-  if (pages.length < needed) return null;
+  if (pages.length < Math.max(1, needed)) return null;
   for (let index = 1; index < pages.length; index++) {
     if (!isSamePage(pages[0]!, pages[index]!)) return null;
   }

@@ -7,6 +7,8 @@
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
 import type { HostTime } from '../../core/base/time.ts';
+import { ALL_REPLICAS } from '../../core/config/quorum-size.ts';
+import { currentQuorums } from '../../core/config/replication.ts';
 import { isRingletError } from '../../core/errors.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
 
@@ -17,8 +19,7 @@ export interface IntactReplicas {
 }
 
 export interface IntactReplicasEnvironment {
-  readonly client: Pick<Client, 'get'>;
-  readonly ring: { readonly members: readonly unknown[] };
+  readonly client: Pick<Client, 'get' | 'ring'>;
   readonly time: Pick<HostTime, 'nowMs'>;
 }
 
@@ -32,14 +33,15 @@ export interface IntactReplicasEnvironment {
  */
 export async function readIntactReplicas(
   error: unknown,
-  { client, ring, time }: IntactReplicasEnvironment,
+  { client, time }: IntactReplicasEnvironment,
   { partition, recordKey }: { readonly partition: PartitionId; readonly recordKey: RecordKey },
   settings: RequestSettings,
   endMs: number,
 ): Promise<IntactReplicas> {
   if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
   const { replication } = settings;
-  const ownerCount = Math.min(replication.n, ring.members.length);
+  const { members } = client.ring;
+  const ownerCount = Math.min(replication.n, members.length);
   // Smaller read quorums are tried in descending order, so the first success includes all intact
   // replicas. The last attempt requires every replica node, and fails if one is down.
   const below = (count: number) =>
@@ -47,8 +49,11 @@ export async function readIntactReplicas(
   // If a zone has no intact replica, the other zones may still have the versions to replace.
   const acrossZones = replication.local === true ? below(ownerCount) : [];
   const quorums = [
-    ...below(replication.r).map((r) => ({ r, pr: Math.min(r, replication.pr) })),
-    ...[...acrossZones, ownerCount].map((r) => ({ r, pr: r, strict: true, local: false })),
+    ...below(currentQuorums(replication, members).r).map((r) => ({
+      r,
+      pr: Math.min(r, replication.pr),
+    })),
+    ...[...acrossZones, ALL_REPLICAS].map((r) => ({ r, pr: r, strict: true, local: false })),
   ];
   for (const quorum of quorums) {
     const timeoutMs = Math.max(1, endMs - time.nowMs);

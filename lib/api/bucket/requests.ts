@@ -33,7 +33,7 @@ import { type IntactReplicasEnvironment, readIntactReplicas } from './intact-rep
 import type { Settings } from './options.ts';
 
 export interface RequestEnvironment extends IntactReplicasEnvironment {
-  readonly client: Pick<Client, 'get' | 'startGet' | 'startPut'> &
+  readonly client: Pick<Client, 'ring' | 'get' | 'startGet' | 'startPut'> &
     Partial<Pick<Client, 'readCounts'>>;
   readonly time: HostTime;
   readonly queue: WriteQueue;

@@ -34,6 +34,7 @@ import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
 import type { Given } from '../../core/config/option-group.ts';
+import { ALL_REPLICAS } from '../../core/config/quorum-size.ts';
 import { type Replication, resolveReplication } from '../../core/config/replication.ts';
 import { checkAborted } from '../../core/errors.ts';
 import type { PageContent, PageRequest } from '../../core/protocol/messages.ts';
@@ -128,8 +129,6 @@ export interface AllBucketsEnvironment extends ScanEnvironment {
   readonly requestTimeoutMs: number;
   /** The client's default location. @default none */
   readonly location?: string | null;
-  /** The number of nodes in the ring. */
-  readonly memberCount: number;
 }
 
 const ALL: Omit<Scan, 'from' | 'to'> = {
@@ -228,12 +227,13 @@ export function readScanOptions(bucketStart: string, options: ScanOptions, keyBy
  * replicas unless `r` is given.
  */
 export function readAllBucketsSettings(
-  { replication, memberCount, requestTimeoutMs, location }: AllBucketsEnvironment,
+  { replication, requestTimeoutMs, location }: AllBucketsEnvironment,
   given: Given<{ r: number; timeoutMs: number; signal: AbortSignal }>,
 ): RequestSettings {
-  const { r = Math.min(replication.n, memberCount), timeoutMs = requestTimeoutMs, signal } = given;
+  const { r, timeoutMs = requestTimeoutMs, signal } = given;
+  const own = resolveReplication({ r, pr: 0, strict: true, local: false }, replication);
   return {
-    replication: resolveReplication({ r, pr: 0, strict: true, local: false }, replication),
+    replication: r === undefined ? { ...own, r: ALL_REPLICAS } : own,
     timeoutMs: checkTimeout('timeoutMs', timeoutMs),
     signal: checkSignal(signal),
     required: EMPTY_VECTOR,

@@ -16,6 +16,7 @@ import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../../core
 import { assert } from '../../core/base/assert.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
 import type { Prng } from '../../core/base/prng.ts';
+import { quorumSize } from '../../core/config/quorum-size.ts';
 import type { RingletError } from '../../core/errors.ts';
 import type { NetworkCommand } from '../../core/network/rules.ts';
 import {
@@ -278,10 +279,11 @@ export class Client {
   directReaders(partition: PartitionId, settings: RequestSettings): readonly ActorAddress[] | null {
     if (!this.mayRecall(partition, settings) || settings.reader !== undefined) return null;
     if (this.direct!.isObserved || this.sender.tracer !== null) return null;
-    const { n, r } = settings.replication;
     const { lists, disks, delays } = this.nodes;
     const nowMs = this.options.link.nowMs();
-    const readers = delays.withoutSlow(lists.of(partition, n), nowMs).slice(0, r);
+    const owners = lists.of(partition, settings.replication.n);
+    const r = quorumSize(settings.replication.r, owners.length);
+    const readers = delays.withoutSlow(owners, nowMs).slice(0, r);
     if (readers.length < r) return null;
     if (disks !== null && !readers.some((node) => disks.areApart(readers[0]!, node))) return null;
     return readers.every((node) => this.nodes.health.isResponsive(node, nowMs)) ? readers : null;
@@ -317,7 +319,8 @@ export class Client {
     const beganMs = link.nowMs();
     const owners = reader === undefined ? this.nodes.lists.of(partition, replication.n) : [reader];
     const disks = replication.strict ? this.nodes.disks : null;
-    const found = direct.read(partition, key, owners, replication.r, this.ring.epoch, disks);
+    const r = quorumSize(replication.r, owners.length);
+    const found = direct.read(partition, key, owners, r, this.ring.epoch, disks);
     if (found === null) return null;
     onEnded?.('get', link.nowMs() - beganMs, false, NOT_SENT, null);
     return {

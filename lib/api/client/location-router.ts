@@ -16,6 +16,7 @@ import type { ActorAddress, PartitionId } from '../../core/base/address.ts';
 import { callName, show } from '../../core/base/check.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import { nodesAt, unknownLocationError } from '../../core/config/location.ts';
+import { MAJORITY, quorumSize } from '../../core/config/quorum-size.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import { RingletError } from '../../core/errors.ts';
 import type { PreferenceLists } from '../../core/ring/preference-lists.ts';
@@ -120,8 +121,8 @@ export class LocationRouter {
     const { nodes, links } = this;
     const { r, w, pr, pw, strict, local } = route.replication;
     const isRead = route.operation === 'get';
-    const needed = isRead ? r : w;
     const all = this.votersOf(route);
+    const needed = quorumSize(isRead ? r : w, all.length);
     const ownerCount = links.reachedFrom(node, nodes.health.upOf(all)).length;
     if (ownerCount >= needed) return true;
     if (strict || local === true || ownerCount < (isRead ? pr : pw)) return false;
@@ -161,7 +162,7 @@ export class LocationRouter {
     for (let next: number = partition ?? 0; next <= last; next++) {
       const all = lists.of(next as PartitionId, n);
       const live = this.liveOf(all);
-      const needed = Math.min(live.length, Math.floor(all.length / 2) + 1);
+      const needed = Math.min(live.length, quorumSize(MAJORITY, all.length));
       if (here.some((node) => this.links.reachedFrom(node, live).length >= needed)) return null;
     }
     return this.unavailableError(caller, location, 'a majority of the replica nodes');

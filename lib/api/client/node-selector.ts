@@ -17,6 +17,7 @@
  */
 import type { ActorAddress, PartitionId } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
+import { type Quorum, quorumSize } from '../../core/config/quorum-size.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import { RingDisks } from '../../core/ring/disks.ts';
 import { PreferenceLists } from '../../core/ring/preference-lists.ts';
@@ -93,8 +94,9 @@ export class NodeSelector {
     const { n, r, w, dw = w, pr, pw } = asked;
     const owners = this.lists.of(partition, n);
     const count = owners.filter((owner) => !this.health.isExcused(owner)).length;
-    if (count === owners.length || count >= Math.max(r, w)) return asked;
-    const lower = (quorum: number) => Math.min(quorum, Math.max(1, count));
+    const exceeds = (quorum: Quorum) => quorumSize(quorum, owners.length) > count;
+    if (count === owners.length || !(exceeds(r) || exceeds(w))) return asked;
+    const lower = (quorum: Quorum) => (exceeds(quorum) ? Math.max(1, count) : quorum);
     return { ...asked, r: lower(r), w: lower(w), dw: lower(dw), pr: lower(pr), pw: lower(pw) };
   }
 
@@ -119,11 +121,18 @@ export class NodeSelector {
     nowMs: number,
   ): ActorAddress | null {
     const { lists, health } = this;
-    const needed = operation === 'get' ? r : w;
-    const primariesNeeded = operation === 'get' ? pr : pw;
+    const quorum = operation === 'get' ? r : w;
     const all = lists.of(partition, n);
-    const up = health.upOf(all);
-    const owners = local === true ? this.localVotersOf(operation, up, needed, avoided, nowMs) : up;
+    const owners =
+      local === true
+        ? this.localVotersOf(operation, all, quorum, avoided, nowMs)
+        : health.upOf(all);
+    const zone = local === true && owners.length > 0 ? lists.rackOf(owners[0]!) : null;
+    const needed = quorumSize(
+      quorum,
+      (zone === null ? all : lists.inRack(partition, n, zone)).length,
+    );
+    const primariesNeeded = Math.min(operation === 'get' ? pr : pw, needed);
     if (owners.length < primariesNeeded) return null;
     if (owners.length < needed) {
       if (operation === 'get' && all.some((owner) => health.isReturning(owner))) return null;
@@ -147,25 +156,28 @@ export class NodeSelector {
   }
 
   /**
-   * Chooses the zone of a local quorum for a client without a location, and returns its nodes among
+   * Chooses the zone of a local quorum for a client without a location, and returns its live nodes among
    * `owners`. The first healthy zone with a quorum wins, so a key's reads and writes normally meet.
    */
   private localVotersOf(
     operation: 'get' | 'put',
     owners: readonly ActorAddress[],
-    needed: number,
+    quorum: Quorum,
     avoided: readonly ActorAddress[],
     nowMs: number,
   ): readonly ActorAddress[] {
     const byZone = Map.groupBy(owners, (node) => this.lists.rackOf(node));
     byZone.delete(null);
-    const zones = [...byZone.values()].filter(({ length }) => length >= needed);
-    const healthy = this.health.healthiestOf(operation, zones.flat(), avoided, nowMs);
+    const zones = [...byZone.values()]
+      .map((all) => ({ voters: this.health.upOf(all), needed: quorumSize(quorum, all.length) }))
+      .filter(({ voters, needed }) => voters.length >= needed);
+    const candidates = zones.flatMap(({ voters }) => voters);
+    const healthy = this.health.healthiestOf(operation, candidates, avoided, nowMs);
     const countHealthy = (voters: readonly ActorAddress[]) =>
       voters.filter((node) => healthy.includes(node)).length;
     return (
-      zones.find((voters) => countHealthy(voters) >= needed) ??
-      zones.find((voters) => countHealthy(voters) > 0) ??
+      zones.find(({ voters, needed }) => countHealthy(voters) >= needed)?.voters ??
+      zones.find(({ voters }) => countHealthy(voters) > 0)?.voters ??
       []
     );
   }

@@ -7,7 +7,10 @@
 import { isBucketKey, type RecordKey } from '../../core/base/address.ts';
 import { callName, show } from '../../core/base/check.ts';
 import { suggestion } from '../../core/base/suggestion.ts';
-import type { Replication } from '../../core/config/replication.ts';
+import { zoneShares } from '../../core/config/local-quorums.ts';
+import { MAJORITY } from '../../core/config/quorum-size.ts';
+import { currentQuorums, type Replication } from '../../core/config/replication.ts';
+import { zonesOf } from '../../core/config/zones.ts';
 import { type ErrorCode, RingletError } from '../../core/errors.ts';
 import type {
   ClientGetReply,
@@ -68,7 +71,7 @@ export function unavailableError(
   const { coordinatorId } = request.settings;
   if (coordinatorId === undefined) {
     const counts = `${upCount} of ${members.length}`;
-    const problem = `${call}: too few nodes are up (${counts}), and the request needs ${needOf(request)}`;
+    const problem = `${call}: too few nodes are up (${counts}), and the request needs ${needOf(request, members)}`;
     return new RingletError('RINGLET_UNAVAILABLE', problem, { advice: quorumAdvice(request) });
   }
   const ids = members.map((member) => member.id);
@@ -137,13 +140,19 @@ export function stoppedError(
 }
 
 /** Describes the nodes that must be up for a request. */
-export function needOf({ operation, subject, settings: { replication } }: FailedRequest): string {
+export function needOf(
+  { operation, subject, settings: { replication } }: FailedRequest,
+  members: Ring['members'],
+): string {
   if (operation === 'change') return 'at least one node';
   if (replication === undefined) return 'a replica node of the partition';
-  const { n, r, w, pr, pw, strict } = replication;
+  const { n, r, w, pr, pw, strict } = currentQuorums(replication, members);
   const [count, primaryCount] = operation === 'put' ? [w, pw] : [r, pr];
   if (replication.local === true) {
-    return `${count} of ${operation === 'scan' ? "each partition's" : "the key's"} replica nodes in the local zone`;
+    const isMajority = (operation === 'put' ? replication.w : replication.r) === MAJORITY;
+    const shares = isMajority && zonesOf(members).size > 0 ? zoneShares(n, members) : null;
+    const need = shares?.min === shares?.max ? count : 'a majority';
+    return `${need} of ${operation === 'scan' ? "each partition's" : "the key's"} replica nodes in the local zone`;
   }
   if (strict) {
     const ofKey = subject !== null && isBucketKey(subject) ? "the key's" : "the item's";

@@ -6,6 +6,7 @@
  * The router sends nothing and keeps no state.
  */
 import { type ActorAddress, isBucketKey } from '../../core/base/address.ts';
+import { quorumSize } from '../../core/config/quorum-size.ts';
 import type { RingletError } from '../../core/errors.ts';
 import { MessageKind } from '../../core/protocol/messages.ts';
 import type { NodeSelector } from './node-selector.ts';
@@ -54,11 +55,11 @@ export class RequestRouter {
     if (request.settings.coordinatorId !== undefined) return null;
     if (request.settings.location !== undefined) return null;
     const { nodes } = this.options;
-    const { partition, replicationFactor, writeQuorum } = request;
+    const { partition, replicationFactor, replication } = request;
     const all = nodes.lists.of(partition, replicationFactor);
     // With several disks, only a coordinator can decide that one disk is enough.
     const owners = nodes.disks === null ? nodes.health.upOf(all) : all;
-    const needed = Math.min(writeQuorum, all.length);
+    const needed = Math.min(quorumSize(replication.w, all.length), all.length);
     if (owners.length < needed || !nodes.health.areHealthy(owners, nowMs)) return null;
     const areReady = nodes.health.areReadyForWrites(owners, needed, nodes.lists.ring.epoch);
     return areReady || this.options.forcesDirectWrite?.() === true ? owners : null;
@@ -92,7 +93,11 @@ export class RequestRouter {
     const { lists, membersUp, locations } = this.options.nodes;
     const { location } = request.settings;
     if (location !== undefined)
-      return locations.unavailableError(request.caller, location, needOf(request));
+      return locations.unavailableError(
+        request.caller,
+        location,
+        needOf(request, lists.ring.members),
+      );
     return unavailableError(request, lists.ring, membersUp.length);
   }
 

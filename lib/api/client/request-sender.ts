@@ -51,6 +51,7 @@ export class RequestSender {
   ): boolean {
     if (nowMs >= deadlineMs) return false;
     request.isDirect = true;
+    request.fitQuorums(this.options.nodes, false);
     request.lastSentMs = nowMs;
     request.deadlineMs = deadlineMs;
     this.tracer?.onDirectWrite(request.requestId, request.key, owners);
@@ -76,8 +77,8 @@ export class RequestSender {
     const leftMs = deadlineMs - nowMs;
     request.timeoutMs = Math.max(leftMs * COORDINATOR_SHARE, leftMs - REPLY_MS_MAX);
     request.ringEpoch = nodes.lists.ring.epoch;
-    if (nodes.health.downCount > 0 || request.isLowered) request.fitQuorums(nodes);
     request.fitZone(nodes, coordinator);
+    request.fitQuorums(nodes, nodes.health.downCount > 0 || request.isLowered);
     const message = this.tracer === null ? request : this.tracer.onSend(coordinator, request);
     const isNamed = request.settings.coordinatorId !== undefined;
     const sent = isNamed ? routedTo(address, message) : message;

@@ -15,6 +15,7 @@ import {
   type VersionVector,
   type VersionVectorEntry,
 } from '../../core/clock/version-vector.ts';
+import { isRule, NO_RULE, type Quorum } from '../../core/config/quorum-size.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import { RingletError } from '../../core/errors.ts';
 import {
@@ -78,6 +79,7 @@ export abstract class Request implements Linked<Request> {
   ringEpoch = 0;
   /** The zone whose replica nodes count toward a local quorum, or `null` for any other quorum. */
   zone: string | null = null;
+  quorumRule: number = NO_RULE;
 
   /** The node that the request was last sent to. After a response, it is the node that sent it. */
   coordinator = 0 as ActorAddress;
@@ -184,9 +186,11 @@ export abstract class Request implements Linked<Request> {
   }
 
   /**
-   * Sets the quorums in the message, lowering them if replica nodes on a failed disk do not count.
+   * Sizes the quorums in the message for the current ring. It is called before each attempt.
+   *
+   * @param _mayLower True to lower them if replica nodes on a failed disk do not count.
    */
-  fitQuorums(_: NodeSelector): void {}
+  fitQuorums(_nodes: NodeSelector, _mayLower: boolean): void {}
 
   /**
    * Checks that a successful reply to a strict request still has a quorum. The request was sent
@@ -290,9 +294,9 @@ export interface GetResult {
 /** The base class of gets and scans. */
 abstract class ReadRequest extends Request {
   readonly replicationFactor: number;
-  readQuorum: number;
+  readQuorum = 0;
   /** The number of responses that must come from replica nodes. Only gets use it. */
-  primaryQuorum: number;
+  primaryQuorum = 0;
   private readonly countsExcused: boolean;
   private readonly routingPartition: PartitionId;
   private readonly replication: Replication;
@@ -307,8 +311,6 @@ abstract class ReadRequest extends Request {
     super(operation, settings, 0, onFailed);
     const { replication, reader = null } = settings;
     this.replicationFactor = replication.n;
-    this.readQuorum = replication.r;
-    this.primaryQuorum = replication.local === true ? replication.r : replication.pr;
     this.countsExcused = settings.countsExcused === true;
     this.routingPartition = partition;
     this.replication = replication;
@@ -342,11 +344,17 @@ abstract class ReadRequest extends Request {
       : nodes.quorumsOf(this.routingPartition, this.replication);
   }
 
-  override fitQuorums(nodes: NodeSelector): void {
-    const { r, pr, local } = this.quorumsBy(nodes);
-    this.readQuorum = r;
-    this.primaryQuorum = local === true ? r : pr;
-    this.isLowered ||= r < this.replication.r;
+  private sizeOf(quorum: Quorum, { lists }: NodeSelector): number {
+    return lists.sizeOf(quorum, this.routingPartition, this.replicationFactor, this.zone);
+  }
+
+  override fitQuorums(nodes: NodeSelector, mayLower: boolean): void {
+    const { r, pr, local } = mayLower ? this.quorumsBy(nodes) : this.replication;
+    const size = this.sizeOf(r, nodes);
+    this.quorumRule = isRule(r) ? r : NO_RULE;
+    this.readQuorum = size;
+    this.primaryQuorum = local === true ? size : Math.min(pr, size);
+    this.isLowered ||= r !== this.replication.r;
   }
 
   /**
@@ -356,7 +364,8 @@ abstract class ReadRequest extends Request {
   override recount(nodes: NodeSelector, reply: Reply): Reply {
     const { kind } = reply;
     if (kind !== MessageKind.ClientGetReply && kind !== MessageKind.ClientScanReply) return reply;
-    return reply.needed < this.quorumsBy(nodes).r ? { ...reply, status: 'moved' } : reply;
+    const needed = this.sizeOf(this.quorumsBy(nodes).r, nodes);
+    return reply.needed < needed ? { ...reply, status: 'moved' } : reply;
   }
 }
 
@@ -523,7 +532,7 @@ export class PutRequest extends Request implements ClientPut {
   /** True for a {@link SequencedWrite}, whose record is in {@link made} from the start. */
   declare readonly isSequenced: boolean;
   declare private readonly preferred: ClientWrite['preferred'];
-  declare private readonly replication: Replication;
+  declare readonly replication: Replication;
   declare private readonly onDone: OnDone<ClientPutResult>;
 
   constructor(
@@ -548,9 +557,9 @@ export class PutRequest extends Request implements ClientPut {
     this.value = write.value;
     this.context = write.context;
     this.replicationFactor = replication.n;
-    this.writeQuorum = replication.w;
-    this.primaryQuorum = replication.local === true ? replication.w : replication.pw;
-    this.durableQuorum = replication.dw ?? replication.w;
+    this.writeQuorum = 0;
+    this.primaryQuorum = 0;
+    this.durableQuorum = 0;
     this.isStrict = replication.strict || replication.local === true;
     this.lastWriterWins = write.lastWriterWins;
     this.isReplacing = isReplacing;
@@ -586,17 +595,25 @@ export class PutRequest extends Request implements ClientPut {
     return { location, operation: 'put', partition, replication, preferred, mayRelocate };
   }
 
-  override fitQuorums(nodes: NodeSelector): void {
-    const { w, pw, dw = w, local } = nodes.quorumsOf(this.partition, this.replication);
-    this.writeQuorum = w;
-    this.primaryQuorum = local === true ? w : pw;
-    this.durableQuorum = dw;
-    this.isLowered ||= w < this.replication.w;
+  private sizeOf(quorum: Quorum, { lists }: NodeSelector): number {
+    return lists.sizeOf(quorum, this.partition, this.replicationFactor, this.zone);
+  }
+
+  override fitQuorums(nodes: NodeSelector, mayLower: boolean): void {
+    const { partition, replication } = this;
+    const quorums = mayLower ? nodes.quorumsOf(partition, replication) : replication;
+    const { w, pw, dw = w, local } = quorums;
+    const size = this.sizeOf(w, nodes);
+    this.quorumRule = isRule(w) ? w : NO_RULE;
+    this.writeQuorum = size;
+    this.primaryQuorum = local === true ? size : Math.min(pw, size);
+    this.durableQuorum = Math.min(dw, size);
+    this.isLowered ||= w !== replication.w;
   }
 
   override recount(nodes: NodeSelector, reply: Reply): Reply {
     if (reply.kind !== MessageKind.ClientPutReply) return reply;
-    const { w: needed } = nodes.quorumsOf(this.partition, this.replication);
+    const needed = this.sizeOf(nodes.quorumsOf(this.partition, this.replication).w, nodes);
     return reply.received < needed ? { ...reply, status: 'quorum-unmet', needed } : reply;
   }
 

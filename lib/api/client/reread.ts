@@ -4,6 +4,7 @@
  * the same rule (`lib/api/map/item-requests.ts`).
  */
 import { isBucketKey, type RecordKey } from '../../core/base/address.ts';
+import { ALL_REPLICAS, MAJORITY, quorumSize } from '../../core/config/quorum-size.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 
@@ -18,6 +19,8 @@ export function quorumsAfterLoss(
 ): Replication | null {
   const ownerCount = Math.min(replication.n, members.length);
   const { r } = replication;
-  if (isBucketKey(key) || 2 * r <= ownerCount || r >= ownerCount) return null;
-  return { ...replication, r: ownerCount };
+  const size = quorumSize(r, ownerCount);
+  const isPartialMajority = r === MAJORITY || (2 * size > ownerCount && size < ownerCount);
+  if (isBucketKey(key) || !isPartialMajority) return null;
+  return { ...replication, r: ALL_REPLICAS };
 }

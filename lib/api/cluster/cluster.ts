@@ -10,6 +10,7 @@ import { checkInteger, readOptions } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
 import type { Key } from '../../core/base/key.ts';
 import type { ClusterConfig } from '../../core/config/cluster-config.ts';
+import { currentQuorums } from '../../core/config/replication.ts';
 import { isRingletError } from '../../core/errors.ts';
 import { PreferenceLists, preferenceList } from '../../core/ring/preference-lists.ts';
 import type { ClusterHost, HostEvent, HostNode } from '../../core/runtime/host.ts';
@@ -17,7 +18,6 @@ import { Bucket, type BucketEnvironment } from '../bucket/bucket.ts';
 import { BucketFormat, type Located } from '../bucket/format.ts';
 import { type BucketsOptions, listNames } from '../bucket/names.ts';
 import type { BucketOptions } from '../bucket/options.ts';
-import type { AllBucketsEnvironment } from '../bucket/scan.ts';
 import type { Client } from '../client/client.ts';
 import { closedError } from '../client/request-errors.ts';
 import { Session } from '../client/session.ts';
@@ -180,7 +180,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
    * @example for (const name of await cluster.buckets()) console.log(name);
    */
   buckets(options: BucketsOptions = {}): Promise<string[]> {
-    return listNames('buckets', this.allBuckets, options);
+    return listNames('buckets', this.environment, options);
   }
 
   /**
@@ -193,7 +193,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
    * @example for (const name of await cluster.maps()) console.log(name);
    */
   maps(options: BucketsOptions = {}): Promise<string[]> {
-    return listNames('maps', this.allBuckets, options);
+    return listNames('maps', this.environment, options);
   }
 
   /**
@@ -259,7 +259,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
       return new Map(nodes.map(({ id, counters }) => [id, counters.hintCount]));
     };
     return exportLines(
-      { ...this.allBuckets, client, time, items: this.items, countHints },
+      { ...this.environment, client, time, items: this.items, countHints },
       options,
     );
   }
@@ -283,13 +283,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
     lines: AsyncIterable<string | Uint8Array> | Iterable<string | Uint8Array>,
     options: ImportOptions = {},
   ): Promise<ImportResult> {
-    // The ring may have grown since the cluster was opened.
-    const { ring } = this.host.membership;
-    return importLines({ ...this.environment, ring, items: this.items }, lines, options);
-  }
-
-  private get allBuckets(): AllBucketsEnvironment {
-    return { ...this.environment, memberCount: this.host.membership.ring.members.length };
+    return importLines({ ...this.environment, items: this.items }, lines, options);
   }
 
   /**
@@ -492,7 +486,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
 
   [inspect](): string {
     const { config, nodeIds, dataDir, host } = this;
-    const { n, r, w } = config.replication;
+    const { n, r, w } = currentQuorums(config.quorums, this.environment.client.ring.members);
     const upCount = host.nodes.filter(({ address }) => host.isUp(address)).length;
     const state = host.isClosed ? 'closed' : `${upCount} of ${nodeIds.length} nodes up`;
     return `Cluster(${state}, N=${n} R=${r} W=${w}, ${dataDir})`;

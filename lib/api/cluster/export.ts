@@ -8,6 +8,7 @@ import { publicNames } from '../../core/base/key.ts';
 import { checkEach } from '../../core/base/lists.ts';
 import type { Timing } from '../../core/base/time.ts';
 import { decodeVersionSet, withoutExpired } from '../../core/clock/version-set.ts';
+import { quorumSize } from '../../core/config/quorum-size.ts';
 import { checkAborted, RingletError } from '../../core/errors.ts';
 import { bucketKeyPrefix, mapKeyPrefix } from '../bucket/format.ts';
 import {
@@ -90,8 +91,8 @@ export async function* exportLines(
   const isAll = buckets === undefined && maps === undefined;
   const bucketScans = isAll ? [allKeys.buckets] : scansOf('buckets', buckets);
   const mapScans = isAll ? [allKeys.maps] : scansOf('maps', maps);
-  const { replication, memberCount } = environment;
-  const readsAll = settings.replication.r >= Math.min(replication.n, memberCount);
+  const replicaCount = Math.min(settings.replication.n, environment.client.ring.members.length);
+  const readsAll = quorumSize(settings.replication.r, replicaCount) >= replicaCount;
   const hintCount =
     readsAll && bucketScans.length > 0 ? await awaitHints(environment, settings) : 0;
   for (const scan of bucketScans) yield* linesOf(environment, scan, settings);
@@ -119,7 +120,7 @@ async function awaitHints(
   environment: ExportEnvironment,
   { timeoutMs, signal }: RequestSettings,
 ): Promise<number> {
-  const { time, memberCount } = environment;
+  const { time, client } = environment;
   // This set holds the nodes that have had no hints at some point during this wait. The export does
   // not wait for their later hints, because those belong to writes that are concurrent with the
   // export.
@@ -136,6 +137,7 @@ async function awaitHints(
     if (leftCount < lowestCount) {
       [lowestCount, endMs] = [leftCount, time.nowMs + Math.max(HINT_STALL_MS, timeoutMs)];
     }
+    const memberCount = client.ring.members.length;
     if (leftCount === 0 || counts.size < memberCount || time.nowMs >= endMs) return leftCount;
     await time.sleep(HINT_POLL_MS);
   }

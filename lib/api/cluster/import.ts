@@ -24,6 +24,7 @@ import { decodeVersionSet, NO_EXPIRY, vectorOf } from '../../core/clock/version-
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
 import { defaultLimits } from '../../core/config/limits.ts';
+import { MAJORITY } from '../../core/config/quorum-size.ts';
 import {
   defaultReplication,
   type Replication,
@@ -299,7 +300,7 @@ function readWrite(text: string | Uint8Array, taker: LineLimits): Omit<ImportedW
 
 function checkRecord(record: LineRecord, taker: LineLimits): Omit<ImportedWrite, 'line'> {
   const { kind, n, lastWriterWins, values } = record;
-  const { limits, replication, ring } = taker;
+  const { limits, replication } = taker;
   const location = locationOf(record, taker);
   checkBoolean('lastWriterWins', lastWriterWins);
   const countMax = lastWriterWins ? 1 : SIBLING_FACTOR * limits.siblingCountMax;
@@ -318,11 +319,10 @@ function checkRecord(record: LineRecord, taker: LineLimits): Omit<ImportedWrite,
       "A map item cannot have `n`, because maps use the cluster's replication factor",
     );
   }
-  const whole = majorityOf({ ...replication, n: n ?? replication.n }, ring);
-  if (kind === 'map') return { ...written, replication: whole };
+  if (kind === 'map') return { ...written, replication: majorityOf(replication) };
   if (n === null) return { ...written, replication };
-  const { r, w } = whole;
-  return { ...written, replication: resolveReplication({ n, r, w, local: false }, replication) };
+  const own = resolveReplication({ n, r: n, w: n, local: false }, replication);
+  return { ...written, replication: { ...own, r: MAJORITY, w: MAJORITY } };
 }
 
 function locationOf({ kind, name, key }: LineRecord, taker: LineLimits): ItemLocation {

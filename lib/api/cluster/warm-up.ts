@@ -62,7 +62,7 @@ export function warmUp(environment: WarmUpEnvironment, timeMsMax: number): Promi
 
 async function readSample(environment: WarmUpEnvironment, endMs: number): Promise<void> {
   const { client, ring, items, time, requestTimeoutMs: timeoutMs } = environment;
-  const replication = majorityOf(environment.replication, ring);
+  const replication = majorityOf(environment.replication);
   const settings: RequestSettings = {
     replication,
     timeoutMs,

@@ -14,6 +14,7 @@ import type { StepTime } from '../../core/base/time.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { encodeSequencedRecord } from '../../core/clock/sequenced-record.ts';
 import { counterOf, EMPTY_VECTOR, SEQUENCER } from '../../core/clock/version-vector.ts';
+import { ALL_REPLICAS, type Quorum } from '../../core/config/quorum-size.ts';
 import { isRingletError, type RingletError } from '../../core/errors.ts';
 import { countRequest } from '../bucket/scan.ts';
 import type {
@@ -66,12 +67,11 @@ export class ItemRequests {
    * after a disk failure, because the others also have their acknowledged writes.
    */
   *readAllReplicas(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
-    const count = Math.min(settings.replication.n, this.client.ring.members.length);
-    return yield* this.readReplicas(location, count, settings);
+    return yield* this.readReplicas(location, ALL_REPLICAS, settings);
   }
 
   /** Reads an item from `count` replica nodes. */
-  *readReplicas(location: ItemLocation, count: number, settings: TimedSettings): Steps<FoundItem> {
+  *readReplicas(location: ItemLocation, count: Quorum, settings: TimedSettings): Steps<FoundItem> {
     const replication = { ...settings.replication, r: count };
     const { record, isAgreed } = yield* this.get(location, { ...settings, replication });
     return findItem(record, isAgreed);

@@ -10,6 +10,7 @@
 import { type Batches, flatten, regroup } from '../../core/base/batches.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { decodeVersionSet, expiryOf } from '../../core/clock/version-set.ts';
+import { ALL_REPLICAS } from '../../core/config/quorum-size.ts';
 import {
   readListedRecord,
   type Scan,
@@ -93,8 +94,8 @@ async function readItem(
 function scanAllReplicas(client: ItemScanEnvironment['client']): Client['scan'] {
   return async (wanted, settings) => {
     const { replication, timeoutMs } = settings;
-    const r = Math.min(replication.n, client.ring.members.length);
-    const half = { ...settings, replication: { ...replication, r }, timeoutMs: timeoutMs / 2 };
+    const all = { ...replication, r: ALL_REPLICAS };
+    const half = { ...settings, replication: all, timeoutMs: timeoutMs / 2 };
     try {
       return await client.scan(wanted, half);
     } catch (error) {

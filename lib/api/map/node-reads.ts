@@ -8,7 +8,6 @@ import { requestEach } from '../../core/base/lists.ts';
 import { SiblingCursor } from '../../core/clock/sibling-cursor.ts';
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { withCaller } from '../../core/errors.ts';
-import type { Ring } from '../../core/ring/ring.ts';
 import { type Scan, type ScannedRecord, scanRecordBatches } from '../bucket/scan.ts';
 import type { RequestSettings } from '../client/client.ts';
 import { currentItem, findItem, type Item, itemAt } from './item.ts';
@@ -22,32 +21,20 @@ import { type CopyChoice, SingleReplicaReads } from './single-replica-reads.ts';
 
 export class NodeReads implements ItemReads {
   private readonly environment: MapEnvironment;
-  private readonly location: string | undefined;
+  readonly settings: RequestSettings;
   /** Created on first use, because some applications open a new map object for each write. */
   private singleReplicaReads: SingleReplicaReads | null = null;
-  /** The cached result of {@link settings}, which is valid until the ring changes. */
-  private known: { readonly ring: Ring; readonly settings: RequestSettings } | null = null;
 
   constructor(environment: MapEnvironment, location?: string) {
-    this.location = location;
     this.environment = environment;
-  }
-
-  get settings(): RequestSettings {
-    const { client, replication, requestTimeoutMs } = this.environment;
-    const { ring } = client;
-    if (this.known?.ring !== ring) {
-      const settings = {
-        replication: majorityOf(replication, ring),
-        timeoutMs: requestTimeoutMs,
-        signal: null,
-        required: EMPTY_VECTOR,
-        coordinatorId: undefined,
-        location: this.location,
-      };
-      this.known = { ring, settings };
-    }
-    return this.known.settings;
+    this.settings = {
+      replication: majorityOf(environment.replication),
+      timeoutMs: environment.requestTimeoutMs,
+      signal: null,
+      required: EMPTY_VECTOR,
+      coordinatorId: undefined,
+      location,
+    };
   }
 
   count(scan: ItemScan, settings: RequestSettings): Promise<number> {

@@ -3,20 +3,13 @@
  */
 
 import { show } from '../../core/base/check.ts';
-import { type Replication, resolveReplication } from '../../core/config/replication.ts';
+import { MAJORITY } from '../../core/config/quorum-size.ts';
+import type { Replication } from '../../core/config/replication.ts';
 import { RingletError } from '../../core/errors.ts';
-import type { Ring } from '../../core/ring/ring.ts';
 
-/**
- * Returns strict majority quorums for reads and writes.
- *
- * @param replication The cluster's settings, whose N may be greater than the number of nodes.
- */
-export function majorityOf(replication: Replication, { members }: Ring): Replication {
-  const owners = Math.min(replication.n, members.length);
-  const majority = Math.floor(owners / 2) + 1;
-  const quorums = { r: majority, w: majority, dw: majority, pr: 0, pw: 0, local: false };
-  return resolveReplication({ ...quorums, strict: true }, replication);
+/** Returns strict majority quorums for reads and writes. They remain valid when the ring changes. */
+export function majorityOf({ n }: Pick<Replication, 'n'>): Replication {
+  return { n, r: MAJORITY, w: MAJORITY, pr: 0, pw: 0, dw: MAJORITY, strict: true };
 }
 
 /** @throws {RingletError} RINGLET_OPTION_UNKNOWN if the options of a map try to set its quorums */

@@ -764,8 +764,7 @@ export class Sequencer {
 
   /** Returns the settings for a background request, which uses majority quorums. */
   backgroundSettings(timeoutMs: number): TimedSettings {
-    const { client, replication } = this.environment;
-    const quorums = majorityOf(replication, client.ring);
+    const quorums = majorityOf(this.environment.replication);
     const settings = { replication: quorums, timeoutMs, signal: null, required: EMPTY_VECTOR };
     return this.withDeadline('maps', settings);
   }

@@ -29,8 +29,13 @@ export interface ClusterConfig {
   readonly threads: number;
   /** The number of ring partitions. */
   readonly partitions: number;
-  /** The replication factor, and the quorums of buckets that do not set their own. */
+  /**
+   * The replication factor, and the quorums of buckets that do not set their own. A default R or W
+   * that follows the ring is shown with its size for {@link nodes}.
+   */
   readonly replication: Replication;
+  /** For internal use. Like `replication`, but with rules for the quorums that follow the ring. */
+  readonly quorums: Replication;
   /** The durability level, which determines what a crash can lose. */
   readonly durability: Durability;
   /** The default request timeout in milliseconds. */

@@ -1,4 +1,4 @@
-/** The default and the limits of local quorums, which depend on the number of replicas in each zone. */
+/** The limits of local quorums, which depend on the number of replicas in each zone. */
 import { RingletError } from '../errors.ts';
 import { type PlacedNode, zonesOf } from './zones.ts';
 
@@ -34,11 +34,6 @@ export function zoneShares(n: number, nodes: readonly PlacedNode[]): ZoneShares 
     if (left >= 0) for (const [zone] of round) counts.set(zone, max + 1);
   }
   return { n, counts, min: Math.min(...counts.values()), max };
-}
-
-/** Returns a majority of a zone's replicas, capped so that every zone can meet it for every key. */
-export function localMajority({ min, max }: ZoneShares): number {
-  return Math.max(1, Math.min(min, Math.floor(max / 2) + 1));
 }
 
 /** @throws {RingletError} RINGLET_QUORUM_IMPOSSIBLE if some zone cannot meet the quorum */

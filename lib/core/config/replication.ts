@@ -4,9 +4,10 @@
 
 import { checkBoolean, checkInteger, readOptions } from '../base/check.ts';
 import { RingletError } from '../errors.ts';
-import { checkLocalQuorum, localMajority, zoneShares } from './local-quorums.ts';
+import { checkLocalQuorum, type ZoneShares, zoneShares } from './local-quorums.ts';
 import { type Given, pathsOf } from './option-group.ts';
-import type { PlacedNode } from './zones.ts';
+import { isRule, MAJORITY, type Quorum, quorumSize, UP_TO_TWO } from './quorum-size.ts';
+import { type PlacedNode, zonesOf } from './zones.ts';
 
 /**
  * The replication factor (N) and the read and write quorums (R and W).
@@ -85,6 +86,12 @@ export interface Replication {
 /** The maximum replication factor (N). */
 export const REPLICATION_FACTOR_MAX = 16;
 
+/** All valid replication factors, in ascending order. */
+export const allFactors: readonly number[] = Array.from(
+  { length: REPLICATION_FACTOR_MAX },
+  (_, index) => index + 1,
+);
+
 const replicationOptionNames = {
   n: true,
   r: true,
@@ -106,10 +113,24 @@ export function defaultReplication(nodeCount: number): Replication {
   return { n, r: quorum, w: quorum, pr: 0, pw: 0, strict: false };
 }
 
+/** Resolves a cluster's own option. On a single node, the default R and W rise when nodes join. */
+export function resolveClusterReplication(
+  replication: Given<Replication>,
+  nodeCount: number,
+  nodes: readonly PlacedNode[] | null,
+): Replication {
+  const defaults = defaultReplication(nodeCount);
+  const fixed = resolveReplication(replication, defaults, nodes);
+  if (nodeCount > 1 || fixed.n === 1) return fixed;
+  return resolveReplication(replication, { ...defaults, r: UP_TO_TWO, w: UP_TO_TWO }, nodes);
+}
+
 /**
  * Validates replication options and applies the defaults. The default R and W are capped at N, and
  * the default PR and PW at R and W. Local and cluster-wide quorums count different nodes, so
  * neither inherits R and W from the other. They default to a majority instead.
+ *
+ * R, W and DW of the result can be rules (`quorum-size.ts`). Use {@link currentQuorums} to show them.
  *
  * @param nodes The cluster's nodes, or `null` to accept a local quorum without checking it.
  * @throws {RingletError} RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_N, RINGLET_QUORUM_IMPOSSIBLE
@@ -125,22 +146,28 @@ export function resolveReplication(
   const local = checkBoolean('local', given.local === undefined ? wasLocal : given.local);
   const shares = local && nodes !== null ? zoneShares(n, nodes) : null;
   const inherits = local ? wasLocal && n === defaults.n : !wasLocal;
-  const majority =
-    shares === null ? Math.floor(Math.min(n, nodes?.length ?? n) / 2) + 1 : localMajority(shares);
-  const defaultOf = (inherited: number) => (inherits ? Math.min(inherited, n) : majority);
-  const r = checkReplicaCount('r', given.r === undefined ? defaultOf(defaults.r) : given.r);
-  const w = checkReplicaCount('w', given.w === undefined ? defaultOf(defaults.w) : given.w);
+  const quorumOf = (name: 'r' | 'w'): Quorum => {
+    if (given[name] !== undefined) return checkReplicaCount(name, given[name]);
+    if (!inherits) return MAJORITY;
+    return isRule(defaults[name]) ? defaults[name] : Math.min(defaults[name], n);
+  };
+  const r = quorumOf('r');
+  const w = quorumOf('w');
+  const replicaCount = Math.min(n, nodes?.length ?? n);
+  const readCount = nominalSize(r, replicaCount, shares);
+  const writeCount = nominalSize(w, replicaCount, shares);
   if (shares !== null) {
-    checkLocalQuorum('r', r, shares);
-    checkLocalQuorum('w', w, shares);
+    checkLocalQuorum('r', readCount, shares);
+    checkLocalQuorum('w', writeCount, shares);
   }
-  if (r > n) throw impossibleQuorum('r', r, 'n', n);
-  if (w > n) throw impossibleQuorum('w', w, 'n', n);
+  if (readCount > n) throw impossibleQuorum('r', r, 'n', n);
+  if (writeCount > n) throw impossibleQuorum('w', w, 'n', n);
   const pr = checkPrimaries('pr', given.pr === undefined ? Math.min(defaults.pr, r) : given.pr);
   const pw = checkPrimaries('pw', given.pw === undefined ? Math.min(defaults.pw, w) : given.pw);
-  if (pr > r) throw impossibleQuorum('pr', pr, 'r', r);
-  if (pw > w) throw impossibleQuorum('pw', pw, 'w', w);
+  if (given.pr !== undefined && pr > readCount) throw impossibleQuorum('pr', pr, 'r', readCount);
+  if (given.pw !== undefined && pw > writeCount) throw impossibleQuorum('pw', pw, 'w', writeCount);
   const dw = resolveDurableQuorum(given.dw, w, defaults);
+  if (given.dw !== undefined && dw > writeCount) throw impossibleQuorum('dw', dw, 'w', writeCount);
   const strict = checkBoolean(
     'strict',
     given.strict === undefined ? defaults.strict : given.strict,
@@ -149,17 +176,40 @@ export function resolveReplication(
 }
 
 /**
+ * Replaces quorum rules with their sizes on these nodes, for messages and reports. Requests keep the rules.
+ *
+ * @param nodes The cluster's nodes, or `null` to assume N replicas.
+ */
+export function currentQuorums(
+  replication: Replication,
+  nodes: readonly PlacedNode[] | null,
+): Replication {
+  const { n, pr, pw, dw = replication.w, local } = replication;
+  const hasZones = local === true && nodes !== null && zonesOf(nodes).size > 0;
+  const shares = hasZones ? zoneShares(n, nodes) : null;
+  const replicaCount = Math.min(n, nodes?.length ?? n);
+  const r = nominalSize(replication.r, replicaCount, shares);
+  const w = nominalSize(replication.w, replicaCount, shares);
+  const dependent = { pr: Math.min(pr, r), pw: Math.min(pw, w), dw: Math.min(dw, w) };
+  return Object.freeze({ ...replication, r, w, ...dependent });
+}
+
+/** Returns one size for all keys. If zones are uneven, it is a size that every zone can meet. */
+function nominalSize(quorum: Quorum, replicaCount: number, shares: ZoneShares | null): number {
+  if (shares === null || !isRule(quorum)) return quorumSize(quorum, replicaCount);
+  return Math.max(1, Math.min(shares.min, quorumSize(quorum, shares.max)));
+}
+
+/**
  * Returns the read quorum with which to list a cluster's maps or buckets while nodes may be down. Such
  * a listing counts the replicas of all zones, so it uses a majority instead of a local R.
  */
-export function listingQuorum({
-  replication,
-  nodes,
-}: {
-  readonly replication: Replication;
-  readonly nodes: readonly PlacedNode[];
+export function listingQuorum(cluster: {
+  readonly config: { readonly quorums: Replication };
+  readonly nodeIds: readonly string[];
 }): number {
-  return resolveReplication({ local: false }, replication, nodes).r;
+  const { n, r } = resolveReplication({ local: false }, cluster.config.quorums);
+  return quorumSize(r, Math.min(n, cluster.nodeIds.length));
 }
 
 /**
@@ -169,9 +219,7 @@ export function listingQuorum({
 function resolveDurableQuorum(value: number | undefined, w: number, defaults: Replication): number {
   const { dw = defaults.w } = defaults;
   if (value === undefined) return dw === defaults.w ? w : Math.min(dw, w);
-  const synced = checkReplicaCount('dw', value);
-  if (synced > w) throw impossibleQuorum('dw', synced, 'w', w);
-  return synced;
+  return checkReplicaCount('dw', value);
 }
 
 const quorumTerms = {

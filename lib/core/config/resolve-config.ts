@@ -28,7 +28,7 @@ import { defaultLimits, type Limits, limitRanges } from './limits.ts';
 import { checkLocationType } from './location.ts';
 import { type NodeConfig, resolveNodes } from './node-options.ts';
 import { type Given, pathsOf } from './option-group.ts';
-import { defaultReplication, replicationPaths, resolveReplication } from './replication.ts';
+import { currentQuorums, replicationPaths, resolveClusterReplication } from './replication.ts';
 import { checkZoneLatency, spreadOverZones } from './zones.ts';
 
 /**
@@ -98,6 +98,8 @@ export function resolveConfig(
   // quorum against the stored nodes.
   const mayHaveOtherNodes =
     dataDir !== undefined && given.nodes === undefined && given.zones !== undefined;
+  const knownNodes = mayHaveOtherNodes ? null : nodes;
+  const quorums = resolveClusterReplication(replication, nodes.length, knownNodes);
   const config: ClusterConfig = {
     dataDir: dataDir ?? null,
     nodes,
@@ -105,11 +107,8 @@ export function resolveConfig(
     location: checkLocationType(given.location),
     threads: checkInteger('threads', threads, 0, THREAD_COUNT_MAX),
     partitions: checkPartitionCount('partitions', partitions),
-    replication: resolveReplication(
-      replication,
-      defaultReplication(nodes.length),
-      mayHaveOtherNodes ? null : nodes,
-    ),
+    replication: currentQuorums(quorums, knownNodes),
+    quorums,
     durability: checkOneOf('durability', durability, durabilities),
     requestTimeoutMs: checkTimeout('requestTimeoutMs', requestTimeoutMs),
     controlTimeoutMs: checkTimeout('controlTimeoutMs', controlTimeoutMs),

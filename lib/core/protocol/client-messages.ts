@@ -55,6 +55,8 @@ export const clientGet = fastMessage('client', 'coordinator', 'data', {
     partition: from.uint16() as PartitionId,
     replicationFactor: from.uint8(),
     readQuorum: from.uint8(),
+    /** The rule from which the coordinator recomputes `readQuorum`, or 0 if that is fixed. */
+    quorumRule: from.uint8(),
     /**
      * The number of replies that must come from the key's own replica nodes (PR), from 0 to
      * `readQuorum`.
@@ -88,6 +90,7 @@ export const clientGet = fastMessage('client', 'coordinator', 'data', {
     to.uint16(get.partition);
     to.uint8(get.replicationFactor);
     to.uint8(get.readQuorum);
+    to.uint8(get.quorumRule);
     to.uint8(get.primaryQuorum);
     to.uint8(get.isStrict ? 1 : 0);
     fanout.write(to, get.fanout);
@@ -104,6 +107,7 @@ export const clientGet = fastMessage('client', 'coordinator', 'data', {
     partition: get.partition,
     replicationFactor: get.replicationFactor,
     readQuorum: get.readQuorum,
+    quorumRule: get.quorumRule,
     primaryQuorum: get.primaryQuorum,
     isStrict: get.isStrict,
     fanout: get.fanout,
@@ -230,6 +234,8 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
       partition: from.uint16() as PartitionId,
       replicationFactor: from.uint8(),
       writeQuorum: from.uint8(),
+      /** The rule from which the coordinator recomputes `writeQuorum`, or 0 if that is fixed. */
+      quorumRule: from.uint8(),
       /**
        * The number of acknowledgments that must come from the key's own replica nodes (PW), from 0
        * to `writeQuorum`.
@@ -291,6 +297,7 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
     to.uint16(put.partition);
     to.uint8(put.replicationFactor);
     to.uint8(put.writeQuorum);
+    to.uint8(put.quorumRule);
     to.uint8(put.primaryQuorum);
     to.uint8(put.durableQuorum);
     timeLimit.write(to, put.timeoutMs);
@@ -313,6 +320,7 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
     partition: put.partition,
     replicationFactor: put.replicationFactor,
     writeQuorum: put.writeQuorum,
+    quorumRule: put.quorumRule,
     primaryQuorum: put.primaryQuorum,
     durableQuorum: put.durableQuorum,
     isStrict: put.isStrict,
@@ -409,6 +417,8 @@ export const clientScan = message('client', 'coordinator', 'data', (from) => ({
   replicationFactor: from.read(uint8),
   /** The number of replica nodes that must reply. Scans never use fallback nodes. */
   readQuorum: from.read(uint8),
+  /** The rule from which the coordinator recomputes `readQuorum`, or 0 if that is fixed. */
+  quorumRule: from.read(uint8),
   timeoutMs: from.read(timeLimit),
   /** The epoch of the ring that the client knows, or 0 to skip the epoch check. */
   ringEpoch: from.read(varint),

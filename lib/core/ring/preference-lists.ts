@@ -14,6 +14,7 @@
 
 import { type ActorAddress, nodeAddress, type PartitionId } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
+import { isRule, quorumSize } from '../config/quorum-size.ts';
 import type { Ring } from './ring.ts';
 
 /**
@@ -111,6 +112,16 @@ export class PreferenceLists {
   /** Returns the primaries of a partition that are in one rack or zone. */
   inRack(partition: PartitionId, n: number, rack: string | null): readonly ActorAddress[] {
     return this.of(partition, n).filter((node) => this.rackOf(node) === rack);
+  }
+
+  /** For internal use. Returns the primaries that count toward a quorum: all, or those in `zone`. */
+  voters(partition: PartitionId, n: number, zone: string | null): readonly ActorAddress[] {
+    return zone === null ? this.of(partition, n) : this.inRack(partition, n, zone);
+  }
+
+  /** For internal use. Returns the size of a quorum among the {@link voters} of this ring. */
+  sizeOf(quorum: number, partition: PartitionId, n: number, zone: string | null): number {
+    return isRule(quorum) ? quorumSize(quorum, this.voters(partition, n, zone).length) : quorum;
   }
 
   /** Returns the rack or zone of a node, or `null` if it has none or is not a member. */

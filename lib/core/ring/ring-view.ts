@@ -160,12 +160,28 @@ export class RingView {
     return firstFactorIn(this.planned, partition, node) < this.settledFactor(partition, node);
   }
 
-  private get read(): PreferenceLists {
+  /**
+   * Returns true if the pending change takes a replica from a node without replacing it, either in the
+   * cluster or in the node's zone.
+   */
+  shrinksAt(partition: PartitionId, n: number, node: ActorAddress): boolean {
+    const { settled, planned } = this;
+    if (planned === null) return false;
+    return [null, settled.rackOf(node)].some((zone) => {
+      const before = settled.voters(partition, n, zone);
+      const after = planned.voters(partition, n, zone);
+      const shrinks = after.length > 0 && after.length < before.length;
+      return shrinks && before.includes(node) && !after.includes(node);
+    });
+  }
+
+  /** The preference lists of the ring that serves reads. */
+  get read(): PreferenceLists {
     return this.current.isReading && this.planned !== null ? this.planned : this.settled;
   }
 
   /** The preference lists of both rings, starting with the ring that serves reads. */
-  private get all(): PreferenceLists[] {
+  get all(): PreferenceLists[] {
     return [this.read, this.settled, ...(this.planned === null ? [] : [this.planned])];
   }
 

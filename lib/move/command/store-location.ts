@@ -183,7 +183,7 @@ async function openDirectory(dataDir: string, opening: Opening): Promise<OpenedS
  */
 async function describeBuckets(cluster: Cluster): Promise<string[]> {
   try {
-    const buckets = await cluster.buckets({ r: listingQuorum(cluster.config) });
+    const buckets = await cluster.buckets({ r: listingQuorum(cluster) });
     const line = `These buckets were not migrated, because only maps are: ${buckets.join(', ')}. The Keyv adapter uses a bucket unless it has \`inMap: true\`.`;
     return buckets.length === 0 ? [] : [line];
   } catch (error) {

@@ -4,6 +4,7 @@
  */
 import { bytes } from '../../core/base/codecs.ts';
 import type { Key } from '../../core/base/key.ts';
+import { MAJORITY, quorumSize } from '../../core/config/quorum-size.ts';
 import type { Bucket, BucketOptions, ListedKey, Replication } from '../../simulator.ts';
 import type { ItemKeyJson, ItemSummary } from './item-view.ts';
 import {
@@ -53,7 +54,7 @@ export function openBucketStore(
   }
 
   function openAs({ lastWriterWins, n }: ListedKey<Uint8Array>): Bucket<Uint8Array> {
-    const quorum = Math.floor(n / 2) + 1;
+    const quorum = quorumSize(MAJORITY, n);
     const own =
       n === replication.n ? {} : { replication: { n, r: quorum, w: quorum, local: false } };
     return open({ codec: bytes, lastWriterWins, ...own });

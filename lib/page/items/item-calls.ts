@@ -45,7 +45,8 @@ export interface ItemCalls {
 
 /** The subset of a real or simulated cluster that the Keys panel's calls use. */
 export interface ItemTarget {
-  readonly config: Pick<ClusterConfig, 'nodes' | 'replication' | 'zoneLatencyMs'>;
+  readonly config: Pick<ClusterConfig, 'quorums' | 'replication' | 'zoneLatencyMs'>;
+  readonly nodeIds: readonly string[];
   /** The current Unix time on the clock that decides expiry. Defaults to the machine's clock. */
   readonly wallMs?: number;
   buckets(options: BucketsOptions): Promise<readonly string[]>;
@@ -118,7 +119,7 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
       // Buckets are first listed from all replica nodes, because a smaller quorum could miss a
       // bucket that has fewer replicas than the cluster's default. That listing fails while a node
       // is down, so it falls back to a quorum of `r`.
-      const r = copy === undefined ? listingQuorum(cluster.config) : 1;
+      const r = copy === undefined ? listingQuorum(cluster) : 1;
       const buckets = await cluster
         .buckets({ timeoutMs: allOwnersTimeoutMs })
         .catch(() => cluster.buckets({ r }));

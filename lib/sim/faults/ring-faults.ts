@@ -8,10 +8,10 @@ import { describeAddress, describeChange } from '../../core/protocol/describe.ts
 import { addressIn, type ChangeRequest } from '../../core/ring/ring-change.ts';
 import { plannedDiskOf } from '../plan/disks.ts';
 import type { FaultKind } from '../plan/plan.ts';
-import { plannedZoneOf } from '../plan/zones.ts';
-import type { FaultScope } from './fault-scope.ts';
 import { memberCountMaxOf, memberCountMinOf } from '../plan/resize.ts';
+import { plannedZoneOf } from '../plan/zones.ts';
 import { hasLostKey } from '../world/stored-keys.ts';
+import type { FaultScope } from './fault-scope.ts';
 
 const ringKinds: ReadonlySet<FaultKind> = new Set(['join', 'leave', 'reweigh', 'remove']);
 

@@ -17,6 +17,7 @@ import {
 } from '../../core/base/address.ts';
 import type { KeyHash } from '../../core/base/hash.ts';
 import { Prng } from '../../core/base/prng.ts';
+import { quorumSize } from '../../core/config/quorum-size.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import type { PreferenceLists } from '../../core/ring/preference-lists.ts';
 import { drawPrimaries, drawSynced } from './draw-plan.ts';
@@ -143,4 +144,11 @@ export function votersOf(
   return location === undefined
     ? lists.of(partition, replication.n)
     : lists.inRack(partition, replication.n, location);
+}
+
+/** Returns the number of nodes that it takes to both read and write a key. */
+export function neededCountOf(lists: PreferenceLists, located: LocatedKey): number {
+  const { r, w } = located.bucket.replication;
+  const { length } = votersOf(lists, located);
+  return Math.max(quorumSize(r, length), quorumSize(w, length));
 }

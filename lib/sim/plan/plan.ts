@@ -114,7 +114,7 @@ export interface Plan
   readonly zoneLatencyMs?: number;
   /**
    * If true, each bucket with a replica in all {@link zones} uses local quorums in one of them. R and
-   * W are lowered to fit.
+   * W are lowered to fit, unless {@link resize} is set.
    *
    * @default false
    */

@@ -1,6 +1,10 @@
 /** Assigns the nodes of a plan to zones, and fits its quorums to them. */
 import type { ClusterOptions } from '../../core/config/cluster-options.ts';
-import { defaultReplication, type Replication, resolveReplication } from '../../core/config/replication.ts';
+import {
+  defaultReplication,
+  type Replication,
+  resolveReplication,
+} from '../../core/config/replication.ts';
 import { hasDisks } from './disks.ts';
 import type { Plan } from './plan.ts';
 

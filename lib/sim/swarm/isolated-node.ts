@@ -12,7 +12,7 @@ import { isRingletError, type RingletError } from '../../core/errors.ts';
 import { describeAddress, describeKey } from '../../core/protocol/describe.ts';
 import { CORRUPT } from '../../core/store/partition-store.ts';
 import type { SharedRun } from '../checkers/checked-run.ts';
-import { type LocatedKey, votersOf } from '../plan/buckets.ts';
+import { type LocatedKey, neededCountOf, votersOf } from '../plan/buckets.ts';
 import type { World } from '../world/world.ts';
 import type { Workload } from './workload.ts';
 
@@ -67,12 +67,11 @@ export function checkIsolatedNode(options: FinalPhase): void {
  * replica does not count, because the isolated node may be the only one that can repair it.
  */
 function isServable(world: World, located: LocatedKey, isolated: ActorAddress): boolean {
-  const { partition, key, bucket } = located;
-  const { r, w } = bucket.replication;
+  const { partition, key } = located;
   const owners = votersOf(world.preferenceLists, located).filter(
     (node) => node !== isolated && world.store(node).get(partition, key) !== CORRUPT,
   );
-  return owners.length >= Math.max(r, w);
+  return owners.length >= neededCountOf(world.preferenceLists, located);
 }
 
 /**

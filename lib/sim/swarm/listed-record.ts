@@ -85,7 +85,7 @@ function* readPage(
     );
     if (result.coordinator === reader && result.pages[0]) pages.push(result.pages[0]);
   }
-  return agreedPage(pages, settings.replication.r) ?? (yield* scan(wanted, settings)).page;
+  return agreedPage(pages, readers?.length ?? 0) ?? (yield* scan(wanted, settings)).page;
 }
 
 /**

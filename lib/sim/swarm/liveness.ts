@@ -13,7 +13,7 @@ import type { Prng } from '../../core/base/prng.ts';
 import type { RingletError } from '../../core/errors.ts';
 import { describeAddress, describeKey } from '../../core/protocol/describe.ts';
 import { CORRUPT } from '../../core/store/partition-store.ts';
-import { type LocatedKey, votersOf } from '../plan/buckets.ts';
+import { type LocatedKey, neededCountOf, votersOf } from '../plan/buckets.ts';
 import type { World } from '../world/world.ts';
 import type { FinalPhase } from './isolated-node.ts';
 
@@ -76,10 +76,10 @@ export function checkLiveness(options: LivenessOptions): void {
  * Returns how many nodes are needed to read and write a key, and how many of them must be
  * primaries. Fallback nodes do not count if their hint limits are low.
  */
-function needOf(world: World, { bucket }: LocatedKey): { count: number; primaryCount: number } {
+function needOf(world: World, located: LocatedKey): { count: number; primaryCount: number } {
   const { hintCountMax, hintBytesMax } = world.config.limits;
-  const { r, w, pr, pw, strict } = bucket.replication;
-  const count = Math.max(r, w);
+  const { pr, pw, strict } = located.bucket.replication;
+  const count = neededCountOf(world.preferenceLists, located);
   const needsPrimaries = strict || hintCountMax < HINT_COUNT || hintBytesMax < HINT_BYTES;
   return { count, primaryCount: needsPrimaries ? count : Math.max(pr, pw) };
 }

@@ -146,7 +146,7 @@ export class MapSessions {
   constructor(options: MapSessionsOptions) {
     const { world } = options;
     this.options = options;
-    this.replication = majorityOf(world.config.replication, world.ring);
+    this.replication = majorityOf(world.config.replication);
     this.ttlMs = hasExpirySteps(options.plan) ? ITEM_TTL_MS : NO_EXPIRY;
     this.locations = itemKeysOf(world.ring).map(({ key, partition }) => ({
       partition,

@@ -44,6 +44,7 @@ import { SharedDiskFaults } from '../faults/shared-disk-faults.ts';
 import { type LocatedKey, type PlannedKey, planKeys } from '../plan/buckets.ts';
 import { hasDisks, nodesOnDisksOf, plannedDiskOf } from '../plan/disks.ts';
 import { clusterOptionsOf, type FaultKind, type Plan } from '../plan/plan.ts';
+import { memberCountMinOf } from '../plan/resize.ts';
 import { zoneOptionsOf } from '../plan/zones.ts';
 import { withForbiddenGlobals } from '../world/forbidden-globals.ts';
 import { joinObservers } from '../world/observers.ts';
@@ -56,7 +57,6 @@ import { checkLostDisk } from './lost-disk.ts';
 import { MapSessions, mapPartitionsOf, mapSessionsOf } from './map-sessions.ts';
 import { SwarmProbe } from './swarm-probe.ts';
 import { Workload } from './workload.ts';
-import { memberCountMinOf } from '../plan/resize.ts';
 
 /** A violation of one of Ringlet's guarantees that was found in a run. */
 export interface Violation {

@@ -61,6 +61,7 @@ export function putOf(
     key,
     replicationFactor,
     writeQuorum: 1,
+    quorumRule: 0,
     lastWriterWins,
     context,
     value: value === null ? null : bytesOf(value),

@@ -57,11 +57,19 @@ const place = { requestId, partition, key };
 const range = { partition, replicationFactor: 3 };
 const named = { requestId, partition, epoch: 4, keys: [key], digests };
 const answered = { requestId, needed: 2, received: 2, load: 0 };
-const read = { ...place, replicationFactor: 3, readQuorum: 2, primaryQuorum: 0, isStrict: false };
+const read = {
+  ...place,
+  replicationFactor: 3,
+  readQuorum: 2,
+  quorumRule: 0,
+  primaryQuorum: 0,
+  isStrict: false,
+};
 const write = {
   ...place,
   replicationFactor: 3,
   writeQuorum: 2,
+  quorumRule: 0,
   primaryQuorum: 0,
   durableQuorum: 2,
   isStrict: false,
@@ -255,6 +263,7 @@ export const samples = {
     wanted,
     replicationFactor: 3,
     readQuorum: 2,
+    quorumRule: 0,
     timeoutMs: 100,
     ringEpoch: 0,
   }),

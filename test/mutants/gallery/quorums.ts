@@ -135,7 +135,8 @@ export const quorumMutants: readonly Mutant[] = [
     changes: [
       {
         file: putCoordinator,
-        replace: 'const earlyCount = writeQuorum - durableQuorum;',
+        replace:
+          'const earlyCount = Math.max(0, Math.min(writeQuorum, core.quorum.size) - durableQuorum);',
         by: 'const earlyCount = writeQuorum;',
       },
     ],

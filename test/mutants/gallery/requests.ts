@@ -17,7 +17,13 @@ export const requestMutants: readonly Mutant[] = [
     id: 'unmet-is-definite',
     bug: 'a write that some replicas stored fails with a definite error',
     checkers: ['I3', 'I18', 'I19'],
-    changes: [{ file: putCore, replace: ": 'quorum-unmet';", by: ": 'unavailable';" }],
+    changes: [
+      {
+        file: putCore,
+        replace: ") ? 'pending' : 'quorum-unmet';",
+        by: ") ? 'pending' : 'unavailable';",
+      },
+    ],
     seedCountMax: 200,
   },
   {

@@ -63,7 +63,7 @@ export const ringMutants: readonly Mutant[] = [
     id: 'owner-without-records',
     bug: 'a new replica node serves reads before its transfer is complete',
     checkers: ['I8', 'I7', 'I1'],
-    changes: [{ file: intake, replace: 'return this.lacking.length === 0;', by: 'return true;' }],
+    changes: [{ file: intake, replace: 'return this.lacking.length === 0 &&', by: 'return' }],
     // With a single replica, no other node can mask the missing records.
     plan: { ...ringChanges, n: 1, r: 1, w: 1 },
     seedCountMax: 300,
@@ -87,7 +87,7 @@ export const ringMutants: readonly Mutant[] = [
     bug: 'a former replica node deletes its records after a ring change, although the new ones lack them',
     checkers: ['I1', 'I8', 'I7', 'I4', 'I19', 'I22'],
     changes: [
-      { file: intake, replace: 'return this.lacking.length === 0;', by: 'return true;' },
+      { file: intake, replace: 'return this.lacking.length === 0 &&', by: 'return' },
       {
         file: release,
         replace: 'if (!isHeld) wanted[index >> 3]! |= 1 << (index & 7);',

@@ -16,7 +16,7 @@ async function linesOf(
 ): Promise<string[]> {
   const lines: string[] = [];
   const countHints = async () => new Map(hintCounts().map((count, at) => [`${at}`, count]));
-  const environment = { ...own, items: openItems(own), memberCount: 3, countHints };
+  const environment = { ...own, items: openItems(own), countHints };
   for await (const line of exportLines(environment, options)) lines.push(line);
   return lines;
 }

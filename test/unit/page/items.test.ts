@@ -13,6 +13,7 @@ test('web UI: items can be listed, edited, deleted and restored without extendin
   const calls = createItemCalls(
     {
       config: cluster.config,
+      nodeIds: cluster.nodeIds,
       get wallMs() {
         return cluster.wallMs;
       },

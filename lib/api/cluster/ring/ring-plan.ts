@@ -22,6 +22,7 @@ import {
   type NodeOptions,
   resolveNode,
 } from '../../../core/config/node-options.ts';
+import { currentQuorums } from '../../../core/config/replication.ts';
 import { smallestZone, zoneChangeProblems } from '../../../core/config/zones.ts';
 import { isRingletError, RingletError } from '../../../core/errors.ts';
 import { CHANGE_COUNT_MAX } from '../../../core/ring/membership.ts';
@@ -54,7 +55,10 @@ export interface RingPlanScope extends ObstacleScope {
   /** The commit queue that all plans of the cluster share. */
   readonly queue: Pick<CommitQueue, 'run'>;
   readonly host: PlanHost;
-  readonly config: Pick<ClusterConfig, 'replication' | 'requestTimeoutMs' | 'zoneLatencyMs'>;
+  readonly config: Pick<
+    ClusterConfig,
+    'replication' | 'quorums' | 'requestTimeoutMs' | 'zoneLatencyMs'
+  >;
   readonly client: Pick<Client, 'changeRing' | 'repair'>;
   readonly time: StepTiming;
   /** Returns the statistics of all threads. */
@@ -302,7 +306,7 @@ export class RingPlan {
       removed,
       gone,
       problems,
-      replication: config.replication,
+      replication: currentQuorums(config.quorums, before.members),
       nameOf: (address) => joined.get(address) ?? known(address),
       waitsFor: awaited.map(({ id }) => id),
       sizes: new Map((await stats()).flatMap(({ nodes }) => nodes.flatMap(sizeOf))),
