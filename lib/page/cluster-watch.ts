@@ -3,7 +3,7 @@
  * `read` is called, so an unwatched cluster pays nothing.
  */
 import type { Clocks } from '../core/base/time.ts';
-import { currentQuorums } from '../core/config/replication.ts';
+import { clusterQuorums, currentQuorums } from '../core/config/replication.ts';
 import type {
   ClusterConfig,
   ClusterEvents,
@@ -41,7 +41,7 @@ export interface WatchedThread {
 
 /** The subset of a cluster from which views are built. A real `Cluster` implements it directly. */
 export interface WatchedCluster<Thread extends WatchedThread> {
-  readonly config: Pick<ClusterConfig, 'quorums' | 'zoneLatencyMs'>;
+  readonly config: Pick<ClusterConfig, 'replication' | 'quorums' | 'zoneLatencyMs'>;
   readonly events: Pick<ClusterEvents, 'follow'>;
   readonly network: Pick<ClusterNetwork, 'counters' | 'faults'>;
   readonly nodeIds: readonly string[];
@@ -142,7 +142,8 @@ export class ClusterWatch<Thread extends WatchedThread> {
     const [earlier] = this.requests;
     this.requests.push(totals);
     if (this.requests.length > WINDOW_COUNT) this.requests.shift();
-    const { n, r, w } = currentQuorums(cluster.config.quorums, members);
+    const placed = members.map((member) => ({ weight: 1, ...member }));
+    const { n, r, w } = currentQuorums(clusterQuorums(cluster.config), placed);
     return {
       replication: { n, r, w },
       nodes,

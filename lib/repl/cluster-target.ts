@@ -1,7 +1,7 @@
 /** Adapts a running cluster to the interface that the REPL commands use. */
 import { hostOf, inspectKey, isHandingOver, type KeyReport } from '../../workers/internal.ts';
 import { bytes, string } from '../core/base/codecs.ts';
-import { listingQuorum } from '../core/config/replication.ts';
+import { clusterQuorums, listingQuorum } from '../core/config/replication.ts';
 import type { Cluster } from '../index.ts';
 import type { ClientSettings, CollectionRef, ReplTarget } from './command.ts';
 import { itemOfName, mapEntries } from './map-entries.ts';
@@ -32,7 +32,7 @@ export function replTargetOf(
     collection,
     zoneLatencyMs: cluster.config.zoneLatencyMs,
     location,
-    replication: cluster.config.quorums,
+    replication: clusterQuorums(cluster.config),
     entries: open(collection, { location, quorums: {} }),
     open,
     get nodeIds() {

@@ -36,6 +36,7 @@ import { queueMicrotask } from '../core/base/time.ts';
 import type { ClusterConfig } from '../core/config/cluster-config.ts';
 import type { ClusterOptions } from '../core/config/cluster-options.ts';
 import { resolveLocation } from '../core/config/location.ts';
+import { clusterQuorums } from '../core/config/replication.ts';
 import { messageOf } from '../core/errors.ts';
 import type { LinkSettings, NetworkCommandOptions } from '../core/network/rules.ts';
 import { RecordedClient } from './recorded-client.ts';
@@ -256,13 +257,13 @@ export class SimulatedCluster extends MapAccess {
 
   /** Returns the parts of the cluster that both buckets and maps depend on. */
   private environmentOf(client: RecordedClient) {
-    const { limits, quorums: replication, requestTimeoutMs, location } = this.config;
+    const { limits, requestTimeoutMs, location } = this.config;
     return {
       location,
       client,
       ring: this.world.ring,
       limits,
-      replication,
+      replication: clusterQuorums(this.config),
       requestTimeoutMs,
       random: this.random,
       time: this,

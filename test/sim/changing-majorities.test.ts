@@ -94,8 +94,9 @@ test('a scan continues after the cluster has shrunk below its old majority [slow
   await cluster.settle(scan.next());
   await change(cluster, leaves(cluster, 3));
   t.is(cluster.world.ring.members.length, 2);
-  const rest = await cluster.settle(Array.fromAsync({ [Symbol.asyncIterator]: () => scan }));
-  t.is(rest.length, count - 1);
+  let listedCount = 1;
+  while (!(await cluster.settle(scan.next())).done) listedCount++;
+  t.is(listedCount, count);
 });
 
 test('a node that leaves without a replacement first syncs the remaining replicas [slow]', async (t) => {

@@ -12,7 +12,7 @@
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { queueMicrotask } from '../../lib/core/base/time.ts';
-import { currentQuorums } from '../../lib/core/config/replication.ts';
+import { clusterQuorums, currentQuorums } from '../../lib/core/config/replication.ts';
 import { quote } from '../../lib/core/errors.ts';
 import { diskOf } from '../../lib/core/ring/disks.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
@@ -278,7 +278,7 @@ export class HostDisks {
       unreadable.length === 0 ||
       canHaveAllWrites(
         ring(),
-        currentQuorums(config.quorums, ring().members),
+        currentQuorums(clusterQuorums(config), ring().members),
         addresses,
         redundancy.state,
       )

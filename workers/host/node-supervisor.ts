@@ -11,7 +11,7 @@ import { existsSync } from 'node:fs';
 import type { SharedMemory } from '../../lib/api/client/direct-reads.ts';
 import type { NodeStatus } from '../../lib/api/client/node-health.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
-import { currentQuorums } from '../../lib/core/config/replication.ts';
+import { clusterQuorums, currentQuorums } from '../../lib/core/config/replication.ts';
 import { decodeError } from '../../lib/core/error-serialization.ts';
 import { adviceOf, problemOf, quote, RingletError } from '../../lib/core/errors.ts';
 import { diskOf } from '../../lib/core/ring/disks.ts';
@@ -381,7 +381,7 @@ export class NodeSupervisor {
     );
     const addresses = complete.map(([other]) => other);
     const latest = ring().latest.ring;
-    const quorums = currentQuorums(config.quorums, latest.members);
+    const quorums = currentQuorums(clusterQuorums(config), latest.members);
     return canHaveAllWrites(latest, quorums, addresses, redundancy.state);
   }
 

@@ -17,6 +17,7 @@ import type { OwnItems } from '../../lib/api/map/item-access.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
+import { clusterQuorums } from '../../lib/core/config/replication.ts';
 import { resolveConfig } from '../../lib/core/config/resolve-config.ts';
 import { describeIncompleteZones } from '../../lib/core/config/zones.ts';
 import { adviceOf, isRingletError, problemOf, RingletError } from '../../lib/core/errors.ts';
@@ -150,15 +151,16 @@ function sizeOf(file: string): number {
 
 /** Returns the services that the buckets and maps of a client use. */
 export function environmentOf(
-  { limits, quorums: replication, requestTimeoutMs, location }: ClusterConfig,
+  config: ClusterConfig,
   ring: Ring,
   client: Client,
 ): ClusterEnvironment {
+  const { limits, requestTimeoutMs, location } = config;
   return {
     client,
     ring,
     limits,
-    replication,
+    replication: clusterQuorums(config),
     requestTimeoutMs,
     location,
     time: hostTime,

@@ -36,6 +36,7 @@ import { FailureStreak } from '../../lib/core/base/failure-streak.ts';
 import { EMPTY_VECTOR } from '../../lib/core/clock/version-vector.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
+import { clusterQuorums } from '../../lib/core/config/replication.ts';
 import { resolveConfig } from '../../lib/core/config/resolve-config.ts';
 import {
   abortError,
@@ -632,7 +633,8 @@ class SharedDirectory implements ItemSource {
     former?.arrive(open);
     // This first request lets the host measure the normal transit time from this process. The host
     // needs that baseline to reject requests that arrive too late.
-    const { quorums: replication, requestTimeoutMs: timeoutMs } = config;
+    const { requestTimeoutMs: timeoutMs } = config;
+    const replication = clusterQuorums(config);
     const settings = { replication, timeoutMs, required: EMPTY_VECTOR, signal: null };
     items.ready({ ...settings, coordinatorId: undefined }).catch(() => {});
     // The connection must not keep an idle client process alive, because the nodes run elsewhere.

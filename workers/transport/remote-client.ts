@@ -18,6 +18,7 @@ import { isBytes } from '../../lib/core/base/bytes.ts';
 import { show } from '../../lib/core/base/check.ts';
 import { inspect } from '../../lib/core/base/console.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
+import { clusterQuorums } from '../../lib/core/config/replication.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import {
   clearTimeout,
@@ -154,7 +155,7 @@ export class RemoteClient extends MapAccess {
       client: endpoint.client,
       ring,
       limits: config.limits,
-      replication: config.quorums,
+      replication: clusterQuorums(config),
       requestTimeoutMs: config.requestTimeoutMs,
       location: config.location,
       time: hostTime,

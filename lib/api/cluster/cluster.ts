@@ -10,7 +10,7 @@ import { checkInteger, readOptions } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
 import type { Key } from '../../core/base/key.ts';
 import type { ClusterConfig } from '../../core/config/cluster-config.ts';
-import { currentQuorums } from '../../core/config/replication.ts';
+import { clusterQuorums, currentQuorums } from '../../core/config/replication.ts';
 import { isRingletError } from '../../core/errors.ts';
 import { PreferenceLists, preferenceList } from '../../core/ring/preference-lists.ts';
 import type { ClusterHost, HostEvent, HostNode } from '../../core/runtime/host.ts';
@@ -486,7 +486,10 @@ export class RunningCluster<NodeStats> extends MapAccess {
 
   [inspect](): string {
     const { config, nodeIds, dataDir, host } = this;
-    const { n, r, w } = currentQuorums(config.quorums, this.environment.client.ring.members);
+    const { n, r, w } = currentQuorums(
+      clusterQuorums(config),
+      this.environment.client.ring.members,
+    );
     const upCount = host.nodes.filter(({ address }) => host.isUp(address)).length;
     const state = host.isClosed ? 'closed' : `${upCount} of ${nodeIds.length} nodes up`;
     return `Cluster(${state}, N=${n} R=${r} W=${w}, ${dataDir})`;

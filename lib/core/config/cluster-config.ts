@@ -34,8 +34,8 @@ export interface ClusterConfig {
    * that follows the ring is shown with its size for {@link nodes}.
    */
   readonly replication: Replication;
-  /** For internal use. Like `replication`, but with rules for the quorums that follow the ring. */
-  readonly quorums: Replication;
+  /** For internal use. If R or W follows the ring, this is `replication` with their rules. */
+  readonly quorums?: Replication;
   /** The durability level, which determines what a crash can lose. */
   readonly durability: Durability;
   /** The default request timeout in milliseconds. */

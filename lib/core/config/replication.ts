@@ -175,6 +175,16 @@ export function resolveReplication(
   return Object.freeze({ n, r, w, pr, pw, dw, strict, ...(local && { local }) });
 }
 
+interface ClusterQuorums {
+  readonly replication: Replication;
+  readonly quorums?: Replication;
+}
+
+/** Returns the default quorums of a cluster's requests, including their rules. */
+export function clusterQuorums({ replication, quorums }: ClusterQuorums): Replication {
+  return quorums ?? replication;
+}
+
 /**
  * Replaces quorum rules with their sizes on these nodes, for messages and reports. Requests keep the rules.
  *
@@ -205,10 +215,10 @@ function nominalSize(quorum: Quorum, replicaCount: number, shares: ZoneShares | 
  * a listing counts the replicas of all zones, so it uses a majority instead of a local R.
  */
 export function listingQuorum(cluster: {
-  readonly config: { readonly quorums: Replication };
+  readonly config: ClusterQuorums;
   readonly nodeIds: readonly string[];
 }): number {
-  const { n, r } = resolveReplication({ local: false }, cluster.config.quorums);
+  const { n, r } = resolveReplication({ local: false }, clusterQuorums(cluster.config));
   return quorumSize(r, Math.min(n, cluster.nodeIds.length));
 }
 

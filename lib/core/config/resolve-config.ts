@@ -28,6 +28,7 @@ import { defaultLimits, type Limits, limitRanges } from './limits.ts';
 import { checkLocationType } from './location.ts';
 import { type NodeConfig, resolveNodes } from './node-options.ts';
 import { type Given, pathsOf } from './option-group.ts';
+import { isRule } from './quorum-size.ts';
 import { currentQuorums, replicationPaths, resolveClusterReplication } from './replication.ts';
 import { checkZoneLatency, spreadOverZones } from './zones.ts';
 
@@ -108,7 +109,7 @@ export function resolveConfig(
     threads: checkInteger('threads', threads, 0, THREAD_COUNT_MAX),
     partitions: checkPartitionCount('partitions', partitions),
     replication: currentQuorums(quorums, knownNodes),
-    quorums,
+    ...((isRule(quorums.r) || isRule(quorums.w)) && { quorums }),
     durability: checkOneOf('durability', durability, durabilities),
     requestTimeoutMs: checkTimeout('requestTimeoutMs', requestTimeoutMs),
     controlTimeoutMs: checkTimeout('controlTimeoutMs', controlTimeoutMs),

@@ -90,8 +90,8 @@ function createBucket(plan: Plan, index: number): PlannedBucket {
     replication,
     ownReplication,
     // A zone can shrink to a single replica.
-    replicaCountMin: usesMajorities ? 1 : Math.min(...used.map((each) => each.w)),
-    syncedCountMin: usesMajorities ? 1 : Math.min(...used.map((each) => each.dw ?? each.w)),
+    replicaCountMin: Math.min(...used.map(({ w }) => quorumSize(w, 1))),
+    syncedCountMin: Math.min(...used.map(({ w, dw = w }) => quorumSize(dw, 1))),
     countsUnsynced: used.some(({ w, dw = w }) => dw < w),
     isStrict: used.every((each) => each.strict),
     lastWriterWins:

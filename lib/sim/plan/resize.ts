@@ -8,6 +8,8 @@ export function withResizing(plan: Plan, random: Prng): Plan {
   const zones = random.pick([0, 2]);
   const n = zones === 0 ? random.pick([3, 3, 4, 5, 7]) : random.pick([5, 6, 6, 8]);
   const quorum = random.pick([1, 1, 2]);
+  // A ring change needs all members, so few changes would finish among many other faults.
+  const faults = [...random.shuffle(plan.faults).slice(0, 3), 'join', 'leave', 'delay'];
   return fitPlan({
     ...plan,
     zones,
@@ -19,8 +21,11 @@ export function withResizing(plan: Plan, random: Prng): Plan {
     r: quorum,
     w: quorum,
     mapSessions: Math.max(3, plan.mapSessions ?? 0),
+    latencyMs: Math.min(plan.latencyMs, 1),
+    jitterMs: Math.min(plan.jitterMs, 5),
+    faultsPerSecond: Math.min(plan.faultsPerSecond, 6),
     gossipMs: Math.min(plan.gossipMs, 100),
-    faults: faultKinds.filter((kind) => [...plan.faults, 'join', 'leave', 'delay'].includes(kind)),
+    faults: faultKinds.filter((kind) => faults.includes(kind)),
   });
 }
 

@@ -87,7 +87,7 @@ export class PlannedRing {
   private readonly scope: RingPlanScope = {
     queue: new CommitQueue(),
     host: this.createHost(),
-    config: { zoneLatencyMs: 0, replication, quorums: replication, requestTimeoutMs: 1000 },
+    config: { zoneLatencyMs: 0, replication, requestTimeoutMs: 1000 },
     time: { nowMs: 0, sleep: () => new Promise<void>(() => {}) },
     restoreEntry: () => Promise.reject(new Error('The mock ring has no records')),
     client: {

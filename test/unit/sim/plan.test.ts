@@ -7,6 +7,7 @@ import { isQuorumRead, planKeys } from '../../../lib/sim/plan/buckets.ts';
 import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
 import { type FaultKind, faultKinds, type Plan } from '../../../lib/sim/plan/plan.ts';
 import '../../helpers/runner/same-cases.ts';
+import { quorumSize } from '../../../lib/core/config/quorum-size.ts';
 
 const seeds = fc.nat({ max: 2 ** 48 });
 
@@ -147,7 +148,7 @@ test('no quorum in a simulation plan exceeds its replication factor', (t) => {
         t.true(replication.n <= plan.n);
         t.is(ownReplication.n, replication.n);
         for (const { n, r, w, pr, pw } of [replication, ownReplication]) {
-          t.true(r >= 1 && r <= n && w >= 1 && w <= n);
+          t.true(r >= 1 && quorumSize(r, n) <= n && w >= 1 && quorumSize(w, n) <= n);
           t.true(pr >= 0 && pr <= r && pw >= 0 && pw <= w);
         }
         t.true(bucket.lastWriterWins || !plan.lastWriterWins);
@@ -162,7 +163,7 @@ test('the guarantees checked for a simulated bucket assume the weakest quorum th
       for (const { bucket } of planKeys(plan)) {
         const { replication, ownReplication, replicaCountMin: copyCountMin, isStrict } = bucket;
         const used = plan.ownQuorumShare === 0 ? [replication] : [replication, ownReplication];
-        t.is(copyCountMin, Math.min(...used.map(({ w }) => w)));
+        t.is(copyCountMin, Math.min(...used.map(({ w }) => quorumSize(w, 1))));
         t.is(
           isStrict,
           used.every(({ strict }) => strict),

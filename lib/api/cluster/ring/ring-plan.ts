@@ -22,7 +22,7 @@ import {
   type NodeOptions,
   resolveNode,
 } from '../../../core/config/node-options.ts';
-import { currentQuorums } from '../../../core/config/replication.ts';
+import { clusterQuorums, currentQuorums } from '../../../core/config/replication.ts';
 import { smallestZone, zoneChangeProblems } from '../../../core/config/zones.ts';
 import { isRingletError, RingletError } from '../../../core/errors.ts';
 import { CHANGE_COUNT_MAX } from '../../../core/ring/membership.ts';
@@ -306,7 +306,7 @@ export class RingPlan {
       removed,
       gone,
       problems,
-      replication: currentQuorums(config.quorums, before.members),
+      replication: currentQuorums(clusterQuorums(config), before.members),
       nameOf: (address) => joined.get(address) ?? known(address),
       waitsFor: awaited.map(({ id }) => id),
       sizes: new Map((await stats()).flatMap(({ nodes }) => nodes.flatMap(sizeOf))),
