@@ -3,7 +3,7 @@
  * outdated, and does not show a change that is in progress.
  */
 import type { ActorAddress, PartitionId } from '../../lib/core/base/address.ts';
-import { NO_RULE, quorumSize } from '../../lib/core/config/quorum-size.ts';
+import { NO_RULE, quorumSize } from '../../lib/core/base/quorum-size.ts';
 import type { ClientGet, ClientPut, ClientScan } from '../../lib/core/protocol/messages.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';

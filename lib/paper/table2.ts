@@ -13,7 +13,7 @@ import type { Series } from '../charts/line-chart.ts';
 import { clientAddress, type RequestId } from '../core/base/address.ts';
 import { assert } from '../core/base/assert.ts';
 import { Prng } from '../core/base/prng.ts';
-import { NO_RULE } from '../core/config/quorum-size.ts';
+import { NO_RULE } from '../core/base/quorum-size.ts';
 import type { ObservedEnvelope } from '../sim/internal.ts';
 import { clientGet, MessageKind } from '../sim/internal.ts';
 import { type ExperimentOptions, type ExperimentReport, reportProgress } from './experiment.ts';

@@ -3,7 +3,7 @@
  * the option to change.
  */
 
-import { MAJORITY, quorumSize } from '../core/config/quorum-size.ts';
+import { MAJORITY, quorumSize } from '../core/base/quorum-size.ts';
 import type { Cluster, ClusterConfig } from '../index.ts';
 import type { FaultSelector } from '../serve/fault-selector.ts';
 import type { HealScope } from '../serve/link-faults.ts';

@@ -16,8 +16,8 @@ import {
   type PartitionId,
   type RecordKey,
 } from '../../lib/core/base/address.ts';
+import { quorumSize } from '../../lib/core/base/quorum-size.ts';
 import { NO_EXPIRY } from '../../lib/core/clock/version-set.ts';
-import { quorumSize } from '../../lib/core/config/quorum-size.ts';
 import type { Replication } from '../../lib/core/config/replication.ts';
 import { bytes, flag, optional, varint } from '../../lib/core/protocol/field-types.ts';
 import type { FieldType } from '../../lib/core/protocol/layout.ts';

@@ -35,6 +35,8 @@ export interface CoordinatedGet extends Linked<CoordinatedGet> {
   owners: readonly ActorAddress[];
   /** The number of leading `owners` that count toward the quorum (see `quorum.ts`). */
   voterCount: number;
+  /** R in the ring that the read uses. */
+  readQuorum: number;
   /** The view of the ring from which the replica nodes were chosen. */
   view: MembershipView;
   /** True if a queried node uses a newer ring, which this node is about to receive. */

@@ -186,6 +186,7 @@ export class GetCoordinator {
       queriesAll,
       owners,
       voterCount,
+      readQuorum,
       view: ring.current,
       awaitsRing: false,
       epoch: replica.epochOf(partition),
@@ -310,16 +311,13 @@ export class GetCoordinator {
       request.voterCount = (local?.voters ?? request.owners).length;
       request.view = ring.current;
       request.awaitsRing = false;
-      this.startOver(context, request, readQuorumOf(ring, partition, request.message));
+      request.readQuorum = readQuorumOf(ring, partition, request.message);
+      this.startOver(context, request);
     }
   }
 
-  private startOver(
-    context: Context,
-    request: CoordinatedGet,
-    readQuorum: number = request.core.tally.needed,
-  ): void {
-    const { message, owners, voterCount } = request;
+  private startOver(context: Context, request: CoordinatedGet): void {
+    const { message, owners, voterCount, readQuorum } = request;
     // A new ring may have too few replica nodes. A strict read then fails for lack of R replies.
     const primaryQuorum = Math.min(
       primaryQuorumOf(message, readQuorum),

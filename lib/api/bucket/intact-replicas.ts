@@ -6,8 +6,8 @@
  * intact replica on a node that is down could reappear later.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
+import { ALL_REPLICAS } from '../../core/base/quorum-size.ts';
 import type { HostTime } from '../../core/base/time.ts';
-import { ALL_REPLICAS } from '../../core/config/quorum-size.ts';
 import { currentQuorums } from '../../core/config/replication.ts';
 import { isRingletError } from '../../core/errors.ts';
 import type { Client, RequestSettings } from '../client/client.ts';

@@ -16,7 +16,7 @@ import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../../core
 import { assert } from '../../core/base/assert.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
 import type { Prng } from '../../core/base/prng.ts';
-import { quorumSize } from '../../core/config/quorum-size.ts';
+import { quorumSize } from '../../core/base/quorum-size.ts';
 import type { RingletError } from '../../core/errors.ts';
 import type { NetworkCommand } from '../../core/network/rules.ts';
 import {

@@ -15,8 +15,8 @@
 import type { ActorAddress, PartitionId } from '../../core/base/address.ts';
 import { callName, show } from '../../core/base/check.ts';
 import type { Prng } from '../../core/base/prng.ts';
+import { MAJORITY, quorumSize } from '../../core/base/quorum-size.ts';
 import { nodesAt, unknownLocationError } from '../../core/config/location.ts';
-import { MAJORITY, quorumSize } from '../../core/config/quorum-size.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import { RingletError } from '../../core/errors.ts';
 import type { PreferenceLists } from '../../core/ring/preference-lists.ts';

@@ -17,7 +17,7 @@
  */
 import type { ActorAddress, PartitionId } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
-import { type Quorum, quorumSize } from '../../core/config/quorum-size.ts';
+import { type Quorum, quorumSize } from '../../core/base/quorum-size.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import { RingDisks } from '../../core/ring/disks.ts';
 import { PreferenceLists } from '../../core/ring/preference-lists.ts';

@@ -6,9 +6,9 @@
  */
 import { isBucketKey, type RecordKey } from '../../core/base/address.ts';
 import { callName, show } from '../../core/base/check.ts';
+import { MAJORITY } from '../../core/base/quorum-size.ts';
 import { suggestion } from '../../core/base/suggestion.ts';
 import { zoneShares } from '../../core/config/local-quorums.ts';
-import { MAJORITY } from '../../core/config/quorum-size.ts';
 import { currentQuorums, type Replication } from '../../core/config/replication.ts';
 import { zonesOf } from '../../core/config/zones.ts';
 import { type ErrorCode, RingletError } from '../../core/errors.ts';

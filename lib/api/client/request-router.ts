@@ -6,7 +6,7 @@
  * The router sends nothing and keeps no state.
  */
 import { type ActorAddress, isBucketKey } from '../../core/base/address.ts';
-import { quorumSize } from '../../core/config/quorum-size.ts';
+import { quorumSize } from '../../core/base/quorum-size.ts';
 import type { RingletError } from '../../core/errors.ts';
 import { MessageKind } from '../../core/protocol/messages.ts';
 import type { NodeSelector } from './node-selector.ts';

@@ -8,6 +8,7 @@
 import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import { NO_BYTES } from '../../core/base/bytes.ts';
+import { isRule, NO_RULE, type Quorum } from '../../core/base/quorum-size.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import {
   EMPTY_VECTOR,
@@ -15,7 +16,6 @@ import {
   type VersionVector,
   type VersionVectorEntry,
 } from '../../core/clock/version-vector.ts';
-import { isRule, NO_RULE, type Quorum } from '../../core/config/quorum-size.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import { RingletError } from '../../core/errors.ts';
 import {

@@ -4,7 +4,7 @@
  * the same rule (`lib/api/map/item-requests.ts`).
  */
 import { isBucketKey, type RecordKey } from '../../core/base/address.ts';
-import { ALL_REPLICAS, MAJORITY, quorumSize } from '../../core/config/quorum-size.ts';
+import { ALL_REPLICAS, MAJORITY, quorumSize } from '../../core/base/quorum-size.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 

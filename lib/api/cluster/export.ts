@@ -6,9 +6,9 @@
 import { readOptions } from '../../core/base/check.ts';
 import { publicNames } from '../../core/base/key.ts';
 import { checkEach } from '../../core/base/lists.ts';
+import { quorumSize } from '../../core/base/quorum-size.ts';
 import type { Timing } from '../../core/base/time.ts';
 import { decodeVersionSet, withoutExpired } from '../../core/clock/version-set.ts';
-import { quorumSize } from '../../core/config/quorum-size.ts';
 import { checkAborted, RingletError } from '../../core/errors.ts';
 import { bucketKeyPrefix, mapKeyPrefix } from '../bucket/format.ts';
 import {

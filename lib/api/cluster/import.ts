@@ -19,12 +19,12 @@ import {
 } from '../../core/base/check.ts';
 import { createHashSeed } from '../../core/base/hash.ts';
 import type { Key } from '../../core/base/key.ts';
+import { MAJORITY } from '../../core/base/quorum-size.ts';
 import { Semaphore } from '../../core/base/semaphore.ts';
 import { decodeVersionSet, NO_EXPIRY, vectorOf } from '../../core/clock/version-set.ts';
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
 import { defaultLimits } from '../../core/config/limits.ts';
-import { MAJORITY } from '../../core/config/quorum-size.ts';
 import {
   defaultReplication,
   type Replication,

@@ -10,11 +10,11 @@
 
 import { keyAfter, type PartitionId, type RecordKey } from '../../core/base/address.ts';
 import { type Backoff, backoffMs } from '../../core/base/backoff.ts';
+import { ALL_REPLICAS, type Quorum } from '../../core/base/quorum-size.ts';
 import type { StepTime } from '../../core/base/time.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { encodeSequencedRecord } from '../../core/clock/sequenced-record.ts';
 import { counterOf, EMPTY_VECTOR, SEQUENCER } from '../../core/clock/version-vector.ts';
-import { ALL_REPLICAS, type Quorum } from '../../core/config/quorum-size.ts';
 import { isRingletError, type RingletError } from '../../core/errors.ts';
 import { countRequest } from '../bucket/scan.ts';
 import type {

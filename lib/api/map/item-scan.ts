@@ -8,9 +8,9 @@
  */
 
 import { type Batches, flatten, regroup } from '../../core/base/batches.ts';
+import { ALL_REPLICAS } from '../../core/base/quorum-size.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { decodeVersionSet, expiryOf } from '../../core/clock/version-set.ts';
-import { ALL_REPLICAS } from '../../core/config/quorum-size.ts';
 import {
   readListedRecord,
   type Scan,

@@ -3,7 +3,7 @@
  */
 
 import { show } from '../../core/base/check.ts';
-import { MAJORITY } from '../../core/config/quorum-size.ts';
+import { MAJORITY } from '../../core/base/quorum-size.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import { RingletError } from '../../core/errors.ts';
 

@@ -3,10 +3,10 @@
  */
 
 import { checkBoolean, checkInteger, readOptions } from '../base/check.ts';
+import { isRule, MAJORITY, type Quorum, quorumSize, UP_TO_TWO } from '../base/quorum-size.ts';
 import { RingletError } from '../errors.ts';
 import { checkLocalQuorum, type ZoneShares, zoneShares } from './local-quorums.ts';
 import { type Given, pathsOf } from './option-group.ts';
-import { isRule, MAJORITY, type Quorum, quorumSize, UP_TO_TWO } from './quorum-size.ts';
 import { type PlacedNode, zonesOf } from './zones.ts';
 
 /**

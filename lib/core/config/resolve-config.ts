@@ -18,6 +18,7 @@ import {
   readOptions,
   show,
 } from '../base/check.ts';
+import { isRule } from '../base/quorum-size.ts';
 import { RingletError } from '../errors.ts';
 import { BACKGROUND_MS_MAX, type Background, defaultBackground } from './background.ts';
 import { type ClusterConfig, THREAD_COUNT_MAX } from './cluster-config.ts';
@@ -28,7 +29,6 @@ import { defaultLimits, type Limits, limitRanges } from './limits.ts';
 import { checkLocationType } from './location.ts';
 import { type NodeConfig, resolveNodes } from './node-options.ts';
 import { type Given, pathsOf } from './option-group.ts';
-import { isRule } from './quorum-size.ts';
 import { currentQuorums, replicationPaths, resolveClusterReplication } from './replication.ts';
 import { checkZoneLatency, spreadOverZones } from './zones.ts';
 

@@ -14,7 +14,7 @@
 
 import { type ActorAddress, nodeAddress, type PartitionId } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
-import { isRule, quorumSize } from '../config/quorum-size.ts';
+import { isRule, quorumSize } from '../base/quorum-size.ts';
 import type { Ring } from './ring.ts';
 
 /**

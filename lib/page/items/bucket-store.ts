@@ -4,7 +4,7 @@
  */
 import { bytes } from '../../core/base/codecs.ts';
 import type { Key } from '../../core/base/key.ts';
-import { MAJORITY, quorumSize } from '../../core/config/quorum-size.ts';
+import { MAJORITY, quorumSize } from '../../core/base/quorum-size.ts';
 import type { Bucket, BucketOptions, ListedKey, Replication } from '../../simulator.ts';
 import type { ItemKeyJson, ItemSummary } from './item-view.ts';
 import {

@@ -17,7 +17,7 @@ import {
 } from '../../core/base/address.ts';
 import type { KeyHash } from '../../core/base/hash.ts';
 import { Prng } from '../../core/base/prng.ts';
-import { quorumSize } from '../../core/config/quorum-size.ts';
+import { quorumSize } from '../../core/base/quorum-size.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import type { PreferenceLists } from '../../core/ring/preference-lists.ts';
 import { drawPrimaries, drawSynced } from './draw-plan.ts';

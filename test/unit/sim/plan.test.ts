@@ -7,7 +7,7 @@ import { isQuorumRead, planKeys } from '../../../lib/sim/plan/buckets.ts';
 import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
 import { type FaultKind, faultKinds, type Plan } from '../../../lib/sim/plan/plan.ts';
 import '../../helpers/runner/same-cases.ts';
-import { quorumSize } from '../../../lib/core/config/quorum-size.ts';
+import { quorumSize } from '../../../lib/core/base/quorum-size.ts';
 
 const seeds = fc.nat({ max: 2 ** 48 });
 
@@ -177,7 +177,7 @@ test('the guarantees checked for a simulated bucket assume the weakest quorum th
 
 test('simulation plans cover buckets with every combination of N, R and W up to N=3', (t) => {
   const buckets = Array.from({ length: 300 }, (_, seed) =>
-    planKeys(drawPlan(seed, { n: 3, buckets: 3, keys: 3, lastWriterWins: false })),
+    planKeys(drawPlan(seed, { n: 3, buckets: 3, keys: 3, lastWriterWins: false, resize: false })),
   ).flatMap((keys) => keys.slice(1).map(({ bucket }) => bucket));
   const kinds = new Set(buckets.map(({ replication: { n, r, w } }) => `${n}/${r}/${w}`));
   // These are all combinations of R and W for N=1, 2 and 3.
