@@ -1,5 +1,6 @@
 /** Builds the plan of a benchmark from its options: the workload, the sides, the load and the timeline. */
 import { basename, isAbsolute } from 'node:path';
+import { MAJORITY, quorumSize } from '../core/base/quorum-size.ts';
 import type { Replication } from '../index.ts';
 import { InputError } from '../terminal/exit.ts';
 import type { Output } from '../terminal/output.ts';
@@ -192,7 +193,7 @@ function checkWorkload(given: BenchArguments, { isLoadOnly, proportions }: Workl
 /** Returns the quorums that the plan's operations use. A map uses majorities, regardless of R and W. */
 export function quorumsOf({ api }: Pick<BenchPlan, 'api'>, replication: Replication): Replication {
   if (api === 'bucket') return replication;
-  const majority = Math.floor(replication.n / 2) + 1;
+  const majority = quorumSize(MAJORITY, replication.n);
   const { local: _, ...clusterWide } = replication;
   return { ...clusterWide, r: majority, w: majority };
 }

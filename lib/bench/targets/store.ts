@@ -103,7 +103,7 @@ export function storeOf(
   cluster: Cluster,
   plan: CollectionChoice,
   name: string = plan.workload.table,
-  replication?: Replication,
+  replication?: Partial<Replication>,
 ): BenchStore {
   if (plan.api === 'bucket') {
     // A resolved setting omits `local` if it is false, and the bucket would then inherit the cluster's.

@@ -4,7 +4,6 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { untilAborted } from '../../core/base/until-aborted.ts';
-import { resolveReplication } from '../../core/config/replication.ts';
 import { isRingletError, messageOf } from '../../core/errors.ts';
 import type { Cluster } from '../../index.ts';
 import { replTargetOf } from '../../repl/cluster-target.ts';
@@ -152,11 +151,7 @@ export class Timeline {
       recorder.onRingChange(start);
     if (event.name !== 'quorum') return;
     const { plan, ycsb } = this.session;
-    const quorums = resolveReplication(
-      repl.quorums,
-      cluster.config.replication,
-      cluster.ring().members,
-    );
+    const quorums = { local: cluster.config.replication.local === true, ...repl.quorums };
     ycsb!.store = storeOf(cluster, plan, plan.workload.table, quorums);
   }
 
