@@ -63,7 +63,7 @@ export class Operations {
   get mapSettings(): RequestSettings {
     const { config, ring } = this.world;
     return {
-      replication: majorityOf(config.replication, ring),
+      replication: majorityOf(config.replication),
       timeoutMs: config.requestTimeoutMs,
       signal: null,
       required: EMPTY_VECTOR,
