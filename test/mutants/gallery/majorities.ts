@@ -33,7 +33,7 @@ export const majorityMutants: readonly Mutant[] = [
     checkers: ['I19', 'I20', 'I22', 'I23'],
     changes: [{ file: 'lib/api/map/quorum.ts', replace: ' w: MAJORITY,', by: ' w: 1,' }],
     plan: { ...growth, faults: ['join', 'clog', 'partition'], faultsPerSecond: 3 },
-    seedCountMax: 20,
+    seedCountMax: 80,
   },
   {
     id: 'local-quorum-keeps-old-majority',

@@ -61,7 +61,7 @@ export class Operations {
   }
 
   get mapSettings(): RequestSettings {
-    const { config, ring } = this.world;
+    const { config } = this.world;
     return {
       replication: majorityOf(config.replication),
       timeoutMs: config.requestTimeoutMs,
