@@ -70,6 +70,7 @@ import {
   type VersionVector,
   type VersionVectorEntry,
 } from '../../lib/core/clock/version-vector.ts';
+import { COMMIT_BYTES_MAX, SIBLING_BYTES_MAX } from '../../lib/core/config/limits.ts';
 import type {
   AckMode,
   ClientPut,
@@ -193,6 +194,8 @@ export interface ReplicaCounters {
 }
 
 export class Replica {
+  /** The number of records that were rejected because they did not fit in their commit. */
+  private oversizedCount = 0;
   private readonly options: ReplicaOptions;
   private readonly clock: HybridClock;
   readonly counters: ReplicaCounters = {
@@ -416,6 +419,8 @@ export class Replica {
     const dot = { actor, counter: counterOf(vector, actor) };
     const seen = isOnlyValue(updated, dot) ? vector : [];
     const next = { record: encodeVersionSet(updated), vector, dot };
+    const isAdded = count > Math.max(1, siblingCount(left)) && isBucketKey(key) && !put.isImport;
+    if (isAdded && next.record.length > SIBLING_BYTES_MAX) return { status: 'too-many-siblings' };
     const result = this.storeWrite(context, put, stored, hintFor, next, seen, complete);
     if (result.status === 'stored') this.trackSiblingCount(count);
     return result;
@@ -573,8 +578,12 @@ export class Replica {
     hintFor: ActorAddress | null,
     complete: RecordSummary | undefined,
   ): 'stored' | 'disk-full' | 'overloaded' {
-    const { metadata, hints, records } = this.options;
+    const { store, metadata, hints, records } = this.options;
     const { counters } = this;
+    if ((store.uncommittedBytes ?? 0) + record.length > COMMIT_BYTES_MAX) {
+      this.oversizedCount++;
+      return 'overloaded';
+    }
     // 1. Write any metadata that a full disk rejected earlier. After a data loss, also mark this
     //    record as new, so that it is not discarded with the partition's older records.
     if (!metadata.isSaved) metadata.save();
@@ -654,7 +663,7 @@ export class Replica {
    * Runs {@link repair} for a batch of one partition's records in key order. Keys that the node
    * does not have are written without individual lookups.
    * @param after A key before the first one in the batch, or `null` for the start of the partition.
-   * @returns `false` if the batch predates a GC round or the disk is full, in which case some
+   * @returns `false` if the batch predates a GC round, or the disk or the commit is full. Some
    * records may have been merged
    */
   repairAll(
@@ -671,11 +680,13 @@ export class Replica {
       return false;
     }
     if (!this.observeEpoch(context, partition, epoch)) return false;
+    const { oversizedCount } = this;
     const held = new StoredKeyCursor(store.outlines, partition, after);
     for (const [index, key] of keys.entries()) {
       const record = records[index]!;
       if (held.find(key) !== null || collected.has(partition, key, record, context.nowMs)) {
         this.repair(context, partition, key, record, epoch, null);
+        if (this.oversizedCount > oversizedCount) return false;
         continue;
       }
       const status = this.mergeDecoded(context, partition, key, null, record, null);

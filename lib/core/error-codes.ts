@@ -57,7 +57,10 @@ export const errorCodes = {
     definite: true,
     advice: 'Change the part that the message reports, or use a codec that supports its type.',
   },
-  /** The encoded value is larger than `limits.valueBytesMax`. */
+  /**
+   * The encoded value is larger than `limits.valueBytesMax`, or the values that a transaction writes
+   * exceed 1 GiB in total.
+   */
   RINGLET_VALUE_TOO_LARGE: {
     definite: true,
     advice: 'Split the value across several keys, or raise the limit.',
@@ -140,8 +143,8 @@ export const errorCodes = {
       'Read `siblings` and merge them, overwrite them with `set()`, or open the bucket with `resolve` or `lastWriterWins`.',
   },
   /**
-   * The key has at least `limits.siblingCountMax` siblings. The usual cause is calling `put()`
-   * without a `context`.
+   * The key has at least `limits.siblingCountMax` siblings, or they would exceed 512 MiB in total.
+   * The usual cause is calling `put()` without a `context`.
    */
   RINGLET_TOO_MANY_SIBLINGS: {
     definite: true,

@@ -117,7 +117,7 @@ export async function readContent(
     replay(journalRows, writtenNumber, buffer),
   );
   const versions = new VersionTally();
-  const isCurrent = formatOf(database) === STORE_FORMAT_VERSION;
+  const isCurrent = formatOf(database) >= STORE_FORMAT_VERSION;
   const flushed = isCurrent
     ? readTables(new RecordTables(database))
     : new LegacyReader(database).records();

@@ -251,7 +251,7 @@ function* createOwnFile(options: NodeStoreOptions): DiskSteps<OpenStoreFile> {
 
 function openOwnFile(options: NodeStoreOptions, checkpoint: WalCheckpoint | null): OpenStoreFile {
   const file = openOwnStoreFile(options, checkpoint);
-  if (formatOf(file.database) === STORE_FORMAT_VERSION) return file;
+  if (formatOf(file.database) >= STORE_FORMAT_VERSION) return file;
   file.database.close();
   // The file is not quarantined if only a transient error has prevented its migration.
   if (hasOlderFormat(options.path)) throw new Error('the file has not been migrated');

@@ -361,6 +361,10 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     return backlog !== 'none' && this.isStalled ? 'overdue' : backlog;
   }
 
+  get uncommittedBytes(): number {
+    return this.current.rowBytes;
+  }
+
   get isStalled(): boolean {
     return !this.isReadOnly && (this.writer.isFarBehind || this.usedFraction >= 1);
   }

@@ -23,7 +23,13 @@ import type { NodeStoreOptions } from './node-store.ts';
 import { restorePinnedWal } from './pinned-wal.ts';
 import { readPart, removeTruncatedWal, type WalCheckpoint } from './sqlite-wal.ts';
 import { CorruptFileError, isCorruption, openingError, sqliteCodeOf } from './store-errors.ts';
-import { createTables, findTableProblem, formatOf, STORE_FORMAT_VERSION } from './store-format.ts';
+import {
+  createTables,
+  findTableProblem,
+  formatOf,
+  STORE_FORMAT_VERSION,
+  STORE_FORMAT_VERSION_MAX,
+} from './store-format.ts';
 
 /**
  * The application ID in SQLite's header, `Rngl` in ASCII. It distinguishes Ringlet's files from
@@ -287,10 +293,10 @@ export function checkHeader(file: string): void {
 }
 
 function rejectNewerFormat(version: number, file: string): void {
-  if (version <= STORE_FORMAT_VERSION) return;
+  if (version <= STORE_FORMAT_VERSION_MAX) return;
   throw new RingletError(
     'RINGLET_FORMAT_NEWER',
-    `Cannot use ${quote(file)}: the file has format version ${version}, but this release of Ringlet supports only versions up to ${STORE_FORMAT_VERSION}`,
+    `Cannot use ${quote(file)}: the file has format version ${version}, but this release of Ringlet supports only versions up to ${STORE_FORMAT_VERSION_MAX}`,
     { advice: 'Upgrade to the release of Ringlet that wrote the file, or a later one.' },
   );
 }

@@ -5,25 +5,27 @@
  * Invariant: tables, views and indexes that others have added are accepted, unless they interfere
  * with writes.
  */
+
 import Database from 'better-sqlite3';
 import { createLegacyTablesSql } from './legacy/legacy-schema.ts';
 import { createRecordTablesSql } from './tables/record-tables.ts';
+import { SPLIT_FORMAT_VERSION } from './tables/value-table.ts';
 
 const createMetaTableSql =
   'CREATE TABLE meta (id INTEGER PRIMARY KEY CHECK (id = 1), cluster TEXT NOT NULL, node TEXT NOT NULL, ' +
   'incarnation INTEGER NOT NULL, durability TEXT NOT NULL, is_clean INTEGER NOT NULL, boot TEXT NOT NULL, ' +
   'written_seq INTEGER NOT NULL, checksum INTEGER NOT NULL) STRICT';
 
-/**
- * The current store format, which is stored in SQLite's `user_version`. A file with a newer format
- * is rejected.
- */
+/** The format of new files, which is stored in SQLite's `user_version`. Older files are migrated. */
 export const STORE_FORMAT_VERSION = 6;
+
+/** A file with a newer format than this is rejected. */
+export const STORE_FORMAT_VERSION_MAX: number = SPLIT_FORMAT_VERSION;
 
 /** Creates the tables of a new file. */
 export function createTables(database: Database.Database, version = STORE_FORMAT_VERSION): void {
   const tables =
-    version === STORE_FORMAT_VERSION ? createRecordTablesSql : createLegacyTablesSql(version);
+    version >= STORE_FORMAT_VERSION ? createRecordTablesSql : createLegacyTablesSql(version);
   database.exec(`${createMetaTableSql}; ${tables}; PRAGMA user_version = ${version}`);
 }
 

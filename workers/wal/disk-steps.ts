@@ -139,7 +139,7 @@ export function* readFileSteps(file: string): DiskSteps<Buffer> {
   try {
     yield {
       runBlocking: () => {
-        bytes = fs.readFileSync(file);
+        bytes = readBlocking(file);
       },
       runInBackground: async () => {
         bytes = await readInBackground(file);
@@ -149,6 +149,22 @@ export function* readFileSteps(file: string): DiskSteps<Buffer> {
     if (codeOf(error) !== 'ENOENT') throw error;
   }
   return bytes;
+}
+
+/** Reads a file of any size, whereas `fs.readFileSync` fails above 2 GiB. */
+function readBlocking(file: string): Buffer {
+  const descriptor = fs.openSync(file, 'r');
+  try {
+    const bytes = Buffer.allocUnsafeSlow(fs.fstatSync(descriptor).size);
+    for (let end = 0; end < bytes.length; ) {
+      const bytesRead = fs.readSync(descriptor, bytes.subarray(end, end + READ_BYTES));
+      if (bytesRead === 0) return bytes.subarray(0, end);
+      end += bytesRead;
+    }
+    return bytes;
+  } finally {
+    fs.closeSync(descriptor);
+  }
 }
 
 async function readInBackground(file: string): Promise<Buffer> {

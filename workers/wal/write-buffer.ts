@@ -14,7 +14,9 @@
  * 3. The memory blocks before the current one take at most twice the size of the live records, plus
  *    a constant. Later puts incrementally move live records out of old blocks.
  */
+
 import type { KeyOrder, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { assert } from '../../lib/core/base/assert.ts';
 import { readBinaryString, writeBinaryString } from '../../lib/core/base/bytes.ts';
 import { upperBound } from '../../lib/core/base/search.ts';
 import {
@@ -54,6 +56,9 @@ const GROWING_LIVE_SHARE = 0.75;
 const PREALLOCATION_FACTOR = 1.125;
 /** A larger buffer continues in further blocks, because offsets in a block are 32-bit integers. */
 const PREALLOCATED_BYTES_MAX = 256 * 1024 * 1024;
+
+/** The largest offset in a memory block that an index entry can hold. */
+const OFFSET_MAX = 2 ** 31 - 1;
 
 /** The number of index entries that each put examines while old memory blocks are being emptied. */
 const MOVE_COUNT = 2;
@@ -311,6 +316,11 @@ export class WriteBuffer implements Layer {
     return row;
   }
 
+  /** The size of the WAL row that is being built. */
+  get rowBytes(): number {
+    return this.rowEnd - this.rowStart;
+  }
+
   private varint(value: number): void {
     let rest = value;
     for (; rest >= 0x80; rest >>>= 7) this.block[this.rowEnd++] = (rest & 0x7f) | 0x80;
@@ -328,7 +338,9 @@ export class WriteBuffer implements Layer {
       this.bytes >= GROWING_BLOCKS_MIN * this.blockBytesMax &&
       this.bytes > GROWING_LIVE_SHARE * this.blockBytes;
     const largeBytes = isGrowing ? LARGE_BLOCK_FACTOR * this.blockBytesMax : 0;
-    this.block = this.addBlock(Math.max(bytesMin, largeBytes, 2 * (size + needed)));
+    assert(size + needed <= OFFSET_MAX, 'a WAL row fits in one memory block');
+    const doubled = Math.min(2 * (size + needed), OFFSET_MAX);
+    this.block = this.addBlock(Math.max(bytesMin, largeBytes, doubled));
     this.blockNumber = this.blocks.length - 1;
     this.block.set(row);
     this.rowStart = 0;

@@ -220,7 +220,7 @@ export function putError(
     ],
     'too-many-siblings': [
       'RINGLET_TOO_MANY_SIBLINGS',
-      'the key already has the maximum number of siblings (`limits.siblingCountMax`)',
+      'the key already has the maximum number of siblings (`limits.siblingCountMax`), or its siblings would exceed 512 MiB in total',
       'Replace the siblings with set(). To avoid new ones, pass a `context` to put(), or open the bucket with `lastWriterWins`.',
     ],
     'disk-full': [

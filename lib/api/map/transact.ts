@@ -15,6 +15,7 @@ import {
 } from '../../core/base/check.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { checkEach, withIndex } from '../../core/base/lists.ts';
+import { TRANSACTION_BYTES_MAX } from '../../core/config/limits.ts';
 import { RingletError } from '../../core/errors.ts';
 import { rejectPromise } from '../bucket/entry.ts';
 import { ClusterMap, handleOf, type ItemHandle } from './cluster-map.ts';
@@ -109,11 +110,15 @@ export async function transact<Items extends readonly ItemOf[]>(
       entries?.map(({ value }) => value) ?? parts.map((part, index) => part.decode(found[index]!));
     if (change === undefined) return found.map(() => null);
     const decided = newValues(change as Change, values, entries);
+    let writtenBytes = 0;
     return parts.map((part, index) => {
       const { value, expiry } = splitExpiry(decided[index], noOptions);
       values[index] = value;
       const next = encodeAt(index, part, value, expiry);
-      return isSame(found[index]!, next, expiry) ? null : next;
+      if (isSame(found[index]!, next, expiry)) return null;
+      writtenBytes += next.value?.length ?? 0;
+      if (writtenBytes > TRANSACTION_BYTES_MAX) throw tooLarge();
+      return next;
     });
   };
   const locations = parts.map(({ location }) => location);
@@ -122,6 +127,14 @@ export async function transact<Items extends readonly ItemOf[]>(
   if (missing.length > 0) await Promise.all(missing);
   await access.change('transaction', locations, bindContext(decide), settings);
   return values as ValuesOf<Items>;
+}
+
+function tooLarge(): RingletError {
+  const problem = `transaction(): the new values exceed the limit of ${TRANSACTION_BYTES_MAX} bytes in total`;
+  return new RingletError('RINGLET_VALUE_TOO_LARGE', problem, {
+    advice:
+      'Write the values under new keys first, and update references to them in the transaction.',
+  });
 }
 
 /**

@@ -247,3 +247,15 @@ export const limitRanges: {
   sharedBytesMax: [0, 2 ** 36],
   clientHeldCountMax: [0, Number.MAX_SAFE_INTEGER],
 };
+
+/** A write cannot add a sibling that makes the record of its key larger than this. */
+export const SIBLING_BYTES_MAX: number = 512 * 2 ** 20;
+
+/** The maximum total size of the values that a transaction writes, which form one intent record. */
+export const TRANSACTION_BYTES_MAX: number = 2 ** 30;
+
+/**
+ * The maximum size of the records that a node commits together, and thus of one merged record. A row
+ * of the write-ahead log holds up to 2 GiB, and the remainder is reserved for keys and metadata.
+ */
+export const COMMIT_BYTES_MAX: number = 1.75 * 2 ** 30;

@@ -190,6 +190,9 @@ export interface PartitionStore extends RecordSpace {
   /** True while the node must not write, because background work has fallen behind (backpressure). */
   readonly isStalled?: boolean;
 
+  /** The size that the next commit has so far, if the store writes its commits to a log. */
+  readonly uncommittedBytes?: number;
+
   /**
    * Records that the node may acknowledge commits before they are durable from now on. After a
    * power loss, the store is then treated as possibly missing its last commits.

@@ -3,6 +3,8 @@
  *
  * `npx node test/helpers/store/store-archive.ts PROJECT` creates the archive for the format that
  * the code in PROJECT writes. Never regenerate the archive of a released format.
+ *
+ * The archive of format 7 was written with a `PART_BYTES_MAX` of 16 KiB, so that it has split records.
  */
 import fs from 'node:fs';
 import os from 'node:os';

@@ -2,6 +2,7 @@
  * Tests the replica: how it assigns dots, what it merges and rejects, and how it handles a
  * rolled-back store.
  */
+
 import test, { type ExecutionContext } from 'ava';
 import { KEEP_MS } from '../../../actors/replica/collected-records.ts';
 import { adoptForwardedWrite } from '../../../actors/request/writes/forwarded-write.ts';
@@ -29,6 +30,7 @@ import {
   VECTOR_COUNT_MAX,
   type VersionVector,
 } from '../../../lib/core/clock/version-vector.ts';
+import { COMMIT_BYTES_MAX, SIBLING_BYTES_MAX } from '../../../lib/core/config/limits.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import { type PutOptions, putOf } from '../../helpers/protocol/copies.ts';
 import { ReplicaMachine } from '../../helpers/protocol/replica-fixture.ts';
@@ -670,4 +672,27 @@ test("a blind write does not supersede the node's own values that it discarded a
   const second = written(machine, 2);
   const union = mergeVersionSets(decodeVersionSet(first.record), decodeVersionSet(second.record));
   t.deepEqual(valuesOf(union), [1, 2]);
+});
+
+test('writes, merges, hints and repairs that do not fit in the commit are rejected', (t) => {
+  const machine = new ReplicaMachine();
+  written(machine, 1);
+  Object.defineProperty(machine.store, 'uncommittedBytes', { value: COMMIT_BYTES_MAX });
+  t.is(write(machine, 2).status, 'overloaded');
+  t.is(merge(machine, setOf(3)), 'overloaded');
+  t.is(merge(machine, setOf(4), { partition: FOREIGN, hintFor: b }), 'overloaded');
+  const records = [encodeVersionSet(setOf(5))];
+  t.false(
+    machine.turn(({ replica }, context) => replica.repairAll(context, P, null, [k], records, 0)),
+  );
+  checkValues(t, machine, [1]);
+});
+
+test('a sibling that would make its record too large is rejected [slow]', (t) => {
+  const machine = new ReplicaMachine();
+  written(machine, 1);
+  const put = { ...putOf(P, k, 2), value: new Uint8Array(SIBLING_BYTES_MAX) };
+  const { status } = machine.turn(({ replica }, context) => replica.coordinate(context, put, null));
+  t.is(status, 'too-many-siblings');
+  checkValues(t, machine, [1]);
 });

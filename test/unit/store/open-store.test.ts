@@ -8,7 +8,7 @@ import Database from 'better-sqlite3';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';
 import { checkSqliteVersion } from '../../../workers/store/store-file.ts';
-import { STORE_FORMAT_VERSION } from '../../../workers/store/store-format.ts';
+import { STORE_FORMAT_VERSION_MAX } from '../../../workers/store/store-format.ts';
 import { performance } from '../../../workers/system/host-time.ts';
 import { runBlocking } from '../../../workers/wal/disk-steps.ts';
 import { LogFile } from '../../../workers/wal/log-file.ts';
@@ -146,7 +146,7 @@ test('store files of another cluster, another node or a newer format are rejecte
   t.deepEqual(fs.readFileSync(file), before);
 
   const database = new Database(file);
-  database.pragma(`user_version = ${STORE_FORMAT_VERSION + 1}`);
+  database.pragma(`user_version = ${STORE_FORMAT_VERSION_MAX + 1}`);
   database.close();
   t.throws(() => open(), { code: 'RINGLET_FORMAT_NEWER' });
 });

@@ -1,4 +1,5 @@
 /** The SQLite tables of a store: their contents, outlines, corrupt values and disk space. */
+
 import fs from 'node:fs';
 import test from 'ava';
 import Database from 'better-sqlite3';
@@ -12,7 +13,7 @@ import { decodeVersionSet, expiryOf } from '../../../lib/core/clock/version-set.
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { recordDigest } from '../../../lib/core/store/digest.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
-import type { NodeStore } from '../../../workers/store/open-store.ts';
+import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { INLINE_BYTES_MAX } from '../../../workers/store/tables/key-row.ts';
 import {
   createRecordTablesSql,
@@ -20,10 +21,15 @@ import {
 } from '../../../workers/store/tables/record-tables.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { createFile, p0, textAt } from '../../helpers/store/filled-store.ts';
+import { archivedRecords, unpackStore } from '../../helpers/store/store-archive.ts';
 import {
   bytesOf,
   damageText,
   keyOf,
+  partitionId,
+  spaceOf,
+  storeOptions,
+  temporaryFolder,
   textOf,
   untilDurable,
 } from '../../helpers/store/store-fixture.ts';
@@ -187,4 +193,38 @@ test('overwriting records does not grow the file', (t) => {
     return fs.statSync(file).size;
   });
   t.is(new Set(sizes).size, 1);
+});
+
+test('a record above the row limit of SQLite is recovered, flushed and read [slow]', (t) => {
+  const { file, open } = createFile(t, { durability: 'normal', limits: defaultLimits });
+  const record = Buffer.alloc(513 * 2 ** 20, 'seven b');
+  const killed = open();
+  killed.workInBackground!(() => {});
+  killed.hints.put(p0, keyOf('large'), record);
+  t.true(killed.uncommittedBytes! > record.length);
+  killed.commit();
+  killed.discard();
+  open().close();
+  t.is(query(file, 'SELECT count(*) FROM value'), 2);
+  t.is(query(file, 'PRAGMA user_version'), 7);
+  const store = open();
+  t.true(record.equals(store.hints.get(p0, keyOf('large')) as Uint8Array));
+  store.close();
+});
+
+test('overwriting or removing a split record frees all of its parts', (t) => {
+  const file = unpackStore(7, temporaryFolder(t));
+  const open = () => openNodeStore(storeOptions(file, { limits: defaultLimits }));
+  const countParts = () => query(file, 'SELECT count(*) FROM value WHERE id < 0');
+  open().close();
+  t.not(countParts(), 0);
+  const store = open();
+  for (const { space, partition, key, record } of archivedRecords()) {
+    const records = spaceOf(store, space);
+    if (partition === 1) records.remove(partitionId(partition), keyOf(key));
+    else records.put(partitionId(partition), keyOf(key), record.subarray(0, 1000));
+  }
+  store.commit();
+  store.close();
+  t.is(countParts(), 0);
 });

@@ -13,7 +13,10 @@ import {
   openNodeStore,
 } from '../../../workers/store/open-store.ts';
 import { hasOlderFormat } from '../../../workers/store/store-file.ts';
-import { STORE_FORMAT_VERSION } from '../../../workers/store/store-format.ts';
+import {
+  STORE_FORMAT_VERSION,
+  STORE_FORMAT_VERSION_MAX,
+} from '../../../workers/store/store-format.ts';
 import { syncDirectory, syncFile } from '../../../workers/system/sync-files.ts';
 import { archivedRecords, unpackStore } from '../../helpers/store/store-archive.ts';
 import {
@@ -70,7 +73,7 @@ function withDatabase<T>(file: string, work: (database: Database.Database) => T)
   }
 }
 
-for (let format = 1; format <= STORE_FORMAT_VERSION; format++) {
+for (let format = 1; format <= STORE_FORMAT_VERSION_MAX; format++) {
   test(`a store of format ${format} opens with all records`, (t) => {
     const file = unpackStore(format, temporaryFolder(t));
     checkOpens(t, file, 'opened');

@@ -75,6 +75,16 @@ export class KeyTable {
     return found === undefined ? null : bytesOfRow(found);
   }
 
+  /** Works like {@link get}, but returns the complete row. */
+  getRow(keyspaceId: KeyspaceId, key: RecordKey): KeyRow | null {
+    const found = this.statements.getRow().get(partitionOfKeyspace(keyspaceId), blobOf(key));
+    if (found === undefined) return null;
+    const [sealed, valueId] = found as [unknown, number];
+    const bytes = bytesOf(sealed);
+    const keyHash = hashOfKey(keyspaceId, key);
+    return { key, keyHash, bytes, start: 0, end: bytes.length, valueId };
+  }
+
   /**
    * Works like {@link get}, and appends the row's record from the value table.
    *
@@ -197,6 +207,7 @@ function statementsOf(database: Database.Database, table: string) {
   const withValue = 'CAST(sealed || (SELECT record FROM value WHERE id = value_id) AS BLOB)';
   return {
     get: prepareLazily(database, `SELECT hex(sealed) ${ofKey}`, 'pluck'),
+    getRow: prepareLazily(database, `SELECT sealed, value_id ${ofKey}`, 'raw'),
     getWithValue: prepareLazily(
       database,
       `SELECT iif(value_id = 0, hex(sealed), ${withValue}) ${ofKey}`,

@@ -109,10 +109,20 @@ export class RecordTables implements Layer {
     if (this.loaded.get(keyspaceId)?.mayHave(key, keyHash) === false) return null;
     const bytes = this.tableOf(keyspaceId).getWithValue(keyspaceId, key);
     if (bytes === null) return this.confirmAbsent(keyspaceId, key, keyHash);
-    const record = recordOf(key, keyHash, bytes);
+    let record = recordOf(key, keyHash, bytes);
+    // The lookup returns only the first part of a split record, which therefore looks corrupt.
+    if (record === CORRUPT) record = this.getSplit(keyspaceId, key);
     if (record === CORRUPT) this.rememberCorrupt(keyspaceId, key);
     else this.forgetCorrupt(keyspaceId, key);
     return record;
+  }
+
+  private getSplit(keyspaceId: KeyspaceId, key: RecordKey): StoreEntry['record'] {
+    const row = this.tableOf(keyspaceId).getRow(keyspaceId, key);
+    const reference = row === null ? undefined : entryOf(row).complete;
+    return reference === undefined || reference.id === 0
+      ? CORRUPT
+      : this.values.read([reference])[0]!;
   }
 
   getOutline(keyspaceId: KeyspaceId, key: RecordKey): OutlineEntry | null {

@@ -3,8 +3,11 @@
  * appended in the key order of their flush, and later versions overwrite them in place, so
  * neighboring keys tend to share pages.
  *
+ * A record that is too large for one row is split. Its first part has the record's ID, and the other
+ * parts have negative IDs that are derived from it.
+ *
  * Invariants:
- * 1. Exactly one key row refers to each row. Both change in one transaction.
+ * 1. Exactly one key row refers to each record. Both change in one transaction.
  * 2. A row stores the hash of its key, so a corrupt reference cannot overwrite or delete the record
  *    of another key.
  */
@@ -20,11 +23,28 @@ export const createValueTableSql =
 /** The maximum size of the records that one query concatenates. Larger records are read singly. */
 const BATCH_BYTES_MAX = 128 * 1024;
 
+/** The format version that a file gets with its first split record. */
+export const SPLIT_FORMAT_VERSION = 7;
+
+/** better-sqlite3 limits rows and query results to V8's maximum string length, just under 512 MiB. */
+const PART_BYTES_MAX = 500 * 1024 * 1024;
+
+/** The number of IDs that are reserved for the parts of each record. */
+const PART_COUNT_MAX = 16;
+
+function partIdOf(id: number, index: number): number {
+  return -(id * PART_COUNT_MAX + index);
+}
+
 /** The value table of an open store file. Its methods throw `RowOrderError` if a row is missing. */
 export class ValueTable {
   private readonly statements: ReturnType<typeof statementsOf>;
+  private readonly database: Database.Database;
+  /** Whether the file may have split records, or `null` until a write needs to know. */
+  private mayHaveParts: boolean | null = null;
 
   constructor(database: Database.Database) {
+    this.database = database;
     this.statements = statementsOf(database);
   }
 
@@ -57,22 +77,65 @@ export class ValueTable {
   private readOne(reference: ValueReference): StoreEntry['record'] {
     const found = this.statements.one().get(reference.id);
     if (found === undefined) throw new RowOrderError();
-    return verifyValue(reference, bytesOf(found));
+    const first = bytesOf(found);
+    const isSplit = first.length < reference.size;
+    return verifyValue(reference, isSplit ? this.joinParts(reference.id, first) : first);
+  }
+
+  /** Reads the rest of a split record. If a part is missing, the result fails its checksum. */
+  private joinParts(id: number, first: Uint8Array): Uint8Array {
+    const parts = [first];
+    while (parts.length < PART_COUNT_MAX) {
+      const found = this.statements.one().get(partIdOf(id, parts.length));
+      if (found === undefined) break;
+      parts.push(bytesOf(found));
+    }
+    return bytesOf(Buffer.concat(parts));
   }
 
   /** Appends a record and returns its ID. */
   insert(keyHash: number, record: Uint8Array): number {
-    return this.statements.insert().run(keyHash, record).lastInsertRowid as number;
+    const id = this.statements.insert().run(keyHash, partOf(record, 0)).lastInsertRowid as number;
+    this.insertOtherParts(id, keyHash, record);
+    return id;
   }
 
   update({ valueId, keyHash }: KeyRow, record: Uint8Array): void {
-    if (this.statements.update().run(record, valueId, keyHash).changes !== 1)
+    if (this.statements.update().run(partOf(record, 0), valueId, keyHash).changes !== 1)
       throw new RowOrderError();
+    this.removeOtherParts(valueId);
+    this.insertOtherParts(valueId, keyHash, record);
   }
 
   remove({ valueId, keyHash }: KeyRow): void {
     if (this.statements.remove().run(valueId, keyHash).changes !== 1) throw new RowOrderError();
+    this.removeOtherParts(valueId);
   }
+
+  private insertOtherParts(id: number, keyHash: number, record: Uint8Array): void {
+    if (record.length <= PART_BYTES_MAX) return;
+    if (!this.hasSplitFormat()) this.database.exec(`PRAGMA user_version = ${SPLIT_FORMAT_VERSION}`);
+    this.mayHaveParts = true;
+    for (let index = 1; index * PART_BYTES_MAX < record.length; index++) {
+      this.statements.insertPart().run(partIdOf(id, index), keyHash, partOf(record, index));
+    }
+  }
+
+  private hasSplitFormat(): boolean {
+    const version = this.database.pragma('user_version', { simple: true }) as number;
+    return version >= SPLIT_FORMAT_VERSION;
+  }
+
+  private removeOtherParts(id: number): void {
+    this.mayHaveParts ??= this.hasSplitFormat();
+    if (!this.mayHaveParts) return;
+    this.statements.removeParts().run(partIdOf(id, PART_COUNT_MAX), partIdOf(id, 0));
+  }
+}
+
+function partOf(record: Uint8Array, index: number): Uint8Array {
+  if (record.length <= PART_BYTES_MAX) return record;
+  return record.subarray(index * PART_BYTES_MAX, (index + 1) * PART_BYTES_MAX);
 }
 
 function statementsOf(database: Database.Database) {
@@ -85,6 +148,8 @@ function statementsOf(database: Database.Database) {
     many: prepareLazily(database, many, 'pluck'),
     insert: prepareLazily(database, 'INSERT INTO value (key_hash, record) VALUES (?, ?)'),
     update: prepareLazily(database, 'UPDATE value SET record = ? WHERE id = ? AND key_hash = ?'),
+    insertPart: prepareLazily(database, 'REPLACE INTO value VALUES (?, ?, ?)'),
+    removeParts: prepareLazily(database, 'DELETE FROM value WHERE id > ? AND id < ?'),
     remove: prepareLazily(database, 'DELETE FROM value WHERE id = ? AND key_hash = ?'),
   };
 }
