@@ -8,6 +8,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import type { MessagePort } from 'node:worker_threads';
 import { assertNodeVersion } from '../workers/system/assert-node-version.ts';
+import { applyHeapLimit } from '../workers/system/heap-limit.ts';
 import { assertUnbundled, explainChangedPackage } from '../workers/thread/assert-unbundled.ts';
 // The real timers are captured at import, because a test may have faked them before `Cluster.open`.
 import '../workers/system/host-time.ts';
@@ -186,6 +187,7 @@ export class Cluster extends RunningCluster<NodeStats> {
   static async open(options: ClusterOptions = {}): Promise<Cluster> {
     assertNodeVersion();
     assertUnbundled();
+    applyHeapLimit();
     if (resolveConfig(options, { coreCount: 1, randomSeed: 0 }).shared) {
       const { openShared } = await import('../workers/shared/open-shared.ts').catch(failImport);
       const hostModule = await import('../workers/host/open-host.ts').catch(failImport);

@@ -10,7 +10,9 @@
 import { EventEmitter } from 'node:events';
 import type { Store } from 'express-session';
 import { hostTime } from '../../workers/system/host-time.ts';
+import { environmentOf } from '../api/map/internal.ts';
 import { invalidOption, noOptions, readOptions } from '../core/base/check.ts';
+import { valueTooLarge } from '../core/base/codec.ts';
 import { rejectRestriction } from '../core/base/ignored-arguments.ts';
 import { requestEach } from '../core/base/lists.ts';
 import { isRingletError, messageOf, RingletError } from '../core/errors.ts';
@@ -100,7 +102,7 @@ export class SessionStore extends EventEmitter {
    */
   set(id: string, session: StoredSession, callback?: (error?: unknown) => void): void {
     respond(callback, () => {
-      const data = dataOf(session);
+      const data = dataOf(session, this.sessions);
       return this.write(id, data, (current) => (current === DESTROYED ? undefined : data));
     });
   }
@@ -118,7 +120,7 @@ export class SessionStore extends EventEmitter {
       if (error !== null) this.emit('touchError', error);
     };
     respond(onDone, () => {
-      const renewed = dataOf({ cookie: session.cookie });
+      const renewed = dataOf({ cookie: session.cookie }, this.sessions);
       return this.write(id, renewed, (current) =>
         current ? { ...current, ...renewed } : undefined,
       );
@@ -264,11 +266,24 @@ function respond<Result>(
     );
 }
 
+/** A session of up to this size is cheap to copy, so only the write checks its size. */
+const UNCHECKED_BYTES_MAX = 2 ** 20;
+
 /** Copies the data of a session. The frameworks pass class instances, which the JSON codec rejects. */
-function dataOf(session: StoredSession): StoredSession {
+function dataOf(session: StoredSession, sessions: ClusterMap<SessionItem>): StoredSession {
+  let bytes = 0;
+  const count = (_name: string, value: unknown): unknown => {
+    if (typeof value === 'string') bytes += value.length + 2;
+    else if (typeof value === 'object' || typeof value === 'number') bytes++;
+    if (bytes <= UNCHECKED_BYTES_MAX) return value;
+    const { valueBytesMax } = environmentOf(sessions).limits;
+    if (bytes > valueBytesMax) throw valueTooLarge(`at least ${bytes}`, valueBytesMax);
+    return value;
+  };
   try {
-    return JSON.parse(JSON.stringify(session));
+    return JSON.parse(JSON.stringify(session, count));
   } catch (cause) {
+    if (isRingletError(cause, 'RINGLET_VALUE_TOO_LARGE')) throw cause;
     const problem = `The session cannot be saved as JSON: ${messageOf(cause)}`;
     const advice = 'Keep only JSON data in a session, without BigInts or circular references.';
     throw new RingletError('RINGLET_VALUE_TYPE', problem, { advice, cause });

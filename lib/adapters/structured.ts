@@ -5,8 +5,10 @@
  * An encoded value is a format byte followed by the serializer's output. Typed arrays have a custom
  * encoding, because V8's would include their entire underlying buffer.
  */
+
 import { Deserializer, Serializer } from 'node:v8';
-import { type Codec, readOnlyDecode } from '../core/base/codec.ts';
+import { copyBytes } from '../core/base/bytes.ts';
+import { builtInEncode, type Codec, readOnlyDecode, valueTooLarge } from '../core/base/codec.ts';
 import { classOf, hidesContent } from '../core/base/json.ts';
 import { messageOf, RingletError, typeName } from '../core/errors.ts';
 
@@ -80,14 +82,16 @@ class ValueDeserializer extends Deserializer {
 export function structured<T>(): Codec<T> {
   return Object.freeze({
     name: 'structured',
-    encode(value: T): Uint8Array {
+    encode: builtInEncode((value: T, bytesMax?: number): Uint8Array => {
       try {
-        checkContent(value);
+        checkContent(value, bytesMax ?? Number.POSITIVE_INFINITY);
         const serializer = new ValueSerializer();
         serializer.writeRawBytes(Uint8Array.of(FORMAT));
         serializer.writeHeader();
         serializer.writeValue(value);
-        return serializer.releaseBuffer();
+        const encoded = serializer.releaseBuffer();
+        // The serializer's buffer has spare capacity, which a queued write should not retain.
+        return bytesMax === undefined ? encoded : copyBytes(encoded);
       } catch (error) {
         if (error instanceof RingletError) throw error;
         // V8's message can contain a function's entire source, so it is truncated.
@@ -98,7 +102,7 @@ export function structured<T>(): Codec<T> {
             'Store only data that `structuredClone()` accepts, and use null for an empty value.',
         });
       }
-    },
+    }),
     decode: readOnlyDecode((encoded: Uint8Array): T => {
       if (encoded[0] !== FORMAT)
         throw new TypeError('The bytes were not written by the `structured` codec');
@@ -110,20 +114,34 @@ export function structured<T>(): Codec<T> {
 }
 
 /**
- * Rejects `undefined`, which would look like a missing value, and objects whose contents V8 would
- * silently drop.
+ * Rejects `undefined`, which would look like a missing value, objects whose contents V8 would
+ * silently drop, and values that are certain to exceed the size limit.
  */
-function checkContent(value: unknown): void {
+function checkContent(value: unknown, bytesMax: number): void {
   if (value === undefined) throw new TypeError('it is undefined');
-  const found = new Set<unknown>([value]);
+  const found = new Set<object>();
+  let bytes = 0;
+  const count = (size: number): void => {
+    bytes += size;
+    if (bytes > bytesMax) throw valueTooLarge(`at least ${bytes}`, bytesMax);
+  };
+  const add = (part: unknown): void => {
+    if (typeof part === 'string') count(part.length + 2);
+    else if (typeof part === 'object' && part !== null) {
+      count(2);
+      found.add(part);
+    } else if (part !== undefined) count(1);
+  };
+  add(value);
   // The loop reaches all nested values, because iterating over a Set also visits the elements that
   // are added during the loop.
   for (const part of found) {
-    if (typeof part !== 'object' || part === null || ArrayBuffer.isView(part)) continue;
     const type = typeName(part);
-    if (type === 'Map') for (const entry of part as Map<unknown, unknown>) addAll(found, entry);
-    else if (type === 'Set') addAll(found, part as Set<unknown>);
-    else if (Array.isArray(part)) addAll(found, part);
+    if (ArrayBuffer.isView(part) || type === 'ArrayBuffer') count((part as ArrayBuffer).byteLength);
+    else if (type === 'Map') for (const entry of part as Map<unknown, unknown>) entry.forEach(add);
+    else if (type === 'Set' || Array.isArray(part)) for (const item of part as unknown[]) add(item);
+    else if (type === 'String') add(part.valueOf());
+    else if (type === 'Error') add(Object.getOwnPropertyDescriptor(part, 'message')?.value);
     else if (!clonedTypes.has(type)) {
       if (hidesContent(part)) {
         const problem = `The \`structured\` codec cannot encode an instance of ${classOf(part)}, whose contents would be lost`;
@@ -131,17 +149,19 @@ function checkContent(value: unknown): void {
           advice: 'Convert it to a plain object or a string first.',
         });
       }
-      addAll(found, Object.values(part));
+      for (const name of Object.keys(part)) {
+        // V8 stores an integer name as a number, which can be shorter than its digits.
+        count(name.length > INTEGER_DIGITS_MAX ? name.length : 2);
+        add((part as Record<string, unknown>)[name]);
+      }
     }
   }
 }
+
+const INTEGER_DIGITS_MAX = 10;
 
 /** Built-in types with internal state that V8 either serializes or rejects with an error. */
 const clonedTypes: ReadonlySet<string> = new Set([
   ...['Date', 'RegExp', 'Error', 'Number', 'String', 'Boolean', 'BigInt', 'ArrayBuffer'],
   ...['SharedArrayBuffer', 'Promise', 'WeakMap', 'WeakSet', 'WeakRef'],
 ]);
-
-function addAll(found: Set<unknown>, parts: Iterable<unknown>): void {
-  for (const part of parts) if (typeof part === 'object') found.add(part);
-}

@@ -5,7 +5,7 @@
 import fs from 'node:fs';
 import { isBlank, problemOfLine } from '../../workers/internal.ts';
 import { untilAborted } from '../core/base/until-aborted.ts';
-import type { RingletError } from '../core/errors.ts';
+import { adviceOf, isRingletError, problemOf, RingletError } from '../core/errors.ts';
 import { contentOf } from '../table-import/exported-items.ts';
 import { importTables } from '../table-import/table-import.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
@@ -31,6 +31,7 @@ const FORM: TextFormat = {
   // One line holds an exported key with all of its siblings, so this limit must allow for several
   // values of the maximum size.
   lineBytesMax: 256 * 2 ** 20,
+  acceptsArray: true,
 };
 
 /**
@@ -72,12 +73,12 @@ export async function importDirectory(
     const bad = new BadLines(terminal.output, given.skipBad ?? false);
     // The cluster opens only after a valid line has been found, so that an input without valid
     // lines does not create a data directory.
-    const lines = await untilAborted(fromFirstUsable(all, bad), terminal.signal);
+    const lines = await untilAborted(fromFirstUsable(all, bad, input), terminal.signal);
     const options = { ...clusterOptionsOf(given), dataDir: directory, shared: true };
     return await withCluster(options, terminal, async (cluster) => {
       const { output, signal } = terminal;
       using _progress = showProgress('import', input.size, () => input.bytesRead);
-      const onBadLine = (error: RingletError) => bad.add(error);
+      const onBadLine = (error: RingletError) => bad.add(withUnit(error, input));
       const options = { signal, ...(bad.areSkipped && { onBadLine }) };
       const { writtenCount, unchangedCount } = await cluster.import(lines, options);
       const left = bad.count === 0 ? '' : `, ${plural(bad.count, 'invalid line')} skipped`;
@@ -86,9 +87,22 @@ export async function importDirectory(
       output.result({ writtenCount, unchangedCount, badCount: bad.count });
       return bad.count === 0 ? ExitStatus.Ok : ExitStatus.Failed;
     });
+  } catch (error) {
+    throw isRingletError(error) ? withUnit(error, input) : error;
   } finally {
     input.close();
   }
+}
+
+/** Makes an error about a line refer to an element instead, if the input is a JSON array. */
+function withUnit(error: RingletError, { unit }: TextInput): RingletError {
+  if (unit === 'Line' || !error.message.startsWith('Line ')) return error;
+  const { code, definite, cause } = error;
+  const problem = problemOf(error).replace('Line', unit).replace(': The line ', ': The element ');
+  const advice = adviceOf(error)
+    ?.replace('Fix the line', 'Fix the element')
+    .replace('on its own line', 'in the array, with commas between them');
+  return new RingletError(code, problem, { definite, cause, advice });
 }
 
 /** @throws {InputError} if a cluster option was given, because a DynamoDB import cannot use it */
@@ -127,6 +141,7 @@ async function peek(
 async function fromFirstUsable(
   lines: AsyncGenerator<Uint8Array>,
   bad: BadLines,
+  input: TextInput,
 ): Promise<AsyncIterable<Uint8Array>> {
   for (let number = 1; ; number++) {
     const { value: line, done } = await lines.next();
@@ -139,7 +154,7 @@ async function fromFirstUsable(
     }
     if (isBlank(line)) continue;
     const problem = problemOfLine(line, number);
-    if (problem !== null) bad.add(problem);
+    if (problem !== null) bad.add(withUnit(problem, input));
     else return continueWith(number - 1, line, lines);
   }
 }

@@ -3,7 +3,9 @@
  * Each command is implemented in a file of the same name, such as `lib/cli/export.ts`, which is
  * loaded only when the command runs.
  */
+
 import { type Command, CommanderError, Help, Option } from 'commander';
+import { applyHeapLimit } from '../../workers/system/heap-limit.ts';
 import { packageVersion } from '../../workers/system/version.ts';
 import { isRingletError, stacksOf } from '../core/errors.ts';
 import { experiments } from '../paper/experiments.ts';
@@ -45,6 +47,7 @@ import * as help from './help.ts';
  * @param args The arguments after `ringlet`.
  */
 export async function runCommandLine(args: readonly string[]): Promise<void> {
+  applyHeapLimit();
   const signal = listenForInterrupts();
   let status: ExitStatus = ExitStatus.Ok;
   // The help of `sim` needs the simulator's code, so it is loaded only for that command.

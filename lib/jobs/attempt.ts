@@ -5,11 +5,13 @@
  * An aborted handler gets {@link ABORT_GRACE_MS} to return. After that the attempt is abandoned:
  * its outcome is decided, although the handler may still be running.
  */
+
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { bindContext, runIsolated } from '../core/base/async-context.ts';
 import { invalidOption } from '../core/base/check.ts';
+import { boundedEncodeOf } from '../core/base/codec.ts';
 import { json } from '../core/base/json.ts';
-import { RingletError } from '../core/errors.ts';
+import { isRingletError, RingletError } from '../core/errors.ts';
 import { failureOf } from './failure.ts';
 import { GENERATED_PREFIX, type Job } from './job.ts';
 import type { Outcome } from './job-store.ts';
@@ -82,6 +84,16 @@ export const ABORT_GRACE_MS = 5000;
 const PROGRESS_BYTES_MAX = 4096;
 
 const codec = json<unknown>();
+
+function encodeProgress(value: unknown): Uint8Array {
+  try {
+    const bytes = boundedEncodeOf(codec)!(value, PROGRESS_BYTES_MAX);
+    if (bytes.length <= PROGRESS_BYTES_MAX) return bytes;
+  } catch (error) {
+    if (!isRingletError(error, 'RINGLET_VALUE_TOO_LARGE')) throw error;
+  }
+  throw invalidOption('progress', value, `at most ${PROGRESS_BYTES_MAX} bytes of JSON`);
+}
 
 function copyOf<Task>(task: Task): Task {
   return typeof task === 'object' ? (codec.decode(codec.encode(task)) as Task) : task;
@@ -222,10 +234,7 @@ export class Attempt<Task> {
   }
 
   private progress(value: unknown): void {
-    const bytes = codec.encode(value);
-    if (bytes.length > PROGRESS_BYTES_MAX) {
-      throw invalidOption('progress', value, `at most ${PROGRESS_BYTES_MAX} bytes of JSON`);
-    }
+    const bytes = encodeProgress(value);
     this.timeoutAtMs = this.options.awakeMs() + this.options.timeoutMs;
     if (this.aborted !== null || this.hasEnded) return;
     this.deadlineMs = this.timeoutAtMs;

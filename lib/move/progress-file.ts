@@ -5,9 +5,10 @@
  * that work is redone. Saves therefore run in the background, and each replaces the file
  * atomically.
  */
-import fs from 'node:fs';
+
 import { rm, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { readJsonText } from '../../workers/system/json-file.ts';
 import { renameFileAsync } from '../../workers/system/rename-file.ts';
 import { syncDirectory } from '../../workers/system/sync-files.ts';
 import type { Item } from './items.ts';
@@ -176,7 +177,7 @@ export class ProgressFile {
 function readContent(path: string): Content | null {
   let text: string;
   try {
-    text = fs.readFileSync(path, 'utf8');
+    text = readJsonText(path);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
     throw new ProgressFileError(

@@ -20,6 +20,7 @@
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { hostTime } from '../../workers/system/host-time.ts';
+import { jsonLimitError } from '../core/base/json-limits.ts';
 import { messageOf } from '../core/errors.ts';
 import type { ThreadStats } from '../index.ts';
 import type { QueueSource } from '../jobs/find-queues.ts';
@@ -213,8 +214,11 @@ async function readJson(request: IncomingMessage): Promise<unknown> {
   if (size > BODY_BYTES_MAX) {
     throw new HttpError(413, `The request body exceeds the limit of ${BODY_BYTES_MAX} bytes.`);
   }
+  const body = Buffer.concat(chunks);
+  const exceeded = jsonLimitError('The request body', body);
+  if (exceeded !== null) throw new HttpError(400, exceeded.message);
   try {
-    return JSON.parse(Buffer.concat(chunks).toString());
+    return JSON.parse(body.toString());
   } catch (error) {
     throw new HttpError(400, `The request body is not valid JSON: ${messageOf(error)}`);
   }

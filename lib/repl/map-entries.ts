@@ -1,5 +1,7 @@
 /** Adapts a map to the bucket-like interface through which the REPL reads and writes. */
+
 import { formatItemKey, parseIndexValue, parseItemKey } from '../core/base/json-form.ts';
+import { checkJsonLimits } from '../core/base/json-limits.ts';
 import type { ItemKey } from '../core/base/key.ts';
 import { isRingletError } from '../core/errors.ts';
 import type { ClusterMap } from '../index.ts';
@@ -94,6 +96,7 @@ export function nameOfItem(key: ItemKey): string {
 export function itemOfName(name: string): ItemKey {
   if (!/^[[{"]/.test(name)) return name;
   try {
+    checkJsonLimits('The key', name);
     return parseItemKey(JSON.parse(name));
   } catch {
     throw new InputError(

@@ -8,6 +8,7 @@
  */
 
 import { textOf } from '../core/base/json-form.ts';
+import { checkJsonLimits, findExceededLimit } from '../core/base/json-limits.ts';
 
 const encoder = new TextEncoder();
 
@@ -17,6 +18,7 @@ const encoder = new TextEncoder();
  * verbatim.
  */
 export function bytesOfTyped(text: string, isPlain: boolean): Uint8Array {
+  if (!isPlain && /^\s*[[{]/.test(text)) checkJsonLimits('The value', text);
   return encoder.encode(isPlain || isJson(text) ? text : JSON.stringify(text));
 }
 
@@ -41,6 +43,7 @@ export function isJsonValue(bytes: Uint8Array): boolean {
 }
 
 function isJson(text: string): boolean {
+  if (findExceededLimit(text) !== null) return false;
   try {
     JSON.parse(text);
     return true;

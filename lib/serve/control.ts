@@ -13,7 +13,9 @@
  * are rejected, and browsers send one with every request that could change something, even after
  * DNS rebinding.
  */
+
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { jsonLimitError } from '../core/base/json-limits.ts';
 import { isRingletError, messageOf } from '../core/errors.ts';
 import { RequestBodies } from './dynamo/request-memory.ts';
 import type { FaultOptions, FaultsMet } from './fault-options.ts';
@@ -102,6 +104,8 @@ async function respondTo(
 }
 
 function parseJson(body: Buffer): FaultOptions {
+  const exceeded = jsonLimitError('The request body', body);
+  if (exceeded !== null) throw new ControlError(400, exceeded.message);
   try {
     return JSON.parse(body.toString());
   } catch (error) {

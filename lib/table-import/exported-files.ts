@@ -10,6 +10,7 @@ import { createHash } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
 import { pipeline } from 'node:stream/promises';
+import { readJsonText } from '../../workers/system/json-file.ts';
 import { asInput, InputError } from '../terminal/exit.ts';
 
 /** An exported table and its data files. */
@@ -122,10 +123,8 @@ function readExport(directory: string): TimedExport {
   const definition = fs.existsSync(definitionFile) ? readJson<TableCreation>(definitionFile) : null;
   const name = definition?.TableName ?? /:table\/([^/]+)/.exec(tableArn ?? '')?.[1] ?? null;
   const manifest = path.join(directory, 'manifest-files.json');
-  const entries = attempt(() => fs.readFileSync(manifest, 'utf8'))
-    .split('\n')
-    .filter((line) => line.trim() !== '')
-    .map((line) => parse<ManifestEntry>(line, manifest));
+  const lines = attempt(() => readJsonText(manifest)).matchAll(/\S[^\n]*/g);
+  const entries = Array.from(lines, ([line]) => parse<ManifestEntry>(line, manifest));
   const listedCount = entries.reduce((sum, entry) => sum + (entry.itemCount ?? 0), 0);
   if (itemCount !== undefined && itemCount !== listedCount) {
     throw new InputError(
@@ -187,7 +186,7 @@ export async function verifyChecksums(
 
 function readJson<T>(file: string): T {
   return parse(
-    attempt(() => fs.readFileSync(file, 'utf8')),
+    attempt(() => readJsonText(file)),
     file,
   );
 }

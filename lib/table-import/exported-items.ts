@@ -4,21 +4,33 @@
  * image of a changed item. A line can also be a bare item, as produced by `aws dynamodb scan | jq
  * -c '.Items[]'`.
  */
+import { findExceededLimit } from '../core/base/json-limits.ts';
 import { findJsonLoss } from '../core/base/json-loss.ts';
 import type { Item } from '../move/items.ts';
 import type { Write } from '../move/table-access.ts';
-import { openText, type TextFormat, textOf, textProblemOf } from '../text/text-input.ts';
+import {
+  openText,
+  type TextFormat,
+  type TextInput,
+  textOf,
+  textProblemOf,
+} from '../text/text-input.ts';
 
 const FORM: TextFormat = {
   what: 'the file',
   advice: 'Pass a DynamoDB export in the DYNAMODB_JSON format.',
   // An item has at most 400 KB, and JSON escapes can expand each of its bytes to six.
   lineBytesMax: 4 * 2 ** 20,
+  acceptsArray: true,
 };
+
+/** DynamoDB allows 32 levels of attributes, and each takes two levels of JSON. */
+const JSON_LIMITS = { depthMax: 100 };
 
 /** A parsed line of an export file. */
 export interface ExportedLine {
   readonly file: string;
+  readonly unit: TextInput['unit'];
   /** The line number, starting at 1. */
   readonly number: number;
   /** The put or delete request that the line represents, or the reason why the line is invalid. */
@@ -44,7 +56,7 @@ export async function* readItems(
       for (const line of lines) {
         number++;
         if (textOf(line).trim() === '') continue;
-        yield { file, number, content: contentOf(line) };
+        yield { file, unit: input.unit, number, content: contentOf(line) };
       }
     }
   } finally {
@@ -74,6 +86,10 @@ const CHANGE = /^\{\s*"Metadata"\s*:\s*\{\s*"WriteTimestampMicros"/;
  * Returns the put or delete request that a line represents, or the reason why the line is invalid.
  */
 export function contentOf(bytes: Buffer): Write | string {
+  const exceeded =
+    bytes.length > FORM.lineBytesMax ? 'size' : findExceededLimit(bytes, JSON_LIMITS);
+  if (exceeded === 'depth') return 'is nested more deeply than DynamoDB allows';
+  if (exceeded !== null) return 'is larger than DynamoDB allows';
   return textProblemOf(bytes) ?? writeIn(textOf(bytes));
 }
 

@@ -27,6 +27,9 @@ type Fields = string[] | 'open' | 'misquoted';
 
 const RECORD_LINES_MAX = 100;
 
+/** A record with an open quote is also abandoned once it has this many characters. */
+const RECORD_LENGTH_MAX = 2 ** 20;
+
 /**
  * Parses lines incrementally, and returns records and problems in line order. Lines without any
  * value are skipped.
@@ -81,8 +84,10 @@ export class CsvParser {
     const line = this.headLine;
     let lineCount = Math.max(1, this.openCount);
     let fields: Fields = this.openCount > 0 ? 'open' : splitFields(this.lines[0]!, this.separator);
+    let length = 0;
+    for (let index = 0; index < lineCount; index++) length += this.lines[index]!.length;
     // A line break within quotes is part of the field, so the record continues on the next line.
-    while (fields === 'open' && lineCount < RECORD_LINES_MAX) {
+    while (fields === 'open' && lineCount < RECORD_LINES_MAX && length < RECORD_LENGTH_MAX) {
       const next = this.lines[lineCount];
       if (next === undefined) {
         if (isAtEnd) break;
@@ -90,6 +95,7 @@ export class CsvParser {
         return 'incomplete';
       }
       lineCount += 1;
+      length += next.length;
       if (next.includes('"')) {
         fields = splitFields(this.lines.slice(0, lineCount).join('\n'), this.separator);
       }

@@ -9,6 +9,7 @@
  *    can reject it.
  * 3. Memory use is bounded by one chunk and one line, and the length of a line is limited.
  */
+
 import { isUtf8 } from 'node:buffer';
 import { fstatSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
@@ -17,6 +18,7 @@ import { createGunzip } from 'node:zlib';
 import { codeOf } from '../core/errors.ts';
 import { InputError, inputErrorOf } from '../terminal/exit.ts';
 import { type Encoding, KIND_BYTES_MIN, kindOf, type Remedy } from './file-kind.ts';
+import { JsonArraySplitter, startsObjectArray } from './json-array.ts';
 
 /** Describes the input that a command expects, for error messages and size limits. */
 export interface TextFormat {
@@ -26,9 +28,13 @@ export interface TextFormat {
   readonly advice: string;
   /** The maximum length of a line in bytes, including its line ending. */
   readonly lineBytesMax: number;
+  /** True if the input may be a JSON array of objects, whose elements then count as its lines. */
+  readonly acceptsArray?: boolean;
 }
 
 export interface TextInput {
+  /** The word for one of {@link lines} in error messages. */
+  readonly unit: 'Line' | 'Element';
   /** The size of the file in bytes before any decompression, or `null` for a pipe. */
   readonly size: number | null;
   /** The number of bytes read so far, before any decompression. */
@@ -47,6 +53,9 @@ type Chunks = AsyncIterable<Buffer>;
 
 /** Files are read and decompressed in chunks of this size. */
 const CHUNK_BYTES = 256 * 1024;
+
+/** The maximum number of lines in a file that is read into one string. */
+const LINE_COUNT_MAX = 2_000_000;
 
 const LF = 0x0a;
 const CR = 0x0d;
@@ -78,13 +87,17 @@ export async function openText(file: string | undefined, form: TextFormat): Prom
   // The size is read first, because the stream closes a short file as soon as it has read it.
   const size = sizeOf(handle?.fd ?? process.stdin.fd);
   try {
-    const chunks = await decode(readChunks(source, name), name, form);
+    const text = await decode(readChunks(source, name), name, form);
+    const { isArray, chunks } = form.acceptsArray
+      ? await detectArray(text)
+      : { isArray: false, chunks: text };
     return {
+      unit: isArray ? 'Element' : 'Line',
       size,
       get bytesRead() {
         return source.bytesRead;
       },
-      lines: splitLines(chunks, name, form.lineBytesMax),
+      lines: (isArray ? splitArray : splitLines)(chunks, name, form.lineBytesMax),
       close: () => void source.destroy(),
     };
   } catch (error) {
@@ -103,16 +116,21 @@ export async function readText(file: string, form: TextFormat, bytesMax: number)
   try {
     const texts: string[] = [];
     let size = 0;
+    let lineCount = 0;
     for await (const lines of input.lines) {
-      for (const line of lines) {
-        size += line.length;
-        texts.push(textOf(line));
+      for (const line of lines) size += line.length;
+      lineCount += lines.length;
+      if (lineCount > LINE_COUNT_MAX) {
+        throw new InputError(
+          `${file} has more than ${LINE_COUNT_MAX} lines. Check that it is the right file.`,
+        );
       }
       if (size > bytesMax) {
         throw new InputError(
           `${file} is larger than the limit of ${megabytes(bytesMax)}. Check that it is the right file.`,
         );
       }
+      texts.push(lines.map(textOf).join('\n'));
     }
     return texts.join('\n');
   } finally {
@@ -124,7 +142,9 @@ export async function readText(file: string, form: TextFormat, bytesMax: number)
 export function textOf(line: Buffer): string {
   let end = line.length;
   while (end > 0 && (line[end - 1] === LF || line[end - 1] === CR)) end -= 1;
-  const text = line.toString('utf8', 0, end).replaceAll('\0', '\ufffd');
+  // Replacing NUL bytes in the string would take dozens of bytes of heap for each of them.
+  const bytes = line.includes(0) ? (line.map((byte) => byte || NO_TEXT[0]!) as Buffer) : line;
+  const text = bytes.toString('utf8', 0, end);
   // A file that was concatenated from several files can have a byte order mark at the start of any
   // line.
   return text.startsWith(BYTE_ORDER_MARK) ? text.slice(1) : text;
@@ -194,20 +214,23 @@ function refusal(name: string, what: string, advice: Remedy, form: TextFormat): 
  * Reads the first bytes of a stream, and returns them together with the complete stream. It waits
  * for as few bytes as possible, because the writer of a pipe may be waiting for a response.
  */
-async function peek(source: Chunks): Promise<{ head: Buffer; chunks: Chunks }> {
+async function peek(
+  source: Chunks,
+  isEnough = (head: Buffer): boolean => head.length >= KIND_BYTES_MIN,
+): Promise<{ head: Buffer; chunks: Chunks }> {
   const iterator = source[Symbol.asyncIterator]();
   let head: Buffer = Buffer.alloc(0);
-  while (head.length < KIND_BYTES_MIN) {
+  while (!isEnough(head)) {
     const { value, done } = await iterator.next();
     if (done === true) break;
     head = Buffer.concat([head, value]);
   }
-  const first = head;
-  const all = async function* () {
-    yield first;
-    yield* { [Symbol.asyncIterator]: () => iterator };
-  };
-  return { head, chunks: all() };
+  return { head, chunks: prepend(head, iterator) };
+}
+
+async function* prepend(first: Buffer, rest: AsyncIterator<Buffer>): AsyncGenerator<Buffer> {
+  yield first;
+  yield* { [Symbol.asyncIterator]: () => rest };
 }
 
 async function* unpack(chunks: Chunks, name: string): AsyncGenerator<Buffer> {
@@ -253,6 +276,40 @@ function utf8Of(bytes: Buffer, encoding: Encoding): Buffer {
 
 function megabytes(bytes: number): string {
   return `${bytes / 2 ** 20} MiB`;
+}
+
+async function detectArray(text: Chunks): Promise<{ isArray: boolean; chunks: Chunks }> {
+  const isEnough = (head: Buffer): boolean =>
+    head.length >= CHUNK_BYTES || startsObjectArray(head) !== null;
+  const { head, chunks } = await peek(text, isEnough);
+  return { isArray: startsObjectArray(head) === true, chunks };
+}
+
+/** Yields the elements of a JSON array, and then any lines that follow it. */
+async function* splitArray(
+  chunks: Chunks,
+  name: string,
+  bytesMax: number,
+): AsyncGenerator<readonly Buffer[]> {
+  const splitter = new JsonArraySplitter();
+  const iterator = chunks[Symbol.asyncIterator]();
+  for (let count = 0; splitter.rest === null; ) {
+    const { value, done } = await iterator.next();
+    if (done === true) {
+      throw new InputError(
+        `The JSON array in ${name} is not closed. Check that the file is complete, and that the quotes and brackets of element ${count + 1} are balanced.`,
+      );
+    }
+    const elements = splitter.push(value);
+    count += elements.length;
+    if (elements.length > 0) yield elements;
+    if (splitter.pendingBytes > bytesMax) {
+      throw new InputError(
+        `Element ${count + 1} of ${name} is longer than the limit of ${megabytes(bytesMax)}. Check that its quotes and brackets are balanced.`,
+      );
+    }
+  }
+  yield* splitLines(prepend(splitter.rest, iterator), name, bytesMax);
 }
 
 async function* splitLines(

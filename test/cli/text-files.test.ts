@@ -99,7 +99,9 @@ const noLines: [title: string, content: string | Uint8Array, message: RegExp, ar
     line.replace('milk', 'x'.repeat(2 ** 23 + 1)),
     /^ringlet: Line 1: The value is 8388609 bytes/,
   ],
-  ['a JSON array', `[${line.trim()}]`, /^ringlet: Line 1: The line is a JSON array/],
+  ['an array of numbers', '[1,2]', /^ringlet: Line 1: The line is a JSON array/],
+  ['an array of other objects', '[{"id":1}]', /^ringlet: Element 1: /],
+  ['a truncated array', `[${line}`, /^ringlet: The JSON array in .* is not closed/],
   [
     'Latin-1 text',
     Buffer.from(line.replace('milk', 'café'), 'latin1'),

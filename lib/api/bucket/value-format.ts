@@ -3,23 +3,22 @@
  */
 import { copyBytes, isBytes } from '../../core/base/bytes.ts';
 import { invalidOption, show } from '../../core/base/check.ts';
-import { type Codec, decodeShared, isExclusive } from '../../core/base/codec.ts';
+import {
+  type BoundedEncode,
+  boundedEncodeOf,
+  type Codec,
+  decodeShared,
+  valueTooLarge,
+} from '../../core/base/codec.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { isRingletError, RingletError, typeName, withCaller } from '../../core/errors.ts';
-
-/**
- * The signature of a built-in codec's `encode`. Custom codecs do not get the size limit, because
- * their second parameter may mean something else.
- */
-type SizedEncode<T> = (value: T, bytesMax: number) => Uint8Array;
 
 export class ValueFormat<T> {
   readonly codec: Codec<T>;
   private readonly kind: 'bucket' | 'map';
   private readonly name: string;
   private readonly valueBytesMax: number;
-  /** True if the codec returns bytes that nothing else references, so they need not be copied. */
-  private readonly isExclusive: boolean;
+  private readonly boundedEncode: BoundedEncode<unknown> | null;
 
   /**
    * @param kind Identifies the bucket or map in error messages, together with `name`.
@@ -33,7 +32,7 @@ export class ValueFormat<T> {
     this.kind = kind;
     this.name = name;
     this.valueBytesMax = valueBytesMax;
-    this.isExclusive = isExclusive(codec.encode);
+    this.boundedEncode = boundedEncodeOf<unknown>(codec);
   }
 
   /**
@@ -43,12 +42,10 @@ export class ValueFormat<T> {
    * @throws {RingletError} RINGLET_VALUE_TYPE, RINGLET_VALUE_TOO_LARGE, and any error of the codec
    */
   encode(value: T): Uint8Array {
-    const { codec, valueBytesMax } = this;
+    const { codec, boundedEncode, valueBytesMax } = this;
     let encoded: unknown;
     try {
-      encoded = this.isExclusive
-        ? (codec.encode as SizedEncode<T>)(value, valueBytesMax)
-        : codec.encode(value);
+      encoded = boundedEncode === null ? codec.encode(value) : boundedEncode(value, valueBytesMax);
     } catch (cause) {
       // A custom codec or a getter in the value can throw anything.
       if (isRingletError(cause)) throw withCaller(cause);
@@ -64,13 +61,8 @@ export class ValueFormat<T> {
         advice: 'Change encode() to return a Uint8Array.',
       });
     }
-    if (encoded.length > valueBytesMax) {
-      const problem = `The encoded value is ${encoded.length} bytes, but the limit is ${valueBytesMax} bytes`;
-      throw new RingletError('RINGLET_VALUE_TOO_LARGE', problem, {
-        advice: 'Split the value across several keys, or compress it.',
-      });
-    }
-    return this.isExclusive ? encoded : copyBytes(encoded);
+    if (encoded.length > valueBytesMax) throw valueTooLarge(encoded.length, valueBytesMax);
+    return boundedEncode === null ? copyBytes(encoded) : encoded;
   }
 
   /**

@@ -292,7 +292,7 @@ type LineLimits = Pick<BucketEnvironment, 'limits' | 'replication' | 'ring'>;
  */
 function readWrite(text: string | Uint8Array, taker: LineLimits): Omit<ImportedWrite, 'line'> {
   try {
-    return checkRecord(parseRecord(text), taker);
+    return checkRecord(parseRecord(text, taker.limits.valueBytesMax), taker);
   } catch (cause) {
     throw isRingletError(cause, 'RINGLET_LINE_INVALID') ? cause : lineError(cause);
   }

@@ -9,6 +9,7 @@
  * 3. Unknown fields are rejected, not ignored. So is any input that `JSON.parse` would alter, such
  *    as a number that JavaScript cannot represent exactly, or a duplicate field.
  */
+
 import { isBytes } from '../../core/base/bytes.ts';
 import { checkInteger, readOptions } from '../../core/base/check.ts';
 import {
@@ -19,6 +20,7 @@ import {
   parseItemKey,
   parseKey,
 } from '../../core/base/json-form.ts';
+import { checkJsonLimits } from '../../core/base/json-limits.ts';
 import { findJsonLoss } from '../../core/base/json-loss.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { NO_EXPIRY, siblingsOf, type VersionSet } from '../../core/clock/version-set.ts';
@@ -101,15 +103,18 @@ function formatValue({ bytes, expiresMs }: LineValue): string {
 }
 
 /**
- * Parses a line that {@link formatRecord} wrote. It does not check names, keys or sizes against
- * limits.
+ * Parses a line that {@link formatRecord} wrote. It rejects a line that is far too large without
+ * parsing it, and leaves the exact limits of names, keys and values to the caller.
  *
  * @param line The line as a string or as UTF-8 bytes.
  * @throws {RingletError} RINGLET_LINE_INVALID
  */
-export function parseRecord(line: string | Uint8Array): LineRecord {
+export function parseRecord(
+  line: string | Uint8Array,
+  valueBytesMax: number = Number.POSITIVE_INFINITY,
+): LineRecord {
   try {
-    const members = readOptions<LineMembers>('field', parseJson(line), lineNames);
+    const members = readOptions<LineMembers>('field', parseJson(line, valueBytesMax), lineNames);
     const { bucket, map, key, n = null, lastWriterWins = false, siblings, ...value } = members;
     const kind = map === undefined ? 'bucket' : 'map';
     const name = kind === 'map' ? map : bucket;
@@ -136,15 +141,39 @@ function invalidLine(problem: string, advice?: string): RingletError {
   return new RingletError('RINGLET_LINE_INVALID', problem, { advice });
 }
 
-function parseJson(line: string | Uint8Array): LineMembers {
+/** Exports of earlier releases can be nested as deeply as the stack allowed. */
+const LINE_DEPTH_MAX = 10_000;
+
+/** An upper bound for the size of a line without its value, with the longest key fully escaped. */
+const OTHER_FIELDS_BYTES_MAX = 2 ** 20;
+
+/** Rejects a line that should not be parsed because of its size or depth. */
+function checkLineLimits(line: string | Uint8Array, valueBytesMax: number): void {
+  if (line.length <= LINE_DEPTH_MAX) return;
+  const start = line.slice(0, LINE_DEPTH_MAX);
+  const head = typeof start === 'string' ? start : new TextDecoder().decode(start);
+  if (/^\s*\[/.test(head)) throw arrayLine();
+  // Base64 is a third larger than its bytes, and may have line breaks. The size of a line with
+  // siblings is limited only by the heap.
+  const singleBytesMax = 1.4 * valueBytesMax + OTHER_FIELDS_BYTES_MAX;
+  const isSingle =
+    /"(?:json|text)"\s*:|,\s*"base64"\s*:/.test(head) && !head.includes('"siblings"');
+  const bytesMax = isSingle ? singleBytesMax : Number.POSITIVE_INFINITY;
+  checkJsonLimits('The line', line, { depthMax: LINE_DEPTH_MAX, bytesMax });
+}
+
+function arrayLine(): RingletError {
+  return invalidLine('The line is a JSON array instead of an object', ONE_RECORD_A_LINE);
+}
+
+function parseJson(line: string | Uint8Array, valueBytesMax: number): LineMembers {
   if (typeof line !== 'string' && !isBytes(line)) {
     throw new Error(`Invalid line: got ${typeName(line)}, expected a string or a Uint8Array`);
   }
+  checkLineLimits(line, valueBytesMax);
   const text = typeof line === 'string' ? line.replace(/^\ufeff/, '') : decodeLine(line);
   const members = parseText(text);
-  if (Array.isArray(members)) {
-    throw invalidLine('The line is a JSON array instead of an object', ONE_RECORD_A_LINE);
-  }
+  if (Array.isArray(members)) throw arrayLine();
   checkObject('record', members, 'a JSON object');
   const loss = findJsonLoss(text);
   if (loss !== null) throw new Error(`The line cannot be imported without loss: ${loss}`);

@@ -3,8 +3,10 @@
  *
  * Invariant: saving replaces only an empty file or another result, and only with a usable baseline.
  */
+
 import fs from 'node:fs';
 import { isInteger, isNumber } from '../../core/base/check.ts';
+import { checkJsonLimits } from '../../core/base/json-limits.ts';
 import { quote } from '../../core/errors.ts';
 import { asInput, InputError } from '../../terminal/exit.ts';
 import { checkOutputFile, writeOutputFile } from '../../terminal/output-file.ts';
@@ -95,6 +97,7 @@ function invalidField(name: string): Error {
 }
 
 function jsonOf(text: string): unknown {
+  checkJsonLimits('the file', text);
   try {
     return JSON.parse(text);
   } catch {

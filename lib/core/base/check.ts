@@ -184,6 +184,7 @@ export function callName(operation: string): string {
 export function show(value: unknown): string {
   switch (typeof value) {
     case 'string':
+      if (value.length > QUOTED_LENGTH_MAX) return `a string of ${value.length} characters`;
       return JSON.stringify(shorten(value));
     case 'bigint':
       return shorten(`${value}n`);
@@ -196,6 +197,9 @@ export function show(value: unknown): string {
       return shorten(String(value));
   }
 }
+
+/** Longer strings are not quoted, because V8 copies all of a concatenated string to slice it. */
+const QUOTED_LENGTH_MAX = 2 ** 24;
 
 function showObject(name: string): string {
   if (name === 'Array') return 'an array';

@@ -1,4 +1,5 @@
 /** The interface of codecs, which convert an application's values to bytes and back. */
+import { RingletError } from '../errors.ts';
 import { copyBytes } from './bytes.ts';
 
 /**
@@ -30,26 +31,36 @@ export interface Codec<T> {
 }
 
 /**
- * The `encode` function of a codec.
+ * The implementation of a built-in codec's `encode`. It returns fresh bytes that nothing else
+ * references, so a write can use them without a copy.
  *
- * @param bytesMax The size limit. A larger result would be rejected, so the codec may fail early.
+ * @param bytesMax The size limit. The function fails before it encodes a much larger value.
  */
-type Encode = (value: never, bytesMax?: number) => Uint8Array;
+export type BoundedEncode<T> = (value: T, bytesMax?: number) => Uint8Array;
 
-const exclusive = new WeakSet<Encode>();
+const bounded = new WeakMap<object, unknown>();
 
 /**
- * Marks an `encode` function as always returning fresh bytes that nothing else references, so a
- * write can use them without a copy. The results of other codecs are copied, because the
- * application could modify them while the write is queued.
+ * Returns the public `encode` function of a built-in codec. It takes no size limit, because a call
+ * such as `values.map(codec.encode)` passes other arguments.
  */
-export function exclusiveEncode<Own extends Encode>(encode: Own): Own {
-  exclusive.add(encode);
+export function builtInEncode<T>(implementation: BoundedEncode<T>): Codec<T>['encode'] {
+  const encode = (value: T): Uint8Array => implementation(value);
+  bounded.set(encode, implementation);
   return encode;
 }
 
-export function isExclusive(encode: Encode): boolean {
-  return exclusive.has(encode);
+/** Returns the function that was passed to {@link builtInEncode}, or `null` for other codecs. */
+export function boundedEncodeOf<T>(codec: Codec<T>): BoundedEncode<T> | null {
+  return (bounded.get(codec.encode) as BoundedEncode<T> | undefined) ?? null;
+}
+
+/** @param size The encoded size in bytes, or a lower bound for it. */
+export function valueTooLarge(size: number | `at least ${number}`, bytesMax: number): RingletError {
+  const problem = `The encoded value is ${size} bytes, but the limit is ${bytesMax} bytes`;
+  return new RingletError('RINGLET_VALUE_TOO_LARGE', problem, {
+    advice: 'Split the value across several keys, or compress it.',
+  });
 }
 
 type Decode = (bytes: Uint8Array) => unknown;

@@ -6,7 +6,7 @@
  */
 import { RingletError, typeName } from '../errors.ts';
 import { isBytes } from './bytes.ts';
-import { type Codec, exclusiveEncode, readOnlyDecode } from './codec.ts';
+import { builtInEncode, type Codec, readOnlyDecode, valueTooLarge } from './codec.ts';
 
 /** The codec for `Uint8Array` values, which it stores unchanged. It is the default for buckets. */
 export const bytes: Codec<Uint8Array> = Object.freeze({
@@ -62,7 +62,7 @@ const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
  */
 export const string: Codec<string> = Object.freeze({
   name: 'string',
-  encode: exclusiveEncode((value: string): Uint8Array => {
+  encode: builtInEncode((value: string, bytesMax = Number.POSITIVE_INFINITY): Uint8Array => {
     if (typeof value !== 'string') {
       throw new RingletError(
         'RINGLET_VALUE_TYPE',
@@ -70,6 +70,7 @@ export const string: Codec<string> = Object.freeze({
         { advice: 'Pass a string, or open the bucket or map with `codec: json()`.' },
       );
     }
+    if (value.length > bytesMax) throw valueTooLarge(`at least ${value.length}`, bytesMax);
     if (!value.isWellFormed()) {
       const problem = 'The value contains a lone surrogate, which cannot be encoded as UTF-8';
       throw new RingletError('RINGLET_VALUE_TYPE', problem, {

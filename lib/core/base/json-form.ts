@@ -2,9 +2,11 @@
  * The human-readable JSON representation of keys and values, which does not depend on the codec
  * that wrote them. Valid UTF-8 appears as text, and other bytes as `{"base64":"…"}`.
  */
+
 import { typeName } from '../errors.ts';
 import { binaryStringOf, bytesOfBinaryString, isBytes } from './bytes.ts';
 import { readOptions } from './check.ts';
+import { findExceededLimit, type JsonLimits } from './json-limits.ts';
 import type { ItemKey, Key } from './key.ts';
 
 /** The JSON representation of a value's bytes. Exactly one of the members is present. */
@@ -50,6 +52,7 @@ export function textOf(bytes: Uint8Array): string | null {
  * a string.
  */
 export function parseIndexValue(text: string): string | number | boolean | null {
+  if (findExceededLimit(text) !== null) return text;
   try {
     return JSON.parse(text) as string | number | boolean | null;
   } catch {
@@ -57,8 +60,9 @@ export function parseIndexValue(text: string): string | number | boolean | null 
   }
 }
 
-/** True if parsing the text and formatting it again gives the same text. */
-export function isPlainJson(text: string): boolean {
+/** True if the text can be parsed within the limits, and formatting it again gives the same text. */
+export function isPlainJson(text: string, limits?: JsonLimits): boolean {
+  if (findExceededLimit(text, limits) !== null) return false;
   try {
     return JSON.stringify(JSON.parse(text)) === text;
   } catch {
@@ -94,7 +98,7 @@ export function parseBytes(members: ContentMembers): Uint8Array {
     throw new Error('A value needs exactly one of the fields `json`, `text` and `base64`');
   }
   const { json, text, base64 } = members;
-  if (name === 'json') return encoder.encode(JSON.stringify(json));
+  if (name === 'json') return encoder.encode(formatParsed(json));
   if (name === 'base64') return parseBase64(base64);
   if (typeof text !== 'string') {
     throw new Error(`Invalid \`text\` field: got ${typeName(text)}, expected a string`);
@@ -103,6 +107,14 @@ export function parseBytes(members: ContentMembers): Uint8Array {
     throw new Error('The field `text` contains a lone surrogate, which cannot be encoded as UTF-8');
   }
   return encoder.encode(text);
+}
+
+function formatParsed(json: unknown): string {
+  try {
+    return JSON.stringify(json);
+  } catch (cause) {
+    throw new Error('The field `json` is nested too deeply or is too large', { cause });
+  }
 }
 
 function parseBase64(base64: unknown): Uint8Array {

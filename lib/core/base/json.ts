@@ -5,17 +5,15 @@
  * written. Dates and Buffers, which JSON would convert to other types, are restored when they are
  * read (see {@link mark}).
  */
+
 import { RingletError, typeName } from '../errors.ts';
 import { binaryStringOf, bytesOfBinaryString, bytesOfText, isBytes } from './bytes.ts';
 import { checkInteger, shorten } from './check.ts';
-import { type Codec, exclusiveEncode, readOnlyDecode } from './codec.ts';
+import { builtInEncode, type Codec, readOnlyDecode, valueTooLarge } from './codec.ts';
+import { JSON_DEPTH_MAX } from './json-limits.ts';
 
 /** The default nesting depth that {@link json} accepts. */
 const DEPTH_DEFAULT = 64;
-/**
- * The highest allowed `depthMax`. Much deeper values would overflow the stack in `JSON.stringify`.
- */
-const DEPTH_MAX = 1000;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
@@ -45,10 +43,10 @@ const decodeJson = readOnlyDecode((encoded: Uint8Array): unknown => {
  */
 export function json<T>(options: { readonly depthMax?: number } = {}): Codec<T> {
   const { depthMax = DEPTH_DEFAULT } = options;
-  checkInteger('depthMax', depthMax, 1, DEPTH_MAX);
+  checkInteger('depthMax', depthMax, 1, JSON_DEPTH_MAX);
   return Object.freeze({
     name: 'json',
-    encode: exclusiveEncode((value: T, bytesMax?: number): Uint8Array => {
+    encode: builtInEncode((value: T, bytesMax?: number): Uint8Array => {
       const check = new JsonCheck(depthMax, bytesMax ?? Number.POSITIVE_INFINITY);
       check.value(value);
       const marked = check.hasMarks ? withMarkedBuffers({ value }).value : value;
@@ -143,9 +141,12 @@ function isBuffer(value: unknown): value is Uint8Array {
 
 // ---------------------------------------------------- Validating values before they are encoded
 
+const DATE_BYTES_MIN = '"1970-01-01T00:00:00.000Z"'.length;
+const BUFFER_BYTES_MIN = '"data:;base64,"'.length;
+
 const USE_STRUCTURED = 'use the `structured()` codec from `ringlet/structured`';
 
-/** Traverses a value before it is encoded, and throws if JSON cannot represent some part of it. */
+/** Traverses a value before it is encoded, and throws if it is too large or not valid as JSON. */
 class JsonCheck {
   /**
    * True if the value contains dates or Buffers, which must be tagged in the JSON text so that
@@ -156,6 +157,8 @@ class JsonCheck {
   private readonly bytesMax: number;
   /** The total base64 size in bytes of the Buffers found so far. */
   private bufferBytes = 0;
+  /** A lower bound for the encoded size of the parts found so far, excluding `bufferBytes`. */
+  private bytes = 0;
   /** The property names and array indexes that lead to the part being validated. */
   private readonly path: (string | number)[] = [];
 
@@ -171,6 +174,8 @@ class JsonCheck {
   value(value: unknown): void {
     switch (typeof value) {
       case 'string':
+        this.count(value.length + 2);
+        return;
       case 'boolean':
         return;
       case 'number':
@@ -206,12 +211,14 @@ class JsonCheck {
   private object(value: object): void {
     if (this.path.length >= this.depthMax) throw this.tooDeep();
     if (Array.isArray(value)) {
+      this.count(value.length + 1);
       for (let index = 0; index < value.length; index++) this.member(index, value[index]);
     } else if ('toJSON' in value && typeof value.toJSON === 'function') {
       if (isDate(value) && Number.isNaN(value.getTime())) {
         throw this.unsupported('an invalid Date', 'Use a valid Date or null.');
       }
       if (isBuffer(value)) this.buffer(value);
+      else if (value.toJSON === RealDate.prototype.toJSON) this.count(DATE_BYTES_MIN);
       if (isDate(value) || isBuffer(value)) this.hasMarks = rawJSON !== undefined;
       else this.member('toJSON()', value.toJSON(this.name));
     } else if (hidesContent(value)) {
@@ -224,13 +231,16 @@ class JsonCheck {
     } else {
       for (const name of Object.keys(value)) {
         const item = (value as Record<string, unknown>)[name];
-        if (item !== undefined) this.member(name, item);
+        if (item === undefined) continue;
+        this.count(name.length + 4);
+        this.member(name, item);
       }
     }
   }
 
   /** Enforces the size limit on Buffers before any memory is spent on encoding them. */
   private buffer({ length }: Uint8Array): void {
+    this.count(BUFFER_BYTES_MIN);
     this.bufferBytes += 4 * Math.ceil(length / 3);
     if (this.bufferBytes <= this.bytesMax) return;
     const problem = `The value's Buffers take at least ${this.bufferBytes} bytes as base64, but the limit is ${this.bytesMax} bytes`;
@@ -241,10 +251,18 @@ class JsonCheck {
 
   private member(name: string | number, item: unknown): void {
     // Strings and finite numbers are always valid, so they need no path for an error message.
-    if (typeof item === 'string' || Number.isFinite(item)) return;
-    this.path.push(name);
-    this.value(item);
-    this.path.pop();
+    if (typeof item === 'string') this.count(item.length + 2);
+    else if (Number.isFinite(item)) this.count(item === ((item as number) | 0) ? 1 : 3);
+    else {
+      this.path.push(name);
+      this.value(item);
+      this.path.pop();
+    }
+  }
+
+  private count(bytes: number): void {
+    this.bytes += bytes;
+    if (this.bytes > this.bytesMax) throw valueTooLarge(`at least ${this.bytes}`, this.bytesMax);
   }
 
   private tooDeep(): RingletError {

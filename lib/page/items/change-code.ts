@@ -4,6 +4,7 @@
  *
  * Invariant: the code makes the same write as the web UI, except that long values are truncated.
  */
+import { findExceededLimit } from '../../core/base/json-limits.ts';
 import { quoted } from '../code-text.ts';
 import type { ItemKeyJson, StoreName, ValueText } from './item-view.ts';
 
@@ -147,6 +148,7 @@ function compact(text: string): string {
 }
 
 function parsed(text: string): unknown {
+  if (findExceededLimit(text) !== null) return undefined;
   try {
     return JSON.parse(text);
   } catch {

@@ -1,8 +1,10 @@
 /** Converts the text of a value when the user selects another format in the item editor. */
+
 import { textOf } from '../../core/base/json-form.ts';
+import { findExceededLimit } from '../../core/base/json-limits.ts';
 import { itemOfText, textOfItem } from './dynamo-json.ts';
 import type { ValueFormat, ValueText } from './item-view.ts';
-import { base64Of, bytesOfValue } from './value-text.ts';
+import { base64Of, bytesOfValue, INDENTED_LIMITS } from './value-text.ts';
 
 /**
  * Returns the value's text in another format. Text that cannot be converted is returned unchanged,
@@ -18,10 +20,18 @@ export function convertValue(value: ValueText, format: ValueFormat): string {
 
 function convert(value: ValueText, format: ValueFormat): string | null {
   if (format === 'hash' || value.format === 'hash') return null;
+  if (
+    findExceededLimit(value.text, INDENTED_LIMITS) !== null &&
+    format !== 'base64' &&
+    format !== 'text'
+  )
+    return null;
   if (format === 'dynamodb') return JSON.stringify(itemOfText(value), null, 2);
   if (value.format === 'dynamodb') return textOfItem(itemOfText(value) as never).text;
   const bytes = bytesOfValue(value);
   if (format === 'base64') return base64Of(bytes).text;
   const text = textOf(bytes);
-  return format === 'text' || text === null ? text : JSON.stringify(JSON.parse(text), null, 2);
+  if (format === 'text' || text === null || findExceededLimit(text, INDENTED_LIMITS) !== null)
+    return text;
+  return JSON.stringify(JSON.parse(text), null, 2);
 }

@@ -3,7 +3,8 @@
  *
  * Invariant: a value that is displayed and saved without edits keeps exactly the same bytes.
  */
-import { isBytes } from '../../core/base/bytes.ts';
+
+import { binaryStringOf, isBytes } from '../../core/base/bytes.ts';
 import {
   formatItemKey,
   isPlainJson,
@@ -11,6 +12,7 @@ import {
   parseItemKey,
   textOf,
 } from '../../core/base/json-form.ts';
+import { type JsonLimits, jsonLimitError } from '../../core/base/json-limits.ts';
 import { findJsonLoss } from '../../core/base/json-loss.ts';
 import type { ItemKey, Key } from '../../core/base/key.ts';
 import { messageOf } from '../../core/errors.ts';
@@ -19,6 +21,9 @@ import { invalidInput } from './store.ts';
 
 /** Values larger than this are truncated and read-only. */
 const SHOWN_BYTES_MAX = 512 * 1024;
+
+/** JSON beyond these limits is not indented, because indentation multiplies its size by its depth. */
+export const INDENTED_LIMITS: JsonLimits = { depthMax: 100, bytesMax: 4 * SHOWN_BYTES_MAX };
 const PREVIEW_LENGTH = 200;
 
 /** Returns the summary of an item for the list, with a key label and a value preview. */
@@ -99,14 +104,13 @@ export function valueTextOf(bytes: Uint8Array): ValueText {
   if (text === null) return base64Of(bytes);
   // JSON is shown as plain text if parsing and serializing would change it, for example its
   // whitespace or large numbers.
-  return isPlainJson(text)
+  return isPlainJson(text, INDENTED_LIMITS)
     ? { format: 'json', text: JSON.stringify(JSON.parse(text), null, 2) }
     : { format: 'text', text };
 }
 
 export function base64Of(bytes: Uint8Array): ValueText {
-  const characters = Array.from(bytes, (byte) => String.fromCharCode(byte));
-  return { format: 'base64', text: btoa(characters.join('')) };
+  return { format: 'base64', text: btoa(binaryStringOf(bytes)) };
 }
 
 /**
@@ -129,6 +133,8 @@ export function bytesOfValue({ format, text }: ValueText): Uint8Array {
  * represent all of it.
  */
 export function parseJson(text: string): unknown {
+  const exceeded = jsonLimitError('The value', text);
+  if (exceeded !== null) throw invalidInput(exceeded.message);
   let value: unknown;
   try {
     value = JSON.parse(text);

@@ -5,8 +5,9 @@
  */
 
 import type { Readable, Writable } from 'node:stream';
+import { findExceededLimit } from '../../core/base/json-limits.ts';
 import { MemoryBudget } from '../memory-budget.ts';
-import { DynamoError } from './errors.ts';
+import { DynamoError, validationError } from './errors.ts';
 import type {
   BatchExecuteStatement,
   ExecuteStatement,
@@ -25,9 +26,7 @@ const REQUEST_BYTES_MAX = 16 * MB;
  */
 const HEAD_BYTES = 4096;
 /** The maximum nesting depth of JSON. A batch with a maximally nested item needs 72 levels. */
-const JSON_DEPTH_MAX = 100;
-const [QUOTE, BACKSLASH] = Buffer.from('"\\');
-const [OPENING_BRACKET, CLOSING_BRACKET, OPENING_BRACE, CLOSING_BRACE] = Buffer.from('[]{}');
+const JSON_LIMITS = { depthMax: 100 };
 
 /** The maximum size of a BatchGetItem response in DynamoDB. */
 const BATCH_BYTES_MAX = 16 * MB;
@@ -97,34 +96,18 @@ export class RequestBodies {
 
 /**
  * Parses a request body as JSON.
- * @throws {DynamoError} SerializationException, or ValidationException if it is nested too deeply
+ * @throws {DynamoError} SerializationException, or ValidationException if it is too deep or large
  */
 export function parseBody(body: Buffer): unknown {
-  if (body.length > 2 * JSON_DEPTH_MAX && isDeep(body)) throw tooDeep();
+  const exceeded = findExceededLimit(body, JSON_LIMITS);
+  if (exceeded === 'depth') throw tooDeep();
+  if (exceeded !== null)
+    throw validationError("The request is too large to parse within the server's heap limit");
   try {
     return JSON.parse(body.toString());
   } catch {
     throw new DynamoError('SerializationException');
   }
-}
-
-/**
- * True if JSON is nested too deeply. This check takes milliseconds, whereas `JSON.parse` takes
- * seconds for megabytes of brackets.
- */
-function isDeep(json: Buffer): boolean {
-  let depth = 0;
-  let isInText = false;
-  for (let index = 0; index < json.length; index++) {
-    const byte = json[index];
-    if (byte === QUOTE) isInText = !isInText;
-    else if (byte === BACKSLASH) index++;
-    else if (isInText) continue;
-    else if (byte === OPENING_BRACKET || byte === OPENING_BRACE) {
-      if (++depth > JSON_DEPTH_MAX) return true;
-    } else if (byte === CLOSING_BRACKET || byte === CLOSING_BRACE) depth--;
-  }
-  return false;
 }
 
 export function memoryLimitError(): DynamoError {

@@ -2,6 +2,7 @@
  * The baseline file, which lists the findings that a project has accepted. An entry names a fault, an
  * operation and a function, so it survives edits that move the line. Each entry accepts one finding.
  */
+import { findExceededLimit } from '../../core/base/json-limits.ts';
 import { quote } from '../../core/errors.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { checkNames, onlyNames } from '../plans.ts';
@@ -61,6 +62,7 @@ export function parseBaseline(text: string, file: string): BaselineEntry[] {
     advice = 'Repair it, or delete it and run with --update-baseline.',
   ) => new InputError(`The baseline ${quote(file)} ${problem}. ${advice}`);
   if (/^<{7} /m.test(text)) throw fail('has an unresolved merge conflict', 'Resolve it first.');
+  if (findExceededLimit(text) !== null) throw fail('is too large or too deeply nested to parse');
   let parsed: { readonly version?: unknown; readonly accepted?: unknown } | null;
   try {
     parsed = JSON.parse(text);

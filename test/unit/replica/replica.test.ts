@@ -677,7 +677,7 @@ test("a blind write does not supersede the node's own values that it discarded a
 test('writes, merges, hints and repairs that do not fit in the commit are rejected', (t) => {
   const machine = new ReplicaMachine();
   written(machine, 1);
-  Object.defineProperty(machine.store, 'uncommittedBytes', { value: COMMIT_BYTES_MAX });
+  Object.defineProperty(machine.parts.store, 'uncommittedBytes', { value: COMMIT_BYTES_MAX });
   t.is(write(machine, 2).status, 'overloaded');
   t.is(merge(machine, setOf(3)), 'overloaded');
   t.is(merge(machine, setOf(4), { partition: FOREIGN, hintFor: b }), 'overloaded');

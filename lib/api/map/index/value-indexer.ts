@@ -1,7 +1,7 @@
 /** Decodes stored values and extracts their indexed fields. */
 
 import { show } from '../../../core/base/check.ts';
-import { type Codec, decodeShared, isExclusive } from '../../../core/base/codec.ts';
+import { boundedEncodeOf, type Codec, decodeShared } from '../../../core/base/codec.ts';
 import { bytes, string } from '../../../core/base/codecs.ts';
 import { json } from '../../../core/base/json.ts';
 import { RingletError } from '../../../core/errors.ts';
@@ -45,7 +45,7 @@ export function isDefaultIndexer(indexer: Indexer): boolean {
  * bytes.
  */
 export function indexerOf<T>(codec: Codec<T>, keyBytesMax: number): LocalIndexer {
-  const isJson = codec.name === usual.name && isExclusive(codec.encode);
+  const isJson = codec.name === usual.name && boundedEncodeOf(codec) !== null;
   const indexer: LocalIndexer = (value, indexes) => {
     // All indexes of a map use the same codec.
     const reader = readerFor(codec as Codec<unknown>, indexes[0]!);

@@ -4,6 +4,7 @@
  */
 
 import { createHash } from 'node:crypto';
+import { checkJsonLimits } from '../../../core/base/json-limits.ts';
 import { DynamoError, invalidParameter, validationError } from '../errors.ts';
 import { NO_BODY } from '../json-text.ts';
 import type { TaggedResource, TagResource, UntagResource } from '../requests/table-requests.ts';
@@ -84,6 +85,7 @@ function notFound(arn: string): DynamoError {
  */
 function checkDocument(text: string): void {
   try {
+    checkJsonLimits('The policy', text);
     const document: unknown = JSON.parse(text);
     if (typeof document === 'object' && document !== null && !Array.isArray(document)) return;
   } catch {
