@@ -80,7 +80,8 @@ export function setHeapLimitReader(read: () => number): void {
   readHeapLimit = read;
 }
 
-function fitsInHeap(bytes: number): boolean {
+/** Returns true if one parsed input may take this many bytes of the heap. */
+export function fitsInHeap(bytes: number): boolean {
   return bytes <= HEAP_BYTES_MIN || bytes <= readHeapLimit() / 3;
 }
 

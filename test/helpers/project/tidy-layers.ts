@@ -256,8 +256,10 @@ const guestImports = [
   'lib/sim/internal.ts',
   'workers/internal.ts',
   // These utilities would be in `lib/core/base/` if that layer could use Node.js modules.
+  'workers/system/heap-limit.ts',
   'workers/system/host-time.ts',
   'workers/system/node-options.ts',
+  'workers/system/json-file.ts',
   'workers/system/processes.ts',
   'workers/system/signals.ts',
   'workers/system/remote-path.ts',

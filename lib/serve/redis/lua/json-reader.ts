@@ -1,7 +1,15 @@
 /** The JSON parser behind `cjson.decode`. */
+import { fitsInHeap } from '../../../core/base/json-limits.ts';
 import { LuaError, NULL, Table, toNumber, type Value } from './values.ts';
 
 export const DEPTH_MAX = 1000;
+
+/** Estimates of the heap that a Lua table and any other value take. */
+const TABLE_BYTES = 384;
+const VALUE_BYTES = 64;
+
+/** The heap limit is checked each time that the estimate has grown by this much. */
+const CHECK_BYTES = 2 ** 20;
 
 /**
  * A JSON parser that is as lenient as `cjson`: strings may contain control characters, and numbers
@@ -10,6 +18,8 @@ export const DEPTH_MAX = 1000;
 export class JsonReader {
   private readonly text: string;
   private at = 0;
+  private heapBytes = 0;
+  private checkedBytes = 0;
 
   constructor(text: string) {
     this.text = text;
@@ -44,8 +54,18 @@ export class JsonReader {
     return isThere;
   }
 
+  private allocate(bytes: number): void {
+    this.heapBytes += bytes;
+    if (this.heapBytes < this.checkedBytes + CHECK_BYTES) return;
+    this.checkedBytes = this.heapBytes;
+    if (!fitsInHeap(this.heapBytes))
+      throw new LuaError("The JSON is too large to decode within the server's heap limit");
+  }
+
   private value(depth: number): Value {
     if (depth > DEPTH_MAX) throw new LuaError('Found too many nested data structures');
+    const { next } = this;
+    this.allocate(next === '[' || next === '{' ? TABLE_BYTES : VALUE_BYTES);
     if (this.accept('"')) return this.quoted();
     if (this.accept('[')) {
       const list: Value[] = [];
