@@ -69,7 +69,8 @@ export class Failover {
     const other = request.chooseNode(nodes, [...tried, ...request.withdrawnFrom], nowMs);
     if (other === null || tried.includes(other)) {
       const mayStartOver = isIdempotent && isolatedNodes.length > 0 && waitedMs >= silenceMsMax;
-      if (mayStartOver) this.awaitReconnect(request, nowMs);
+      // The coordinator has not rejected the request, so it may still apply it.
+      if (mayStartOver && this.awaitReconnect(request, nowMs)) request.onRepeated();
       return;
     }
     const isOtherFaster = nodes.delays.isSlow(coordinator, [other], nowMs);

@@ -1,7 +1,9 @@
 /** Requests continue on another node when their coordinator stops or freezes, and take effect once. */
 import test from 'ava';
 import { Counters } from '../../../lib/api/bucket/counters.ts';
+import { rejectionOfRequest } from '../../../lib/core/protocol/rejections.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
+import { DirectWriteClient } from '../../helpers/protocol/direct-write-client.ts';
 
 const keys = Array.from({ length: 30 }, (_, index) => `k${index}`);
 
@@ -110,4 +112,19 @@ test('a delete that cannot be repeated fails with an indefinite error', async (t
   await fixture.cluster.run(0);
   fixture.world.killProcess();
   t.like(await fixture.errorOf(deleted), { code: 'RINGLET_NODE_STOPPED', definite: false });
+});
+
+test('a write that starts over while a silent coordinator has it fails with an indefinite error', (t) => {
+  const direct = new DirectWriteClient();
+  direct.client.onNetworkCommands([]);
+  // A value of this size goes through a coordinator.
+  direct.write('k', { valueBytes: 1_000_000, timeoutMs: 3000 });
+  direct.runRounds();
+  for (const index of [0, 1]) {
+    const { node, message } = direct.relayed[index]!;
+    direct.client.receive(node, rejectionOfRequest(message, 'unavailable', node));
+  }
+  t.is(direct.relayed.length, 3);
+  for (const durationMs of [1, 1500, 1500]) direct.advance(durationMs);
+  t.is(direct.outcomes.get('k'), 'RINGLET_TIMEOUT indefinite');
 });
