@@ -34,6 +34,9 @@ const TEXT_PARAMETERS: Readonly<Record<string, ReadParameter>> = {
   [JOB_SELECTION]: readJobSelection,
 };
 
+/** A `#` continues these parameters, because `delete order #7` must not delete the key `order`. */
+const IDENTIFIERS: ReadonlySet<string> = new Set(['KEY', 'PREFIX', 'NAME', 'QUEUE', 'ID']);
+
 /**
  * Reads the arguments of a command.
  * @param hasJsonKeys True if the selected collection is a map, which also accepts keys as JSON.
@@ -48,12 +51,19 @@ export function readArguments(
   const hasWord = (): boolean => !reader.isAtEnd && !reader.isAtComment;
   const parameters = parametersOf(usage);
   const words = parameters.flatMap((parameter, index): string[] => {
+    const isLast = index === parameters.length - 1;
+    if (isLast && IDENTIFIERS.has(parameter) && reader.continuesWithHash) {
+      if (name !== 'assert missing') return [reader.restAsText()];
+      // If the rest was meant as a comment, this assertion would pass for the wrong key.
+      reader.next();
+      throw unexpectedArgument(name, usage, reader);
+    }
     const readText = TEXT_PARAMETERS[parameter];
     if (readText !== undefined) return reader.isAtEnd ? [] : readText(reader, hasJsonKeys);
     if (!hasWord()) return [];
     const parts = [reader.next().text];
     // The last argument can have several words, as in `1m 30s`, `a,b | c` or `r=1 w=1`.
-    while (index === parameters.length - 1 && hasWord()) parts.push(reader.next().text);
+    while (isLast && hasWord()) parts.push(reader.next().text);
     if (parts.some((part) => part.trim() === '')) throw usageError(name, usage);
     return [parts.join(' ')];
   });
@@ -61,7 +71,11 @@ export function readArguments(
     throw usageError(name, usage);
   if (!hasWord()) return words;
   if (parameters.length === 0) throw usageError(name);
-  throw new InputError(
+  throw unexpectedArgument(name, usage, reader);
+}
+
+function unexpectedArgument(name: string, usage: string, reader: WordReader): InputError {
+  return new InputError(
     `Unexpected argument ${show(reader.next().text)}. Quote an argument that contains spaces. Usage: ${name} ${usage}`,
   );
 }

@@ -17,6 +17,8 @@ export interface Word {
 export interface WordReader {
   readonly isAtEnd: boolean;
   readonly isAtComment: boolean;
+  /** True if the next word is unquoted and the one after it starts with `#`, as in `order #7`. */
+  readonly continuesWithHash: boolean;
   /** @throws {InputError} if the word's quotes or escapes are invalid */
   next(): Word;
   /** Reads everything that remains, without interpreting quotes or comments. */
@@ -41,6 +43,10 @@ export class LineReader implements WordReader {
 
   get isAtComment(): boolean {
     return this.rest.startsWith('#');
+  }
+
+  get continuesWithHash(): boolean {
+    return !isQuoted(this.rest) && /^\S+\s+#/.test(this.rest);
   }
 
   next(): Word {
@@ -74,6 +80,7 @@ export class LineReader implements WordReader {
 /** Reads arguments whose quotes and comments a shell has already removed. */
 export class ArgumentReader implements WordReader {
   readonly isAtComment: boolean = false;
+  readonly continuesWithHash: boolean = false;
   private readonly rest: string[];
 
   constructor(args: readonly string[]) {

@@ -88,3 +88,17 @@ test('a script fails if it leaves a plan uncommitted, unless it is a dry run', a
     t.regex(result.stderr, stderr);
   }
 });
+
+test('`#` after an unquoted key is part of the key, so no other key is deleted', async (t) => {
+  const { run, rejects } = await openReplCluster(t, { nodes: 1 });
+  for (const kind of ['bucket', 'map']) {
+    await run(`use ${kind} shop`, 'set order kept', 'set "order #7" tea');
+    t.deepEqual(await run('get order #7'), ['tea']);
+    await rejects('assert missing order #7', /Unexpected argument "#7"/);
+    await run('delete order #7', 'assert missing "order #7" # comment');
+    t.deepEqual(await run('keys'), ['order']);
+  }
+  for (const command of ['keys', 'watch', 'replicas', 'job q', 'use map']) {
+    t.is(parseCommand(`${command} order  #7 b`).words.at(-1), 'order  #7 b');
+  }
+});
