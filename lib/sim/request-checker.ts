@@ -7,7 +7,7 @@
  * write with that vector is assumed to have read that response.
  *
  * Invariant: guarantees that depend on surviving replicas are checked only where the fault model
- * applies, which is for keys with the cluster's N and at least its W.
+ * applies, which is for keys that are written with at least the cluster's W.
  */
 
 import type {
@@ -200,8 +200,6 @@ export class RequestChecker {
     const quorum = { w: Number.POSITIVE_INFINITY, isStrict: true };
     const tracked = { key, partition, n, ...quorum, contexts: new Map() };
     this.keys.set(key, tracked);
-    if (n !== this.world?.config.replication.n)
-      this.waive(key, "the key's replication factor differs from the cluster's");
     return tracked;
   }
 

@@ -7,7 +7,7 @@
 import type { Item } from '../../api/map/item.ts';
 import type { ItemLocation } from '../../api/map/item-requests.ts';
 import type { StoredChange } from '../../api/map/watch/change-feed.ts';
-import type { PartitionId, RecordKey } from '../../core/base/address.ts';
+import type { RecordKey } from '../../core/base/address.ts';
 import { equalBytes, NO_BYTES } from '../../core/base/bytes.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
 
@@ -20,26 +20,20 @@ interface DeliveredChanges {
 export class WatchChecker {
   private readonly delivered = new Map<RecordKey, DeliveredChanges>();
   private readonly report: (problem: string) => void;
-  private readonly isIntact: (partition: PartitionId) => boolean;
+  private readonly isWithinModel: boolean;
 
   /**
-   * @param isIntact Returns false if a partition has lost replicas, so its items may have reverted
-   * to older values.
+   * @param isWithinModel False if faults may destroy more replicas than the quorums tolerate, so that
+   * items can revert to older values.
    */
-  constructor(
-    report: (checker: string, problem: string) => void,
-    isIntact: (partition: PartitionId) => boolean,
-  ) {
+  constructor(report: (checker: string, problem: string) => void, isWithinModel: boolean) {
     this.report = (problem) => report('I22 told changes', problem);
-    this.isIntact = isIntact;
+    this.isWithinModel = isWithinModel;
   }
 
-  readonly onChange = (
-    { recordKey, item, before }: StoredChange,
-    { partition }: ItemLocation,
-  ): void => {
+  readonly onChange = ({ recordKey, item, before }: StoredChange): void => {
     const last = this.delivered.get(recordKey);
-    if (last === undefined || !this.isIntact(partition)) {
+    if (last === undefined || !this.isWithinModel) {
       // Earlier numbers are kept, because combined changes are all delivered before any completes.
       const sequenceNumbers = (last?.sequenceNumbers ?? new Set<number>()).add(item.ticket);
       this.delivered.set(recordKey, { sequenceNumbers, item });
@@ -65,9 +59,9 @@ export class WatchChecker {
   /**
    * Checks that a read returned the last delivered value. No write to the item may be in flight.
    */
-  onRead({ partition, recordKey }: ItemLocation, { value }: Item): void {
+  onRead({ recordKey }: ItemLocation, { value }: Item): void {
     const last = this.delivered.get(recordKey);
-    if (last === undefined || isSame(value, last.item.value) || !this.isIntact(partition)) return;
+    if (last === undefined || isSame(value, last.item.value) || !this.isWithinModel) return;
     this.report(
       `the value of ${describeKey(recordKey)} differs from the last change delivered to watchers`,
     );

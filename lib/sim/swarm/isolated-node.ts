@@ -6,13 +6,15 @@
  *
  * In half of the runs, the partition blocks only one direction.
  */
+
 import type { ActorAddress } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
-import { isRingletError, type RingletError } from '../../core/errors.ts';
+import type { RingletError } from '../../core/errors.ts';
 import { describeAddress, describeKey } from '../../core/protocol/describe.ts';
 import { CORRUPT } from '../../core/store/partition-store.ts';
 import type { SharedRun } from '../checkers/checked-run.ts';
 import { type LocatedKey, neededCountOf, votersOf } from '../plan/buckets.ts';
+import { hasDisks } from '../plan/disks.ts';
 import type { World } from '../world/world.ts';
 import type { Workload } from './workload.ts';
 
@@ -37,7 +39,7 @@ const KEY_COUNT_MAX = 4;
  * replicas must have converged.
  */
 export function checkIsolatedNode(options: FinalPhase): void {
-  const { world, keys, random, log, isOver } = options;
+  const { world, plan, keys, random, log, isOver } = options;
   // The clients are sent the current ring, as a real host would do. All nodes that a client knows
   // may have left the cluster, so it could not learn the ring from them.
   world.tellClients();
@@ -45,7 +47,10 @@ export function checkIsolatedNode(options: FinalPhase): void {
   const others = world.nodes.filter((node) => node !== isolated);
   const served = keys.filter((located) => isServable(world, located, isolated));
   if (served.length === 0) return;
-  const directions = random.pick([['from', 'to'], ['from', 'to'], ['from'], ['to']] as const);
+  const drawn = random.pick([['from', 'to'], ['from', 'to'], ['from'], ['to']] as const);
+  // A one-way partition can stall writes on multiple disks, because a coordinator waits for a replica
+  // node on a second disk as long as messages arrive from that node.
+  const directions = hasDisks(plan) ? ['from', 'to'] : drawn;
   log(
     `network partition: all messages ${directions.join(' or ')} ${describeAddress(isolated)} are dropped`,
   );
@@ -96,9 +101,7 @@ function checkUpdate(
     beganMs + UPDATE_MS_MAX + 12 * world.config.zoneLatencyMs,
     () => end !== null || isOver(),
   );
-  // A corruption error is acceptable, because the reachable replicas may be beyond repair.
-  const isCorrupt = isRingletError(end, 'RINGLET_RECORD_CORRUPT');
-  if (end === 'done' || isCorrupt || isOver()) return;
+  if (end === 'done' || isOver()) return;
   const problem = end === null ? 'no response' : (end as RingletError).message;
   const durationMs = Math.round(world.nowMs - beganMs);
   report(

@@ -3,6 +3,7 @@
  * every disk safe to lose. One disk then fails permanently, and buckets and maps must remain
  * available. With exactly two disks, this applies regardless of their quorums.
  */
+import type { PartitionId } from '../../core/base/address.ts';
 import { waitFor } from '../checkers/checked-run.ts';
 import { plannedDiskOf } from '../plan/disks.ts';
 import { checkServed, isServable, type LivenessOptions } from './liveness.ts';
@@ -48,7 +49,16 @@ export function checkLostDisk(options: LivenessOptions, maps: MapSessions): void
     if (!isOver() && (isGuaranteed || isServable(world, located, left)))
       checkServed(options, located);
   }
-  if (disks.length > 2 || plan.n < 2 || isOver()) return;
+  const hasMajority = (partition: PartitionId) => {
+    const owners = world.preferenceLists.of(partition, plan.n);
+    return 2 * owners.filter((node) => left.includes(node)).length > owners.length;
+  };
+  const areMapsAvailable =
+    (disks.length === 2 && plan.n >= 2) ||
+    Array.from({ length: world.ring.partitionCount }, (_, id) => id as PartitionId).every(
+      hasMajority,
+    );
+  if (!areMapsAvailable || isOver()) return;
   maps.changeAll();
   if (!isOver()) maps.check(true);
 }

@@ -6,7 +6,7 @@
 import { keyAfterPrefix } from '../../api/bucket/scan.ts';
 import type { Client } from '../../api/client/client.ts';
 import { Sequencer, type SequencerEnvironment } from '../../api/map/sequencer.ts';
-import { mapPrefix, type PartitionId, type RecordKey } from '../../core/base/address.ts';
+import { mapPrefix, type RecordKey } from '../../core/base/address.ts';
 import { sleepOf } from '../../core/base/time.ts';
 import type { SharedRun } from '../checkers/checked-run.ts';
 import { WatchChecker } from '../checkers/watch-checker.ts';
@@ -101,11 +101,8 @@ export class MapProcess {
   }
 
   /** Watches all items of the map, and checks the changes that are delivered (I22). */
-  watch({ model, plan, report }: Pick<SharedRun, 'model' | 'plan' | 'report'>): void {
-    // If faults exceed what the quorums tolerate, an item can lose all of its replicas while its
-    // partition still converges and counts as intact.
-    const isIntact = (partition: PartitionId) => plan.isWithinModel && model.isIntact(partition);
-    const watchChecker = new WatchChecker(report, isIntact);
+  watch({ plan, report }: Pick<SharedRun, 'plan' | 'report'>): void {
+    const watchChecker = new WatchChecker(report, plan.isWithinModel);
     const prefix = mapPrefix('m');
     const [from, to] = [prefix as RecordKey, keyAfterPrefix(prefix) as RecordKey];
     this.sequencer.changes.add({ from, to, onChange: watchChecker.onChange });

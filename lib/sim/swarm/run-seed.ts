@@ -284,10 +284,7 @@ class Run {
       if (!this.isOver) maps.check(true);
     }
     if (this.isOver) return;
-    // Runs with shared disks skip the isolated-node check, because a one-way partition would stall
-    // writes. A coordinator keeps waiting for a replica node on a second disk as long as messages
-    // arrive from that node. It does so even if its own messages to that node are dropped.
-    if (hasRecovery && !hasDisks(plan)) {
+    if (hasRecovery) {
       const log = (line: string) => this.log(line);
       checkIsolatedNode({ ...shared, workload, random: this.split('cut off'), log });
       if (this.isOver) return;

@@ -172,8 +172,10 @@ class JobRun {
   /**
    * Returns false if the worker may have lost its lease since shortly before the attempt started.
    */
-  private isSound({ member: { process, stop, renewals }, startMs }: SeenAttempt): boolean {
-    if (process.isKilled || stop.signal.aborted) return false;
+  private isSound({ member: { process, stop, renewals }, startMs, state }: SeenAttempt): boolean {
+    if (process.isKilled) return false;
+    // A worker that stops during an outage waits for its handlers, but cannot store their results.
+    if (stop.signal.aborted && state !== 'running') return false;
     const times = [...renewals, this.cluster.nowMs];
     const isGap = (timeMs: number, index: number) =>
       timeMs > startMs - LEASE_MS && timeMs - (times[index - 1] ?? timeMs) > 0.7 * LEASE_MS;
