@@ -146,7 +146,7 @@ export class TableChecker {
     this.report.count('watch events checked', this.told.length);
     const problems: string[] = [];
     const report = (checker: string, problem: string) => problems.push(`${checker}: ${problem}`);
-    const watch = new WatchChecker(report, () => true);
+    const watch = new WatchChecker(report, true);
     const tell = (key: string, sequenceNumber: number, value: Found, before: Found) => {
       const place = locationOf(key);
       const change = {
@@ -154,7 +154,7 @@ export class TableChecker {
         before: bytesOf(before),
         isInitial: false,
       };
-      watch.onChange({ ...change, recordKey: place.recordKey }, place);
+      watch.onChange({ ...change, recordKey: place.recordKey });
     };
     for (const key of last.keys()) tell(key, 0, null, null);
     /** The first and last sequence numbers that the watch reported for each item. */
