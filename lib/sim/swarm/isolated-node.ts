@@ -60,8 +60,12 @@ export function checkIsolatedNode(options: FinalPhase): void {
       world.applyNetwork({ type, sources, targets });
     }
   };
+  // Each earlier write can still occupy the isolated coordinator while it waits for a second disk.
+  const keyCount = hasDisks(plan)
+    ? Math.min(KEY_COUNT_MAX, plan.coordinatorCountMax)
+    : KEY_COUNT_MAX;
   set('block');
-  for (const located of random.shuffle(served).slice(0, KEY_COUNT_MAX)) {
+  for (const located of random.shuffle(served).slice(0, keyCount)) {
     if (!isOver()) checkUpdate(options, located, isolated);
   }
   set('unblock');

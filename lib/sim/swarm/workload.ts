@@ -142,10 +142,11 @@ export class Workload {
     onEnded: (error: RingletError | null) => void,
     writer: ActorAddress | null = null,
   ): void {
-    const { world, oracle } = this.options;
+    const { world, oracle, model } = this.options;
     const { key, partition, bucket } = located;
     const client = world.clients[0]!;
-    const read = oracle.beginRead(key, false, world.nowMs);
+    const isRegular = this.overlaps(located, settings.replication.r) && model.isIntact(partition);
+    const read = oracle.beginRead(key, isRegular, world.nowMs);
     const onRead = ({ record, preferred }: GetResult) => {
       const set = record === null ? null : decodeVersionSet(record);
       const seen = oracle.endRead(read, set, world.nowMs);
