@@ -31,6 +31,8 @@ const TIMEOUT_MS = 10_000;
  * one second without replies, and the next coordinator may be unable to reach a quorum too.
  */
 const UPDATE_MS_MAX = 5_000;
+/** On multiple disks, a write can wait 5.5 seconds until the nodes of a second disk are confirmed down. */
+const MULTI_DISK_UPDATE_MS_MAX = 8_000;
 /** The maximum number of keys that are tested while the node is isolated. */
 const KEY_COUNT_MAX = 4;
 
@@ -88,7 +90,7 @@ function isServable(world: World, located: LocatedKey, isolated: ActorAddress): 
  * availability violation (I21) unless both succeed in time.
  */
 function checkUpdate(
-  { world, workload, report, isOver }: FinalPhase,
+  { world, plan, workload, report, isOver }: FinalPhase,
   located: LocatedKey,
   isolated: ActorAddress,
 ): void {
@@ -100,9 +102,10 @@ function checkUpdate(
   };
   workload.update(located, settings, onEnded, isolated);
   const beganMs = world.nowMs;
+  const boundMs = hasDisks(plan) ? MULTI_DISK_UPDATE_MS_MAX : UPDATE_MS_MAX;
   // Both requests may need a round trip between zones on each of three coordinators.
   world.runUntil(
-    beganMs + UPDATE_MS_MAX + 12 * world.config.zoneLatencyMs,
+    beganMs + boundMs + 12 * world.config.zoneLatencyMs,
     () => end !== null || isOver(),
   );
   if (end === 'done' || isOver()) return;

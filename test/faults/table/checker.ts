@@ -148,13 +148,12 @@ export class TableChecker {
     const report = (checker: string, problem: string) => problems.push(`${checker}: ${problem}`);
     const watch = new WatchChecker(report, true);
     const tell = (key: string, sequenceNumber: number, value: Found, before: Found) => {
-      const place = locationOf(key);
       const change = {
         item: itemOf(sequenceNumber, value),
         before: bytesOf(before),
         isInitial: false,
       };
-      watch.onChange({ ...change, recordKey: place.recordKey });
+      watch.onChange({ ...change, recordKey: recordKeyOf(key) });
     };
     for (const key of last.keys()) tell(key, 0, null, null);
     /** The first and last sequence numbers that the watch reported for each item. */
