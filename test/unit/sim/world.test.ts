@@ -376,7 +376,7 @@ test('the simulator passes its fault injection (buggify) probe to the actors', (
   t.false(cluster.world.cell(a).probe.buggify('y'));
 });
 
-test('a ring change that times out fails with an indefinite error, and can still be applied', (t) => {
+test('a ring change that times out fails with an indefinite error, and expires in frozen mailboxes', (t) => {
   const world = new World({ seed: 1, nodes: 3 });
   const errors: RingletError[] = [];
   for (const node of world.nodes) world.pause(node);
@@ -394,8 +394,8 @@ test('a ring change that times out fails with an indefinite error, and can still
     [['RINGLET_TIMEOUT', false]],
   );
   for (const node of world.nodes) world.resume(node);
-  world.runUntil(10_000, () => world.ring.epoch === 2);
-  t.is(world.ring.epoch, 2);
+  world.runUntil(10_000);
+  t.is(world.ring.epoch, 1);
 });
 
 test('an acknowledged ring change survives the loss of the only member that received it', (t) => {
