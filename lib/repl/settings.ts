@@ -17,7 +17,7 @@ export function parseSettings(
     const [, name, typed] = /^(\w+)=(.+)$/.exec(pair) ?? [];
     if (name === undefined || typed === undefined) {
       throw new InputError(
-        `Invalid setting "${pair}". Write it as NAME=VALUE, such as latencyMs=40 or weight=2.`,
+        `Invalid setting "${pair}". Write it as NAME=VALUE, such as latencyMs=40, weight=2 or rack=zone-2.`,
       );
     }
     if (names.has(name)) throw new InputError(`The setting "${name}" appears twice. Remove one.`);
