@@ -7,8 +7,6 @@
  */
 import { bytes } from '../core/base/codecs.ts';
 import { textOf } from '../core/base/json-form.ts';
-import type { ClusterConfig } from '../core/config/cluster-config.ts';
-import { listingQuorum } from '../core/config/replication.ts';
 import { LEGACY_INDEX } from './dispatch/lanes.ts';
 import type { DoneJob, Job } from './job.ts';
 import type { JobSource } from './job-queue.ts';
@@ -16,9 +14,7 @@ import { DEAD_SUFFIX, DONE_SUFFIX, HELD_SUFFIX, ORDER_INDEX } from './job-store.
 
 /** The part of a cluster that discovery uses. */
 export interface QueueSource extends JobSource {
-  readonly config: ClusterConfig;
-  readonly nodeIds: readonly string[];
-  maps(options: { readonly r: number }): Promise<string[]>;
+  maps(): Promise<string[]>;
 }
 
 /**
@@ -32,8 +28,7 @@ const SAMPLE_COUNT = 4;
  * @throws {RingletError} the same errors as `cluster.maps`
  */
 export async function findQueues(source: QueueSource): Promise<string[]> {
-  // A read quorum is used because reading from all replica nodes would fail while one is down.
-  const maps = await source.maps({ r: listingQuorum(source) });
+  const maps = await source.maps();
   const names = new Set(maps);
   for (const suffix of [DEAD_SUFFIX, DONE_SUFFIX, HELD_SUFFIX]) {
     for (const map of maps) if (map.endsWith(suffix)) names.add(map.slice(0, -suffix.length));

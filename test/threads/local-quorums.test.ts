@@ -28,7 +28,7 @@ test("a membership change is rejected if a zone could no longer meet the cluster
   }
 });
 
-test('the REPL lists the maps that an isolated zone has missed', async (t) => {
+test('the REPL and the API list the maps that an isolated zone has missed', async (t) => {
   await using cluster = await Cluster.open({
     nodes: 3,
     zones: 3,
@@ -42,6 +42,7 @@ test('the REPL lists the maps that an isolated zone has missed', async (t) => {
   const names = [...'abcdefghijklmnop'];
   for (const name of names) await cluster.map(name, { location: 'zone-2' }).set('key', 1);
   t.deepEqual(await replTargetOf(cluster, { kind: 'map', name: 'a' }).maps(), names);
+  t.deepEqual(await cluster.maps(), names);
 });
 
 test('an impossible local quorum creates no cluster, so a retry can add nodes', async (t) => {

@@ -5,6 +5,7 @@
 import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { readOptions } from '../../core/base/check.ts';
 import { publicKey } from '../../core/base/key.ts';
+import { ALL_REPLICAS, MAJORITY } from '../../core/base/quorum-size.ts';
 import { resolveLocation } from '../../core/config/location.ts';
 import {
   type AllBucketsEnvironment,
@@ -19,9 +20,9 @@ import {
 export interface BucketsOptions {
   /**
    * The number of replica nodes that must respond for each partition. With fewer than all of them,
-   * the result can miss a bucket or map whose replication factor is lower than the cluster's.
+   * the result can miss a bucket whose replication factor is lower than the cluster's.
    *
-   * @default N, or the number of nodes if there are fewer
+   * @default a majority for maps, and all replica nodes for buckets
    */
   readonly r?: number | undefined;
   /**
@@ -53,7 +54,8 @@ export async function listNames(
     environment.client.ring.members,
     environment.location,
   );
-  const settings = { ...readAllBucketsSettings(environment, given), location };
+  const quorum = kind === 'maps' ? MAJORITY : ALL_REPLICAS;
+  const settings = { ...readAllBucketsSettings(environment, given, quorum), location };
   const names: string[] = [];
   const all = allKeys[kind];
   let from: RecordKey | null = all.from;

@@ -27,7 +27,7 @@ import { type Batches, flatten } from '../../core/base/batches.ts';
 import { checkBoolean, checkInteger, checkSignal, readOptions } from '../../core/base/check.ts';
 import { binaryKey, type Key } from '../../core/base/key.ts';
 import { inParallel } from '../../core/base/parallel.ts';
-import { ALL_REPLICAS } from '../../core/base/quorum-size.ts';
+import { ALL_REPLICAS, type Quorum } from '../../core/base/quorum-size.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import { hasNoValue } from '../../core/clock/item-tag.ts';
 import { expiryOfRecord } from '../../core/clock/sibling-cursor.ts';
@@ -224,16 +224,17 @@ export function readScanOptions(bucketStart: string, options: ScanOptions, keyBy
 
 /**
  * Returns the settings for a scan of buckets whose replication factors are unknown. It reads all
- * replicas unless `r` is given.
+ * replicas unless `r` or `defaultQuorum` is given.
  */
 export function readAllBucketsSettings(
   { replication, requestTimeoutMs, location }: AllBucketsEnvironment,
   given: Given<{ r: number; timeoutMs: number; signal: AbortSignal }>,
+  defaultQuorum: Quorum = ALL_REPLICAS,
 ): RequestSettings {
   const { r, timeoutMs = requestTimeoutMs, signal } = given;
   const own = resolveReplication({ r, pr: 0, strict: true, local: false }, replication);
   return {
-    replication: r === undefined ? { ...own, r: ALL_REPLICAS } : own,
+    replication: r === undefined ? { ...own, r: defaultQuorum } : own,
     timeoutMs: checkTimeout('timeoutMs', timeoutMs),
     signal: checkSignal(signal),
     required: EMPTY_VECTOR,

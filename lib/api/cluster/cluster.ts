@@ -186,9 +186,6 @@ export class RunningCluster<NodeStats> extends MapAccess {
   /**
    * Returns the sorted names of all maps that contain at least one item.
    *
-   * By default every replica must respond, so the call fails while a node is down. Pass a lower `r`
-   * to tolerate that.
-   *
    * @throws {RingletError} The same errors as {@link buckets}.
    * @example for (const name of await cluster.maps()) console.log(name);
    */
