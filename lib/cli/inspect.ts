@@ -187,6 +187,7 @@ const stateNames: Readonly<Record<NodeReport['opening']['status'], string>> = {
   recovered: 'not closed',
   suspect: 'suspect',
   'rolled-back': 'rolled back',
+  salvaged: 'corrupt',
   quarantined: 'corrupt',
   refused: 'rejected',
 };

@@ -19,7 +19,7 @@ export type ClusterEvent =
       readonly node: string;
       /**
        * The state in which the node found its store: `created`, `opened`, `recovered`, `suspect`,
-       * `rolled-back` or `quarantined`.
+       * `rolled-back`, `salvaged` or `quarantined`.
        */
       readonly reason: string;
     }
@@ -45,10 +45,11 @@ export type ClusterEvent =
        *
        * - `recovered`: the node or its process was killed, and nothing was lost.
        * - `rolled-back`: the store is missing commits, or its file is missing.
+       * - `salvaged`: the file was corrupt, so it was rebuilt from its intact records.
        * - `quarantined`: the file was corrupt, so it was renamed and replaced with an empty one.
        * - `suspect`: the last run ended with a disk error, so records may have been lost.
        */
-      readonly status: 'recovered' | 'rolled-back' | 'quarantined' | 'suspect';
+      readonly status: 'recovered' | 'rolled-back' | 'salvaged' | 'quarantined' | 'suspect';
       /** A human-readable description of the problem. */
       readonly detail: string;
     }

@@ -40,7 +40,7 @@ export type HostEvent =
        */
       readonly type: 'store';
       readonly member: ActorAddress;
-      readonly status: 'recovered' | 'rolled-back' | 'quarantined' | 'suspect';
+      readonly status: 'recovered' | 'rolled-back' | 'salvaged' | 'quarantined' | 'suspect';
       readonly detail: string;
     }
   | {

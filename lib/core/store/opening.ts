@@ -82,6 +82,8 @@ export interface FoundStore {
  * - `suspect`: The previous run ended with an I/O error. No commit was lost, and the scrub will
  *   find any corrupt records.
  * - `rolled-back`: Commits are missing, or may be.
+ * - `salvaged`: The file was corrupt, and was rebuilt from its intact records. Other replicas supply
+ *   the rest.
  * - `quarantined`: The file was corrupt and was moved aside, so the store is empty.
  *
  * The store keeps its incarnation if it is `opened`, or `recovered` without a power loss.
@@ -89,7 +91,14 @@ export interface FoundStore {
  */
 export interface OpenReport {
   /** The condition of the store. */
-  readonly status: 'created' | 'opened' | 'recovered' | 'suspect' | 'rolled-back' | 'quarantined';
+  readonly status:
+    | 'created'
+    | 'opened'
+    | 'recovered'
+    | 'suspect'
+    | 'rolled-back'
+    | 'salvaged'
+    | 'quarantined';
   /** A description of the problem, or an empty string if there is none. */
   readonly detail: string;
   /**
@@ -226,11 +235,12 @@ function mayHaveLostData({ status }: OpenReport): boolean {
  *
  * - `promises`: Anything that it acknowledged, including its agreement to garbage-collect
  *   tombstones.
+ * - `gaps`: The records in its gaps, and any hints or metadata. Its other records are current.
  * - `copies`: Only replicas of records.
  * - `nothing`: No commits. This includes a `suspect` store, whose corrupt records the scrub
  *   repairs.
  */
-export type StoreLoss = 'promises' | 'copies' | 'nothing';
+export type StoreLoss = 'promises' | 'gaps' | 'copies' | 'nothing';
 
 /**
  * Returns what a store may have lost, given the condition in which it was opened.
@@ -241,6 +251,7 @@ export type StoreLoss = 'promises' | 'copies' | 'nothing';
 export function lossOf(report: OpenReport, isNewCluster: boolean): StoreLoss {
   const { status, durability } = report;
   if (status === 'created') return isNewCluster ? 'nothing' : 'promises';
+  if (status === 'salvaged') return 'gaps';
   if (!mayHaveLostData(report) || status === 'suspect') return 'nothing';
   return durability === 'early' ? 'copies' : 'promises';
 }

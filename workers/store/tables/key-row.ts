@@ -21,6 +21,7 @@ import { crc32 } from 'node:zlib';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
 import { ByteWriter } from '../../../lib/core/base/bytes.ts';
 import { recordDigest } from '../../../lib/core/store/digest.ts';
+import { crcTable, hashOfKey } from '../../../lib/core/store/key-hash.ts';
 import { type KeyspaceId, spaceOf } from '../../../lib/core/store/keyspace-id.ts';
 import { outlineOf } from '../../../lib/core/store/outline.ts';
 import {
@@ -69,23 +70,7 @@ export interface TableEntry extends OutlineEntry {
   readonly complete?: ValueReference | undefined;
 }
 
-/** The CRC-32 remainder of each byte. */
-const crcTable = Int32Array.from(
-  { length: 256 },
-  (_, byte) => ~crc32(Uint8Array.of(byte), 0xffffffff),
-);
-
-/**
- * Returns the CRC-32 of a key as a signed integer, seeded with its keyspace ID. Keys are short, so
- * this loop is cheaper than converting them to bytes.
- */
-export function hashOfKey(keyspaceId: KeyspaceId, key: RecordKey): number {
-  let crc = ~keyspaceId;
-  for (let index = 0; index < key.length; index++) {
-    crc = crcTable[(crc ^ key.charCodeAt(index)) & 0xff]! ^ (crc >>> 8);
-  }
-  return ~crc;
-}
+export { hashOfKey };
 
 /** Up to this size, a loop computes a checksum faster than a call of zlib on a new view. */
 const LOOP_BYTES_MAX = 64;
