@@ -31,8 +31,11 @@ const SLOT_DISTANCE = 4096;
  * sector.
  */
 const OLD_SLOT_DISTANCE = 512;
-/** The offset of the `corruptFileState` field in a slot. The first releases wrote 0 there. */
-const CORRUPT_FILE_OFFSET = 24;
+/**
+ * The offset in a slot of a field that is nonzero if the store file must be verified. Releases up to
+ * 0.5.0 wrote a fingerprint of the file there.
+ */
+const VERIFY_OFFSET = 24;
 const CONTENT_SIZE = 28;
 /**
  * The file offset of the record of SQLite's last WAL checkpoint. That record has the same size and
@@ -65,10 +68,8 @@ export class HighWaterMarkFile {
    */
   private readonly before: HighWaterMark | null = null;
   private written: HighWaterMark | null;
-  /**
-   * The fingerprint (`fileStateOf`) of a store file that was found to be corrupt, or 0 if none was.
-   */
-  readonly corruptFileState: number = 0;
+  /** True if the last session ended with an error that suggests a corrupt store file. */
+  readonly needsVerification: boolean;
   /** The last recorded checkpoint of SQLite's WAL, or `null` if none is known. */
   readonly walCheckpoint: WalCheckpoint | null;
 
@@ -84,32 +85,35 @@ export class HighWaterMarkFile {
    * or unreadable.
    */
   static peek(name: string): HighWaterMark | null {
-    let file: number | null = null;
     try {
-      file = fs.openSync(name, 'r');
-      return new HighWaterMarkFile(name, file).stored;
+      const mark = new HighWaterMarkFile(name, fs.openSync(name, 'r'));
+      mark.close();
+      return mark.stored;
     } catch {
       return null;
-    } finally {
-      if (file !== null) fs.closeSync(file);
     }
   }
 
   /** Opens or creates the mark file, and reads both slots. */
   constructor(name: string, file = openPrivateFile(name)) {
     this.file = file;
-    this.unsyncedDirectory = fs.fstatSync(this.file).size === 0 ? path.dirname(name) : null;
-    const slots = [this.readSlot(0), this.readSecondSlot()];
-    const [before, last] = slots
-      .filter((slot) => slot !== null)
-      .sort((one, other) => one.writeCount - other.writeCount)
-      .slice(-2);
-    const newest = last ?? before;
-    this.before = last === undefined ? null : before!.mark;
-    this.stored = this.written = newest?.mark ?? null;
-    this.writeCount = newest?.writeCount ?? 0;
-    this.corruptFileState = newest?.corruptFileState ?? 0;
-    this.walCheckpoint = this.readWalCheckpoint();
+    try {
+      this.unsyncedDirectory = fs.fstatSync(this.file).size === 0 ? path.dirname(name) : null;
+      const slots = [this.readSlot(0), this.readSecondSlot()];
+      const [before, last] = slots
+        .filter((slot) => slot !== null)
+        .sort((one, other) => one.writeCount - other.writeCount)
+        .slice(-2);
+      const newest = last ?? before;
+      this.before = last === undefined ? null : before!.mark;
+      this.stored = this.written = newest?.mark ?? null;
+      this.writeCount = newest?.writeCount ?? 0;
+      this.needsVerification = newest?.needsVerification ?? false;
+      this.walCheckpoint = this.readWalCheckpoint();
+    } catch (error) {
+      this.close();
+      throw error;
+    }
   }
 
   /**
@@ -173,7 +177,7 @@ export class HighWaterMarkFile {
     return {
       writeCount: this.slot.readDoubleLE(0),
       mark: { commitNumber: this.slot.readDoubleLE(8), incarnation: this.slot.readDoubleLE(16) },
-      corruptFileState: this.slot.readUInt32LE(CORRUPT_FILE_OFFSET),
+      needsVerification: this.slot.readUInt32LE(VERIFY_OFFSET) !== 0,
     };
   }
 
@@ -205,17 +209,16 @@ export class HighWaterMarkFile {
    * Writes the mark. It survives a process crash immediately, and a power loss only after
    * {@link sync}.
    *
-   * @param corruptFileState The fingerprint of the store file if that file is corrupt. The next
-   * open quarantines the file, unless it has been replaced in the meantime.
+   * @param needsVerification True if the next open must verify the store file.
    */
-  write(mark: HighWaterMark, corruptFileState = 0): void {
+  write(mark: HighWaterMark, needsVerification = false): void {
     if (this.hasOldSlot) this.moveOldSlot();
     this.writeCount++;
     this.written = mark;
     this.slot.writeDoubleLE(this.writeCount, 0);
     this.slot.writeDoubleLE(mark.commitNumber, 8);
     this.slot.writeDoubleLE(mark.incarnation, 16);
-    this.slot.writeUInt32LE(corruptFileState, CORRUPT_FILE_OFFSET);
+    this.slot.writeUInt32LE(Number(needsVerification), VERIFY_OFFSET);
     this.slot.writeUInt32LE(crc32(this.content), CONTENT_SIZE);
     const isFirst = this.writeCount % 2 === 0;
     const bytes = isFirst ? this.firstSector : this.slot;

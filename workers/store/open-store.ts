@@ -7,7 +7,7 @@
  * nodes have the lost data.
  */
 import fs from 'node:fs';
-import { isRingletError, messageOf, quote, RingletError } from '../../lib/core/errors.ts';
+import { quote, RingletError } from '../../lib/core/errors.ts';
 import { openMemoryStore } from '../../lib/core/store/memory-store.ts';
 import {
   checkLossIsRecoverable,
@@ -15,21 +15,20 @@ import {
   type HighWaterMark,
   type OpenReport,
 } from '../../lib/core/store/opening.ts';
-import { performance } from '../system/host-time.ts';
-import { type DiskSteps, runBlocking } from '../wal/disk-steps.ts';
+import { type DiskSteps, runBlocking, throttleProgress } from '../wal/disk-steps.ts';
 import { readWal, replay } from '../wal/wal-replay.ts';
 import { WriteAheadLog } from '../wal/write-ahead-log.ts';
+import { FailureDiagnosis } from './failure-diagnosis.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 import { migrateStore, removeBlockFile } from './legacy/migration.ts';
 import type { NodeStore, NodeStoreOptions } from './node-store.ts';
 import { createWriteBuffer, SqliteStore } from './sqlite-store.ts';
 import type { WalCheckpoint } from './sqlite-wal.ts';
 import { StoreDatabase } from './store-database.ts';
-import { CorruptFileError, isCorruption, openingError } from './store-errors.ts';
+import { CorruptFileError, openingError } from './store-errors.ts';
 import {
   checkSqliteVersion,
   createStoreFile,
-  fileStateOf,
   hasCompanion,
   hasOlderFormat,
   type OpenStoreFile,
@@ -41,11 +40,9 @@ import { formatOf, STORE_FORMAT_VERSION } from './store-format.ts';
 import { checkLastSession, StoreSession } from './store-session.ts';
 import { readTables } from './tables/read-tables.ts';
 import { RecordTables } from './tables/record-tables.ts';
+import { verifyStore } from './verify-store.ts';
 
 export type { NodeStore, NodeStoreOptions };
-
-/** The minimum interval between progress reports while a store is being opened. */
-const PROGRESS_MS = 100;
 
 /** Runs {@link openStoreSteps}, and blocks the thread meanwhile. */
 export function openNodeStore(options: NodeStoreOptions): NodeStore {
@@ -79,29 +76,39 @@ export function* openStoreSteps(options: NodeStoreOptions): DiskSteps<NodeStore>
     return Object.assign(store, { openReport, backUp: () => null, discardSteps });
   }
   checkSqliteVersion(sqliteVersion());
-  const corruption = options.corruption ?? migrateNow(options);
-  let mark: HighWaterMarkFile | null = null;
+  const diagnosis = new FailureDiagnosis(options);
+  let corruption = options.corruption ?? null;
   try {
-    mark = new HighWaterMarkFile(options.markPath ?? `${options.path}.mark`);
+    while (corruption === null) {
+      corruption = migrateNow(options);
+      try {
+        if (corruption === null) return yield* openOnce(options, null);
+      } catch (error) {
+        corruption = yield* diagnosis.examine(error);
+      }
+    }
+    return yield* openOnce(options, corruption);
+  } catch (error) {
+    throw openingError(error, 'open', options.path);
+  }
+}
+
+/**
+ * Makes one attempt to open a store, and closes its files on failure.
+ *
+ * @param corruption A description of the file's confirmed corruption, or `null`.
+ */
+function* openOnce(options: NodeStoreOptions, corruption: string | null): DiskSteps<NodeStore> {
+  const mark = new HighWaterMarkFile(options.markPath ?? `${options.path}.mark`);
+  try {
     const found =
       corruption === null
         ? yield* openOrCreate(options, mark)
         : yield* replaceCorrupt(options, mark.stored, corruption);
-    try {
-      return yield* recoverStore(options, found, mark);
-    } catch (error) {
-      // Some corruption appears only when the WAL is replayed or flushed.
-      const cause = isRingletError(error) ? error.cause : error;
-      if (found.report !== null || !isCorruption(cause)) throw error;
-      return yield* recoverStore(
-        options,
-        yield* replaceCorrupt(options, mark.stored, messageOf(cause)),
-        mark,
-      );
-    }
+    return yield* recoverStore(options, found, mark);
   } catch (error) {
-    mark?.close();
-    throw openingError(error, 'open', options.path);
+    mark.close();
+    throw error;
   }
 }
 
@@ -150,7 +157,8 @@ function* recoverStore(
     const { lastNumber, damagedCount } = yield* replay(rows, meta.writtenNumber, buffer, () =>
       buffer.endRow(),
     );
-    // The high-water mark file records the corruption that an earlier session found. If that file
+    if (report === null && mark.needsVerification) yield* verifyStore(connection);
+    // The high-water mark file records that an earlier session suspected corruption. If that file
     // is missing, as after `ringlet recover`, all rows are checked instead.
     if (report === null && mark.stored === null) for (const _ of readTables(tables)) yield;
     const openReport =
@@ -179,35 +187,13 @@ function* recoverStore(
   }
 }
 
-/** Returns a function that calls `onProgress` at most once per {@link PROGRESS_MS}. */
-export function throttleProgress(onProgress = () => {}): () => void {
-  let lastMs = performance.now();
-  return () => {
-    const nowMs = performance.now();
-    if (nowMs < lastMs + PROGRESS_MS) return;
-    lastMs = nowMs;
-    onProgress();
-  };
-}
-
-/** Opens the store file, or creates an empty one if it is missing or corrupt. */
+/** Opens the store file, or creates an empty one if it is missing. */
 function* openOrCreate(
   options: NodeStoreOptions,
-  { stored: mark, corruptFileState, walCheckpoint }: HighWaterMarkFile,
+  { stored: mark, walCheckpoint }: HighWaterMarkFile,
 ): DiskSteps<FoundFile> {
   if (fs.existsSync(options.path)) {
-    if (corruptFileState !== 0 && corruptFileState === fileStateOf(options.path))
-      return yield* replaceCorrupt(
-        options,
-        mark,
-        'the file was found to be corrupt when it was last open',
-      );
-    try {
-      return { file: openOwnFile(options, walCheckpoint), report: null };
-    } catch (error) {
-      if (!(error instanceof CorruptFileError)) throw error;
-      return yield* replaceCorrupt(options, mark, error.message);
-    }
+    return { file: openOwnFile(options, walCheckpoint), report: null };
   }
   const hasLeftoverFiles = hasCompanion(options.path);
   const { note = null } = options;

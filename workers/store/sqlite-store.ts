@@ -60,6 +60,7 @@ import type { StoreDatabase } from './store-database.ts';
 import {
   diskFullError,
   isCorruption,
+  isReadError,
   storeError,
   tryWrite,
   tryWriteSteps,
@@ -141,8 +142,8 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   private corruptCount = 0;
   /** The earliest time of the next test write that checks whether a full disk has space again. */
   private probeMs = 0;
-  /** True if an error has shown that the store's files are corrupt. */
-  private isCorrupt = false;
+  /** True if an error suggests that the store's files are corrupt or unreadable. */
+  private needsVerification = false;
   /** True until the node's first turn, while the node reads its startup state from the store. */
   private isStarting = true;
   private readonly reportProgress: () => void;
@@ -547,7 +548,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     yield* this.database.close();
     // A blocked thread cannot wait for an fsync in flight, so the log files then close after it.
     yield { runBlocking: () => {}, runInBackground: () => logClosed };
-    if (this.isCorrupt) this.session.markFileCorrupt(this.durableNumber);
+    if (this.needsVerification) this.session.requestVerification(this.durableNumber);
     this.session.close();
   }
 
@@ -580,7 +581,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
    */
   private failed(action: string, error: unknown): RingletError {
     this.state = 'failed';
-    this.isCorrupt ||= isCorruption(error);
+    this.needsVerification ||= isCorruption(error) || isReadError(error);
     return storeError(error, action, this.options.path);
   }
 }

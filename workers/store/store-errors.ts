@@ -39,9 +39,27 @@ export class CorruptBlockError extends Error {
   }
 }
 
+/** Reports that reads of a store keep failing, although no block stays unreadable. */
+export class UnreliableDiskError extends Error {
+  override readonly name = 'UnreliableDiskError';
+
+  constructor(cause: unknown) {
+    super('reads from the disk fail intermittently', { cause });
+  }
+}
+
+/** Returns true if the disk has failed a read, according to SQLite or the system. */
+export function isReadError(error: unknown): boolean {
+  if (error instanceof UnreliableDiskError) return true;
+  if (/^SQLITE_IOERR_(READ|CORRUPTFS)$/.test(sqliteCodeOf(error))) return true;
+  const isOfRead = error instanceof Error && 'syscall' in error && error.syscall === 'read';
+  return isOfRead && codeOf(error) !== 'EISDIR';
+}
+
 /**
- * Returns true if an error means that the store is corrupt. That includes a short read, which is
- * how SQLite reports a file that ends inside a page.
+ * Returns true if an error suggests that the store is corrupt. That includes a short read, which is
+ * how SQLite reports a file that ends inside a page. SQLite also reports most failed reads as
+ * corruption, so `failure-diagnosis.ts` must confirm it.
  */
 export function isCorruption(error: unknown): boolean {
   const code = sqliteCodeOf(error);
@@ -159,10 +177,19 @@ export const DISK_FULL_ADVICE = 'Free up space on that disk, then retry.';
 export const CORRUPT_ADVICE =
   'Run `ringlet inspect` on the data directory to find the corrupt store, and see docs/troubleshooting.md.';
 
+const READ_ERROR_ADVICE =
+  "The disk has failed a read, which does not mean that data is lost. Check the disk and the system's log, then retry.";
+
+/** Works like {@link isReadError} for an error from another thread, which has lost its cause. */
+export function reportsReadError(error: unknown): boolean {
+  return adviceOf(error) === READ_ERROR_ADVICE;
+}
+
 /** Returns the advice for an error of SQLite or the file system. */
 export function adviceFor(error: unknown): string {
   if (isOutOfSpace(error)) return DISK_FULL_ADVICE;
   if (isCorruption(error)) return CORRUPT_ADVICE;
+  if (isReadError(error)) return READ_ERROR_ADVICE;
   return (
     adviceByCode[codeOf(error) ?? ''] ??
     'Check that the disk is mounted, writable and free of errors.'
@@ -205,7 +232,8 @@ export function fileError(
 /** Creates the error for a failed file operation of an open store. */
 export function storeError(error: unknown, action: string, file: string): RingletError {
   const reason = writeReason(error, file);
-  const problem = `Cannot ${action} ${quote(file)}: ${messageOf(reason)}`;
+  const doubt = sqliteCodeOf(reason) === 'SQLITE_CORRUPT' ? ', or the disk has failed a read' : '';
+  const problem = `Cannot ${action} ${quote(file)}: ${messageOf(reason)}${doubt}`;
   return fileError(reason, 'RINGLET_STORE_FAILED', problem);
 }
 

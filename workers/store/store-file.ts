@@ -389,16 +389,6 @@ function checksumOf(meta: StoreMeta): number {
 }
 
 /**
- * Returns a fingerprint that changes when a file is modified or replaced, or 0 if the file is
- * missing. Collisions are possible but rare.
- */
-export function fileStateOf(file: string): number {
-  const status = fs.statSync(file, { bigint: true, throwIfNoEntry: false });
-  if (status === undefined) return 0;
-  return crc32(`${status.ino} ${status.size} ${status.mtimeNs}`) || 1;
-}
-
-/**
  * Returns true if any of a store's auxiliary files exist, even if the SQLite file itself is
  * missing.
  */

@@ -28,7 +28,7 @@ import type { HighWaterMarkFile } from './high-water-mark.ts';
 import type { NodeStoreOptions } from './node-store.ts';
 import type { StoreDatabase } from './store-database.ts';
 import { isOutOfSpace, isSyncFailure } from './store-errors.ts';
-import { fileStateOf, MetaWriter, type StoreMeta } from './store-file.ts';
+import { MetaWriter, type StoreMeta } from './store-file.ts';
 
 /**
  * Checks whether commits of the previous session were lost. Call this before anything is written.
@@ -190,6 +190,7 @@ export class StoreSession {
   *renewIncarnation(incarnation: number, commitNumber: number): DiskSteps {
     yield* this.markFile.announce(incarnation, this.meta.incarnation);
     yield* this.commitMeta({ incarnation });
+    this.incarnationInFile = incarnation;
     // The high-water mark is fsynced, because a mark of the old incarnation would make the store
     // look rolled back after a power loss.
     yield* this.syncMark(commitNumber);
@@ -236,16 +237,15 @@ export class StoreSession {
     };
   }
 
-  /**
-   * Records that the store file is corrupt, so that the next open quarantines it. Call this after
-   * the last change to the file.
-   */
-  markFileCorrupt(commitNumber: number): void {
+  /** Records that the store file may be corrupt, so that the next open verifies it. */
+  requestVerification(commitNumber: number): void {
+    // A mark with an incarnation that the file does not have would make it look rolled back.
+    if (this.meta.incarnation !== this.incarnationInFile) return;
     const mark = this.markAt(commitNumber);
     try {
-      this.markFile.write(mark, fileStateOf(this.options.path));
+      this.markFile.write(mark, true);
     } catch {
-      // The error is ignored, because the caller is already reporting the corruption. If it is not
+      // The error is ignored, because the caller is already reporting the failure. If it is not
       // recorded in the high-water mark file, the next session has to find it again.
     }
   }

@@ -5,10 +5,15 @@
  * 1. A procedure starts only after all earlier ones have ended, so the store is never open twice.
  * 2. An injected fsync delay neither prolongs a kill nor makes the thread appear hung.
  */
-import { throttleProgress } from '../store/open-store.ts';
+
 import { clearTimeout, setTimeout } from '../system/host-time.ts';
 import { Disk } from '../wal/disk.ts';
-import { type DiskSteps, runBlocking, runInBackground } from '../wal/disk-steps.ts';
+import {
+  type DiskSteps,
+  runBlocking,
+  runInBackground,
+  throttleProgress,
+} from '../wal/disk-steps.ts';
 
 /** The interval between heartbeats while a procedure waits for an injected delay. */
 const HEARTBEAT_MS = 100;

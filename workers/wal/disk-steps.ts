@@ -9,7 +9,7 @@
  */
 import fs from 'node:fs';
 import { codeOf } from '../../lib/core/errors.ts';
-import { performance, setImmediate } from '../system/host-time.ts';
+import { performance, setImmediate, setTimeout } from '../system/host-time.ts';
 import { ifExists } from '../system/lost-files.ts';
 import { isUnsupportedSync } from '../system/sync-files.ts';
 import type { Disk, SyncCall } from './disk.ts';
@@ -21,13 +21,15 @@ import type { Disk, SyncCall } from './disk.ts';
 const SLICE_MS_MIN = 0.5;
 const SLICE_MS_MAX = 2;
 
+const SLEEP_SLICE_MS = 100;
+
 /** Each read of a file waits for a round of the event loop, so the reads are large. */
 const READ_BYTES = 16 * 1024 * 1024;
 
 /** An operation that waits for the disk. A driver calls one of its two methods. */
 export interface DiskOperation {
   runBlocking(): void;
-  runInBackground(disk: Disk): Promise<void>;
+  runInBackground(disk: Disk, signal?: AbortSignal): Promise<void>;
 }
 
 /** A procedure that does nothing until a driver runs it. An operation's error is thrown into it. */
@@ -49,10 +51,24 @@ export function runBlocking<Result>(steps: DiskSteps<Result>, onStep?: () => voi
   return step.value;
 }
 
+/** The minimum interval between progress reports of a procedure. */
+const PROGRESS_MS = 100;
+
+/** Returns a function that calls `onProgress` at most once per {@link PROGRESS_MS}. */
+export function throttleProgress(onProgress = () => {}): () => void {
+  let lastMs = performance.now();
+  return () => {
+    const nowMs = performance.now();
+    if (nowMs < lastMs + PROGRESS_MS) return;
+    lastMs = nowMs;
+    onProgress();
+  };
+}
+
 interface BackgroundOptions {
   /** Called whenever the procedure continues after a wait. */
   readonly onStep?: () => void;
-  /** Cancels the procedure at its next pause. Operations are never interrupted or skipped. */
+  /** Cancels the procedure at its next pause. File operations are never interrupted or skipped. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -68,7 +84,7 @@ export async function runInBackground<Result>(
     const pausedMs = performance.now();
     if (step.value !== undefined || pausedMs >= endMs) {
       try {
-        await (step.value?.runInBackground(disk) ?? pause(signal));
+        await (step.value?.runInBackground(disk, signal) ?? pause(signal));
       } catch (error) {
         step = steps.throw(error);
         continue;
@@ -93,6 +109,20 @@ async function pause(signal: AbortSignal | undefined): Promise<void> {
 /** Converts a call with an error callback to a promise. */
 function completion(start: (onEnd: (error: Error | null) => void) => void): Promise<void> {
   return new Promise((resolve, reject) => start((error) => (error ? reject(error) : resolve())));
+}
+
+/** Waits in short slices, between which the procedure reports progress and can be canceled. */
+export function* sleepSteps(durationMs: number): DiskSteps {
+  for (let leftMs = durationMs; leftMs > 0; leftMs -= SLEEP_SLICE_MS) {
+    const sliceMs = Math.min(leftMs, SLEEP_SLICE_MS);
+    yield {
+      runBlocking: () => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, sliceMs),
+      runInBackground: async (_, signal) => {
+        await new Promise<void>((resolve) => setTimeout(resolve, sliceMs));
+        signal?.throwIfAborted();
+      },
+    };
+  }
 }
 
 export function* syncSteps(descriptor: number, call: SyncCall = 'fdatasync'): DiskSteps {

@@ -10,27 +10,21 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { messageOf, quote, RingletError } from '../../../lib/core/errors.ts';
+import { quote, RingletError } from '../../../lib/core/errors.ts';
 import { ObjectBuffer } from '../../../lib/core/store/object-buffer.ts';
 import { syncDirectory } from '../../system/sync-files.ts';
 import type { StoreProgress } from '../../transport/thread-messages.ts';
-import { runBlocking } from '../../wal/disk-steps.ts';
+import { runBlocking, throttleProgress } from '../../wal/disk-steps.ts';
 import { blocksSuffix } from '../../wal/file-names.ts';
 import { hasLegacyWal, readWal, replay } from '../../wal/wal-replay.ts';
 import { WriteAheadLog } from '../../wal/write-ahead-log.ts';
 import { Checkpointer } from '../checkpointer.ts';
+import { FailureDiagnosis } from '../failure-diagnosis.ts';
 import { HighWaterMarkFile } from '../high-water-mark.ts';
 import type { NodeStoreOptions } from '../node-store.ts';
-import {
-  CorruptFileError,
-  isCorruption,
-  isDiskFull,
-  openingError,
-  writeReason,
-} from '../store-errors.ts';
+import { isDiskFull, openingError, writeReason } from '../store-errors.ts';
 import {
   checkSqliteVersion,
-  fileStateOf,
   hasOlderFormat,
   type OpenStoreFile,
   openOwnStoreFile,
@@ -58,21 +52,32 @@ const neededBytesByPath = new Map<string, number>();
 export function* migrateStore(options: NodeStoreOptions): Generator<StoreProgress, string | null> {
   if (!hasOlderFormat(options.path)) return null;
   checkSqliteVersion(sqliteVersion());
-  let mark: HighWaterMarkFile | undefined;
+  const diagnosis = new FailureDiagnosis(options);
+  try {
+    for (;;) {
+      try {
+        yield* migrateOnce(options);
+        return null;
+      } catch (error) {
+        const onStep = throttleProgress(options.onProgress);
+        const corruption = runBlocking(diagnosis.examine(error), onStep);
+        if (corruption !== null) return corruption;
+      }
+    }
+  } catch (error) {
+    throw openingError(error, 'migrate', options.path);
+  }
+}
+
+function* migrateOnce(options: NodeStoreOptions): Generator<StoreProgress, void> {
+  const mark = new HighWaterMarkFile(options.markPath ?? `${options.path}.mark`);
   let old: OpenStoreFile | undefined;
   try {
-    mark = new HighWaterMarkFile(options.markPath ?? `${options.path}.mark`);
-    // Opening the store reports the corruption that its last session has recorded.
-    if (mark.corruptFileState === fileStateOf(options.path)) return null;
     old = openOwnStoreFile(options, mark.walCheckpoint);
     if (formatOf(old.database) < STORE_FORMAT_VERSION) yield* replaceFile(options, old, mark);
-    return null;
-  } catch (error) {
-    if (error instanceof CorruptFileError || isCorruption(error)) return messageOf(error);
-    throw openingError(error, 'migrate', options.path);
   } finally {
     old?.database.close();
-    mark?.close();
+    mark.close();
   }
 }
 

@@ -258,6 +258,12 @@ export class RecordTables implements Layer {
     for (let next = 0; next < changes.length; ) next = this.writeSegment(changes, next);
   }
 
+  /** Throws if corruption would prevent a stored key from being overwritten or removed. */
+  checkWritable(keyspaceId: KeyspaceId, key: RecordKey): void {
+    const row = this.tableOf(keyspaceId).getRow(keyspaceId, key);
+    if (row === null || (row.valueId !== 0 && !this.values.has(row))) throw new RowOrderError();
+  }
+
   /** Discards the loaded segments, which may have changes that the file does not have. */
   onRollback(): void {
     this.loaded.clear();

@@ -93,6 +93,11 @@ export class ValueTable {
     return bytesOf(Buffer.concat(parts));
   }
 
+  /** Returns true if the record that a key row refers to exists and belongs to that key. */
+  has({ valueId, keyHash }: KeyRow): boolean {
+    return this.statements.has().get(valueId, keyHash) !== undefined;
+  }
+
   /** Appends a record and returns its ID. */
   insert(keyHash: number, record: Uint8Array): number {
     const id = this.statements.insert().run(keyHash, partOf(record, 0)).lastInsertRowid as number;
@@ -145,6 +150,7 @@ function statementsOf(database: Database.Database) {
     'FROM json_each(?) AS wanted CROSS JOIN value AS stored ON stored.id = wanted.value';
   return {
     one: prepareLazily(database, 'SELECT record FROM value WHERE id = ?', 'pluck'),
+    has: prepareLazily(database, 'SELECT 1 FROM value WHERE id = ? AND key_hash = ?', 'pluck'),
     many: prepareLazily(database, many, 'pluck'),
     insert: prepareLazily(database, 'INSERT INTO value (key_hash, record) VALUES (?, ?)'),
     update: prepareLazily(database, 'UPDATE value SET record = ? WHERE id = ? AND key_hash = ?'),
