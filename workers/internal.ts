@@ -41,19 +41,24 @@ export {
 } from './host/backup-retention.ts';
 export { type OpenedHost, openHost } from './host/open-host.ts';
 export { ThreadHost } from './host/thread-host.ts';
+export { findLostRecords, isPartlyDamaged } from './inspect/diagnosis.ts';
 export { copyDirectory } from './inspect/directory-copy.ts';
 export {
   combineReports,
   type DirectoryReport,
   type DirectorySurvey,
-  FOREIGN_DETAIL_PREFIX,
   findLosses,
   inspectNode,
+  isForeign,
   type Losses,
   type NodeReport,
   pendingChanges,
   surveyDirectory,
+  unfinishedRecoveryOf,
 } from './inspect/inspect.ts';
+export { type LostRecords, withFurtherLosses } from './inspect/lost-records.ts';
+export { type AcceptedLoss, removeRecoveryFile } from './inspect/recovery-file.ts';
+export { acceptLostRecords, beginRecovery } from './recover/accept-lost-records.ts';
 export { hasOtherProcesses, isHostProcess } from './shared/open-shared.ts';
 export { ProcessClient } from './shared/process-client.ts';
 export { acceptStopRequests } from './shared/stop-requests.ts';

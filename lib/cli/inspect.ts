@@ -6,16 +6,24 @@ import {
   combineReports,
   type DirectoryReport,
   type DirectorySurvey,
+  findLostRecords,
+  type LostRecords,
   type NodeReport,
   pendingChanges,
   probeCluster,
   spaceNames,
 } from '../../workers/internal.ts';
 import { isRingletError, quote } from '../core/errors.ts';
+import { queueOfMap } from '../jobs/find-queues.ts';
 import { inspectNodes, surveyDataDirectory } from '../terminal/data-directory-survey.ts';
 import { ExitStatus, inputErrorOf } from '../terminal/exit.ts';
 import { formatCount, formatTable, type Output, plural } from '../terminal/output.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
+import { lostRecordLines } from './lost-records.ts';
+
+interface InspectReport extends DirectoryReport {
+  readonly lostRecords: readonly LostRecords[];
+}
 
 /** The options of `ringlet inspect`, as parsed by Commander. */
 export interface InspectArguments {
@@ -33,10 +41,12 @@ export async function inspect(
   return report.verdict === 'sound' ? ExitStatus.Ok : ExitStatus.Failed;
 }
 
-async function inspectDirectory(directory: string, signal: AbortSignal): Promise<DirectoryReport> {
+async function inspectDirectory(directory: string, signal: AbortSignal): Promise<InspectReport> {
   await probeCluster([directory]);
   const survey = surveyDataDirectory(directory);
-  return combineReports(survey, await inspectNodes(survey, signal));
+  const nodes = await inspectNodes(survey, signal);
+  const lostRecords = await findLostRecords(survey, nodes, queueOfMap, signal);
+  return { ...combineReports(survey, nodes), lostRecords };
 }
 
 /**
@@ -52,12 +62,12 @@ async function asInput<T>(directory: string, work: () => Promise<T>): Promise<T>
     throw inputErrorOf(
       `Cannot inspect ${quote(directory)}`,
       error,
-      "Check that its files are readable, and that the system's temporary directory has space for a copy of the largest node.",
+      "Check that its files are readable, and that the system's temporary directory has space for a copy of them.",
     );
   }
 }
 
-function sayReport(report: DirectoryReport, output: Output): void {
+function sayReport(report: InspectReport, output: Output): void {
   sayDirectory(report, output);
   output.say();
   for (const line of formatTable(fileRows(report))) output.say(line);
@@ -74,6 +84,9 @@ function sayReport(report: DirectoryReport, output: Output): void {
     output.say(`Node ${id} changed while its files were copied, so its numbers are approximate.`);
   }
   for (const problem of report.problems) output.say(problem);
+  for (const line of lostRecordLines(report.lostRecords)) output.say(line);
+  if (report.lostRecords.length > 0)
+    output.say('Restore a backup, or accept this loss with `ringlet recover`.');
   output.say(
     report.verdict === 'sound'
       ? 'The data directory is intact.'

@@ -1,31 +1,39 @@
 /**
- * `ringlet recover`: reports which nodes have lost their files and which writes may be missing.
- * After the user confirms, it opens the cluster and rebuilds the lost nodes from the remaining
- * replicas.
+ * `ringlet recover`: reports which nodes have lost their files and which records are lost. After the
+ * user confirms, it gives up those records and rebuilds the nodes from the remaining replicas.
  */
 import path from 'node:path';
 import { createInterface } from 'node:readline/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
+  type AcceptedLoss,
   acceptLosses,
+  acceptLostRecords,
+  beginRecovery,
   checkMounted,
   type DirectorySurvey,
   directoryOfNode,
-  FOREIGN_DETAIL_PREFIX,
   findLosses,
+  findLostRecords,
+  isForeign,
+  isPartlyDamaged,
   isWritable,
-  type Losses,
   probeCluster,
+  removeRecoveryFile,
   surveyDirectory,
+  unfinishedRecoveryOf,
+  withFurtherLosses,
 } from '../../workers/internal.ts';
 import { asSentence, quote } from '../core/errors.ts';
 import type { Cluster, FolderReport } from '../index.ts';
+import { queueOfMap } from '../jobs/find-queues.ts';
 import { inspectNodes, surveyDataDirectory } from '../terminal/data-directory-survey.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
 import { checkLocalPath } from '../terminal/local-paths.ts';
 import type { Output } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
+import { type Diagnosis, sayOutcome, sayPreview } from './recover-report.ts';
 
 /** The options of `ringlet recover`, as parsed by Commander. */
 export interface RecoverArguments {
@@ -62,39 +70,84 @@ export async function recover(
     );
   const moves = parseMoves(given.folder, survey);
   checkDisks(survey, moves);
-  const nodes = await inspectNodes(survey, signal);
-  const losses = findLosses(cluster, nodes);
-  const isWhole = losses.lost.length === 0 && survey.problems.length === 0;
-  if (isWhole && moves.size === 0 && !hasMoved(cluster.members, survey.folders)) {
+  const diagnosis = await diagnose(survey, signal);
+  const { losses, damaged, isUnfinished } = diagnosis;
+  const finish = ({ isUnbounded, ...loss }: AcceptedLoss, isRecovered: boolean) => {
+    const mayMissWrites = isUnbounded || loss.lostRecords.length > 0;
+    output.result({ ...losses, mayMissWrites, damaged, ...loss, isRecovered });
+    return isRecovered ? ExitStatus.Ok : ExitStatus.Failed;
+  };
+  const isIntact = losses.lost.length + damaged.length + survey.problems.length === 0;
+  if (isIntact && !isUnfinished && moves.size === 0 && !hasMoved(cluster.members, survey.folders)) {
     output.say('Nothing is lost, so there is nothing to recover.');
-    output.result({ ...losses, isRecovered: true });
-    return ExitStatus.Ok;
+    return finish(diagnosis.loss, true);
   }
-  sayLosses(survey, losses, moves, output);
+  sayPreview(diagnosis, moves, output);
   if (given.yes !== true && !(await ask(terminal))) {
     output.remark(
       'Nothing was changed. To recover as shown above, run the command again with --yes.',
     );
-    output.result({ ...losses, isRecovered: false });
-    return ExitStatus.Failed;
+    return finish(diagnosis.loss, false);
   }
-  const lost = losses.lost.map(({ id }) => id);
-  const foreign = nodes.filter(({ opening }) => opening.detail.startsWith(FOREIGN_DETAIL_PREFIX));
-  await acceptLosses(survey.path, { cluster, lost, foreign: foreign.map(({ id }) => id), moves });
+  const { loss, isRecovered } = await runRecovery(diagnosis, moves, terminal);
+  sayOutcome(diagnosis, loss, isRecovered, output);
+  return finish(loss, isRecovered);
+}
+
+async function diagnose(survey: DirectorySurvey, signal: AbortSignal): Promise<Diagnosis> {
+  const nodes = await inspectNodes(survey, signal);
+  const losses = findLosses(survey.cluster!, nodes);
+  const damaged = nodes
+    .filter((node) => losses.left.includes(node.id) && isPartlyDamaged(node))
+    .map(({ id, problems }) => ({ id, problem: problems.join('; ') }));
+  const earlier = unfinishedRecoveryOf(survey);
+  const found = await findLostRecords(survey, nodes, queueOfMap, signal);
+  const loss = {
+    isUnbounded: losses.mayMissWrites || earlier?.isUnbounded === true,
+    sinceMs: (earlier?.isUnbounded === true ? earlier : losses).sinceMs,
+    lostShare: Math.max(losses.lostShare, earlier?.lostShare ?? 0),
+    lostRecords: withFurtherLosses(earlier?.lostRecords ?? [], found),
+  };
+  return { survey, nodes, losses, damaged, loss, isUnfinished: earlier !== null };
+}
+
+async function runRecovery(
+  { survey, nodes, losses, loss: previewed }: Diagnosis,
+  moves: ReadonlyMap<string, string>,
+  terminal: Terminal,
+): Promise<{ loss: AcceptedLoss; isRecovered: boolean }> {
+  const { output, signal } = terminal;
+  const cluster = survey.cluster!;
+  const idsOf = (some: readonly { readonly id: string }[]) => some.map(({ id }) => id);
+  const corrupt = idsOf(nodes.filter(({ opening }) => opening.status === 'salvaged'));
+  await acceptLosses(survey.path, {
+    cluster,
+    lost: idsOf(losses.lost),
+    foreign: idsOf(nodes.filter(isForeign)),
+    moves,
+    beforeReset: (directory) => beginRecovery(directory, previewed, corrupt),
+  });
   const options = { dataDir: survey.path, create: false };
+  let loss = previewed;
+  if (loss.isUnbounded || loss.lostRecords.length > 0 || nodes.some(isPartlyDamaged)) {
+    // The nodes first salvage their files and repair what they can. Only the rest is given up.
+    const areAllUp = await withCluster(options, terminal, async (opened) => {
+      await repair(opened, signal);
+      explainDownNodes(opened, output);
+      return opened.nodeIds.every((id) => opened.node(id).isUp);
+    });
+    if (!areAllUp) return { loss, isRecovered: false };
+    loss = await acceptLostRecords(survey.path, cluster, loss, queueOfMap, signal);
+  }
   const isRecovered = await withCluster(options, terminal, async (opened) => {
     warnOfSharedDisks(opened, output);
     const isComplete = await rebuildReplicas(opened, signal);
     if (!isComplete) explainDownNodes(opened, output);
+    const { folders } = await opened.disks();
+    if (isComplete) removeRecoveryFile([survey.path, ...folders.map((folder) => folder.path)]);
     return isComplete;
   });
-  output.say(
-    isRecovered
-      ? 'The cluster is recovered.'
-      : 'The cluster opens, but some replicas could not be rebuilt. Run `ringlet inspect` to find the affected nodes.',
-  );
-  output.result({ ...losses, isRecovered });
-  return isRecovered ? ExitStatus.Ok : ExitStatus.Failed;
+  return { loss, isRecovered };
 }
 
 function surveyWithSpare(folder: string): DirectorySurvey {
@@ -150,48 +203,6 @@ function hasMoved(
   return folders.length > 1 && members.some(({ id, rack }) => rack !== diskOf(id));
 }
 
-function sayLosses(
-  { cluster, folders, problems }: DirectorySurvey,
-  losses: Losses,
-  moves: ReadonlyMap<string, string>,
-  output: Output,
-): void {
-  const say = (label: string, text: string) => output.say(label.padEnd(9) + text);
-  say('intact', losses.left.map((id) => `node ${id}`).join(', ') || 'no nodes');
-  for (const { id, problem } of losses.lost) say('lost', `node ${id}: ${problem}`);
-  for (const problem of problems) say('lost', `${problem} (its spare copy will be used)`);
-  const troubled = folders.filter(({ trouble }) => trouble !== null);
-  const missing = describeMissing(losses);
-  // The application may have kept writing to the lost directories while the surviving ones were
-  // offline. The surviving directories have no record of such writes, so the report mentions the
-  // possibility.
-  const alone = `only writes after ${timeOf(cluster!.savedMs)} that reached none of the remaining directories`;
-  const isOpen = troubled.length > 0 && !losses.mayMissWrites;
-  say('missing', isOpen ? alone : missing);
-  for (const { path, nodes } of troubled) {
-    const staying = nodes.filter((id) => !moves.has(id)).join(', ');
-    if (staying === '') continue;
-    say(
-      'plan',
-      `create an empty ${quote(path)} for ${staying} (mount its disk before you continue)`,
-    );
-  }
-  for (const [id, folder] of moves) say('plan', `move node ${id} to ${quote(folder)}`);
-  if (losses.lost.length > 0) say('plan', 'rebuild the lost nodes from the remaining replicas');
-}
-
-function describeMissing({ mayMissWrites, sinceMs, lostShare }: Losses): string {
-  if (!mayMissWrites) return 'no writes';
-  if (sinceMs !== null) return `possibly the writes since ${timeOf(sinceMs)}`;
-  const share = `${Math.ceil(100 * lostShare)}% of the keys, which had no other replica`;
-  const latest = 'possibly the latest writes, and writes that had not reached the intact nodes';
-  return lostShare === 0 ? latest : `${share}; restoring a backup may recover more`;
-}
-
-function timeOf(timeMs: number): string {
-  return `${new Date(timeMs).toISOString().slice(0, 19).replace('T', ' ')} UTC`;
-}
-
 /**
  * Asks the user for confirmation. Returns false without asking if stdin is not a terminal or
  * `--json` is set.
@@ -229,6 +240,16 @@ async function rebuildReplicas(cluster: Cluster, signal: AbortSignal): Promise<b
   const { folders } = await cluster.disks();
   if (hasMoved(cluster.ring().members, folders)) await cluster.plan().commit();
   await cluster.transition()?.done;
+  const isComplete = await repair(cluster, signal);
+  const endMs = performance.now() + SETTLE_MS_MAX;
+  while (isComplete && (await cluster.disks()).sinceMs !== null && performance.now() < endMs) {
+    await sleep(SETTLE_POLL_MS, null, { signal });
+  }
+  return isComplete;
+}
+
+/** Runs a repair with a progress bar, and returns true if it is complete. */
+async function repair(cluster: Cluster, signal: AbortSignal): Promise<boolean> {
   let doneCount = 0;
   using _progress = showProgress('repair', cluster.config.partitions, () => doneCount);
   const { isComplete } = await cluster.repair({
@@ -237,9 +258,5 @@ async function rebuildReplicas(cluster: Cluster, signal: AbortSignal): Promise<b
       doneCount = progress.doneCount;
     },
   });
-  const endMs = performance.now() + SETTLE_MS_MAX;
-  while (isComplete && (await cluster.disks()).sinceMs !== null && performance.now() < endMs) {
-    await sleep(SETTLE_POLL_MS, null, { signal });
-  }
   return isComplete;
 }

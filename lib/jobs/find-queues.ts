@@ -56,6 +56,17 @@ export async function isQueue(source: JobSource, name: string): Promise<boolean>
   return isEmpty && hasOrderIndex;
 }
 
+/** Returns the queue that a map belongs to, judging only by index definitions, or `null`. */
+export function queueOfMap(
+  map: string,
+  indexesOf: (map: string) => readonly { name: string; fields: readonly string[] }[],
+): string | null {
+  const suffix = [DEAD_SUFFIX, DONE_SUFFIX, HELD_SUFFIX].find((one) => map.endsWith(one)) ?? '';
+  const queue = map.slice(0, map.length - suffix.length);
+  const order = indexesOf(queue).find(({ name }) => name === ORDER_INDEX);
+  return order?.fields.includes('place') === true ? queue : null;
+}
+
 /**
  * Parses a stored job, or returns `null` if the bytes are not a job. Dates and buffers in it remain
  * in their stored string form.

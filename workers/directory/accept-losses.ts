@@ -41,6 +41,8 @@ interface Acceptance {
   readonly foreign: readonly string[];
   /** The new directory for each node that moves, by node ID. The node need not be lost. */
   readonly moves: ReadonlyMap<string, string>;
+  /** Called when the nodes have moved, and before the evidence of their losses is removed. */
+  readonly beforeReset?: (directory: DataDirectory) => void;
 }
 
 /**
@@ -72,6 +74,7 @@ export async function acceptLosses(name: string, acceptance: Acceptance): Promis
       if (status === 'foreign' && isNeeded) await setDirectoryAside(path, cluster.clusterId);
     }
     for (const [id, folder] of moves) await moveNode(directory, id, folder);
+    acceptance.beforeReset?.(directory);
     for (const id of lost) {
       await directories.recreateDirectoryOf(id, moves.has(id));
       progressTracker.forget(id);

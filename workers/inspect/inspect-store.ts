@@ -8,10 +8,11 @@
 import { setImmediate } from 'node:timers/promises';
 import type Database from 'better-sqlite3';
 import { findItem } from '../../lib/api/map/item.ts';
-import { type RecordKey, splitRecordKey } from '../../lib/core/base/address.ts';
+import { type PartitionId, type RecordKey, splitRecordKey } from '../../lib/core/base/address.ts';
 import { MalformedError } from '../../lib/core/base/bytes.ts';
 import { describeNames } from '../../lib/core/base/key.ts';
 import { decodeVersionSet, expiryOf, siblingCount } from '../../lib/core/clock/version-set.ts';
+import { gapOfEntry } from '../../lib/core/store/gaps.ts';
 import {
   bySpace,
   partitionOfKeyspace,
@@ -20,7 +21,7 @@ import {
 } from '../../lib/core/store/keyspace-id.ts';
 import { isRemoval } from '../../lib/core/store/layers.ts';
 import { ObjectBuffer } from '../../lib/core/store/object-buffer.ts';
-import { CORRUPT } from '../../lib/core/store/partition-store.ts';
+import { CORRUPT, type StoreEntry } from '../../lib/core/store/partition-store.ts';
 import { LegacyReader } from '../store/legacy/legacy-reader.ts';
 import { checkPages } from '../store/store-file.ts';
 import { formatOf, STORE_FORMAT_VERSION } from '../store/store-format.ts';
@@ -97,6 +98,8 @@ export interface StoreContent {
    * opened and a map is used.
    */
   readonly transactionCount: number;
+  /** The number of keys and key ranges that a salvage could not read, and that are not repaired yet. */
+  readonly gapCount: number;
 }
 
 /**
@@ -133,6 +136,7 @@ export async function readContent(
     buckets: versions.namesOf('bucket').map(([bucket, count]) => ({ bucket, count })),
     maps: versions.namesOf('map').map(([map, count]) => ({ map, count })),
     transactionCount,
+    gapCount: versions.gapCount,
   };
 }
 
@@ -189,14 +193,21 @@ class SpaceTally {
       this.addCorrupt(partition, key);
       return;
     }
+    this.countGap(partition, { key, record });
     this.count++;
     this.bytes += key.length + record.length;
   }
 
   addCorrupt(partition: number, key: RecordKey): void {
+    this.countGap(partition, { key, record: CORRUPT });
     this.damagedCount++;
     if (this.damaged.length === NAMED_COUNT_MAX) return;
     this.damaged.push({ partition, key: nameOf(this.space, key) });
+  }
+
+  private countGap(partition: number, entry: StoreEntry): void {
+    if (this.space === 'notes' && gapOfEntry(partition as PartitionId, entry) !== null)
+      this.versions.gapCount++;
   }
 
   content(): SpaceContent {
@@ -212,6 +223,7 @@ class VersionTally {
   expiredCount = 0;
   siblingCountMax = 0;
   transactionCount = 0;
+  gapCount = 0;
   private readonly counts = { bucket: new Map<string, number>(), map: new Map<string, number>() };
   private readonly nowMs = Date.now();
 

@@ -54,6 +54,8 @@ import { runBlocking } from '../wal/disk-steps.ts';
 import { readWal } from '../wal/wal-replay.ts';
 import { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { readContent, type StoreContent } from './inspect-store.ts';
+import { openOffline } from './offline-store.ts';
+import { type AcceptedLoss, readRecoveryFile } from './recovery-file.ts';
 
 /** The facts that a directory's file names and `cluster.json` provide, before any store is read. */
 export interface DirectorySurvey {
@@ -167,6 +169,12 @@ export function surveyDirectory(name: string, takesSpare = false): DirectorySurv
   );
   const [isInUse, ownerPid] = [owner !== null, owner?.pid ?? null];
   return { path: directory, cluster, folders, nodes, isInUse, ownerPid, problems };
+}
+
+/** Returns the loss that an interrupted `ringlet recover` has accepted, or `null`. */
+export function unfinishedRecoveryOf({ path, folders }: DirectorySurvey): AcceptedLoss | null {
+  const present = folders.filter(({ trouble }) => trouble === null);
+  return readRecoveryFile([path, ...present.map((folder) => folder.path)]);
 }
 
 /** Returns the membership changes that were requested but have not finished. */
@@ -288,9 +296,23 @@ async function inspectStore(
   } catch (error) {
     if (!(error instanceof CorruptFileError || isCorruption(error))) throw error;
     const detail = messageOf(error);
-    const opening = predict({ status: 'quarantined', detail });
+    const opening = predict({ status: salvageCopy(copy, survey, node, detail), detail });
     return { opening, fileCheck: detail, session: null, content: null };
   }
+}
+
+/** Opens the copy of a corrupt store as its node would, and returns the resulting status. */
+function salvageCopy(
+  { file, isConsistent }: InspectedCopy,
+  { cluster }: DirectorySurvey,
+  { id }: SurveyedNode,
+  corruption: string,
+): OpenReport['status'] {
+  if (cluster === null || !isConsistent) return 'quarantined';
+  const files = { storePath: file, markPath: `${file}.mark` };
+  const store = openOffline(cluster, id, files, { corruption });
+  store.discard();
+  return store.openReport.status;
 }
 
 function checkContent(
@@ -328,7 +350,11 @@ function predictOpening(
 }
 
 /** The first words of the `detail` for a file that belongs to another node or cluster. */
-export const FOREIGN_DETAIL_PREFIX = 'it belongs to node';
+const FOREIGN_DETAIL_PREFIX = 'it belongs to node';
+
+export function isForeign({ opening }: NodeReport): boolean {
+  return opening.detail.startsWith(FOREIGN_DETAIL_PREFIX);
+}
 
 /**
  * Returns a `refused` result if a store belongs to another node or cluster, and otherwise `null`.
@@ -362,7 +388,7 @@ function findSetAside(directory: string, nodeId: string): SetAsideFile[] {
 }
 
 function problemsOf({ opening, content }: StoreReport): string[] {
-  const isLoss = ['rolled-back', 'quarantined', 'refused'].includes(opening.status);
+  const isLoss = ['rolled-back', 'salvaged', 'quarantined', 'refused'].includes(opening.status);
   const damaged = spaceNames.flatMap((space) => {
     const { damagedCount, damaged } = content?.spaces[space] ?? { damagedCount: 0, damaged: [] };
     if (damagedCount === 0) return [];
@@ -370,7 +396,9 @@ function problemsOf({ opening, content }: StoreReport): string[] {
     if (damaged.length < damagedCount) keys.push('…');
     return [`corrupt ${space}: ${damagedCount} (${keys.join(', ')})`];
   });
-  return [...(isLoss ? [opening.detail] : []), ...damaged];
+  const gapCount = content?.gapCount ?? 0;
+  const gaps = gapCount === 0 ? [] : [`keys or key ranges missing since a salvage: ${gapCount}`];
+  return [...(isLoss ? [opening.detail] : []), ...damaged, ...gaps];
 }
 
 /** The complete report on a data directory. */
@@ -395,6 +423,7 @@ export function combineReports(
   const hasCommits = nodes.some(({ session }) => session !== null && session.commitNumber > 0);
   const problems = [
     ...survey.problems,
+    ...(unfinishedRecoveryOf(survey) === null ? [] : ['`ringlet recover` has not finished']),
     ...nodes.flatMap((node) => {
       // A node without a store file or a high-water mark looks new. If other nodes have commits,
       // however, it must have run too and lost its files.
@@ -442,7 +471,7 @@ function hasLoss(
 }
 
 export interface Losses {
-  /** The nodes that still have every write that they acknowledged. */
+  /** The nodes that have every write that they acknowledged, apart from corrupt records and gaps. */
   readonly left: readonly string[];
   readonly lost: readonly { readonly id: string; readonly problem: string }[];
   /** False if the remaining nodes have every acknowledged write. */
@@ -462,8 +491,10 @@ export interface Losses {
  */
 export function findLosses(cluster: ClusterFile, nodes: readonly NodeReport[]): Losses {
   const isLost = (node: NodeReport) => node.opening.status === 'refused' || hasLoss(node, cluster);
+  const hasRecords = (node: NodeReport) =>
+    node.content !== null || node.opening.status === 'salvaged';
   const lost = nodes.filter(isLost).map(({ id, opening }) => ({ id, problem: opening.detail }));
-  const left = nodes.filter((node) => !isLost(node) && node.content !== null).map(({ id }) => id);
+  const left = nodes.filter((node) => !isLost(node) && hasRecords(node)).map(({ id }) => id);
   const ring = ringOf(cluster);
   const { intact = [], others = [] } = Object.groupBy(ring.members, ({ id }) =>
     left.includes(id) ? 'intact' : 'others',

@@ -69,6 +69,7 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
   [
     ['workers/follow/', 'Continuous backup'],
     ['workers/inspect/', 'Offline inspection of a data directory'],
+    ['workers/recover/', 'Offline repair after an accepted data loss'],
     ['workers/shared/', 'Sharing a data directory between processes, with failover'],
   ],
   [['lib/jobs/', 'The job queue']],

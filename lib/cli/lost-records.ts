@@ -1,0 +1,82 @@
+/** Formats the lost records in the reports of `ringlet inspect` and `ringlet recover`. */
+import type { LostRecords } from '../../workers/internal.ts';
+import { quote } from '../core/errors.ts';
+import { formatCount, plural } from '../terminal/output.ts';
+
+/** The maximum number of keys and ranges that are listed for each bucket or map. */
+const LISTED_COUNT_MAX = 20;
+const LISTED_PARTITIONS_MAX = 8;
+const INDENT = ' '.repeat(11);
+
+/** Returns a heading for each bucket, map or kind of internal record, followed by its lost keys. */
+export function lostRecordLines(records: readonly LostRecords[]): string[] {
+  return [...Map.groupBy(records, subjectOf)].flatMap(([subject, group]) => {
+    const keyed = group.filter(({ kind }) => kind === 'bucket' || kind === 'map');
+    const lines = [...Map.groupBy(keyed, keysOf)].map(([keys, same]) =>
+      same[0]!.key === undefined ? `${keys}, ${partitionsOf(same)}` : keys,
+    );
+    const moreCount = lines.splice(LISTED_COUNT_MAX).length;
+    if (moreCount > 0) lines.push(`and ${formatCount(moreCount)} more, which --json lists`);
+    return [`lost     ${subject}`, ...lines.map((line) => INDENT + line)];
+  });
+}
+
+/** Returns a phrase such as `3 keys and 1 key range of map "users"`. */
+export function summarizeLostRecords(records: readonly LostRecords[]): string {
+  const keyed = records.filter(({ kind }) => kind === 'bucket' || kind === 'map');
+  const parts = [...Map.groupBy(keyed, subjectOf)].map(([subject, group]) => {
+    const keyCount = group.filter(({ key }) => key !== undefined).length;
+    const rangeCount = group.length - keyCount;
+    const counts = [
+      ...(keyCount > 0 ? [plural(keyCount, 'key')] : []),
+      ...(rangeCount > 0 ? [plural(rangeCount, 'key range')] : []),
+    ];
+    return `${counts.join(' and ')} of ${subject}`;
+  });
+  return parts.join(', ') || 'the records listed above';
+}
+
+function subjectOf({ kind, name, queue }: LostRecords): string {
+  const map = name === null ? 'any map' : `map ${quote(name)}`;
+  switch (kind) {
+    case 'bucket':
+      return `bucket ${quote(name!)}`;
+    case 'map':
+      if (queue === undefined) return map;
+      return `job queue ${quote(queue)}${queue === name ? '' : ` (${map})`}`;
+    case 'index':
+      return `index entries of ${map} (they are rebuilt)`;
+    case 'index-definition':
+      return `index definitions of ${map} (the \`indexes\` option declares them again)`;
+    case 'transaction':
+      return 'transaction intents (a transaction that a crash interrupted may be partly applied)';
+    case 'sequence':
+      return 'the reservation of sequence numbers (it is rebuilt)';
+    default:
+      return 'possibly a small bucket or map whose name is lost too';
+  }
+}
+
+function keysOf({ key, from = null, to = null, count, hasSurvivor }: LostRecords): string {
+  if (key !== undefined)
+    return `key ${showKey(key)}${hasSurvivor ? ' (a replica survives, but may be outdated)' : ''}`;
+  const keys = count === null ? 'the latest writes of any keys' : `up to ${plural(count, 'key')}`;
+  const start = from === null ? '' : ` from ${showKey(from)}`;
+  return `${keys}${start}${to === null ? '' : ` through ${showKey(to)}`}`;
+}
+
+/** Formats a key as JSON without control characters, so that it is safe to print. */
+function showKey(key: unknown): string {
+  return JSON.stringify(key).replace(
+    /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu,
+    (character) => `\\u{${character.codePointAt(0)!.toString(16)}}`,
+  );
+}
+
+function partitionsOf(records: readonly LostRecords[]): string {
+  const partitions = [...new Set(records.map(({ partition }) => partition))];
+  if (partitions.length === 1) return `in partition ${partitions[0]}`;
+  return partitions.length > LISTED_PARTITIONS_MAX
+    ? `in each of ${plural(partitions.length, 'partition')}`
+    : `in each of the partitions ${partitions.join(', ')}`;
+}

@@ -1,0 +1,180 @@
+/**
+ * Describes lost keys in the application's terms: by bucket, map or job queue. The field names are
+ * part of the JSON output of `ringlet inspect` and `ringlet recover`.
+ */
+import { keyAfterPrefix } from '../../lib/api/bucket/scan.ts';
+import type { MapIndex } from '../../lib/api/map/index/map-index.ts';
+import { findItem } from '../../lib/api/map/item.ts';
+import {
+  INDEXED_PREFIX,
+  INTENT_PREFIX,
+  keyAfter,
+  type RecordKey,
+  SEQUENCE_KEY,
+  splitRecordKey,
+} from '../../lib/core/base/address.ts';
+import { formatItemKey } from '../../lib/core/base/json-form.ts';
+import { publicItemKey, publicKey } from '../../lib/core/base/key.ts';
+import { partitionOf } from '../../lib/core/ring/ring.ts';
+import { type ClusterFile, ringOf } from '../directory/cluster-file.ts';
+import type { LostRange } from './lost-keys.ts';
+import { isSingleKey, partitionsOf, type StoreSet, survivorOf } from './store-set.ts';
+
+/** A key as an export writes it: a string, an object for bytes, or a `[group, key]` pair. */
+type JsonKey = string | object;
+
+/** One lost key, or a range of one partition that has lost keys. */
+export interface LostRecords {
+  /**
+   * What the records belong to. `index` stands for index entries, `sequence` for the reservation of
+   * sequence numbers, and `unknown` for any bucket or map of which no record survives.
+   */
+  readonly kind:
+    | 'bucket'
+    | 'map'
+    | 'index'
+    | 'index-definition'
+    | 'transaction'
+    | 'sequence'
+    | 'unknown';
+  /** The name of the bucket or map, or `null` if there is none or it is unknown. */
+  readonly name: string | null;
+  /** The job queue that the map belongs to, if any. */
+  readonly queue?: string;
+  readonly partition: number;
+  /** The key in a bucket or map, if it is known. */
+  readonly key?: JsonKey;
+  /** The inclusive bounds of the keys if they are not known. `null` means unbounded. */
+  readonly from?: JsonKey | null;
+  readonly to?: JsonKey | null;
+  /** The maximum number of affected keys, or `null` if any key of the range may be affected. */
+  readonly count: number | null;
+  /** True if a replica of the key survives, which may be outdated. */
+  readonly hasSurvivor: boolean;
+}
+
+/** The record keys of one bucket or map, or of one kind of internal record. */
+interface Section extends Pick<LostRecords, 'kind' | 'name'> {
+  readonly start: string;
+  readonly end: string;
+}
+
+const DEFINITIONS_END = keyAfterPrefix(INDEXED_PREFIX);
+
+/** The sections that exist only in the partition of the transaction intents. */
+const metadataSections: readonly Section[] = [
+  { kind: 'sequence', name: null, start: SEQUENCE_KEY, end: keyAfter(SEQUENCE_KEY) },
+  { kind: 'transaction', name: null, start: `${INTENT_PREFIX}0`, end: INDEXED_PREFIX },
+  { kind: 'index-definition', name: null, start: INDEXED_PREFIX, end: DEFINITIONS_END },
+];
+
+/** Returns the job queue that a map belongs to, or `null`. */
+export type QueueOf = (
+  map: string,
+  indexesOf: (map: string) => readonly MapIndex[],
+) => string | null;
+
+export function describeLostRanges(
+  cluster: ClusterFile,
+  ranges: readonly LostRange[],
+  stores: StoreSet,
+  queueOf: QueueOf,
+): LostRecords[] {
+  const metadataPartition = partitionOf(ringOf(cluster), INTENT_PREFIX);
+  const indexesOf = (map: string): readonly MapIndex[] => {
+    const key = (INDEXED_PREFIX + Buffer.from(map).toString('latin1')) as RecordKey;
+    const { value } = findItem(survivorOf(stores, metadataPartition, key), true);
+    return value === null ? [] : JSON.parse(Buffer.from(value).toString()).indexes;
+  };
+  const named = ranges.every(isSingleKey) ? [] : namedSections(stores);
+  return ranges
+    .toSorted((a, b) => (a.from < b.from ? -1 : Number(a.from > b.from)))
+    .flatMap((range) => {
+      if (isSingleKey(range)) return [describeKey(range)];
+      const isMetadata = range.partition === metadataPartition;
+      return describeRange(range, isMetadata ? [...named, ...metadataSections] : named);
+    })
+    .map((records) => {
+      const queue = records.kind === 'map' ? queueOf(records.name!, indexesOf) : null;
+      return queue === null ? records : { ...records, queue };
+    });
+}
+
+/** Adds the keys and ranges of a later diagnosis that an earlier one did not report. */
+export function withFurtherLosses(
+  earlier: readonly LostRecords[],
+  later: readonly LostRecords[],
+): LostRecords[] {
+  const idOf = ({ kind, name, partition, key, from, to }: LostRecords) =>
+    JSON.stringify([kind, name, partition, key, from, to]);
+  const reported = new Set(earlier.map(idOf));
+  return [...earlier, ...later.filter((records) => !reported.has(idOf(records)))];
+}
+
+function describeKey({ partition, from, count, hasSurvivor }: LostRange): LostRecords {
+  const section = sectionOf(from);
+  const { kind } = section;
+  const name =
+    kind === 'index-definition' ? textOf(from.slice(INDEXED_PREFIX.length)) : section.name;
+  const key = hasKeys(section) && { key: keyIn(section, from) };
+  return { kind, name, partition, ...key, count, hasSurvivor };
+}
+
+function describeRange(range: LostRange, sections: readonly Section[]): LostRecords[] {
+  const { partition, from, to, count, hasSurvivor } = range;
+  const touched = sections.filter(({ start, end }) => from < end && (to === null || to > start));
+  const records = touched.map((section): LostRecords => {
+    const { kind, name, start, end } = section;
+    // A gap often starts directly after an intact key, which is a more readable bound.
+    const bounds = hasKeys(section) && {
+      from: from > start ? keyIn(section, from.replace(/\0$/, '')) : null,
+      to: to !== null && to < end ? keyIn(section, to.replace(/\0$/, '')) : null,
+    };
+    return { kind, name, partition, ...bounds, count, hasSurvivor };
+  });
+  const isInside = touched.some(({ start, end }) => from >= start && to !== null && to <= end);
+  if (isInside) return records;
+  // The range may have held all records of a bucket, a map or an index, whose name is then unknown.
+  const unnamed = { name: null, partition, count, hasSurvivor };
+  if (from < INTENT_PREFIX) records.push({ kind: 'unknown', ...unnamed });
+  if (to === null || to > DEFINITIONS_END) records.push({ kind: 'index', ...unnamed });
+  return records;
+}
+
+/** Finds the buckets, maps and indexed maps of all stores with a skip scan. */
+function namedSections(stores: StoreSet): Section[] {
+  const sections = new Map<string, Section>();
+  for (const store of stores.values()) {
+    for (const partition of partitionsOf(store)) {
+      let [entry] = store.outlines.entries(partition, null, 1);
+      while (entry !== undefined) {
+        const section = sectionOf(entry.key);
+        if (section.name !== null) sections.set(section.start, section);
+        [entry] = store.outlines.entries(partition, section.end as RecordKey, 1);
+      }
+    }
+  }
+  return [...sections.keys()].sort().map((start) => sections.get(start)!);
+}
+
+function sectionOf(recordKey: RecordKey): Section {
+  const { kind, name, key } = splitRecordKey(recordKey);
+  if (kind === 'tickets') return metadataSections[0]!;
+  if (kind === 'transaction') return metadataSections[1]!;
+  if (recordKey.startsWith(INDEXED_PREFIX)) return metadataSections[2]!;
+  const start = recordKey.slice(0, recordKey.length - key.length);
+  return { kind, name: textOf(name), start, end: keyAfterPrefix(start) };
+}
+
+function hasKeys({ kind }: Section): boolean {
+  return kind === 'bucket' || kind === 'map';
+}
+
+function keyIn({ kind, start }: Section, recordKey: string): JsonKey {
+  const stored = recordKey.slice(start.length);
+  return JSON.parse(formatItemKey(kind === 'map' ? publicItemKey(stored) : publicKey(stored)));
+}
+
+function textOf(binary: string): string {
+  return Buffer.from(binary, 'latin1').toString();
+}

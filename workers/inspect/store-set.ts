@@ -1,0 +1,104 @@
+/** Reads the stores of a closed cluster together, to find their damage and what survives of it. */
+import { setImmediate } from 'node:timers/promises';
+import { decodeHint } from '../../actors/replica/hint-table.ts';
+import { keyAfter, type PartitionId, type RecordKey } from '../../lib/core/base/address.ts';
+import { copyBytes } from '../../lib/core/base/bytes.ts';
+import { mergeRecords } from '../../lib/core/clock/version-set.ts';
+import { coversKey, type Gap } from '../../lib/core/store/gaps.ts';
+import {
+  CORRUPT,
+  type PartitionStore,
+  type RecordSpace,
+  type StoreEntry,
+} from '../../lib/core/store/partition-store.ts';
+
+/** The open stores of a cluster, by node ID. */
+export type StoreSet = ReadonlyMap<string, PartitionStore>;
+
+export type KeyRange = Pick<Gap, 'partition' | 'from' | 'to'>;
+
+const PAGE_COUNT = 64;
+
+export function* partitionsOf(space: RecordSpace): Generator<PartitionId> {
+  let partition = space.nextPartition(null);
+  for (; partition !== null; partition = space.nextPartition(partition)) yield partition;
+}
+
+/** Lists the entries of a range. The caller may change the store between two entries. */
+export function* entriesIn<Entry extends StoreEntry>(
+  source: { entries(...page: Parameters<RecordSpace['entries']>): Entry[] },
+  { partition, from, to }: KeyRange,
+): Generator<Entry> {
+  // A page starts after a key, so the listing starts after the last key that precedes the range.
+  let after =
+    from === '' ? null : (source.entries(partition, from, 1, 'descending')[0]?.key ?? null);
+  for (;;) {
+    const page = source.entries(partition, after, PAGE_COUNT, 'ascending', to);
+    yield* page.filter(({ key }) => key !== to);
+    if (page.length < PAGE_COUNT) return;
+    after = page.at(-1)!.key;
+  }
+}
+
+/** Lists each key of a gap that any store has as a record or a hint, once and in no particular order. */
+export function* knownKeys(stores: StoreSet, gap: Gap): Generator<RecordKey> {
+  const seen = new Set<RecordKey>();
+  for (const { outlines, hints } of stores.values()) {
+    for (const source of [outlines, hints]) {
+      for (const { key } of entriesIn<StoreEntry>(source, gap)) {
+        if (seen.has(key) || !coversKey(gap, key)) continue;
+        seen.add(key);
+        yield key;
+      }
+    }
+  }
+}
+
+/** Merges all intact replicas and hints of a key. Returns `null` if there are none. */
+export function survivorOf(
+  stores: StoreSet,
+  partition: PartitionId,
+  key: RecordKey,
+): Uint8Array | null {
+  let merged: Uint8Array | null = null;
+  for (const store of stores.values()) {
+    const hint = store.hints.get(partition, key);
+    const hinted = hint instanceof Uint8Array ? copyBytes(decodeHint(hint).record) : null;
+    for (const record of [hinted, store.get(partition, key)]) {
+      if (record === null || record === CORRUPT) continue;
+      merged = copyBytes(merged === null ? record : mergeRecords(merged, record));
+    }
+  }
+  return merged;
+}
+
+function singleKeyGap(partition: PartitionId, key: RecordKey): Gap {
+  return { partition, from: key, to: keyAfter(key), fingerprints: null, version: null };
+}
+
+export function isSingleKey({ from, to }: KeyRange): boolean {
+  return to === keyAfter(from);
+}
+
+/** Verifies every record of a store, and returns a gap for each corrupt one. */
+export async function findCorruptRecords(
+  store: PartitionStore,
+  signal: AbortSignal,
+): Promise<Gap[]> {
+  const gaps: Gap[] = [];
+  for (const partition of partitionsOf(store)) {
+    await setImmediate();
+    signal.throwIfAborted();
+    // The outline is read first, because the store hides it once it has found the value corrupt.
+    const entries = entriesIn(store.outlines, { partition, from: '' as RecordKey, to: null });
+    for (const { key, record, complete } of entries) {
+      if (record === CORRUPT) {
+        gaps.push(singleKeyGap(partition, key));
+      } else if (complete !== undefined && store.get(partition, key) === CORRUPT) {
+        const version = { digest: complete, outline: copyBytes(record) };
+        gaps.push({ ...singleKeyGap(partition, key), version });
+      }
+    }
+  }
+  return gaps;
+}

@@ -1,0 +1,122 @@
+/**
+ * Makes the records that maps derive from their items consistent after a data loss: the secondary
+ * indexes, and the reservation of sequence numbers. Both steps are idempotent.
+ */
+import { keyAfterPrefix } from '../../lib/api/bucket/scan.ts';
+import type { DeclaredIndexes } from '../../lib/api/map/index/map-index.ts';
+import { findItem, type ItemWrite } from '../../lib/api/map/item.ts';
+import {
+  INDEXED_PREFIX,
+  INTENT_PREFIX,
+  MAP_START,
+  type PartitionId,
+  type RecordKey,
+  SEQUENCE_KEY,
+  splitRecordKey,
+} from '../../lib/core/base/address.ts';
+import { publicKey } from '../../lib/core/base/key.ts';
+import {
+  encodeSequencedRecord,
+  newestSequenceNumber,
+} from '../../lib/core/clock/sequenced-record.ts';
+import { mergeRecords, NO_EXPIRY, replicationFactorOf } from '../../lib/core/clock/version-set.ts';
+import { partitionOf } from '../../lib/core/ring/ring.ts';
+import { entirePartitionGap } from '../../lib/core/store/gaps.ts';
+import { CORRUPT } from '../../lib/core/store/partition-store.ts';
+import { type ClusterFile, ringOf } from '../directory/cluster-file.ts';
+import { replicaNodesOf } from '../inspect/lost-keys.ts';
+import {
+  entriesIn,
+  knownKeys,
+  partitionsOf,
+  type StoreSet,
+  survivorOf,
+} from '../inspect/store-set.ts';
+import { afterWrite, writeRecord } from './store-writes.ts';
+
+/** The key that separates the index definitions from the index entries that follow them. */
+const ENTRIES_START = keyAfterPrefix(INDEXED_PREFIX) as RecordKey;
+
+export class MapMetadata {
+  private readonly cluster: ClusterFile;
+  private readonly stores: StoreSet;
+  private readonly partition: PartitionId;
+
+  constructor(cluster: ClusterFile, stores: StoreSet) {
+    this.cluster = cluster;
+    this.stores = stores;
+    this.partition = partitionOf(ringOf(cluster), INTENT_PREFIX);
+  }
+
+  /**
+   * Marks indexes as incomplete and removes their entries. The application backfills them, because
+   * only it has their codecs. A backfill alone would not be enough: if an item reverts to an older
+   * value, the tombstone of that value's entry is newer than the item.
+   */
+  resetIndexes(isAffected: (map: string) => boolean): void {
+    const isReset = (name: string) => isAffected(publicKey(name) as string);
+    const definitions = {
+      ...entirePartitionGap(this.partition),
+      from: INDEXED_PREFIX as RecordKey,
+      to: ENTRIES_START,
+    };
+    for (const key of knownKeys(this.stores, definitions)) {
+      if (isReset(key.slice(INDEXED_PREFIX.length))) this.markIncomplete(key);
+    }
+    for (const store of this.stores.values()) store.commit();
+    for (const store of this.stores.values()) {
+      for (const space of [store, store.hints]) {
+        for (const partition of partitionsOf(space)) {
+          for (const { key } of entriesIn(space, { partition, from: ENTRIES_START, to: null })) {
+            if (isReset(splitRecordKey(key).name)) afterWrite(store, space.remove(partition, key));
+          }
+        }
+      }
+      store.commit();
+    }
+  }
+
+  private markIncomplete(key: RecordKey): void {
+    const { value, sequenceNumber } = this.read(key);
+    if (value === null) return;
+    const declared = JSON.parse(Buffer.from(value).toString()) as DeclaredIndexes;
+    const indexes = declared.indexes.map((index) => ({ ...index, isWhole: false }));
+    this.write(key, sequenceNumber + 1, Buffer.from(JSON.stringify({ ...declared, indexes })));
+  }
+
+  /**
+   * Raises the reservation above every stored sequence number. Those can be ahead of the clock, so
+   * new writes could otherwise lose to the items that they are meant to replace.
+   */
+  restoreReservation(): void {
+    let highest = 0;
+    for (const store of this.stores.values()) {
+      for (const partition of partitionsOf(store)) {
+        const range = { partition, from: MAP_START as RecordKey, to: null };
+        for (const { record } of entriesIn(store.outlines, range)) {
+          if (record !== CORRUPT) highest = Math.max(highest, newestSequenceNumber(record));
+        }
+      }
+    }
+    const { value, sequenceNumber } = this.read(SEQUENCE_KEY);
+    if (highest > sequenceNumber) this.write(SEQUENCE_KEY, highest + 1, value);
+    for (const store of this.stores.values()) store.commit();
+  }
+
+  private read(key: RecordKey): ItemWrite {
+    return findItem(survivorOf(this.stores, this.partition, key), true);
+  }
+
+  private write(key: RecordKey, sequenceNumber: number, value: Uint8Array | null): void {
+    const { cluster, stores, partition } = this;
+    const old = survivorOf(stores, partition, key);
+    const n = old === null ? cluster.replicationFactor : replicationFactorOf(old);
+    const next = encodeSequencedRecord({ sequenceNumber, value, expiresMs: NO_EXPIRY }, n);
+    const record = old === null ? next : mergeRecords(old, next);
+    const owners = replicaNodesOf(ringOf(cluster), partition, n);
+    for (const [id, store] of stores) {
+      const isReplica = owners.includes(id) || store.get(partition, key) !== null;
+      if (isReplica) writeRecord(store, partition, key, record);
+    }
+  }
+}
