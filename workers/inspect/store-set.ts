@@ -65,7 +65,7 @@ export function survivorOf(
     const hint = store.hints.get(partition, key);
     const hinted = hint instanceof Uint8Array ? copyBytes(decodeHint(hint).record) : null;
     for (const record of [hinted, store.get(partition, key)]) {
-      if (record === null || record === CORRUPT) continue;
+      if (!(record instanceof Uint8Array)) continue;
       merged = copyBytes(merged === null ? record : mergeRecords(merged, record));
     }
   }

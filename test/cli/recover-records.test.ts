@@ -1,0 +1,238 @@
+/** `ringlet recover` after a loss of single records or key ranges. */
+import fs from 'node:fs';
+import path from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import Database from 'better-sqlite3';
+import {
+  INDEXED_PREFIX,
+  isIndexKey,
+  keyAfter,
+  mapPrefix,
+  type RecordKey,
+  SEQUENCE_KEY,
+} from '../../lib/core/base/address.ts';
+import { entirePartitionGap, writeGap } from '../../lib/core/store/gaps.ts';
+import { Cluster } from '../../lib/index.ts';
+import { JobQueue } from '../../lib/jobs/job-queue.ts';
+import { findCluster } from '../../workers/directory/cluster-file.ts';
+import { storeFilesIn } from '../../workers/directory/directory-names.ts';
+import type { LostRecords } from '../../workers/inspect/lost-records.ts';
+import { openOffline } from '../../workers/inspect/offline-store.ts';
+import { entriesIn, partitionsOf } from '../../workers/inspect/store-set.ts';
+import { runCommand } from '../helpers/command/command.ts';
+import { snapshotOf } from '../helpers/store/data-folder.ts';
+import { temporaryFolder } from '../helpers/store/store-fixture.ts';
+
+interface User {
+  readonly city: string;
+}
+
+/** A codec that the command does not have. */
+const codec = {
+  name: 'city',
+  encode: ({ city }: User) => Buffer.from(city),
+  decode: (bytes: Uint8Array): User => ({ city: Buffer.from(bytes).toString() }),
+};
+
+const usersOf = (cluster: Cluster) => cluster.map('users', { codec, indexes: { city: 'city' } });
+
+async function usersIn(cluster: Cluster, city: string): Promise<unknown[]> {
+  const entries = await Array.fromAsync(usersOf(cluster).query({ index: 'city', equals: city }));
+  return entries.map(({ key }) => key);
+}
+
+async function create(
+  t: ExecutionContext,
+  nodes: number,
+  fill: (cluster: Cluster) => Promise<unknown>,
+): Promise<string> {
+  const dataDir = temporaryFolder(t);
+  await using cluster = await Cluster.open({ dataDir, nodes, partitions: 4, seed: 1 });
+  await fill(cluster);
+  await cluster.repair();
+  return dataDir;
+}
+
+/** Corrupts every occurrence of a string in the files of some nodes. */
+function corruptText(dataDir: string, nodes: string, text: string): void {
+  for (const id of nodes) {
+    const file = path.join(dataDir, `${id}.db`);
+    const content = fs.readFileSync(file, 'latin1');
+    fs.writeFileSync(file, content.replaceAll(text, '?'.repeat(text.length)), 'latin1');
+  }
+}
+
+/** Replaces the selected records of some nodes with gaps. */
+function loseRecords(dataDir: string, nodes: string, isLost: (key: RecordKey) => boolean): void {
+  for (const id of nodes) {
+    const store = openOffline(findCluster(dataDir)!, id, storeFilesIn(dataDir, id), {});
+    for (const partition of partitionsOf(store)) {
+      const all = entirePartitionGap(partition);
+      for (const { key } of entriesIn(store, all)) {
+        if (!isLost(key)) continue;
+        store.remove(partition, key);
+        writeGap(store.notes, { ...all, from: key, to: keyAfter(key) }, 1);
+      }
+    }
+    store.close();
+  }
+}
+
+/** Accepts the loss, and returns the lost records that the command has reported. */
+async function accept(t: ExecutionContext, dataDir: string): Promise<LostRecords[]> {
+  const { status, stdout, stderr } = await runCommand(['recover', dataDir, '--yes', '--json']);
+  t.is(status, 0, stderr);
+  return JSON.parse(stdout).lostRecords;
+}
+
+test.serial(
+  'recover previews the keys without an intact replica, and keeps all others',
+  async (t) => {
+    const dataDir = await create(t, 3, async (cluster) => {
+      await cluster.map('items').set(['group', 'large'], 'doomed'.padEnd(1000));
+      await cluster.map('items').set('kept', 'survivor'.padEnd(1000));
+      await cluster.bucket('carts').put('small\u009b', 'doomed');
+    });
+    corruptText(dataDir, 'abc', 'doomed');
+    corruptText(dataDir, 'ab', 'survivor');
+    const before = snapshotOf(dataDir);
+    for (const command of ['inspect', 'recover']) {
+      const { status, stdout } = await runCommand([command, dataDir]);
+      t.is(status, 1);
+      t.regex(
+        stdout,
+        /^lost +bucket "carts"\n +key "small\\u\{9b\}"\nlost +map "items"\n +key \["group","large"\]\n\S/m,
+      );
+    }
+    t.deepEqual(snapshotOf(dataDir), before);
+    const { stdout } = await runCommand(['recover', dataDir, '--yes']);
+    t.regex(stdout, /recovered\. Lost: 1 key of bucket "carts", 1 key of map "items"\.\n$/);
+    t.like(await runCommand(['inspect', dataDir]), { status: 0 });
+    await using cluster = await Cluster.open({ dataDir });
+    t.is(await cluster.map('items').get(['group', 'large']), undefined);
+    t.deepEqual(await Array.fromAsync(cluster.map('items').keys()), ['kept']);
+    await t.notThrowsAsync(Array.fromAsync(cluster.export()));
+  },
+);
+
+test.serial('recover reports the range of keys that a corrupt page has hidden', async (t) => {
+  const keys = Array.from({ length: 4000 }, (_, n) => `key-${1000 + n}`);
+  const dataDir = await create(t, 1, (cluster) =>
+    cluster.map('items').setMany(keys.map((key) => [key, key])),
+  );
+  const file = path.join(dataDir, 'a.db');
+  const database = new Database(file);
+  const [start, size] = database
+    .prepare(`SELECT pgoffset, pgsize FROM dbstat WHERE name = 'record' AND pagetype = 'leaf'`)
+    .raw()
+    .all()[1] as [number, number];
+  database.close();
+  fs.writeFileSync(file, fs.readFileSync(file).fill(0, start, start + size));
+  const preview = JSON.parse((await runCommand(['recover', dataDir, '--json'])).stdout);
+  t.like(preview, { left: ['a'], mayMissWrites: true, isRecovered: false });
+  const lost = await accept(t, dataDir);
+  t.deepEqual(lost, preview.lostRecords);
+  await using cluster = await Cluster.open({ dataDir });
+  const kept = new Set(await Array.fromAsync(cluster.map('items').keys()));
+  const missing = keys.filter((key) => !kept.has(key));
+  t.is(
+    missing.length,
+    lost.reduce((sum, { count }) => sum + count!, 0),
+  );
+  t.true(missing.length > 0);
+  t.true(missing.every((key) => lost.some(({ from, to }) => key >= `${from}` && key <= `${to}`)));
+});
+
+for (const [what, isLost] of [
+  ['entries', (key: RecordKey) => isIndexKey(key) && key.endsWith('ann')],
+  ['definition', (key: RecordKey) => key.startsWith(INDEXED_PREFIX)],
+] as const) {
+  test.serial(`an index is complete after the loss of its ${what}`, async (t) => {
+    const dataDir = await create(t, 1, async (cluster) => {
+      for (const name of ['ann', 'bob']) await usersOf(cluster).set(name, { city: 'Oslo' });
+      await usersIn(cluster, 'Oslo');
+    });
+    loseRecords(dataDir, 'a', isLost);
+    t.like(await accept(t, dataDir), [{ name: 'users' }]);
+    await using cluster = await Cluster.open({ dataDir });
+    t.deepEqual(await usersIn(cluster, 'Oslo'), ['ann', 'bob']);
+  });
+}
+
+test.serial('an item reverts to its surviving replica, and its index follows', async (t) => {
+  const dataDir = await create(t, 3, (cluster) => usersOf(cluster).set('ann', { city: 'Oslo' }));
+  {
+    await using cluster = await Cluster.open({ dataDir });
+    await usersIn(cluster, 'Oslo');
+    await cluster.node('c').kill();
+    await usersOf(cluster).set('ann', { city: 'Rome' });
+    t.deepEqual(await usersIn(cluster, 'Oslo'), []);
+  }
+  loseRecords(dataDir, 'ab', (key) => key === `${mapPrefix('users')}ann`);
+  t.like(await accept(t, dataDir), [{ name: 'users', key: 'ann', hasSurvivor: true }]);
+  await using cluster = await Cluster.open({ dataDir });
+  t.deepEqual([await usersIn(cluster, 'Oslo'), await usersIn(cluster, 'Rome')], [['ann'], []]);
+});
+
+test.serial('writes take effect after the reservation of sequence numbers was lost', async (t) => {
+  const dataDir = await create(t, 1, (cluster) => cluster.map('items').set('key', 0));
+  const write = async (value: number) => {
+    await using cluster = await Cluster.open({ dataDir });
+    await cluster.map('items').set('key', value);
+  };
+  // Each restart moves the sequence numbers further ahead of the clock.
+  for (const value of [1, 2]) await write(value);
+  loseRecords(dataDir, 'a', (key) => key === SEQUENCE_KEY);
+  await accept(t, dataDir);
+  await write(3);
+  await using cluster = await Cluster.open({ dataDir });
+  t.is(await cluster.map('items').get('key'), 3);
+});
+
+test.serial('all surviving jobs run, although a lost job held their key', async (t) => {
+  const dataDir = temporaryFolder(t);
+  const queueOf = (cluster: Cluster) => new JobQueue<string>(cluster, 'mail', { runningMax: 1 });
+  await create(t, 1, async (cluster) => {
+    const queue = queueOf(cluster);
+    for (const id of ['first', 'second', 'third']) await queue.add(id, { id, key: 'ann' });
+    const copied = Promise.withResolvers<unknown>();
+    // The backup has the lease and the permits of the running job.
+    await using _worker = queue.work(async (task) => {
+      if (task === 'first') copied.resolve(await cluster.backup(dataDir));
+    });
+    await copied.promise;
+  });
+  loseRecords(
+    dataDir,
+    'a',
+    (key) => key === `${mapPrefix('mail')}first` || (isIndexKey(key) && key.endsWith('second')),
+  );
+  t.like(await accept(t, dataDir), [{ queue: 'mail', key: 'first' }, { kind: 'index' }]);
+  await using cluster = await Cluster.open({ dataDir });
+  const tasks: string[] = [];
+  const done = Promise.withResolvers<void>();
+  await using _worker = queueOf(cluster).work((task) => {
+    tasks.push(task);
+    if (task === 'third') done.resolve();
+  });
+  await done.promise;
+  t.deepEqual(tasks, ['second', 'third']);
+});
+
+test.serial('a repeated recovery reports the loss that a killed one has accepted', async (t) => {
+  const dataDir = await create(t, 1, (cluster) => cluster.map('items').set('key', 'doomed'));
+  corruptText(dataDir, 'a', 'doomed');
+  const killBeforeLastStep = `
+    import fs from 'node:fs';
+    const { rmSync } = fs;
+    fs.rmSync = (file, options) =>
+      String(file).endsWith('recovery.json') ? process.kill(process.pid, 'SIGKILL') : rmSync(file, options);`;
+  const nodeOptions = [
+    '--import',
+    `data:text/javascript,${encodeURIComponent(killBeforeLastStep)}`,
+  ];
+  await runCommand(['recover', dataDir, '--yes'], { nodeOptions });
+  t.regex((await runCommand(['inspect', dataDir])).stdout, /`ringlet recover` has not finished/);
+  t.like(await accept(t, dataDir), [{ kind: 'map', name: 'items', key: 'key' }]);
+  t.like(await runCommand(['inspect', dataDir]), { status: 0 });
+});
