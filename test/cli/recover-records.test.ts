@@ -37,8 +37,7 @@ const codec = {
 const usersOf = (cluster: Cluster) => cluster.map('users', { codec, indexes: { city: 'city' } });
 
 async function usersIn(cluster: Cluster, city: string): Promise<unknown[]> {
-  const entries = await Array.fromAsync(usersOf(cluster).query({ index: 'city', equals: city }));
-  return entries.map(({ key }) => key);
+  return await Array.fromAsync(usersOf(cluster).keys({ index: 'city', equals: city }));
 }
 
 async function create(
@@ -47,7 +46,7 @@ async function create(
   fill: (cluster: Cluster) => Promise<unknown>,
 ): Promise<string> {
   const dataDir = temporaryFolder(t);
-  await using cluster = await Cluster.open({ dataDir, nodes, partitions: 4, seed: 1 });
+  await using cluster = await Cluster.open({ dataDir, nodes, partitions: 8, seed: 1 });
   await fill(cluster);
   await cluster.repair();
   return dataDir;
@@ -116,7 +115,7 @@ test.serial(
 );
 
 test.serial('recover reports the range of keys that a corrupt page has hidden', async (t) => {
-  const keys = Array.from({ length: 4000 }, (_, n) => `key-${1000 + n}`);
+  const keys = Array.from({ length: 8000 }, (_, n) => `key-${1000 + n}`);
   const dataDir = await create(t, 1, (cluster) =>
     cluster.map('items').setMany(keys.map((key) => [key, key])),
   );
