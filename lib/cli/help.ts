@@ -383,7 +383,7 @@ ${exitStatuses({
 export const inspectHelp: CommandHelp = {
   summary: 'Show the contents of a data directory and check for corruption',
   description:
-    "Check the files of every node in a data directory for corruption and data loss, and print their sizes and key counts. The command is read-only. It checks a temporary copy of each node's files, so the system's temporary directory needs space for the largest node.",
+    "Check the files of every node in a data directory for corruption and data loss, and print their sizes and key counts. The command is read-only. It checks a temporary copy of each node's files, so the system's temporary directory needs space for the largest node. If records are damaged, it needs space for all nodes, and lists the keys that are lost.",
   details: `
 Columns of the report:
   last commit  the number of the newest commit in the node's database
@@ -408,14 +408,16 @@ ${exitStatuses({
 };
 
 export const recoverHelp: CommandHelp = {
-  summary: 'Rebuild a cluster that has lost a disk or node files',
+  summary: 'Rebuild a cluster that has lost records, files or a disk',
   description:
-    'Report which nodes have lost their files and which writes may be missing. After you confirm, rebuild the lost nodes from the remaining replicas. Stop the application before you run this command.',
+    'Report which nodes are damaged, and which keys or key ranges have no intact replica. After you confirm, give up those writes and rebuild the nodes from the remaining replicas. Stop the application before you run this command.',
   details: `
 A cluster can be spread over several disks, with a data directory on each. In
 that case, pass the directory on any disk that still works.
 
-Nothing is changed until you confirm, and recovery never deletes data.
+Nothing is changed until you confirm, and every intact item is kept. A lost key
+gets its newest surviving value, or is deleted if there is none. If the command
+is interrupted, run it again.
 
 A missing directory is recreated at its old path, so mount the replacement disk
 first, or choose another path with --folder. The command fails if nothing is
