@@ -78,7 +78,7 @@ function describeMissing({ survey }: Diagnosis, loss: AcceptedLoss): string | nu
 
 function describeNodeLoss({ sinceMs, lostShare }: AcceptedLoss): string {
   if (sinceMs !== null) return `possibly the writes since ${timeOf(sinceMs)}`;
-  const share = `${Math.ceil(100 * lostShare)}% of the keys, which had no other replica`;
+  const share = `whatever the lost nodes can no longer read of ${Math.ceil(100 * lostShare)}% of the keys, which had no other replica`;
   const latest = 'possibly the latest writes, and writes that had not reached the intact nodes';
   return lostShare === 0 ? latest : `${share}; restoring a backup may recover more`;
 }

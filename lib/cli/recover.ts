@@ -119,7 +119,7 @@ async function runRecovery(
   const { output, signal } = terminal;
   const cluster = survey.cluster!;
   const idsOf = (some: readonly { readonly id: string }[]) => some.map(({ id }) => id);
-  const corrupt = idsOf(nodes.filter(({ opening }) => opening.status === 'salvaged'));
+  const corrupt = idsOf(nodes.filter(isPartlyDamaged));
   await acceptLosses(survey.path, {
     cluster,
     lost: idsOf(losses.lost),
@@ -129,7 +129,7 @@ async function runRecovery(
   });
   const options = { dataDir: survey.path, create: false };
   let loss = previewed;
-  if (loss.isUnbounded || loss.lostRecords.length > 0 || nodes.some(isPartlyDamaged)) {
+  if (loss.isUnbounded || loss.lostRecords.length > 0 || corrupt.length > 0) {
     // The nodes first salvage their files and repair what they can. Only the rest is given up.
     const areAllUp = await withCluster(options, terminal, async (opened) => {
       await repair(opened, signal);

@@ -10,6 +10,7 @@ import {
   mapPrefix,
   type RecordKey,
   SEQUENCE_KEY,
+  splitRecordKey,
 } from '../../lib/core/base/address.ts';
 import { entirePartitionGap, writeGap } from '../../lib/core/store/gaps.ts';
 import { Cluster } from '../../lib/index.ts';
@@ -20,6 +21,8 @@ import type { LostRecords } from '../../workers/inspect/lost-records.ts';
 import { openOffline } from '../../workers/inspect/offline-store.ts';
 import { entriesIn, partitionsOf } from '../../workers/inspect/store-set.ts';
 import { runCommand } from '../helpers/command/command.ts';
+import { canInjectIoFaults, IO_FAULTS_PREREQUISITE, IoFaults } from '../helpers/disks/io-faults.ts';
+import { needing } from '../helpers/runner/prerequisites.ts';
 import { snapshotOf } from '../helpers/store/data-folder.ts';
 import { temporaryFolder } from '../helpers/store/store-fixture.ts';
 
@@ -90,7 +93,7 @@ test.serial(
     const dataDir = await create(t, 3, async (cluster) => {
       await cluster.map('items').set(['group', 'large'], 'doomed'.padEnd(1000));
       await cluster.map('items').set('kept', 'survivor'.padEnd(1000));
-      await cluster.bucket('carts').put('small\u009b', 'doomed');
+      await cluster.bucket('carts').put('small\u009b', Buffer.from('doomed'));
     });
     corruptText(dataDir, 'abc', 'doomed');
     corruptText(dataDir, 'ab', 'survivor');
@@ -194,27 +197,34 @@ test.serial('all surviving jobs run, although a lost job held their key', async 
   await create(t, 1, async (cluster) => {
     const queue = queueOf(cluster);
     for (const id of ['first', 'second', 'third']) await queue.add(id, { id, key: 'ann' });
-    const copied = Promise.withResolvers<unknown>();
+    const stop = new AbortController();
     // The backup has the lease and the permits of the running job.
-    await using _worker = queue.work(async (task) => {
-      if (task === 'first') copied.resolve(await cluster.backup(dataDir));
-    });
-    await copied.promise;
+    await queue.work(
+      async () => {
+        await cluster.backup(dataDir);
+        stop.abort();
+      },
+      { signal: stop.signal },
+    );
   });
   loseRecords(
     dataDir,
     'a',
     (key) => key === `${mapPrefix('mail')}first` || (isIndexKey(key) && key.endsWith('second')),
   );
-  t.like(await accept(t, dataDir), [{ queue: 'mail', key: 'first' }, { kind: 'index' }]);
+  // Crash recovery would restore the job from the intent of its claim.
+  loseRecords(dataDir, 'a', (key) => splitRecordKey(key).kind === 'transaction');
+  t.like(await accept(t, dataDir), [{ queue: 'mail', key: 'first' }, { kind: 'transaction' }]);
   await using cluster = await Cluster.open({ dataDir });
   const tasks: string[] = [];
-  const done = Promise.withResolvers<void>();
-  await using _worker = queueOf(cluster).work((task) => {
-    tasks.push(task);
-    if (task === 'third') done.resolve();
-  });
-  await done.promise;
+  const stop = new AbortController();
+  await queueOf(cluster).work(
+    (task) => {
+      tasks.push(task);
+      if (task === 'third') stop.abort();
+    },
+    { signal: stop.signal },
+  );
   t.deepEqual(tasks, ['second', 'third']);
 });
 
@@ -234,4 +244,27 @@ test.serial('a repeated recovery reports the loss that a killed one has accepted
   t.regex((await runCommand(['inspect', dataDir])).stdout, /`ringlet recover` has not finished/);
   t.like(await accept(t, dataDir), [{ kind: 'map', name: 'items', key: 'key' }]);
   t.like(await runCommand(['inspect', dataDir]), { status: 0 });
+});
+
+const ioTest = needing(IO_FAULTS_PREREQUISITE, canInjectIoFaults(), test.serial);
+
+ioTest('an unreadable block counts as lost only if it stays unreadable', async (t) => {
+  const keys = Array.from({ length: 200 }, (_, n) => `key-${n}`);
+  const dataDir = await create(t, 1, (cluster) =>
+    cluster.map('items').setMany(keys.map((key) => [key, `value of ${key}`.padEnd(1000)])),
+  );
+  const file = path.join(dataDir, 'a.db');
+  const start = fs.readFileSync(file).lastIndexOf('value of key-100');
+  const io = IoFaults.create(temporaryFolder(t));
+  const recover = async () =>
+    JSON.parse((await runCommand(['recover', dataDir, '--yes', '--json'], { env: io.env })).stdout);
+  const fault = { operation: 'read', file, start, end: start + 1 } as const;
+  io.inject({ ...fault, times: 3 });
+  t.deepEqual((await recover()).lostRecords, []);
+  io.inject(fault);
+  const lost = (await recover()).lostRecords.map(({ key }: LostRecords) => key);
+  t.true(lost.includes('key-100'));
+  await using cluster = await Cluster.open({ dataDir });
+  const kept = await Array.fromAsync(cluster.map('items').keys());
+  t.deepEqual([...kept, ...lost].sort(), keys.sort());
 });

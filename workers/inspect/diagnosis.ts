@@ -9,11 +9,10 @@ import { storeFilesIn } from '../directory/directory-names.ts';
 import { openTemporaryDirectory } from '../directory/held-directory.ts';
 import { locateNode } from '../directory/node-location.ts';
 import type { NodeStore } from '../store/open-store.ts';
-import { copyStore } from '../store/store-copy.ts';
 import { type DirectorySurvey, findLosses, isForeign, type NodeReport } from './inspect.ts';
 import { findDamage, findLostRanges } from './lost-keys.ts';
 import { describeLostRanges, type LostRecords, type QueueOf } from './lost-records.ts';
-import { openOffline } from './offline-store.ts';
+import { copyForInspection, openOffline } from './offline-store.ts';
 
 /** True if a store has lost only some of its records. */
 export function isPartlyDamaged({ opening, content }: NodeReport): boolean {
@@ -40,7 +39,7 @@ export async function findLostRecords(
       const storePath = path.join(temporary.path, `${id}.db`);
       const files = { storePath, markPath: `${storePath}.mark` };
       // An inconsistent copy of a busy store would look corrupt.
-      if (!(await copyStore(source, files, signal)).isConsistent) return [];
+      if (!(await copyForInspection(source, files, signal)).isConsistent) return [];
       const corruption = fileCheck === 'ok' ? null : fileCheck;
       stores.set(id, openOffline(cluster, id, files, { corruption }));
     }

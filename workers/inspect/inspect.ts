@@ -46,7 +46,7 @@ import {
 import { openTemporaryDirectory } from '../directory/held-directory.ts';
 import { locateNode } from '../directory/node-location.ts';
 import { beginsEmpty, canOpenWith } from '../host/first-start.ts';
-import { copyStore, type StoreCopy } from '../store/store-copy.ts';
+import type { StoreCopy } from '../store/store-copy.ts';
 import { CorruptFileError, isCorruption } from '../store/store-errors.ts';
 import { checkHeader, hasCompanion, openStoreFile, type StoreMeta } from '../store/store-file.ts';
 import { readBootId } from '../system/boot-id.ts';
@@ -54,7 +54,7 @@ import { runBlocking } from '../wal/disk-steps.ts';
 import { readWal } from '../wal/wal-replay.ts';
 import { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { readContent, type StoreContent } from './inspect-store.ts';
-import { openOffline } from './offline-store.ts';
+import { copyForInspection, openOffline } from './offline-store.ts';
 import { type AcceptedLoss, readRecoveryFile } from './recovery-file.ts';
 
 /** The facts that a directory's file names and `cluster.json` provide, before any store is read. */
@@ -230,7 +230,11 @@ export async function inspectNode(
   try {
     const source = storeFilesIn(directory, node.id);
     const file = path.join(temporary.path, 'store.db');
-    const copy = await copyStore(source, { storePath: file, markPath: `${file}.mark` }, signal);
+    const copy = await copyForInspection(
+      source,
+      { storePath: file, markPath: `${file}.mark` },
+      signal,
+    );
     const store = await inspectStore(source.storePath, { ...copy, file }, survey, node, signal);
     const { mark, fileBytes, logBytes, isConsistent: isWhole } = copy;
     return {

@@ -1,12 +1,32 @@
-/** Opens a node's store without its node, with the same crash recovery and salvage. */
+/** Copies a node's store, and opens it without its node, with the same crash recovery and salvage. */
 import { Prng } from '../../lib/core/base/prng.ts';
 import { drawIncarnation } from '../../lib/core/clock/version-vector.ts';
 import { defaultLimits } from '../../lib/core/config/limits.ts';
 import { type ClusterFile, progressEntryOf } from '../directory/cluster-file.ts';
 import { type NodeStore, type NodeStoreOptions, openNodeStore } from '../store/open-store.ts';
+import { copyStore, type StoreCopy } from '../store/store-copy.ts';
+import { isReadError } from '../store/store-errors.ts';
+import { copyReadableBlocks } from '../store/unreadable-blocks.ts';
 import { readBootId } from '../system/boot-id.ts';
+import { copyChangingFile } from '../system/copy-file.ts';
 import { randomNumber } from '../system/random.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
+import { runBlocking } from '../wal/disk-steps.ts';
+import { contentSuffixes } from '../wal/file-names.ts';
+
+/** Copies a store. Blocks that stay unreadable become zeros, so they appear as corruption. */
+export function copyForInspection(
+  source: StoreFiles,
+  target: StoreFiles,
+  signal: AbortSignal,
+): Promise<StoreCopy> {
+  return copyStore(source, target, signal, contentSuffixes, (from, to) =>
+    copyChangingFile(from, to).catch((error: unknown) => {
+      if (!isReadError(error)) throw error;
+      runBlocking(copyReadableBlocks(from, to));
+    }),
+  );
+}
 
 /** Opening a store modifies it, so an inspection must pass the files of a copy. */
 export function openOffline(

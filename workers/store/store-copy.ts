@@ -34,6 +34,8 @@ const headerSizes: readonly (readonly [suffix: string, size: number])[] = [
   ...logSuffixes.map((suffix) => [suffix, ROW_HEAD_BYTES] as const),
 ];
 
+type FileCopier = typeof copyChangingFile;
+
 export interface StoreCopy {
   readonly mark: HighWaterMark | null;
   /** Returns the high-water mark that applies to a store file with this incarnation. */
@@ -65,18 +67,20 @@ export interface StoreCopy {
  *
  * @param signal Aborts the copy between two attempts.
  * @param suffixes The files to copy. Defaults to all files that hold data.
+ * @param copier Copies one file.
  */
 export async function copyStore(
   source: StoreFiles,
   target: StoreFiles,
   signal?: AbortSignal,
   suffixes: readonly string[] = contentSuffixes,
+  copier: FileCopier = copyChangingFile,
 ): Promise<StoreCopy> {
   let release: (() => void) | undefined;
   try {
     for (let attempt = 1; ; attempt++) {
       signal?.throwIfAborted();
-      const copy = await copyOnce(source, target, suffixes);
+      const copy = await copyOnce(source, target, suffixes, copier);
       if (copy.isConsistent || attempt === COPY_ATTEMPTS) return copy;
       release ??= holdStoreFiles(source.markPath, path.basename(source.storePath, '.db'));
     }
@@ -89,13 +93,14 @@ async function copyOnce(
   source: StoreFiles,
   target: StoreFiles,
   suffixes: readonly string[],
+  copier: FileCopier,
 ): Promise<StoreCopy> {
   const state = stateOf(source.storePath);
-  const hasMark = (await copyFile(source.markPath, target.markPath)) !== null;
+  const hasMark = (await copyFile(source.markPath, target.markPath, copier)) !== null;
   const sizes = new Map<string, number>();
   for (const suffix of suffixes) {
     const from = suffix === '-wal' && needsPinnedWal(source.storePath) ? pinnedWalSuffix : suffix;
-    const size = await copyFile(source.storePath + from, target.storePath + suffix);
+    const size = await copyFile(source.storePath + from, target.storePath + suffix, copier);
     if (size !== null) sizes.set(suffix, size);
   }
   const isConsistent = stateOf(source.storePath) === state;
@@ -135,10 +140,14 @@ function readStart(file: string, size: number): string {
 }
 
 /** Copies one file and returns its size, or `null` if the source does not exist. */
-async function copyFile(source: string, target: string): Promise<number | null> {
+async function copyFile(
+  source: string,
+  target: string,
+  copier: FileCopier,
+): Promise<number | null> {
   fs.rmSync(target, { force: true });
   try {
-    await copyChangingFile(source, target);
+    await copier(source, target);
   } catch (error) {
     if (codeOf(error) === 'ENOENT') return null;
     throw error;

@@ -58,6 +58,20 @@ export function* examineBlocks(
   return tables.some((file) => bad.has(file)) ? 'unreadable' : 'recovered';
 }
 
+/**
+ * Copies a file with zeros in place of its bad blocks, and leaves the original unchanged.
+ *
+ * @throws the system's read error during an outage
+ */
+export function* copyReadableBlocks(file: string, target: string): DiskSteps {
+  let bad = yield* readBlocks(file);
+  for (let retry = 0; retry < RETRY_COUNT && bad.length > 0; retry++) {
+    yield* sleepSteps(backoffMs(RETRY_BACKOFF, retry));
+    bad = yield* readBlocks(file, bad);
+  }
+  yield* copyAround(file, target, new Set(bad));
+}
+
 /** Returns the numbers of the unreadable blocks of each file that has any. */
 function* findUnreadable(files: readonly string[]): DiskSteps<Map<string, number[]>> {
   const bad = new Map<string, number[]>();
