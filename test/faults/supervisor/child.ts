@@ -9,6 +9,8 @@ import { type AckLog, appendEntry, STOPPING } from './ack-log.ts';
 
 interface Parent {
   readonly log: AckLog;
+  /** Additional environment variables for the process. */
+  readonly env?: Readonly<Record<string, string>>;
   wait<Result>(promise: Promise<Result>, what: string): Promise<Result>;
   abort(error: unknown): void;
 }
@@ -34,6 +36,7 @@ export class Child {
     this.process = fork(file, [name, ...words], {
       execPath: execPath!,
       execArgv: [...execArgv, '--no-warnings'],
+      env: { ...process.env, ...parent.env },
       stdio: ['ignore', parent.log.descriptor, 'pipe', 'ipc'],
     });
     this.pid = this.process.pid!;

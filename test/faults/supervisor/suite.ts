@@ -65,7 +65,8 @@ export async function runSuite<Options>(
     try {
       const { faults, checker } = await suite.setUp(run, options, start / size);
       run.listeners.push((entry) => checker.onEntry?.(entry));
-      for (let round = start; round < Math.min(start + size, first + rounds); round++) {
+      const firstRound = suite.roundsPerCluster === undefined ? first : start;
+      for (let round = firstRound; round < Math.min(start + size, first + rounds); round++) {
         const planned = faults(round);
         if (planned === null) break;
         title = `round ${round} (${planned.name})`;

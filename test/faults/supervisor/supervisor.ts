@@ -125,7 +125,8 @@ export class Supervisor implements AsyncDisposable {
     for (const reject of this.waits) reject(error);
   }
 
-  private readLog(): void {
+  /** Passes the new log entries to the listeners. */
+  readLog(): void {
     if (this.resources.disposed) return;
     try {
       for (const entry of this.log.readNew()) {

@@ -1,0 +1,258 @@
+/** Chooses the bytes that a case damages, injects its fault, and tells the ledger what it has hit. */
+import fs from 'node:fs';
+import path from 'node:path';
+import type { Prng } from '../../../lib/core/base/prng.ts';
+import { type IoFault, IoFaults } from '../../helpers/disks/io-faults.ts';
+import { type Case, isClusterFile, isPermanent } from './cases.ts';
+import { storedId } from './items.ts';
+import type { Impact, Ledger } from './ledger.ts';
+import { type Extent, overlaps, readIfExists, StoreLayout } from './store-layout.ts';
+
+const BLOCK_BYTES = 4096;
+const BRIEF_MS_MAX = 1000;
+const POLL_MS = 25;
+/** Half of the flips hit the first bytes of a page, row or file, where its structure is described. */
+const HEADER_BYTES = 24;
+const SQLITE_HEADER_BYTES = 108;
+
+interface Target extends Extent {
+  readonly node: string;
+  readonly inode: number;
+}
+
+export interface InjectorOptions {
+  readonly case: Case;
+  readonly dataDir: string;
+  readonly random: Prng;
+  readonly ledger: Ledger;
+  readonly trace: (line: string) => void;
+}
+
+export class Injector implements Disposable {
+  /** The items that are stored in the damaged places. */
+  readonly hitIds = new Set<number>();
+  private readonly options: InjectorOptions;
+  private readonly ioFaults: IoFault[] = [];
+  private targets: Target[] = [];
+  private timer: NodeJS.Timeout | undefined;
+
+  constructor(options: InjectorOptions) {
+    this.options = options;
+  }
+
+  /** False if no system call has run into an injected I/O error. */
+  get hasTakenEffect(): boolean {
+    return this.ioFaults.length === 0
+      ? this.targets.length > 0
+      : this.ioFaults.some((fault) => fault.failureCount() > 0);
+  }
+
+  inject(): void {
+    const { case: one, random, ledger, trace } = this.options;
+    const layouts = this.readLayouts();
+    const hitKeys = new Set<string>();
+    // A majority often loses the same records, whereas all nodes are damaged in different places.
+    const wantsOverlap = one.faultyCount === 2 && random.chance(0.5);
+    for (const layout of random
+      .shuffle(layouts)
+      .slice(0, isClusterFile(one.place) ? 1 : one.faultyCount)) {
+      const candidates = random.shuffle(this.extentsOf(layout));
+      const isWanted = (extent: Extent): boolean =>
+        hitKeys.size === 0 ||
+        this.impactOf(layout, extent).keys.isDisjointFrom(hitKeys) !== wantsOverlap;
+      const extent = candidates.find(isWanted) ?? candidates[0];
+      if (extent === undefined) throw new Error(`node ${layout.node} has no ${one.place}`);
+      const target = {
+        ...this.narrow(extent),
+        node: layout.node,
+        inode: fs.statSync(extent.file).ino,
+      };
+      this.targets.push(target);
+      const { keys } = this.impactOf(layout, target);
+      for (const key of keys) {
+        hitKeys.add(key);
+        const id = storedId(key);
+        if (id !== null) this.hitIds.add(id);
+      }
+      const pages = this.pagesOf(layout, extent).map(
+        (page) => `, page ${page} of ${layout.pages.roles.get(page)?.table} at ${extent.start}`,
+      );
+      trace(
+        `${one.fault}: ${path.basename(target.file)}, bytes ${target.start} to ${target.end}${pages.join('')}, ${keys.size} records`,
+      );
+    }
+    if (isPermanent(one)) ledger.recordDamage(this.impactsOn(layouts));
+    for (const target of this.targets) this.damage(target);
+    if (one.fault === 'brief read error' || one.fault === 'write error') this.endSoon();
+  }
+
+  /** Ends the fault at a random time after its first error, so that it cannot pass unnoticed. */
+  private endSoon(): void {
+    let leftMs = this.options.random.int(BRIEF_MS_MAX);
+    this.timer = setInterval(() => {
+      if (this.hasTakenEffect) leftMs -= POLL_MS;
+      if (leftMs >= 0) return;
+      this.clear();
+      this.options.trace('the fault ends');
+    }, POLL_MS);
+  }
+
+  /**
+   * Tells the ledger about records that the nodes have since written into an unreadable block. The
+   * cluster must be closed, because the blocks are readable during this call.
+   */
+  reassess(): void {
+    if (this.options.case.fault !== 'unreadable block') return;
+    const isInUse = ({ file, inode }: Target): boolean =>
+      fs.statSync(file, { throwIfNoEntry: false })?.ino === inode;
+    this.targets = this.targets.filter(isInUse);
+    this.clear();
+    this.options.ledger.recordDamage(this.impactsOn(this.readLayouts()));
+    for (const target of this.targets) this.damage(target);
+  }
+
+  clear(): void {
+    clearInterval(this.timer);
+    for (const fault of this.ioFaults) fault.clear();
+  }
+
+  [Symbol.dispose](): void {
+    this.clear();
+  }
+
+  private readLayouts(): StoreLayout[] {
+    const { case: one, dataDir } = this.options;
+    return ['a', 'b', 'c'].slice(0, one.nodeCount).map((node) => new StoreLayout(dataDir, node));
+  }
+
+  private extentsOf(layout: StoreLayout): Extent[] {
+    const { case: one, dataDir } = this.options;
+    const { pages } = layout;
+    const entire = (name: string): Extent[] => {
+      const file = path.join(dataDir, name);
+      return [{ file, start: 0, end: Math.max(1, fs.statSync(file).size) }];
+    };
+    switch (one.place) {
+      case 'cluster.json':
+        return entire('cluster.json');
+      case 'spare cluster.json':
+        return entire('marks/cluster.json');
+      case 'lock file':
+        return entire('ringlet.lock');
+      case 'mark':
+        return entire(`marks/${layout.node}.mark`);
+      case 'log':
+        return layout.logRows;
+      case 'SQLite WAL':
+        return [-1, ...pages.frames.keys()].map((frame) => ({
+          file: layout.wal,
+          start: Math.max(0, pages.frameStart(frame)),
+          end: pages.frameStart(frame + 1),
+        }));
+      default: {
+        const { size } = fs.statSync(layout.file);
+        return [...pages.roles]
+          .filter(([, { place }]) => place === one.place)
+          .map(([page]) => layout.extentOf(page))
+          .filter(({ end }) => end <= size);
+      }
+    }
+  }
+
+  /** Picks a byte that is in use, and returns the part of the file around it that fails. */
+  private narrow(extent: Extent): Extent {
+    const { case: one, random } = this.options;
+    const { file, start, end } = extent;
+    const bytes = readIfExists(file).subarray(start, end);
+    const used = [...bytes.keys()].filter((index) => bytes[index] !== 0);
+    const headerBytes =
+      one.place === 'header page' ? SQLITE_HEADER_BYTES : Math.min(HEADER_BYTES, end - start);
+    const offset =
+      start +
+      (random.chance(0.5) || used.length === 0 ? random.int(headerBytes) : random.pick(used));
+    if (one.fault === 'flipped bit') return { file, start: offset, end: offset + 1 };
+    if (one.fault === 'zeros' && random.chance(0.5)) return extent;
+    if (!isPermanent(one) && random.chance(0.5)) return { file, start: 0, end: 2 ** 32 };
+    const blockStart = offset - (offset % BLOCK_BYTES);
+    return { file, start: blockStart, end: blockStart + BLOCK_BYTES };
+  }
+
+  private damage({ file, start, end, node }: Target): void {
+    const { case: one, dataDir, random } = this.options;
+    const io = IoFaults.inherited();
+    switch (one.fault) {
+      case 'flipped bit':
+      case 'zeros': {
+        const bit = 1 << random.int(8);
+        const bytes = fs
+          .readFileSync(file)
+          .subarray(start, end)
+          .map((byte) => (one.fault === 'zeros' ? 0 : byte ^ bit));
+        const descriptor = fs.openSync(file, 'r+');
+        fs.writeSync(descriptor, bytes, 0, bytes.length, start);
+        fs.closeSync(descriptor);
+        break;
+      }
+      case 'unreadable block':
+      case 'brief read error':
+        this.ioFaults.push(io.inject({ operation: 'read', file, start, end }));
+        break;
+      case 'write error': {
+        // Some files are replaced instead of overwritten, so their temporary files fail too.
+        const pattern = isClusterFile(one.place) ? `${file}*` : file;
+        this.ioFaults.push(
+          io.inject({
+            operation: random.pick(['write', 'write', 'fsync'] as const),
+            pattern,
+            start,
+            end,
+          }),
+        );
+        break;
+      }
+      case 'full disk': {
+        const pattern =
+          one.faultyCount === one.nodeCount ? `${dataDir}/*` : `${dataDir}*/${node}.*`;
+        this.ioFaults.push(io.inject({ operation: 'grow', pattern }));
+      }
+    }
+  }
+
+  private impactsOn(layouts: readonly StoreLayout[]): Impact[] {
+    return layouts.map((layout) => {
+      const target = this.targets.find(({ node }) => node === layout.node);
+      if (target !== undefined) return this.impactOf(layout, target);
+      return { layout, keys: new Set(), isUnbounded: this.options.case.place === 'cluster.json' };
+    });
+  }
+
+  /** Returns the pages in an extent of the SQLite file or of its WAL. */
+  private pagesOf(layout: StoreLayout, extent: Extent): number[] {
+    const { pages, wal } = layout;
+    if (extent.file === layout.file) return [Math.floor(extent.start / pages.pageBytes) + 1];
+    // SQLite verifies frames only when it opens the WAL. Later damage reaches the pages.
+    if (this.options.case.moment === 'closed') return [];
+    return pages.frames.filter((_, frame) =>
+      overlaps(extent, {
+        file: wal,
+        start: pages.frameStart(frame),
+        end: pages.frameStart(frame + 1),
+      }),
+    );
+  }
+
+  private impactOf(layout: StoreLayout, extent: Extent): Impact {
+    const pages = this.pagesOf(layout, extent);
+    const damaged = [extent, ...pages.map((page) => layout.extentOf(page))];
+    const hit = [...layout.replicas.values()].filter(({ extents }) =>
+      extents.some((one) => damaged.some((other) => overlaps(one, other))),
+    );
+    // These places describe the state of the store, or hold keys that no manifest lists.
+    const isUnbounded =
+      ['log', 'SQLite WAL', 'mark', 'cluster.json'].includes(this.options.case.place) ||
+      pages.some((page) =>
+        ['schema', 'meta', 'note'].includes(`${layout.pages.roles.get(page)?.table}`),
+      );
+    return { layout, keys: new Set(hit.map(({ key }) => key)), isUnbounded };
+  }
+}

@@ -1,0 +1,64 @@
+/** The items of the fault matrix. An item's ID and version determine its key and its value. */
+import { type RecordKey, splitRecordKey } from '../../../lib/core/base/address.ts';
+import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
+
+export const ids: readonly number[] = Array.from({ length: 300 }, (_, id) => id);
+export const COLOR_COUNT = 8;
+/** The version of an item that is deleted or was never written. */
+export const ABSENT = 0;
+
+export interface Value {
+  readonly version: number;
+  readonly color: number;
+  readonly text: string;
+}
+
+/** Half of the keys are long, so that a few hundred items need a B-tree with three levels. */
+export function keyOf(id: number): string {
+  return `${id}`.padStart(3, '0').padEnd(id % 2 === 0 ? 0 : 700, '-');
+}
+
+export function idOf(key: string): number {
+  return Number.parseInt(key, 10);
+}
+
+/** Returns a value that is stored in its key row, in the value table, or in overflow pages. */
+export function itemValue(id: number, version: number): Value | undefined {
+  if (version === ABSENT) return undefined;
+  const mix = id + version;
+  const size = mix % 37 === 0 ? 20_000 : mix % 3 === 0 ? 900 : 40;
+  return { version, color: mix % COLOR_COUNT, text: ''.padEnd(size, `${id}.${version} `) };
+}
+
+/** Returns the ID of a stored item, or `null` for index entries and other internal records. */
+export function storedId(recordKey: RecordKey): number | null {
+  const { kind, name, key } = splitRecordKey(recordKey);
+  return kind === 'map' && name === 'items' ? idOf(key) : null;
+}
+
+export function storedVersion(record: Buffer): number {
+  return Number(/"version":(\d+)/.exec(record.toString('latin1'))?.[1] ?? ABSENT);
+}
+
+export function openCluster(options: ClusterOptions): Promise<Cluster> {
+  return Cluster.open({
+    seed: 1,
+    partitions: 8,
+    threads: 0,
+    warmUpMs: 0,
+    // Concurrent rounds slow down each other's requests, which would throttle the repairs.
+    background: { latencyMsMax: 60_000 },
+    ...options,
+    limits: { sharedBytesMax: 2 ** 20, ...options.limits },
+  });
+}
+
+export function itemsOf(cluster: Cluster) {
+  return cluster.map<Value>('items', { indexes: { byColor: 'color' } });
+}
+
+export async function writeItem(cluster: Cluster, id: number, version: number): Promise<void> {
+  const value = itemValue(id, version);
+  if (value === undefined) await itemsOf(cluster).delete(keyOf(id));
+  else await itemsOf(cluster).set(keyOf(id), value);
+}

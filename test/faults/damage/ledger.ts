@@ -1,0 +1,148 @@
+/**
+ * Judges the reads of a round. It knows every write, and which replicas the damage has hit.
+ *
+ * - A read never returns anything but the latest write, until the user accepts a loss.
+ * - After that, an item can revert only if no replica of its latest write was intact.
+ * - Before that, reads may keep failing only if a majority of a record's replicas is in doubt,
+ *   because that majority could have acknowledged a later write.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import type { RecordKey } from '../../../lib/core/base/address.ts';
+import { ABSENT, ids, itemValue, storedId, storedVersion, type Value } from './items.ts';
+import type { StoreLayout } from './store-layout.ts';
+import type { Template } from './templates.ts';
+
+/** The effect of permanent damage on one node. */
+export interface Impact {
+  readonly layout: StoreLayout;
+  /** The records whose replica on this node may be unreadable. */
+  readonly keys: ReadonlySet<RecordKey>;
+  /** True if the node may be unable to tell which records it has lost. */
+  readonly isUnbounded: boolean;
+}
+
+export class Ledger {
+  /** The items of whose latest write no intact replica is left. */
+  readonly lost = new Set<number>();
+  private readonly histories: number[][];
+  /** The versions that a read of each item may return. A failed write adds a second one. */
+  private readonly allowed: number[][];
+  private readonly majority: number;
+  private readonly unboundedNodes = new Set<string>();
+  private readonly doubtedKeys = new Set<RecordKey>();
+  private readonly doubtedIds = new Set<number | null>();
+
+  constructor({ histories, nodeCount }: Template) {
+    this.histories = histories.map((history) => [...history]);
+    this.allowed = histories.map((history) => history.slice(-1));
+    this.majority = (nodeCount >> 1) + 1;
+  }
+
+  /** Performs and records a write. Each item may be written only once in a round. */
+  async write(
+    id: number,
+    isDelete: boolean,
+    perform: (version: number) => Promise<void>,
+  ): Promise<void> {
+    const version = isDelete ? ABSENT : this.histories[id]!.length;
+    this.histories[id]!.push(version);
+    this.allowed[id]!.push(version);
+    await perform(version);
+    this.allowed[id] = [version];
+    this.lost.delete(id);
+  }
+
+  /** Records damage, given its impact on every node. */
+  recordDamage(impacts: readonly Impact[]): void {
+    for (const { layout, isUnbounded } of impacts)
+      if (isUnbounded) this.unboundedNodes.add(layout.node);
+    for (const key of new Set(impacts.flatMap(({ keys }) => [...keys]))) {
+      const id = storedId(key);
+      const doubting = impacts.filter(
+        ({ keys, layout }) => keys.has(key) || this.unboundedNodes.has(layout.node),
+      );
+      if (doubting.length < this.majority) continue;
+      this.doubtedKeys.add(key);
+      this.doubtedIds.add(id);
+      if (id === null) continue;
+      const survives = impacts.some(({ keys, layout }) => {
+        const replica = layout.replicas.get(key);
+        return (
+          !keys.has(key) &&
+          replica !== undefined &&
+          this.allowed[id]!.includes(storedVersion(replica.record))
+        );
+      });
+      if (!survives) this.lost.add(id);
+    }
+  }
+
+  acceptLoss(): void {
+    for (const id of this.lost) this.allowed[id] = this.histories[id]!;
+    this.unboundedNodes.clear();
+    this.doubtedKeys.clear();
+    this.doubtedIds.clear();
+  }
+
+  get mustOpen(): boolean {
+    return this.unboundedNodes.size < this.majority;
+  }
+
+  get mustServeAll(): boolean {
+    return this.mustOpen && this.doubtedKeys.size === 0;
+  }
+
+  mustServe(id: number): boolean {
+    // A key without a record cannot always be told from the unreadable keys around it.
+    if (this.allowed[id]!.includes(ABSENT)) return this.mustServeAll;
+    return this.mustOpen && !this.doubtedIds.has(id);
+  }
+
+  /** Checks the result of a get. Gets are linearizable, so later reads cannot return an older one. */
+  checkGet(id: number, value: Value | undefined): void {
+    this.check('a get', id, value);
+    const version = value?.version ?? ABSENT;
+    const hasReverted = this.allowed[id] === this.histories[id];
+    if (hasReverted || version === this.allowed[id]!.at(-1)) this.allowed[id] = [version];
+  }
+
+  /** Checks a listing of all items or of those with one color, up to the item with the ID `end`. */
+  checkListing(listed: ReadonlyMap<number, Value>, color: number | null, end = ids.length): void {
+    const read = color === null ? 'a scan' : `the index query for ${color}`;
+    for (const [id, value] of listed) {
+      this.check(read, id, value);
+      if (color !== null && value.color !== color) throw new Error(`${read} returned item ${id}`);
+    }
+    for (const id of ids.slice(0, end)) {
+      if (!listed.has(id) && this.matches(id, color).every(Boolean))
+        this.check(read, id, undefined);
+    }
+  }
+
+  checkCount(count: number, color: number | null): void {
+    const min = ids.filter((id) => this.matches(id, color).every(Boolean)).length;
+    const max = ids.filter((id) => this.matches(id, color).some(Boolean)).length;
+    if (count >= min && count <= max) return;
+    throw new Error(
+      `WRONG READ: the count of ${color === null ? 'all items' : `color ${color}`} is ${count}, expected ${min} to ${max}`,
+    );
+  }
+
+  private matches(id: number, color: number | null): boolean[] {
+    return this.allowed[id]!.map(
+      (version) =>
+        version !== ABSENT && (color === null || itemValue(id, version)!.color === color),
+    );
+  }
+
+  private check(read: string, id: number, value: Value | undefined): void {
+    const version = value?.version ?? ABSENT;
+    const isIntact = isDeepStrictEqual(value, itemValue(id, version));
+    if (isIntact && this.allowed[id]?.includes(version)) return;
+    const show = (one: number): string => (one === ABSENT ? 'absent' : `version ${one}`);
+    const state = this.lost.has(id) ? 'no intact replica' : 'an intact replica';
+    throw new Error(
+      `WRONG READ: ${read} found item ${id} ${isIntact ? show(version) : 'corrupt'}, expected ${this.allowed[id]?.map(show).join(' or ')}; it has ${state}`,
+    );
+  }
+}

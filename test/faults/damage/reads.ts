@@ -1,0 +1,72 @@
+/** Reads all items in every way, and has the ledger judge the results. */
+import { type Cluster, isRingletError, type RingletError } from '../../../lib/index.ts';
+import { COLOR_COUNT, idOf, ids, itemsOf, keyOf, type Value } from './items.ts';
+import type { Ledger } from './ledger.ts';
+
+export interface FailedRead {
+  readonly read: string;
+  readonly error: RingletError;
+  /** True if the damage does not justify the failure, so the read must eventually succeed. */
+  readonly isRequired: boolean;
+}
+
+/** Resolves with the `RingletError` of a rejected call. Any other error fails the round. */
+export function attempt<Result>(call: Promise<Result>): Promise<Result | RingletError> {
+  return call.catch((error: unknown) => {
+    if (isRingletError(error)) return error;
+    throw error;
+  });
+}
+
+/**
+ * @param startsWithListings Whichever read comes first discovers the damage, and may repair it.
+ * @throws if a read returns a wrong result
+ */
+export async function readAll(
+  cluster: Cluster,
+  ledger: Ledger,
+  startsWithListings: boolean,
+): Promise<FailedRead[]> {
+  const items = itemsOf(cluster);
+  const failures: FailedRead[] = [];
+
+  async function track(read: string, isRequired: boolean, call: Promise<void>): Promise<void> {
+    const error = await attempt(call);
+    if (error) failures.push({ read, error, isRequired });
+  }
+
+  async function list(color: number | null): Promise<void> {
+    const query = color === null ? undefined : { index: 'byColor', equals: color };
+    const listed = new Map<number, Value>();
+    let lastId = -1;
+    try {
+      for await (const [key, value] of items.entries(query)) {
+        const id = idOf(`${key}`);
+        if (id <= lastId || `${key}` !== keyOf(id))
+          throw new Error(`WRONG READ: ${key} is listed after item ${lastId}`);
+        listed.set(id, value);
+        lastId = id;
+      }
+      lastId = ids.length;
+    } finally {
+      // A listing that fails must be complete as far as it got.
+      ledger.checkListing(listed, color, lastId + 1);
+    }
+    ledger.checkCount(await items.count(query), color);
+  }
+
+  const get = async (id: number): Promise<void> => ledger.checkGet(id, await items.get(keyOf(id)));
+  const gets = () => ids.map((id) => track(`get ${id}`, ledger.mustServe(id), get(id)));
+  const listings = () =>
+    [null, ...Array(COLOR_COUNT).keys()].map((color) =>
+      track(color === null ? 'scan' : `index query ${color}`, ledger.mustServeAll, list(color)),
+    );
+  for (const start of startsWithListings ? [listings, gets] : [gets, listings])
+    await Promise.all(start());
+  return failures;
+}
+
+export function describeFailures(failures: readonly FailedRead[]): string {
+  const { read, error } = failures[0]!;
+  return `${failures.length} reads fail, such as ${read} with ${error.code}: ${error.message.replace(/-{9,}/g, '…')}`;
+}

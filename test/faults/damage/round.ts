@@ -1,0 +1,264 @@
+/**
+ * One round of the fault matrix. It copies a template, injects the fault at its moment, and reads
+ * and writes. It then restarts the cluster, and runs `ringlet recover` only if reads still fail.
+ */
+import fs from 'node:fs';
+import path from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import Database from 'better-sqlite3';
+import { recover } from '../../../lib/cli/recover.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { type Cluster, type ClusterOptions, isRingletError } from '../../../lib/index.ts';
+import { type Case, isLog, isPermanent } from './cases.ts';
+import { Injector } from './injector.ts';
+import { ids, openCluster, writeItem } from './items.ts';
+import { Ledger } from './ledger.ts';
+import { attempt, describeFailures, type FailedRead, readAll } from './reads.ts';
+import type { Template } from './templates.ts';
+
+/** The time that the cluster gets to heal. It exceeds the longest backoff between restarts. */
+const HEALING_MS_MAX = 40_000;
+const POLL_MS = 100;
+/** The approximate duration of opening, closing or backing up a cluster. */
+const OPERATION_MS = 15;
+const WRITE_COUNT = 12;
+
+export interface RoundPlan {
+  readonly case: Case;
+  readonly seed: number;
+  readonly directory: string;
+}
+
+export interface RoundObserver {
+  trace(line: string): void;
+  count(name: string): void;
+}
+
+export class Round {
+  private readonly case: Case;
+  private readonly dataDir: string;
+  private readonly random: Prng;
+  private readonly observer: RoundObserver;
+  private readonly ledger: Ledger;
+  private readonly injector: Injector;
+  private readonly options: ClusterOptions;
+  private readonly unwritten: Set<number>;
+
+  constructor(plan: RoundPlan, templates: readonly Template[], observer: RoundObserver) {
+    const { place, moment, nodeCount } = plan.case;
+    const random = new Prng(plan.seed);
+    const dataDir = path.join(plan.directory, 'data');
+    const template = random.pick(
+      templates.filter((one) => one.nodeCount === nodeCount && (one.hasCrashed || !isLog(place))),
+    );
+    fs.cpSync(template.directory, dataDir, { recursive: true });
+    this.case = plan.case;
+    this.dataDir = dataDir;
+    this.random = random;
+    this.observer = observer;
+    this.ledger = new Ledger(template);
+    this.unwritten = new Set(random.shuffle(ids));
+    this.injector = new Injector({
+      case: plan.case,
+      dataDir,
+      random: random.split('fault'),
+      ledger: this.ledger,
+      trace: observer.trace,
+    });
+    // The injector can parse the files of running nodes only if those run on its own thread.
+    const threads = moment === 'closed' ? 1 : 0;
+    // A small write buffer makes the nodes flush and checkpoint during the fault.
+    const limits =
+      plan.case.fault !== 'unreadable block' && random.chance(0.5) ? { bufferCountMax: 32 } : {};
+    this.options = {
+      dataDir,
+      threads,
+      limits,
+      readCache: random.chance(0.7),
+      requestTimeoutMs: 2000,
+    };
+    observer.trace(
+      `template ${path.basename(template.directory)}, ${JSON.stringify(this.options)}`,
+    );
+  }
+
+  /** @throws at the first problem, without closing the cluster */
+  async run(): Promise<void> {
+    using injector = this.injector;
+    await this.runFault();
+    if (!isPermanent(this.case)) injector.clear();
+    injector.reassess();
+    if (!(await this.restart())) {
+      await this.recover();
+      await this.restart();
+    }
+    if (!injector.hasTakenEffect) this.observer.count('rounds in which no call hit the I/O error');
+    if (this.ledger.lost.size > 0) this.observer.count('rounds that hit every replica of a write');
+  }
+
+  private async runFault(): Promise<void> {
+    const { moment, fault } = this.case;
+    if (moment === 'closed') this.injector.inject();
+    const cluster = await (moment === 'opening' ? this.injectDuring(this.open()) : this.open());
+    if (cluster === null) {
+      if (fault === 'full disk') throw new Error('the cluster does not open on a full disk');
+      return;
+    }
+    if (moment !== 'closed' && moment !== 'opening') await this.write(cluster);
+    if (moment === 'serving') this.injector.inject();
+    if (moment === 'backup') await this.backUp(cluster);
+    if (moment === 'closing') await this.injectDuring(this.close(cluster));
+    else await this.serve(cluster);
+    if (fault !== 'full disk' || moment !== 'closing') return;
+    const reopened = await this.open();
+    if (reopened === null) throw new Error('the cluster does not reopen on a full disk');
+    await this.serve(reopened);
+  }
+
+  private async injectDuring<Result>(operation: Promise<Result>): Promise<Result> {
+    const { place, moment } = this.case;
+    const isAboutToBeDeleted = moment === 'closing' && isLog(place);
+    if (!isAboutToBeDeleted) await Promise.race([operation, sleep(this.random.int(OPERATION_MS))]);
+    this.injector.inject();
+    return operation;
+  }
+
+  /** Uses the cluster during the fault, waits for it to heal, and then closes or crashes it. */
+  private async serve(cluster: Cluster): Promise<void> {
+    const isCrashing = this.random.chance(isLog(this.case.place) ? 0.7 : 0.2);
+    if (this.random.chance(0.5)) await readAll(cluster, this.ledger, this.random.chance(0.5));
+    await this.write(cluster);
+    if (this.case.fault === 'full disk') {
+      await this.awaitReads(cluster, 'on a full disk');
+      this.injector.clear();
+    }
+    await this.awaitReads(cluster, 'without a restart');
+    if (!isPermanent(this.case)) await this.awaitRepair(cluster);
+    if (isCrashing)
+      await Promise.all(cluster.nodeIds.map((id) => attempt(cluster.node(id).kill())));
+    await this.close(cluster);
+  }
+
+  /** Returns true if the cluster opens and serves every read. */
+  private async restart(): Promise<boolean> {
+    const cluster = await this.open();
+    if (cluster === null) {
+      if (this.ledger.mustOpen) throw new Error('the cluster does not open');
+      return false;
+    }
+    await this.awaitReads(cluster, 'after a restart');
+    // Anti-entropy must not spread the damage or hide it.
+    if (this.ledger.mustServeAll) await this.awaitRepair(cluster);
+    else await attempt(cluster.repair());
+    const failures = await this.awaitReads(cluster, 'after a repair');
+    await this.close(cluster);
+    return failures.length === 0;
+  }
+
+  private async recover(): Promise<void> {
+    const { trace, count } = this.observer;
+    count('rounds that needed `recover`');
+    count(`rounds that needed \`recover\`, ${this.case.place}`);
+    const say = (line = ''): void => trace(`recover: ${line.replace(/-{9,}/g, '…')}`);
+    const output = { isJson: true, say, remark: say, result: () => {} };
+    const status = await recover(
+      this.dataDir,
+      { folder: [], yes: true },
+      { output, signal: new AbortController().signal },
+    );
+    if (status !== 0) throw new Error(`recover exited with status ${status}`);
+    this.ledger.acceptLoss();
+  }
+
+  private async backUp(cluster: Cluster): Promise<void> {
+    const dataDir = path.join(this.dataDir, '../backup');
+    const result = await this.injectDuring(attempt(cluster.backup(dataDir)));
+    this.observer.count(`backups that ${isRingletError(result) ? 'failed' : 'succeeded'}`);
+    this.observer.trace(`backup: ${isRingletError(result) ? result.message : 'succeeded'}`);
+    if (isRingletError(result)) return;
+    const backup = await openCluster({ dataDir, create: false, requestTimeoutMs: HEALING_MS_MAX });
+    const failures = await readAll(backup, this.ledger, false);
+    if (failures.length > 0) throw new Error(`in the backup, ${describeFailures(failures)}`);
+    await backup.close();
+    for (const name of fs.readdirSync(dataDir)) {
+      if (name.includes('.corrupt')) throw new Error(`opening the backup has produced ${name}`);
+      if (!name.endsWith('.db')) continue;
+      const database = new Database(path.join(dataDir, name));
+      const verdict = database.pragma('integrity_check', { simple: true });
+      database.close();
+      if (verdict !== 'ok') throw new Error(`${name} of the backup is corrupt: ${verdict}`);
+    }
+  }
+
+  /** Overwrites and deletes items, including some that the fault has hit. */
+  private async write(cluster: Cluster): Promise<void> {
+    const hit = [...this.injector.hitIds.intersection(this.unwritten)];
+    const chosen = [
+      ...new Set([...hit.slice(0, Math.min(3, hit.length >> 1)), ...this.unwritten]),
+    ].slice(0, WRITE_COUNT);
+    const writes = chosen.map((id, index) => {
+      this.unwritten.delete(id);
+      return attempt(
+        this.ledger.write(id, index % 3 === 1, (version) => writeItem(cluster, id, version)),
+      );
+    });
+    const errors = await Promise.all(writes);
+    this.observer.trace(
+      `writes: ${chosen.map((id, index) => `${id} ${errors[index]?.code ?? 'ok'}`).join(', ')}`,
+    );
+  }
+
+  /** Reads until only the failures that the damage justifies are left, and returns those. */
+  private async awaitReads(cluster: Cluster, when: string): Promise<FailedRead[]> {
+    const startsWithListings = this.random.chance(0.5);
+    let failures: FailedRead[] = [];
+    await this.heal(async () => {
+      failures = await readAll(cluster, this.ledger, startsWithListings);
+      const required = failures.filter(({ isRequired }) => isRequired);
+      return required.length === 0 ? null : `${when}, ${describeFailures(required)}`;
+    });
+    this.observer.trace(
+      `${when}, ${failures.length === 0 ? 'all reads succeed' : describeFailures(failures)}`,
+    );
+    return failures;
+  }
+
+  private awaitRepair(cluster: Cluster): Promise<void> {
+    return this.heal(async () => {
+      const down = cluster.nodeIds.find((id) => !cluster.node(id).isUp);
+      if (down !== undefined) return `node ${down} stays down`;
+      const result = await attempt(cluster.repair());
+      if (isRingletError(result)) return `the repair fails: ${result.message}`;
+      return result.isComplete ? null : `the repair is incomplete: ${JSON.stringify(result)}`;
+    });
+  }
+
+  private async heal(findProblem: () => Promise<string | null>): Promise<void> {
+    const endMs = performance.now() + HEALING_MS_MAX;
+    for (let pauseMs = POLL_MS; ; pauseMs *= 1.5) {
+      const problem = await findProblem();
+      if (problem === null) return;
+      if (performance.now() > endMs) throw new Error(problem);
+      await sleep(Math.min(pauseMs, endMs - performance.now()));
+    }
+  }
+
+  private async open(): Promise<Cluster | null> {
+    const { trace } = this.observer;
+    const cluster = await attempt(openCluster(this.options));
+    trace(isRingletError(cluster) ? `open: ${cluster.code}: ${cluster.message}` : 'opened');
+    if (isRingletError(cluster)) return null;
+    const traceEvent = (event: object): void => trace(JSON.stringify(event));
+    cluster.events.recent
+      .filter(({ type }) => type === 'store' || type === 'down')
+      .forEach(traceEvent);
+    cluster.events.on('store', traceEvent);
+    cluster.events.on('down', traceEvent);
+    return cluster;
+  }
+
+  private async close(cluster: Cluster): Promise<void> {
+    const error = await attempt(cluster.close());
+    this.observer.trace(error ? `close: ${error.code}: ${error.message}` : 'closed');
+  }
+}

@@ -1,0 +1,94 @@
+/** Finds out which bytes of a node's intact files hold which replicas. */
+import fs from 'node:fs';
+import path from 'node:path';
+import type { RecordKey } from '../../../lib/core/base/address.ts';
+import { spaceOf } from '../../../lib/core/store/keyspace-id.ts';
+import { ifExists } from '../../../workers/system/lost-files.ts';
+import { logSuffixes } from '../../../workers/wal/file-names.ts';
+import {
+  commitNumberAt,
+  lengthAt,
+  ROW_HEAD_BYTES,
+  readRecords,
+  SALT,
+} from '../../../workers/wal/log-file.ts';
+import { SqlitePages } from './sqlite-pages.ts';
+
+/** The position of `written_seq`, the last flushed commit, in the table `meta`. */
+const FLUSHED_COLUMN = 7;
+
+export interface Extent {
+  readonly file: string;
+  readonly start: number;
+  readonly end: number;
+}
+
+export interface Replica {
+  readonly key: RecordKey;
+  readonly record: Buffer;
+  /** The pages or the log row without which the replica cannot be read. */
+  readonly extents: readonly Extent[];
+}
+
+export function overlaps(one: Extent, other: Extent): boolean {
+  return one.file === other.file && one.start < other.end && other.start < one.end;
+}
+
+export function readIfExists(file: string): Buffer {
+  return ifExists(() => fs.readFileSync(file)) ?? Buffer.alloc(0);
+}
+
+export class StoreLayout {
+  readonly node: string;
+  readonly file: string;
+  readonly wal: string;
+  readonly pages: SqlitePages;
+  /** The newest replica of each key. */
+  readonly replicas = new Map<RecordKey, Replica>();
+  /** The header rows of the logs, and the rows that have not been flushed. */
+  readonly logRows: Extent[] = [];
+
+  constructor(dataDir: string, node: string) {
+    this.node = node;
+    this.file = path.join(dataDir, `${node}.db`);
+    this.wal = `${this.file}-wal${fs.existsSync(`${this.file}-wal`) ? '' : '-pinned'}`;
+    this.pages = new SqlitePages(fs.readFileSync(this.file), readIfExists(this.wal));
+    const { tables } = this.pages;
+    const values = new Map(tables.get('value')!.map((row) => [row.id, row]));
+    for (const { columns, pages } of tables.get('record')!) {
+      const key = (columns[1] as Buffer).toString('latin1') as RecordKey;
+      const value = values.get(columns[2] as number);
+      const extents = [...pages, ...(value?.pages ?? [])].map((page) => this.extentOf(page));
+      this.replicas.set(key, { key, record: (value?.columns[2] ?? columns[3]) as Buffer, extents });
+    }
+    this.readLogs(tables.get('meta')![0]!.columns[FLUSHED_COLUMN] as number);
+  }
+
+  extentOf(page: number): Extent {
+    const { pageBytes } = this.pages;
+    return { file: this.file, start: (page - 1) * pageBytes, end: page * pageBytes };
+  }
+
+  private readLogs(flushedNumber: number): void {
+    const rows = logSuffixes.flatMap((suffix) => [...rowsOf(this.file + suffix)]);
+    for (const { extent, number, body } of rows.sort((a, b) => a.number - b.number)) {
+      if (extent.start > 0 && number <= flushedNumber) continue;
+      this.logRows.push(extent);
+      for (const { keyspaceId, key, record } of readRecords(body) ?? []) {
+        if (spaceOf(keyspaceId) !== 'records') continue;
+        this.replicas.set(key, { key, record: Buffer.from(record), extents: [extent] });
+      }
+    }
+  }
+}
+
+function* rowsOf(file: string): Generator<{ extent: Extent; number: number; body: Buffer }> {
+  const log = readIfExists(file);
+  for (let start = 0; start + ROW_HEAD_BYTES <= log.length; ) {
+    const end = start + lengthAt(log, start);
+    if (end === start || log.readUInt32LE(start + SALT) !== log.readUInt32LE(SALT)) return;
+    const body = log.subarray(start + ROW_HEAD_BYTES, end);
+    yield { extent: { file, start, end }, number: commitNumberAt(log, start), body };
+    start = end;
+  }
+}
