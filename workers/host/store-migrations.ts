@@ -7,7 +7,7 @@
  */
 
 import { bindContext } from '../../lib/core/base/async-context.ts';
-import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
+import type { ClusterOptions, MigrationProgress } from '../../lib/core/config/cluster-options.ts';
 import { hasOlderFormat } from '../store/store-file.ts';
 import type { StoreProgress, StoreStart } from '../transport/thread-messages.ts';
 import { warnOfListenerError } from './listener-errors.ts';
@@ -50,7 +50,7 @@ export class StoreMigrations {
         checkWanted();
         const step = await control.call('advanceMigration', start);
         if (step.done) return step.value;
-        this.report(start.node.id, step.value).catch(warnOfListenerError);
+        this.report({ node: start.node.id, ...step.value }).catch(warnOfListenerError);
       }
     } finally {
       // If the thread has exited, the next attempt removes its partial file.
@@ -58,7 +58,12 @@ export class StoreMigrations {
     }
   }
 
-  private async report(node: string, progress: StoreProgress): Promise<void> {
-    await this.onProgress?.({ node, ...progress });
+  /** Reports the progress of a salvage, which a node runs by itself while it opens its store. */
+  reportSalvage(node: string, progress: StoreProgress): void {
+    this.report({ node, ...progress, isSalvage: true }).catch(warnOfListenerError);
+  }
+
+  private async report(progress: MigrationProgress): Promise<void> {
+    await this.onProgress?.(progress);
   }
 }

@@ -99,6 +99,7 @@ export interface HostExperiment {
 type NodeFailure = Extract<ThreadNotice, { type: 'node-failed' }>;
 
 export class ThreadHost implements ClusterHost<ThreadStats[]> {
+  private readonly migrations: StoreMigrations;
   private readonly options: ThreadHostOptions;
   private readonly phase = new HostPhase();
   private readonly memory: HostReadCaches;
@@ -189,6 +190,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     });
     const redundancy = new DiskRedundancy(cluster.cover);
     const shared = { config, directory, phase, nodes, threads, redundancy, onEvent };
+    this.migrations = options.migrations;
     this.supervisor = new NodeSupervisor({
       ...shared,
       memory,
@@ -283,6 +285,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   private onNotice(notice: ThreadNotice): void {
     if (notice.type === 'verdicts') {
       this.network.onVerdicts(notice);
+    } else if (notice.type === 'salvage') {
+      this.migrations.reportSalvage(notice.node, notice.progress);
     } else if (notice.type === 'ring') {
       if (this.isCurrentNotice(notice)) this.ring.onNotice(notice);
     } else {

@@ -8,7 +8,7 @@ import type { RingletError } from '../../lib/core/errors.ts';
 import type { MemoryImage } from '../../lib/core/store/memory-store.ts';
 import type { OpenReport, RecordedState } from '../../lib/core/store/opening.ts';
 import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
-import type { BackupProgress, StoreFiles } from '../transport/thread-messages.ts';
+import type { BackupProgress, StoreFiles, StoreProgress } from '../transport/thread-messages.ts';
 import type { Disk } from '../wal/disk.ts';
 import type { DiskSteps } from '../wal/disk-steps.ts';
 import type { FsyncScheduler } from '../wal/fsync-scheduler.ts';
@@ -74,6 +74,24 @@ export interface NodeStoreOptions {
    * @default none
    */
   readonly corruption?: string | null;
+  /**
+   * Whether the entire file is verified when it is opened.
+   *
+   * @default true if its last session has suspected corruption
+   */
+  readonly verifies?: boolean;
+  /**
+   * The number of the cluster's partitions, which limits the gaps that salvage records.
+   *
+   * @default the largest possible number
+   */
+  readonly partitionCount?: number;
+  /**
+   * Called repeatedly while a corrupt file is being salvaged.
+   *
+   * @default no calls
+   */
+  readonly onSalvageProgress?: (progress: StoreProgress) => void;
   /**
    * Returns the page limit of each file, with which tests simulate a disk that fills up and is
    * freed again. It is called on open and before each probe of a full disk.

@@ -3,8 +3,8 @@
  * record tables, and two write-ahead log (WAL) files with the commits that have not been flushed yet.
  *
  * Recovery replays the WAL into a write buffer, and compares the result with the high-water mark to
- * detect lost commits. A missing or corrupt store is replaced by an empty one, provided that other
- * nodes have the lost data.
+ * detect lost commits. A corrupt store is salvaged. One that is missing or unrecognizable is replaced by
+ * an empty one, provided that other nodes have the lost data.
  */
 import fs from 'node:fs';
 import { quote, RingletError } from '../../lib/core/errors.ts';
@@ -22,6 +22,10 @@ import { FailureDiagnosis } from './failure-diagnosis.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 import { migrateStore, removeBlockFile } from './legacy/migration.ts';
 import type { NodeStore, NodeStoreOptions } from './node-store.ts';
+import { StorePages } from './pages/store-pages.ts';
+import { resumeInstallation } from './salvage/installation.ts';
+import { withSalvageReport } from './salvage/salvage-report.ts';
+import { salvageStore } from './salvage/salvage-store.ts';
 import { createWriteBuffer, SqliteStore } from './sqlite-store.ts';
 import type { WalCheckpoint } from './sqlite-wal.ts';
 import { StoreDatabase } from './store-database.ts';
@@ -36,7 +40,7 @@ import {
   setAside,
   sqliteVersion,
 } from './store-file.ts';
-import { formatOf, STORE_FORMAT_VERSION } from './store-format.ts';
+import { formatOf, SALVAGED_FORMAT_VERSION, STORE_FORMAT_VERSION } from './store-format.ts';
 import { checkLastSession, StoreSession } from './store-session.ts';
 import { readTables } from './tables/read-tables.ts';
 import { RecordTables } from './tables/record-tables.ts';
@@ -53,7 +57,7 @@ export function openNodeStore(options: NodeStoreOptions): NodeStore {
  * Opens or creates a node's store. A store in an older format is migrated first.
  *
  * @throws {RingletError} RINGLET_SQLITE_VERSION, RINGLET_DATADIR_FOREIGN, RINGLET_DATADIR_LOCKED,
- * RINGLET_FORMAT_NEWER, RINGLET_DISK_FULL (only if the store had to be created or migrated),
+ * RINGLET_FORMAT_NEWER, RINGLET_DISK_FULL (only if the store had to be created, migrated or salvaged),
  * RINGLET_STORE_FAILED, or RINGLET_OPTION_INVALID for an in-memory store whose file exists
  */
 export function* openStoreSteps(options: NodeStoreOptions): DiskSteps<NodeStore> {
@@ -79,6 +83,7 @@ export function* openStoreSteps(options: NodeStoreOptions): DiskSteps<NodeStore>
   const diagnosis = new FailureDiagnosis(options);
   let corruption = options.corruption ?? null;
   try {
+    if (yield* resumeInstallation(options.path)) corruption = null;
     while (corruption === null) {
       corruption = migrateNow(options);
       try {
@@ -87,7 +92,8 @@ export function* openStoreSteps(options: NodeStoreOptions): DiskSteps<NodeStore>
         corruption = yield* diagnosis.examine(error);
       }
     }
-    return yield* openOnce(options, corruption);
+    if (!(yield* salvageStore(options, corruption))) return yield* openOnce(options, corruption);
+    return yield* openOnce({ ...options, verifies: false }, null);
   } catch (error) {
     throw openingError(error, 'open', options.path);
   }
@@ -157,12 +163,15 @@ function* recoverStore(
     const { lastNumber, damagedCount } = yield* replay(rows, meta.writtenNumber, buffer, () =>
       buffer.endRow(),
     );
-    if (report === null && mark.needsVerification) yield* verifyStore(connection);
+    if (report === null && (options.verifies ?? mark.needsVerification))
+      yield* verifyStore(connection);
     // The high-water mark file records that an earlier session suspected corruption. If that file
     // is missing, as after `ringlet recover`, all rows are checked instead.
     if (report === null && mark.stored === null) for (const _ of readTables(tables)) yield;
-    const openReport =
+    let openReport =
       report ?? checkLastSession(options, meta, session.mark, { lastNumber, damagedCount });
+    if (formatOf(connection) >= SALVAGED_FORMAT_VERSION)
+      openReport = withSalvageReport(openReport, tables, lastNumber);
     removeBlockFile(options.path);
     session.begin(openReport, report !== null, lastNumber);
     log.commitNumber = log.syncedNumber = lastNumber;
@@ -190,9 +199,18 @@ function* recoverStore(
 /** Opens the store file, or creates an empty one if it is missing. */
 function* openOrCreate(
   options: NodeStoreOptions,
-  { stored: mark, walCheckpoint }: HighWaterMarkFile,
+  { stored: mark, walCheckpoint, needsVerification }: HighWaterMarkFile,
 ): DiskSteps<FoundFile> {
   if (fs.existsSync(options.path)) {
+    // A read error may have interrupted the unrecorded checkpoint that SQLite runs when it closes.
+    if (
+      needsVerification &&
+      (yield* StorePages.peek(options.path, ({ file }) => file.isTorn, walCheckpoint))
+    ) {
+      throw new CorruptFileError(
+        "SQLite's write-ahead log is corrupt, and was partly checkpointed",
+      );
+    }
     return { file: openOwnFile(options, walCheckpoint), report: null };
   }
   const hasLeftoverFiles = hasCompanion(options.path);
@@ -204,8 +222,8 @@ function* openOrCreate(
 }
 
 /**
- * Quarantines a corrupt store file and creates an empty one. Throws instead if no other node has
- * the lost data.
+ * Quarantines a file that cannot be salvaged, and creates an empty one. Throws instead if no other node
+ * has the lost data.
  *
  * @param problem A description of the corruption.
  */

@@ -105,13 +105,17 @@ function idIn(head: Buffer): SqliteWalId {
  */
 export function removeTruncatedWal(storePath: string, checkpoint: WalCheckpoint | null): boolean {
   if (checkpoint === null) return false;
-  const isTruncated = readFrom(logOf(storePath), (read) => isTruncatedWal(read, checkpoint));
-  if (isTruncated !== true) return false;
+  if (!isWalTruncated(logOf(storePath), checkpoint)) return false;
   if (checkpoint.isDone) fs.rmSync(logOf(storePath));
   return !checkpoint.isDone;
 }
 
-function isTruncatedWal(read: ReadPart, checkpoint: WalCheckpoint): boolean {
+/** Returns true if a WAL exists, but lacks pages that the checkpoint has covered. */
+export function isWalTruncated(walPath: string, checkpoint: WalCheckpoint): boolean {
+  return readFrom(walPath, (read) => lacksPages(read, checkpoint)) === true;
+}
+
+function lacksPages(read: ReadPart, checkpoint: WalCheckpoint): boolean {
   const head = read(0, HEAD_BYTES);
   if (head === null) return false;
   const checksum = new LogChecksum(head);
@@ -136,6 +140,37 @@ function hasPages(read: ReadPart, pageCount: number, pageSize: number, checksum:
     if (!checksum.isAt(page, WAL_FRAME_HEAD_BYTES - CHECKSUM_BYTES)) return false;
   }
   return true;
+}
+
+interface WalFrame {
+  readonly pageNumber: number;
+  /** The page's content, which is valid until the next frame is read. */
+  readonly page: Buffer;
+  /** The offset of that content in the WAL. */
+  readonly offset: number;
+  readonly isCommit: boolean;
+  /** False if this frame or anything before it fails its checksum. */
+  readonly isValid: boolean;
+}
+
+/** Yields the frames of a WAL's current generation, including those after a corrupt one. */
+export function* readWalFrames(descriptor: number, pageSize: number): Generator<WalFrame> {
+  const head = Buffer.alloc(HEAD_BYTES);
+  if (fs.readSync(descriptor, head, 0, HEAD_BYTES, 0) < HEAD_BYTES) return;
+  const checksum = new LogChecksum(head);
+  let isValid = checksum.isAt(head, HEAD_BYTES - CHECKSUM_BYTES);
+  const frame = Buffer.alloc(WAL_FRAME_HEAD_BYTES + pageSize);
+  const page = frame.subarray(WAL_FRAME_HEAD_BYTES);
+  for (let at = HEAD_BYTES; ; at += frame.length) {
+    if (fs.readSync(descriptor, frame, 0, frame.length, at) < frame.length) return;
+    const pageNumber = frame.readUInt32BE();
+    const hasSalt = pageNumber > 0 && frame.subarray(8, 16).equals(head.subarray(16, 24));
+    checksum.add(frame.subarray(0, 8));
+    checksum.add(page);
+    isValid &&= hasSalt && checksum.isAt(frame, WAL_FRAME_HEAD_BYTES - CHECKSUM_BYTES);
+    const isCommit = frame.readUInt32BE(4) > 0;
+    if (hasSalt) yield { pageNumber, page, offset: at + WAL_FRAME_HEAD_BYTES, isCommit, isValid };
+  }
 }
 
 /** Computes the cumulative checksum of SQLite's WAL, page by page. */

@@ -28,7 +28,8 @@ import {
   isCorruption,
   writeReason,
 } from './store-errors.ts';
-import { MetaWriter, PAGE_SIZE, readMeta } from './store-file.ts';
+import { PAGE_SIZE } from './store-file.ts';
+import { MetaWriter, readMeta } from './store-meta.ts';
 
 /** The components of a store that a backup reads. */
 interface BackupSource {

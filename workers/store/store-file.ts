@@ -10,16 +10,20 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { crc32 } from 'node:zlib';
 import Database from 'better-sqlite3';
 import { messageOf, quote, RingletError } from '../../lib/core/errors.ts';
 import { isSameBoot } from '../../lib/core/store/boot.ts';
-import type { SessionDurability } from '../../lib/core/store/opening.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { createPrivateFile } from '../system/sync-files.ts';
-import { type DiskSteps, syncDirectorySteps, syncFileSteps } from '../wal/disk-steps.ts';
+import {
+  type DiskSteps,
+  runBlocking,
+  syncDirectorySteps,
+  syncFileSteps,
+} from '../wal/disk-steps.ts';
 import { companionSuffixes } from '../wal/file-names.ts';
 import type { NodeStoreOptions } from './node-store.ts';
+import { StorePages } from './pages/store-pages.ts';
 import { restorePinnedWal } from './pinned-wal.ts';
 import { readPart, removeTruncatedWal, type WalCheckpoint } from './sqlite-wal.ts';
 import { CorruptFileError, isCorruption, openingError, sqliteCodeOf } from './store-errors.ts';
@@ -27,9 +31,12 @@ import {
   createTables,
   findTableProblem,
   formatOf,
+  PAGE_SIZE,
   STORE_FORMAT_VERSION,
   STORE_FORMAT_VERSION_MAX,
+  USER_VERSION_OFFSET,
 } from './store-format.ts';
+import { MetaWriter, readMeta, type StoreMeta } from './store-meta.ts';
 
 /**
  * The application ID in SQLite's header, `Rngl` in ASCII. It distinguishes Ringlet's files from
@@ -37,11 +44,7 @@ import {
  */
 const APPLICATION_ID = 0x526e676c;
 
-/**
- * The SQLite page size that was fastest in `bench/micro/store.bench.ts`. With larger pages, each
- * flushed batch of records writes fewer of them.
- */
-export const PAGE_SIZE = 8192;
+export { PAGE_SIZE };
 
 const CACHE_KIB = 16 * 1024;
 
@@ -53,21 +56,6 @@ export const WAL_BYTES_KEPT = 16 * 1024 * 1024;
  * hold it.
  */
 const BUSY_TIMEOUT_MS = 2000;
-
-/** The store's metadata, which is one checksummed row in the SQLite file. */
-export interface StoreMeta {
-  readonly clusterId: string;
-  readonly nodeId: string;
-  readonly incarnation: number;
-  /** The durability setting of the store's last session. */
-  readonly durability: SessionDurability;
-  /** True from a clean shutdown until the store is opened again. */
-  readonly isClean: boolean;
-  /** The machine's boot ID during the store's last session. */
-  readonly bootId: string;
-  /** The number of the last commit that has been flushed to the tables. */
-  readonly writtenNumber: number;
-}
 
 let builtInVersion: string | null = null;
 
@@ -136,7 +124,7 @@ const READ_VERSION = 19;
  * Returns the bytes of an empty store file. The file is built in memory, because SQLite would write
  * each table to disk separately.
  */
-export function emptyStore(meta: StoreMeta): Buffer {
+export function emptyStore(meta: StoreMeta, format = STORE_FORMAT_VERSION): Buffer {
   const database = new Database(template ?? ':memory:');
   try {
     if (template === null) {
@@ -147,6 +135,7 @@ export function emptyStore(meta: StoreMeta): Buffer {
       database.exec("INSERT INTO meta VALUES (1, '', '', 0, '', 0, '', 0, 0)");
       template = database.serialize();
     }
+    if (format !== STORE_FORMAT_VERSION) database.pragma(`user_version = ${format}`);
     new MetaWriter(database).write(meta);
     const bytes = database.serialize();
     bytes[WRITE_VERSION] = bytes[READ_VERSION] = 2;
@@ -181,7 +170,7 @@ export function openStoreFile(
   let database: Database.Database | null = null;
   try {
     restorePinnedWal(file);
-    const lacksPages = removeTruncatedWal(file, checkpoint);
+    if (removeTruncatedWal(file, checkpoint)) checkInterruptedCheckpoint(file, bootId);
     database = new Database(file, { fileMustExist: true, timeout: BUSY_TIMEOUT_MS });
     // The locking mode must be exclusive before the first access. Only then does SQLite keep its
     // WAL index in memory instead of in a `-shm` file.
@@ -201,14 +190,7 @@ export function openStoreFile(
     database.pragma(`journal_size_limit = ${WAL_BYTES_KEPT}`);
     database.pragma(`cache_size = -${CACHE_KIB}`);
     checkTables(database, file);
-    const meta = readMeta(database);
-    // A truncated SQLite WAL counts as corruption only if the machine has not rebooted. After a
-    // power loss, the missing pages may never have reached the disk. That is harmless, because
-    // SQLite fsyncs its WAL before it checkpoints any page.
-    if (lacksPages && isSameBoot(meta.bootId, bootId)) {
-      throw new CorruptFileError('the write-ahead log was truncated during a checkpoint');
-    }
-    return { database, meta };
+    return { database, meta: readMeta(database) };
   } catch (error) {
     database?.close();
     if (isCorruption(error)) throw new CorruptFileError(messageOf(error), { cause: error });
@@ -226,15 +208,36 @@ export function openStoreFile(
   }
 }
 
+/**
+ * Handles a SQLite WAL that lacks pages of an incomplete checkpoint. This is harmless after a power loss,
+ * because SQLite fsyncs its WAL before it copies any page. Call this before SQLite opens the file, since
+ * closing it would delete the WAL, and with it the evidence.
+ */
+function checkInterruptedCheckpoint(file: string, bootId: string): void {
+  const meta = runBlocking(StorePages.peek(file, (pages) => pages.meta));
+  if (meta === null || isSameBoot(meta.bootId, bootId)) {
+    throw new CorruptFileError('the write-ahead log was truncated during a checkpoint');
+  }
+}
+
 /** Works like {@link openStoreFile}, but rejects the file of another node or cluster. */
 export function openOwnStoreFile(
   options: NodeStoreOptions,
   checkpoint: WalCheckpoint | null,
 ): OpenStoreFile {
   const file = openStoreFile(options.path, checkpoint, options.bootId);
-  const { clusterId, nodeId } = file.meta;
-  if (clusterId === options.clusterId && nodeId === options.nodeId) return file;
-  file.database.close();
+  try {
+    checkOwner(options, file.meta);
+    return file;
+  } catch (error) {
+    file.database.close();
+    throw error;
+  }
+}
+
+/** @throws {RingletError} RINGLET_DATADIR_FOREIGN if a file belongs to another node or cluster */
+export function checkOwner(options: NodeStoreOptions, { clusterId, nodeId }: StoreMeta): void {
+  if (clusterId === options.clusterId && nodeId === options.nodeId) return;
   throw new RingletError(
     'RINGLET_DATADIR_FOREIGN',
     `Cannot use ${quote(options.path)}: the file belongs to node ${quote(nodeId)} of cluster ${quote(clusterId)}`,
@@ -242,13 +245,10 @@ export function openOwnStoreFile(
   );
 }
 
-/** The offset of the store's format version in SQLite's header. */
-const USER_VERSION = 60;
-
 /** Returns true if a file needs a migration. Opening the store reports a file that is unreadable. */
 export function hasOlderFormat(file: string): boolean {
   try {
-    const version = readPart(file, USER_VERSION, 4)?.readUInt32BE() ?? 0;
+    const version = readPart(file, USER_VERSION_OFFSET, 4)?.readUInt32BE() ?? 0;
     return version > 0 && version < STORE_FORMAT_VERSION;
   } catch {
     return false;
@@ -289,11 +289,14 @@ export function checkHeader(file: string): void {
   if (header.readUInt32BE(68) !== APPLICATION_ID) {
     throw new CorruptFileError('the file belongs to another application');
   }
-  rejectNewerFormat(header.readUInt32BE(USER_VERSION), file);
+  rejectNewerFormat(header.readUInt32BE(USER_VERSION_OFFSET), file);
 }
 
 function rejectNewerFormat(version: number, file: string): void {
   if (version <= STORE_FORMAT_VERSION_MAX) return;
+  if (runBlocking(StorePages.peek(file, (pages) => pages.isCorruptVersion(version)))) {
+    throw new CorruptFileError('the format version in the file header is corrupt');
+  }
   throw new RingletError(
     'RINGLET_FORMAT_NEWER',
     `Cannot use ${quote(file)}: the file has format version ${version}, but this release of Ringlet supports only versions up to ${STORE_FORMAT_VERSION_MAX}`,
@@ -326,68 +329,6 @@ export function checkPages(database: Database.Database): void {
   if (result !== 'ok') throw new CorruptFileError(String(result));
 }
 
-interface MetaRow {
-  readonly cluster: string;
-  readonly node: string;
-  readonly incarnation: number;
-  readonly durability: string;
-  readonly is_clean: number;
-  readonly boot: string;
-  readonly written_seq: number;
-  readonly checksum: number;
-}
-
-/**
- * Reads the store's metadata row.
- *
- * @throws {CorruptFileError} if the row is missing or corrupt
- */
-export function readMeta(database: Database.Database): StoreMeta {
-  const row = database.prepare<[], MetaRow>('SELECT * FROM meta').get();
-  if (row === undefined) throw new CorruptFileError('the metadata row is missing');
-  const meta: StoreMeta = {
-    clusterId: row.cluster,
-    nodeId: row.node,
-    incarnation: row.incarnation,
-    durability: row.durability as SessionDurability,
-    isClean: row.is_clean === 1,
-    bootId: row.boot,
-    writtenNumber: row.written_seq,
-  };
-  if (row.checksum !== checksumOf(meta)) {
-    throw new CorruptFileError('the metadata row fails its checksum');
-  }
-  return meta;
-}
-
-export class MetaWriter {
-  private readonly update: Database.Statement<unknown[]>;
-
-  constructor(database: Database.Database) {
-    this.update = database.prepare(
-      'UPDATE meta SET cluster = ?, node = ?, incarnation = ?, durability = ?, is_clean = ?, boot = ?, ' +
-        'written_seq = ?, checksum = ?',
-    );
-  }
-
-  write(meta: StoreMeta): void {
-    const values = valuesOf(meta).map((value) =>
-      typeof value === 'boolean' ? Number(value) : value,
-    );
-    this.update.run(...values, checksumOf(meta));
-  }
-}
-
-/** Returns the metadata values in the order of the table's columns. */
-function valuesOf(meta: StoreMeta): (string | number | boolean)[] {
-  const { clusterId, nodeId, incarnation, durability, isClean, bootId, writtenNumber } = meta;
-  return [clusterId, nodeId, incarnation, durability, isClean, bootId, writtenNumber];
-}
-
-function checksumOf(meta: StoreMeta): number {
-  return crc32(JSON.stringify(valuesOf(meta)));
-}
-
 /**
  * Returns true if any of a store's auxiliary files exist, even if the SQLite file itself is
  * missing.
@@ -406,13 +347,18 @@ export function* setAside(
   file: string,
   reason: 'corrupt' | 'removed' = 'corrupt',
 ): DiskSteps<string> {
-  const suffixes = ['', ...companionSuffixes];
-  let number = 1;
-  while (suffixes.some((suffix) => fs.existsSync(`${file}.${reason}-${number}${suffix}`))) number++;
-  const target = `${file}.${reason}-${number}`;
-  for (const suffix of suffixes) {
+  const target = `${file}.${reason}-${firstUnusedNumber(file, reason)}`;
+  for (const suffix of ['', ...companionSuffixes]) {
     if (fs.existsSync(file + suffix)) renameFile(file + suffix, target + suffix);
   }
   yield* syncDirectorySteps(path.dirname(file));
   return target;
+}
+
+/** Returns the first number for which no file of a store is named `<file>.<reason>-<n>`. */
+export function firstUnusedNumber(file: string, reason: 'corrupt' | 'removed'): number {
+  for (let number = 1; ; number++) {
+    const name = `${file}.${reason}-${number}`;
+    if (!fs.existsSync(name) && !hasCompanion(name)) return number;
+  }
 }

@@ -9,7 +9,18 @@
 import Database from 'better-sqlite3';
 import { createLegacyTablesSql } from './legacy/legacy-schema.ts';
 import { createRecordTablesSql } from './tables/record-tables.ts';
-import { SPLIT_FORMAT_VERSION } from './tables/value-table.ts';
+
+/**
+ * The SQLite page size that was fastest in `bench/micro/store.bench.ts`. With larger pages, each
+ * flushed batch of records writes fewer of them.
+ */
+export const PAGE_SIZE = 8192;
+
+/** The offset of the store's format version in SQLite's header. */
+export const USER_VERSION_OFFSET = 60;
+
+/** The tables of the current formats, in the order of their creation. */
+export const storeTableNames = ['meta', 'record', 'hint', 'note', 'value', 'manifest'] as const;
 
 const createMetaTableSql =
   'CREATE TABLE meta (id INTEGER PRIMARY KEY CHECK (id = 1), cluster TEXT NOT NULL, node TEXT NOT NULL, ' +
@@ -19,8 +30,11 @@ const createMetaTableSql =
 /** The format of new files, which is stored in SQLite's `user_version`. Older files are migrated. */
 export const STORE_FORMAT_VERSION = 6;
 
+/** The format of a salvaged file. Earlier releases must reject it, because they would ignore its gaps. */
+export const SALVAGED_FORMAT_VERSION = 8;
+
 /** A file with a newer format than this is rejected. */
-export const STORE_FORMAT_VERSION_MAX: number = SPLIT_FORMAT_VERSION;
+export const STORE_FORMAT_VERSION_MAX: number = SALVAGED_FORMAT_VERSION;
 
 /** Creates the tables of a new file. */
 export function createTables(database: Database.Database, version = STORE_FORMAT_VERSION): void {

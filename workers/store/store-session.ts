@@ -28,7 +28,7 @@ import type { HighWaterMarkFile } from './high-water-mark.ts';
 import type { NodeStoreOptions } from './node-store.ts';
 import type { StoreDatabase } from './store-database.ts';
 import { isOutOfSpace, isSyncFailure } from './store-errors.ts';
-import { MetaWriter, type StoreMeta } from './store-file.ts';
+import { MetaWriter, type StoreMeta } from './store-meta.ts';
 
 /**
  * Checks whether commits of the previous session were lost. Call this before anything is written.

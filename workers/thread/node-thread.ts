@@ -141,6 +141,7 @@ export class NodeThread {
       needsOtherThread: (other) => !this.router.isLocal(other),
       fsyncScheduler: this.fsyncScheduler,
       onProgress: this.reportProgress,
+      onSalvageProgress: (node, progress) => this.notify({ type: 'salvage', node, progress }),
       onStarted: (address) => {
         this.ringNotifier.forget(address);
         this.scheduleTurn();

@@ -10,7 +10,12 @@ import type { RingCache } from '../../lib/core/ring/ring-cache.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import { lossOf, mayBeCorrupt } from '../../lib/core/store/opening.ts';
 import { type NodeStore, type NodeStoreOptions, openStoreSteps } from '../store/open-store.ts';
-import type { NodeStart, StoreStart, ThreadTask } from '../transport/thread-messages.ts';
+import type {
+  NodeStart,
+  StoreProgress,
+  StoreStart,
+  ThreadTask,
+} from '../transport/thread-messages.ts';
 import type { DiskSteps } from '../wal/disk-steps.ts';
 import type { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 
@@ -30,6 +35,7 @@ export interface NodeEnvironment {
   readonly fsyncScheduler: FsyncScheduler;
   /** Called periodically while the store is being opened or closed. */
   readonly onProgress: () => void;
+  readonly onSalvageProgress: (node: string, progress: StoreProgress) => void;
   /** Overrides for the store's options, for tests. */
   readonly storeOptions: Partial<NodeStoreOptions>;
 }
@@ -76,7 +82,7 @@ export function* openNode(
 export function storeOptionsFor(
   { node, peers, isSuspect, corruption = null }: StoreStart,
   random: Prng,
-  { task, fsyncScheduler, onProgress, storeOptions }: NodeEnvironment,
+  { task, fsyncScheduler, onProgress, onSalvageProgress, storeOptions }: NodeEnvironment,
 ): NodeStoreOptions {
   const { config, clusterId, bootId } = task;
   return {
@@ -96,6 +102,8 @@ export function storeOptionsFor(
     onProgress,
     fsyncScheduler,
     corruption,
+    partitionCount: config.partitions,
+    onSalvageProgress: (progress) => onSalvageProgress(node.id, progress),
     ...storeOptions,
   };
 }

@@ -264,6 +264,7 @@ export type ThreadNotice =
        */
       readonly isAtRest: boolean;
     }
+  | { readonly type: 'salvage'; readonly node: string; readonly progress: StoreProgress }
   | { readonly type: 'verdicts'; readonly id: number; readonly events: readonly VerdictEvent[] };
 
 /** The heartbeat that a thread sends during a long call to show that it is still working. */

@@ -11,6 +11,12 @@ export const blocksSuffix = '-blocks';
 /** The suffix of a second link to SQLite's WAL during a checkpoint (`workers/store/pinned-wal.ts`). */
 export const pinnedWalSuffix = '-wal-pinned';
 
+/** The suffix of a complete file that is about to replace a corrupt one (`workers/store/salvage/`). */
+export const salvagedSuffix = '-salvaged';
+
+/** The suffix of the temporary copy from which salvage reads user-defined tables. */
+export const scratchSuffix = '-scratch';
+
 /** The suffixes of the files that hold flushed data, in the order in which they must be copied. */
 export const tableSuffixes = ['', '-wal', blocksSuffix] as const;
 
@@ -18,8 +24,8 @@ export const tableSuffixes = ['', '-wal', blocksSuffix] as const;
 export const contentSuffixes = [...tableSuffixes, ...logSuffixes] as const;
 
 /**
- * The suffixes of all files next to the SQLite file: SQLite's own, the block file and the WAL
- * files.
+ * The suffixes of all files next to the SQLite file: SQLite's own, the block file, the WAL files
+ * and those of an interrupted salvage.
  */
 export const companionSuffixes = [
   '-wal',
@@ -28,4 +34,6 @@ export const companionSuffixes = [
   '-journal',
   blocksSuffix,
   ...logSuffixes,
+  salvagedSuffix,
+  scratchSuffix,
 ] as const;

@@ -21,6 +21,8 @@ export interface MigrationProgress {
   readonly migratedBytes: number;
   /** The size of the node's data in the old format, in bytes. */
   readonly totalBytes: number;
+  /** True if the store is being rebuilt because it is corrupt. It is absent during an upgrade. */
+  readonly isSalvage?: boolean;
 }
 
 /** The options of `Cluster.open()`. All of them are optional, and an unknown option is an error. */
@@ -137,7 +139,8 @@ export interface ClusterOptions {
   readonly warmUpMs?: number | undefined;
   /**
    * Called repeatedly while this process migrates the stores of an earlier release, one node at a
-   * time. `Cluster.open()` resolves after the migration.
+   * time. `Cluster.open()` resolves after the migration. It is also called while a node salvages a corrupt
+   * store, which can happen at any time.
    *
    * @default none
    */

@@ -43,7 +43,7 @@ export interface StoredGap extends Gap {
  * The prefixes of the metadata rows of gaps, and of the rows that mark a key of a gap as filled. A key
  * is filled once the store has a record for it that is at least as new as the lost one.
  */
-const GAP_PREFIX = 'gap:';
+export const GAP_PREFIX = 'gap:';
 const FILLED_PREFIX = 'filled-';
 const PAGE_COUNT = 256;
 

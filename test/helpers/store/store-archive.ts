@@ -5,6 +5,7 @@
  * the code in PROJECT writes. Never regenerate the archive of a released format.
  *
  * The archive of format 7 was written with a `PART_BYTES_MAX` of 16 KiB, so that it has split records.
+ * That of format 8 was written with `--salvaged`, so that it is a salvaged file with one gap.
  */
 import fs from 'node:fs';
 import os from 'node:os';
@@ -15,6 +16,8 @@ import type { SpaceName } from '../../../lib/core/store/keyspace-id.ts';
 import type { PartitionStore } from '../../../lib/core/store/partition-store.ts';
 import {
   bytesOf,
+  damageText,
+  flipByte,
   keyOf,
   partitionId,
   spaceOf,
@@ -77,7 +80,7 @@ function put(store: PartitionStore, records: readonly ArchivedRecord[]): void {
 }
 
 /** Fills a store and archives its files while it is open, as a killed process would leave them. */
-async function packStore(project: string): Promise<void> {
+async function packStore(project: string, isSalvaged: boolean): Promise<void> {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-archive-'));
   const source = pathToFileURL(path.join(path.resolve(project), 'workers/store/open-store.ts'));
   const { openNodeStore } = (await import(
@@ -87,6 +90,13 @@ async function packStore(project: string): Promise<void> {
   const limits = { bufferCountMax: 1000, bufferBytesMax: 2 ** 25 };
   const options = storeOptions(file, { durability: 'normal', limits });
   const records = archivedRecords();
+  if (isSalvaged) {
+    const first = openNodeStore(options);
+    first.put(partitionId(5), keyOf('lost'), bytesOf('a lost record'));
+    first.close();
+    damageText(file, 'a lost record');
+    flipByte(file, 0);
+  }
   for (const rest of [0, 2, 4]) {
     const earlier = openNodeStore(options);
     put(
@@ -117,4 +127,4 @@ async function packStore(project: string): Promise<void> {
 
 // Top-level `await` is avoided, because small test files are loaded with `require`, which does not
 // allow it.
-if (import.meta.main) packStore(process.argv[2] ?? '.');
+if (import.meta.main) packStore(process.argv[2] ?? '.', process.argv.includes('--salvaged'));

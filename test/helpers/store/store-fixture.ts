@@ -42,6 +42,7 @@ export function storeOptions(
     nodeId: 'a',
     durability: 'full',
     limits: smallLimits,
+    partitionCount: 8,
     createIncarnation: () => ++incarnation,
     bootId,
     ...change,

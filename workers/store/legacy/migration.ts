@@ -22,6 +22,7 @@ import { Checkpointer } from '../checkpointer.ts';
 import { FailureDiagnosis } from '../failure-diagnosis.ts';
 import { HighWaterMarkFile } from '../high-water-mark.ts';
 import type { NodeStoreOptions } from '../node-store.ts';
+import { ReplacementFile } from '../replacement-file.ts';
 import { isDiskFull, openingError, writeReason } from '../store-errors.ts';
 import {
   checkSqliteVersion,
@@ -34,7 +35,7 @@ import { formatOf, STORE_FORMAT_VERSION } from '../store-format.ts';
 import { checkLastSession } from '../store-session.ts';
 import type { TableChange } from '../tables/record-tables.ts';
 import { LegacyReader } from './legacy-reader.ts';
-import { ReplacementFile } from './replacement-file.ts';
+import { legacyTableNames } from './legacy-schema.ts';
 
 /**
  * The space that stores turned out to need when their migration filled the disk, by path. A retry
@@ -99,7 +100,7 @@ function* replaceFile(
     for (const steps of [
       file.write(reader.records()),
       file.write(changes),
-      file.addUserTables(old.database),
+      file.addUserTables(old.database, ['meta', ...legacyTableNames(formatOf(old.database))]),
     ]) {
       for (const _ of steps) yield { migratedBytes: reader.readBytes, totalBytes };
     }

@@ -180,9 +180,26 @@ export class KeyManifest {
   }
 }
 
+/**
+ * Returns the fingerprints in the column `sealed` of a segment, or `null` if it is corrupt.
+ *
+ * @param endKey The first key of the next segment, or the empty key if there is none.
+ */
+export function verifySegment(
+  keyspaceId: KeyspaceId,
+  firstKey: RecordKey,
+  endKey: RecordKey,
+  sealed: Buffer,
+): string | null {
+  const isIntact =
+    sealed.length > CHECKSUM_BYTES &&
+    sealed.readUInt32LE() === checksumOf(keyspaceId, { firstKeys: [firstKey, endKey] }, 0, sealed);
+  return isIntact ? sealed.toString('utf16le', CHECKSUM_BYTES) : null;
+}
+
 function checksumOf(
   keyspaceId: KeyspaceId,
-  { firstKeys }: Segments,
+  { firstKeys }: Pick<Segments, 'firstKeys'>,
   index: number,
   sealed: Buffer,
 ): number {

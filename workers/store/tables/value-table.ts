@@ -24,7 +24,7 @@ export const createValueTableSql =
 const BATCH_BYTES_MAX = 128 * 1024;
 
 /** The format version that a file gets with its first split record. */
-export const SPLIT_FORMAT_VERSION = 7;
+const SPLIT_FORMAT_VERSION = 7;
 
 /** better-sqlite3 limits rows and query results to V8's maximum string length, just under 512 MiB. */
 const PART_BYTES_MAX = 500 * 1024 * 1024;
@@ -32,7 +32,7 @@ const PART_BYTES_MAX = 500 * 1024 * 1024;
 /** The number of IDs that are reserved for the parts of each record. */
 const PART_COUNT_MAX = 16;
 
-function partIdOf(id: number, index: number): number {
+export function partIdOf(id: number, index: number): number {
   return -(id * PART_COUNT_MAX + index);
 }
 

@@ -1,14 +1,17 @@
 /**
- * The file that a migration builds next to a store file, and finally renames over it. It needs no
- * journal, because an interrupted migration starts again with an empty file.
+ * The file that a migration or a salvage builds next to a store file, which it finally replaces. It needs
+ * no journal, because an interrupted attempt starts again with an empty file.
  */
 import fs from 'node:fs';
 import path from 'node:path';
 import Database from 'better-sqlite3';
-import { createPrivateFile, publishFile, syncDirectory } from '../../system/sync-files.ts';
-import { emptyStore, type StoreMeta, WRITE_VERSION } from '../store-file.ts';
-import { RecordTables, type TableChange } from '../tables/record-tables.ts';
-import { bytesOf } from '../tables/statements.ts';
+import { renameFile } from '../system/rename-file.ts';
+import { createPrivateFile, publishFile, syncDirectory } from '../system/sync-files.ts';
+import { type DiskSteps, syncSteps } from '../wal/disk-steps.ts';
+import { emptyStore, WRITE_VERSION } from './store-file.ts';
+import type { StoreMeta } from './store-meta.ts';
+import { RecordTables, type TableChange } from './tables/record-tables.ts';
+import { bytesOf } from './tables/statements.ts';
 import { copyUserTables } from './user-tables.ts';
 
 /** The limits of one step. Other nodes on the same thread wait while it runs. */
@@ -26,9 +29,10 @@ export class ReplacementFile {
   private readonly storePath: string;
   private readonly path: string;
   private database: Database.Database | null = null;
+  private tables: RecordTables | null = null;
   private descriptor: number | null = null;
 
-  /** Removes the file of an interrupted migration, so that its space counts as free. */
+  /** Removes the file of an interrupted attempt, so that its space counts as free. */
   constructor(storePath: string) {
     this.storePath = storePath;
     this.path = `${storePath}.new`;
@@ -36,8 +40,8 @@ export class ReplacementFile {
   }
 
   /** @param pageCountMax The limit with which tests simulate a full disk. */
-  create(meta: StoreMeta, pageCountMax?: number): void {
-    const bytes = emptyStore(meta);
+  create(meta: StoreMeta, pageCountMax?: number, format?: number): void {
+    const bytes = emptyStore(meta, format);
     bytes.set(ROLLBACK_MODE, WRITE_VERSION);
     createPrivateFile(this.path, bytes);
     this.descriptor = fs.openSync(this.path, 'r+');
@@ -46,6 +50,7 @@ export class ReplacementFile {
       PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF;
       PRAGMA secure_delete = FAST; PRAGMA trusted_schema = OFF; PRAGMA foreign_keys = OFF;
       PRAGMA ignore_check_constraints = ON`);
+    this.tables = new RecordTables(this.database);
     if (pageCountMax !== undefined) this.database.pragma(`max_page_count = ${pageCountMax}`);
   }
 
@@ -53,11 +58,19 @@ export class ReplacementFile {
     return this.descriptor === null ? 0 : fs.fstatSync(this.descriptor).size;
   }
 
+  /** Applies sorted changes in one transaction. */
+  apply(changes: readonly TableChange[]): void {
+    this.database!.transaction(() => this.tables!.write(changes))();
+  }
+
+  *syncSteps(): DiskSteps {
+    yield* syncSteps(this.descriptor!);
+  }
+
   /** Applies sorted changes, and yields after each step. */
   *write(changes: Iterable<TableChange>): Generator<void, void> {
-    const tables = new RecordTables(this.database!);
     const batch: TableChange[] = [];
-    const flush = this.database!.transaction(() => tables.write(batch.splice(0)));
+    const flush = () => this.apply(batch.splice(0));
     let [bytes, stepCount] = [0, 0];
     for (const change of changes) {
       bytes += bytesOf(change.record).length;
@@ -72,21 +85,38 @@ export class ReplacementFile {
     yield;
   }
 
-  *addUserTables(source: Database.Database): Generator<void, void> {
+  /** Runs {@link copyUserTables} with this file as the target. */
+  *addUserTables(
+    source: Database.Database,
+    ownNames: readonly string[],
+    onError?: (error: unknown) => void,
+  ): Generator<undefined, void> {
     this.database!.exec('BEGIN');
-    yield* copyUserTables(source, this.database!);
+    yield* copyUserTables(source, this.database!, ownNames, onError);
     this.database!.exec('COMMIT');
   }
 
   /** Replaces the store file atomically and durably. That file must be checkpointed and closed. */
   publish(): void {
-    this.database!.close();
-    fs.writeSync(this.descriptor!, WAL_MODE, 0, WAL_MODE.length, WRITE_VERSION);
+    this.seal();
     this.close();
     // If a power loss brought back the old file's WAL, SQLite would apply it to the new file.
     fs.rmSync(`${this.storePath}-wal`, { force: true });
     syncDirectory(path.dirname(this.path));
     publishFile(this.path, this.storePath);
+  }
+
+  /** Fsyncs the complete file and renames it. The caller must fsync the directory. */
+  *saveAs(name: string): DiskSteps {
+    this.seal();
+    yield* this.syncSteps();
+    this.close();
+    renameFile(this.path, name);
+  }
+
+  private seal(): void {
+    this.database!.close();
+    fs.writeSync(this.descriptor!, WAL_MODE, 0, WAL_MODE.length, WRITE_VERSION);
   }
 
   /** Removes the file unless it has been published. */

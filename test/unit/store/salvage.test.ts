@@ -1,0 +1,317 @@
+/** Tests what salvage keeps of a corrupt store, and that gaps cover everything else. */
+import fs from 'node:fs';
+import test from 'ava';
+import Database from 'better-sqlite3';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { readGaps, removeGap } from '../../../lib/core/store/gaps.ts';
+import { PAGE_SIZE, USER_VERSION_OFFSET } from '../../../workers/store/store-format.ts';
+import { MetaWriter, readMeta } from '../../../workers/store/store-meta.ts';
+import { seed } from '../../helpers/runner/seed.ts';
+import { type PageInfo, SalvageFixture } from '../../helpers/store/salvage-fixture.ts';
+import { unpackStore } from '../../helpers/store/store-archive.ts';
+import {
+  bytesOf,
+  damageText,
+  keyOf,
+  partitionId,
+  textOf,
+} from '../../helpers/store/store-fixture.ts';
+
+const p1 = partitionId(1);
+const VERIFY = { verifies: true };
+
+function flipVersionBit(fixture: SalvageFixture, bit: number): void {
+  fixture.damage(1, (page) =>
+    page.writeInt32BE(page.readInt32BE(USER_VERSION_OFFSET) ^ (1 << bit), USER_VERSION_OFFSET),
+  );
+}
+
+test('salvage loses no record to a page that holds none, and keeps the corrupt file', (t) => {
+  const fixture = new SalvageFixture(t);
+  const pages = {
+    header: 1,
+    'pointer map': 2,
+    'free list': fs.readFileSync(fixture.file).readUInt32BE(32),
+    ...Object.fromEntries(
+      ['meta', 'manifest', 'value', 'note', 'hint'].map((name) => [
+        name,
+        fixture.pagesOf(name)[0]!.pageno,
+      ]),
+    ),
+  };
+  const intact = fixture.files();
+  for (const [name, number] of Object.entries(pages)) {
+    fixture.restore(intact);
+    fixture.damage(number);
+    const corrupt = fs.readFileSync(fixture.file);
+    t.is(fixture.countLost(name, VERIFY), 0, name);
+    t.true(fs.readFileSync(`${fixture.file}.corrupt-1`).equals(corrupt), name);
+  }
+});
+
+test('a zeroed page costs only its own rows, with or without logged commits [slow]', (t) => {
+  const fixture = new SalvageFixture(t);
+  const pages = fixture.query<PageInfo>('SELECT * FROM dbstat');
+  t.true(fixture.pagesOf('record', 'internal').length > 1);
+  for (const hasLog of [false, true]) {
+    if (hasLog) fixture.crashAfterWrites();
+    // Closing a connection checkpoints SQLite's WAL, whose pages would hide the damage.
+    fixture.query('SELECT * FROM meta');
+    const intact = fixture.files();
+    for (const { name, pageno, pagetype, ncell } of pages) {
+      fixture.restore(intact);
+      fixture.damage(pageno);
+      const hasRecords = name === 'record' || (name === 'value' && pagetype !== 'internal');
+      const rowCount = hasRecords ? Math.max(1, ncell) : 0;
+      const lostCount = fixture.countLost(`page ${pageno}`);
+      t.true(
+        hasLog ? lostCount <= rowCount : lostCount === rowCount,
+        `page ${pageno}: ${lostCount} of ${rowCount}`,
+      );
+    }
+    fixture.restore(intact);
+  }
+});
+
+test('salvage keeps the log of a store that has never flushed', (t) => {
+  const fixture = new SalvageFixture(t, 0);
+  fixture.restore(new Map());
+  const store = fixture.open();
+  fixture.write(store, 1, 'only in the log');
+  store.commit();
+  store.discard();
+  const intact = fixture.files();
+  for (let number = 1; number <= 8; number++) {
+    fixture.restore(intact);
+    fixture.damage(number);
+    t.is(fixture.countLost(`page ${number}`), 0);
+  }
+});
+
+test('salvage does not follow a corrupt pointer to the outdated rows of a free page', (t) => {
+  const fixture = new SalvageFixture(t, 100);
+  const [root, leaf] = fixture.pagesOf('record');
+  const old = fs.readFileSync(fixture.file);
+  const store = fixture.open();
+  fixture.write(store, 2, 'NEW 2;');
+  store.close();
+  const free = old.readUInt32BE((old.readUInt32BE(32) - 1) * PAGE_SIZE + 8);
+  fixture.damage(free, (page) => old.copy(page, 0, (leaf!.pageno - 1) * PAGE_SIZE));
+  fixture.damage(root!.pageno, (page) => page.writeUInt32BE(free, page.readUInt16BE(12)));
+  const corrupt = fixture.files();
+  t.is(fixture.countLost(), 0);
+  fixture.restore(corrupt);
+  fixture.damage(2);
+  t.is(fixture.countLost('without the pointer map'), leaf!.ncell);
+});
+
+test('salvage does not resurrect a record from a page whose write was lost', (t) => {
+  const fixture = new SalvageFixture(t, 100);
+  const { pageno } = fixture.pagesOf('record', 'leaf')[0]!;
+  const old = fs.readFileSync(fixture.file);
+  const store = fixture.open();
+  fixture.write(store, 2, null);
+  store.close();
+  fixture.damage(pageno, (page) => old.copy(page, 0, (pageno - 1) * PAGE_SIZE));
+  t.true(fixture.countLost('', VERIFY) > 0);
+});
+
+test('a gap names the key of a corrupt row, and the version of a corrupt value', (t) => {
+  const fixture = new SalvageFixture(t, 100);
+  for (const text of ['new 2;', 'new 5;']) damageText(fixture.file, text);
+  const store = fixture.open({ corruption: 'a test' });
+  t.regex(store.openReport.detail, /2 of its records could not be verified.*corrupt-1/);
+  t.deepEqual(
+    readGaps(store.notes).map(({ from, to, version }) => [
+      from,
+      to === `${from}\0`,
+      version !== null,
+    ]),
+    [
+      [fixture.addressOf(2)[1], true, false],
+      [fixture.addressOf(5)[1], true, true],
+    ],
+  );
+  t.is(textOf(store.hints.get(p1, keyOf('hint'))), 'new');
+  t.is(textOf(store.notes.get(p1, keyOf('epoch'))), 'new');
+  store.close();
+});
+
+test('a second salvage keeps earlier gaps, even if their rows are lost', (t) => {
+  const fixture = new SalvageFixture(t, 100);
+  damageText(fixture.file, 'new 2;');
+  t.deepEqual([fixture.countLost(), fixture.countLost()], [1, 1]);
+  const { pageno } = fixture.pagesOf('note')[0]!;
+  const withGap = fixture.files();
+  fixture.damage(pageno);
+  t.is(fixture.countLost(), 36, 'the gap now covers its partition');
+
+  fixture.restore(withGap);
+  const store = fixture.open();
+  fixture.write(store, 2, 'repaired');
+  removeGap(store.notes, readGaps(store.notes)[0]!);
+  store.notes.put(p1, keyOf('doubted'), Uint8Array.of(1));
+  store.close();
+  fixture.damage(pageno);
+  t.is(fixture.countLost(), 0);
+  const again = fixture.open();
+  t.not(again.notes.get(p1, keyOf('doubted')), null, 'a lost flag is restored');
+  again.close();
+});
+
+test('a store opens as salvaged, with a new incarnation, until its first commit', (t) => {
+  const fixture = new SalvageFixture(t, 10);
+  const first = fixture.open();
+  first.close();
+  fixture.damage(1);
+  for (const [index, status] of (['salvaged', 'salvaged', 'opened'] as const).entries()) {
+    const store = fixture.open();
+    t.is(store.openReport.status, status);
+    t.not(store.incarnation, first.incarnation);
+    if (index > 0) store.put(p1, keyOf('k'), bytesOf('v'));
+    store.close();
+  }
+});
+
+test('salvage does not hide a rollback or adopt the file of another node', (t) => {
+  const fixture = new SalvageFixture(t, 10);
+  const old = fs.readFileSync(fixture.file);
+  fixture.crashAfterWrites();
+  fixture.open().close();
+  fs.writeFileSync(fixture.file, old.fill(0, 0, 100));
+  const files = fixture.files();
+  t.throws(() => fixture.open(), { code: 'RINGLET_STORE_ROLLED_BACK' });
+  t.throws(() => fixture.open({ nodeId: 'b' }), { code: 'RINGLET_DATADIR_FOREIGN' });
+  t.deepEqual(fixture.files(), files);
+  const store = fixture.open({ hasPeers: true });
+  t.is(store.openReport.status, 'rolled-back');
+  t.is(textOf(store.get(...fixture.addressOf(2))), 'new 2;');
+  store.close();
+});
+
+test('a flipped bit of the format version is corruption, and a newer file is rejected unchanged', (t) => {
+  const fixture = new SalvageFixture(t, 10);
+  // Bit 0 turns format 6 into 7, which is harmless. The first salvage raises the format to 8.
+  for (const bits of [
+    [1, 2, 3, 19, 31],
+    [0, 1, 3, 4],
+  ]) {
+    const intact = fixture.files();
+    for (const bit of bits) {
+      fixture.restore(intact);
+      flipVersionBit(fixture, bit);
+      t.is(fixture.countLost(`bit ${bit}`, {}), 0);
+    }
+  }
+  const database = new Database(fixture.file);
+  const meta = readMeta(database);
+  new MetaWriter(database.exec('PRAGMA user_version = 9')).write(meta);
+  database.close();
+  const files = fixture.files();
+  t.throws(() => fixture.open(), { code: 'RINGLET_FORMAT_NEWER' });
+  t.deepEqual(fixture.files(), files);
+});
+
+test('a corrupt file of formats 1 to 5 is not mistaken for an empty store', (t) => {
+  const fixture = new SalvageFixture(t, 0);
+  for (let format = 1; format <= 5; format++) {
+    for (const damage of [() => fixture.damage(1), () => flipVersionBit(fixture, 4)]) {
+      fixture.restore(new Map());
+      unpackStore(format, fixture.folder);
+      fixture.query('SELECT * FROM meta');
+      damage();
+      t.throws(() => fixture.open(), { code: 'RINGLET_STORE_CORRUPT' }, `format ${format}`);
+    }
+  }
+});
+
+test('salvage reads the archives of formats 7 and 8, with their split records and gaps', (t) => {
+  const fixture = new SalvageFixture(t, 0);
+  for (const [format, lost] of [
+    [7, []],
+    [8, ['lost']],
+  ] as const) {
+    fixture.restore(new Map());
+    unpackStore(format, fixture.folder);
+    fixture.open().close();
+    fixture.damage(1);
+    const store = fixture.open();
+    t.regex(store.openReport.detail, /all records were intact/);
+    t.deepEqual(
+      readGaps(store.notes).map(({ from }) => from),
+      lost,
+    );
+    store.close();
+  }
+});
+
+test('salvage reads a file that another tool has rebuilt', (t) => {
+  const fixture = new SalvageFixture(t, 100);
+  for (const pragma of ['auto_vacuum = FULL', 'auto_vacuum = NONE', 'page_size = 1024']) {
+    new Database(fixture.file)
+      .exec(`PRAGMA journal_mode = DELETE; PRAGMA ${pragma}; VACUUM`)
+      .close();
+    t.is(fixture.countLost(pragma), 0);
+  }
+});
+
+test('salvage keeps the readable rows of user-defined tables', (t) => {
+  const fixture = new SalvageFixture(t, 10);
+  new Database(fixture.file)
+    .exec(`
+    CREATE TABLE mine (a, b); CREATE INDEX by_a ON mine (a);
+    CREATE VIEW total AS SELECT count(*) AS count FROM mine INDEXED BY by_a WHERE a > 0;
+    WITH n (a) AS (SELECT 1 UNION SELECT a + 1 FROM n LIMIT 100)
+    INSERT INTO mine SELECT a, zeroblob(500) FROM n`)
+    .close();
+  const { pageno, ncell } = fixture.pagesOf('mine', 'leaf')[2]!;
+  fixture.damage(pageno);
+  fixture.damage(1, (page) => page.fill(0, 0, 100));
+  const store = fixture.open();
+  t.regex(store.openReport.detail, /user-defined tables are incomplete/);
+  store.close();
+  t.deepEqual(fixture.query('SELECT * FROM total'), [{ count: 100 - ncell }]);
+});
+
+test('after random damage to several pages, every record is current or in a gap [slow]', (t) => {
+  const fixture = new SalvageFixture(t);
+  new Database(fixture.file).exec('CREATE TABLE mine (a); INSERT INTO mine VALUES (1)').close();
+  fixture.crashAfterWrites();
+  const interior = fixture.pagesOf('record', 'internal').map(({ pageno }) => pageno);
+  const intact = fixture.files();
+  const pageCount = intact.get('a.db')!.length / PAGE_SIZE;
+  const random = new Prng(seed);
+  t.log(`seed ${seed}`);
+  const flip = (page: Buffer, at: number) => page.writeUInt8(page[at]! ^ (1 << random.int(8)), at);
+  const damages: ((page: Buffer) => unknown)[] = [
+    (page) => flip(page, random.int(12)),
+    (page) => flip(page, random.int(48)),
+    (page) => flip(page, PAGE_SIZE - 1 - random.int(1000)),
+    (page) => flip(page, (page.readUInt16BE(12) + random.int(12)) % PAGE_SIZE),
+    (page) => page.writeUInt32BE(random.int(pageCount), 8),
+    (page) =>
+      page
+        .subarray(512 * random.int(16))
+        .subarray(0, 512 << random.int(5))
+        .fill(0),
+    (page) =>
+      page.set(
+        page.subarray(1).map(() => random.int(256)),
+        1,
+      ),
+  ];
+  for (let round = 0; round < 300; round++) {
+    fixture.restore(intact);
+    const damageCount = 1 + random.int(5);
+    for (let count = 0; count < damageCount; count++) {
+      const number = random.pick([
+        1 + random.int(pageCount),
+        1 + random.int(9),
+        random.pick(interior),
+      ]);
+      fixture.damage(number, random.pick(damages));
+    }
+    const lostCount = fixture.countLost(`round ${round}`);
+    t.true(damageCount > 1 || lostCount <= 20, `round ${round}: ${lostCount} records are lost`);
+  }
+});

@@ -1,0 +1,192 @@
+/**
+ * Finds the intact key rows of a corrupt store, and the ranges in which rows are missing.
+ *
+ * Where the manifest is intact, it says exactly which fingerprints are missing between two rows.
+ * Elsewhere, the key table's own pages show whether anything can be missing. Corruption of only the
+ * manifest therefore loses nothing.
+ */
+import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
+import { hashOfKey, keyFingerprint } from '../../../lib/core/store/key-hash.ts';
+import {
+  keyspaceIdOf,
+  PARTITION_COUNT_MAX,
+  type SpaceName,
+} from '../../../lib/core/store/keyspace-id.ts';
+import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
+import type { Column } from '../pages/btree-page.ts';
+import { Hole, type IndexRow, IndexScan } from '../pages/index-scan.ts';
+import type { PageTree } from '../pages/page-tree.ts';
+import type { StorePages } from '../pages/store-pages.ts';
+import { entryOf, type TableEntry } from '../tables/key-row.ts';
+import { tableNames } from '../tables/key-table.ts';
+import { bytesOf } from '../tables/statements.ts';
+import { manifestRanges } from './manifest-ranges.ts';
+import {
+  isIndexBelow,
+  type KeyRange,
+  keyAt,
+  keyspaceAt,
+  positionOf,
+  successorOf,
+} from './positions.ts';
+
+export interface FoundRow extends IndexRow {
+  readonly entry: TableEntry;
+}
+
+/** Intact rows and ranges with missing rows, and `undefined` wherever the survey may pause. */
+type Findings = Generator<FoundRow | KeyRange | undefined, void>;
+
+/** Surveys one key table. */
+export class KeySurvey {
+  private readonly ranges: Iterable<KeyRange>;
+  private readonly scan: Generator<FoundRow | Hole | undefined, void>;
+  private readonly firstKeyspace: number;
+  private readonly isTorn: boolean;
+  private readonly isLogged: (position: string) => boolean;
+  /** The next intact row, or `null` at the end of the table. */
+  private next: FoundRow | null = null;
+  /** The holes between the previous row and {@link next}. */
+  private readonly holes = new Set<Hole>();
+
+  /** @param isLogged Returns true if the write-ahead log supersedes the row at a position. */
+  constructor(
+    pages: StorePages,
+    tree: PageTree,
+    space: SpaceName,
+    isLogged: (position: string) => boolean,
+  ) {
+    this.firstKeyspace = keyspaceIdOf(space, 0 as PartitionId);
+    this.ranges = manifestRanges(tree, pages.rootOf('manifest'));
+    this.scan = new IndexScan(tree, (row) => decodeRow(space, row)).rows([
+      pages.rootOf(tableNames[space]),
+    ]);
+    this.isTorn = pages.file.isTorn;
+    this.isLogged = isLogged;
+  }
+
+  *run(): Findings {
+    const start = positionOf(this.firstKeyspace);
+    const end = positionOf(this.firstKeyspace + PARTITION_COUNT_MAX);
+    yield* this.advance();
+    for (const { from, to, fingerprints } of this.ranges) {
+      if (from >= end) return;
+      yield;
+      if (to <= start) continue;
+      const range = { from: from < start ? start : from, to: to > end ? end : to, fingerprints };
+      if (fingerprints) yield* this.compareWithSegment(range, fingerprints);
+      else if (fingerprints === null || this.hasRowIn(range)) yield* this.followPages(range);
+    }
+  }
+
+  private hasRowIn({ to }: KeyRange): boolean {
+    return this.next !== null && this.next.position < to;
+  }
+
+  private *advance(): Findings {
+    this.holes.clear();
+    this.next = null;
+    for (let step = this.scan.next(); !step.done; step = this.scan.next()) {
+      if (step.value === undefined) yield;
+      else if (step.value instanceof Hole) this.holes.add(step.value);
+      else {
+        this.next = step.value;
+        return;
+      }
+    }
+  }
+
+  /** Surveys a range for which the manifest has no intact segment. */
+  private *followPages(range: KeyRange): Findings {
+    // Torn pages can lack rows although each of them is intact.
+    if (this.isTorn) yield { ...range, fingerprints: null };
+    for (let { from } = range; ; ) {
+      const row = this.hasRowIn(range) ? this.next : null;
+      const to = row?.position ?? range.to;
+      if (this.holes.size > 0 && !this.isTorn && from < to) yield { from, to, fingerprints: null };
+      if (row === null) return;
+      yield row;
+      from = successorOf(row.position);
+      yield* this.advance();
+    }
+  }
+
+  private *compareWithSegment(range: KeyRange, listed: string): Findings {
+    const found: string[] = [];
+    const holes = new Set(this.holes);
+    let hasUnlisted = false;
+    while (this.hasRowIn(range)) {
+      const { position } = this.next!;
+      if (listed.includes(fingerprintAt(position))) {
+        found.push(position);
+        yield this.next!;
+      } else hasUnlisted ||= !this.isLogged(position);
+      yield* this.advance();
+      for (const hole of this.holes) holes.add(hole);
+    }
+    const missing = hasUnlisted ? null : missingRanges(range, listed, found);
+    // An unlisted row may have been deleted. Its page is then outdated, and so may its neighbors be.
+    if (missing === null) return yield { ...range, fingerprints: null };
+    const corrupt = [...holes].flatMap(({ positions }) => positions).sort();
+    for (const part of missing) yield* narrowToKeys(part, corrupt);
+  }
+}
+
+function decodeRow(
+  space: SpaceName,
+  [partition, keyBytes, valueId, sealed]: Column[],
+): FoundRow | null {
+  if (!isIndexBelow(partition, PARTITION_COUNT_MAX) || !Buffer.isBuffer(keyBytes)) return null;
+  const keyspaceId = keyspaceIdOf(space, partition as PartitionId);
+  const key = keyBytes.toString('latin1') as RecordKey;
+  const bytes = bytesOf(sealed);
+  const keyHash = hashOfKey(keyspaceId, key);
+  const entry = entryOf({
+    key,
+    keyHash,
+    bytes,
+    start: 0,
+    end: bytes.length,
+    valueId: Number(valueId),
+  });
+  return { position: positionOf(keyspaceId, key), entry, isIntact: entry.record !== CORRUPT };
+}
+
+function fingerprintAt(position: string): string {
+  return keyFingerprint(keyspaceAt(position), keyAt(position));
+}
+
+/** Returns the range that contains only one key. */
+export function rangeOfKey(position: string): KeyRange {
+  return { from: position, to: successorOf(position), fingerprints: fingerprintAt(position) };
+}
+
+/** Returns what is missing between the rows of a segment, or `null` if they contradict it. */
+function missingRanges(
+  segment: KeyRange,
+  listed: string,
+  found: readonly string[],
+): KeyRange[] | null {
+  // Keys can share a fingerprint, so each row has an earliest and a latest possible place in the list.
+  const latest = new Array<number>(found.length + 1).fill(listed.length);
+  for (let index = found.length - 1; index >= 0; index--) {
+    latest[index] = listed.slice(0, latest[index + 1]).lastIndexOf(fingerprintAt(found[index]!));
+    if (latest[index]! < 0) return null;
+  }
+  const ranges: KeyRange[] = [];
+  let [from, start] = [segment.from, 0];
+  for (const [index, to] of [...found, segment.to].entries()) {
+    const fingerprints = listed.slice(start, latest[index]);
+    if (fingerprints !== '' && from < to) ranges.push({ from, to, fingerprints });
+    [from, start] = [successorOf(to), listed.indexOf(fingerprintAt(to), start) + 1];
+  }
+  return ranges;
+}
+
+/** Replaces a range with single keys if the keys of its corrupt rows account for all that is missing. */
+function narrowToKeys(range: KeyRange, corrupt: readonly string[]): KeyRange[] {
+  const inside = corrupt.filter((position) => range.from <= position && position < range.to);
+  return inside.map(fingerprintAt).join('') === range.fingerprints
+    ? inside.map(rangeOfKey)
+    : [range];
+}

@@ -1,0 +1,69 @@
+/** Reads what a possibly corrupt key manifest proves about the keys of a store. */
+import { KEYSPACE_COUNT } from '../../../lib/core/store/keyspace-id.ts';
+import type { Column } from '../pages/btree-page.ts';
+import { Hole, type IndexRow, IndexScan } from '../pages/index-scan.ts';
+import type { PageTree } from '../pages/page-tree.ts';
+import { verifySegment } from '../tables/key-manifest.ts';
+import { isIndexBelow, type KeyRange, keyAt, keyspaceAt, positionOf } from './positions.ts';
+
+interface SegmentRow extends IndexRow {
+  readonly sealed: Buffer;
+}
+
+/**
+ * Yields consecutive ranges that cover all positions: one for each intact segment, and one for the
+ * space between two of them, whose keys are unknown if a segment may be missing there.
+ */
+export function* manifestRanges(tree: PageTree, root: number): Generator<KeyRange, void> {
+  let from = positionOf(0);
+  let mayLackSegment = false;
+  const rangeUpTo = (to: string): KeyRange => {
+    const isEmpty = !mayLackSegment && !tree.file.isTorn && keyAt(from) === '' && keyAt(to) === '';
+    return { from, to, fingerprints: isEmpty ? '' : null };
+  };
+  for (const segment of readSegments(tree, root)) {
+    if (segment === null || segment.from < from) {
+      mayLackSegment = true;
+      continue;
+    }
+    if (from < segment.from) yield rangeUpTo(segment.from);
+    yield segment;
+    from = segment.to;
+    mayLackSegment = false;
+  }
+  yield rangeUpTo(positionOf(KEYSPACE_COUNT));
+}
+
+/** Yields the intact segments, and `null` wherever one is corrupt or may be missing. */
+function* readSegments(tree: PageTree, root: number): Generator<KeyRange | null> {
+  let previous: SegmentRow | null = null;
+  let hasHole = false;
+  for (const row of new IndexScan(tree, decodeRow).rows([root])) {
+    if (row instanceof Hole) hasHole = true;
+    else if (row !== undefined) {
+      if (previous !== null) yield verify(previous, row.position);
+      if (hasHole) yield null;
+      [previous, hasHole] = [row, false];
+    }
+  }
+  if (previous !== null) yield verify(previous, positionOf(KEYSPACE_COUNT));
+  if (hasHole) yield null;
+}
+
+/** A segment's checksum covers the start of the next one, so a row cannot be verified on its own. */
+function decodeRow([keyspaceId, key, sealed]: Column[]): SegmentRow | null {
+  if (
+    !isIndexBelow(keyspaceId, KEYSPACE_COUNT) ||
+    !Buffer.isBuffer(key) ||
+    !Buffer.isBuffer(sealed)
+  )
+    return null;
+  return { position: positionOf(keyspaceId, key.toString('latin1')), sealed, isIntact: true };
+}
+
+function verify({ position: from, sealed }: SegmentRow, next: string): KeyRange | null {
+  const keyspaceId = keyspaceAt(from);
+  const to = keyspaceAt(next) === keyspaceId ? next : positionOf(keyspaceId + 1);
+  const fingerprints = verifySegment(keyspaceId, keyAt(from), keyAt(to), sealed);
+  return fingerprints === null ? null : { from, to, fingerprints };
+}

@@ -1,0 +1,165 @@
+/**
+ * Salvage rebuilds a corrupt store from its verifiable rows and its write-ahead log, and records what is
+ * missing as gaps (`lib/core/store/gaps.ts`). It streams the rows, so apart from the log and the new
+ * file's manifest, it keeps only a few numbers per page in memory.
+ *
+ * Invariants:
+ * 1. Outside its gaps, the new store has exactly the records of the old one, unless it reports a rollback.
+ * 2. The old files are only read and renamed.
+ * 3. After a crash or an error at any point, the next open repeats or completes the salvage.
+ */
+import fs from 'node:fs';
+import { quote, RingletError } from '../../../lib/core/errors.ts';
+import { PARTITION_COUNT_MAX, spaceNames } from '../../../lib/core/store/keyspace-id.ts';
+import { type DiskSteps, throttleProgress } from '../../wal/disk-steps.ts';
+import { salvagedSuffix, scratchSuffix } from '../../wal/file-names.ts';
+import { HighWaterMarkFile } from '../high-water-mark.ts';
+import { hasFreeSpace } from '../legacy/migration.ts';
+import type { NodeStoreOptions } from '../node-store.ts';
+import { PageTree } from '../pages/page-tree.ts';
+import { StorePages } from '../pages/store-pages.ts';
+import { ReplacementFile } from '../replacement-file.ts';
+import { isDiskFull, writeReason } from '../store-errors.ts';
+import { checkOwner, firstUnusedNumber } from '../store-file.ts';
+import { SALVAGED_FORMAT_VERSION } from '../store-format.ts';
+import type { TableChange } from '../tables/record-tables.ts';
+import { bytesOf } from '../tables/statements.ts';
+import { examineBlocks } from '../unreadable-blocks.ts';
+import { installSalvagedFile } from './installation.ts';
+import { KeySurvey } from './key-survey.ts';
+import { readLoggedCommits } from './logged-commits.ts';
+import { positionOf } from './positions.ts';
+import { reportRow } from './salvage-report.ts';
+import { SalvagedRows } from './salvaged-rows.ts';
+import { salvageUserObjects } from './user-objects.ts';
+import { ValueLookup } from './value-lookup.ts';
+
+/** The limits of one transaction. Other nodes on the same thread wait while it runs. */
+const STEP_COUNT = 256;
+const STEP_BYTES = 256 * 1024;
+
+/** The number of transactions between fsyncs, which keep the final fsync short. */
+const SYNC_STEP_COUNT = 128;
+
+/**
+ * Salvages a closed store, and keeps its old files as `NODE.db.corrupt-N`.
+ *
+ * @param problem A description of the corruption.
+ * @returns `false` if nothing was changed, because the file is unrecognizable or has a format before 6
+ * @throws {RingletError} RINGLET_DISK_FULL, RINGLET_DATADIR_FOREIGN, RINGLET_STORE_ROLLED_BACK
+ */
+export function* salvageStore(options: NodeStoreOptions, problem: string): DiskSteps<boolean> {
+  const { path } = options;
+  const mark = HighWaterMarkFile.read(options.markPath ?? `${path}.mark`);
+  const keptPath = `${path}.corrupt-${firstUnusedNumber(path, 'corrupt')}`;
+  fs.rmSync(path + scratchSuffix, { force: true });
+  const target = new ReplacementFile(path);
+  const pages = yield* StorePages.open(path, mark.walCheckpoint);
+  const totalBytes = pages.file.pageCount * pages.file.pageSize;
+  try {
+    const tree = new PageTree(pages.file);
+    if (pages.hasPointerMap) yield* tree.readPointerMap();
+    yield* tree.readFreeList();
+    if (!(yield* isSalvageable(pages, tree))) {
+      yield* checkReadErrors(options, pages);
+      return false;
+    }
+    if (pages.meta !== null) checkOwner(options, pages.meta);
+    const log = yield* readLoggedCommits(options, pages, mark);
+    if (!hasFreeSpace(path, totalBytes)) throw noSpaceError(path, totalBytes);
+
+    options.onSalvageProgress?.({ migratedBytes: 0, totalBytes });
+    const values = new ValueLookup(tree);
+    yield* values.load(pages.rootOf('value'));
+    const { partitionCount = PARTITION_COUNT_MAX } = options;
+    const rows = new SalvagedRows({ pages, tree, values, log, partitionCount });
+    target.create(log.meta, options.diskPagesMax?.(), SALVAGED_FORMAT_VERSION);
+    const reportProgress = throttleProgress(() =>
+      options.onSalvageProgress?.({
+        migratedBytes: Math.min(target.size, totalBytes - 1),
+        totalBytes,
+      }),
+    );
+    yield* writeChanges(target, rows.changes(), reportProgress);
+
+    const details = [problem, `the store was rebuilt, and ${rows.summary}`];
+    if (log.rollback !== null) details.unshift(log.rollback.detail);
+    if (!(yield* salvageUserObjects(pages, path, target)))
+      details.push('user-defined tables are incomplete');
+    details.push(`the corrupt file was renamed to ${quote(keptPath)}`);
+    const report = { status: 'salvaged', ...log.rollback, detail: details.join('; ') } as const;
+    target.apply([reportRow({ report, commitNumber: log.meta.writtenNumber })]);
+    yield* checkReadErrors(options, pages);
+    yield* target.saveAs(path + salvagedSuffix);
+  } catch (error) {
+    if (error instanceof RingletError || !isDiskFull(writeReason(error, path))) throw error;
+    throw noSpaceError(path, Math.max(totalBytes, 1.1 * target.size), error);
+  } finally {
+    pages.file.close();
+    target.discard();
+  }
+  yield* installSalvagedFile(path, keptPath);
+  options.onSalvageProgress?.({ migratedBytes: totalBytes, totalBytes });
+  return true;
+}
+
+/** Returns true if the file is recognizable as a store of a current format. */
+function* isSalvageable(pages: StorePages, tree: PageTree): DiskSteps<boolean> {
+  // A newer release may keep these tables, but changes the checksum of the metadata row.
+  if (pages.mayBeNewer) return false;
+  for (const space of spaceNames) {
+    for (const found of new KeySurvey(pages, tree, space, () => false).run()) {
+      if (found === undefined) yield;
+      else if ('entry' in found || found.fingerprints !== null) return true;
+    }
+  }
+  // A store that has never flushed has no row with a checksum, and all of its records are in the log.
+  return pages.isEmptyStore;
+}
+
+/** Throws unless the blocks that salvage could not read are permanently unreadable. */
+function* checkReadErrors(options: NodeStoreOptions, { file }: StorePages): DiskSteps {
+  if (file.readErrors.size === 0) return;
+  yield* examineBlocks(options);
+  yield* file.confirmReadErrors();
+}
+
+function* writeChanges(
+  target: ReplacementFile,
+  changes: Iterable<TableChange | undefined>,
+  onStep: () => void,
+): DiskSteps {
+  const batch = new Map<string, TableChange>();
+  let [bytes, stepCount] = [0, 0];
+  const flush = () => {
+    target.apply([...batch.keys()].sort().map((position) => batch.get(position)!));
+    batch.clear();
+    bytes = 0;
+  };
+  for (const change of changes) {
+    if (change === undefined) {
+      yield;
+      continue;
+    }
+    batch.set(positionOf(change.keyspaceId, change.key), change);
+    bytes += bytesOf(change.record).length;
+    if (batch.size < STEP_COUNT && bytes < STEP_BYTES) continue;
+    flush();
+    onStep();
+    if (++stepCount % SYNC_STEP_COUNT === 0) yield* target.syncSteps();
+    yield;
+  }
+  flush();
+}
+
+function noSpaceError(storePath: string, neededBytes: number, cause?: unknown): RingletError {
+  return new RingletError(
+    'RINGLET_DISK_FULL',
+    `Cannot salvage the corrupt store ${quote(storePath)}: rebuilding it needs about ${Math.ceil(neededBytes / 2 ** 20)} MiB of free disk space`,
+    {
+      cause,
+      definite: true,
+      advice: "Free up space on that disk, then retry. The node's files are unchanged.",
+    },
+  );
+}

@@ -1,0 +1,162 @@
+/**
+ * Produces the rows of a salvaged store: the intact rows of the old file, the logged changes, and a gap
+ * for every record that is missing.
+ */
+import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
+import { firstIndexOf } from '../../../lib/core/base/search.ts';
+import {
+  coversKey,
+  entirePartitionGap,
+  filledMarkOf,
+  type Gap,
+  gapEntry,
+} from '../../../lib/core/store/gaps.ts';
+import { keyFingerprint } from '../../../lib/core/store/key-hash.ts';
+import {
+  keyspaceIdOf,
+  partitionOfKeyspace,
+  type SpaceName,
+  spaceNames,
+} from '../../../lib/core/store/keyspace-id.ts';
+import { REMOVAL } from '../../../lib/core/store/layers.ts';
+import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
+import type { PageTree } from '../pages/page-tree.ts';
+import type { StorePages } from '../pages/store-pages.ts';
+import { SALVAGED_FORMAT_VERSION, STORE_FORMAT_VERSION } from '../store-format.ts';
+import type { TableChange } from '../tables/record-tables.ts';
+import { type FoundRow, KeySurvey, rangeOfKey } from './key-survey.ts';
+import type { LoggedCommits } from './logged-commits.ts';
+import { lostFlags, mayHaveHeldGap, RECORD_COUNT_KEY } from './lost-metadata.ts';
+import { type KeyRange, keyAt, keyspaceAt, positionOf } from './positions.ts';
+import type { ValueLookup } from './value-lookup.ts';
+
+export interface SalvageSource {
+  readonly pages: StorePages;
+  readonly tree: PageTree;
+  readonly values: ValueLookup;
+  readonly log: LoggedCommits;
+  readonly partitionCount: number;
+}
+
+/** Changes, of which later ones override earlier ones, and `undefined` wherever salvage may pause. */
+type Changes = Generator<TableChange | undefined, void>;
+
+const PRESENT = Uint8Array.of(1);
+
+export class SalvagedRows {
+  /** The number of records that are known to be missing. */
+  private lostCount = 0;
+  /** The number of gaps whose keys are unknown. */
+  private unknownCount = 0;
+  private hasLostHints = false;
+  private readonly source: SalvageSource;
+  private readonly mayHaveEarlierGaps: boolean;
+
+  constructor(source: SalvageSource) {
+    this.source = source;
+    const { meta, headerVersion } = source.pages;
+    const format = meta?.formats[0] ?? headerVersion;
+    this.mayHaveEarlierGaps = format < STORE_FORMAT_VERSION || format >= SALVAGED_FORMAT_VERSION;
+  }
+
+  /** Describes the loss after {@link changes} has ended. */
+  get summary(): string {
+    const parts = [
+      this.lostCount > 0 && `${this.lostCount} of its records`,
+      this.unknownCount > 0 && `${this.unknownCount} of its key ranges`,
+      this.hasLostHints && 'some of its hints',
+    ].filter(Boolean);
+    return parts.length === 0
+      ? 'all records were intact'
+      : `${parts.join(' and ')} could not be verified`;
+  }
+
+  *changes(): Changes {
+    const { pages, tree, log, partitionCount } = this.source;
+    for (const space of spaceNames) {
+      for (const found of new KeySurvey(pages, tree, space, this.isLogged).run()) {
+        if (found === undefined) yield;
+        else if ('entry' in found) yield* this.copyRow(space, found);
+        else yield* this.recordLoss(space, found, null);
+      }
+    }
+    for (const keyspaceId of log.buffer.keyspaceIds()) {
+      for (const key of log.buffer.sortedKeys(keyspaceId)) {
+        yield { keyspaceId, key, record: log.buffer.get(keyspaceId, key)! };
+      }
+    }
+    for (let partition = 0; log.mayHaveStaleRows && partition < partitionCount; partition++) {
+      yield* this.addGap(entirePartitionGap(partition as PartitionId), true);
+    }
+    yield metadataRow(0 as PartitionId, RECORD_COUNT_KEY, REMOVAL);
+  }
+
+  private readonly isLogged = (position: string): boolean =>
+    this.source.log.buffer.get(keyspaceAt(position), keyAt(position)) !== null;
+
+  private *copyRow(space: SpaceName, { position, entry }: FoundRow): Changes {
+    if (this.isLogged(position)) return;
+    const { key, complete } = entry;
+    const record = complete === undefined ? entry.record : this.source.values.read(complete);
+    if (record !== CORRUPT) return yield { keyspaceId: keyspaceAt(position), key, record };
+    const version = { digest: complete!, outline: entry.record as Uint8Array };
+    yield* this.recordLoss(space, rangeOfKey(position), version);
+  }
+
+  private *recordLoss(space: SpaceName, range: KeyRange, version: Gap['version']): Changes {
+    const { partitionCount } = this.source;
+    for (const lost of splitByPartition(range, partitionCount)) {
+      if (space === 'records') yield* this.addGap({ ...lost, version }, true);
+      else if (space === 'hints') this.hasLostHints = true;
+      else {
+        for (const key of lostFlags(lost)) yield metadataRow(lost.partition, key, PRESENT);
+        if (this.mayHaveEarlierGaps && mayHaveHeldGap(lost, partitionCount)) {
+          yield* this.addGap(entirePartitionGap(lost.partition), false);
+        }
+      }
+    }
+  }
+
+  /** @param isNew True if the records were lost after the logged commits, which then supersede them. */
+  private *addGap(gap: Gap, isNew: boolean): Changes {
+    const { partition, fingerprints } = gap;
+    const filled = isNew ? this.loggedKeysIn(gap) : [];
+    if (fingerprints === null) this.unknownCount++;
+    else {
+      const rest = filled.reduce(
+        (left, key) => left.replace(keyFingerprint(partition, key), ''),
+        fingerprints,
+      );
+      if (rest === '') return;
+      this.lostCount += rest.length;
+    }
+    // The gap keeps all of its fingerprints, because a new key in the log can share one with a lost key.
+    const { key: id, record } = gapEntry(gap, this.source.log.meta.writtenNumber);
+    yield metadataRow(partition, id, record);
+    for (const key of filled)
+      yield metadataRow(partition, filledMarkOf({ ...gap, id }, key), PRESENT);
+  }
+
+  private loggedKeysIn(gap: Gap): RecordKey[] {
+    const keys = this.source.log.buffer.sortedKeys(gap.partition);
+    const start = firstIndexOf(keys, (key) => key >= gap.from);
+    const end = firstIndexOf(keys, (key) => gap.to !== null && key >= gap.to);
+    return keys.slice(start, end).filter((key) => coversKey(gap, key));
+  }
+}
+
+function metadataRow(partition: PartitionId, key: RecordKey, record: Uint8Array): TableChange {
+  return { keyspaceId: keyspaceIdOf('notes', partition), key, record };
+}
+
+function* splitByPartition(
+  { from, to, fingerprints }: KeyRange,
+  partitionCount: number,
+): Generator<Gap> {
+  for (let start = from; start < to; start = positionOf(keyspaceAt(start) + 1)) {
+    const partition = partitionOfKeyspace(keyspaceAt(start));
+    if (partition >= partitionCount) return;
+    const end = keyspaceAt(to) === keyspaceAt(start) ? keyAt(to) : null;
+    yield { partition, from: keyAt(start), to: end, fingerprints, version: null };
+  }
+}
