@@ -40,8 +40,7 @@ export async function findLostRecords(
       const files = { storePath, markPath: `${storePath}.mark` };
       // An inconsistent copy of a busy store would look corrupt.
       if (!(await copyForInspection(source, files, signal)).isConsistent) return [];
-      const corruption = fileCheck === 'ok' ? null : fileCheck;
-      stores.set(id, openOffline(cluster, id, files, { corruption }));
+      stores.set(id, openOffline(cluster, id, files, { verifies: fileCheck !== 'ok' }));
     }
     const lostNodes = findLosses(cluster, nodes).lost.map(({ id }) => id);
     const ranges = findLostRanges(cluster, await findDamage(stores, signal), lostNodes);

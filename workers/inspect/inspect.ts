@@ -46,11 +46,15 @@ import {
 import { openTemporaryDirectory } from '../directory/held-directory.ts';
 import { locateNode } from '../directory/node-location.ts';
 import { beginsEmpty, canOpenWith } from '../host/first-start.ts';
+import { withSalvageReport } from '../store/salvage/salvage-report.ts';
 import type { StoreCopy } from '../store/store-copy.ts';
 import { CorruptFileError, isCorruption } from '../store/store-errors.ts';
 import { checkHeader, hasCompanion, openStoreFile } from '../store/store-file.ts';
+import { formatOf, SALVAGED_FORMAT_VERSION } from '../store/store-format.ts';
 import type { StoreMeta } from '../store/store-meta.ts';
+import { RecordTables } from '../store/tables/record-tables.ts';
 import { readBootId } from '../system/boot-id.ts';
+import type { StoreFiles } from '../transport/thread-messages.ts';
 import { runBlocking } from '../wal/disk-steps.ts';
 import { readWal } from '../wal/wal-replay.ts';
 import { WriteAheadLog } from '../wal/write-ahead-log.ts';
@@ -236,7 +240,7 @@ export async function inspectNode(
       { storePath: file, markPath: `${file}.mark` },
       signal,
     );
-    const store = await inspectStore(source.storePath, { ...copy, file }, survey, node, signal);
+    const store = await inspectStore(source, { ...copy, file }, survey, node, signal);
     const { mark, fileBytes, logBytes, isConsistent: isWhole } = copy;
     return {
       ...node,
@@ -268,7 +272,7 @@ type InspectedCopy = StoreCopy & { readonly file: string };
 type StoreReport = Pick<NodeReport, 'opening' | 'fileCheck' | 'session' | 'content'>;
 
 async function inspectStore(
-  source: string,
+  source: StoreFiles,
   copy: InspectedCopy,
   survey: DirectorySurvey,
   node: SurveyedNode,
@@ -277,14 +281,14 @@ async function inspectStore(
   const note = survey.cluster && progressEntryOf(survey.cluster, node.id);
   const predict = (report: OpenReport) => predictOpening(report, copy.mark, survey);
   if (copy.fileBytes === null) {
-    const report = classifyMissingStore(copy.mark, hasCompanion(source), note);
+    const report = classifyMissingStore(copy.mark, hasCompanion(source.storePath), note);
     const opening = predictOpening(report, copy.mark ?? note, survey);
     return { opening, fileCheck: null, session: null, content: null };
   }
   try {
     // This checks the original and not the copy, so that an error about a newer format names the
     // original.
-    checkHeader(source);
+    checkHeader(source.storePath);
     const { database, meta } = openStoreFile(copy.file, copy.walCheckpoint, readBootId());
     try {
       const log = new WriteAheadLog(copy.file, meta.clusterId, meta.nodeId);
@@ -293,7 +297,10 @@ async function inspectStore(
       const content = await readContent(database, meta.writtenNumber, journal, signal);
       const session = sessionOf(meta, content);
       const foreign = checkForeignFile(meta, survey, node);
-      const opening = foreign ?? predict(checkContent(copy, meta, content, note));
+      let report = checkContent(copy, meta, content, note);
+      if (formatOf(database) >= SALVAGED_FORMAT_VERSION)
+        report = withSalvageReport(report, new RecordTables(database), content.journal.lastSeq);
+      const opening = foreign ?? predict(report);
       return { opening, fileCheck: 'ok', session, content };
     } finally {
       database.close();
@@ -301,23 +308,33 @@ async function inspectStore(
   } catch (error) {
     if (!(error instanceof CorruptFileError || isCorruption(error))) throw error;
     const detail = messageOf(error);
-    const opening = predict({ status: salvageCopy(copy, survey, node, detail), detail });
+    const opening = await predictSalvage(source, copy, survey, node, signal).then(
+      (status) => predict({ status, detail }),
+      (failure: unknown): Opening => {
+        if (!isRingletError(failure, 'RINGLET_DATADIR_FOREIGN')) throw failure;
+        return { status: 'refused', detail: `${FOREIGN_DETAIL_PREFIX} another node or cluster` };
+      },
+    );
     return { opening, fileCheck: detail, session: null, content: null };
   }
 }
 
-/** Opens the copy of a corrupt store as its node would, and returns the resulting status. */
-function salvageCopy(
+/** Opens a copy of a corrupt store as its node would, to find out whether it can be salvaged. */
+async function predictSalvage(
+  source: StoreFiles,
   { file, isConsistent }: InspectedCopy,
   { cluster }: DirectorySurvey,
   { id }: SurveyedNode,
-  corruption: string,
-): OpenReport['status'] {
+  signal: AbortSignal,
+): Promise<OpenReport['status']> {
   if (cluster === null || !isConsistent) return 'quarantined';
+  // SQLite may have modified the first copy when it closed it.
   const files = { storePath: file, markPath: `${file}.mark` };
-  const store = openOffline(cluster, id, files, { corruption });
+  await copyForInspection(source, files, signal);
+  const store = openOffline(cluster, id, files, { verifies: true });
   store.discard();
-  return store.openReport.status;
+  const { status } = store.openReport;
+  return status === 'quarantined' || status === 'rolled-back' ? status : 'salvaged';
 }
 
 function checkContent(
@@ -355,7 +372,7 @@ function predictOpening(
 }
 
 /** The first words of the `detail` for a file that belongs to another node or cluster. */
-const FOREIGN_DETAIL_PREFIX = 'it belongs to node';
+const FOREIGN_DETAIL_PREFIX = 'it belongs to';
 
 export function isForeign({ opening }: NodeReport): boolean {
   return opening.detail.startsWith(FOREIGN_DETAIL_PREFIX);
@@ -370,7 +387,7 @@ function checkForeignFile(
   { id }: SurveyedNode,
 ): Opening | null {
   if (nodeId === id && clusterId === (cluster?.clusterId ?? clusterId)) return null;
-  const detail = `${FOREIGN_DETAIL_PREFIX} ${quote(nodeId)} of cluster ${quote(clusterId)}`;
+  const detail = `${FOREIGN_DETAIL_PREFIX} node ${quote(nodeId)} of cluster ${quote(clusterId)}`;
   return { status: 'refused', detail };
 }
 
