@@ -10,6 +10,7 @@
  * - `maintenance/`: hinted handoff, anti-entropy, the scrub and tombstone garbage collection. They
  *   run in the background, throttled by admission control.
  */
+
 import { type ActorAddress, isClientAddress } from '../lib/core/base/address.ts';
 import { assert, unreachable } from '../lib/core/base/assert.ts';
 import { isHeartbeat } from '../lib/core/protocol/heartbeat.ts';
@@ -30,6 +31,7 @@ import type { Actor, Context } from '../lib/core/runtime/actor.ts';
 import type { NodeRingReport } from '../lib/core/runtime/host.ts';
 import type { AntiEntropyCounters } from './maintenance/anti-entropy.ts';
 import type { CollectorCounters } from './maintenance/collector.ts';
+import type { GapCounters } from './maintenance/gap-repair.ts';
 import type { HandoffCounters } from './maintenance/hinted-handoff.ts';
 import type { ScrubCounters } from './maintenance/scrub.ts';
 import { addressesOf, NodeParts } from './node-parts.ts';
@@ -60,6 +62,7 @@ export interface NodeCounters
     HintCounters,
     HandoffCounters,
     AntiEntropyCounters,
+    GapCounters,
     ScrubCounters,
     CollectorCounters,
     ReleaseCounters,
@@ -232,6 +235,7 @@ export class Node extends NodeParts implements Actor {
       case MessageKind.RepairRange:
         return this.antiEntropy.repair(context, source, message);
       case MessageKind.RangeOwed:
+        this.antiEntropy.gaps.reconsider(message.partition);
         return this.metadata.requireSync(message.partition);
       case MessageKind.CollectCheck:
         return this.collector.onCollectCheck(context, source, message);
@@ -373,6 +377,7 @@ export class Node extends NodeParts implements Actor {
       lacking: hasPlan ? this.fill.partitions : null,
       blocked: [...this.fill.blocked, ...this.handover.blocked],
       corrupt: this.trees.corruptData(),
+      gaps: this.antiEntropy.gaps.statuses,
       transfers: this.transfers.list(),
       strays: this.handover.strays,
       movedCount: transferRecordCount + syncReceivedCount + this.handover.counters.releaseSentCount,
@@ -415,6 +420,7 @@ export class Node extends NodeParts implements Actor {
       ...this.hints.counters,
       ...this.handoff.counters,
       ...this.antiEntropy.counters,
+      ...this.antiEntropy.gaps.counters,
       ...this.scrub.counters,
       ...this.collector.counters,
       ...this.handover.counters,

@@ -22,6 +22,7 @@
  * 2. A partition stops being pending only after it was found in sync with every other replica node.
  * 3. A client that requested a manual repair gets exactly one reply, by its deadline.
  */
+
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { intervalOf, wholePartition } from '../../lib/core/base/key-interval.ts';
 import type { Background } from '../../lib/core/config/background.ts';
@@ -51,6 +52,7 @@ import type { RangeTrees } from '../replica/range-trees.ts';
 import type { RecordSource } from '../replica/record-walk.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestIds } from '../replica/request-ids.ts';
+import { GapRepair, type GapRepairOptions } from './gap-repair.ts';
 import { type ComparisonParts, RangeComparison } from './range-comparison.ts';
 import { RangeKeys, type SentCounters } from './range-keys.ts';
 import { otherOwners, type RepairRequest, Sweep, type SweepPlan } from './sweep.ts';
@@ -59,10 +61,11 @@ interface AntiEntropyOptions {
   readonly self: ActorAddress;
   /** The default replication factor, which is assumed for partitions without known records. */
   readonly replicationFactor: number;
-  readonly ring: Pick<RingView, 'owners' | 'firstFactor'>;
+  readonly ring: Pick<RingView, 'owners' | 'readers' | 'firstFactor'>;
   readonly replica: RecordSource & Pick<Replica, 'read' | 'epochOf' | 'observeEpoch'>;
-  readonly outlines: RecordSource;
-  readonly metadata: Pick<PartitionMetadata, 'nextToSync' | 'finishSync' | 'syncRequestCount'>;
+  readonly outlines: GapRepairOptions['outlines'];
+  readonly metadata: GapRepairOptions['metadata'] &
+    Pick<PartitionMetadata, 'nextToSync' | 'finishSync' | 'syncRequestCount'>;
   readonly losses: ComparisonParts['losses'];
   /** Anti-entropy skips a partition until its transfer has finished. */
   readonly transfers: { isFilling(partition: PartitionId): boolean };
@@ -137,6 +140,7 @@ const READ_MS = 5;
 export class AntiEntropy {
   private readonly options: AntiEntropyOptions;
   private readonly keys: RangeKeys;
+  readonly gaps: GapRepair;
   private readonly parts: ComparisonParts;
   private readonly manualSweeps: Sweep[] = [];
   private pendingSweep: Sweep | null = null;
@@ -174,6 +178,7 @@ export class AntiEntropy {
 
   constructor(options: AntiEntropyOptions) {
     this.options = options;
+    this.gaps = new GapRepair(options);
     this.keys = new RangeKeys(options);
     const { replica, trees, transfers, admission, ids, limits, losses } = options;
     this.parts = { replica, trees, transfers, admission, ids, limits, losses, keys: this.keys };
@@ -215,10 +220,12 @@ export class AntiEntropy {
 
   onSyncRoots(context: Context, source: ActorAddress, message: SyncRoots): void {
     const isBuilding = context.probe.buggify('anti-entropy: answer that no tree is complete');
-    const states = message.ranges.map((range) => {
+    const states = message.ranges.map((range, index) => {
       const state = isBuilding ? 'building' : this.stateOf(context, range);
       const hasCorruptData = this.options.trees.hasCorruptData(range);
-      return { state, hasCorruptData, epoch: this.options.replica.epochOf(range.partition) };
+      const isFirst = message.ranges[index - 1]?.partition !== range.partition;
+      const loss = isFirst ? this.gaps.reportTo(source, range.partition) : null;
+      return { state, hasCorruptData, loss, epoch: this.options.replica.epochOf(range.partition) };
     });
     context.send(source, syncRootsReply({ requestId: message.requestId, states }));
   }
@@ -258,12 +265,14 @@ export class AntiEntropy {
     this.pendingSweep = null;
     this.periodicSweep = null;
     this.blocked.clear();
+    this.gaps.schedule();
   }
 
   onSyncLeaves(context: Context, source: ActorAddress, message: SyncLeaves): void {
     const { trees, transfers } = this.options;
     const isReady = trees.isOwner(message) && !transfers.isFilling(message.partition);
-    const tree = isReady ? trees.treeOf(message) : null;
+    const tree =
+      isReady && this.gaps.mayCompare(source, message.partition) ? trees.treeOf(message) : null;
     const differing = tree === null ? null : tree.differingLeaves(message.leaves);
     context.send(source, syncLeavesReply({ requestId: message.requestId, differing }));
   }
@@ -274,6 +283,7 @@ export class AntiEntropy {
     // This node does not reply if it is still fetching the range, does not replicate it, or cannot
     // store the GC epoch. The peer then retries later.
     if (!message.isThorough && transfers.isFilling(partition)) return;
+    if (!message.isThorough && !this.gaps.mayCompare(source, partition)) return;
     if (!trees.isOwner(message) || !replica.observeEpoch(context, partition, epoch)) return;
     const { through, wanted, sentCount } = this.keys.compare(context, source, message);
     const known = replica.epochOf(partition);
@@ -404,6 +414,7 @@ export class AntiEntropy {
     if (this.periodicSweep !== null) return this.periodicSweep;
     if (this.nextPeriodicMs === null || context.nowMs < this.nextPeriodicMs) return null;
     this.nextPeriodicMs = context.nowMs + this.options.background.antiEntropyMs;
+    this.gaps.schedule();
     const partitions = this.options.trees.heldPartitions();
     const peer = this.nextPeer(partitions);
     if (peer === null) return null;
@@ -446,6 +457,7 @@ export class AntiEntropy {
     if (next === null)
       this.nextPendingMs = context.nowMs + (isBuilding ? POLL_MS : PENDING_RETRY_MS);
     if (partitions.length === 0) return null;
+    this.gaps.beginSweep();
     this.pendingSweep = this.createSweep('pending', partitions, null);
     return this.pendingSweep;
   }
@@ -476,6 +488,7 @@ export class AntiEntropy {
       // A received record may have a higher replication factor, so the partition may now have more
       // replica nodes than were compared.
       else if (otherOwners(this.options, partition).every((owner) => peers.includes(owner))) {
+        if (!this.gaps.onSynced(context, partition, sweep.lossesIn(partition))) continue;
         context.probe.sometimes('anti-entropy: an owed partition is in sync', true);
         this.options.metadata.finishSync(partition, syncRequestCount);
         this.counts.syncSettledCount++;
@@ -547,6 +560,8 @@ export class AntiEntropy {
     this.manualSweeps.splice(this.manualSweeps.indexOf(sweep), 1);
     const { client, requestId } = sweep.plan.request!;
     const { keyCount: comparedCount, sentCount, receivedCount } = sweep;
+    const partition = sweep.plan.partitions[0]!;
+    if (sweep.isThorough) this.gaps.onManualRepair(context, partition, sweep.lossesIn(partition));
     const damagedKeys = this.remainingCorruptKeys(sweep);
     const status = this.repairStatus(sweep, damagedKeys.length > 0);
     context.send(

@@ -88,7 +88,10 @@ interface CollectorOptions extends GcParticipantOptions {
   readonly search: TombstoneSearch;
   readonly ring: Pick<RingView, 'owners' | 'members' | 'ring'>;
   readonly replica: Pick<Replica, 'observeEpoch'>;
-  readonly metadata: Pick<PartitionMetadata, 'epochOf' | 'raiseEpoch' | 'isBehind' | 'requireSync'>;
+  readonly metadata: Pick<
+    PartitionMetadata,
+    'epochOf' | 'raiseEpoch' | 'isBehind' | 'gaps' | 'requireSync'
+  >;
   readonly losses: Pick<LossDetector, 'isDown' | 'detectLoss' | 'detectTimeout'>;
   readonly ids: Pick<RequestIds, 'take'>;
   readonly background: Pick<Background, 'collectMs'>;

@@ -47,7 +47,7 @@ export interface GcParticipantOptions {
   readonly outlines: Pick<OutlineSource, 'get'>;
   readonly removal: Pick<RecordRemoval, 'collect' | 'pruneVector'>;
   readonly hints: Pick<HintTable, 'hasAny'>;
-  readonly metadata: Pick<PartitionMetadata, 'epochOf' | 'raiseEpoch' | 'isBehind'>;
+  readonly metadata: Pick<PartitionMetadata, 'epochOf' | 'raiseEpoch' | 'isBehind' | 'gaps'>;
   readonly limits: Pick<Limits, 'spentCountMax'>;
 }
 
@@ -78,6 +78,8 @@ export class GcParticipant {
   isClear(partition: PartitionId): boolean {
     const { hints, metadata, trees, ring, membership } = this.options;
     if (hints.hasAny(partition) || metadata.isBehind(partition)) return false;
+    // A tombstone may be the only proof that a record in a gap is outdated.
+    if (metadata.gaps.hasAny(partition)) return false;
     return membership.isSettled && (ring.ring.epoch === 1 || !trees.hasStrays(partition));
   }
 

@@ -31,6 +31,7 @@ import { equalBytes } from '../../lib/core/base/bytes.ts';
 import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import {
+  type LossReport,
   type Message,
   MessageKind,
   type RangeName,
@@ -63,6 +64,12 @@ export interface ComparisonParts {
   readonly admission: Pick<Admission, 'admit'>;
   readonly ids: RequestIds;
   readonly limits: Pick<Limits, 'syncCountMax'>;
+}
+
+/** A peer's report of what it has lost in a partition. */
+export interface PeerLoss extends LossReport {
+  readonly peer: ActorAddress;
+  readonly partition: PartitionId;
 }
 
 interface ComparisonPlan {
@@ -117,7 +124,12 @@ interface PendingRequest {
 }
 
 /** The state that is assumed for a range that the peer's reply omits. */
-const UNKNOWN: RangeState = Object.freeze({ state: 'building', hasCorruptData: false, epoch: 0 });
+const UNKNOWN: RangeState = Object.freeze({
+  state: 'building',
+  hasCorruptData: false,
+  loss: null,
+  epoch: 0,
+});
 /** The maximum number of ranges in one message. */
 export const RANGE_COUNT_MAX = 64;
 /**
@@ -172,6 +184,7 @@ export class RangeComparison {
   readonly unsynced: RangeName[] = [];
   /** The ranges in which the peer reported corrupt application data. */
   readonly corruptOnPeer: RangeName[] = [];
+  readonly peerLosses: PeerLoss[] = [];
   /** The number of ranges whose Merkle tree roots differed when they were first compared. */
   differentCount = 0;
   /** The number of keys that were sent to the peer for comparison. */
@@ -411,8 +424,10 @@ export class RangeComparison {
     if (request === null) return;
     const { replica } = this.parts;
     for (const [index, range] of request.step.ranges.entries()) {
-      const { state, hasCorruptData, epoch } = states[index] ?? UNKNOWN;
+      const { state, hasCorruptData, loss, epoch } = states[index] ?? UNKNOWN;
       if (hasCorruptData) this.corruptOnPeer.push(range);
+      if (loss !== null)
+        this.peerLosses.push({ ...loss, peer: this.plan.peer, partition: range.partition });
       context.probe.sometimes('anti-entropy: a peer has no complete tree', state === 'building');
       const isLater = epoch > replica.epochOf(range.partition);
       const isEpochSaved = replica.observeEpoch(context, range.partition, epoch);

@@ -18,7 +18,7 @@ import type { RangeName } from '../../lib/core/protocol/messages.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { LossDetector } from '../replica/loss-detector.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
-import { RANGE_COUNT_MAX, type RangeComparison } from './range-comparison.ts';
+import { type PeerLoss, RANGE_COUNT_MAX, type RangeComparison } from './range-comparison.ts';
 
 /** A client's request for a manual repair. */
 export interface RepairRequest {
@@ -62,8 +62,9 @@ export class Sweep {
   readonly waiting = new Set<PartitionId>();
   /** Partitions that were not found to be in sync with one of the peers. */
   readonly unsynced = new Set<PartitionId>();
-  /** The partitions in which a peer reported corrupt application data. */
+  /** The partitions in which a peer reported corrupt application data or gaps. */
   readonly corruptOnPeers = new Set<PartitionId>();
+  private readonly peerLosses = new Map<PartitionId, readonly PeerLoss[]>();
   keyCount = 0;
   sentCount = 0;
   receivedCount = 0;
@@ -186,9 +187,18 @@ export class Sweep {
     this.hasNewRecords ||= receivedCount > 0 && this.peerIndex > 0;
     for (const { partition } of comparison.unsynced) this.unsynced.add(partition);
     for (const { partition } of comparison.corruptOnPeer) this.corruptOnPeers.add(partition);
+    for (const loss of comparison.peerLosses) {
+      this.peerLosses.set(loss.partition, [...this.lossesIn(loss.partition), loss]);
+      if (loss.gaps.length > 0) this.corruptOnPeers.add(loss.partition);
+    }
     for (const key of comparison.damagedKeys) this.addCorruptKey(key);
     if (comparison.hasReadAll) this.unread = null;
     if (comparison.hasFailed) this.skipPeer();
+  }
+
+  /** Returns everything that the peers have reported as lost in a partition during the sweep. */
+  lossesIn(partition: PartitionId): readonly PeerLoss[] {
+    return this.peerLosses.get(partition) ?? [];
   }
 
   addCorruptKey(key: RecordKey): void {

@@ -9,6 +9,7 @@
  * - The suspect partitions. They contained records or hints when the store was found to have lost
  *   committed data (amnesia), so these may have been garbage-collected since.
  * - The keys of each suspect partition that were written after it became suspect.
+ * - The gaps, which are the keys that the node has lost to corruption (`gap-table.ts`).
  * - Whether the node is rejoining, which means that it does not yet know which GC rounds it has
  *   lost (see `actors/maintenance/rejoin-check.ts`).
  *
@@ -25,22 +26,27 @@
  * 3. Every record in a suspect partition either predates the loss or is marked as written. Marked
  *    records are never discarded.
  */
+
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { ByteReader, ByteWriter } from '../../lib/core/base/bytes.ts';
 import { upperBound } from '../../lib/core/base/search.ts';
 import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/replication.ts';
-import type { CollectionEpoch } from '../../lib/core/protocol/messages.ts';
+import type { CollectionEpoch, KeyLoss, LossReport } from '../../lib/core/protocol/messages.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
+import { behindEntry, encodeGap, type Gap } from '../../lib/core/store/gaps.ts';
 import type { StoreLoss } from '../../lib/core/store/opening.ts';
 import {
   CORRUPT,
   type PartitionStore,
   type RecordSpace,
 } from '../../lib/core/store/partition-store.ts';
+import { GapTable } from './gap-table.ts';
 import type { PendingWrites } from './pending-writes.ts';
 
 /** The reason why a partition needs anti-entropy with its other replica nodes. */
 type SyncReason = 'behind' | 'missed';
+
+type Interval = Pick<Gap, 'partition' | 'from' | 'to'>;
 
 const EPOCH = 'epoch' as RecordKey;
 const MISSED = 'missed' as RecordKey;
@@ -52,7 +58,7 @@ const SUSPECT = 'doubted' as RecordKey;
  */
 const WRITTEN_PREFIX = '+';
 /** The metadata keys for the node as a whole, which are stored under partition 0. */
-const BEHIND = 'behind' as RecordKey;
+const BEHIND = behindEntry.key;
 const REJOINING = 'unsure' as RecordKey;
 const NODE = 0 as PartitionId;
 
@@ -61,6 +67,8 @@ const SLICE_COUNT = 256;
 
 /** The value of a metadata entry that serves only as a flag. */
 const PRESENT = new Uint8Array([1]);
+/** The value of {@link BEHIND} if the cause is amnesia. */
+const AMNESIA = new Uint8Array([2]);
 
 interface PartitionMetadataOptions {
   readonly self: ActorAddress;
@@ -77,6 +85,9 @@ export class PartitionMetadata {
   private readonly metadata: RecordSpace;
   private readonly epochs = new Map<PartitionId, CollectionEpoch>();
   private readonly behind = new Set<PartitionId>();
+  /** The partitions that are behind because the store was lost or rolled back. */
+  private amnesic = new Set<PartitionId>();
+  readonly gaps: GapTable;
   private readonly missed = new Set<PartitionId>();
   /** The partitions whose records may predate a data loss. See {@link markSuspect}. */
   readonly suspects = new Set<PartitionId>();
@@ -107,9 +118,16 @@ export class PartitionMetadata {
     for (; partition !== null; partition = this.metadata.nextPartition(partition)) {
       this.load(partition);
     }
-    if (this.metadata.get(NODE, BEHIND) !== null) this.fillBehind();
+    this.gaps = new GapTable(options.store);
+    for (const other of this.gaps.partitions) if (this.isOwned(other)) this.missed.add(other);
+    const behind = this.metadata.get(NODE, BEHIND);
+    if (behind !== null) this.fillBehind();
+    if (behind instanceof Uint8Array && behind[0] === AMNESIA[0]) this.markAmnesic();
     if (options.loss === 'nothing') return;
-    this.fillBehind();
+    // The records of a salvaged store are current, but it may have lost GC epochs.
+    if (options.loss === 'gaps') this.isRejoining = true;
+    else this.fillBehind();
+    if (this.hasAmnesia) this.markAmnesic();
     this.isRejoining ||= this.hasAmnesia;
     this.isSaved = false;
   }
@@ -146,6 +164,10 @@ export class PartitionMetadata {
     this.save();
   }
 
+  private markAmnesic(): void {
+    this.amnesic = new Set(this.behind);
+  }
+
   private fillBehind(): void {
     this.toSyncInOrder = null;
     for (let index = 0; index < this.options.partitionCount; index++) {
@@ -162,7 +184,7 @@ export class PartitionMetadata {
     if (this.isSaved) return;
     let isSaved =
       this.behind.size > 0
-        ? this.metadata.put(NODE, BEHIND, PRESENT)
+        ? this.metadata.put(NODE, BEHIND, this.amnesic.size > 0 ? AMNESIA : PRESENT)
         : this.metadata.remove(NODE, BEHIND);
     isSaved &&= this.isRejoining
       ? this.metadata.put(NODE, REJOINING, PRESENT)
@@ -232,7 +254,7 @@ export class PartitionMetadata {
     }
   }
 
-  private isOwned(partition: PartitionId): boolean {
+  isOwned(partition: PartitionId): boolean {
     const { ring, self } = this.options;
     return ring.firstFactor(partition, self) <= REPLICATION_FACTOR_MAX;
   }
@@ -243,6 +265,7 @@ export class PartitionMetadata {
    */
   onAmnesia(): void {
     this.fillBehind();
+    this.markAmnesic();
     this.isRejoining = true;
     this.markAllSuspect();
     this.save();
@@ -271,9 +294,41 @@ export class PartitionMetadata {
     return this.behind.has(partition) || this.suspects.has(partition);
   }
 
+  hasAmnesiaIn(partition: PartitionId): boolean {
+    return this.amnesic.has(partition);
+  }
+
+  /** Like {@link isBehind}, but also true if the key is in a gap. */
+  isBehindAt(partition: PartitionId, key: RecordKey): boolean {
+    return this.isBehind(partition) || this.gaps.covers(partition, key);
+  }
+
+  /** Like {@link isBehind}, but also true if a gap overlaps the interval. */
+  isBehindIn({ partition, from, to }: Interval): boolean {
+    if (this.isBehind(partition)) return true;
+    return this.gaps
+      .of(partition)
+      .some((gap) => (to === null || gap.from < to) && (gap.to === null || from < gap.to));
+  }
+
+  lossAt(partition: PartitionId, key: RecordKey): KeyLoss {
+    if (this.gaps.isUnfilled(partition, key)) return 'gap';
+    return this.hasAmnesiaIn(partition) ? 'amnesia' : null;
+  }
+
+  lossIn({ partition, from, to }: Interval): LossReport | null {
+    const hasAmnesia = this.hasAmnesiaIn(partition);
+    if (!hasAmnesia && !this.gaps.hasAny(partition)) return null;
+    const gaps = this.gaps.within({ partition, from, to, fingerprints: null, version: null });
+    return { hasAmnesia, gaps: gaps.map(encodeGap) };
+  }
+
   /** The number of partitions in which this node may be missing records. */
   get behindCount(): number {
-    return this.behind.size;
+    const repairing = this.gaps.partitions.filter(
+      (partition) => this.syncReason(partition) === 'missed',
+    );
+    return this.behind.size + repairing.length;
   }
 
   /** The number of partitions that need anti-entropy, for either reason. */
@@ -288,6 +343,8 @@ export class PartitionMetadata {
    * requests remain pending.
    */
   finishSync(partition: PartitionId, countAtStart = this.syncRequestCount): void {
+    // Later requests concern other losses, so they do not prolong the amnesia.
+    if (this.amnesic.delete(partition) && this.amnesic.size === 0) this.isSaved = false;
     if ((this.syncRequests.get(partition) ?? 0) > countAtStart) return;
     if (!this.clearSuspect(partition)) return;
     this.syncRequests.delete(partition);

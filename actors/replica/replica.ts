@@ -28,6 +28,7 @@
  * 7. A write that replaces all values of a record reads only the record's outline. Any other write
  *    reads the complete record, so a truncated value is never stored, and a corrupt value is never
  *    acknowledged as stored. A parameter `complete` is set if the old record is only an outline.
+ * 8. A record that replaces a corrupt one leaves a gap, unless it is provably at least as new.
  */
 
 import {
@@ -80,6 +81,7 @@ import type {
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { type Digest, isEqualDigest } from '../../lib/core/store/digest.ts';
 import { DigestedRecord } from '../../lib/core/store/digested-record.ts';
+import { isVersionCovered } from '../../lib/core/store/gaps.ts';
 import { digestOfEntry } from '../../lib/core/store/outline.ts';
 import {
   CORRUPT,
@@ -250,7 +252,7 @@ export class Replica {
     const record = this.readWithHint(partition, key);
     if (record === null || record === CORRUPT) return record;
     const held = new DigestedRecord(key, record);
-    if (!this.hasHint(partition, key)) this.cacheOf(partition)?.onRead(partition, key, held);
+    if (!this.hasHint(partition, key)) this.cacheOf(partition, key)?.onRead(partition, key, held);
     return held;
   }
 
@@ -263,7 +265,7 @@ export class Replica {
     const entry = this.options.store.outlines.get(partition, key);
     if (entry === null || entry.record === CORRUPT) return false;
     if (!isEqualDigest(digestOfEntry(entry), digest)) return false;
-    this.cacheOf(partition)?.onRead(partition, key, { record: null, digest });
+    this.cacheOf(partition, key)?.onRead(partition, key, { record: null, digest });
     return true;
   }
 
@@ -273,12 +275,12 @@ export class Replica {
   }
 
   /**
-   * Returns the read cache, or `null` if the partition must not be cached. After a data loss, a
+   * Returns the read cache, or `null` if the key must not be cached. After a data loss, a
    * record may be older than one that the node has acknowledged.
    */
-  private cacheOf(partition: PartitionId): ReadCachePublisher | null {
+  private cacheOf(partition: PartitionId, key: RecordKey): ReadCachePublisher | null {
     const { metadata, readCache } = this.options;
-    return metadata.isBehind(partition) ? null : readCache;
+    return metadata.isBehindAt(partition, key) ? null : readCache;
   }
 
   /** Returns up to `countMax` of the node's own records in a partition, in key order. */
@@ -437,8 +439,18 @@ export class Replica {
   ): CoordinateResult {
     const status = this.storeRecord(context, partition, key, before, record, hintFor, complete);
     if (status !== 'stored') return { status };
+    this.onClientWrite(partition, key);
     const epoch = this.options.metadata.epochOf(partition);
     return { status, record, epoch, after: seen, dot };
+  }
+
+  /**
+   * Records that a stored write comes from a client. Unlike a repair or a hint, such a write is meant
+   * to replace whatever the node has lost of the key.
+   */
+  onClientWrite(partition: PartitionId, key: RecordKey): void {
+    const { metadata } = this.options;
+    if (metadata.gaps.onOverwritten(partition, key)) metadata.requireSync(partition);
   }
 
   // ----------------------------------------------------------------- writes on the other replicas
@@ -590,7 +602,9 @@ export class Replica {
     if (metadata.suspects.size > 0 && !metadata.markWritten(partition, key)) return 'disk-full';
     // 2. Write the record.
     if (hintFor === null) {
+      if (before === CORRUPT && !this.recordLoss(partition, key, record)) return 'disk-full';
       if (!records.change(partition, key, before, record, complete)) return 'disk-full';
+      metadata.gaps.onStored(partition, key, record);
     } else {
       const status = hints.put(partition, key, record, hintFor);
       if (status !== 'stored') return status;
@@ -606,6 +620,18 @@ export class Replica {
       if (hintFor === null) metadata.requireSyncOfNew([partition]);
     }
     return 'stored';
+  }
+
+  /**
+   * Leaves a gap for a corrupt record if its replacement may be older.
+   * @returns `false` if the disk is full
+   */
+  private recordLoss(partition: PartitionId, key: RecordKey, replacement: Uint8Array): boolean {
+    const { store, metadata } = this.options;
+    const remains = store.remainsOf?.(partition, key) ?? null;
+    const isProven =
+      remains !== null && (isVersionCovered(remains, replacement) || remains.matches(replacement));
+    return isProven || metadata.gaps.addKey(partition, key, remains?.version ?? null);
   }
 
   private trackSiblingCount(count: number): void {

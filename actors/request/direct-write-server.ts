@@ -90,6 +90,7 @@ export class DirectWriteServer {
     if (slot < 0) return 'moved';
     const status = replica.replaceOrMerge(context, partition, key, record, epoch);
     if (status !== 'stored' && status !== 'replaced') return status;
+    replica.onClientWrite(partition, key);
     // The first live replica node counts the write, so that the cluster's total includes it once.
     let first = 0;
     while (first < slot && peers.isDown(owners[first]!)) first++;

@@ -50,7 +50,7 @@ function readPages(
   let bytes = 0;
   for (const { partition, key: from } of wanted.listed) {
     const isReader = ring.readers(partition, replicationFactor).includes(context.self);
-    if (!isReader || metadata.isBehind(partition)) {
+    if (!isReader || metadata.isBehindIn({ partition, from, to: wanted.to })) {
       found.push(null);
       continue;
     }

@@ -107,11 +107,13 @@ export class ReplicaServer {
     context.probe.sometimes('node: a read has a digest mismatch', digest !== null && !isMatch);
     // A fallback node has no record of its own, and replies with its hint (Dynamo §4.6).
     const held = isMatch ? null : replica.readForGet(partition, key);
+    const isBehind = metadata.isBehindAt(partition, key);
     return {
       record: held === null || held === CORRUPT ? null : held.record,
       isMatch,
       isCorrupt: held === CORRUPT,
-      isBehind: metadata.isBehind(partition),
+      isBehind,
+      loss: isBehind ? metadata.lossAt(partition, key) : null,
       epoch: replica.epochOf(partition),
     };
   }
@@ -132,10 +134,11 @@ export class ReplicaServer {
     const status = hasMoved ? 'moved' : isConfirmed ? 'confirmed' : 'read';
     const load = ownLoad.report(context.nowMs);
     const epoch = replica.epochOf(partition);
-    const isBehind = this.options.metadata.isBehind(partition);
+    const isBehind = this.options.metadata.isBehindIn(wanted);
+    const loss = isBehind ? this.options.metadata.lossIn(wanted) : null;
     context.send(
       source,
-      replicaScanReply({ requestId, status, begin, page, load, epoch, isBehind }),
+      replicaScanReply({ requestId, status, begin, page, load, epoch, isBehind, loss }),
     );
   }
 
@@ -173,6 +176,9 @@ export class ReplicaServer {
     for (let index = 0; index < copies.length; index++) {
       const copy = copies[index]!;
       const status = this.store(context, requestId, copy);
+      // Only the coordinator of a write sends its progress.
+      if (status === 'stored' && message.progress !== null)
+        replica.onClientWrite(copy.partition, copy.key);
       if (status === 'stored') continue;
       others.push({ index, status, epoch: replica.epochOf(copy.partition) });
     }

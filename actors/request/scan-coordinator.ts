@@ -27,7 +27,9 @@
  *    + W > N, it therefore has the latest version of each key that W replica nodes acknowledged
  *    before the request. If that may not hold because nodes have lost records, the reply says so.
  * 3. A page that is not the last one has advanced beyond its start.
+ * 4. A page never passes keys that a majority has lost to corruption (`scan-gaps.ts`).
  */
+
 import { type ActorAddress, keyAfter, type RequestId } from '../../lib/core/base/address.ts';
 import {
   type ClientScan,
@@ -55,6 +57,7 @@ import {
 import { rejectionOfRequest } from '../../lib/core/protocol/rejections.ts';
 import type { MembershipView } from '../../lib/core/ring/membership.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
+import type { Gap } from '../../lib/core/store/gaps.ts';
 import { digestOfPage, hasLargeRecords } from '../replica/page-digests.ts';
 import { mergePages, type OwnerPage, withoutDeleted } from '../replica/page-reader.ts';
 import { mayMissSoleReplicas } from './excluded-disk-reads.ts';
@@ -63,6 +66,7 @@ import { unqueriedOwners } from './node-selection.ts';
 import { awaitsOwner, isStalled, rejectionReason } from './request-policy.ts';
 import type { RequestServices } from './request-services.ts';
 import { readQuorumOf } from './ring-quorums.ts';
+import { type ScanLosses, unreliableKeys, withoutUnreliable } from './scan-gaps.ts';
 
 interface ScanRequest {
   /** The ID of the requests to the replica nodes. It changes when the scan restarts. */
@@ -99,6 +103,7 @@ interface ScanRequest {
   pages: OwnerPage[];
   /** The nodes that may have lost records, as indexes into the quorum tally. */
   behind: number[];
+  losses: ScanLosses;
   overloadedCount: number;
   /**
    * The GC epoch in which the replica nodes were queried, and the highest epoch that any of them
@@ -170,6 +175,7 @@ export class ScanCoordinator {
       tally: createScanTally(owners.length, needed, voters.length),
       pages: [],
       behind: [],
+      losses: [],
       overloadedCount: 0,
       epoch: 0,
       epochMax: 0,
@@ -190,7 +196,10 @@ export class ScanCoordinator {
       markSent(scan.tally, slot);
       countReply(scan.tally, slot, true);
       scan.pages.push(this.readLocal(context, scan));
-      if (metadata.isBehind(wanted.partition)) scan.behind.push(slot);
+      if (metadata.isBehindIn(wanted)) {
+        scan.behind.push(slot);
+        scan.losses[slot] = metadata.lossIn(wanted);
+      }
     }
     this.advance(context, scan);
   }
@@ -231,6 +240,7 @@ export class ScanCoordinator {
     context.probe.sometimes('coordinator: a replica confirms a page', status === 'confirmed');
     if (status === 'read') scan.pages.push({ begin, page });
     if (isRead && isBehind) scan.behind.push(slot);
+    if (isRead && message.loss !== null) scan.losses[slot] = message.loss;
     if (status === 'overloaded') scan.overloadedCount++;
     if (status === 'moved') scan.awaitsRing = true;
     if (epoch > scan.epochMax) scan.epochMax = epoch;
@@ -272,8 +282,22 @@ export class ScanCoordinator {
       const { disks } = this.shared.ring;
       const isShort =
         tally.needed > 1 && mayMissSoleReplicas(disks, scan.owners, tally, scan.behind);
-      this.finish(context, scan, isShort ? 'quorum-unmet' : 'read');
+      if (!isShort && scan.losses.length > 0) this.finishAfterLoss(context, scan);
+      else this.finish(context, scan, isShort ? 'quorum-unmet' : 'read');
     }
+  }
+
+  /** Finishes a scan whose nodes may have gaps, unless further replies can make up for them. */
+  private finishAfterLoss(context: Context, scan: ScanRequest): void {
+    const unreliable = unreliableKeys(scan.message.wanted, scan.tally, scan.losses);
+    if (unreliable.length > 0) {
+      this.queryRemaining(context, scan);
+      if (scan.tally.outstanding > 0) return;
+      // A count that the nodes have confirmed does not list its keys.
+      scan.usesDigest = false;
+      if (scan.expected !== null) return this.restart(context, scan);
+    }
+    this.finish(context, scan, 'read', unreliable);
   }
 
   /**
@@ -367,6 +391,7 @@ export class ScanCoordinator {
     scan.pages = [];
     scan.expected = null;
     scan.behind = [];
+    scan.losses = [];
     scan.overloadedCount = 0;
     this.begin(context, scan);
   }
@@ -461,12 +486,23 @@ export class ScanCoordinator {
     }
   }
 
-  private finish(context: Context, scan: ScanRequest, status: ScanStatus): void {
+  private finish(
+    context: Context,
+    scan: ScanRequest,
+    status: ScanStatus,
+    unreliable: readonly Gap[] = [],
+  ): void {
     const { ownLoad } = this.shared;
     const { id, client, message, tally, pages } = scan;
     const isRead = status === 'read';
     const read = pages.map(({ page }) => page);
-    const page = isRead ? withoutDeleted(mergePages(read, message.wanted.order)) : emptyPage;
+    let page = isRead ? withoutDeleted(mergePages(read, message.wanted.order)) : emptyPage;
+    if (unreliable.length > 0) {
+      const checked = withoutUnreliable(page, unreliable, message.wanted);
+      page = checked.page;
+      if (checked.isBlocked)
+        status = tally.succeeded === tally.primaryCount ? 'corrupt' : 'quorum-unmet';
+    }
     this.scans.delete(id);
     ownLoad.waitingCount--;
     context.send(

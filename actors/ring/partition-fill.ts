@@ -9,6 +9,8 @@
  *
  * A corrupt record cannot be copied, and its key would read as absent from this node. A partition
  * therefore blocks the ring change until its corrupt records are repaired, overwritten or deleted.
+ * The same holds for gaps. They also block a shrinking partition, in which the nodes that have lost a
+ * key could otherwise cease to be a majority.
  *
  * Invariant: when {@link PartitionFill.hasAll} returns true, this node has every write that was
  * acknowledged before all members began writing to both rings. Later writes were also sent to this
@@ -27,7 +29,10 @@ interface PartitionFillOptions {
   readonly partitionCount: number;
   readonly ring: Pick<RingView, 'current' | 'isNewOwner' | 'shrinksAt'>;
   readonly trees: Pick<RangeTrees, 'isComplete' | 'factorsOf'>;
-  readonly metadata: Pick<PartitionMetadata, 'requireSync' | 'requireSyncOfNew' | 'syncReason'>;
+  readonly metadata: Pick<
+    PartitionMetadata,
+    'requireSync' | 'requireSyncOfNew' | 'syncReason' | 'gaps'
+  >;
   readonly transfers: Pick<Transfers, 'fill'>;
   /** The partitions in which anti-entropy last found corrupt data on another replica node. */
   readonly corruptOnPeers: ReadonlySet<PartitionId>;
@@ -58,12 +63,17 @@ export class PartitionFill {
     return this.view === this.options.ring.current ? this.lacking : null;
   }
 
-  /** The new partitions that are complete except for records that are corrupt on other nodes. */
+  /** The partitions that wait only for corrupt records or gaps. */
   get blocked(): PartitionId[] {
     const { metadata, corruptOnPeers } = this.options;
-    return (this.partitions ?? []).filter(
+    if (this.partitions === null) return [];
+    const incomplete = this.partitions.filter(
       (partition) => corruptOnPeers.has(partition) && metadata.syncReason(partition) !== 'behind',
     );
+    return [
+      ...incomplete,
+      ...this.shrinking.filter((partition) => metadata.gaps.hasAny(partition)),
+    ];
   }
 
   /** Stops waiting for the corrupt records of a {@link blocked} partition. The simulator uses this. */
@@ -94,7 +104,9 @@ export class PartitionFill {
     for (const partition of this.lacking) {
       if (metadata.syncReason(partition) === null) metadata.requireSync(partition);
     }
-    this.shrinking = this.shrinking.filter((partition) => metadata.syncReason(partition) !== null);
+    this.shrinking = this.shrinking.filter(
+      (partition) => metadata.syncReason(partition) !== null || metadata.gaps.hasAny(partition),
+    );
     return this.lacking.length === 0 && this.shrinking.length === 0;
   }
 

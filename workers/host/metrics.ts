@@ -103,6 +103,8 @@ const nodeMetrics: Readonly<Record<keyof NodeCounters, Metric>> = {
     'emptied_partitions_total',
     'Partitions that were cleared for a rebuild because they missed tombstone garbage collection.',
   ],
+  gapCount: ['gaps', 'Keys and key ranges that the node has lost to corruption.'],
+  lostGapCount: ['lost_gaps', 'Lost keys and key ranges that no other replica can restore.'],
   behindCount: ['behind_partitions', 'Partitions for which the node may be missing data.'],
   owedCount: [
     'owed_partitions',

@@ -44,6 +44,7 @@ import {
   CORRUPT,
   type OutlineEntry,
   type PartitionStore,
+  type RecordRemains,
   type StoredRecord,
   type StoreEntry,
   type StoreStats,
@@ -306,6 +307,10 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     const found = this.attempt('read', () => this.tables.getOutline(keyspaceId, key));
     if (found?.record === CORRUPT) this.corruptCount++;
     return found;
+  }
+
+  remainsOf(keyspaceId: KeyspaceId, key: RecordKey): RecordRemains | null {
+    return this.attempt('read', () => this.tables.remainsOf(keyspaceId, key));
   }
 
   private getBuffered(keyspaceId: KeyspaceId, key: RecordKey): Uint8Array | null {

@@ -62,7 +62,7 @@ export function* openNode(
   // The list of nodes that are down may have changed while the store was opening.
   const { down, isFounding, membership } = start;
   const ownLoss = lossOf(store.openReport, isFounding);
-  const loss = ownLoss === 'nothing' && start.isBehind ? 'copies' : ownLoss;
+  const loss = ownLoss !== 'promises' && start.isBehind ? 'copies' : ownLoss;
   const found = { down, isFounding, loss, mayBeCorrupt: mayBeCorrupt(store.openReport) };
   const memory = memoryOf(start.memory, address);
   const { config } = task;

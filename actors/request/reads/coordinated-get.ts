@@ -82,6 +82,8 @@ export interface CoordinatedGet extends Linked<CoordinatedGet> {
   firstRound: { readonly record: Uint8Array | null } | null;
   /** True if a node that replied has lost data in the partition and has not been repaired yet. */
   hasLoss: boolean;
+  /** True if the read has started over after it sent a repair to the corrupt replicas. */
+  hasRepaired: boolean;
 }
 
 /** The initial value of {@link CoordinatedGet.fallbacks}. */

@@ -26,6 +26,7 @@
  * 7. Nodes that have lost records count toward the quorum only if all other replica nodes have
  *    replied or are unresponsive.
  * 8. A read does not wait for unresponsive nodes while a live replica node has not been queried.
+ * 9. A key that a majority has lost to corruption never reads as absent or stale (`gapVerdict`).
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { vectorOf } from '../../../lib/core/clock/version-set.ts';
@@ -64,6 +65,7 @@ import {
   agrees,
   createGetCore,
   type GetCore,
+  gapVerdict,
   getStatus,
   hasOldRecord,
   isOnQuorum,
@@ -204,6 +206,7 @@ export class GetCoordinator {
       isSearching: false,
       firstRound: null,
       hasLoss: false,
+      hasRepaired: false,
       previous: null,
       next: null,
     };
@@ -275,6 +278,7 @@ export class GetCoordinator {
       // A queried node uses a newer ring, so the read may have asked the wrong nodes. Unless it
       // found a record, the read waits for that ring. {@link onRingChanged} then restarts it.
       if (request.awaitsRing && status !== 'found') return;
+      if (status === 'corrupt' && this.repairFirst(context, request)) return;
       this.finish(context, request, status);
     } else if (request.core.tally.outstanding === 0) {
       this.end(context, request);
@@ -295,6 +299,21 @@ export class GetCoordinator {
     if (!hasOldRecord(core) && (firstRound === null || firstRound.record === null)) return false;
     if (!this.shared.replica.observeEpoch(context, message.partition, core.epochMax)) return false;
     context.probe.sometimes('coordinator: a read begins anew for a collection', true);
+    this.startOver(context, request);
+    return true;
+  }
+
+  /**
+   * Sends the surviving record to the corrupt replicas, and restarts the read once. Only those nodes
+   * can tell whether the record is at least as new as the one that they have lost.
+   * @returns `false` if the read must fail
+   */
+  private repairFirst(context: Context, request: CoordinatedGet): boolean {
+    if (request.hasRepaired) return false;
+    if (this.awaitsOwners(context, request)) return true;
+    if (mergedRecord(request.core) === null) return false;
+    request.hasRepaired = true;
+    this.shared.readRepair.repair(context, request);
     this.startOver(context, request);
     return true;
   }
@@ -350,6 +369,12 @@ export class GetCoordinator {
     const { required } = request.message;
     const status = getStatus(request.core);
     const isMet = status === 'found' || status === 'missing';
+    const verdict = isMet && request.core.gapSlots !== 0 ? gapVerdict(request.core) : 'reliable';
+    if (verdict === 'lost') return 'corrupt';
+    if (verdict === 'unknown') {
+      this.targets.queryRemainingOwners(context, request);
+      return request.core.tally.outstanding > 0 ? 'pending' : 'quorum-unmet';
+    }
     if (isMet && !isReliable(request.core) && this.awaitsOwners(context, request)) return 'pending';
     if (isMet && this.mayMissWrites(request)) return 'quorum-unmet';
     if (required.length === 0 || status === 'pending') return status;
@@ -573,9 +598,10 @@ export class GetCoordinator {
       this.end(context, answered.first);
     }
     for (const request of this.unanswered.all()) {
-      // A read that has its quorum may be waiting for a replica node that has since become
-      // unresponsive, so its outcome is evaluated again.
-      if (quorumOutcome(request.core.tally) === 'met') this.advance(context, request);
+      // A read that has its quorum or has found corruption may be waiting for a replica node that
+      // has since become unresponsive, so its outcome is evaluated again.
+      const { tally, corruptCount } = request.core;
+      if (quorumOutcome(tally) === 'met' || corruptCount > 0) this.advance(context, request);
       if (request.state !== 'unanswered') continue;
       if (context.nowMs < request.deadlineMs) {
         if (context.nowMs - request.sentMs >= request.resendDelayMs + request.roundTripMs) {

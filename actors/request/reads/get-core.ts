@@ -12,6 +12,7 @@ import { mergeRecords } from '../../../lib/core/clock/version-set.ts';
 import type {
   CollectionEpoch,
   GetStatus,
+  KeyLoss,
   ReplicaReadResult,
 } from '../../../lib/core/protocol/messages.ts';
 import {
@@ -48,6 +49,9 @@ export interface GetCore {
   overloadedCount: number;
   /** The nodes that may have lost records of the partition, as indexes into the quorum tally. */
   readonly behind: number[];
+  /** The replica nodes that have the key in a gap, and those with amnesia, as bit sets of slots. */
+  gapSlots: number;
+  amnesiaSlots: number;
 }
 
 export function createGetCore(n: number, r: number, pr: number, voterCount = n): GetCore {
@@ -60,6 +64,8 @@ export function createGetCore(n: number, r: number, pr: number, voterCount = n):
     corruptCount: 0,
     overloadedCount: 0,
     behind: [],
+    gapSlots: 0,
+    amnesiaSlots: 0,
   };
 }
 
@@ -81,8 +87,38 @@ export function addResponse(
   if (answer === null) return addGetFailure(core, slot, 'overloaded');
   if (answer.isCorrupt) return addGetFailure(core, slot, 'corrupt');
   if (answer.isBehind) core.behind.push(slot);
+  addLoss(core, slot, answer.loss);
   const record = answer.isMatch ? core.expected!.record : answer.record;
   return addRecord(core, slot, record, answer.epoch);
+}
+
+export function addLoss(core: GetCore, slot: number, loss: KeyLoss): void {
+  if (loss === null || slot >= core.tally.primaryCount) return;
+  if (loss === 'gap') core.gapSlots |= 1 << slot;
+  else core.amnesiaSlots |= 1 << slot;
+}
+
+/**
+ * Judges a read of a key that is in a gap on some replica node. An acknowledged write is on a
+ * majority, so the replies include it unless a majority has lost the key or has not replied. A read
+ * with a smaller quorum may be stale, so R intact records are also enough.
+ */
+export function gapVerdict({
+  tally,
+  records,
+  gapSlots,
+  amnesiaSlots,
+}: GetCore): 'reliable' | 'lost' | 'unknown' {
+  let [lostCount, silentCount, foundCount] = [0, 0, 0];
+  for (let slot = 0; slot < tally.primaryCount; slot++) {
+    const record = records[slot];
+    if (record === CORRUPT || ((gapSlots | amnesiaSlots) & (1 << slot)) !== 0) lostCount++;
+    else if (record === undefined) silentCount++;
+    else if (record !== null && slot < tally.voterCount) foundCount++;
+  }
+  if (foundCount >= tally.needed || 2 * (lostCount + silentCount) <= tally.primaryCount)
+    return 'reliable';
+  return 2 * lostCount > tally.primaryCount ? 'lost' : 'unknown';
 }
 
 /**

@@ -12,7 +12,7 @@ import { nextFallback, nodeAt, unqueriedOwners } from '../node-selection.ts';
 import type { RequestBatches } from '../request-batches.ts';
 import type { RequestServices } from '../request-services.ts';
 import { type CoordinatedGet, mayQueryFallback } from './coordinated-get.ts';
-import { addGetFailure, addReader, addRecord } from './get-core.ts';
+import { addGetFailure, addLoss, addReader, addRecord } from './get-core.ts';
 
 /** Smaller records are always fetched in full, because a digest would save almost nothing. */
 const DIGEST_READ_BYTES_MIN = 64;
@@ -60,8 +60,8 @@ export class ReadTargets {
   ): void {
     context.probe.sometimes('coordinator: its own copy is damaged', held === CORRUPT);
     const { replica, metadata } = this.shared;
-    const { partition } = request.message;
-    const isBehind = metadata.isBehind(partition);
+    const { partition, key } = request.message;
+    const isBehind = metadata.isBehindAt(partition, key);
     request.hasLoss ||= isBehind;
     markSent(request.core.tally, slot);
     if (held === CORRUPT) {
@@ -70,6 +70,7 @@ export class ReadTargets {
     }
     request.fastest = context.self;
     if (isBehind) request.core.behind.push(slot);
+    if (isBehind) addLoss(request.core, slot, metadata.lossAt(partition, key));
     addRecord(request.core, slot, held?.record ?? null, replica.epochOf(partition));
   }
 

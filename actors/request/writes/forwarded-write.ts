@@ -31,6 +31,7 @@ export function adoptForwardedWrite(
   const readEpoch = isSequenced ? replica.epochOf(partition) : epoch;
   const status = replica.merge(context, partition, key, record, readEpoch, hintFor);
   if (status !== 'stored' && status !== 'stale') return { status };
+  if (status === 'stored') replica.onClientWrite(partition, key);
   // The node accepts a tombstone without storing it if it has just garbage-collected that same
   // tombstone. This happens when recovery replays a transaction that deleted the key.
   const held = replica.readWithHint(partition, key) ?? (status === 'stored' ? record : null);

@@ -391,8 +391,7 @@ export class Client {
   /**
    * Reads one page of a partition from R replicas.
    *
-   * @throws {RingletError} the errors of {@link get} except RINGLET_RECORD_CORRUPT and
-   * RINGLET_SESSION_BEHIND
+   * @throws {RingletError} the errors of {@link get} except RINGLET_SESSION_BEHIND
    */
   scan(wanted: PageRequest, settings: RequestSettings): Promise<ScanResult> {
     return new Promise((resolve, reject) => this.startScan(wanted, settings, resolve, reject));

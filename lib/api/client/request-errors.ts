@@ -163,6 +163,12 @@ export function needOf(
   return `${count} ${count === 1 ? 'node' : 'nodes'}${primaries}`;
 }
 
+const LOST_RANGE: Problem = [
+  'RINGLET_RECORD_CORRUPT',
+  'some keys in the range may have been lost to corruption',
+  'Restore a backup, or accept the loss with `ringlet recover`.',
+];
+
 /** Returns the error for a read or scan that failed with this status. */
 export function readError(
   request: FailedRequest,
@@ -178,11 +184,16 @@ export function readError(
       `too few nodes are reachable for a read quorum of ${needed}`,
       quorumAdvice(request),
     ],
-    corrupt: [
-      'RINGLET_RECORD_CORRUPT',
-      `only ${count} with intact data, and the record is corrupt on the others`,
-      'Overwrite the key with set(), delete it, or restore it from a backup.',
-    ],
+    corrupt:
+      request.operation === 'scan'
+        ? LOST_RANGE
+        : [
+            'RINGLET_RECORD_CORRUPT',
+            received < needed
+              ? `only ${count} with intact data, and the record is corrupt on the others`
+              : "the key's latest write may have been lost to corruption",
+            'Overwrite the key with set(), delete it, restore it from a backup, or accept the loss with `ringlet recover`.',
+          ],
     overloaded: ['RINGLET_OVERLOADED', 'the nodes are overloaded', OVERLOAD_ADVICE],
     moved: MOVED,
     behind: [

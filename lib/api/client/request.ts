@@ -254,6 +254,8 @@ export interface RequestSettings extends RequestTiming {
    * so its quorum is not lowered. @default false
    */
   readonly countsExcused?: boolean;
+  /** True if a scan returns the surviving records of a lost range instead of failing. @default false */
+  readonly skipsLostKeys?: boolean;
 }
 
 /** A request calls exactly one of these two callbacks, exactly once. */
@@ -426,6 +428,7 @@ export class ScanRequest extends ReadRequest implements ClientScan {
   readonly kind = MessageKind.ClientScan;
   readonly wanted: PageRequest;
   private readonly onDone: OnDone<ScanResult>;
+  private readonly skipsLostKeys: boolean;
 
   constructor(
     wanted: PageRequest,
@@ -435,6 +438,7 @@ export class ScanRequest extends ReadRequest implements ClientScan {
   ) {
     super('scan', wanted.partition, settings, onFailed);
     this.wanted = wanted;
+    this.skipsLostKeys = settings.skipsLostKeys === true;
     this.onDone = onDone;
   }
 
@@ -444,7 +448,7 @@ export class ScanRequest extends ReadRequest implements ClientScan {
 
   settle(reply: Reply): void {
     assert(reply.kind === MessageKind.ClientScanReply, 'a scan is answered by its reply');
-    if (reply.status === 'read') {
+    if (reply.status === 'read' || (reply.status === 'corrupt' && this.skipsLostKeys)) {
       const { page, pages, count, isWhole } = reply;
       this.onDone({ page, pages, count, isWhole, coordinator: this.coordinator });
     } else {

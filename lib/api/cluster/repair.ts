@@ -2,7 +2,7 @@
  * Implements `cluster.repair`, which runs anti-entropy (Dynamo §4.7) now instead of in the background.
  *
  * A node's report that a partition is in sync is not enough. Corruption that is found later in the repair
- * makes a node discard its whole store, including the partitions that were already compared.
+ * makes a node rebuild its store, which can leave gaps in the partitions that were already compared.
  *
  * Invariants:
  * 1. Only one partition is compared at a time, so the load of a repair does not grow with the ring.
@@ -24,9 +24,11 @@ import { isTransient } from '../../core/base/transient.ts';
 import type { ClusterConfig } from '../../core/config/cluster-config.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
 import { checkAborted } from '../../core/errors.ts';
+import type { GapStatus } from '../../core/runtime/host.ts';
+import { isSingleKey } from '../../core/store/gaps.ts';
 import { bucketKeyPrefix, mapKeyPrefix } from '../bucket/format.ts';
 import type { Client, ClientRepair } from '../client/client.ts';
-import { countHints, findDifferences, type VerifyScope } from './verification.ts';
+import { countHints, findDifferences, listGaps, type VerifyScope } from './verification.ts';
 
 /** Options for `cluster.repair`. */
 export interface RepairOptions {
@@ -116,6 +118,11 @@ export interface RepairResult extends RepairCounts {
    */
   readonly damagedTransactionCount: number;
   /**
+   * The partitions in which corruption has destroyed records whose keys are unknown. The field is
+   * present only if there are any. `ringlet recover` shows the key ranges, and accepts the loss.
+   */
+  readonly damagedPartitions?: readonly number[];
+  /**
    * True if the repair has confirmed that `cluster.verify()` would find no problem with the repaired
    * keys: all nodes are up, all replicas are intact and identical, and no hint is pending. Keys that
    * are being written concurrently are ignored. If it is false and nothing is listed as damaged,
@@ -136,8 +143,8 @@ interface RepairEnvironment {
  * were delivered.
  */
 const RECHECK_COUNT_MAX = 2;
-/** The polling interval while hints are being delivered. */
-const HINT_POLL_MS = 100;
+/** The polling interval while hints are being delivered or gaps are being closed. */
+const POLL_MS = 100;
 
 const repairOptionNames = {
   bucket: true,
@@ -195,7 +202,37 @@ class Repair {
       onProgress?.({ ...counts, partition, doneCount: index + 1, totalCount: partitions.length });
     }
     isComplete &&= await this.confirm(outageCount, hadHints);
-    return { ...counts, ...namesOf([...this.damaged]), isComplete };
+    const gaps = await this.awaitGaps();
+    isComplete &&= gaps?.length === 0;
+    const ranges = new Set<number>();
+    for (const gap of gaps?.filter(({ isLost }) => isLost) ?? []) {
+      if (isSingleKey(gap)) this.damaged.add(gap.from);
+      else ranges.add(gap.partition);
+    }
+    const result = { ...counts, ...namesOf([...this.damaged]), isComplete };
+    if (ranges.size === 0) return result;
+    return { ...result, damagedPartitions: [...ranges].sort((a, b) => a - b) };
+  }
+
+  /**
+   * Waits while the nodes close the gaps that corruption has left among the repaired keys.
+   * @returns the remaining gaps, or `null` if they are unknown
+   */
+  private async awaitGaps(): Promise<readonly GapStatus[] | null> {
+    const { time, verifyScope } = this.environment;
+    const { prefix, signal, timeoutMs } = this.request;
+    const partitions = new Set(this.partitions);
+    const isRepaired = ({ partition, from, to }: GapStatus): boolean =>
+      partitions.has(partition) &&
+      (from < prefix ? to === null || to > prefix : from.startsWith(prefix));
+    const endMs = time.nowMs + timeoutMs;
+    for (;;) {
+      checkAborted('repair()', signal);
+      const gaps = (await listGaps(verifyScope).catch(ignoreTransient))?.filter(isRepaired) ?? null;
+      const canClose = verifyScope.nodes.every((node) => verifyScope.host.isUp(node));
+      if (!canClose || time.nowMs >= endMs || !gaps?.some(({ isLost }) => !isLost)) return gaps;
+      await time.sleep(POLL_MS);
+    }
   }
 
   /** Runs anti-entropy on a partition. Returns `true` if its nodes report that they are in sync. */
@@ -255,7 +292,7 @@ class Repair {
       const hintCount = await this.countHints();
       if (hintCount === 0) return true;
       if (hintCount === null || time.nowMs >= endMs) return false;
-      await time.sleep(HINT_POLL_MS);
+      await time.sleep(POLL_MS);
     }
   }
 

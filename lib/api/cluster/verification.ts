@@ -11,6 +11,7 @@ import { checkAborted, isRingletError } from '../../core/errors.ts';
 import type { PreferenceLists } from '../../core/ring/preference-lists.ts';
 import type {
   ClusterHost,
+  GapStatus,
   ListedSpace,
   ReplicaSummary,
   StoredReplica,
@@ -37,7 +38,10 @@ export interface VerifyReport {
    * garbage collection removes it from one node after another.
    */
   readonly missingCount: number;
-  /** The number of replicas and hints that fail their checksum. */
+  /**
+   * The number of replicas and hints that fail their checksum, plus the keys and key ranges that a
+   * node has lost to corruption and has not restored.
+   */
   readonly damagedCount: number;
   /**
    * The number of records stored on a node that is not one of the key's replica nodes, excluding
@@ -65,7 +69,7 @@ export interface VerifyOptions {
 }
 
 export interface VerifyScope {
-  readonly host: Pick<ClusterHost<unknown>, 'isUp' | 'listRecords'>;
+  readonly host: Pick<ClusterHost<unknown>, 'isUp' | 'listRecords' | 'ringReports'>;
   readonly nodes: readonly ActorAddress[];
   readonly partitionCount: number;
   readonly preferenceLists: PreferenceLists;
@@ -93,7 +97,13 @@ export async function verifyReplicas(
   scope: VerifyScope,
   options: VerifyOptions = {},
 ): Promise<VerifyReport> {
-  return new Verification(scope, options).run();
+  const report = await new Verification(scope, options).run();
+  return { ...report, damagedCount: report.damagedCount + (await listGaps(scope)).length };
+}
+
+/** Returns the gaps of all running nodes. */
+export async function listGaps({ host }: VerifyScope): Promise<GapStatus[]> {
+  return (await host.ringReports()).flatMap(({ gaps }) => gaps);
 }
 
 /**

@@ -76,8 +76,10 @@ export class IntentRecords {
         wallMs: 0,
         listed: [],
       };
+      // Lost intents and definitions must not make all items unavailable.
+      const own = { ...this.requests.remaining(settings), skipsLostKeys: true };
       const { page } = yield* wait<ScanResult>((onDone, onFailed) =>
-        this.client.startScan(wanted, this.requests.remaining(settings), onDone, onFailed),
+        this.client.startScan(wanted, own, onDone, onFailed),
       );
       for (const [index, key] of page.keys.entries()) {
         const record = page.records[index]!;

@@ -428,10 +428,18 @@ export const clientScan = message('client', 'coordinator', 'data', (from) => ({
 
 /**
  * The outcome of a scan. `read` is a success, and the other values mean the same as in
- * {@link GetStatus}.
+ * {@link GetStatus}. A `corrupt` reply still has a page with the surviving records.
  */
 export type ScanStatus = TypeOf<typeof scanStatus>;
-const scanStatus = oneOf('read', 'quorum-unmet', 'unavailable', 'timeout', 'overloaded', 'moved');
+const scanStatus = oneOf(
+  'read',
+  'quorum-unmet',
+  'unavailable',
+  'timeout',
+  'overloaded',
+  'moved',
+  'corrupt',
+);
 
 const localPages = listOf(optional(recordPage), 1, 8);
 

@@ -257,6 +257,18 @@ export const optionalProgress: FieldType<StoreProgress | null> = {
 /** An array of record keys. Each key's estimated size includes its length prefix. */
 export const recordKeys = listOf(recordKey, 1, 2);
 
+const encodedGaps = listOf(bytes, 1, 2);
+
+/** What a node has lost in a partition. */
+export type LossReport = TypeOf<typeof lossReport>;
+const lossReport = structOf((from) => ({
+  /** True if the node's store was lost or rolled back, so that any key may be affected. */
+  hasAmnesia: from.read(flag),
+  /** The node's gaps, as encoded by `lib/core/store/gaps.ts`. */
+  gaps: from.read(encodedGaps),
+}));
+export const optionalLossReport = optional(lossReport);
+
 export const optionalKey = optional(recordKey);
 
 /** Verifies that a decoded message has one 8-byte digest for each key, and returns the message. */

@@ -13,6 +13,7 @@ import {
   oneOf,
   optionalBytes,
   optionalKey,
+  optionalLossReport,
   partitionId,
   recordKeys,
   uint8,
@@ -66,6 +67,8 @@ const rangeState = structOf((from) => ({
   state: from.read(rangeComparison),
   /** True if the range may contain corrupt application data, whatever the comparison's result. */
   hasCorruptData: from.read(flag),
+  /** What the node has lost in the partition. Only the first range of each partition reports it. */
+  loss: from.read(optionalLossReport),
   /** The later of the two nodes' tombstone GC epochs. */
   epoch: from.read(collectionEpoch),
 }));

@@ -26,6 +26,7 @@ export * from './direct-messages.ts';
 export {
   type CollectionEpoch,
   emptyPage,
+  type LossReport,
   type PageContent,
   type PageDigest,
   type PageOf,

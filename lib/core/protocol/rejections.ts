@@ -58,6 +58,7 @@ export function rejectionOf(message: Message, node: ActorAddress): Message | nul
         load: 0,
         epoch: 0,
         isBehind: false,
+        loss: null,
       });
     }
     case MessageKind.RepairRange:

@@ -14,6 +14,7 @@ import {
   optional,
   optionalAddress,
   optionalKey,
+  optionalLossReport,
   optionalProgress,
   pageDigest,
   pageRequest,
@@ -107,6 +108,13 @@ export const replicaGet = fastMessage('coordinator', 'replica', 'data', {
   }),
 });
 
+/**
+ * Why a node cannot vouch for a key: the key is in one of its gaps, or its entire store was lost or
+ * rolled back.
+ */
+export type KeyLoss = (typeof keyLosses)[number];
+const keyLosses = [null, 'gap', 'amnesia'] as const;
+
 /** The result of reading one key from a replica node. */
 export interface ReplicaReadResult {
   /** The record, or `null` if it is missing, is corrupt or matches the request's digest. */
@@ -116,6 +124,7 @@ export interface ReplicaReadResult {
   readonly isCorrupt: boolean;
   /** True if the node has lost data of this partition and has not been repaired yet. */
   readonly isBehind: boolean;
+  readonly loss: KeyLoss;
   /** The partition's tombstone GC epoch at the replica node at the time of the read. */
   readonly epoch: CollectionEpoch;
 }
@@ -126,20 +135,22 @@ const RESULT_HEAD_BYTES = 4;
 const CORRUPT_BIT = 1;
 const BEHIND_BIT = 2;
 const MATCH_BIT = 4;
+const LOSS_SHIFT = 3;
 
 const replicaReadResults: FieldType<readonly ReplicaReadResult[]> = {
   read: (from) => {
     const answers: ReplicaReadResult[] = [];
     for (let left = from.varint(); left > 0; left--) {
       const bits = from.uint8();
-      if (bits > (CORRUPT_BIT | BEHIND_BIT | MATCH_BIT))
-        throw new MalformedError('bits of an answer');
+      const loss = keyLosses[bits >> LOSS_SHIFT];
+      if (loss === undefined) throw new MalformedError('bits of an answer');
       const epoch = from.varint();
       answers.push({
         record: from.optionalBlob(),
         isMatch: (bits & MATCH_BIT) !== 0,
         isCorrupt: (bits & CORRUPT_BIT) !== 0,
         isBehind: (bits & BEHIND_BIT) !== 0,
+        loss,
         epoch,
       });
     }
@@ -147,9 +158,12 @@ const replicaReadResults: FieldType<readonly ReplicaReadResult[]> = {
   },
   write: (to, answers) => {
     to.varint(answers.length);
-    for (const { record, isMatch, isCorrupt, isBehind, epoch } of answers) {
+    for (const { record, isMatch, isCorrupt, isBehind, loss, epoch } of answers) {
       to.uint8(
-        (isCorrupt ? CORRUPT_BIT : 0) | (isBehind ? BEHIND_BIT : 0) | (isMatch ? MATCH_BIT : 0),
+        (isCorrupt ? CORRUPT_BIT : 0) |
+          (isBehind ? BEHIND_BIT : 0) |
+          (isMatch ? MATCH_BIT : 0) |
+          (loss === null ? 0 : keyLosses.indexOf(loss) << LOSS_SHIFT),
       );
       to.varint(epoch);
       to.optionalBlob(record);
@@ -446,4 +460,6 @@ export const replicaScanReply = message('replica', 'coordinator', 'data', (from)
   epoch: from.read(collectionEpoch),
   /** True if the node may have lost records of this partition. */
   isBehind: from.read(flag),
+  /** What the node has lost in the requested interval. */
+  loss: from.read(optionalLossReport),
 }));

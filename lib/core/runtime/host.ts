@@ -176,6 +176,7 @@ export interface NodeRingReport {
   readonly blocked: readonly PartitionId[];
   /** One corrupt key for each partition in which this node has corrupt application data. */
   readonly corrupt: readonly { readonly partition: PartitionId; readonly key: RecordKey }[];
+  readonly gaps: readonly GapStatus[];
   /** The node's incoming partition transfers. */
   readonly transfers: readonly TransferStatus[];
   /** The partitions that the node no longer replicates but still has records of. */
@@ -322,4 +323,13 @@ export interface ClusterHost<Stats> extends RingHost {
     key: RecordKey,
   ): Promise<StoredHint | null>;
   close(): Promise<void>;
+}
+
+/** An interval in which a node has lost records (see `lib/core/store/gaps.ts`). */
+export interface GapStatus {
+  readonly partition: PartitionId;
+  readonly from: RecordKey;
+  readonly to: RecordKey | null;
+  /** True once anti-entropy has found that the other replicas cannot close the gap. */
+  readonly isLost: boolean;
 }

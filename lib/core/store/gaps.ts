@@ -41,11 +41,18 @@ export interface StoredGap extends Gap {
 
 /**
  * The prefixes of the metadata rows of gaps, and of the rows that mark a key of a gap as filled. A key
- * is filled once the store has a record for it that is at least as new as the lost one.
+ * is filled once a client has overwritten or deleted it.
  */
 export const GAP_PREFIX = 'gap:';
 const FILLED_PREFIX = 'filled-';
 const PAGE_COUNT = 256;
+
+/** The metadata row of partition 0 that makes a node treat all its partitions as behind. */
+export const behindEntry = { key: 'behind' as RecordKey, record: new Uint8Array([1]) } as const;
+
+export function isSingleKey({ from, to }: Pick<Gap, 'from' | 'to'>): boolean {
+  return to === `${from}\0`;
+}
 
 export function entirePartitionGap(partition: PartitionId): Gap {
   return { partition, from: '' as RecordKey, to: null, fingerprints: null, version: null };
@@ -147,6 +154,15 @@ export function filledMarkOf({ id }: StoredGap, key: RecordKey): RecordKey {
   return (FILLED_PREFIX + id + key) as RecordKey;
 }
 
+export function* filledKeysOf(
+  notes: Pick<RecordSpace, 'entries'>,
+  { partition, id }: StoredGap,
+): Generator<RecordKey> {
+  const prefix = FILLED_PREFIX + id;
+  for (const { key } of entriesWithPrefix(notes, partition, prefix))
+    yield key.slice(prefix.length) as RecordKey;
+}
+
 function* entriesWithPrefix(
   notes: Pick<RecordSpace, 'entries'>,
   partition: PartitionId,
@@ -201,7 +217,7 @@ export function intersectGaps(a: Gap, b: Gap): Gap | null {
     fingerprints,
     version: a.version ?? b.version,
   };
-  const isEmpty = fingerprints === '' || (to === `${from}\0` && !coversKey(common, from));
+  const isEmpty = fingerprints === '' || (isSingleKey(common) && !coversKey(common, from));
   return isEmpty ? null : common;
 }
 

@@ -56,6 +56,14 @@ export interface OutlineSource {
   entries(...page: Parameters<RecordSpace['entries']>): OutlineEntry[];
 }
 
+/** What a store can still tell about a corrupt record. */
+export interface RecordRemains {
+  /** The record's version, if only its value is corrupt. */
+  readonly version: { readonly digest: Digest; readonly outline: Uint8Array } | null;
+  /** True if the intact part of the row proves that it held exactly this record. */
+  matches(record: Uint8Array): boolean;
+}
+
 /** Statistics of a node's store. Counters start at 0 when the store is opened. */
 export interface StoreStats {
   /** The number of commits since the store was opened. */
@@ -143,6 +151,9 @@ export interface PartitionStore extends RecordSpace {
 
   /** The table of replicas without its values, which is much cheaper to read. */
   readonly outlines: OutlineSource;
+
+  /** Examines a record that a read has just reported as corrupt. */
+  remainsOf?(partition: PartitionId, key: RecordKey): RecordRemains | null;
 
   /**
    * The incarnation ID in the dots of this node's writes, below 2^37. A store that may have lost

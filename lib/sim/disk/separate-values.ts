@@ -3,8 +3,10 @@
  * with large records. The simulator picks about half of all records, whatever their size, because
  * a node must handle both outlines and complete records.
  */
+
 import type { RecordKey } from '../../core/base/address.ts';
 import { recordDigest } from '../../core/store/digest.ts';
+import type { Gap } from '../../core/store/gaps.ts';
 import { outlineOf } from '../../core/store/outline.ts';
 import type { OutlineEntry } from '../../core/store/partition-store.ts';
 
@@ -17,4 +19,9 @@ export function keyRowOf(key: RecordKey, record: Uint8Array): OutlineEntry {
 
 export function hasSeparateValue(key: RecordKey, record: Uint8Array): boolean {
   return keyRowOf(key, record).complete !== undefined;
+}
+
+/** Returns what is known about a record after its separate value is lost. */
+export function versionOf(key: RecordKey, record: Uint8Array): Gap['version'] {
+  return { digest: recordDigest(key, record), outline: outlineOf(record).slice() };
 }

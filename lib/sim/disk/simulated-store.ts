@@ -26,6 +26,7 @@ import {
   CORRUPT,
   type OutlineEntry,
   type PartitionStore,
+  type RecordRemains,
   type StoredRecord,
   type StoreEntry,
   type StoreStats,
@@ -39,7 +40,7 @@ import {
 } from './disk-failures.ts';
 import type { CommittedPut, DiskFile, DiskFiles } from './disk-file.ts';
 import type { CorruptValue, RecordTable } from './record-table.ts';
-import { keyRowOf } from './separate-values.ts';
+import { keyRowOf, versionOf } from './separate-values.ts';
 
 /**
  * Starts a simulated fsync. It calls `done` once, asynchronously, with `null` or the fsync error.
@@ -226,6 +227,11 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
     if (value !== null && !this.foundValues.has(value)) return keyRowOf(key, value.original);
     this.corruptCount++;
     return { key, record };
+  }
+
+  remainsOf(partition: PartitionId, key: RecordKey): RecordRemains | null {
+    const value = this.file.tables.records.corruptValueOf(partition, key);
+    return value && { version: versionOf(key, value.original), matches: () => false };
   }
 
   nextPartitionIn(space: SpaceName, after: PartitionId | null): PartitionId | null {

@@ -212,7 +212,7 @@ export class NodeHost {
     this.refreshMembership();
     const isFounding = !this.isBootstrapped;
     const loss = lossOf(store.openReport, isFounding);
-    const mustCatchUp = loss === 'nothing' && this.diskWatch?.mustCatchUp(address) === true;
+    const mustCatchUp = loss !== 'promises' && this.diskWatch?.mustCatchUp(address) === true;
     const actor = new Node({
       address,
       config,

@@ -51,6 +51,7 @@ export interface FakeHost {
 /** Creates a scope whose host lists the given records in pages of two. */
 export function scopeOf({ records, hints = [], down = new Set(), onList }: FakeHost): VerifyScope {
   const host: VerifyScope['host'] = {
+    ringReports: async () => [],
     isUp: (node) => !down.has(node),
     async listRecords(node, space, partition, after) {
       onList?.(node, partition);

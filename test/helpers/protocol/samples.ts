@@ -138,7 +138,7 @@ export const samples = {
     load: 0,
     first: 0,
     answers: [
-      { record: sampleRecord, isMatch: false, isCorrupt: false, isBehind: false, epoch: 0 },
+      { record: sampleRecord, isMatch: false, isCorrupt: false, isBehind: false, loss: null, epoch: 0 },
     ],
   }),
   ReplicaPut: messages.replicaPut({
@@ -177,7 +177,7 @@ export const samples = {
   SyncRoots: messages.syncRoots({ requestId, ranges: [{ ...range, high: 1, low: 2, epoch: 3 }] }),
   SyncRootsReply: messages.syncRootsReply({
     requestId,
-    states: [{ state: 'equal', hasCorruptData: false, epoch: 3 }],
+    states: [{ state: 'equal', hasCorruptData: false, loss: null, epoch: 3 }],
   }),
   SyncLeaves: messages.syncLeaves({ requestId, ...range, leaves: value }),
   SyncLeavesReply: messages.syncLeavesReply({ requestId, differing: Uint8Array.of(5, 128) }),
@@ -290,7 +290,7 @@ export const samples = {
     page,
     load: 0,
     epoch: 4,
-    isBehind: false,
+    isBehind: false, loss: null,
   }),
   NodeDelay: messages.nodeDelay({ delayMs: 200 }),
   WithdrawRequest: messages.withdrawRequest({ requestId }),

@@ -126,7 +126,7 @@ const lines: [Message, string][] = [
       ...samples.SyncRootsReply,
       states: [
         ...samples.SyncRootsReply.states,
-        { state: 'building', hasCorruptData: false, epoch: 4 },
+        { state: 'building', hasCorruptData: false, loss: null, epoch: 4 },
       ],
     },
     'SyncRootsReply #17 equal building',

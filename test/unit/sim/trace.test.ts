@@ -104,8 +104,8 @@ test('a trace formats message deliveries, link faults, commits and node lifecycl
 });
 
 test('a trace omits routine events such as pings, unless the filter selects them', (t) => {
-  const equal = { state: 'equal', hasCorruptData: false, epoch: 0 } as const;
-  const different = { state: 'different', hasCorruptData: false, epoch: 0 } as const;
+  const equal = { state: 'equal', hasCorruptData: false, loss: null, epoch: 0 } as const;
+  const different = { state: 'different', hasCorruptData: false, loss: null, epoch: 0 } as const;
   const use = ({ observer }: MessageTrace) => {
     observer.onMessage?.(envelope(ping({ requestId: 7 as RequestId, progress: null })));
     const link = { timeMs: 1, source: a, target: b, kind: MessageKind.Ping };

@@ -19,7 +19,7 @@
  */
 import { crc32 } from 'node:zlib';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
-import { ByteWriter } from '../../../lib/core/base/bytes.ts';
+import { ByteWriter, copyBytes, equalBytes } from '../../../lib/core/base/bytes.ts';
 import { recordDigest } from '../../../lib/core/store/digest.ts';
 import { crcTable, hashOfKey } from '../../../lib/core/store/key-hash.ts';
 import { type KeyspaceId, spaceOf } from '../../../lib/core/store/keyspace-id.ts';
@@ -27,6 +27,7 @@ import { outlineOf } from '../../../lib/core/store/outline.ts';
 import {
   CORRUPT,
   type OutlineEntry,
+  type RecordRemains,
   type RecordSummary,
 } from '../../../lib/core/store/partition-store.ts';
 
@@ -143,6 +144,37 @@ export function recordOf(
   const end = bytes.length - (bytes[LAYOUT] === Layout.separate ? uint32At(bytes, SIZE) : 0);
   const { record, complete } = entryOf({ key, keyHash, bytes, start: 0, end, valueId: 0 });
   return complete === undefined ? record : verifyValue(complete, bytes.subarray(end));
+}
+
+/**
+ * Examines the column `sealed` of a corrupt record. Corruption rarely hits both the checksum and the
+ * rest of a row, and either of them identifies the record.
+ */
+export function remainsOfRow(
+  keyspaceId: KeyspaceId,
+  key: RecordKey,
+  sealed: Uint8Array,
+): RecordRemains {
+  const bytes = copyBytes(sealed);
+  const keyHash = hashOfKey(keyspaceId, key);
+  const { record: outline, complete } = entryOf({
+    key,
+    keyHash,
+    bytes,
+    start: 0,
+    end: bytes.length,
+    valueId: 0,
+  });
+  return {
+    version: outline === CORRUPT || complete === undefined ? null : { digest: complete, outline },
+    matches: (record) => {
+      const expected = sealRow(keyspaceId, key, keyHash, record);
+      return (
+        uint32At(bytes, 0) === uint32At(expected, 0) ||
+        equalBytes(bytes.subarray(LAYOUT), expected.subarray(LAYOUT))
+      );
+    },
+  };
 }
 
 export function verifyValue(

@@ -32,6 +32,7 @@ import { isRemoval, type Layer } from '../../../lib/core/store/layers.ts';
 import {
   CORRUPT,
   type OutlineEntry,
+  type RecordRemains,
   type StoredRecord,
   type StoreEntry,
 } from '../../../lib/core/store/partition-store.ts';
@@ -49,6 +50,7 @@ import {
   INLINE_BYTES_MAX,
   type KeyRow,
   recordOf,
+  remainsOfRow,
   sealRow,
   type TableEntry,
 } from './key-row.ts';
@@ -138,6 +140,11 @@ export class RecordTables implements Layer {
       end: bytes.length,
       valueId: 0,
     });
+  }
+
+  remainsOf(keyspaceId: KeyspaceId, key: RecordKey): RecordRemains | null {
+    const sealed = this.tableOf(keyspaceId).get(keyspaceId, key);
+    return sealed && remainsOfRow(keyspaceId, key, sealed);
   }
 
   /** Returns false if a key is certainly absent. It reads only the manifest. */

@@ -4,6 +4,7 @@
  * (`actors/ring/partition-fill.ts`), so this file repairs what it can, and turns an endless wait into
  * an error.
  */
+
 import {
   INDEXED_PREFIX,
   isIndexKey,
@@ -15,6 +16,7 @@ import type { ClusterConfig } from '../../../core/config/cluster-config.ts';
 import { RingletError } from '../../../core/errors.ts';
 import { describeKey } from '../../../core/protocol/describe.ts';
 import type { RingHost } from '../../../core/runtime/host.ts';
+import { isSingleKey } from '../../../core/store/gaps.ts';
 import type { Client } from '../../client/client.ts';
 import type { ItemLocation } from '../../map/item-requests.ts';
 import { nodeNames } from './ring-status.ts';
@@ -75,8 +77,22 @@ export class RingObstacles {
     // A node that is down may have an intact replica.
     if (reports.length < host.nodes.length) return null;
     const blocked = new Set(reports.flatMap((report) => report.blocked));
+    const lost = reports
+      .flatMap(({ address, gaps }) => gaps.map((gap) => ({ address, ...gap })))
+      .filter(({ partition, isLost }) => isLost && blocked.has(partition));
+    const range = lost.find((gap) => !isSingleKey(gap));
+    if (range !== undefined) {
+      return new RingletError(
+        'RINGLET_RECORD_CORRUPT',
+        `The membership change is blocked, because some keys of partition ${range.partition} were lost to corruption`,
+        {
+          advice: `Accept the loss with \`ringlet recover\`, and open the cluster again. ${RESUME}`,
+        },
+      );
+    }
     const found = reports
       .flatMap(({ address, corrupt }) => corrupt.map((record) => ({ address, ...record })))
+      .concat(lost.map(({ address, partition, from }) => ({ address, partition, key: from })))
       .find(({ partition }) => blocked.has(partition));
     if (found === undefined || !(await this.repair(found.partition, found.key))) return null;
     const { partition, key } = found;

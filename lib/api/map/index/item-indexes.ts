@@ -21,7 +21,7 @@ import {
 } from '../../../core/base/address.ts';
 import { NO_BYTES } from '../../../core/base/bytes.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
-import { asDefinite } from '../../../core/errors.ts';
+import { asDefinite, isRingletError } from '../../../core/errors.ts';
 import type { Ring } from '../../../core/ring/ring.ts';
 import { type FoundItem, type ItemWrite, removalWith } from '../item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from '../item-requests.ts';
@@ -308,8 +308,27 @@ export class ItemIndexes {
   /** Loads the index definitions that an earlier process stored for a map. */
   *load({ recordKey }: ItemLocation, settings: TimedSettings): Steps<void> {
     const name = recordKey.slice(INDEXED_PREFIX.length);
-    const { value } = yield* this.options.requests.read(this.definitionLocationOf(name), settings);
+    const { value } = yield* this.readDefinitions(this.definitionLocationOf(name), settings);
     if (value !== null) this.maps.set(name, JSON.parse(decoder.decode(value)) as IndexedMap);
+  }
+
+  /**
+   * Reads a map's index definitions, and deletes them if they are lost to corruption. The application
+   * then defines its indexes again, and they are rebuilt under new IDs.
+   */
+  private *readDefinitions(location: ItemLocation, settings: TimedSettings): Steps<ItemWrite> {
+    const { requests, nextSequenceNumber, time } = this.options;
+    try {
+      return yield* requests.read(location, settings);
+    } catch (error) {
+      if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
+    }
+    // A surviving replica can have a higher number if the reserved numbers were lost too.
+    for (let above = 0; ; ) {
+      const removal = removalWith(nextSequenceNumber(above, settings), time.wallMs);
+      above = yield* requests.store(location, removal, settings);
+      if (above === removal.sequenceNumber) return removal;
+    }
   }
 
   /** Runs `work` under the lock of a map's index definitions. */
@@ -456,7 +475,7 @@ export class ItemIndexes {
   private *save(map: IndexedMap, settings: TimedSettings): Steps<void> {
     const { requests, nextSequenceNumber, time } = this.options;
     const location = this.definitionLocationOf(map.name);
-    const { sequenceNumber } = yield* requests.read(location, settings);
+    const { sequenceNumber } = yield* this.readDefinitions(location, settings);
     const next = nextSequenceNumber(sequenceNumber, settings);
     if (map.indexes.length + map.dropped.length === 0) {
       yield* requests.store(location, removalWith(next, time.wallMs), settings);
