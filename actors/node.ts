@@ -11,7 +11,7 @@
  *   run in the background, throttled by admission control.
  */
 
-import { type ActorAddress, isClientAddress } from '../lib/core/base/address.ts';
+import { type ActorAddress, isClientAddress, type PartitionId } from '../lib/core/base/address.ts';
 import { assert, unreachable } from '../lib/core/base/assert.ts';
 import { isHeartbeat } from '../lib/core/protocol/heartbeat.ts';
 import {
@@ -382,6 +382,11 @@ export class Node extends NodeParts implements Actor {
       strays: this.handover.strays,
       movedCount: transferRecordCount + syncReceivedCount + this.handover.counters.releaseSentCount,
     };
+  }
+
+  /** Makes the next sweep of a partition close the gaps that no peer can fill. The simulator uses this. */
+  acceptLoss(partition: PartitionId): void {
+    this.antiEntropy.gaps.acceptLoss(partition);
   }
 
   /**

@@ -58,6 +58,7 @@ export class GapRepair {
   private readonly unclosed = new WeakSet<StoredGap>();
   /** The gaps that two sweeps could not close. */
   private readonly lost = new WeakSet<StoredGap>();
+  private readonly accepted = new WeakSet<StoredGap>();
 
   constructor(options: GapRepairOptions) {
     this.options = options;
@@ -123,6 +124,11 @@ export class GapRepair {
     for (const peer of peers) context.send(peer, rangeOwed({ partition }));
   }
 
+  acceptLoss(partition: PartitionId): void {
+    for (const gap of this.options.metadata.gaps.of(partition))
+      if (this.lost.delete(gap)) this.accepted.add(gap);
+  }
+
   beginSweep(): void {
     this.swept = new Set(this.all);
   }
@@ -140,7 +146,7 @@ export class GapRepair {
     const judge = new LossJudge(this.options, partition, losses);
     for (const gap of gaps.of(partition)) {
       if (!this.swept.has(gap)) continue;
-      const parts = gaps.isOverwritten(gap) ? [] : judge.lostPartsOf(gap);
+      const parts = gaps.isOverwritten(gap) || this.accepted.has(gap) ? [] : judge.lostPartsOf(gap);
       context.probe.sometimes('anti-entropy: a gap is closed', parts.length === 0);
       if (!parts.some((part) => hasSameKeys(part, gap))) gaps.shrink(gap, parts);
       else (this.unclosed.has(gap) ? this.lost : this.unclosed).add(gap);

@@ -22,7 +22,7 @@ Fault types that --off can disable ("all" disables every one):
               restore (an old backup), clone (another node's files)
   Corruption  rot-record (a stored value), rot-hint (a write held for a node
               that is down), rot-journal (the write-ahead log), rot-meta (a
-              node's metadata)
+              node's metadata), salvage (ranges of keys, on one or all nodes)
   Clocks      clock-skew, clock-jump, clock-freeze
   Membership  join, leave, reweigh (change a node's share of the data), remove
               (drop a node that is permanently down)

@@ -1,6 +1,6 @@
 /**
  * The convergence checker (I4). After all faults are healed, the replica nodes of a key must come
- * to store identical bytes, no other node may store the key, and no hints may remain.
+ * to store identical bytes, no other node may store the key, and no hints or gaps may remain.
  *
  * The nodes must converge through hinted handoff, anti-entropy and scrubbing alone (Dynamo §4.6,
  * §4.7). No client reads during this time, because read repair would hide a bug in those
@@ -63,11 +63,21 @@ export class Convergence {
     const { world, keys, plan, isOver, report } = run;
     const { antiEntropyMs, scrubPeriodMs } = plan;
     const boundMs = CONVERGE_MS_MAX + COMPARISON_COUNT_MAX * antiEntropyMs + 2 * scrubPeriodMs;
-    const isConverged = () => this.hintCount === 0 && keys.every(this.isEqualEverywhere);
+    const isConverged = () => {
+      // The administrator accepts the loss of keys that a majority has lost.
+      if (this.gapCount > 0) run.advanceRing();
+      return this.gapCount === 0 && this.hintCount === 0 && keys.every(this.isEqualEverywhere);
+    };
     if (waitFor(run, boundMs, isConverged) || isOver()) return;
     const different = keys.find((located) => !this.isEqualEverywhere(located));
     if (different === undefined) {
-      report('I4 convergence', `${this.hintCount} hints were never delivered`);
+      const { hintCount, gapCount } = this;
+      report(
+        'I4 convergence',
+        hintCount > 0
+          ? `${hintCount} hints were never delivered`
+          : `the gaps of ${gapCount} partitions were never closed`,
+      );
       return;
     }
     const records = world
@@ -97,6 +107,12 @@ export class Convergence {
   /** Returns true if any node stores a record of the key that contains only tombstones. */
   private hasTombstone({ key, partition }: LocatedKey): boolean {
     return this.run.world.recordsOf(partition, key).some(({ record }) => isTombstone(record));
+  }
+
+  private get gapCount(): number {
+    const { world } = this.run;
+    const up = world.nodes.filter((node) => world.isUp(node));
+    return new Set(up.flatMap((node) => world.node(node).metadata.gaps.partitions)).size;
   }
 
   private get hintCount(): number {

@@ -68,6 +68,8 @@ export class DiskFile {
   readonly tables: RecordTables;
   /** True if the file's header or metadata is unreadable. */
   isDamaged = false;
+  /** True if the file was rebuilt with gaps, and has not been opened since. */
+  isSalvaged = false;
   meta: SessionMeta;
   private log: Commit[] = [];
   /** The number of the last commit that a checkpoint has removed from the log. */
@@ -240,6 +242,7 @@ export class DiskFile {
     const tables = { records: records.fork(), hints: hints.fork(), notes: notes.fork() };
     const copy = new DiskFile(this.nodeId, this.meta, tables);
     copy.isDamaged = this.isDamaged;
+    copy.isSalvaged = this.isSalvaged;
     copy.log = [...this.log];
     copy.originNumber = this.originNumber;
     copy.sync();

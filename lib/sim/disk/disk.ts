@@ -36,6 +36,7 @@ import {
 import { CORRUPT } from '../../core/store/partition-store.ts';
 import { type CommitFailure, PlannedFailure } from './disk-failures.ts';
 import { createFiles, DiskFile, type DiskFiles } from './disk-file.ts';
+import { salvageFile, type UnreadableRange } from './salvage.ts';
 import { SimulatedMarkFile } from './simulated-mark-file.ts';
 import { type SimulatedStore, SimulatedWalStore, type StartSync } from './simulated-store.ts';
 
@@ -145,7 +146,7 @@ export class SimulatedDisk {
     const { bootId, isSuspect = false } = options;
     file.endAtUnsynced(knownDurableNumber(meta, mark, bootId));
     const { commitNumber, damagedCount } = file;
-    const report = classifyFoundStore({
+    let report = classifyFoundStore({
       highWaterMark: mark,
       meta,
       lastNumber: commitNumber,
@@ -154,6 +155,9 @@ export class SimulatedDisk {
       isSuspect,
     });
     checkLossIsRecoverable(report, mark, options.hasPeers, name);
+    if (file.isSalvaged && report.status !== 'rolled-back')
+      report = { status: 'salvaged', detail: `${name} was corrupt` };
+    file.isSalvaged &&= files.isFull;
     const isRetired = mustRenewIncarnation(report, meta, bootId);
     return {
       file,
@@ -248,6 +252,12 @@ export class SimulatedDisk {
   rotMeta(): void {
     this.assertClosed();
     if (this.files.file !== null) this.files.file.isDamaged = true;
+  }
+
+  /** Destroys ranges of records, so that the next open finds a salvaged store with gaps. */
+  salvage(ranges: readonly UnreadableRange[]): void {
+    this.assertClosed();
+    if (this.files.file !== null) salvageFile(this.files.file, ranges);
   }
 
   /**

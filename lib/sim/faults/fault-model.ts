@@ -18,6 +18,7 @@
  *   requests are strict. Otherwise, any node may hold one of the W replicas as a hint, so all nodes
  *   count, and a corrupt hint is a degraded replica too. If the ring changes, any node may come to
  *   hold any replica. A member that is forcibly removed loses all of its replicas.
+ * - **Scattered loss** destroys different keys on several nodes, and counts as one degraded replica.
  * - **A power loss** can discard replicas that were acknowledged before their fsync, which DW < W
  *   permits. For reads, all replicas then count as degraded until the next repair.
  * - **On shared disks**, a node may be degraded only while the host considers its disk safe to
@@ -52,6 +53,7 @@ export function damageOf(kind: FaultKind, durability: Plan['durability']): Damag
     case 'rot-journal':
     case 'rot-meta':
     case 'remove':
+    case 'salvage':
       return 'copy';
     case 'rot-record':
     case 'rot-hint':
@@ -91,9 +93,14 @@ interface FaultModelOptions {
   readonly isOnAllDisks?: boolean;
 }
 
+/** Stands for the nodes of a scattered loss, which together have lost one replica of each key. */
+const SCATTERED = -1 as ActorAddress;
+
 interface PartitionState extends PartitionReplicas {
   /** The nodes that may have lost data of this partition since the last repair. */
   readonly degraded: Set<ActorAddress>;
+  /** The nodes that have been degraded at any time of the run. */
+  readonly everDegraded: Set<ActorAddress>;
   isModelExceeded: boolean;
   /**
    * True if a power loss since the last repair may have discarded acknowledged replicas that were
@@ -114,6 +121,7 @@ export class FaultModel {
       this.partitions.set(partition, {
         ...copies,
         degraded: new Set(),
+        everDegraded: new Set(),
         isModelExceeded: false,
         hasLostUnsynced: false,
       });
@@ -159,6 +167,29 @@ export class FaultModel {
     for (const partition of this.partitions.keys()) this.recordCorruption(node, partition);
   }
 
+  /** True if several nodes may lose different keys now. */
+  get mayScatterLoss(): boolean {
+    if (this.options.isDiskRedundant !== undefined) return false;
+    return [...this.partitions.values()].every(
+      (state) => state.degraded.size === 0 && hasRoom(state, SCATTERED),
+    );
+  }
+
+  recordScatteredLoss(): void {
+    this.recordDegraded(SCATTERED);
+  }
+
+  /** False if the faults cannot have destroyed a majority of the replicas of any key in a partition. */
+  mayHaveLostMajority(partition: PartitionId): boolean {
+    const state = this.partitions.get(partition);
+    return (
+      state === undefined ||
+      state.isModelExceeded ||
+      this.hasLostDisk ||
+      state.everDegraded.size > 1
+    );
+  }
+
   /** Records a power loss, in which any node may have lost replicas that were not fsynced. */
   recordPowerLoss(): void {
     for (const state of this.partitions.values()) state.hasLostUnsynced = state.countsUnsynced;
@@ -169,6 +200,7 @@ export class FaultModel {
     const state = this.partitions.get(partition);
     if (state === undefined || !isHolder(state, node)) return;
     state.degraded.add(node);
+    state.everDegraded.add(node);
     if (
       state.isModelExceeded ||
       (state.degraded.size < state.syncedCountMin && this.isDiskRedundant(node))
@@ -201,7 +233,7 @@ export class FaultModel {
 }
 
 function isHolder({ holders }: PartitionState, node: ActorAddress): boolean {
-  return holders === null || holders.includes(node);
+  return holders === null || node === SCATTERED || holders.includes(node);
 }
 
 function hasRoom({ degraded, syncedCountMin }: PartitionState, node: ActorAddress): boolean {

@@ -3,8 +3,8 @@
  * ends them after a while, and counts those that took effect. It destroys data only where the fault
  * model allows it.
  *
- * The faults are implemented in `disk-faults.ts`, `link-faults.ts`, `process-faults.ts` and
- * `ring-faults.ts` in this directory. To add a kind, list it in `faultKinds` in
+ * The faults are implemented in the files `*-faults.ts` of this directory.
+ * To add a kind, list it in `faultKinds` in
  * `lib/sim/plan/plan.ts`, and the type checker shows where it must be handled.
  *
  * Invariants:
@@ -12,6 +12,7 @@
  *    and clocks are healthy. Lost or corrupt records are not restored.
  * 2. A node that stops for any reason is restarted after a while.
  */
+
 import type { ActorAddress } from '../../core/base/address.ts';
 import { unreachable } from '../../core/base/assert.ts';
 import type { VerdictEvent } from '../../core/network/observers.ts';
@@ -24,8 +25,9 @@ import { LinkFaultCounter } from './link-fault-counter.ts';
 import { isLinkKind, LinkFaults, type LinkKind, linkSettingsOf } from './link-faults.ts';
 import { ProcessFaults } from './process-faults.ts';
 import { isRingKind, RingFaults } from './ring-faults.ts';
+import { SalvageFaults } from './salvage-faults.ts';
 
-type EventKind = Exclude<FaultKind, LinkKind>;
+type EventKind = Exclude<FaultKind, LinkKind | 'salvage'>;
 
 /**
  * The interval at which the fault injector looks for nodes to restart, in milliseconds of virtual
@@ -42,17 +44,21 @@ export class Nemesis {
   private readonly links: LinkFaults;
   private readonly processes: ProcessFaults;
   private readonly disks: DiskFaults;
+  private readonly salvage: SalvageFaults;
   readonly ring: RingFaults;
   /** The nodes that were killed permanently and must not be restarted. */
   private readonly dead = new Set<ActorAddress>();
 
   constructor(options: FaultScopeOptions) {
     this.scope = new FaultScope(options);
-    this.kinds = options.plan.faults.filter((kind) => !isLinkKind(kind));
+    this.kinds = options.plan.faults.filter(
+      (kind): kind is EventKind => !isLinkKind(kind) && kind !== 'salvage',
+    );
     this.linkCounter = new LinkFaultCounter(options.plan, (kind) => this.scope.count(kind));
     this.links = new LinkFaults(this.scope);
     this.processes = new ProcessFaults(this.scope);
     this.disks = new DiskFaults(this.scope);
+    this.salvage = new SalvageFaults(this.scope);
     this.ring = new RingFaults(this.scope);
   }
 
@@ -68,6 +74,7 @@ export class Nemesis {
     const settings = linkSettingsOf(plan);
     if (settings !== null) world.applyNetwork({ type: 'set-default', settings });
     this.planNext();
+    this.salvage.start();
     this.supervise();
   }
 

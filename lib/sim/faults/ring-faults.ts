@@ -3,6 +3,7 @@
  * forcibly removed. The nemesis also acts as the administrator. It resubmits changes that were
  * lost, and shuts down nodes that have left the ring.
  */
+
 import type { ActorAddress } from '../../core/base/address.ts';
 import { describeAddress, describeChange } from '../../core/protocol/describe.ts';
 import { addressIn, type ChangeRequest } from '../../core/ring/ring-change.ts';
@@ -12,6 +13,7 @@ import { memberCountMaxOf, memberCountMinOf } from '../plan/resize.ts';
 import { plannedZoneOf } from '../plan/zones.ts';
 import { hasLostKey } from '../world/stored-keys.ts';
 import type { FaultScope } from './fault-scope.ts';
+import { acceptLostGaps } from './salvage-faults.ts';
 
 const ringKinds: ReadonlySet<FaultKind> = new Set(['join', 'leave', 'reweigh', 'remove']);
 
@@ -173,6 +175,7 @@ export class RingFaults {
     for (const node of world.nodes) {
       if (!world.isUp(node)) continue;
       this.acceptLostKeys(node);
+      acceptLostGaps(this.scope, node);
       if (!world.node(node).gossip.hasDeparted) continue;
       log(`nemesis: ${describeAddress(node)} has left the ring`);
       world.retireNode(node);

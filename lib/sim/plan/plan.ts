@@ -48,6 +48,7 @@ export const faultKinds = [
   'leave',
   'reweigh',
   'remove',
+  'salvage',
 ] as const;
 
 /** The name of a kind of fault that the simulator can inject. See {@link faultKinds}. */

@@ -122,7 +122,7 @@ function primariesOf({ preferenceLists }: World, located: LocatedKey) {
 }
 
 /**
- * Returns the key's primary and fallback nodes that are up and have no corrupt record of it. A node
+ * Returns the key's primary and fallback nodes that are up and have not lost it to corruption. A node
  * that owns no partition is never included.
  */
 function healthyNodes(world: World, located: LocatedKey): ActorAddress[] {
@@ -133,7 +133,7 @@ function healthyNodes(world: World, located: LocatedKey): ActorAddress[] {
 }
 
 function isHealthy(world: World, { key, partition }: LocatedKey, node: ActorAddress): boolean {
-  if (!world.isUp(node)) return false;
+  if (!world.isUp(node) || world.node(node).metadata.gaps.isUnfilled(partition, key)) return false;
   const { hints } = world.store(node);
   return world.store(node).get(partition, key) !== CORRUPT && hints.get(partition, key) !== CORRUPT;
 }

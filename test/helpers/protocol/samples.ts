@@ -138,7 +138,14 @@ export const samples = {
     load: 0,
     first: 0,
     answers: [
-      { record: sampleRecord, isMatch: false, isCorrupt: false, isBehind: false, loss: null, epoch: 0 },
+      {
+        record: sampleRecord,
+        isMatch: false,
+        isCorrupt: false,
+        isBehind: false,
+        loss: null,
+        epoch: 0,
+      },
     ],
   }),
   ReplicaPut: messages.replicaPut({
@@ -290,7 +297,8 @@ export const samples = {
     page,
     load: 0,
     epoch: 4,
-    isBehind: false, loss: null,
+    isBehind: false,
+    loss: null,
   }),
   NodeDelay: messages.nodeDelay({ delayMs: 200 }),
   WithdrawRequest: messages.withdrawRequest({ requestId }),

@@ -39,6 +39,12 @@ const copyStatus = fc.constantFrom('stored', 'disk-full', 'stale', 'overloaded')
 const directStatus = fc.oneof(copyStatus, fc.constantFrom('superseded', 'moved'));
 const timeoutMs = fc.integer({ min: 1, max: 3_600_000 });
 const blob = fc.uint8Array({ maxLength: 300 });
+const loss = fc.option(
+  fc.record(
+    { hasAmnesia: fc.boolean(), gaps: fc.array(blob, { maxLength: 3 }) },
+    { noNullPrototype: true },
+  ),
+);
 const optionalBlob = fc.option(blob);
 const vector: fc.Arbitrary<VersionVector> = fc
   .uniqueArray(
@@ -233,6 +239,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
           isMatch: fc.boolean(),
           isCorrupt: fc.boolean(),
           isBehind: fc.boolean(),
+          loss: fc.constantFrom(null, 'gap', 'amnesia'),
           epoch: fewer,
         }),
       ),
@@ -307,6 +314,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       states: fc.array(
         fc.record({
           hasCorruptData: fc.boolean(),
+          loss,
           state: fc.constantFrom('equal', 'different', 'building', 'damaged'),
           epoch: fewer,
         }),
@@ -446,6 +454,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       load: depth,
       epoch,
       isBehind: fc.boolean(),
+      loss,
     })
     .map(messages.replicaScanReply),
   TracedRequest: fc.tuple(fc.nat(TRACE_ID_COUNT - 1), requestId, key).map(([mark, id, name]) => {
