@@ -228,7 +228,7 @@ test('the gap of a bucket with one replica stays open in a cluster with three', 
   await cluster.run(HEAL_MS);
   await t.throwsAsync(cluster.settle(bucket.get('k7')), CORRUPT_ERROR);
   await cluster.settle(bucket.set('k7', 'again'));
-  t.deepEqual((await cluster.settle(bucket.get('k7'))).values, ['again']);
+  t.deepEqual((await cluster.settle(bucket.get('k7'))).siblings, ['again']);
 });
 
 for (const isOutdated of [false, true]) {
@@ -236,7 +236,7 @@ for (const isOutdated of [false, true]) {
   test(`${outcome} two corrupt ones`, async (t) => {
     const { cluster, world, locate, gapCounts } = openEmpty();
     const bucket = cluster.bucket('b', { codec: json(), replication: { strict: true } });
-    const get = async () => (await cluster.settle(bucket.get('k'))).values;
+    const get = async () => (await cluster.settle(bucket.get('k'))).siblings;
     await cluster.settle(bucket.set('k', 'old'));
     await cluster.run(2000);
     if (isOutdated) world.crash(C);

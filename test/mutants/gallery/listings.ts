@@ -159,7 +159,7 @@ export const listingMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'actors/request/local-scans.ts',
-        replace: ' || metadata.isBehind(partition)',
+        replace: ' || metadata.isBehindIn({ partition, from, to: wanted.to })',
         by: '',
       },
     ],
