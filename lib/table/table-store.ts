@@ -272,6 +272,7 @@ export class TableStore extends MapAccess implements MapStore {
       setMany: (writes, own) => changes.setMany(writes, own),
       change: (...request) => changes.change(...request),
       ready: async () => true,
+      unappliedWrites: async () => [],
       indexes: openTableIndexes(requests, catalog, entries),
       watch: (...request) => watches.open(...request),
       // A table cannot detect that a process has exited, so ephemeral items are never deleted. Only

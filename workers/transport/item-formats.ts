@@ -84,6 +84,7 @@ export function methodFormats(partitionCount: number): MethodFormats {
     setMany: [request(locations, manyValues, hasValueForEachItem), response(nothing)],
     change: [request(locations, optional(proposal), isValidChange), response(list(varint))],
     ready: [ofNoItem(constant(null)), response(flag)],
+    unappliedWrites: [ofNoItem(constant(null)), response(bytes)],
     index: [ofNoItem(packed(indexCallSchema(partition))), response(packed())],
     setEphemeral: [ofOneItem(flag), response(packed())],
     callService: [ofNoItem(serviceCall), response(bytes)],

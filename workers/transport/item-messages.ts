@@ -126,6 +126,8 @@ export interface ItemMethods {
   setMany(request: ItemRequest<ManyValues>): Promise<ItemResponse<void>>;
   change(request: ItemRequest<Proposal | null>): Promise<ItemResponse<readonly number[]>>;
   ready(request: ItemRequest<null>): Promise<ItemResponse<boolean>>;
+  /** Returns the writes in the encoding of an intent. */
+  unappliedWrites(request: ItemRequest<null>): Promise<ItemResponse<Uint8Array>>;
   index(request: ItemRequest<IndexCall>): Promise<ItemResponse<unknown>>;
   /** Marks or unmarks an item as ephemeral, and returns the sequencer's epoch. */
   setEphemeral(request: ItemRequest<boolean>): Promise<ItemResponse<number>>;

@@ -16,6 +16,7 @@ import type { OwnItems } from '../../lib/api/map/item-access.ts';
 import type { Decide, Decision, NewValue } from '../../lib/api/map/item-change.ts';
 import type { ItemLocation } from '../../lib/api/map/item-requests.ts';
 import { serviceCodec } from '../../lib/api/map/services.ts';
+import { encodeWrites } from '../../lib/api/map/transaction.ts';
 import type { ChangeSource } from '../../lib/api/map/watch/change-source.ts';
 import { isBytes, MalformedError } from '../../lib/core/base/bytes.ts';
 import { callName } from '../../lib/core/base/check.ts';
@@ -81,6 +82,9 @@ export class ItemServer {
       setMany: this.withDeadline((request, settings) => this.setMany(request, settings)),
       change: this.withDeadline((request, settings) => this.change(request, settings)),
       ready: this.withDeadline((_, settings) => items.ready(settings)),
+      unappliedWrites: this.withDeadline((_, settings) =>
+        items.unappliedWrites(settings).then(encodeWrites),
+      ),
       index: this.withDeadline((request, settings) => this.callIndexes(request, settings)),
       setEphemeral: this.withDeadline((request, settings) => this.setEphemeral(request, settings)),
       callService: this.withDeadline((request, settings) => this.callService(request, settings)),

@@ -21,6 +21,7 @@ import type { ItemLocation } from '../../lib/api/map/item-requests.ts';
 import type { PlannedWrite } from '../../lib/api/map/many-writes.ts';
 import { serviceCodec } from '../../lib/api/map/services.ts';
 import { mayHaveKey } from '../../lib/api/map/shared-key-map.ts';
+import { decodeWrites, type LocatedWrite } from '../../lib/api/map/transaction.ts';
 import { callName } from '../../lib/core/base/check.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import { abortError, isRingletError, RingletError, withCaller } from '../../lib/core/errors.ts';
@@ -257,6 +258,10 @@ export class RemoteItems implements ItemAccess {
 
   async ready(settings: RequestSettings): Promise<boolean> {
     return this.isSettled || this.callSequencer('ready', 'scan', [], null, settings);
+  }
+
+  async unappliedWrites(settings: RequestSettings): Promise<readonly LocatedWrite[]> {
+    return decodeWrites(await this.callSequencer('unappliedWrites', 'scan', [], null, settings));
   }
 
   readonly indexes: IndexAccess = {

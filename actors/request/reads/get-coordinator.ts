@@ -474,7 +474,9 @@ export class GetCoordinator {
       received: receivedCount(core.tally),
       fastest: request.fastest ?? context.self,
       isWhole: isReliable(core),
-      isAgreed: isOnQuorum(core, record) && this.isOnTwoDisks(context, request, record),
+      isAgreed:
+        isOnQuorum(core, record, request.owners.length) &&
+        this.isOnTwoDisks(context, request, record),
       load: ownLoad.report(context.nowMs),
       record,
     });

@@ -220,13 +220,17 @@ export function isReliable({ tally, behind }: GetCore): boolean {
 }
 
 /**
- * True if at least R nodes store exactly the merged record (or no record, for `null`) and have lost
- * no data.
+ * True if at least R nodes, or a majority if R is more, store exactly the merged record (or no record,
+ * for `null`) and have lost no data.
  */
-export function isOnQuorum(core: GetCore, merged: Uint8Array | null): boolean {
+export function isOnQuorum(
+  core: GetCore,
+  merged: Uint8Array | null,
+  replicaCount: number,
+): boolean {
   let count = 0;
   for (let slot = 0; slot < core.records.length; slot++) if (agrees(core, slot, merged)) count++;
-  return count >= core.tally.needed;
+  return count >= core.tally.needed || count > replicaCount / 2;
 }
 
 /**

@@ -62,6 +62,8 @@ export interface CoordinatedPut extends Linked<CoordinatedPut> {
   hasUnresponsive: boolean;
   /** True if the client was notified that too few nodes respond. */
   isStalled: boolean;
+  /** True if a node has rejected the record because its disk is full. */
+  sawFullDisk: boolean;
   /**
    * When the record is next resent to nodes that have not replied, and the current resend delay.
    */

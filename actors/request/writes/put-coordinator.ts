@@ -320,6 +320,7 @@ export class PutCoordinator {
       // Each node counts only once, even if the record was resent to it.
       if (!addAcknowledgement(request.core, slot, status === 'stored')) continue;
       if (status !== 'stored') {
+        request.sawFullDisk ||= status === 'disk-full';
         const isTaken = this.targets.replace(context, request, slot);
         context.probe.sometimes('coordinator: a fallback stands in for one that refuses', isTaken);
       }
@@ -400,7 +401,7 @@ export class PutCoordinator {
       client,
       clientPutReply({
         requestId,
-        status,
+        status: status === 'quorum-unmet' && request.sawFullDisk ? 'replicas-full' : status,
         needed,
         received: receivedCount(core.tally),
         context: isStored ? after : EMPTY_VECTOR,
@@ -497,6 +498,7 @@ export class PutCoordinator {
       handOffDelayMs: handOffMs,
       hasUnresponsive: false,
       isStalled: false,
+      sawFullDisk: false,
       resendMs: nowMs + (message.zone === null ? roundTripMs : 0) + resendMs,
       resendDelayMs: resendMs,
       resent: NOT_RESENT,

@@ -209,11 +209,14 @@ export function readError(
   });
 }
 
+const FULL_DISK_ADVICE =
+  'Free some disk space, then retry. Reads still work, and nodes accept writes again automatically.';
+
 /** Returns the error for a write that failed with this status. */
 export function putError(
   request: FailedRequest,
   status: Exclude<PutStatus, 'stored'>,
-  { needed, received }: ClientPutReply,
+  { needed, received, status: replied }: ClientPutReply,
 ): RingletError {
   const count = `${received} of ${needed} required replicas acknowledged the write`;
   const problems: Record<typeof status, Problem> = {
@@ -234,16 +237,23 @@ export function putError(
       'the key already has the maximum number of siblings (`limits.siblingCountMax`), or its siblings would exceed 512 MiB in total',
       'Replace the siblings with set(). To avoid new ones, pass a `context` to put(), or open the bucket with `lastWriterWins`.',
     ],
-    'disk-full': [
-      'RINGLET_DISK_FULL',
-      "the coordinator node's disk is full",
-      'Free some disk space, then retry. Reads still work, and nodes accept writes again automatically.',
+    'replicas-full': [
+      'RINGLET_QUORUM_UNMET',
+      `only ${count}, and a disk is full`,
+      FULL_DISK_ADVICE,
     ],
+    'disk-full': ['RINGLET_DISK_FULL', "the coordinator node's disk is full", FULL_DISK_ADVICE],
     overloaded: ['RINGLET_OVERLOADED', 'the coordinator node is overloaded', OVERLOAD_ADVICE],
     moved: MOVED,
   };
   const [code, problem, advice] = problems[status];
-  return new RingletError(code, `${callName(request.caller)}: ${problem}`, { advice });
+  const message = `${callName(request.caller)}: ${problem}`;
+  if (status === 'disk-full' || (replied !== 'disk-full' && replied !== 'replicas-full'))
+    return new RingletError(code, message, { advice });
+  // The write may be stored on some node, so the definite RINGLET_DISK_FULL is only its cause.
+  const options = { advice: FULL_DISK_ADVICE };
+  const cause = new RingletError('RINGLET_DISK_FULL', "A replica node's disk is full", options);
+  return new RingletError(code, message, { ...options, cause });
 }
 
 type Problem = readonly [code: ErrorCode, problem: string, advice: string];

@@ -287,8 +287,8 @@ export interface GetResult {
   /** False if so many of the responding nodes have lost data that the result may be incomplete. */
   readonly isWhole: boolean;
   /**
-   * True if R replicas hold exactly this record, so no later read with the same quorum can return
-   * an older one.
+   * True if R replicas or a majority hold exactly this record, so no later read with the same quorum
+   * can return an older one.
    */
   readonly isAgreed: boolean;
 }

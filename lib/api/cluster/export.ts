@@ -3,6 +3,7 @@
  * and other programs can read.
  */
 
+import { flatten } from '../../core/base/batches.ts';
 import { readOptions } from '../../core/base/check.ts';
 import { publicNames } from '../../core/base/key.ts';
 import { checkEach } from '../../core/base/lists.ts';
@@ -22,7 +23,7 @@ import {
 import type { RequestSettings } from '../client/client.ts';
 import { findItem, itemAt } from '../map/item.ts';
 import type { OwnItems } from '../map/item-access.ts';
-import { scanItems } from '../map/item-scan.ts';
+import { scanItemByItem, scanItems } from '../map/item-scan.ts';
 import { formatRecord, type LineValue, valuesOf } from './record-line.ts';
 
 /** Options for `cluster.export`. */
@@ -69,7 +70,7 @@ export interface HintStats {
 }
 
 interface ExportEnvironment extends AllBucketsEnvironment {
-  readonly items: Pick<OwnItems, 'ready' | 'read'>;
+  readonly items: Pick<OwnItems, 'ready' | 'read' | 'unappliedWrites'>;
   readonly time: AllBucketsEnvironment['time'] & Timing;
   /** Returns the number of undelivered hints on each node that is up, by node ID. */
   countHints(): Promise<ReadonlyMap<string, number>>;
@@ -103,10 +104,12 @@ export async function* exportLines(
   // In-doubt writes of map items are resolved with majority reads only if `r` is not given. With a
   // lower `r`, a majority may be unreachable.
   const isWhole = options.r === undefined && (await hasAny(environment, allKeys.maps, settings));
+  let records = isWhole ? scanItems : scanRecords;
   if (await hasAny(environment, allKeys.transactions, settings)) {
     await environment.items.ready(settings);
+    if ((await environment.items.unappliedWrites(settings)).length > 0)
+      records = (...request) => flatten(scanItemByItem(...request));
   }
-  const records = isWhole ? scanItems : scanRecords;
   for (const scan of mapScans) yield* linesOf(environment, scan, settings, records);
 }
 

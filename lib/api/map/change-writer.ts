@@ -83,7 +83,7 @@ export class ChangeWriter {
     } catch (error) {
       if (isRingletError(error) && !error.definite) {
         const complete = (settings: TimedSettings) => this.complete(written, published, settings);
-        this.options.unfinished.completeLater({ location, complete });
+        this.options.unfinished.completeLater({ location, write, complete });
       }
       throw error;
     } finally {
@@ -142,8 +142,8 @@ export class ChangeWriter {
       this.applyTransaction(transaction, record, settings);
     // The items are registered as unfinished, so that any caller that accesses one of them
     // completes the entire transaction first.
-    for (const { location } of writes) {
-      this.options.unfinished.set(location.recordKey, { location, complete });
+    for (const { location, write } of writes) {
+      this.options.unfinished.set(location.recordKey, { location, write, transaction, complete });
     }
     try {
       if (replaced !== undefined)

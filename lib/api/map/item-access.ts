@@ -2,6 +2,7 @@
  * The interface between maps and their store, which is the sequencer of a cluster or a DynamoDB
  * table.
  */
+
 import type { RequestSettings } from '../client/client.ts';
 import type { CacheSupport } from './cache-support.ts';
 import type { IndexAccess } from './index/index-access.ts';
@@ -11,6 +12,7 @@ import type { ItemLocation } from './item-requests.ts';
 import { type PlannedWrite, writeMany } from './many-writes.ts';
 import { Sequencer } from './sequencer.ts';
 import type { CallService } from './services.ts';
+import type { LocatedWrite } from './transaction.ts';
 import type { ChangeSource, WatchRequest } from './watch/change-source.ts';
 
 /**
@@ -45,6 +47,11 @@ export interface ItemAccess {
    * what {@link read} returns. A scan must then read each item individually.
    */
   ready(settings: RequestSettings): Promise<boolean>;
+  /**
+   * Returns the writes of the committed transactions that a full disk keeps from being applied. Call
+   * {@link ready} first.
+   */
+  unappliedWrites(settings: RequestSettings): Promise<readonly LocatedWrite[]>;
   readonly indexes: IndexAccess;
   /** Opens a watch that reports all changes from now on. */
   watch(request: WatchRequest, settings: RequestSettings): ChangeSource;

@@ -11,7 +11,7 @@ import { countRequest, partitionStarts } from '../bucket/scan.ts';
 import type { RequestSettings } from '../client/client.ts';
 import { currentItem } from './item.ts';
 import type { ItemScan } from './item-reads.ts';
-import { type ItemScanEnvironment, scanItemBatches } from './item-scan.ts';
+import { type ItemScanEnvironment, readListedItem, scanItemBatches } from './item-scan.ts';
 
 /**
  * The first slices are small and concurrent, so a small map takes one round trip. Few of the larger
@@ -52,7 +52,7 @@ export async function countItems(
       else if (expiryOfRecord(record) > wanted.wallMs) total++;
     }
     for (const recordKey of ambiguous) {
-      const { value } = await items.read({ partition, recordKey }, settings);
+      const { value } = await readListedItem(environment, { partition, recordKey }, settings);
       if (value !== null) total++;
     }
     cursor.from = page.through === null ? null : keyAfter(page.through);

@@ -31,8 +31,8 @@ export interface ItemReader {
   /**
    * Reads several items independently, so the result is not a snapshot.
    *
-   * @param name The name of the application's array of keys, for error messages, or `null` if there
-   * is none.
+   * @param name The name of the application's array of keys, for error messages, or `null` if the
+   * keys come from a listing.
    */
   readMany(locations: readonly ItemLocation[], name: string | null): Promise<Item[]>;
   /** True if the reader uses eventually consistent reads, whose results may be stale. */

@@ -43,13 +43,30 @@ export interface TimedSettings extends RequestSettings {
 /** The backoff between retries of a failed write. */
 const BACKOFF: Backoff = { firstMs: 2, maxMs: 250 };
 
+/** A write gives up after this many retries if replica nodes reject it for lack of space. */
+const FULL_DISK_RETRY_COUNT = 4;
+
+/** The disk counts as full for this long after such a write. */
+const FULL_DISK_MS = 2000;
+
 export class ItemRequests {
   private readonly client: Pick<Client, 'startGet' | 'startPut' | 'startScan' | 'ring'>;
   private readonly time: StepTime;
+  private diskFullMs = Number.NEGATIVE_INFINITY;
 
   constructor(client: ItemRequests['client'], time: StepTime) {
     this.client = client;
     this.time = time;
+  }
+
+  /** True if a write has recently failed because of a full disk, whatever its error code was. */
+  get isDiskFull(): boolean {
+    return this.time.nowMs < this.diskFullMs + FULL_DISK_MS;
+  }
+
+  /** Returns true if an operation that had to write may have failed because of a full disk. */
+  isOfFullDisk(error: unknown): boolean {
+    return isRingletError(error, 'RINGLET_DISK_FULL') || (this.isDiskFull && isTransient(error));
   }
 
   /**
@@ -120,7 +137,7 @@ export class ItemRequests {
   /**
    * Writes an item to a majority of its replicas, each of which keeps it unless it has a newer write.
    * If the outcome is unknown, the write is retried with backoff until the deadline. A definite
-   * failure is not retried.
+   * failure is not retried, and a full disk ends the retries early.
    *
    * @returns The write's sequence number, or a higher one if the nodes reported a newer write.
    */
@@ -151,6 +168,13 @@ export class ItemRequests {
         // Once an attempt may have been stored, a later definite error must not replace its
         // indefinite one.
         reason ??= error;
+        const staysFull =
+          isRingletError(error.cause, 'RINGLET_DISK_FULL') &&
+          (this.isDiskFull || retryCount >= FULL_DISK_RETRY_COUNT);
+        if (error.code === 'RINGLET_DISK_FULL' || staysFull) {
+          this.diskFullMs = this.time.nowMs;
+          throw reason;
+        }
         const delayMs = backoffMs(BACKOFF, retryCount);
         const mayRetry = !reason.definite && isTransient(error) && !settings.signal?.aborted;
         if (!mayRetry || this.time.nowMs + delayMs >= settings.endMs) throw reason;

@@ -5,24 +5,29 @@
  * possible, a scan fetches the keys from all replica nodes and then reads each item through the
  * sequencer. If a replica node is down, a majority is enough, because it has every acknowledged
  * write.
+ *
+ * On a full disk, the sequencer cannot resolve an in-doubt write, so a scan returns what a majority has.
  */
 
 import { type Batches, flatten, regroup } from '../../core/base/batches.ts';
 import { ALL_REPLICAS } from '../../core/base/quorum-size.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { decodeVersionSet, expiryOf } from '../../core/clock/version-set.ts';
+import { isRingletError } from '../../core/errors.ts';
 import {
-  readListedRecord,
   type Scan,
   type ScanEnvironment,
   type ScannedRecord,
   scanRecordBatches,
 } from '../bucket/scan.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
+import { findItem, type Item, itemAt } from './item.ts';
 import type { ItemAccess } from './item-access.ts';
+import type { ItemLocation } from './item-requests.ts';
+import { UnappliedWrites } from './unapplied-writes.ts';
 
 export interface ItemScanEnvironment extends ScanEnvironment {
-  readonly items: Pick<ItemAccess, 'ready' | 'read'>;
+  readonly items: Pick<ItemAccess, 'ready' | 'read' | 'unappliedWrites'>;
 }
 
 /** The number of items that are read concurrently. */
@@ -40,20 +45,28 @@ export async function* scanItemBatches(
 ): Batches<ScannedRecord> {
   if (await environment.items.ready(settings)) {
     yield* scanRecordBatches(environment, scan, settings);
-    return;
-  }
+  } else yield* scanItemByItem(environment, scan, settings);
+}
+
+/** Works like {@link scanItemBatches}, but does not rely on the records of the listed pages. */
+export async function* scanItemByItem(
+  environment: ItemScanEnvironment,
+  scan: Scan,
+  settings: RequestSettings,
+): Batches<ScannedRecord> {
   const { limit } = scan;
   if (limit === 0) return;
+  const unapplied = new UnappliedWrites(await environment.items.unappliedWrites(settings));
   const client = {
     ring: environment.client.ring,
     get: environment.client.get.bind(environment.client),
     scan: scanAllReplicas(environment.client),
   };
   const all = { ...scan, limit: Number.POSITIVE_INFINITY, keysOnly: true };
-  const readOne = (found: ScannedRecord) => readItem(environment, found, scan, settings);
+  const readOne = (found: ScannedRecord) => readItem(environment, unapplied, found, scan, settings);
   const keys = scanRecordBatches({ ...environment, client }, all, settings);
   let leftCount = limit;
-  for await (const part of regroup(keys, PARALLEL_COUNT)) {
+  for await (const part of regroup(unapplied.addKeys(keys, scan), PARALLEL_COUNT)) {
     const existing = (await Promise.all(part.map(readOne))).filter((found) => found !== null);
     yield existing.slice(0, leftCount);
     leftCount -= existing.length;
@@ -76,18 +89,39 @@ export function scanItems(
  */
 async function readItem(
   { client, items, time }: ItemScanEnvironment,
+  unapplied: UnappliedWrites,
   found: ScannedRecord,
   { includesExpired = false }: Scan,
   settings: RequestSettings,
 ): Promise<ScannedRecord | null> {
   const { key, partition } = found;
-  const { value } = await items.read({ partition, recordKey: key }, settings);
-  if (value === null && !includesExpired) return null;
-  const record = await readListedRecord(client, found, settings);
+  const item = await items.read({ partition, recordKey: key }, settings).catch(ignoreFullDisk);
+  if (item?.value === null && !includesExpired) return null;
+  const record = await unapplied.read(client, found, settings);
   // The item may have been deleted between the two reads.
   if (record === null) return null;
   if (!includesExpired && expiryOf(decodeVersionSet(record)) <= time.wallMs) return null;
   return { ...found, record };
+}
+
+/** Reads an item for a listing, which also includes the items that a full disk leaves in doubt. */
+export function readListedItem(
+  { client, items, time }: ItemScanEnvironment,
+  location: ItemLocation,
+  settings: RequestSettings,
+): Promise<Item> {
+  return items.read(location, settings).catch(async (error: unknown) => {
+    ignoreFullDisk(error);
+    const unapplied = new UnappliedWrites(await items.unappliedWrites(settings));
+    const { partition, recordKey: key } = location;
+    const record = await unapplied.read(client, { partition, key }, settings);
+    return itemAt(findItem(record, false), time.wallMs);
+  });
+}
+
+function ignoreFullDisk(error: unknown): null {
+  if (!isRingletError(error, 'RINGLET_DISK_FULL')) throw error;
+  return null;
 }
 
 /** Asks all replica nodes for a page, or only a quorum if some of them do not respond. */

@@ -7,14 +7,17 @@
  *    shared-memory read cache.
  * 3. A change that writes nothing. It locks the item and completes the write that is in flight or
  *    in doubt.
+ * 4. All replicas, if a full disk prevents that (`full-disk-reads.ts`).
  *
  * The first two cases use callbacks, because coroutines would cost more than the read itself.
  *
  * Invariant: a read returns only a write that a majority of the replicas holds, so later reads see
  * that write or a newer one.
  */
+
 import type { StepTime } from '../../core/base/time.ts';
 import type { Client, GetResult, RequestSettings } from '../client/client.ts';
+import { decided, readEverywhere, undecidedError } from './full-disk-reads.ts';
 import type { InDoubtReadQueue } from './in-doubt-read-queue.ts';
 import type { InDoubtWrites } from './in-doubt-writes.ts';
 import { currentItem, type FoundItem, type Item, itemAt } from './item.ts';
@@ -126,7 +129,13 @@ export class LinearizableReads {
   /** Reads an item during recovery, or one that may have an unfinished or in-doubt write. */
   private *readUnsettled(location: ItemLocation, called: TimedSettings): Steps<Item> {
     const { recovery, unfinished, inDoubtWrites, inDoubtReads } = this.options;
-    const timed = recovery.isDone ? called : yield* recovery.complete(called);
+    const timed = recovery.isDone ? called : yield* recovery.prepareReads(called);
+    if (recovery.unrecovered !== null) {
+      const write = yield* recovery.unrecovered.read(location, timed);
+      // If recovery has ended meanwhile, the item may have changed since.
+      if (write !== null && !recovery.isDone) return itemAt(write, this.options.time.wallMs);
+      return yield* this.readLocked(location, timed);
+    }
     // A read that waits for an unfinished change must not delay the reads of other items.
     if (unfinished.has(location.recordKey) || !inDoubtWrites.mayBeIn(location.partition))
       return yield* this.readAfterRecovery(location, timed);
@@ -177,8 +186,22 @@ export class LinearizableReads {
       item = present!;
       return [null];
     };
-    yield* this.options.change(location, decide, settings, skipsQueue);
-    return item;
+    try {
+      yield* this.options.change(location, decide, settings, skipsQueue);
+      return item;
+    } catch (error) {
+      if (!this.options.requests.isOfFullDisk(error)) throw error;
+      return yield* this.readWithoutWriting(location, settings);
+    }
+  }
+
+  private *readWithoutWriting(location: ItemLocation, settings: TimedSettings): Steps<Item> {
+    const { recovery, requests, unfinished, time } = this.options;
+    const pendingNumber = unfinished.get(location.recordKey)?.write?.sequenceNumber ?? 0;
+    const found = recovery.isDone ? yield* readEverywhere(requests, location, settings) : null;
+    const write = decided(found, pendingNumber);
+    if (write === null) throw undecidedError(settings);
+    return itemAt(write, time.wallMs);
   }
 }
 

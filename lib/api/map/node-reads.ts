@@ -14,7 +14,7 @@ import { currentItem, findItem, type Item, itemAt } from './item.ts';
 import { countItems } from './item-count.ts';
 import type { ItemReader, ItemReads, ItemScan, ListedKey } from './item-reads.ts';
 import type { ItemLocation } from './item-requests.ts';
-import { scanItemBatches } from './item-scan.ts';
+import { readListedItem, scanItemBatches } from './item-scan.ts';
 import type { MapEnvironment } from './map-environment.ts';
 import { majorityOf } from './quorum.ts';
 import { type CopyChoice, SingleReplicaReads } from './single-replica-reads.ts';
@@ -48,6 +48,7 @@ export class NodeReads implements ItemReads {
         (scan) => scanItemBatches(environment, scan, settings),
         (location) => environment.items.read(location, settings),
         false,
+        (location) => readListedItem(environment, location, settings),
       );
     }
     this.singleReplicaReads ??= new SingleReplicaReads(
@@ -73,6 +74,7 @@ export class NodeReads implements ItemReads {
     records: (scan: Scan) => Batches<ScannedRecord>,
     read: (location: ItemLocation) => Promise<Item>,
     mayBeStale: boolean,
+    readListed: ItemReader['read'] = read,
   ): ItemReader {
     const { time } = this.environment;
     return {
@@ -85,7 +87,7 @@ export class NodeReads implements ItemReads {
       keys: (scan) => mapBatches(records({ ...scan, keysOnly: !isIndexKey(scan.from) }), listedKey),
       read,
       readMany: (locations, name) =>
-        name === null ? Promise.all(locations.map(read)) : requestEach(name, locations, read),
+        name === null ? Promise.all(locations.map(readListed)) : requestEach(name, locations, read),
       mayBeStale,
     };
   }

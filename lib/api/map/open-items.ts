@@ -56,13 +56,14 @@ export function openItems(environment: AccessEnvironment): OwnItems {
       return writeMany({ countMax: MANY_COUNT_MAX, begin }, writes, firstIndex);
     },
     change: (...request) => promised(sequencer.change(...request)),
-    ready: (settings) => promised(sequencer.ready(settings)),
+    ready: (settings) => promised(sequencer.readyToRead(settings)),
+    unappliedWrites: async () => sequencer.unappliedWrites(),
     indexes: openIndexes(sequencer, promised),
     watch: (...request) => watches.open(...request),
     // Ephemeral items are deleted when their owner exits. A caller in this thread exits together
     // with the sequencer, so its items need no tracking.
     setEphemeral: async (_location, _isEphemeral, settings) => {
-      await items.ready(settings);
+      await promised(sequencer.ready(settings));
       return { term: sequencer.earlierMax, isBeside: true };
     },
     callService: (service, request, settings) => {
@@ -71,7 +72,11 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     },
   };
   let keepsEphemeral = false;
-  const watches = new ItemWatches({ client, ring, limits, time }, sequencer, items);
+  // Watches need a complete recovery, because the change feed does not report its writes.
+  const watches = new ItemWatches({ client, ring, limits, time }, sequencer, {
+    ...items,
+    ready: (settings) => promised(sequencer.ready(settings)),
+  });
   return {
     ...items,
     unfinishedKeys: sequencer.unfinished.counters,

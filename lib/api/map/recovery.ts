@@ -3,6 +3,8 @@
  * sequence numbers, loads the index definitions, and replays the transaction intents that earlier
  * processes left behind. After an unclean shutdown, it also starts resolving in-doubt writes.
  *
+ * A full disk postpones recovery. Reads then use `full-disk-reads.ts`, and each write retries it.
+ *
  * Invariant: only one recovery runs at a time. The first caller starts it, and later callers wait
  * for it.
  */
@@ -10,13 +12,14 @@
 import type { StepTime } from '../../core/base/time.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { asDefinite, isRingletError } from '../../core/errors.ts';
+import { UnrecoveredItems } from './full-disk-reads.ts';
 import type { InDoubtWrites } from './in-doubt-writes.ts';
 import type { ItemIndexes } from './index/item-indexes.ts';
 import type { IntentRecords } from './intent-records.ts';
 import { type ItemWrite, removalWith } from './item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
 import type { SequenceNumbers } from './sequence-numbers.ts';
-import { run, type Steps, sleep, wait } from './steps.ts';
+import { run, runInBackground, type Steps, sleep, wait } from './steps.ts';
 import { type Intent, Transaction } from './transaction.ts';
 
 interface RecoveryOptions {
@@ -24,15 +27,21 @@ interface RecoveryOptions {
   readonly requests: ItemRequests;
   readonly sequenceNumbers: SequenceNumbers;
   readonly intents: IntentRecords;
-  readonly indexes: Pick<ItemIndexes, 'load'>;
+  readonly indexes: Pick<ItemIndexes, 'load' | 'keepOnly'>;
   readonly inDoubtWrites: InDoubtWrites;
   /** Returns the settings for a background request. */
   readonly settings: () => TimedSettings;
 }
 
+/** The minimum interval at which reads retry a recovery that a full disk has postponed. */
+const RETRY_MS = 1000;
+
 export class Recovery {
   private readonly options: RecoveryOptions;
   isDone = false;
+  /** The source of reads while a full disk postpones recovery, and otherwise `null`. */
+  unrecovered: UnrecoveredItems | null = null;
+  private retryMs = 0;
   /** The time at which the application first yielded to the event loop after starting a request. */
   private firstYieldMs = 0;
   /** The callbacks of the requests that wait for recovery, or `null` if it is not running. */
@@ -64,7 +73,24 @@ export class Recovery {
       // A waiting caller gives up after a second failure, unless that failure was a timeout.
       const mayTryAgain = isRingletError(error, 'RINGLET_TIMEOUT') || !hasWaited;
       const isLate = this.options.time.nowMs >= this.extendDeadline(settings).endMs;
+      if (this.unrecovered !== null && this.options.requests.isDiskFull) throw error;
       if (isFirst || isLate || !mayTryAgain || !isTransient(error)) throw error;
+    }
+  }
+
+  /** Works like {@link complete}, but also succeeds if only {@link unrecovered} is available. */
+  *prepareReads(settings: TimedSettings): Steps<TimedSettings> {
+    const { time } = this.options;
+    if (this.unrecovered?.isComplete === true) {
+      if (this.waiting === null && time.nowMs >= this.retryMs)
+        runInBackground(this.complete(this.options.settings()));
+      return settings;
+    }
+    try {
+      return yield* this.complete(settings);
+    } catch (error) {
+      if (this.unrecovered === null) throw error;
+      return this.extendDeadline(settings);
     }
   }
 
@@ -72,10 +98,12 @@ export class Recovery {
     const end = (error: unknown) => {
       const waiting = this.waiting!;
       this.waiting = null;
+      this.retryMs = this.options.time.nowMs + RETRY_MS;
       for (const onDone of waiting) onDone(error);
     };
     const onDone = () => {
       this.isDone = true;
+      this.unrecovered = null;
       end(null);
     };
     run(this.recover(settings), onDone, (error) => end(asDefinite(error)));
@@ -92,14 +120,29 @@ export class Recovery {
   }
 
   private *recover(change: TimedSettings): Steps<void> {
-    const { time, sequenceNumbers, intents, indexes, inDoubtWrites, settings } = this.options;
+    const { time, requests, settings } = this.options;
     yield* sleep(time, 0);
     this.firstYieldMs ||= time.nowMs;
     const { caller, timeoutMs, endMs } = this.extendDeadline(change);
     const own = { ...settings(), caller, timeoutMs, endMs };
+    try {
+      yield* this.replayAll(own);
+    } catch (error) {
+      if (requests.isOfFullDisk(error) && this.unrecovered?.isComplete !== true) {
+        const unrecovered = new UnrecoveredItems(this.options);
+        yield* unrecovered.load(own);
+        this.unrecovered = unrecovered;
+      }
+      throw error;
+    }
+  }
+
+  private *replayAll(own: TimedSettings): Steps<void> {
+    const { sequenceNumbers, intents, indexes, inDoubtWrites } = this.options;
     yield* sequenceNumbers.reserve(own);
     const left = yield* intents.findRemaining(own);
     for (const location of left.indexed) yield* indexes.load(location, own);
+    indexes.keepOnly(left.indexed);
     for (const location of left.intents) yield* this.replayIntent(location, own);
     yield* sequenceNumbers.markEarlierResolved(own);
     if (!sequenceNumbers.isClean) inDoubtWrites.begin(sequenceNumbers.earlierMax);

@@ -36,6 +36,7 @@
  * 4. Once an item has been read, only the writes of this process change it (see
  *    {@link InDoubtWrites}).
  */
+
 import { INTENT_PREFIX, type RecordKey } from '../../core/base/address.ts';
 import { callName } from '../../core/base/check.ts';
 import { bytes } from '../../core/base/codecs.ts';
@@ -67,6 +68,7 @@ import { majorityOf } from './quorum.ts';
 import { Recovery } from './recovery.ts';
 import { SequenceNumbers } from './sequence-numbers.ts';
 import { all, awaited, type Scope, type Steps, wait } from './steps.ts';
+import type { LocatedWrite } from './transaction.ts';
 import { UnfinishedChanges } from './unfinished-changes.ts';
 import { ChangeFeed, type WrittenItem } from './watch/change-feed.ts';
 
@@ -566,6 +568,26 @@ export class Sequencer {
     if (settings.location !== undefined) this.checkReachable('scan', null, settings);
     if (!this.recovery.isDone) yield* this.recovery.complete(this.withDeadline('scan', settings));
     return this.isSettled;
+  }
+
+  /** Works like {@link ready}, but also succeeds while a full disk postpones recovery. */
+  *readyToRead(settings: RequestSettings): Steps<boolean> {
+    const { recovery, unfinished } = this;
+    if (settings.location !== undefined) this.checkReachable('scan', null, settings);
+    if (!recovery.isDone) yield* recovery.prepareReads(this.withDeadline('scan', settings));
+    if (recovery.unrecovered !== null) return recovery.unrecovered.isSettled;
+    return this.isSettled && (unfinished.size === 0 || this.unappliedWrites().length === 0);
+  }
+
+  /** Returns the writes of the committed transactions that a full disk keeps from being applied. */
+  unappliedWrites(): LocatedWrite[] {
+    const { unrecovered } = this.recovery;
+    if (unrecovered !== null) return [...unrecovered.committed.values()];
+    return this.requests.isDiskFull ? this.unfinished.committedWrites() : [];
+  }
+
+  get isRecovered(): boolean {
+    return this.recovery.isDone;
   }
 
   /**

@@ -62,6 +62,11 @@ export class Transaction {
     return this.state !== 'no';
   }
 
+  /** True from the commit point until all items are written. */
+  get isBeingApplied(): boolean {
+    return this.state === 'yes';
+  }
+
   /** Stores the intent, unless it is already stored. {@link complete} does this too. */
   *begin(settings: TimedSettings): Steps<void> {
     if (this.state === 'no' || this.state === 'maybe') yield* this.storeIntent(settings);
@@ -111,7 +116,7 @@ export class Transaction {
 
 const writer = new ByteWriter();
 
-function encodeWrites(writes: readonly LocatedWrite[]): Uint8Array {
+export function encodeWrites(writes: readonly LocatedWrite[]): Uint8Array {
   writer.reset();
   writer.varint(writes.length);
   for (const { location, write } of writes) {

@@ -14,13 +14,18 @@ import type { RecordKey } from '../../core/base/address.ts';
 import { FailureStreak } from '../../core/base/failure-streak.ts';
 import type { StepTime } from '../../core/base/time.ts';
 import { asDefinite, isRingletError } from '../../core/errors.ts';
+import type { ItemWrite } from './item.ts';
 import type { ItemLocation, TimedSettings } from './item-requests.ts';
 import { SharedKeyMap } from './shared-key-map.ts';
 import { runInBackground, type Steps } from './steps.ts';
+import type { LocatedWrite, Transaction } from './transaction.ts';
 
 /** A change that may already have taken effect, and that must therefore be completed. */
 interface Unfinished {
   readonly location: ItemLocation;
+  /** The write to the item. The removal of an intent has none. */
+  readonly write?: ItemWrite;
+  readonly transaction?: Transaction;
   complete(settings: TimedSettings): Steps<void>;
 }
 
@@ -64,6 +69,13 @@ export class UnfinishedChanges extends SharedKeyMap<Unfinished> {
       throw asDefinite(error);
     }
     this.delete(key);
+  }
+
+  /** Returns the writes of the transactions that are committed, but not completely applied. */
+  committedWrites(): LocatedWrite[] {
+    return [...this.values()].flatMap(({ location, write, transaction }) =>
+      transaction?.isBeingApplied === true ? [{ location, write: write! }] : [],
+    );
   }
 
   /** Adds a change, and schedules its completion in the background. */

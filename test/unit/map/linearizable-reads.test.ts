@@ -55,7 +55,11 @@ function read(changes: Partial<typeof normal>): unknown[] {
       readAllReplicas: () => step('all', found),
     },
     inDoubtReads: new InDoubtReadQueue({ nowMs: 0 } as never, 0),
-    recovery: { isDone: state.isRecovered, complete: () => step('recovery', {}) },
+    recovery: {
+      isDone: state.isRecovered,
+      unrecovered: null,
+      prepareReads: () => step('recovery', {}),
+    },
     withDeadline: () => ({}),
     change: (_: ItemLocation, decide: Decide) => step('lock', decide([{} as Item])),
   };

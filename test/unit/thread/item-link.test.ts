@@ -59,6 +59,7 @@ const examples: Record<string, readonly [request: unknown, response: unknown]> =
   setMany: [requestOf([a, a], { next: [sent, removal], firstIndex: 1024 }), resultOf(undefined)],
   change: [requestOf([a, b], null), resultOf([7, 0])],
   ready: [requestOf([], null), resultOf(false)],
+  unappliedWrites: [requestOf([], null), resultOf(Uint8Array.of(0))],
   index: [
     requestOf([], { method: 'define', parameters: ['m', [index]], indexer: null }),
     resultOf([index]),

@@ -82,7 +82,11 @@ export function openIndexes(
           // abort or a shutdown must be detected here.
           checkAborted('Map request', settings.signal);
           if (sequencer.isClosed) throw closedError('map');
-          yield* sequencer.ready(settings);
+          yield* sequencer.readyToRead(settings);
+          if (!sequencer.isRecovered) {
+            if (indexes.isCurrent(map, wanted)) return indexes.indexesOf(map);
+            yield* sequencer.ready(settings);
+          }
           // Every index query calls `define` without new indexes, and must not have to wait for the
           // lock on the index definitions.
           if (wanted.length > 0) {

@@ -331,6 +331,21 @@ export class ItemIndexes {
     }
   }
 
+  /** Forgets the definitions that an earlier attempt of recovery loaded from other records. */
+  keepOnly(locations: readonly ItemLocation[]): void {
+    const names = new Set(locations.map(({ recordKey }) => recordKey.slice(INDEXED_PREFIX.length)));
+    for (const name of this.maps.keys()) if (!names.has(name)) this.maps.delete(name);
+  }
+
+  /** Returns true if {@link define} and {@link invalidateIfCollectedEarly} have nothing to write. */
+  isCurrent(map: string, wanted: readonly WantedIndex[]): boolean {
+    const present = this.maps.get(map);
+    if (present === undefined) return wanted.length === 0;
+    return (
+      withIndexes(present, wanted) === present && this.earlyCollections.pendingEpoch(map) === null
+    );
+  }
+
   /** Runs `work` under the lock of a map's index definitions. */
   private *withLock<Result>(
     map: string,

@@ -265,7 +265,8 @@ export class ItemWatches {
       ready: (settings) => this.items.ready(settings),
       read: (...request) => this.items.read(...request).finally(noteRemovals),
     };
-    return { client: noting, items };
+    // The change feed reports the writes of a transaction once they are applied.
+    return { client: noting, items: { ...items, unappliedWrites: async () => [] } };
   }
 
   // ---------------------------------------------------- Tracking and deleting expiring items

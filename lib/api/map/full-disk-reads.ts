@@ -1,0 +1,138 @@
+/**
+ * Reads items without writing, for as long as a full disk prevents recovery or the completion of
+ * earlier writes. The writes of committed transactions are then served from their intents.
+ *
+ * Invariant: a write is returned only if a majority of the replicas has it or its intent, and no
+ * newer write is in doubt. Every later read, in any process, therefore sees it or a newer one.
+ */
+import type { RecordKey } from '../../core/base/address.ts';
+import { callName } from '../../core/base/check.ts';
+import { ALL_REPLICAS } from '../../core/base/quorum-size.ts';
+import { isTransient } from '../../core/base/transient.ts';
+import { isRingletError, RingletError } from '../../core/errors.ts';
+import type { ItemIndexes } from './index/item-indexes.ts';
+import type { IntentRecords } from './intent-records.ts';
+import type { FoundItem, ItemWrite } from './item.ts';
+import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
+import type { SequenceNumbers } from './sequence-numbers.ts';
+import type { Steps } from './steps.ts';
+import type { Intent, LocatedWrite } from './transaction.ts';
+
+interface UnrecoveredOptions {
+  readonly requests: ItemRequests;
+  readonly sequenceNumbers: SequenceNumbers;
+  readonly intents: IntentRecords;
+  readonly indexes: Pick<ItemIndexes, 'load'>;
+}
+
+/** The items as earlier processes have left them. It is valid until recovery is done. */
+export class UnrecoveredItems {
+  /** The newest write of each item in the intents that recovery is certain to replay. */
+  readonly committed = new Map<RecordKey, LocatedWrite>();
+  /** False if a node that may have further intents has not responded. */
+  isComplete = true;
+  /** The same as {@link committed}, for the intents that recovery may or may not replay. */
+  private readonly inDoubt = new Map<RecordKey, LocatedWrite>();
+  private readonly options: UnrecoveredOptions;
+  private readonly isClean: boolean;
+
+  constructor(options: UnrecoveredOptions) {
+    this.options = options;
+    this.isClean = options.sequenceNumbers.isClean;
+  }
+
+  /** True if the records on the nodes match what {@link read} returns. */
+  get isSettled(): boolean {
+    return this.isClean && this.committed.size === 0;
+  }
+
+  /** Loads the intents and the index definitions. */
+  *load(settings: TimedSettings): Steps<void> {
+    if (this.isClean) return yield* this.loadWith(settings);
+    try {
+      yield* this.loadWith(withAllReplicas(settings));
+    } catch (error) {
+      if (!isTransient(error)) throw error;
+      this.isComplete = false;
+      yield* this.loadWith(settings);
+    }
+  }
+
+  private *loadWith(settings: TimedSettings): Steps<void> {
+    const { intents, indexes } = this.options;
+    const left = yield* intents.findRemaining(settings);
+    for (const location of left.indexed) yield* indexes.load(location, settings);
+    for (const location of left.intents) {
+      try {
+        const intent = yield* intents.read(location, settings);
+        if (intent !== null) this.add(intent);
+      } catch (error) {
+        // Recovery may still find an intact majority of this intent, and then replays it.
+        if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
+        this.isComplete = false;
+      }
+    }
+  }
+
+  private add({ isStored, sequenceNumber, writes }: Intent): void {
+    const isCommitted = isStored && sequenceNumber > this.options.sequenceNumbers.resolvedUpTo;
+    const newest = isCommitted ? this.committed : this.inDoubt;
+    for (const located of writes) {
+      const key = located.location.recordKey;
+      if (located.write.sequenceNumber > numberOf(newest.get(key))) newest.set(key, located);
+    }
+  }
+
+  /** Returns the current write of an item, or `null` if that cannot be decided without writing. */
+  *read(location: ItemLocation, settings: TimedSettings): Steps<ItemWrite | null> {
+    if (!this.isComplete) return null;
+    const { requests } = this.options;
+    let found = this.isClean ? yield* requests.read(location, settings) : null;
+    if (found?.isOnMajority !== true) found = yield* readEverywhere(requests, location, settings);
+    if (found === null) return null;
+    const intended = this.committed.get(location.recordKey)?.write;
+    if (intended !== undefined && intended.sequenceNumber >= found.sequenceNumber)
+      found = { ...intended, isOnMajority: true };
+    return decided(found, numberOf(this.inDoubt.get(location.recordKey)));
+  }
+}
+
+function numberOf(located: LocatedWrite | undefined): number {
+  return located?.write.sequenceNumber ?? 0;
+}
+
+function withAllReplicas(settings: TimedSettings): TimedSettings {
+  const replication = { ...settings.replication, r: ALL_REPLICAS } as const;
+  return { ...settings, replication, countsExcused: true };
+}
+
+/** Reads all replicas of an item. Returns `null` if one of them is down or corrupt. */
+export function* readEverywhere(
+  requests: ItemRequests,
+  location: ItemLocation,
+  settings: TimedSettings,
+): Steps<FoundItem | null> {
+  try {
+    return yield* requests.readAllReplicas(location, withAllReplicas(settings));
+  } catch (error) {
+    if (!isTransient(error) && !isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
+    return null;
+  }
+}
+
+/**
+ * Returns the newest write of all replicas if a read may return it, and otherwise `null`.
+ *
+ * @param pendingNumber The sequence number of a write that may still be applied, or 0.
+ */
+export function decided(found: FoundItem | null, pendingNumber: number): ItemWrite | null {
+  if (found === null || found.sequenceNumber < pendingNumber) return null;
+  return found.isOnMajority || found.sequenceNumber === 0 ? found : null;
+}
+
+export function undecidedError({ caller }: TimedSettings): RingletError {
+  const problem = `${callName(caller)}: the item may have an interrupted write, which cannot be resolved while the disk is full`;
+  const advice =
+    "Free some disk space, and start any nodes that are down. Until then, listings, exports and reads with `copy: 'any'` still return the item.";
+  return new RingletError('RINGLET_DISK_FULL', problem, { definite: true, advice });
+}

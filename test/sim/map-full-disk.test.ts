@@ -1,0 +1,148 @@
+/** Tests that maps stay readable, linearizable and atomic while their nodes' disks are full. */
+import test, { type ExecutionContext } from 'ava';
+import { exportLines } from '../../lib/api/cluster/export.ts';
+import { isRingletError } from '../../lib/core/errors.ts';
+import { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';
+import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
+import { listOf } from '../helpers/runner/list-of.ts';
+
+const STEP_MS = 0.5;
+const NODES = ['a', 'b', 'c'];
+const KEYS = ['added', 'changed', 'deleted', 'kept'];
+const BEFORE: Record<string, number> = { changed: 1, deleted: 1, kept: 1 };
+const AFTER: Record<string, number> = { added: 2, changed: 2, kept: 1 };
+
+async function setUp(seed = 1) {
+  const cluster = SimulatedCluster.open({ seed, nodes: 3, partitions: 8 });
+  let process = replaceSequencer(cluster);
+  const map = () => cluster.map<{ n: number }>('m', { indexes: { n: 'n' } });
+  await cluster.settle(map().setMany(Object.entries(BEFORE).map(([key, n]) => [key, { n }])));
+  await cluster.run(1000);
+
+  function fill(ids = NODES): void {
+    for (const node of ids.map((id) => cluster.node(id))) {
+      node.crash();
+      node.fillDisk();
+      node.restart();
+    }
+  }
+  async function free(): Promise<void> {
+    for (const id of NODES) cluster.node(id).fillDisk(false);
+    await cluster.run(10_000);
+  }
+  async function restartProcess(): Promise<void> {
+    process.crash();
+    // The simulated client outlives the process, so its requests must expire first.
+    await cluster.run(10_000);
+    process = replaceSequencer(cluster);
+  }
+  const get = (key: string) => cluster.settle(map().get(key)).then((value) => value?.n);
+
+  /** Returns the items, after checking that all kinds of listings agree. */
+  async function list(t: ExecutionContext): Promise<Record<string, number>> {
+    const all = <T>(source: AsyncIterable<T>) => cluster.settle(listOf(source));
+    const entries = await all(map().entries());
+    t.deepEqual(await all(map().entries({ reverse: true })), entries.toReversed());
+    t.deepEqual(await all(map().entries({ gte: 'b', limit: 1 })), [
+      entries.find(([key]) => key >= 'b'),
+    ]);
+    t.deepEqual((await all(map().entries({ index: 'n' }))).sort(), entries);
+    t.is(await cluster.settle(map().count()), entries.length);
+    for (const r of [undefined, 2]) {
+      const lines = (
+        await all(exportLines({ ...process.environment, countHints: async () => new Map() }, { r }))
+      ).map((line) => JSON.parse(line));
+      t.deepEqual(
+        lines.map(({ key, value }) => [key, value]),
+        entries,
+      );
+    }
+    return Object.fromEntries(entries.map(([key, { n }]) => [key, n]));
+  }
+  return { cluster, map, fill, free, restartProcess, get, list };
+}
+
+for (const isRestarted of [false, true]) {
+  const reader = isRestarted ? 'the next process' : 'the same process';
+
+  for (const full of [NODES, ['a', 'b']]) {
+    test(`${reader} reads around a stale replica with ${full.length} full disks, and writes once they have space`, async (t) => {
+      const { cluster, map, fill, free, restartProcess, get, list } = await setUp();
+      fill(['a']);
+      const keys = Array.from({ length: 12 }, (_, index) => `key ${index}`);
+      await cluster.settle(map().setMany(keys.map((key) => [key, { n: 2 }])));
+      fill(full);
+      if (isRestarted) await restartProcess();
+      for (const key of keys) t.is(await get(key), 2);
+      t.is(await get('absent'), undefined);
+      t.is(Object.keys(await list(t)).length, 15);
+      await t.throwsAsync(cluster.settle(map().set('kept', { n: 3 })));
+      await free();
+      await cluster.settle(map().set('kept', { n: 4 }));
+      t.is(await get('kept'), 4);
+    });
+  }
+
+  test(`${reader} does not get a write that only a minority could store`, async (t) => {
+    const { cluster, fill, free, restartProcess } = await setUp();
+    const map = () => cluster.map('plain');
+    await cluster.settle(map().set('key', 1));
+    fill(['a', 'b']);
+    await t.throwsAsync(cluster.settle(map().set('key', 2)));
+    fill();
+    if (isRestarted) await restartProcess();
+    await t.throwsAsync(cluster.settle(map().get('key')), { code: 'RINGLET_DISK_FULL' });
+    t.deepEqual(await cluster.settle(listOf(map().keys())), ['key']);
+    await free();
+    t.is(await cluster.settle(map().get('key')), 2);
+  });
+
+  test(`${reader} sees all or nothing of a transaction, whenever the disks fill up`, async (t) => {
+    let unappliedCount = 0;
+    for (let step = 0, isAcknowledged = false; !isAcknowledged; step++) {
+      const { cluster, map, fill, free, restartProcess, get, list } = await setUp(step + 1);
+      const items = KEYS.slice(0, 3).map((key) => [map(), key] as const);
+      let isDone = false;
+      cluster
+        .transaction(items, () => [{ n: 2 }, { n: 2 }, undefined])
+        .then(
+          () => (isDone = true),
+          () => {},
+        );
+      await cluster.run(step * STEP_MS);
+      isAcknowledged = isDone;
+      fill();
+      await (isRestarted ? restartProcess() : cluster.run(10_000));
+      const listed = await list(t);
+      const isCommitted = 'added' in listed;
+      t.deepEqual(listed, isCommitted || isDone ? AFTER : BEFORE, `seed ${step + 1}`);
+      const stored = await cluster.settle(map().get('added', { copy: 'any' }));
+      if (isCommitted && stored === undefined) unappliedCount++;
+      const seen = new Map<string, number | undefined>();
+      for (const key of KEYS) {
+        try {
+          seen.set(key, await get(key));
+        } catch (error) {
+          const isDecided = key === 'kept' || isDone || (isCommitted && isRestarted);
+          if (isDecided || !isRingletError(error, 'RINGLET_DISK_FULL')) throw error;
+        }
+      }
+      await free();
+      for (const [key, n] of seen) t.deepEqual([listed[key], await get(key)], [n, n]);
+      if (isCommitted) t.deepEqual(await list(t), AFTER);
+    }
+    t.true(unappliedCount > 0);
+  });
+}
+
+test('listings work on full disks after a crash while a node is down, and gets when it returns', async (t) => {
+  const { cluster, map, fill, restartProcess, get } = await setUp();
+  fill();
+  cluster.node('c').crash();
+  await restartProcess();
+  t.deepEqual(await cluster.settle(listOf(map().keys())), Object.keys(BEFORE));
+  await t.throwsAsync(get('kept'), { code: 'RINGLET_DISK_FULL' });
+  cluster.node('c').restart();
+  await cluster.run(5000);
+  t.is(await get('kept'), 1);
+});
