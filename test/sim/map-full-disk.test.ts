@@ -6,14 +6,20 @@ import { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
 import { listOf } from '../helpers/runner/list-of.ts';
 
-const STEP_MS = 0.5;
+const STEP_MS = 1;
 const NODES = ['a', 'b', 'c'];
 const KEYS = ['added', 'changed', 'deleted', 'kept'];
 const BEFORE: Record<string, number> = { changed: 1, deleted: 1, kept: 1 };
 const AFTER: Record<string, number> = { added: 2, changed: 2, kept: 1 };
 
 async function setUp(seed = 1) {
-  const cluster = SimulatedCluster.open({ seed, nodes: 3, partitions: 8 });
+  const cluster = SimulatedCluster.open({
+    seed,
+    requestTimeoutMs: 1000,
+    nodes: 3,
+    partitions: 8,
+    syncMs: STEP_MS,
+  });
   let process = replaceSequencer(cluster);
   const map = () => cluster.map<{ n: number }>('m', { indexes: { n: 'n' } });
   await cluster.settle(map().setMany(Object.entries(BEFORE).map(([key, n]) => [key, { n }])));
@@ -28,12 +34,12 @@ async function setUp(seed = 1) {
   }
   async function free(): Promise<void> {
     for (const id of NODES) cluster.node(id).fillDisk(false);
-    await cluster.run(10_000);
+    await cluster.run(3000);
   }
   async function restartProcess(): Promise<void> {
     process.crash();
     // The simulated client outlives the process, so its requests must expire first.
-    await cluster.run(10_000);
+    await cluster.run(3000);
     process = replaceSequencer(cluster);
   }
   const get = (key: string) => cluster.settle(map().get(key)).then((value) => value?.n);
@@ -53,7 +59,7 @@ async function setUp(seed = 1) {
         await all(exportLines({ ...process.environment, countHints: async () => new Map() }, { r }))
       ).map((line) => JSON.parse(line));
       t.deepEqual(
-        lines.map(({ key, value }) => [key, value]),
+        lines.map(({ key, json }) => [key, json]),
         entries,
       );
     }
@@ -112,7 +118,7 @@ for (const isRestarted of [false, true]) {
       await cluster.run(step * STEP_MS);
       isAcknowledged = isDone;
       fill();
-      await (isRestarted ? restartProcess() : cluster.run(10_000));
+      await (isRestarted ? restartProcess() : cluster.run(3000));
       const listed = await list(t);
       const isCommitted = 'added' in listed;
       t.deepEqual(listed, isCommitted || isDone ? AFTER : BEFORE, `seed ${step + 1}`);
