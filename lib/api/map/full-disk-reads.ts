@@ -22,7 +22,7 @@ interface UnrecoveredOptions {
   readonly requests: ItemRequests;
   readonly sequenceNumbers: SequenceNumbers;
   readonly intents: IntentRecords;
-  readonly indexes: Pick<ItemIndexes, 'load'>;
+  readonly indexes: Pick<ItemIndexes, 'loadIfIntact'>;
 }
 
 /** The items as earlier processes have left them. It is valid until recovery is done. */
@@ -61,7 +61,7 @@ export class UnrecoveredItems {
   private *loadWith(settings: TimedSettings): Steps<void> {
     const { intents, indexes } = this.options;
     const left = yield* intents.findRemaining(settings);
-    for (const location of left.indexed) yield* indexes.load(location, settings);
+    for (const location of left.indexed) yield* indexes.loadIfIntact(location, settings);
     for (const location of left.intents) {
       try {
         const intent = yield* intents.read(location, settings);

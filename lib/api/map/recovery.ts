@@ -27,7 +27,7 @@ interface RecoveryOptions {
   readonly requests: ItemRequests;
   readonly sequenceNumbers: SequenceNumbers;
   readonly intents: IntentRecords;
-  readonly indexes: Pick<ItemIndexes, 'load' | 'keepOnly'>;
+  readonly indexes: Pick<ItemIndexes, 'load' | 'loadIfIntact' | 'keepOnly'>;
   readonly inDoubtWrites: InDoubtWrites;
   /** Returns the settings for a background request. */
   readonly settings: () => TimedSettings;

@@ -306,10 +306,8 @@ export class ItemIndexes {
   // ---------------------------------------------------- Loading and storing index definitions
 
   /** Loads the index definitions that an earlier process stored for a map. */
-  *load({ recordKey }: ItemLocation, settings: TimedSettings): Steps<void> {
-    const name = recordKey.slice(INDEXED_PREFIX.length);
-    const { value } = yield* this.readDefinitions(this.definitionLocationOf(name), settings);
-    if (value !== null) this.maps.set(name, JSON.parse(decoder.decode(value)) as IndexedMap);
+  *load(location: ItemLocation, settings: TimedSettings): Steps<void> {
+    this.setLoaded(location, yield* this.readDefinitions(location, settings));
   }
 
   /**
@@ -329,6 +327,21 @@ export class ItemIndexes {
       above = yield* requests.store(location, removal, settings);
       if (above === removal.sequenceNumber) return removal;
     }
+  }
+
+  /** Works like {@link load}, but never writes, and skips definitions that are corrupt. */
+  *loadIfIntact(location: ItemLocation, settings: TimedSettings): Steps<void> {
+    try {
+      this.setLoaded(location, yield* this.options.requests.read(location, settings));
+    } catch (error) {
+      if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
+    }
+  }
+
+  private setLoaded({ recordKey }: ItemLocation, { value }: ItemWrite): void {
+    const name = recordKey.slice(INDEXED_PREFIX.length);
+    if (value === null) this.maps.delete(name);
+    else this.maps.set(name, JSON.parse(decoder.decode(value)) as IndexedMap);
   }
 
   /** Forgets the definitions that an earlier attempt of recovery loaded from other records. */
