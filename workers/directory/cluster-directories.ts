@@ -8,6 +8,7 @@
  * Invariant: once a cluster has been opened, a directory is created only when a node joins in it,
  * or when the user wipes one of its nodes.
  */
+import path from 'node:path';
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
 import type { DirectoryProblem, FolderReport } from '../../lib/core/runtime/host.ts';
 import { hostTime } from '../system/host-time.ts';
@@ -18,6 +19,7 @@ import {
   type DirectoryInfo,
   findCluster,
   findSpare,
+  isReadable,
   writeSpare,
 } from './cluster-file.ts';
 import { ClusterFileWriter } from './cluster-file-writer.ts';
@@ -34,7 +36,7 @@ import {
   newDirectoryInfo,
 } from './directory-layout.ts';
 import type { HeldDirectory, LockOptions } from './directory-lock.ts';
-import { createMarksDirectory, prepareDirectory } from './directory-names.ts';
+import { CLUSTER_FILE, createMarksDirectory, prepareDirectory } from './directory-names.ts';
 import { holdDirectory } from './held-directory.ts';
 import { type DirectoryContext, NodeDirectory } from './node-directory.ts';
 import { directoryOfNode, locateNode } from './node-location.ts';
@@ -200,7 +202,8 @@ export class ClusterDirectories implements DirectoryContext {
    */
   renewFile(): void {
     const { format, revision } = this.cluster;
-    if (this.areSeveral || format < CLUSTER_FORMAT_VERSION) {
+    const file = path.join(this.home.path, CLUSTER_FILE);
+    if (this.areSeveral || format < CLUSTER_FORMAT_VERSION || !isReadable(file)) {
       this.changeIfPossible({ format: CLUSTER_FORMAT_VERSION });
     } else if (findSpare(this.home.path)?.revision !== revision) {
       writeSpare(this.home.path, this.cluster);

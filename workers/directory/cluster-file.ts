@@ -17,6 +17,7 @@ import {
 import { createMembers, createRing, type Ring, type RingMember } from '../../lib/core/ring/ring.ts';
 import type { RedundancyState } from '../../lib/core/runtime/disk-redundancy.ts';
 import type { RecordedState } from '../../lib/core/store/opening.ts';
+import { isReadError } from '../store/store-errors.ts';
 import { randomBytes } from '../system/random.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { createPrivateFile } from '../system/sync-files.ts';
@@ -294,8 +295,33 @@ function corruptError(file: string): Error {
   return directoryError('RINGLET_STORE_CORRUPT', file, 'the file is corrupt', advice);
 }
 
+/** Reads `cluster.json`, or its spare copy if the disk fails that read and the spare is current. */
+function readText(file: string): string {
+  try {
+    return fs.readFileSync(file, 'utf8');
+  } catch (error) {
+    const directory = path.dirname(file);
+    if (!isReadError(error) || findSpare(directory) === null) throw error;
+    const spare = path.join(directory, MARKS_DIRECTORY, CLUSTER_FILE);
+    const [own, other] = [fs.statSync(file), fs.statSync(spare)];
+    // The spare is written second, so it is older if the process died between the two writes.
+    if (other.size !== own.size || other.mtimeMs < own.mtimeMs) throw error;
+    return fs.readFileSync(spare, 'utf8');
+  }
+}
+
+/** Returns false if a file cannot be read for any reason. */
+export function isReadable(file: string): boolean {
+  try {
+    fs.readFileSync(file);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 function readCluster(file: string): ClusterFile {
-  const cluster = parseCluster(fs.readFileSync(file, 'utf8'));
+  const cluster = parseCluster(readText(file));
   if (cluster === null) throw corruptError(file);
   if (cluster.format > CLUSTER_FORMAT_VERSION) {
     const problem = `the file has format version ${cluster.format}, but this release of Ringlet supports only versions up to ${CLUSTER_FORMAT_VERSION}`;

@@ -12,14 +12,18 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { isRingletError, problemOf, quote } from '../../lib/core/errors.ts';
 import type { DirectoryProblem } from '../../lib/core/runtime/host.ts';
+import { reportsReadError } from '../store/store-errors.ts';
+import { hostTime } from '../system/host-time.ts';
+import { readRetryDelaysMs } from '../system/read-retries.ts';
 import {
   type ClusterFile,
   type DirectoryInfo,
   findCluster,
+  isReadable,
   progressEntryOf,
 } from './cluster-file.ts';
 import { directoryError, troubleError } from './directory-error.ts';
-import { storePathIn } from './directory-names.ts';
+import { markPathIn, storePathIn } from './directory-names.ts';
 import { HANGING, hangsOnReads, probeReads, untilReadable } from './disk-probes.ts';
 import { isSameDirectory } from './real-paths.ts';
 
@@ -71,7 +75,7 @@ export async function probeCluster(names: readonly string[]): Promise<void> {
       if (visited.has(directory)) return;
       visited.add(directory);
       await probeReads(directory);
-      const { file } = examineDirectory(directory);
+      const { file } = await examineWithRetries(directory);
       isFound ||= file !== null;
       await Promise.all((file?.folders ?? []).map((other) => visit(other.path)));
     };
@@ -80,6 +84,22 @@ export async function probeCluster(names: readonly string[]): Promise<void> {
     if (isFound || hanging.length === 0) return;
     await Promise.race(hanging.map(untilReadable));
   }
+}
+
+/** The directories whose `cluster.json` stayed unreadable when they were last probed. */
+const withBadBlock = new Set<string>();
+
+async function examineWithRetries(directory: string): Promise<ExaminedDirectory> {
+  for (const delayMs of withBadBlock.has(directory) ? [0] : readRetryDelaysMs) {
+    const examined = examineDirectory(directory);
+    if (!reportsReadError(examined.error)) {
+      withBadBlock.delete(directory);
+      return examined;
+    }
+    await hostTime.sleep(delayMs);
+  }
+  withBadBlock.add(directory);
+  return examineDirectory(directory);
 }
 
 /**
@@ -240,7 +260,12 @@ export function troubleOf(
     return { status: 'foreign', detail };
   }
   if (hangsOnReads(name)) return HANGING;
-  if (error !== null && !isRingletError(error, 'RINGLET_STORE_CORRUPT')) {
+  // A `cluster.json` that stays unreadable on a working disk is replaced like a corrupt one.
+  const hasBadBlock =
+    reportsReadError(error) &&
+    withBadBlock.has(name) &&
+    nodes.some((node) => isReadable(markPathIn(name, node)));
+  if (error !== null && !hasBadBlock && !isRingletError(error, 'RINGLET_STORE_CORRUPT')) {
     return { status: 'failing', detail: problemOf(error) };
   }
   // A directory that still has its stores is usable, because only its `cluster.json` is missing or

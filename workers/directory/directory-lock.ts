@@ -22,7 +22,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import Database from 'better-sqlite3';
 import { codeOf, isRingletError, type RingletError } from '../../lib/core/errors.ts';
-import { isCorruption, sqliteCodeOf } from '../store/store-errors.ts';
+import { isCorruption, isReadError, sqliteCodeOf } from '../store/store-errors.ts';
 import { clearTimeout, setTimeout } from '../system/host-time.ts';
 import { descriptorsOf, type FileIdentity, hasOpen } from '../system/processes.ts';
 import { createPrivateFile } from '../system/sync-files.ts';
@@ -264,14 +264,14 @@ function createPrivately(file: string): void {
 }
 
 /**
- * Opens the lock file, and truncates it first if it is corrupt. That is safe because the file holds
+ * Opens the lock file, and truncates it first if it is unreadable. That is safe because the file holds
  * only the owner record, and truncation does not release another process's lock.
  */
 function openRepaired(file: string, open: () => Database.Database): Database.Database {
   try {
     return open();
   } catch (error) {
-    if (!isCorruption(error)) throw error;
+    if (!isCorruption(error) && !isReadError(error)) throw error;
     fs.truncateSync(file);
     return open();
   }

@@ -6,6 +6,7 @@
  * Invariant: no corrupt file is quarantined and no missing file is replaced until it is known that
  * the other nodes can have every acknowledged write.
  */
+
 import type { ActorAddress, PartitionId } from '../../lib/core/base/address.ts';
 import { defaultReplication, type Replication } from '../../lib/core/config/replication.ts';
 import {
@@ -20,9 +21,11 @@ import type { MembershipState } from '../../lib/core/ring/membership.ts';
 import { preferenceList } from '../../lib/core/ring/preference-lists.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import type { RedundancyState } from '../../lib/core/runtime/disk-redundancy.ts';
-import type { OpenReport } from '../../lib/core/store/opening.ts';
-import { type ClusterFile, ringOf } from '../directory/cluster-file.ts';
-import { reportsFileLimit } from '../store/store-errors.ts';
+import { MARK_MISSING, type OpenReport } from '../../lib/core/store/opening.ts';
+import { type ClusterFile, progressEntryOf, ringOf } from '../directory/cluster-file.ts';
+import { reportsFileLimit, reportsReadError } from '../store/store-errors.ts';
+import { hostTime } from '../system/host-time.ts';
+import { readRetryDelaysMs } from '../system/read-retries.ts';
 import type { Peers } from '../transport/thread-messages.ts';
 
 export interface StartedNode {
@@ -51,7 +54,7 @@ type FirstOutcome = StartedNode | { readonly error: unknown };
 
 /**
  * Starts all nodes. A node with a disk problem stays down, provided that the cluster can tolerate
- * its absence.
+ * its absence. Otherwise, read errors are retried for a few seconds.
  *
  * @throws {RingletError} the error of a failed start, after all starts have settled
  */
@@ -60,16 +63,28 @@ export async function startNodes(options: FirstStart): Promise<FirstOutcome[]> {
   const peers = addresses.length > 1 ? 'unsure' : 'none';
   const attempt = (address: ActorAddress, peers: Peers): Promise<FirstOutcome> =>
     start(address, peers).catch((error: unknown) => ({ error }));
-  const outcomes = await Promise.all(addresses.map((address) => attempt(address, peers)));
-  const errors = errorsOf(outcomes);
-  for (const error of errors) if (!isStoreLoss(error) && !isTransientDiskError(error)) throw error;
-  const intact = addresses.filter((_, index) => {
-    const outcome = outcomes[index]!;
-    return 'open' in outcome && !beginsEmpty(outcome.open);
-  });
-  if (errors.length === 0) return outcomes;
-  if (!canHaveAllWrites(ring, replication, intact, cover))
-    throw withDiskError(startupErrorOf(errors), errors);
+  let outcomes = await Promise.all(addresses.map((address) => attempt(address, peers)));
+  for (let retryCount = 0; ; retryCount++) {
+    const errors = errorsOf(outcomes);
+    for (const error of errors)
+      if (!isStoreLoss(error) && !isTransientDiskError(error)) throw error;
+    const intact = addresses.filter((_, index) => {
+      const outcome = outcomes[index]!;
+      return 'open' in outcome && !beginsEmpty(outcome.open);
+    });
+    if (errors.length === 0) return outcomes;
+    if (canHaveAllWrites(ring, replication, intact, cover)) break;
+    const delayMs = errors.some(reportsReadError) ? readRetryDelaysMs[retryCount] : undefined;
+    if (delayMs === undefined) throw withDiskError(startupErrorOf(errors), errors);
+    await hostTime.sleep(delayMs);
+    outcomes = await Promise.all(
+      outcomes.map((outcome, index) =>
+        'error' in outcome && reportsReadError(outcome.error)
+          ? attempt(addresses[index]!, peers)
+          : outcome,
+      ),
+    );
+  }
   const repeated = await Promise.all(
     outcomes.map((outcome, index) =>
       'error' in outcome && isStoreLoss(outcome.error)
@@ -79,6 +94,27 @@ export async function startNodes(options: FirstStart): Promise<FirstOutcome[]> {
   );
   for (const error of errorsOf(repeated)) if (!isTransientDiskError(error)) throw error;
   return repeated;
+}
+
+/**
+ * Returns a warning if too many stores lack their high-water marks, and otherwise `null`. A copy of only
+ * the SQLite files looks closed even if the cluster was running, so nothing proves that it is complete.
+ *
+ * @param cluster The content of `cluster.json` from before the nodes started.
+ */
+export function unverifiedDataWarning(
+  cluster: ClusterFile,
+  outcomeOf: (address: ActorAddress) => FirstOutcome | undefined,
+): string | null {
+  const verified = cluster.members.filter(({ id, address }) => {
+    const outcome = outcomeOf(address);
+    const lacksMark =
+      outcome !== undefined && 'open' in outcome && outcome.open.detail === MARK_MISSING;
+    return !lacksMark || progressEntryOf(cluster, id) === null;
+  });
+  const ids = verified.map(({ id }) => id);
+  if (ids.length === cluster.members.length || canOpenWith(cluster, ids)) return null;
+  return "The files in the data directory's `marks` subdirectory are missing, so Ringlet cannot verify that it has the latest writes. If the `.db` files were copied from an open cluster, they are incomplete. Use `ringlet backup` to copy a cluster.";
 }
 
 function errorsOf(outcomes: readonly FirstOutcome[]): unknown[] {

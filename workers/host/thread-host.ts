@@ -64,7 +64,7 @@ import {
   backUpCluster,
   type SnapshotOptions,
 } from './cluster-backup.ts';
-import { startNodes } from './first-start.ts';
+import { startNodes, unverifiedDataWarning } from './first-start.ts';
 import { watchForForgottenClose } from './forgotten-close.ts';
 import { HostClients } from './host-clients.ts';
 import { HostDisks } from './host-disks.ts';
@@ -235,6 +235,9 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       start: (address, peers) => this.supervisor.start(address, peers),
     });
     if (this.openError !== null) throw this.openError;
+    const outcomeOf = (address: ActorAddress) => started[addresses.indexOf(address)];
+    const warning = unverifiedDataWarning(directory.directories.cluster, outcomeOf);
+    if (warning !== null) process.emitWarning(warning, { code: 'RINGLET_DATA_UNVERIFIED' });
     this.supervisor.saveProgress();
     if (config.dataDir !== null) directory.directories.renewFile();
     this.phase.current = 'open';

@@ -26,6 +26,8 @@ import {
   checkLossIsRecoverable,
   classifyFoundStore,
   classifyMissingStore,
+  evidenceOf,
+  type FoundStore,
   type HighWaterMark,
   type OpenReport,
   type RecordedState,
@@ -48,7 +50,7 @@ import { locateNode } from '../directory/node-location.ts';
 import { beginsEmpty, canOpenWith } from '../host/first-start.ts';
 import { withSalvageReport } from '../store/salvage/salvage-report.ts';
 import type { StoreCopy } from '../store/store-copy.ts';
-import { CorruptFileError, isCorruption } from '../store/store-errors.ts';
+import { CorruptFileError, isCorruption, reportsReadError } from '../store/store-errors.ts';
 import { checkHeader, hasCompanion, openStoreFile } from '../store/store-file.ts';
 import { formatOf, SALVAGED_FORMAT_VERSION } from '../store/store-format.ts';
 import type { StoreMeta } from '../store/store-meta.ts';
@@ -57,7 +59,7 @@ import { readBootId } from '../system/boot-id.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
 import { runBlocking } from '../wal/disk-steps.ts';
 import { readWal } from '../wal/wal-replay.ts';
-import { WriteAheadLog } from '../wal/write-ahead-log.ts';
+import { hasLogs, WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { readContent, type StoreContent } from './inspect-store.ts';
 import { copyForInspection, openOffline } from './offline-store.ts';
 import { type AcceptedLoss, readRecoveryFile } from './recovery-file.ts';
@@ -194,6 +196,7 @@ function readClusterFile(directory: string): { found: FoundCluster | null; probl
     const found = searchCluster([directory]);
     return { found, problems: found === null ? ['cluster.json is missing'] : [] };
   } catch (error) {
+    if (reportsReadError(error)) return { found: null, problems: ['cluster.json is unreadable'] };
     if (!isRingletError(error, 'RINGLET_STORE_CORRUPT')) throw error;
     return { found: null, problems: ['cluster.json is corrupt'] };
   }
@@ -297,10 +300,11 @@ async function inspectStore(
       const content = await readContent(database, meta.writtenNumber, journal, signal);
       const session = sessionOf(meta, content);
       const foreign = checkForeignFile(meta, survey, node);
-      let report = checkContent(copy, meta, content, note);
+      const found = foundStoreOf(copy, meta, content, note);
+      let report = classifyFoundStore(found);
       if (formatOf(database) >= SALVAGED_FORMAT_VERSION)
         report = withSalvageReport(report, new RecordTables(database), content.journal.lastSeq);
-      const opening = foreign ?? predict(report);
+      const opening = foreign ?? predictOpening(report, evidenceOf(found), survey);
       return { opening, fileCheck: 'ok', session, content };
     } finally {
       database.close();
@@ -337,13 +341,13 @@ async function predictSalvage(
   return status === 'quarantined' || status === 'rolled-back' ? status : 'salvaged';
 }
 
-function checkContent(
-  { markOf }: StoreCopy,
+function foundStoreOf(
+  { markOf, file }: InspectedCopy,
   meta: StoreMeta,
   { journal }: StoreContent,
   note: RecordedState | null,
-): OpenReport {
-  return classifyFoundStore({
+): FoundStore {
+  return {
     highWaterMark: markOf(meta.incarnation),
     meta,
     lastNumber: journal.lastSeq,
@@ -351,7 +355,8 @@ function checkContent(
     bootId: readBootId(),
     isSuspect: false,
     note,
-  });
+    hasLogs: hasLogs(file),
+  };
 }
 
 /**

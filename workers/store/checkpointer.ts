@@ -56,6 +56,7 @@ export class Checkpointer {
     [],
     [busy: number, pages: number, copied: number]
   >;
+  private readonly selectWritten: Database.Statement<[], number>;
   /** The number of WAL pages that the last checkpoint has left, all of which are durable. */
   private durablePages = 0;
   private areNamesSynced = false;
@@ -69,6 +70,7 @@ export class Checkpointer {
     this.disk = disk;
     this.connection = connection;
     this.markFile = markFile;
+    this.selectWritten = connection.prepare<[], number>('SELECT written_seq FROM meta').pluck();
     this.measureWal = connection
       .prepare<[], [number, number, number]>('PRAGMA wal_checkpoint(NOOP)')
       .raw();
@@ -214,10 +216,12 @@ export class Checkpointer {
   private copyPages(): () => void {
     const id = readSqliteWalId(this.connection.name);
     const [, pageCount] = this.measureWal.get()!;
+    const writtenNumber = this.selectWritten.get() ?? 0;
     // On a full disk the previous record stays, which never makes an intact WAL look truncated.
     const record = (isDone: boolean) => {
+      const fileNumber = isDone ? writtenNumber : (this.markFile.walCheckpoint?.fileNumber ?? 0);
       if (id !== null)
-        tryWrite(() => this.markFile.writeWalCheckpoint({ ...id, pageCount, isDone }));
+        tryWrite(() => this.markFile.writeWalCheckpoint({ ...id, pageCount, isDone, fileNumber }));
     };
     record(false);
     const [{ checkpointed }] = this.connection.pragma('wal_checkpoint(PASSIVE)') as [

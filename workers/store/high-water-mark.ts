@@ -71,7 +71,7 @@ export class HighWaterMarkFile {
   /** True if the last session ended with an error that suggests a corrupt store file. */
   readonly needsVerification: boolean;
   /** The last recorded checkpoint of SQLite's WAL, or `null` if none is known. */
-  readonly walCheckpoint: WalCheckpoint | null;
+  walCheckpoint: WalCheckpoint | null;
 
   /** Reads a mark without keeping its file open. */
   static read(name: string): HighWaterMarkFile {
@@ -188,6 +188,7 @@ export class HighWaterMarkFile {
       number: this.slot.readUInt32LE(4),
       pageCount: this.slot.readUInt32LE(8),
       isDone: this.slot.readUInt32LE(12) === 1,
+      fileNumber: this.slot.readDoubleLE(16),
     };
   }
 
@@ -195,14 +196,24 @@ export class HighWaterMarkFile {
    * Records a checkpoint of SQLite's WAL. The record survives a process crash, but a power loss may
    * leave an earlier record or none.
    */
-  writeWalCheckpoint({ chain, number, pageCount, isDone }: WalCheckpoint): void {
+  writeWalCheckpoint(checkpoint: WalCheckpoint): void {
+    const { chain, number, pageCount, isDone, fileNumber = 0 } = checkpoint;
     this.slot.fill(0);
     this.slot.writeUInt32LE(chain, 0);
     this.slot.writeUInt32LE(number, 4);
     this.slot.writeUInt32LE(pageCount, 8);
     this.slot.writeUInt32LE(Number(isDone), 12);
+    this.slot.writeDoubleLE(fileNumber, 16);
     this.slot.writeUInt32LE(crc32(this.content), CONTENT_SIZE);
     fs.writeSync(this.file, this.slot, 0, SLOT_SIZE, WAL_CHECKPOINT_OFFSET);
+    this.walCheckpoint = checkpoint;
+  }
+
+  /** Forgets a `fileNumber` that belongs to an earlier store file with more commits than this one. */
+  adoptFile(writtenNumber: number): void {
+    const last = this.walCheckpoint;
+    if (last !== null && (last.fileNumber ?? 0) > writtenNumber)
+      this.writeWalCheckpoint({ ...last, fileNumber: 0 });
   }
 
   /**

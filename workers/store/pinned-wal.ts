@@ -5,10 +5,12 @@
  * thread or process exits. A background checkpoint (`checkpointer.ts`) therefore *pins* the WAL with
  * a second hard link. If the checkpoint is interrupted, the next open restores the WAL from that link.
  */
+
 import fs from 'node:fs';
 import { renameFile } from '../system/rename-file.ts';
 import { syncFile } from '../system/sync-files.ts';
 import { pinnedWalSuffix } from '../wal/file-names.ts';
+import { hasLogs } from '../wal/write-ahead-log.ts';
 import { hasOtherSchema } from './sqlite-wal.ts';
 
 /** Returns `false` if the link cannot be created, for example because the file system has none. */
@@ -33,6 +35,8 @@ export function needsPinnedWal(storePath: string): boolean {
     fs.statSync(storePath + suffix, { throwIfNoEntry: false }),
   );
   if (pinned === undefined || file === undefined || (wal?.size ?? 0) > 0) return false;
+  // An interrupted session leaves its logs. Without them, somebody has restored the SQLite file.
+  if (!hasLogs(storePath)) return false;
   // Deleting the WAL's own name has set the link's ctime. If the SQLite file was modified later,
   // another program has changed or replaced it, and the old pages would corrupt it.
   if (file.mtimeMs > pinned.ctimeMs) return false;

@@ -34,6 +34,8 @@ export interface WalCheckpoint extends SqliteWalId {
   /** The number of WAL pages that the checkpoint covers. */
   readonly pageCount: number;
   readonly isDone: boolean;
+  /** A flushed commit that the database file is known to have without its WAL. @default 0 */
+  readonly fileNumber?: number;
 }
 
 /** The sizes of SQLite's WAL header and frame header. Each ends with a cumulative checksum. */

@@ -8,6 +8,7 @@
  *    writing and never deleted.
  * 3. All SQL is built from constant strings.
  */
+
 import fs from 'node:fs';
 import path from 'node:path';
 import Database from 'better-sqlite3';
@@ -22,6 +23,7 @@ import {
   syncFileSteps,
 } from '../wal/disk-steps.ts';
 import { companionSuffixes } from '../wal/file-names.ts';
+import { setAsideMismatchedWal } from './mismatched-wal.ts';
 import type { NodeStoreOptions } from './node-store.ts';
 import { StorePages } from './pages/store-pages.ts';
 import { restorePinnedWal } from './pinned-wal.ts';
@@ -169,6 +171,7 @@ export function openStoreFile(
   checkHeader(file);
   let database: Database.Database | null = null;
   try {
+    setAsideMismatchedWal(file, checkpoint);
     restorePinnedWal(file);
     if (removeTruncatedWal(file, checkpoint)) checkInterruptedCheckpoint(file, bootId);
     database = new Database(file, { fileMustExist: true, timeout: BUSY_TIMEOUT_MS });

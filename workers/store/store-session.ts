@@ -14,16 +14,16 @@ import { messageOf, quote, RingletError } from '../../lib/core/errors.ts';
 import {
   checkLossIsRecoverable,
   classifyFoundStore,
+  evidenceOf,
   type FoundStore,
   type HighWaterMark,
-  isBehindRecordedState,
   mayLackLastCommits,
   minHighWaterMark,
   mustRenewIncarnation,
   type OpenReport,
 } from '../../lib/core/store/opening.ts';
 import { type DiskSteps, syncDirectorySteps } from '../wal/disk-steps.ts';
-import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
+import { hasLogs, type WriteAheadLog } from '../wal/write-ahead-log.ts';
 import type { HighWaterMarkFile } from './high-water-mark.ts';
 import type { NodeStoreOptions } from './node-store.ts';
 import type { StoreDatabase } from './store-database.ts';
@@ -43,15 +43,18 @@ export function checkLastSession(
 ): OpenReport {
   const { path, bootId, isSuspect = false, note = null } = options;
   const { hasPeers = true, acceptsPowerLoss = false } = options;
-  const store = { ...found, highWaterMark: mark, meta, bootId, isSuspect, note };
+  const store = {
+    ...found,
+    highWaterMark: mark,
+    meta,
+    bootId,
+    isSuspect,
+    note,
+    hasLogs: hasLogs(path),
+  };
   const report = classifyFoundStore(store);
   const isAccepted = hasPeers || (acceptsPowerLoss && mayLackLastCommits(meta, bootId));
-  checkLossIsRecoverable(
-    report,
-    isBehindRecordedState(store) ? note : mark,
-    isAccepted,
-    quote(path),
-  );
+  checkLossIsRecoverable(report, evidenceOf(store), isAccepted, quote(path));
   return report;
 }
 
@@ -108,7 +111,14 @@ export class StoreSession {
     const { meta } = this;
     const { bootId, durability, createIncarnation, note = null } = this.options;
     this.isNew = isNew;
-    const witness = this.markFile.stored ?? (isNew ? note : null);
+    const found = {
+      highWaterMark: null,
+      note,
+      meta,
+      lastNumber,
+      hasLogs: hasLogs(this.options.path),
+    };
+    const witness = this.markFile.stored ?? (isNew ? note : evidenceOf(found));
     this.leastMark = minHighWaterMark(report, witness, lastNumber);
     const isRetired =
       !isNew &&
@@ -126,6 +136,7 @@ export class StoreSession {
     const { isSuspect = false } = this.options;
     try {
       yield* this.log.begin(isSuspect);
+      this.markFile.adoptFile(this.meta.writtenNumber);
       yield* this.claimFile();
       // The checkpoint rewrites the pages that the previous session may have failed to write or
       // fsync.

@@ -7,8 +7,8 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { type Backoff, backoffMs } from '../../lib/core/base/backoff.ts';
 import { ifExists } from '../system/lost-files.ts';
+import { readRetryDelaysMs } from '../system/read-retries.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { openPrivateFile } from '../system/sync-files.ts';
 import { type DiskSteps, sleepSteps, syncDirectorySteps, syncSteps } from '../wal/disk-steps.ts';
@@ -17,10 +17,6 @@ import type { NodeStoreOptions } from './node-store.ts';
 import { isReadError } from './store-errors.ts';
 
 const BLOCK_BYTES = 4096;
-
-/** The retries of an unreadable block take about five seconds in total. */
-const RETRY_BACKOFF: Backoff = { firstMs: 50, maxMs: 1000 };
-const RETRY_COUNT = 9;
 
 /** A file that begins with this many unreadable blocks is not read any further. */
 const OUTAGE_BLOCK_COUNT = 256;
@@ -46,8 +42,8 @@ export function* examineBlocks(
   const files = [...tables, ...logs, store.markPath ?? `${store.path}.mark`];
   const bad = yield* findUnreadable(files);
   if (bad.size === 0) return 'readable';
-  for (let retry = 0; retry < RETRY_COUNT; retry++) {
-    yield* sleepSteps(backoffMs(RETRY_BACKOFF, retry));
+  for (const delayMs of readRetryDelaysMs) {
+    yield* sleepSteps(delayMs);
     for (const [file, blocks] of bad) {
       if ((yield* readBlocks(file, blocks)).length < blocks.length) return 'recovered';
     }
@@ -65,8 +61,9 @@ export function* examineBlocks(
  */
 export function* copyReadableBlocks(file: string, target: string): DiskSteps {
   let bad = yield* readBlocks(file);
-  for (let retry = 0; retry < RETRY_COUNT && bad.length > 0; retry++) {
-    yield* sleepSteps(backoffMs(RETRY_BACKOFF, retry));
+  for (const delayMs of readRetryDelaysMs) {
+    if (bad.length === 0) break;
+    yield* sleepSteps(delayMs);
     bad = yield* readBlocks(file, bad);
   }
   yield* copyAround(file, target, new Set(bad));

@@ -1,13 +1,17 @@
 /**
  * Verifies a store file whose last session ended with a read error or apparent corruption.
  *
- * Invariant: the checks find all corruption that can stop a running store. Otherwise, its node would
+ * The checks must find the corruption that can stop a running store. Otherwise, its node would
  * restart and fail indefinitely.
  */
+import fs from 'node:fs';
 import Database from 'better-sqlite3';
 import type { DiskSteps } from '../wal/disk-steps.ts';
 import { readTables } from './tables/read-tables.ts';
 import { RecordTables } from './tables/record-tables.ts';
+
+/** In a larger file, SQLite checks only the free list, because its full check could time out the thread. */
+const FULL_CHECK_BYTES_MAX = 2 ** 30;
 
 /** Throws the errors that reads and writes would throw. Single corrupt records are left to the scrub. */
 export function* verifyStore(database: Database.Database): DiskSteps {
@@ -18,6 +22,8 @@ export function* verifyStore(database: Database.Database): DiskSteps {
   }
   // This check cannot pause, so it runs last, when the pages are cached. It also covers the free
   // list and the pointer map, which only writes use.
-  const result = String(database.pragma('integrity_check(1)', { simple: true }));
+  const isLarge = fs.statSync(database.name).size > FULL_CHECK_BYTES_MAX;
+  const check = isLarge ? 'integrity_check(sqlite_schema)' : 'integrity_check(1)';
+  const result = String(database.pragma(check, { simple: true }));
   if (result !== 'ok') throw new Database.SqliteError(result, 'SQLITE_CORRUPT');
 }

@@ -178,10 +178,13 @@ export class LogFile {
   lastNumber = 0;
   /** The offset of the next row, or 0 if the file has no header row yet. */
   end = 0;
+  /** The end of the rows of earlier sessions, between which there may be corrupt bytes. */
+  recoveredEnd = 0;
   /** The size limit with which tests simulate a full disk. */
   bytesMax = Number.POSITIVE_INFINITY;
   private readonly seed: number;
   private salt = 0;
+  private lacksHeader = false;
   private size = 0;
   private openDescriptor: number | null = null;
 
@@ -210,7 +213,7 @@ export class LogFile {
     const bytes = yield* readFileSteps(this.path);
     const rows: LogRow[] = [];
     let syncedNumber = 0;
-    for (let row = rowAt(bytes, 0, this.seed); row !== null; ) {
+    for (let row = rowAt(bytes, 0, this.seed) ?? (yield* this.searchFirst(bytes)); row !== null; ) {
       rows.push(row);
       syncedNumber = Math.max(syncedNumber, row.syncedNumber);
       const next = rowAt(bytes, row.end, this.seed);
@@ -218,6 +221,21 @@ export class LogFile {
       row = next !== null && isNext(next, row) ? next : yield* this.searchAfter(bytes, row);
     }
     return { file: this, bytes, rows, syncedNumber };
+  }
+
+  /** Searches for the first intact row of a file whose header row, and thus salt, is lost. */
+  private *searchFirst(bytes: Buffer): DiskSteps<LogRow | null> {
+    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    for (let start = ROW_HEAD_BYTES; start + ROW_HEAD_BYTES <= bytes.length; start++) {
+      if (start % STEP_BYTES === 0) yield;
+      const commitNumber = view.getFloat64(start + COMMIT_NUMBER, true);
+      if (commitNumber < 1 || !Number.isSafeInteger(commitNumber)) continue;
+      const row = rowAt(bytes, start, this.seed);
+      if (row === null) continue;
+      this.lacksHeader = true;
+      return row;
+    }
+    return null;
   }
 
   /** Searches for the salt of the next intact row, which may follow a corrupt one. */
@@ -238,7 +256,7 @@ export class LogFile {
   /** Sets the write position to the end of a row that {@link read} returned. */
   continueAfter(row: LogRow): void {
     if (this.end === 0) this.firstNumber = row.commitNumber - 1;
-    this.end = row.end;
+    this.end = this.recoveredEnd = row.end;
     this.salt = row.salt;
     this.lastNumber = row.commitNumber;
   }
@@ -256,6 +274,12 @@ export class LogFile {
     const hadContent = this.size > 0;
     if (this.size > this.end) yield* truncateSteps(this.openDescriptor, this.end);
     this.size = this.end;
+    if (this.lacksHeader && this.end > 0) {
+      const header = new Uint8Array(ROW_HEAD_BYTES);
+      sealRow(header, this.seed, this.salt, { commitNumber: this.firstNumber, syncedNumber: 0 });
+      this.write(header, 0);
+    }
+    this.lacksHeader = false;
     return hadContent;
   }
 
@@ -268,7 +292,7 @@ export class LogFile {
   reset(numbers: RowNumbers): void {
     this.salt = drawSalt();
     this.firstNumber = numbers.commitNumber;
-    this.end = 0;
+    this.end = this.recoveredEnd = 0;
     this.append(new Uint8Array(ROW_HEAD_BYTES), numbers);
   }
 
@@ -366,12 +390,12 @@ function isNext(row: LogRow, before: LogRow): boolean {
  * @param check Called between the chunks that are copied. It may throw to abort the copy.
  */
 export async function copyRows(
-  source: Pick<LogFile, 'path' | 'end'>,
+  source: Pick<LogFile, 'path' | 'end' | 'recoveredEnd'>,
   target: string,
   lastNumber: number,
   check: () => void,
 ): Promise<void> {
-  const { path, end } = source;
+  const { path, end, recoveredEnd } = source;
   if (end === 0) return;
   const from = await fs.promises.open(path, 'r');
   const to = await fs.promises.open(target, 'wx', 0o600);
@@ -381,7 +405,10 @@ export async function copyRows(
     for (let at = 0; at < end; ) {
       check();
       const { bytesRead } = await from.read(slice, 0, Math.min(slice.length, end - at), at);
-      const size = wholeRows(slice.subarray(0, bytesRead), lastNumber);
+      const size =
+        at < recoveredEnd
+          ? Math.min(bytesRead, recoveredEnd - at)
+          : wholeRows(slice.subarray(0, bytesRead), lastNumber);
       await to.appendFile(slice.subarray(0, size));
       at += size;
       if (size > 0) continue;

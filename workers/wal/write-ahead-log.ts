@@ -74,6 +74,11 @@ export function seedOf(clusterId: string, nodeId: string): number {
   return crc32(JSON.stringify([clusterId, nodeId]));
 }
 
+/** Returns true if both WAL files exist, as they do from the start of a session until a clean close. */
+export function hasLogs(storePath: string): boolean {
+  return logSuffixes.every((suffix) => fs.existsSync(storePath + suffix));
+}
+
 export class WriteAheadLog implements FsyncListener {
   /** The number of the last commit. */
   commitNumber = 0;
@@ -165,8 +170,9 @@ export class WriteAheadLog implements FsyncListener {
   ): Generator<WalRow> {
     let lastNumber = after;
     for (const { file, bytes, rows } of contents) {
-      // The first row of a file is a header without records.
-      for (const row of rows.slice(1)) {
+      for (const row of rows) {
+        // The row at the start of a file is a header without records.
+        if (row.start === 0) continue;
         if (row.commitNumber > lastNumber + 1 && lastNumber >= neededNumber) return;
         // Rows up to commit `after` are not replayed, but they stay in the file, because their
         // flushed records may not be durable yet.

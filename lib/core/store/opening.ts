@@ -71,6 +71,8 @@ export interface FoundStore {
   readonly isSuspect: boolean;
   /** The store's entry in `cluster.json`. @default none */
   readonly note?: RecordedState | null;
+  /** False if a file of the write-ahead log is missing. @default true */
+  readonly hasLogs?: boolean;
 }
 
 /**
@@ -115,6 +117,10 @@ export function classifyFoundStore(found: FoundStore): OpenReport {
       detail: 'the file is older than the state recorded in cluster.json',
     };
   }
+  if (isIncompleteCopy(found)) {
+    const detail = 'the file was not closed, and the logs with its latest commits are missing';
+    return { status: 'rolled-back', detail };
+  }
   // An empty store without a high-water mark file counts as new. The mark file is created second,
   // so the process must have died while it was creating the store.
   const isNew = found.highWaterMark === null && found.lastNumber === 0 && found.damagedCount === 0;
@@ -132,8 +138,27 @@ export function classifyFoundStore(found: FoundStore): OpenReport {
   return { status: found.meta.isClean ? 'opened' : 'recovered', detail: '' };
 }
 
+type Witnessed = Pick<FoundStore, 'highWaterMark' | 'note' | 'meta' | 'lastNumber' | 'hasLogs'>;
+
+/** Returns the mark or `cluster.json` entry that would show a loss, or `null` if there is none. */
+export function evidenceOf(found: Witnessed): HighWaterMark | RecordedState | null {
+  return isBehindRecordedState(found) || isIncompleteCopy(found)
+    ? found.note!
+    : found.highWaterMark;
+}
+
+/** Returns true if only the SQLite file of an unclosed store is left, as in a backup by SQLite's tools. */
+function isIncompleteCopy({
+  highWaterMark,
+  note = null,
+  meta,
+  hasLogs = true,
+}: Witnessed): boolean {
+  return highWaterMark === null && note !== null && !meta.isClean && !hasLogs;
+}
+
 /** Returns true if the store is older than the state that `cluster.json` records for it. */
-export function isBehindRecordedState({
+function isBehindRecordedState({
   note = null,
   meta,
   lastNumber,
@@ -141,6 +166,8 @@ export function isBehindRecordedState({
   if (note === null) return false;
   return lastNumber < note.commitNumber || note.incarnations.indexOf(meta.incarnation) > 0;
 }
+
+export const MARK_MISSING = 'the high-water mark file, which records the last commit, is missing';
 
 function rollbackProblem({
   highWaterMark,
@@ -150,8 +177,7 @@ function rollbackProblem({
 }: FoundStore): string | null {
   if (damagedCount > 0)
     return `the journal has ${damagedCount} corrupt ${damagedCount === 1 ? 'row' : 'rows'}`;
-  if (highWaterMark === null)
-    return 'the high-water mark file, which records the last commit, is missing';
+  if (highWaterMark === null) return MARK_MISSING;
   if (lastNumber < highWaterMark.commitNumber) {
     return `the file ends at commit ${lastNumber}, but commit ${highWaterMark.commitNumber} was completed`;
   }

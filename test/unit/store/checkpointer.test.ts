@@ -1,17 +1,25 @@
 /** Background checkpoints with a power loss or an implicit close at each step. */
+
 import fs from 'node:fs';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import Database from 'better-sqlite3';
 import { checkNodeLinks } from '../../../workers/directory/directory-names.ts';
+import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import type { StoreDatabase } from '../../../workers/store/store-database.ts';
+import { openStoreFile } from '../../../workers/store/store-file.ts';
 import { Disk } from '../../../workers/wal/disk.ts';
 import { runInBackground } from '../../../workers/wal/disk-steps.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 import { churn, createChurnFile, isChurned, ROUND_COMMITS } from '../../helpers/store/churn.ts';
-import { storeOptions, temporaryFolder } from '../../helpers/store/store-fixture.ts';
+import {
+  bootId,
+  copyStoreFiles,
+  storeOptions,
+  temporaryFolder,
+} from '../../helpers/store/store-fixture.ts';
 import { type FolderImage, SyncedFiles, writeImage } from '../../helpers/store/synced-files.ts';
 
 const posixTest = needing('a POSIX file system', process.platform !== 'win32', test.serial);
@@ -146,3 +154,42 @@ posixTest('a WAL that was pinned and empty when the process died is unpinned', (
   open().close();
   t.false(fs.existsSync(`${file}-wal-pinned`));
 });
+
+for (const deleted of [[], ['-wal'], ['-wal', '-log0', '-log1', '.mark']]) {
+  posixTest(
+    `a restored file gets no pages of a later WAL after deleting ${deleted.join(', ') || 'nothing'}`,
+    async (t) => {
+      const { file, open } = createChurnFile(t, { durability: 'full' });
+      const first = open();
+      churn(first, 3);
+      first.close();
+      const older = fs.readFileSync(file);
+      const store = open();
+      t.teardown(() => store.discard());
+      store.workInBackground!(() => {});
+      let left = 17;
+      for await (const _ of checkpointSteps(store)) if (--left === 0) break;
+
+      const copy = path.join(temporaryFolder(t), 'a.db');
+      fs.writeFileSync(copy, older);
+      for (const suffix of ['-wal', '-wal-pinned', '-log0', '-log1', '.mark'])
+        if (!deleted.includes(suffix)) fs.copyFileSync(file + suffix, copy + suffix);
+      const { database, meta } = openStoreFile(
+        copy,
+        HighWaterMarkFile.read(`${copy}.mark`).walCheckpoint,
+        bootId,
+      );
+      database.close();
+      t.is(meta.writtenNumber, 3);
+      t.true(fs.readFileSync(copy).equals(older));
+
+      const restored = openNodeStore(storeOptions(copy));
+      t.teardown(() => restored.discard());
+      t.is(restored.openReport.status, 'rolled-back');
+      const killed = path.join(temporaryFolder(t), 'a.db');
+      copyStoreFiles(copy, killed);
+      openNodeStore(storeOptions(killed)).discard();
+      t.false(fs.existsSync(`${killed}-wal.mismatched`), "the restored file's own WAL is used");
+    },
+  );
+}

@@ -71,6 +71,11 @@ export class StorePages {
     }
   }
 
+  /** Reads the metadata row of a closed file without SQLite's WAL. Returns `null` if it is corrupt. */
+  static metaWithoutWal(path: string): StoreMeta | null {
+    return readFile(path, StorePages.pageSizeOf(path), (file) => new StorePages(file).meta);
+  }
+
   /** Accepts an unusual page size in the header only if it leads to the metadata row. */
   private static pageSizeOf(path: string): number {
     const field = readFile(path, PAGE_SIZE, (file) => file.read(1).readUInt16BE(PAGE_SIZE_OFFSET));
