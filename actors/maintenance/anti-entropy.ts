@@ -224,7 +224,7 @@ export class AntiEntropy {
       const state = isBuilding ? 'building' : this.stateOf(context, range);
       const hasCorruptData = this.options.trees.hasCorruptData(range);
       const isFirst = message.ranges[index - 1]?.partition !== range.partition;
-      const loss = isFirst ? this.gaps.reportTo(source, range.partition) : null;
+      const loss = isFirst ? this.gaps.report(range.partition) : null;
       return { state, hasCorruptData, loss, epoch: this.options.replica.epochOf(range.partition) };
     });
     context.send(source, syncRootsReply({ requestId: message.requestId, states }));
@@ -271,10 +271,10 @@ export class AntiEntropy {
   onSyncLeaves(context: Context, source: ActorAddress, message: SyncLeaves): void {
     const { trees, transfers } = this.options;
     const isReady = trees.isOwner(message) && !transfers.isFilling(message.partition);
-    const tree =
-      isReady && this.gaps.mayCompare(source, message.partition) ? trees.treeOf(message) : null;
+    const tree = isReady ? trees.treeOf(message) : null;
     const differing = tree === null ? null : tree.differingLeaves(message.leaves);
-    context.send(source, syncLeavesReply({ requestId: message.requestId, differing }));
+    const loss = this.gaps.report(message.partition);
+    context.send(source, syncLeavesReply({ requestId: message.requestId, loss, differing }));
   }
 
   onSyncKeys(context: Context, source: ActorAddress, message: SyncKeys): void {
@@ -283,11 +283,14 @@ export class AntiEntropy {
     // This node does not reply if it is still fetching the range, does not replicate it, or cannot
     // store the GC epoch. The peer then retries later.
     if (!message.isThorough && transfers.isFilling(partition)) return;
-    if (!message.isThorough && !this.gaps.mayCompare(source, partition)) return;
     if (!trees.isOwner(message) || !replica.observeEpoch(context, partition, epoch)) return;
     const { through, wanted, sentCount } = this.keys.compare(context, source, message);
     const known = replica.epochOf(partition);
-    context.send(source, syncKeysReply({ requestId, through, wanted, sentCount, epoch: known }));
+    const loss = this.gaps.report(partition);
+    context.send(
+      source,
+      syncKeysReply({ requestId, loss, through, wanted, sentCount, epoch: known }),
+    );
   }
 
   // -------------------------------------------------------------------------- running comparisons

@@ -8,9 +8,9 @@
  * 2. The keys that a majority has lost stay in a gap until the user accepts the loss.
  * 3. A node with amnesia counts as having lost every key. It inherits the resulting gaps before its
  *    amnesia ends, so that it never vouches for a record that may be outdated.
- * 4. After a restart, a node compares a partition with a peer only once it has reported its gaps to it.
+ * 4. Every reply of a comparison reports the peer's gaps, because it can get new ones at any step.
  */
-import type { ActorAddress, PartitionId } from '../../lib/core/base/address.ts';
+import type { PartitionId } from '../../lib/core/base/address.ts';
 import { type LossReport, rangeOwed } from '../../lib/core/protocol/messages.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import type { GapStatus } from '../../lib/core/runtime/host.ts';
@@ -50,20 +50,17 @@ const LISTED_COUNT_MAX = 1000;
 
 export class GapRepair {
   private readonly options: GapRepairOptions;
-  /** For each partition that had gaps at startup, the peers that have been told. */
-  private readonly informed = new Map<PartitionId, Set<ActorAddress>>();
   /** The gaps that existed when the running sweep began. */
   private swept = new Set<StoredGap>();
   /** The gaps that one sweep could not close. The peers may just have been closing their own. */
   private readonly unclosed = new WeakSet<StoredGap>();
   /** The gaps that two sweeps could not close. */
-  private readonly lost = new WeakSet<StoredGap>();
+  private readonly lost: WeakSet<StoredGap>;
   private readonly accepted = new WeakSet<StoredGap>();
 
   constructor(options: GapRepairOptions) {
     this.options = options;
-    for (const partition of options.metadata.gaps.partitions)
-      this.informed.set(partition, new Set());
+    this.lost = options.metadata.gaps.lost;
   }
 
   get counters(): GapCounters {
@@ -90,15 +87,9 @@ export class GapRepair {
     return this.lost.has(gap) && !this.options.metadata.gaps.isOverwritten(gap);
   }
 
-  /** Returns what this node has lost in a partition, for a peer that starts to compare it. */
-  reportTo(peer: ActorAddress, partition: PartitionId): LossReport | null {
-    this.informed.get(partition)?.add(peer);
+  /** Returns what this node has lost in a partition, for a peer that compares it. */
+  report(partition: PartitionId): LossReport | null {
     return this.options.metadata.lossIn(entirePartitionGap(partition));
-  }
-
-  /** False if the peer's comparison began before this node's store was salvaged. */
-  mayCompare(peer: ActorAddress, partition: PartitionId): boolean {
-    return this.informed.get(partition)?.has(peer) ?? true;
   }
 
   /** Schedules a sweep for all gaps, and drops those of partitions that other nodes have taken over. */

@@ -27,7 +27,7 @@ import type {
   RequestId,
 } from '../../lib/core/base/address.ts';
 import { assert, unreachable } from '../../lib/core/base/assert.ts';
-import { equalBytes } from '../../lib/core/base/bytes.ts';
+import { binaryStringOf, equalBytes } from '../../lib/core/base/bytes.ts';
 import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import {
@@ -185,6 +185,8 @@ export class RangeComparison {
   /** The ranges in which the peer reported corrupt application data. */
   readonly corruptOnPeer: RangeName[] = [];
   readonly peerLosses: PeerLoss[] = [];
+  /** Identifies the reports in {@link peerLosses}, most of which arrive many times. */
+  private readonly knownLosses = new Set<string>();
   /** The number of ranges whose Merkle tree roots differed when they were first compared. */
   differentCount = 0;
   /** The number of keys that were sent to the peer for comparison. */
@@ -426,8 +428,7 @@ export class RangeComparison {
     for (const [index, range] of request.step.ranges.entries()) {
       const { state, hasCorruptData, loss, epoch } = states[index] ?? UNKNOWN;
       if (hasCorruptData) this.corruptOnPeer.push(range);
-      if (loss !== null)
-        this.peerLosses.push({ ...loss, peer: this.plan.peer, partition: range.partition });
+      this.addLoss(range, loss);
       context.probe.sometimes('anti-entropy: a peer has no complete tree', state === 'building');
       const isLater = epoch > replica.epochOf(range.partition);
       const isEpochSaved = replica.observeEpoch(context, range.partition, epoch);
@@ -442,14 +443,23 @@ export class RangeComparison {
     this.selectNextStep(context);
   }
 
+  private addLoss({ partition }: RangeName, loss: LossReport | null): void {
+    if (loss === null) return;
+    const name = [partition, loss.hasAmnesia, ...loss.gaps.map(binaryStringOf)].join();
+    if (this.knownLosses.has(name)) return;
+    this.knownLosses.add(name);
+    this.peerLosses.push({ ...loss, peer: this.plan.peer, partition });
+  }
+
   private isEmpty(range: RangeName): boolean {
     return this.parts.trees.treeOf(range)?.isEmpty ?? false;
   }
 
-  onLeavesReply(context: Context, { requestId, differing }: SyncLeavesReply): void {
+  onLeavesReply(context: Context, { requestId, differing, loss }: SyncLeavesReply): void {
     const request = this.takeRequest(requestId, 'leaves');
     if (request === null) return;
     const { range, suspects } = request.step;
+    this.addLoss(range, loss);
     if (differing === null) {
       this.handleMissingTree(range);
       this.selectNextStep(context);
@@ -471,6 +481,7 @@ export class RangeComparison {
     const request = this.takeRequest(message.requestId, 'keys');
     if (request === null) return;
     const { range } = request.step;
+    this.addLoss(range, message.loss);
     const { wanted } = message;
     let { lostCount } = request.step;
     if (wanted.length > 0) lostCount += this.addPeerCorruption(wanted, request.message);

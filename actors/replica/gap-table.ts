@@ -38,6 +38,8 @@ const PRESENT = new Uint8Array([1]);
 export class GapTable {
   private readonly store: GapStore;
   private readonly byPartition = new Map<PartitionId, PartitionGaps>();
+  /** The gaps that anti-entropy has found no way to close. */
+  readonly lost = new WeakSet<StoredGap>();
 
   constructor(store: GapStore) {
     this.store = store;

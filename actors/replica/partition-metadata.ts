@@ -326,7 +326,9 @@ export class PartitionMetadata {
   /** The number of partitions in which this node may be missing records. */
   get behindCount(): number {
     const repairing = this.gaps.partitions.filter(
-      (partition) => this.syncReason(partition) === 'missed',
+      (partition) =>
+        !this.behind.has(partition) &&
+        this.gaps.of(partition).some((gap) => !this.gaps.lost.has(gap)),
     );
     return this.behind.size + repairing.length;
   }

@@ -11,6 +11,7 @@ import { deleteMutants } from './gallery/deletes.ts';
 import { directWriteMutants } from './gallery/direct-writes.ts';
 import { diskMutants } from './gallery/disks.ts';
 import { fsyncMutants } from './gallery/fsyncs.ts';
+import { gapMutants } from './gallery/gaps.ts';
 import { hintMutants } from './gallery/hints.ts';
 import { jobMutants } from './gallery/jobs.ts';
 import { listingMutants } from './gallery/listings.ts';
@@ -28,6 +29,7 @@ import type { Mutant } from './mutant.ts';
 export const gallery: readonly Mutant[] = [
   ...versionMutants,
   ...storeMutants,
+  ...gapMutants,
   ...fsyncMutants,
   ...quorumMutants,
   ...majorityMutants,

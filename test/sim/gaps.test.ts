@@ -257,3 +257,31 @@ for (const isOutdated of [false, true]) {
     t.deepEqual(gapCounts(), [0, 0, 0]);
   });
 }
+
+test('a salvaged node that has lost its GC epoch keeps its records', async (t) => {
+  const { cluster, world, map, salvage, range } = await open();
+  await cluster.settle(map.delete(['g', 'k4']));
+  await cluster.run(5 * HEAL_MS);
+  const lost = { ...range('k1'), losesMetadata: true };
+  const epoch = world.node(A).metadata.epochOf(lost.partition);
+  t.true(epoch > 0);
+  salvage(A, lost);
+  await cluster.run(HEAL_MS);
+  t.is(world.node(A).metadata.epochOf(lost.partition), epoch);
+  t.like(world.node(A).counters, { emptiedCount: 0, mergeCount: 1, gapCount: 0 });
+});
+
+test('a delete removes the outdated value that all replicas of a lost key store', async (t) => {
+  const { cluster, world, salvage, range } = openEmpty();
+  const bucket = cluster.bucket('b', { codec: json() });
+  await cluster.settle(bucket.set('k', 'old'));
+  await cluster.run(2000);
+  const lost = range('k');
+  for (const node of world.nodes) {
+    salvage(node, lost);
+    if (node !== A) await cluster.run(HEAL_MS);
+  }
+  await t.throwsAsync(cluster.settle(bucket.get('k')), CORRUPT_ERROR);
+  await cluster.settle(bucket.delete('k'));
+  t.deepEqual((await cluster.settle(bucket.get('k'))).siblings, []);
+});

@@ -184,7 +184,11 @@ export class BucketRequests {
     });
     const found = isConditional
       ? await reading
-      : await reading.catch((error) => this.contextOfCorruptKey(error, located, first, endMs));
+      : await reading.catch((error) => {
+          // The nodes may store outdated versions of a lost key, which no read returns.
+          isReplacing = true;
+          return this.contextOfCorruptKey(error, located, first, endMs);
+        });
     return this.write(write, seen ?? found, settings, isReplacing);
   }
 

@@ -153,7 +153,11 @@ export class SequenceNumbers {
    */
   private *findIntact(settings: TimedSettings): Steps<FoundItem> {
     try {
-      return yield* this.options.requests.readReplicas(this.location, 1, settings);
+      const found = yield* this.options.requests.readReplicas(this.location, 1, settings);
+      const { replicationFactor, resolvedUpTo } = decodeRecord(found.value);
+      if (replicationFactor === null) return NONE;
+      // The replica may be outdated, so it does not prove that the last shutdown was clean.
+      return { ...found, value: encodeRecord(replicationFactor, resolvedUpTo, false) };
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
       return NONE;

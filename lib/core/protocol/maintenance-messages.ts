@@ -100,6 +100,7 @@ export type SyncLeavesReply = MessageOf<typeof syncLeavesReply>;
 export const syncLeavesReply = message('replica', 'replica', 'data', (from) => ({
   kind: MessageKind.SyncLeavesReply,
   requestId: from.read(idOfRequest),
+  loss: from.read(optionalLossReport),
   /**
    * A bitmap in which bit i is set if leaf i differs, or `null` if the receiver's tree is
    * incomplete.
@@ -144,6 +145,7 @@ export type SyncKeysReply = MessageOf<typeof syncKeysReply>;
 export const syncKeysReply = message('replica', 'replica', 'data', (from) => ({
   kind: MessageKind.SyncKeysReply,
   requestId: from.read(idOfRequest),
+  loss: from.read(optionalLossReport),
   /** The last key that was compared, or `null` if the entire interval was. */
   through: from.read(optionalKey),
   /** The keys whose records the replying node needs from the requester. */

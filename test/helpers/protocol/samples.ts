@@ -187,7 +187,11 @@ export const samples = {
     states: [{ state: 'equal', hasCorruptData: false, loss: null, epoch: 3 }],
   }),
   SyncLeaves: messages.syncLeaves({ requestId, ...range, leaves: value }),
-  SyncLeavesReply: messages.syncLeavesReply({ requestId, differing: Uint8Array.of(5, 128) }),
+  SyncLeavesReply: messages.syncLeavesReply({
+    loss: null,
+    requestId,
+    differing: Uint8Array.of(5, 128),
+  }),
   SyncKeys: messages.syncKeys({
     isThorough: false,
     ...named,
@@ -197,6 +201,7 @@ export const samples = {
     through: key,
   }),
   SyncKeysReply: messages.syncKeysReply({
+    loss: null,
     requestId,
     through: key,
     wanted: [key],

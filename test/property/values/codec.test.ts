@@ -327,7 +327,9 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
   SyncLeaves: fc
     .record({ requestId, partition, replicationFactor: count, leaves: blob })
     .map(messages.syncLeaves),
-  SyncLeavesReply: fc.record({ requestId, differing: optionalBlob }).map(messages.syncLeavesReply),
+  SyncLeavesReply: fc
+    .record({ requestId, loss, differing: optionalBlob })
+    .map(messages.syncLeavesReply),
   SyncKeys: fc
     .tuple(
       fc.record({
@@ -343,7 +345,14 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
     )
     .map(([head, interval, names]) => messages.syncKeys({ ...head, ...interval, ...names })),
   SyncKeysReply: fc
-    .record({ requestId, through: fc.option(key), wanted: keys, sentCount: fc.nat(1000), epoch })
+    .record({
+      requestId,
+      loss,
+      through: fc.option(key),
+      wanted: keys,
+      sentCount: fc.nat(1000),
+      epoch,
+    })
     .map(messages.syncKeysReply),
   CollectCheck: digestedRecords.map(messages.collectCheck),
   CollectCheckReply: fc

@@ -50,8 +50,8 @@ for (const damagedCount of [2, 3]) {
     await cluster.settle(map.set('k', 1));
     await cluster.runUntilQuiet();
     for (const id of cluster.nodeIds.slice(0, damagedCount)) {
-      // The map also stores a metadata record.
-      while (cluster.node(id).rotRecord() !== 'k');
+      // The map also stores a metadata record. The second hit destroys the item's version too.
+      for (let hit = 0; hit < 2; hit++) while (cluster.node(id).rotRecord() !== 'k');
     }
     await t.throwsAsync(cluster.settle(map.get('k')), { code: 'RINGLET_RECORD_CORRUPT' });
     const lines = [JSON.stringify({ map: 'm', key: 'k', json: 2 })];

@@ -1,0 +1,154 @@
+/** Bugs in the handling of the gaps that corruption leaves. */
+import { type Mutant, threeCopies } from '../mutant.ts';
+
+const FILE = 'test/sim/gaps.test.ts';
+
+export const gapMutants: readonly Mutant[] = [
+  {
+    id: 'gaps-stay-open',
+    bug: 'anti-entropy never closes a gap',
+    checkers: ['I4'],
+    changes: [
+      {
+        file: 'actors/maintenance/gap-repair.ts',
+        replace: 'judge.lostPartsOf(gap)',
+        by: '[gap]',
+      },
+    ],
+    plan: {
+      ...threeCopies,
+      faults: ['salvage'],
+      isWithinModel: true,
+      rounds: 2,
+      durationMs: 2000,
+      operationsPerSecond: 50,
+    },
+    seedCountMax: 40,
+  },
+  {
+    id: 'get-ignores-gaps',
+    bug: 'a get trusts replicas that have its key in a gap',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/request/reads/get-coordinator.ts',
+        replace: 'request.core.gapSlots !== 0',
+        by: 'false',
+      },
+    ],
+    test: { file: FILE, title: 'overwritten (known: fingerprints)' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'scan-ignores-gaps',
+    bug: 'a scan passes keys that a majority has lost',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/request/scan-coordinator.ts',
+        replace: 'scan.losses.length > 0',
+        by: 'false',
+      },
+    ],
+    test: { file: FILE, title: 'overwritten (known: fingerprints)' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'sync-closes-lost-gaps',
+    bug: 'anti-entropy closes a gap that a majority shares',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/maintenance/gap-repair.ts',
+        replace: 'judge.lostPartsOf(gap)',
+        by: '[]',
+      },
+    ],
+    test: { file: FILE, title: 'overwritten (known: fingerprints)' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'wiped-node-inherits-no-gaps',
+    bug: 'a wiped node vouches for what it copied from the only, outdated replica',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/maintenance/gap-repair.ts',
+        replace: 'judge.inheritedGaps()',
+        by: '[]',
+      },
+    ],
+    test: { file: FILE, title: 'a wiped node' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'gaps-have-the-default-factor',
+    bug: 'a gap is judged as if all buckets had the default number of replicas',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/maintenance/loss-judge.ts',
+        replace: 'from >= MAP_START',
+        by: 'true',
+      },
+    ],
+    test: { file: FILE, title: 'a bucket with one replica' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'ring-change-ignores-gaps',
+    bug: 'a new replica node takes over from a node with gaps',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/maintenance/sweep.ts',
+        replace: 'loss.gaps.length > 0',
+        by: 'false',
+      },
+    ],
+    test: { file: FILE, title: 'evidence of a loss (N=1)' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'outdated-record-repairs',
+    bug: 'any intact record silently replaces a corrupt one',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/replica/replica.ts',
+        replace: 'return isProven ||',
+        by: 'return true ||',
+      },
+    ],
+    test: { file: FILE, title: 'an outdated replica does not replace' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'salvage-counts-as-amnesia',
+    bug: 'a salvaged node discards its intact records when it relearns a GC epoch',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/core/store/opening.ts',
+        replace: "return 'gaps';",
+        by: "return 'promises';",
+      },
+    ],
+    test: { file: FILE, title: 'lost its GC epoch' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'lost-intents-block-recovery',
+    bug: 'a gap over internal records makes all maps unavailable',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/map/intent-records.ts',
+        replace: 'skipsLostKeys: true',
+        by: 'skipsLostKeys: false',
+      },
+    ],
+    test: { file: FILE, title: 'lost internal records' },
+    seedCountMax: 0,
+  },
+];
