@@ -130,5 +130,6 @@ test('fault model: only wipes, restores, corruption and node removal count as da
     'rot-journal',
     'rot-meta',
     'remove',
+    'salvage',
   ]);
 });
