@@ -262,8 +262,8 @@ class RealSide {
   damageFile(): void {
     if (!fs.existsSync(this.file)) return;
     const bytes = fs.readFileSync(this.file);
-    bytes[0] = 0;
-    fs.writeFileSync(this.file, bytes);
+    fs.writeFileSync(this.file, bytes.fill(0));
+    fs.rmSync(`${this.file}-wal`, { force: true });
   }
 
   wipe(what: 'directory' | 'file' | 'mark'): void {

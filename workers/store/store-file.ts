@@ -217,7 +217,7 @@ export function openStoreFile(
  * closing it would delete the WAL, and with it the evidence.
  */
 function checkInterruptedCheckpoint(file: string, bootId: string): void {
-  const meta = runBlocking(StorePages.peek(file, (pages) => pages.meta));
+  const meta = runBlocking(StorePages.peek(file, (pages) => pages.metaOfAnyFormat()));
   if (meta === null || isSameBoot(meta.bootId, bootId)) {
     throw new CorruptFileError('the write-ahead log was truncated during a checkpoint');
   }

@@ -11,6 +11,7 @@ import path from 'node:path';
 import { binaryStringOf } from '../../../lib/core/base/bytes.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
+import { coversKey, filledMarkOf, readGaps } from '../../../lib/core/store/gaps.ts';
 import { type SpaceName, spaceNames } from '../../../lib/core/store/keyspace-id.ts';
 import type { PartitionStore, StoreEntry } from '../../../lib/core/store/partition-store.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
@@ -39,8 +40,11 @@ export function noFlips(): FlipCounts {
 
 const TURN_COUNT = 480;
 const IMAGE_COUNT = 12;
-/** A corrupt store may fail several times before its file is quarantined. */
+/** A corrupt store may fail several times before its file is salvaged. */
 const REPAIR_ATTEMPT_COUNT = 4;
+
+/** The keys of the metadata rows that salvage adds. */
+const SALVAGE_METADATA = /^(gap:|filled-|salvage$|behind$)/;
 
 type Place = Pick<TurnPut, 'space' | 'partition' | 'key'>;
 
@@ -168,11 +172,18 @@ class Trial {
       }
       if (found !== null && !isReported)
         return `${name} has a stale value from turn ${turnOf(found)}`;
+      if (
+        store.openReport.status === 'salvaged' &&
+        place.space === 'records' &&
+        !isInGap(store, place)
+      )
+        return `${name} is missing or stale outside the gaps`;
       silent.push(name);
     }
     for (const [space, { partition, key, record }] of allEntries(store)) {
       const name = nameOf({ space, partition, key });
       const found = contentOf(record);
+      if (space === 'notes' && isReported && SALVAGE_METADATA.test(key)) continue;
       if (found !== 'damaged' && !this.image.history.has(`${name}=${found}`)) {
         return `${name}, which was never written, is listed`;
       }
@@ -245,6 +256,15 @@ function open(file: string, isSuspect = false): NodeStore {
   // With these options, the high-water mark is updated before each commit returns.
   return openNodeStore(
     storeOptions(file, { durability: 'normal', limits: crashLimits, isSuspect }),
+  );
+}
+
+function isInGap({ notes }: NodeStore, { partition, key }: Place): boolean {
+  return readGaps(notes).some(
+    (gap) =>
+      gap.partition === partition &&
+      coversKey(gap, key) &&
+      notes.get(partition, filledMarkOf(gap, key)) === null,
   );
 }
 

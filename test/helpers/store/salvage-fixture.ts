@@ -120,10 +120,10 @@ export class SalvageFixture {
   }
 
   /**
-   * Opens the store, and throws unless each record is either current, or absent and in a gap.
+   * Opens the store, and throws unless each record is current, marked as corrupt, or absent and in a gap.
    *
    * @param change By default, the store is salvaged even if opening it would find no corruption.
-   * @returns the number of existing records that are in gaps
+   * @returns the number of existing records that are corrupt or in gaps
    */
   countLost(when = '', change: Partial<NodeStoreOptions> = { corruption: 'a test' }): number {
     const store = this.open(change);
@@ -141,10 +141,10 @@ export class SalvageFixture {
         );
         const found = textOf(store.get(partition, key));
         assert.ok(
-          found === expected || (found === null && isInGap),
+          found === expected || found === 'CORRUPT' || (found === null && isInGap),
           `${when}: record ${index} is ${found?.slice(0, 20)}`,
         );
-        if (isInGap && expected !== null) lostCount++;
+        if (found === 'CORRUPT' || (isInGap && expected !== null)) lostCount++;
       }
       return lostCount;
     } finally {

@@ -4,6 +4,7 @@
  */
 import fs from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
+import { coversKey, readGaps } from '../../../lib/core/store/gaps.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';
 import { PAGE_SIZE } from '../../../workers/store/store-file.ts';
 import { runFlips } from '../../helpers/flips/byte-flips.ts';
@@ -42,7 +43,7 @@ function createFile(t: ExecutionContext): string {
   return file;
 }
 
-test('a store file that is truncated within a page is quarantined unless no data was lost', (t) => {
+test('a store file that is truncated within a page never loses a record silently', (t) => {
   const statuses = new Set<string>();
   const pageCount = fs.statSync(createFile(t)).size / PAGE_SIZE;
   for (let page = 1; page < pageCount; page++) {
@@ -50,14 +51,17 @@ test('a store file that is truncated within a page is quarantined unless no data
     fs.truncateSync(file, page * PAGE_SIZE + 100);
     const store = openNodeStore(storeOptions(file));
     const isThere = store.get(partitionId(1), keyOf('key 49')) !== null;
-    t.is(store.openReport.status, isThere ? 'opened' : 'quarantined');
+    const isInGap = readGaps(store.notes).some(
+      (gap) => gap.partition === 1 && coversKey(gap, keyOf('key 49')),
+    );
+    t.true(isThere || isInGap || store.openReport.status === 'quarantined');
     statuses.add(store.openReport.status);
     store.close();
   }
-  t.true(statuses.has('quarantined'));
+  t.true(statuses.has('salvaged'));
 });
 
-test('a store is quarantined for corruption that only shows when its write-ahead log is replayed', async (t) => {
+test('a store is repaired after corruption that only shows when its write-ahead log is replayed', async (t) => {
   // With this seed, the second file is truncated at an offset that none of SQLite's checks reads.
   const counts = { storeCount: 0, clusterCount: 0, storeLossCount: 2, clusterLossCount: 0 };
   const { losses } = await runFlips(quickFolder(t), { seed: 24, ...counts });

@@ -7,7 +7,7 @@ import fs from 'node:fs';
 import { createRequire } from 'node:module';
 import type { ExecutionContext } from 'ava';
 import Database from 'better-sqlite3';
-import { Cluster, type ClusterEvent, type RingletError, string } from '../../../lib/index.ts';
+import { Cluster, type RingletError, string } from '../../../lib/index.ts';
 import { PAGE_SIZE } from '../../../workers/store/store-file.ts';
 import { openThreads } from '../../helpers/cluster/cluster-threads.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
@@ -74,7 +74,7 @@ for (const [what, lose] of Object.entries(losses)) {
   });
 }
 
-test('if all nodes detect corruption at run time, the cluster becomes unavailable and at most one store is quarantined', async (t) => {
+test('if all nodes detect corruption at run time, each salvages its store, and only lost keys fail', async (t) => {
   const dataDir = temporaryFolder(t);
   const before = await Cluster.open({ dataDir, nodes: 3, threads: 1, seed: 1 });
   const bucket = before.bucket('b', { codec: string });
@@ -83,22 +83,21 @@ test('if all nodes detect corruption at run time, the cluster becomes unavailabl
   await before.close();
   for (const id of ['a', 'b', 'c']) damagePageOf(`${dataDir}/${id}.db`, 'value of k250,');
 
-  await using cluster = await Cluster.open({ dataDir, threads: 1 });
-  const refused = new Set<string>();
-  const look = (event: ClusterEvent) => {
-    if (event.type === 'down' && /^the node failed to start/.test(event.reason))
-      refused.add(event.node);
-  };
-  cluster.events.recent.forEach(look);
-  cluster.events.on(look);
+  const salvaged = new Set<string>();
+  await using cluster = await Cluster.open({
+    dataDir,
+    threads: 1,
+    requestTimeoutMs: 30_000,
+    onMigrationProgress: ({ node, isSalvage, migratedBytes, totalBytes }) => {
+      if (isSalvage && migratedBytes === totalBytes) salvaged.add(node);
+    },
+  });
+  const after = cluster.bucket('b', { codec: string });
   await askUntil(
-    () => refused,
-    ({ size }) => size >= 2,
+    async () => (await t.throwsAsync<RingletError>(after.get('k250', { r: 3 }))).code,
+    (code) => salvaged.size === 3 && code === 'RINGLET_RECORD_CORRUPT',
   );
-  const kept = fs.readdirSync(dataDir).filter((name) => name.includes('corrupt'));
-  t.true(kept.length <= 1, 'at most one store is quarantined');
-  const { code } = await t.throwsAsync<RingletError>(cluster.bucket('b').get('k1'));
-  t.is(code, 'RINGLET_UNAVAILABLE');
+  t.regex((await after.get('k1')).siblings[0]!, /^value of k1,/);
 });
 
 test('a cluster in which two of three nodes lost their stores opens only after their high-water marks are deleted', async (t) => {

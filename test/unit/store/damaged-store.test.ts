@@ -1,6 +1,6 @@
 /**
- * Tests that a store with a corrupt file or journal serves no wrong value, and quarantines files
- * that it cannot read.
+ * Tests that a store with a corrupt file or journal serves no wrong value, and salvages or
+ * quarantines files that it cannot read.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -139,18 +139,23 @@ function damagePageOf(file: string, text: string): void {
   fs.writeFileSync(file, bytes.fill(0xff, start, start + 100));
 }
 
-/** Asserts that the next open quarantines the file, and that the one after it does not. */
-async function checkSetAside(t: ExecutionContext, open: () => NodeStore): Promise<void> {
-  for (const status of ['quarantined', 'opened'] as const) {
+/** Asserts that the next open reports a loss, and that the one after it does not. */
+async function checkReportedOnce(
+  t: ExecutionContext,
+  loss: 'salvaged' | 'rolled-back',
+  open: () => NodeStore,
+): Promise<void> {
+  for (const status of [loss, 'opened'] as const) {
     const store = open();
     t.is(store.openReport.status, status);
+    t.is(textAt(store, 'key 100'), 'v'.repeat(100));
     putAndCommit(store, 'k', 'the node has noted the loss');
     await untilDurable(store);
     store.close();
   }
 }
 
-test('a get or scan that reads a corrupt page fails, and the file is quarantined', async (t) => {
+test('a get or scan that reads a corrupt page fails, and the file is salvaged', async (t) => {
   for (const meet of [
     (store: NodeStore) => store.get(partitionId(2), keyOf('key 302')),
     (store: NodeStore) => store.entries(partitionId(2), null, 100),
@@ -161,11 +166,11 @@ test('a get or scan that reads a corrupt page fails, and the file is quarantined
     t.is(store.openReport.status, 'opened', 'opening does not read every record');
     t.throws(() => meet(store), { code: 'RINGLET_STORE_FAILED' });
     store.discard();
-    await checkSetAside(t, open);
+    await checkReportedOnce(t, 'salvaged', open);
   }
 });
 
-test('a store is quarantined if recovery of a corrupt journal also hits a corrupt page', async (t) => {
+test('a store is salvaged if recovery of a corrupt journal also hits a corrupt page', async (t) => {
   const { file, open } = createLongFile(t);
   const store = open({ limits: defaultLimits });
   putAndCommit(store, 'other', 'of a damaged row');
@@ -175,7 +180,7 @@ test('a store is quarantined if recovery of a corrupt journal also hits a corrup
   store.discard();
   damagePageOf(file, 'key 302');
   damageText(file, 'of a damaged row');
-  await checkSetAside(t, () => open({ limits: defaultLimits }));
+  await checkReportedOnce(t, 'rolled-back', () => open({ limits: defaultLimits }));
   t.deepEqual(openFilesIn(path.dirname(file)), []);
 });
 
@@ -209,7 +214,6 @@ test('a store opens normally after its corrupt file is replaced with an intact c
     store.entries(partitionId(2), null, 100);
   });
   store.discard();
-  t.throws(() => open({ hasPeers: false }), { code: 'RINGLET_STORE_CORRUPT' });
   fs.writeFileSync(file, sound);
   const again = open({ hasPeers: false });
   t.is(again.openReport.status, 'opened');
@@ -217,15 +221,18 @@ test('a store opens normally after its corrupt file is replaced with an intact c
   again.discard();
 });
 
-const damages: Record<string, (file: string) => void> = {
+const totalDamages: Record<string, (file: string) => void> = {
   'random bytes': (file) => fs.writeFileSync(file, randomBytes(30_000)),
   'only a few bytes': (file) => fs.writeFileSync(file, 'SQLite'),
   'no content': (file) => fs.writeFileSync(file, ''),
-  'its second half missing': (file) => fs.truncateSync(file, fs.statSync(file).size >> 1),
   "another application's database": (file) => {
     fs.rmSync(file);
     new Database(file).exec('CREATE TABLE note (text)').close();
   },
+};
+
+const localDamages: typeof totalDamages = {
+  'its second half missing': (file) => fs.truncateSync(file, fs.statSync(file).size >> 1),
   'a schema format that SQLite does not know': (file) => flipByte(file, 47),
   'a corrupt byte in its metadata row': (file) => damageText(file, 'boot-1'),
   'an unexpected trigger': (file) => {
@@ -245,8 +252,9 @@ const damages: Record<string, (file: string) => void> = {
   },
 };
 
-for (const [title, damage] of Object.entries(damages)) {
-  test(`a store file with ${title} is quarantined, not deleted`, (t) => {
+for (const [title, damage] of Object.entries({ ...totalDamages, ...localDamages })) {
+  const status = title in localDamages ? 'salvaged' : 'quarantined';
+  test(`a store file with ${title} is ${status}, not deleted`, (t) => {
     const { file, open } = createFile(t);
     const store = open();
     fill(store);
@@ -255,10 +263,10 @@ for (const [title, damage] of Object.entries(damages)) {
       damage(file);
       const damaged = fs.readFileSync(file);
       const again = open();
-      t.is(again.openReport.status, 'quarantined');
+      t.is(again.openReport.status, status);
       t.true(again.openReport.detail.includes(`corrupt-${number}`));
       t.not(again.incarnation, store.incarnation);
-      t.is(prefixLength(t, again), 0);
+      t.is(prefixLength(t, again), status === 'salvaged' ? 10 : 0);
       t.true(fs.readFileSync(`${file}.corrupt-${number}`).equals(damaged));
       fill(again);
       again.close();

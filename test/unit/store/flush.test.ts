@@ -53,7 +53,7 @@ test.serial('a power loss during a flush leaves keys, values and the manifest co
   for (const [number, image] of images.entries()) {
     writeImage(image, folder);
     const opened = openNodeStore(storeOptions(path.join(folder, 'a.db'), { bootId: 'boot-2' }));
-    t.not(opened.openReport.status, 'quarantined', `${number}: ${opened.openReport.detail}`);
+    t.notRegex(opened.openReport.detail, /renamed/, `${number}: ${opened.openReport.detail}`);
     t.true(isChurned(opened), `${number}`);
     opened.discard();
   }

@@ -340,7 +340,7 @@ test('after an I/O error, a store still detects lost commits, corruption and mis
   bytes[0] = 0;
   fs.writeFileSync(file, bytes);
   const damaged = open({ isSuspect: true });
-  t.is(damaged.openReport.status, 'quarantined');
+  t.is(damaged.openReport.status, 'salvaged');
   damaged.close();
   for (const suffix of ['', '.mark']) fs.rmSync(file + suffix);
   const gone = open({ isSuspect: true });

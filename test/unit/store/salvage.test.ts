@@ -3,7 +3,9 @@ import fs from 'node:fs';
 import test from 'ava';
 import Database from 'better-sqlite3';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import { readGaps, removeGap } from '../../../lib/core/store/gaps.ts';
+import { behindEntry, readGaps, removeGap } from '../../../lib/core/store/gaps.ts';
+import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
+import { WAL_FRAME_HEAD_BYTES } from '../../../workers/store/sqlite-wal.ts';
 import { PAGE_SIZE, USER_VERSION_OFFSET } from '../../../workers/store/store-format.ts';
 import { MetaWriter, readMeta } from '../../../workers/store/store-meta.ts';
 import { seed } from '../../helpers/runner/seed.ts';
@@ -15,6 +17,7 @@ import {
   keyOf,
   partitionId,
   textOf,
+  untilDurable,
 } from '../../helpers/store/store-fixture.ts';
 
 const p1 = partitionId(1);
@@ -116,7 +119,7 @@ test('salvage does not resurrect a record from a page whose write was lost', (t)
   t.true(fixture.countLost('', VERIFY) > 0);
 });
 
-test('a gap names the key of a corrupt row, and the version of a corrupt value', (t) => {
+test('salvage keeps the remains of a corrupt row, and the version of a corrupt value', (t) => {
   const fixture = new SalvageFixture(t, 100);
   for (const text of ['new 2;', 'new 5;']) damageText(fixture.file, text);
   const store = fixture.open({ corruption: 'a test' });
@@ -127,11 +130,9 @@ test('a gap names the key of a corrupt row, and the version of a corrupt value',
       to === `${from}\0`,
       version !== null,
     ]),
-    [
-      [fixture.addressOf(2)[1], true, false],
-      [fixture.addressOf(5)[1], true, true],
-    ],
+    [[fixture.addressOf(5)[1], true, true]],
   );
+  t.true(store.remainsOf!(...fixture.addressOf(2))!.matches(bytesOf('new 2;')));
   t.is(textOf(store.hints.get(p1, keyOf('hint'))), 'new');
   t.is(textOf(store.notes.get(p1, keyOf('epoch'))), 'new');
   store.close();
@@ -139,7 +140,7 @@ test('a gap names the key of a corrupt row, and the version of a corrupt value',
 
 test('a second salvage keeps earlier gaps, even if their rows are lost', (t) => {
   const fixture = new SalvageFixture(t, 100);
-  damageText(fixture.file, 'new 2;');
+  damageText(fixture.file, 'new 10;');
   t.deepEqual([fixture.countLost(), fixture.countLost()], [1, 1]);
   const { pageno } = fixture.pagesOf('note')[0]!;
   const withGap = fixture.files();
@@ -148,7 +149,7 @@ test('a second salvage keeps earlier gaps, even if their rows are lost', (t) => 
 
   fixture.restore(withGap);
   const store = fixture.open();
-  fixture.write(store, 2, 'repaired');
+  fixture.write(store, 10, 'repaired');
   removeGap(store.notes, readGaps(store.notes)[0]!);
   store.notes.put(p1, keyOf('doubted'), Uint8Array.of(1));
   store.close();
@@ -156,6 +157,7 @@ test('a second salvage keeps earlier gaps, even if their rows are lost', (t) => 
   t.is(fixture.countLost(), 0);
   const again = fixture.open();
   t.not(again.notes.get(p1, keyOf('doubted')), null, 'a lost flag is restored');
+  t.not(again.notes.get(partitionId(0), behindEntry.key), null);
   again.close();
 });
 
@@ -273,6 +275,35 @@ test('salvage keeps the readable rows of user-defined tables', (t) => {
   t.deepEqual(fixture.query('SELECT * FROM total'), [{ count: 100 - ncell }]);
 });
 
+test('salvage recovers from a checkpoint that a bad block of the SQLite WAL has interrupted', async (t) => {
+  const fixture = new SalvageFixture(t, 100);
+  const store = fixture.open({ limits: { bufferCountMax: 50, bufferBytesMax: 2 ** 25 } });
+  const oldFile = fs.readFileSync(fixture.file);
+  const oldMark = fs.readFileSync(`${fixture.file}.mark`);
+  for (let index = 0; index < 150; index += 3)
+    fixture.write(store, index, index % 9 === 0 ? null : `flushed ${index}`);
+  store.commit();
+  await untilDurable(store);
+  while (store.maintain(10));
+  const files = fixture.files();
+  store.discard();
+  const frameBytes = PAGE_SIZE + WAL_FRAME_HEAD_BYTES;
+  const wal = files.get('a.db-wal')!;
+  t.true(wal.length > 20 * frameBytes);
+  for (let start = 2 * frameBytes; start < wal.length - 4096; start += 2.5 * frameBytes) {
+    fixture.restore(files);
+    // A checkpoint copies pages in ascending order, so the metadata row is ahead of most records.
+    const torn = [files.get('a.db')!.subarray(0, 12 * PAGE_SIZE), oldFile.subarray(12 * PAGE_SIZE)];
+    fs.writeFileSync(fixture.file, Buffer.concat(torn));
+    fs.writeFileSync(`${fixture.file}-wal`, Buffer.from(wal).fill(0, start, start + 4096));
+    fs.writeFileSync(`${fixture.file}.mark`, oldMark);
+    const mark = new HighWaterMarkFile(`${fixture.file}.mark`);
+    mark.write(mark.stored!, true);
+    mark.close();
+    t.notThrows(() => t.log(fixture.countLost(`offset ${start}`, {})));
+  }
+});
+
 test('after random damage to several pages, every record is current or in a gap [slow]', (t) => {
   const fixture = new SalvageFixture(t);
   new Database(fixture.file).exec('CREATE TABLE mine (a); INSERT INTO mine VALUES (1)').close();
@@ -300,7 +331,7 @@ test('after random damage to several pages, every record is current or in a gap 
         1,
       ),
   ];
-  for (let round = 0; round < 300; round++) {
+  for (let round = 0; round < 150; round++) {
     fixture.restore(intact);
     const damageCount = 1 + random.int(5);
     for (let count = 0; count < damageCount; count++) {

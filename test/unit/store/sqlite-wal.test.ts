@@ -107,7 +107,7 @@ test('a store keeps all records if a fully checkpointed WAL is truncated, corrup
   end();
 });
 
-test('a store is quarantined if its WAL is truncated after an incomplete checkpoint', async (t) => {
+test('a store is salvaged if its WAL is truncated after an incomplete checkpoint', async (t) => {
   const { copy, logEnd, end } = await killedStore(t);
   const copyUnfinished = () => {
     const image = copy();
@@ -126,7 +126,8 @@ test('a store is quarantined if its WAL is truncated after an incomplete checkpo
     fs.truncateSync(`${image}-wal`, size);
     const store = open(image);
     // SQLite itself deletes WALs, so a missing one is no evidence of a loss.
-    t.is(store.openReport.status, size < LOG_HEAD_BYTES ? 'recovered' : 'quarantined', `${size}`);
+    t.is(store.openReport.status, size < LOG_HEAD_BYTES ? 'recovered' : 'salvaged', `${size}`);
+    t.deepEqual(valuesIn(store), ['new'], `${size}`);
     store.discard();
   }
 

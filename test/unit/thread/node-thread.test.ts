@@ -126,7 +126,7 @@ test('a node quarantines its store if it hits a corrupt page while loading its m
   await setImmediate();
   t.deepEqual(
     statuses,
-    ['quarantined', 'rolled-back', 'recovered'],
+    ['salvaged', 'salvaged', 'recovered'],
     'the loss is reported until the node has recorded it',
   );
 });

@@ -16,12 +16,12 @@ export interface IndexRow {
 
 export const END = '\uffff';
 
-export class Hole {
-  /** The unverified positions of the corrupt rows nearby. */
-  readonly positions: readonly string[];
+export class Hole<Row> {
+  /** The rows nearby that fail their checksums. Their positions may be wrong. */
+  readonly corruptRows: readonly Row[];
 
-  constructor(positions: readonly string[]) {
-    this.positions = positions;
+  constructor(corruptRows: readonly Row[]) {
+    this.corruptRows = corruptRows;
   }
 }
 
@@ -48,7 +48,7 @@ export class IndexScan<Row extends IndexRow> {
    *
    * @param path The page numbers from the root of the tree to that of the subtree.
    */
-  *rows(path: readonly number[], end: string = END): Generator<Row | Hole | undefined, void> {
+  *rows(path: readonly number[], end: string = END): Generator<Row | Hole<Row> | undefined, void> {
     const { items, hole } = yield* this.itemsOf(path, end);
     yield hole;
     for (const [index, item] of items.entries()) {
@@ -66,13 +66,13 @@ export class IndexScan<Row extends IndexRow> {
   private *itemsOf(
     path: readonly number[],
     end: string,
-  ): Generator<undefined, { items: Item<Row>[]; hole: Hole | undefined }> {
+  ): Generator<undefined, { items: Item<Row>[]; hole: Hole<Row> | undefined }> {
     const { tree } = this;
     const page = readBtreePage(tree.file, path.at(-1)!, 'index');
     const children = new Set(tree.childrenOf(path, page, 'index'));
     const pointers = pointersOf(page);
     const rows = new Map<string, Row>();
-    const corrupt: string[] = [];
+    const corrupt: Row[] = [];
     /** The upper bound of each child according to the page. */
     const bounds = new Map([[page?.lastChild, end]]);
     for (const cell of page?.cells ?? []) {
@@ -81,7 +81,7 @@ export class IndexScan<Row extends IndexRow> {
       if (row.isIntact) {
         rows.set(row.position, row);
         bounds.set(cell.child, row.position);
-      } else corrupt.push(row.position);
+      } else corrupt.push(row);
     }
     const hasValidPointers =
       new Set(pointers).size === pointers.length && pointers.every((child) => children.has(child));

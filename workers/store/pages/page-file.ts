@@ -51,17 +51,18 @@ export class PageFile {
     this.walDescriptor = ifExists(() => fs.openSync(walPath, 'r'));
     if (this.walDescriptor === null) return;
     const frames: [pageNumber: number, offset: number][] = [];
-    let committedCount = 0;
+    let [committedCount, copiedCount] = [0, 0];
     for (const frame of readWalFrames(this.walDescriptor, this.pageSize)) {
       const { pageNumber, offset, isValid } = frame;
       frames.push([pageNumber, offset]);
       if (isValid && frame.isCommit) committedCount = frames.length;
-      // SQLite ignores this frame, but a checkpoint has already copied it. The first page proves
-      // nothing, because it is also written without a change.
-      this.isTorn ||=
-        !isValid && pageNumber > 1 && frame.page.equals(this.readFromFile(pageNumber));
+      // The first page proves nothing, because it is also written without a change.
+      if (pageNumber > 1 && frame.page.equals(this.readFromFile(pageNumber)))
+        copiedCount = frames.length;
       yield;
     }
+    // SQLite ignores the frames after the last intact commit, even if a checkpoint has copied some.
+    this.isTorn ||= copiedCount > committedCount;
     const pageCountMax = 2 * (this.pageCount + frames.length);
     for (const [pageNumber, offset] of this.isTorn ? frames : frames.slice(0, committedCount)) {
       if (pageNumber > pageCountMax) continue;

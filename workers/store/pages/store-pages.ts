@@ -64,7 +64,7 @@ export class StorePages {
     const pages = yield* StorePages.open(path, checkpoint);
     try {
       const result = read(pages);
-      for (const error of pages.file.readErrors.values()) throw error;
+      if (pages.file.readErrors.size > 0) throw pages.file.readErrors.values().next().value;
       return result;
     } finally {
       pages.file.close();
@@ -109,11 +109,12 @@ export class StorePages {
    * or differs from that format in one bit.
    */
   isCorruptVersion(version: number): boolean {
-    if (this.meta === null) return false;
+    const meta = this.metaOfAnyFormat();
+    if (meta === null) return false;
     const isOneBitFrom = (format: number) => Number.isInteger(Math.log2(format ^ version));
     return (
       version > PLAUSIBLE_VERSION_MAX ||
-      [...this.meta.formats, ...this.legacyFormats()].some(isOneBitFrom)
+      (this.meta === null ? this.legacyFormats() : meta.formats).some(isOneBitFrom)
     );
   }
 
@@ -136,6 +137,14 @@ export class StorePages {
     return isCurrent && [this.rootOf('record'), lastRoot].some(isEmpty);
   }
 
+  /** Works like {@link meta} for formats before 6 too, whose tables only the schema locates. */
+  metaOfAnyFormat(): VerifiedMeta | null {
+    const root = this.schemaRows().find(([, name]) => name === 'meta')?.[3];
+    return (
+      this.meta ?? (Number.isInteger(root) ? this.metaIn(this.file.read(root as number)) : null)
+    );
+  }
+
   /** Returns all intact versions of the metadata row in the file and in SQLite's WAL. */
   metaVersions(): StoreMeta[] {
     return this.file.versionsOf(this.rootOf('meta')).flatMap((page) => this.metaIn(page) ?? []);
@@ -143,8 +152,12 @@ export class StorePages {
 
   /** Returns the unverified names of the tables, indexes and views in the schema. */
   schemaNames(): unknown[] {
+    return this.schemaRows().map(([, name]) => name);
+  }
+
+  private schemaRows(): unknown[][] {
     return [...new PageTree(this.file).tableLeaves(1)].flatMap(([, { cells }]) =>
-      cells.map((cell) => readRow(this.file, cell)[1]),
+      cells.map((cell) => readRow(this.file, cell)),
     );
   }
 

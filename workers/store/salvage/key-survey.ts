@@ -14,7 +14,7 @@ import {
 } from '../../../lib/core/store/keyspace-id.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import type { Column } from '../pages/btree-page.ts';
-import { Hole, type IndexRow, IndexScan } from '../pages/index-scan.ts';
+import { byPosition, Hole, type IndexRow, IndexScan } from '../pages/index-scan.ts';
 import type { PageTree } from '../pages/page-tree.ts';
 import type { StorePages } from '../pages/store-pages.ts';
 import { entryOf, type TableEntry } from '../tables/key-row.ts';
@@ -32,22 +32,23 @@ import {
 
 export interface FoundRow extends IndexRow {
   readonly entry: TableEntry;
+  readonly sealed: Uint8Array;
 }
 
-/** Intact rows and ranges with missing rows, and `undefined` wherever the survey may pause. */
+/** Rows with verified keys and ranges with missing rows, and `undefined` wherever the survey may pause. */
 type Findings = Generator<FoundRow | KeyRange | undefined, void>;
 
 /** Surveys one key table. */
 export class KeySurvey {
   private readonly ranges: Iterable<KeyRange>;
-  private readonly scan: Generator<FoundRow | Hole | undefined, void>;
+  private readonly scan: Generator<FoundRow | Hole<FoundRow> | undefined, void>;
   private readonly firstKeyspace: number;
   private readonly isTorn: boolean;
   private readonly isLogged: (position: string) => boolean;
   /** The next intact row, or `null` at the end of the table. */
   private next: FoundRow | null = null;
   /** The holes between the previous row and {@link next}. */
-  private readonly holes = new Set<Hole>();
+  private readonly holes = new Set<Hole<FoundRow>>();
 
   /** @param isLogged Returns true if the write-ahead log supersedes the row at a position. */
   constructor(
@@ -127,8 +128,8 @@ export class KeySurvey {
     const missing = hasUnlisted ? null : missingRanges(range, listed, found);
     // An unlisted row may have been deleted. Its page is then outdated, and so may its neighbors be.
     if (missing === null) return yield { ...range, fingerprints: null };
-    const corrupt = [...holes].flatMap(({ positions }) => positions).sort();
-    for (const part of missing) yield* narrowToKeys(part, corrupt);
+    const corrupt = [...holes].flatMap(({ corruptRows }) => corruptRows).sort(byPosition);
+    for (const part of missing) yield* narrowToRows(part, corrupt);
   }
 }
 
@@ -149,7 +150,12 @@ function decodeRow(
     end: bytes.length,
     valueId: Number(valueId),
   });
-  return { position: positionOf(keyspaceId, key), entry, isIntact: entry.record !== CORRUPT };
+  return {
+    position: positionOf(keyspaceId, key),
+    entry,
+    sealed: bytes,
+    isIntact: entry.record !== CORRUPT,
+  };
 }
 
 function fingerprintAt(position: string): string {
@@ -183,10 +189,9 @@ function missingRanges(
   return ranges;
 }
 
-/** Replaces a range with single keys if the keys of its corrupt rows account for all that is missing. */
-function narrowToKeys(range: KeyRange, corrupt: readonly string[]): KeyRange[] {
-  const inside = corrupt.filter((position) => range.from <= position && position < range.to);
-  return inside.map(fingerprintAt).join('') === range.fingerprints
-    ? inside.map(rangeOfKey)
-    : [range];
+/** Replaces a range with its corrupt rows if their keys account for all that is missing. */
+function narrowToRows(range: KeyRange, corrupt: readonly FoundRow[]): (FoundRow | KeyRange)[] {
+  const inside = corrupt.filter(({ position }) => range.from <= position && position < range.to);
+  const fingerprints = inside.map(({ position }) => fingerprintAt(position)).join('');
+  return fingerprints === range.fingerprints ? inside : [range];
 }

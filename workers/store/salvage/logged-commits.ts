@@ -19,6 +19,8 @@ export interface LoggedCommits {
   readonly rollback: OpenReport | null;
   /** True if a row of the tables may be outdated although the log does not supersede it. */
   readonly mayHaveStaleRows: boolean;
+  /** True if it is unknown whether the last session acknowledged writes before their fsync. */
+  readonly mayBeBehind: boolean;
   /** The metadata row of the new file. */
   readonly meta: StoreMeta;
 }
@@ -70,6 +72,7 @@ export function* readLoggedCommits(
   return {
     buffer,
     rollback: report.status === 'rolled-back' ? report : null,
+    mayBeBehind: pages.meta === null && !isClean,
     mayHaveStaleRows: isTorn && !hasRecentFlushes,
     // Salvage counts as a commit that is in no log, so a continuous backup copies the new file.
     meta: {

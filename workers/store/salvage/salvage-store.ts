@@ -4,7 +4,8 @@
  * file's manifest, it keeps only a few numbers per page in memory.
  *
  * Invariants:
- * 1. Outside its gaps, the new store has exactly the records of the old one, unless it reports a rollback.
+ * 1. Outside its gaps, the new store has exactly the records of the old one, unless it reports a
+ *    rollback. A corrupt row whose key the manifest confirms stays a corrupt record.
  * 2. The old files are only read and renamed.
  * 3. After a crash or an error at any point, the next open repeats or completes the salvage.
  */

@@ -5,6 +5,7 @@
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { firstIndexOf } from '../../../lib/core/base/search.ts';
 import {
+  behindEntry,
   coversKey,
   entirePartitionGap,
   filledMarkOf,
@@ -49,6 +50,7 @@ export class SalvagedRows {
   /** The number of gaps whose keys are unknown. */
   private unknownCount = 0;
   private hasLostHints = false;
+  private hasLostMetadata = false;
   private readonly source: SalvageSource;
   private readonly mayHaveEarlierGaps: boolean;
 
@@ -89,17 +91,24 @@ export class SalvagedRows {
       yield* this.addGap(entirePartitionGap(partition as PartitionId), true);
     }
     yield metadataRow(0 as PartitionId, RECORD_COUNT_KEY, REMOVAL);
+    if (this.hasLostMetadata || log.mayBeBehind)
+      yield metadataRow(0 as PartitionId, behindEntry.key, behindEntry.record);
   }
 
   private readonly isLogged = (position: string): boolean =>
     this.source.log.buffer.get(keyspaceAt(position), keyAt(position)) !== null;
 
-  private *copyRow(space: SpaceName, { position, entry }: FoundRow): Changes {
+  private *copyRow(space: SpaceName, { position, entry, sealed }: FoundRow): Changes {
     if (this.isLogged(position)) return;
     const { key, complete } = entry;
     const record = complete === undefined ? entry.record : this.source.values.read(complete);
     if (record !== CORRUPT) return yield { keyspaceId: keyspaceAt(position), key, record };
-    const version = { digest: complete!, outline: entry.record as Uint8Array };
+    if (space === 'records' && complete === undefined) {
+      // The row is kept as corrupt, because its remains can prove that a peer has the same record.
+      this.lostCount++;
+      return yield { keyspaceId: keyspaceAt(position), key, record, remains: sealed };
+    }
+    const version = complete ? { digest: complete, outline: entry.record as Uint8Array } : null;
     yield* this.recordLoss(space, rangeOfKey(position), version);
   }
 
@@ -109,6 +118,7 @@ export class SalvagedRows {
       if (space === 'records') yield* this.addGap({ ...lost, version }, true);
       else if (space === 'hints') this.hasLostHints = true;
       else {
+        this.hasLostMetadata = true;
         for (const key of lostFlags(lost)) yield metadataRow(lost.partition, key, PRESENT);
         if (this.mayHaveEarlierGaps && mayHaveHeldGap(lost, partitionCount)) {
           yield* this.addGap(entirePartitionGap(lost.partition), false);
@@ -120,16 +130,11 @@ export class SalvagedRows {
   /** @param isNew True if the records were lost after the logged commits, which then supersede them. */
   private *addGap(gap: Gap, isNew: boolean): Changes {
     const { partition, fingerprints } = gap;
-    const filled = isNew ? this.loggedKeysIn(gap) : [];
+    const logged = isNew ? this.loggedKeysIn(gap) : [];
+    if (logged.map((key) => keyFingerprint(partition, key)).join('') === fingerprints) return;
+    const filled = logged.filter((key) => coversKey(gap, key));
     if (fingerprints === null) this.unknownCount++;
-    else {
-      const rest = filled.reduce(
-        (left, key) => left.replace(keyFingerprint(partition, key), ''),
-        fingerprints,
-      );
-      if (rest === '') return;
-      this.lostCount += rest.length;
-    }
+    else this.lostCount += Math.max(0, fingerprints.length - filled.length);
     // The gap keeps all of its fingerprints, because a new key in the log can share one with a lost key.
     const { key: id, record } = gapEntry(gap, this.source.log.meta.writtenNumber);
     yield metadataRow(partition, id, record);
@@ -141,7 +146,7 @@ export class SalvagedRows {
     const keys = this.source.log.buffer.sortedKeys(gap.partition);
     const start = firstIndexOf(keys, (key) => key >= gap.from);
     const end = firstIndexOf(keys, (key) => gap.to !== null && key >= gap.to);
-    return keys.slice(start, end).filter((key) => coversKey(gap, key));
+    return keys.slice(start, end);
   }
 }
 

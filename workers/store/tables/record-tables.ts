@@ -66,6 +66,8 @@ export const createRecordTablesSql: string = [
 /** A record to write. It is `REMOVAL` to remove the key, or `CORRUPT` to keep it as corrupt. */
 export interface TableChange extends StoreEntry {
   readonly keyspaceId: KeyspaceId;
+  /** What is left of the column `sealed` of a `CORRUPT` record. */
+  readonly remains?: Uint8Array;
 }
 
 /** A file with more corrupt values than this counts as corrupt as a whole. */
@@ -307,7 +309,10 @@ export class RecordTables implements Layer {
     return next;
   }
 
-  private putRow({ keyspaceId, key, record }: TableChange, old: KeyRow | null): HashedKey {
+  private putRow(
+    { keyspaceId, key, record, remains = NO_BYTES }: TableChange,
+    old: KeyRow | null,
+  ): HashedKey {
     const keyHash = old?.keyHash ?? hashOfKey(keyspaceId, key);
     const hasOldValue = old !== null && old.valueId !== 0;
     let valueId = 0;
@@ -317,7 +322,7 @@ export class RecordTables implements Layer {
       this.values.update(old, record);
       valueId = old.valueId;
     } else valueId = this.values.insert(keyHash, record);
-    const sealed = record === CORRUPT ? NO_BYTES : sealRow(keyspaceId, key, keyHash, record);
+    const sealed = record === CORRUPT ? remains : sealRow(keyspaceId, key, keyHash, record);
     this.tableOf(keyspaceId).put(keyspaceId, key, valueId, sealed);
     return old ?? { key, keyHash };
   }
