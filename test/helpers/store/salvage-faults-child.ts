@@ -28,7 +28,8 @@ function failEachCall(operation: IoRule['operation']): void {
     fault.clear();
     assert.equal(fixture.countLost(`call ${skip}`, {}), 0);
     assert.deepEqual(fixture.files().get('a.db.corrupt-1'), files.get('a.db'));
-    if (fault.failureCount() > 0) continue;
+    // On a disk that is full from the start, salvage attempts no write.
+    if (fault.failureCount() > 0 || skip === 0) continue;
     assert.ok(skip > 3, 'the fault has applied');
     return;
   }

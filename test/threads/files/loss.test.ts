@@ -8,13 +8,14 @@ import { createRequire } from 'node:module';
 import type { ExecutionContext } from 'ava';
 import Database from 'better-sqlite3';
 import { Cluster, type RingletError, string } from '../../../lib/index.ts';
+import { salvageStore } from '../../../workers/store/salvage/salvage-store.ts';
 import { PAGE_SIZE } from '../../../workers/store/store-file.ts';
 import { openThreads } from '../../helpers/cluster/cluster-threads.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
 import { snapshotOf } from '../../helpers/store/data-folder.ts';
 import { copyLiveDirectory } from '../../helpers/store/live-copy.ts';
-import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
+import { storeOptions, temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 const KEY_COUNT = 20;
 
@@ -316,4 +317,14 @@ test('a directory that contains only high-water marks is rejected instead of bec
   for (const file of ['a.db', 'cluster.json']) fs.rmSync(`${dataDir}/${file}`);
   await t.throwsAsync(Cluster.open({ dataDir }), { code: 'RINGLET_STORE_ROLLED_BACK' });
   t.false(fs.existsSync(`${dataDir}/cluster.json`));
+});
+
+test('a cluster completes a salvage that was interrupted between its renames', async (t) => {
+  const dataDir = await filledFolder(t, 1);
+  const file = `${dataDir}/a.db`;
+  const { clusterId } = JSON.parse(fs.readFileSync(`${dataDir}/cluster.json`, 'utf8'));
+  const options = storeOptions(file, { clusterId, markPath: `${dataDir}/marks/a.mark` });
+  for (const _ of salvageStore(options, 'a test')) if (!fs.existsSync(file)) break;
+  t.true(fs.existsSync(`${file}-salvaged`));
+  t.is(await countKeys(dataDir), KEY_COUNT);
 });

@@ -49,8 +49,9 @@ test('salvage survives a kill or a power loss at any step [slow]', (t) => {
       if (!images.some((other) => isSameImage(image, other))) images.push(image);
     }
   };
-  runBlocking(openStoreSteps(fixture.options()), disk.onBegin).discard();
+  const salvaged = runBlocking(openStoreSteps(fixture.options()), disk.onBegin);
   for (const stop of stops) stop();
+  salvaged.discard();
 
   t.true(images.some((image) => !image.has('a.db')));
   for (const [index, image] of images.entries()) {

@@ -275,9 +275,9 @@ test('salvage keeps the readable rows of user-defined tables', (t) => {
   t.deepEqual(fixture.query('SELECT * FROM total'), [{ count: 100 - ncell }]);
 });
 
-test('salvage recovers from a checkpoint that a bad block of the SQLite WAL has interrupted', async (t) => {
+test('salvage recovers from a checkpoint that a bad block of the SQLite WAL has interrupted [slow]', async (t) => {
   const fixture = new SalvageFixture(t, 100);
-  const store = fixture.open({ limits: { bufferCountMax: 50, bufferBytesMax: 2 ** 25 } });
+  const store = fixture.open({ limits: { bufferCountMax: 30, bufferBytesMax: 2 ** 25 } });
   const oldFile = fs.readFileSync(fixture.file);
   const oldMark = fs.readFileSync(`${fixture.file}.mark`);
   for (let index = 0; index < 150; index += 3)
@@ -290,6 +290,7 @@ test('salvage recovers from a checkpoint that a bad block of the SQLite WAL has 
   const frameBytes = PAGE_SIZE + WAL_FRAME_HEAD_BYTES;
   const wal = files.get('a.db-wal')!;
   t.true(wal.length > 20 * frameBytes);
+  const lostCounts: number[] = [];
   for (let start = 2 * frameBytes; start < wal.length - 4096; start += 2.5 * frameBytes) {
     fixture.restore(files);
     // A checkpoint copies pages in ascending order, so the metadata row is ahead of most records.
@@ -300,8 +301,9 @@ test('salvage recovers from a checkpoint that a bad block of the SQLite WAL has 
     const mark = new HighWaterMarkFile(`${fixture.file}.mark`);
     mark.write(mark.stored!, true);
     mark.close();
-    t.notThrows(() => t.log(fixture.countLost(`offset ${start}`, {})));
+    lostCounts.push(fixture.countLost(`offset ${start}`, {}));
   }
+  t.true(lostCounts.filter((count) => count === 0).length > lostCounts.length / 2);
 });
 
 test('after random damage to several pages, every record is current or in a gap [slow]', (t) => {

@@ -103,7 +103,7 @@ test('a thread reports progress while it opens a store and while it closes one [
   );
 });
 
-test('a node quarantines its store if it hits a corrupt page while loading its metadata', async (t) => {
+test('a node salvages its store if it hits a corrupt page while loading its metadata', async (t) => {
   const storePath = `${temporaryFolder(t)}/a.db`;
   const left = openNodeStore(storeOptions(storePath));
   for (let index = 0; index < 32 * 20; index++) {

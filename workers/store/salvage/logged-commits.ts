@@ -2,7 +2,7 @@
 import { knownDurableNumber, type OpenReport } from '../../../lib/core/store/opening.ts';
 import type { DiskSteps } from '../../wal/disk-steps.ts';
 import { logSuffixes } from '../../wal/file-names.ts';
-import { LogFile, ROW_HEAD_BYTES } from '../../wal/log-file.ts';
+import { LogFile } from '../../wal/log-file.ts';
 import { replay } from '../../wal/wal-replay.ts';
 import { seedOf, WriteAheadLog } from '../../wal/write-ahead-log.ts';
 import { WriteBuffer } from '../../wal/write-buffer.ts';
@@ -96,10 +96,10 @@ function* readLogBounds({ path, clusterId, nodeId }: NodeStoreOptions): DiskStep
   const bounds: LogBounds = { starts: [], endNumber: 0, corruptCount: 0 };
   for (const suffix of logSuffixes) {
     const { rows, bytes } = yield* new LogFile(path + suffix, seedOf(clusterId, nodeId)).read();
-    const hasLostStart = rows.length === 0 || (rows[1]?.start ?? 0) > ROW_HEAD_BYTES;
+    const hasLostStart = rows[0]?.start !== 0;
     if (bytes.length > 0 && hasLostStart) bounds.corruptCount++;
     if (rows.length === 0) continue;
-    bounds.starts.push(rows[0]!.commitNumber);
+    bounds.starts.push(rows[0]!.commitNumber - Number(hasLostStart));
     bounds.endNumber = Math.max(bounds.endNumber, rows.at(-1)!.commitNumber);
   }
   return bounds;
