@@ -413,7 +413,10 @@ export async function copyRows(
       at += size;
       if (size > 0) continue;
       if (commitNumberAt(slice, 0) > lastNumber) return;
-      slice = Buffer.allocUnsafe(lengthAt(slice, 0));
+      const length = lengthAt(slice, 0);
+      // The copy ends at a corrupt header. Verification shows whether the backup needed the rest.
+      if (length <= slice.length || length > end - at) return;
+      slice = Buffer.allocUnsafe(length);
     }
   } finally {
     await Promise.all([from.close(), to.close()]);
@@ -427,7 +430,7 @@ function wholeRows(slice: Buffer, lastNumber: number): number {
   let end = 0;
   while (end + ROW_HEAD_BYTES <= slice.length && commitNumberAt(slice, end) <= lastNumber) {
     const next = end + lengthAt(slice, end);
-    if (next > slice.length) break;
+    if (next < end + ROW_HEAD_BYTES || next > slice.length) break;
     end = next;
   }
   return end;
