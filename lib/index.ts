@@ -311,6 +311,9 @@ export class Cluster extends RunningCluster<NodeStats> {
    * Writes an online backup of the cluster to a new directory. The backup is a consistent snapshot
    * that includes every write acknowledged before the call.
    *
+   * The backup is verified before it counts. If that reveals corruption, the affected nodes are
+   * salvaged and repaired, and the backup is taken again.
+   *
    * Open the backup with `Cluster.open({ dataDir })`, or examine it with `ringlet inspect`. A
    * failed backup leaves no files behind.
    *
@@ -320,7 +323,8 @@ export class Cluster extends RunningCluster<NodeStats> {
    * RINGLET_DATADIR also if an old backup cannot be deleted, in which case the new one is kept.
    * RINGLET_OPTION_INVALID with durability `memory`. RINGLET_NODE_STOPPED if a node starts or stops
    * during the backup. RINGLET_OVERLOADED if another backup is running or the write rate is too
-   * high. RINGLET_ABORTED, RINGLET_CLOSED.
+   * high. RINGLET_STORE_CORRUPT if corruption remains after the repair. If only some records are
+   * lost, the backup is kept, but replaces no intact one. RINGLET_ABORTED, RINGLET_CLOSED.
    * @example
    * await cluster.backup('./monday', { onProgress: console.log });
    * await cluster.backup('./backups', { keep: 7 });
@@ -329,13 +333,9 @@ export class Cluster extends RunningCluster<NodeStats> {
     const names = { keep: true, signal: true, onProgress: true } as const;
     const { keep, signal, onProgress } = readOptions('backup option', options, names);
     const others = { signal, onProgress: onProgress && bindContext(onProgress) };
-    if (keep === undefined || typeof folder !== 'string') return this.backUp(folder, others);
-    checkInteger('keep', keep, 1, Number.MAX_SAFE_INTEGER);
-    const retention = this.hostModule;
-    const result = await this.backUp(retention.nextBackupPath(folder), others);
-    const { removed, modified, error } = await retention.deleteOldBackups(result.path, keep);
-    if (error !== null) throw error;
-    return { ...result, removed, modified };
+    if (keep !== undefined) checkInteger('keep', keep, 1, Number.MAX_SAFE_INTEGER);
+    const source = { backUp: this.backUp, repair: this.repair.bind(this) };
+    return this.hostModule.backUpAndRetain(source, folder, { keep, ...others });
   }
 }
 

@@ -10,6 +10,7 @@ export { isHandingOver } from '../lib/api/cluster/ring/ring-status.ts';
 export { resolveCommand } from '../lib/core/network/resolve-command.ts';
 export { spaceNames } from '../lib/core/store/keyspace-id.ts';
 export { acceptLosses } from './directory/accept-losses.ts';
+export { readUnrepairedNodes, unrepairedLossError } from './directory/backup-loss.ts';
 export { probeCluster, searchCluster } from './directory/cluster-search.ts';
 export { checkMounted } from './directory/directory-layout.ts';
 export {
@@ -36,11 +37,13 @@ export {
   isExpiringBackup,
   newTimedName,
   nextBackupPath,
+  removeIfEmpty,
   timedNames,
   timeOfName,
 } from './host/backup-retention.ts';
-export { type OpenedHost, openHost } from './host/open-host.ts';
+export { type HostHandle, type OpenedHost, openHost } from './host/open-host.ts';
 export { ThreadHost } from './host/thread-host.ts';
+export { backUpOrRepair } from './host/verified-backup.ts';
 export { findLostRecords, isPartlyDamaged } from './inspect/diagnosis.ts';
 export { copyDirectory } from './inspect/directory-copy.ts';
 export {

@@ -5,12 +5,18 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import {
+  backUpOrRepair,
   checkName,
   deleteOldBackups,
   describeModified,
   findMissingNodes,
+  type HostHandle,
+  hostOf,
   nextBackupPath,
   prepareDirectory,
+  readUnrepairedNodes,
+  removeIfEmpty,
+  unrepairedLossError,
 } from '../../workers/internal.ts';
 import { follow } from '../backup/follow.ts';
 import { surveyDataDirectory } from '../terminal/data-directory-survey.ts';
@@ -60,9 +66,26 @@ export async function backup(
       const onProgress = ({ copiedBytes }: { readonly copiedBytes: number }) => {
         doneBytes = copiedBytes;
       };
-      return { ...(await cluster.backup(backupPath, { signal, onProgress })), isExact: !isCopy };
+      const host = hostOf(cluster) as HostHandle;
+      let wasCorrupt = false;
+      const repair = () => {
+        wasCorrupt = true;
+        return cluster.repair({ signal });
+      };
+      const steps = { backUp: host.backUp.bind(host), repair };
+      const saved = await backUpOrRepair(steps, backupPath, { signal, onProgress });
+      wasCorrupt ||= cluster.events.recent.some(
+        (event) => event.type === 'store' && event.status === 'salvaged',
+      );
+      if (wasCorrupt) output.remark(corruptionWarning(source !== survey.path));
+      return { ...saved, isExact: !isCopy };
     });
-  const result = await useOrCopy(survey.path, terminal, work, parentOfCopy(backupPath));
+  const result = await useOrCopy(survey.path, terminal, work, parentOfCopy(backupPath)).catch(
+    (error: unknown) => {
+      if (keep !== undefined) removeIfEmpty(backupPath);
+      throw error;
+    },
+  );
   output.say(`Backed up to ${result.path} (${plural(result.bytes, 'byte')}).`);
   if (!result.isExact) {
     output.remark(
@@ -80,6 +103,10 @@ export async function backup(
       `The backup is partial, because the files of these nodes are unavailable: ${missingNodes.join(', ')}. It has only the records that the other nodes hold. Mount their disks or run \`ringlet recover\`, then back up again.`,
     );
   }
+  const unrepairedNodes = readUnrepairedNodes(result.path);
+  if (unrepairedNodes.length > 0) {
+    output.remark(errorLine(unrepairedLossError(result.path, unrepairedNodes)));
+  }
   const retention =
     keep === undefined ? null : await deleteOldBackups(result.path, keep, survey.path);
   const { removed = [], foreign = [], modified = [], error = null } = retention ?? {};
@@ -90,12 +117,18 @@ export async function backup(
     );
   }
   for (const name of modified) output.remark(`Warning: ${describeModified(name)}`);
-  output.result({ ...result, removed, modified, missingNodes });
+  output.result({ ...result, removed, modified, missingNodes, unrepairedNodes });
   if (error !== null) {
     output.remark(errorLine(error));
     return ExitStatus.Failed;
   }
-  return missingNodes.length === 0 ? ExitStatus.Ok : ExitStatus.Failed;
+  return missingNodes.length + unrepairedNodes.length === 0 ? ExitStatus.Ok : ExitStatus.Failed;
+}
+
+function corruptionWarning(isCopy: boolean): string {
+  return isCopy
+    ? 'Warning: The source has corrupt or lost records, which this command can repair only in the backup. Check the source with `ringlet inspect`. An application that has it open can repair it with `cluster.repair()`.'
+    : 'Warning: The data directory had corrupt or lost records, so a repair ran before the backup. Check its disk.';
 }
 
 /**

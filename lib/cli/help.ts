@@ -297,6 +297,10 @@ application opened it with shared: true. Otherwise, items may be copied at
 different times. To get a consistent snapshot in that case, use --follow, or
 call cluster.backup() in the application.
 
+Every backup is verified. If the source is corrupt, it is repaired and copied
+again. If records remain lost, the command exits with 1, and --keep deletes no
+intact backup.
+
 The target is a local path, not a URL or remote:path. To keep a backup in S3 or
 on another machine, upload the finished backup with another tool.
 

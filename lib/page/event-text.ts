@@ -32,6 +32,10 @@ export function describeEvent(event: LoggedEvent, zones: readonly Zone[]): strin
       return event.detail;
     case 'wipe':
       return `Node ${event.node} was wiped`;
+    case 'corrupt':
+      return `A page in the file of node ${event.node} was corrupted`;
+    case 'repaired':
+      return `Node ${event.node} is repaired: it has recovered all records that salvage could not read`;
     case 'pause':
       return `Node ${event.node} is paused (frozen)`;
     case 'resume':

@@ -8,6 +8,7 @@ import path from 'node:path';
 import { quote, RingletError } from '../../lib/core/errors.ts';
 import { createPrivateFile } from '../system/sync-files.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
+import { recordUnrepairedNodes } from './backup-loss.ts';
 import { type ClusterFile, type ClusterMembers, writeCluster } from './cluster-file.ts';
 import { attempt } from './directory-error.ts';
 import {
@@ -33,9 +34,10 @@ export interface BackupDirectory {
   /**
    * Completes the backup by writing `cluster.json`. All files of the nodes must already be durable.
    *
+   * @param unrepairedIds The nodes whose stores have corrupt records or gaps.
    * @throws {RingletError} RINGLET_DATADIR
    */
-  finish(members: ClusterMembers): void;
+  finish(members: ClusterMembers, unrepairedIds?: readonly string[]): void;
   /** Deletes the incomplete backup: the files of these nodes and the cluster's metadata. */
   discard(nodeIds: readonly string[]): void;
 }
@@ -61,7 +63,8 @@ export function createBackupDirectory(name: string, cluster: () => ClusterFile):
   return {
     path: directory,
     filesOf: (nodeId) => storeFilesIn(directory, nodeId),
-    finish(members) {
+    finish(members, unrepairedIds = []) {
+      attempt(name, () => recordUnrepairedNodes(directory, unrepairedIds));
       // The directory entries must be durable before `cluster.json` marks the backup as complete.
       attempt(name, () => syncDirectoryEntries(directory));
       writeCluster(directory, { ...cluster(), ...members });

@@ -3,7 +3,7 @@
  * deletes the rest. `cluster.backup()` with `keep`, `ringlet backup --keep` and the restore points
  * of a continuous backup all use this file.
  *
- * Retention runs after a new backup is complete. It keeps `keep` complete backups, including the
+ * Retention runs after a new backup is verified. It keeps `keep` complete backups, including the
  * new one. An incomplete backup does not count, and is deleted once it is a day old. A deletion
  * first renames `cluster.json`, which marks the backup as incomplete, and removes that file last.
  *
@@ -18,10 +18,12 @@
  *    each other. This assumes that the clock is not set back, because a backup with a future time
  *    counts as the oldest.
  * 5. If the newest backup is missing a node, the last backup that has that node is not deleted.
+ * 6. A backup with unrepaired loss does not count when intact backups are deleted.
  */
 import fs from 'node:fs';
 import path from 'node:path';
 import { problemOf, quote, RingletError } from '../../lib/core/errors.ts';
+import { readUnrepairedNodes } from '../directory/backup-loss.ts';
 import type { ClusterFile } from '../directory/cluster-file.ts';
 import {
   CLUSTER_FILE,
@@ -88,6 +90,15 @@ export function nextBackupPath(target: string): string {
     throw new RingletError('RINGLET_DATADIR', problem, { advice });
   }
   return path.join(directory, newTimedName(directory, Math.floor(hostTime.wallMs)));
+}
+
+/** Removes the empty directory that a failed backup has left at {@link nextBackupPath}. */
+export function removeIfEmpty(backup: string): void {
+  try {
+    fs.rmdirSync(backup);
+  } catch {
+    // The directory was never created, or a concurrent backup is using it.
+  }
 }
 
 /** Reads the cluster ID from a JSON file. Returns `null` if the file is missing, unreadable or corrupt. */
@@ -233,9 +244,15 @@ function findExpired(
     } else if (isComplete) (isModified(backup) ? ignored.modified : complete).push(name);
     else if (timeOfName(name) < hostTime.wallMs - UNFINISHED_MS_MAX) abandoned.push(name);
   }
-  const surplus = complete.slice(0, Math.max(0, complete.length + 1 - keep));
-  const lastWithNode = (ownId === null ? [] : findMissingNodes(newest)).map((id) =>
-    complete.findLast((name) => hasStore(path.join(target, name), id)),
+  const isIntact = (name: string) => readUnrepairedNodes(path.join(target, name)).length === 0;
+  const all = [...complete, path.basename(newest)];
+  const intact = all.filter(isIntact);
+  const retained = isIntact(path.basename(newest)) ? intact.slice(-keep) : intact;
+  const surplus = all.slice(0, -keep).filter((name) => !retained.includes(name));
+  const lastWithNode = (ownId === null ? [] : findMissingNodes(newest)).flatMap((id) =>
+    [complete, intact].map((list) =>
+      list.findLast((name) => hasStore(path.join(target, name), id)),
+    ),
   );
   const spared = [...overlapping, ...lastWithNode];
   return [...surplus.filter((name) => !spared.includes(name)), ...abandoned];

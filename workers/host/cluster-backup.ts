@@ -7,14 +7,22 @@
  * 1. Each thread copies the files of its nodes between its turns.
  * 2. All threads pause briefly for the consistent cut. This takes milliseconds, regardless of the
  *    stores' size.
- * 3. The copied stores receive the commits up to the cut. `cluster.json` is written last, so an
- *    incomplete backup cannot be opened.
+ * 3. The copied stores receive the commits up to the cut.
+ * 4. The copied stores are verified. If one is corrupt, the backup is discarded, and its node checks
+ *    and salvages its own files.
+ * 5. `cluster.json` is written last, so an incomplete or unverified backup cannot be opened.
  */
 import fs from 'node:fs';
 import path from 'node:path';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { invalidOption, readOptions } from '../../lib/core/base/check.ts';
-import { checkAborted, isRingletError, problemOf, RingletError } from '../../lib/core/errors.ts';
+import {
+  checkAborted,
+  isRingletError,
+  messageOf,
+  problemOf,
+  RingletError,
+} from '../../lib/core/errors.ts';
 import type { BackupDirectory } from '../directory/backup-directory.ts';
 import type { ClusterMembers } from '../directory/cluster-file.ts';
 import type { DataDirectory } from '../directory/data-directory.ts';
@@ -24,11 +32,15 @@ import { hostTime } from '../system/host-time.ts';
 import type { ThreadApi } from '../thread/node-thread.ts';
 import type { Control } from '../transport/control.ts';
 import type { BackupProgress } from '../transport/thread-messages.ts';
+import { hasUnrepairedLoss, verifyCopies } from './backup-verifier.ts';
 import type { HostPhase } from './host-state.ts';
 import type { ThreadFleet } from './thread-fleet.ts';
 
 /** The maximum number of attempts to pause all threads at the same time. */
 const CUT_ATTEMPTS = 10;
+
+/** The advice that identifies, also across processes, the error for lost records in intact files. */
+export const REPAIR_ADVICE = 'Call `cluster.repair()`, then back up again.';
 
 /** Options for `cluster.backup`. */
 export interface BackupOptions {
@@ -50,7 +62,13 @@ export interface BackupOptions {
 }
 
 /** The backup options that the host handles. The caller handles `keep` by deleting old backups. */
-export type SnapshotOptions = Omit<BackupOptions, 'keep'>;
+export interface SnapshotOptions extends Omit<BackupOptions, 'keep'> {
+  /**
+   * True if the caller has already tried to repair the cluster. A backup with corrupt records or gaps
+   * is then marked as such instead of being discarded.
+   */
+  readonly isLastAttempt?: boolean;
+}
 
 /** The result of `cluster.backup`. */
 export interface BackupResult {
@@ -92,6 +110,8 @@ type ThreadCall = (control: Control<ThreadApi>, nodes: readonly BackupNode[]) =>
 export interface BackupHost {
   readonly directory: DataDirectory;
   readonly phase: HostPhase;
+  /** Returns how often nodes have stopped because of an error in their stores. */
+  storeFailureCount(): number;
   nodes(): readonly BackupNode[];
   /**
    * Returns a thread's control port, or `null` if the thread has exited. A closing host keeps its
@@ -105,6 +125,8 @@ export interface BackupHost {
   readonly callAll: ThreadFleet['callAll'];
   /** Returns the current members and ring in the form that `cluster.json` stores. */
   members(): ClusterMembers;
+  /** Makes a node verify its files, and salvage them if they are corrupt. */
+  salvage(address: ActorAddress): Promise<void>;
 }
 
 /** Backs up a running cluster into the directory `name`. This implements `Cluster.backup`. */
@@ -113,27 +135,46 @@ export async function backUpCluster(
   name: string,
   options: SnapshotOptions,
 ): Promise<BackupResult> {
-  const given = readOptions('backup option', options, { signal: true, onProgress: true });
+  const given = readOptions('backup option', options, {
+    signal: true,
+    onProgress: true,
+    isLastAttempt: true,
+  });
   if (typeof name !== 'string') {
     throw invalidOption('backup target', name, 'the path of a directory', 'RINGLET_DATADIR_NAME');
   }
-  for (;;) {
-    checkAborted('backup()', given.signal);
-    host.phase.checkNotClosed();
-    // A starting node counts as down, but its files must not be copied like those of a closed store.
-    if (!host.nodes().some(({ isStarting }) => isStarting)) break;
-    await hostTime.sleep(START_POLL_MS);
-  }
+  // A starting node counts as down, but its files must not be copied like those of a closed store.
+  while (hasStartingNode(host, given.signal)) await hostTime.sleep(START_POLL_MS);
   const copy = host.directory.createBackupDirectory(name);
   const backup = new ClusterBackup(host, copy, given);
+  const failureCount = host.storeFailureCount();
   try {
     return { path: copy.path, bytes: await backup.run() };
   } catch (error) {
     // The cleanup often fails for the same reason as the backup, and must not hide that reason.
     await backup.discard().catch(() => {});
-    backup.checkNodes(error);
-    throw error;
+    const isCorrupt = isRingletError(error, 'RINGLET_STORE_CORRUPT');
+    // A read or the scrub may find the corruption first, which interrupts the backup.
+    const isPreempted = host.storeFailureCount() !== failureCount && given.isLastAttempt !== true;
+    if (!isCorrupt && !isPreempted) {
+      backup.checkNodes(error);
+      throw error;
+    }
+    await backup.salvageSources();
+    if (isCorrupt) throw error;
+    const problem = 'backup(): the store of a node failed during the backup';
+    throw new RingletError('RINGLET_STORE_CORRUPT', problem, {
+      cause: error,
+      advice: 'Run the backup again.',
+    });
   }
+}
+
+/** @throws {RingletError} RINGLET_ABORTED, RINGLET_CLOSED */
+function hasStartingNode(host: BackupHost, signal: AbortSignal | undefined): boolean {
+  checkAborted('backup()', signal);
+  host.phase.checkNotClosed();
+  return host.nodes().some(({ isStarting }) => isStarting);
 }
 
 class ClusterBackup {
@@ -146,6 +187,8 @@ class ClusterBackup {
   private readonly progress = new Map<number, BackupProgress>();
   /** The pending copy operations for the stores of nodes that are down. */
   private closedCopies: readonly Promise<void>[] = [];
+  /** The nodes with corrupt pages or logs, and a description of the corruption. */
+  private readonly corrupt = new Map<BackupNode, string>();
 
   constructor(host: BackupHost, copy: BackupDirectory, options: SnapshotOptions) {
     this.host = host;
@@ -166,21 +209,77 @@ class ClusterBackup {
     const stopped = this.nodes.filter(({ id, isUp }) => !isUp && directories.isReadable(id));
     // The store of a node that was just killed may still be closing.
     if (stopped.length > 0) await this.host.callAll('awaitStores');
-    this.closedCopies = stopped.map(({ id }) =>
-      copyClosedStore(this.host.directory.filesOf(id), this.copy.filesOf(id)),
-    );
+    this.closedCopies = stopped.map((node) => this.copyClosed(node));
     await Promise.all([this.untilDone(), ...this.closedCopies]);
     const { commitNumbers, members } = await this.cut();
     this.checkNodes();
     await this.callThreads((control) => control.call('finishBackup', commitNumbers));
     await this.untilDone();
     await Promise.all(this.end());
-    this.copy.finish(members);
+    this.copy.finish(members, await this.verify());
     // The size includes the write-ahead logs, which hold most of a node's recent writes.
     const files = this.nodes.flatMap(({ id }) => storeFiles(id));
     const sizeOf = (file: string) =>
       fs.statSync(path.join(this.copy.path, file), { throwIfNoEntry: false })?.size ?? 0;
     return files.reduce((sum, file) => sum + sizeOf(file), 0);
+  }
+
+  private async copyClosed(node: BackupNode): Promise<void> {
+    try {
+      await copyClosedStore(this.host.directory.filesOf(node.id), this.copy.filesOf(node.id));
+    } catch (error) {
+      if (!isRingletError(error, 'RINGLET_STORE_CORRUPT')) throw error;
+      this.corrupt.set(node, messageOf(error.cause));
+      throw this.corruptionError();
+    }
+  }
+
+  /**
+   * Verifies the copied stores, and returns the nodes that have corrupt records or gaps.
+   *
+   * @throws {RingletError} RINGLET_STORE_CORRUPT
+   */
+  private async verify(): Promise<string[]> {
+    const copied = this.nodes.filter(({ id }) => fs.existsSync(this.copy.filesOf(id).storePath));
+    const stores = copied.map(({ id }) => this.copy.filesOf(id));
+    const verdicts = await verifyCopies(stores, () => {
+      this.reportProgress();
+      checkAborted('backup()', this.options.signal);
+      this.host.phase.checkNotClosed();
+    });
+    for (const [index, { problem }] of verdicts.entries()) {
+      if (problem !== null) this.corrupt.set(copied[index]!, problem);
+    }
+    if (this.corrupt.size > 0) throw this.corruptionError();
+    const ids = copied
+      .filter((_, index) => hasUnrepairedLoss(verdicts[index]!))
+      .map(({ id }) => id);
+    if (ids.length === 0 || this.options.isLastAttempt === true) return ids;
+    const problem = `backup(): these nodes have lost records: ${ids.join(', ')}`;
+    throw new RingletError('RINGLET_STORE_CORRUPT', problem, { advice: REPAIR_ADVICE });
+  }
+
+  private corruptionError(): RingletError {
+    const found = [...this.corrupt].map(([{ id }, problem]) => `node ${id}: ${problem}`);
+    const down = [...this.corrupt.keys()].filter(({ isUp }) => !isUp).map(({ id }) => id);
+    const advice =
+      down.length > 0
+        ? `Restart the nodes that are down (${down.join(', ')}) so that they salvage their files, then back up again. If a node does not start, run \`ringlet recover\`.`
+        : 'The nodes salvage their files automatically, so back up again. If the error recurs, check the disks of the data directory and of the target.';
+    const problem = `backup(): the backup was discarded because it is corrupt (${found.join('; ')})`;
+    return new RingletError('RINGLET_STORE_CORRUPT', problem, { advice });
+  }
+
+  /** Salvages the corrupt nodes one at a time, so that the others keep serving requests. */
+  async salvageSources(): Promise<void> {
+    for (const { address, life } of this.corrupt.keys()) {
+      checkAborted('backup()', this.options.signal);
+      this.host.phase.checkNotClosed();
+      // A node that has stopped since the backup began has probably found the corruption itself.
+      const isSame = this.host.nodes().some((one) => one.address === address && one.life === life);
+      if (isSame) await this.host.salvage(address);
+    }
+    while (hasStartingNode(this.host, this.options.signal)) await hostTime.sleep(START_POLL_MS);
   }
 
   /**
@@ -239,7 +338,12 @@ class ClusterBackup {
       for (let isDone = false; !isDone; ) {
         checkAborted('backup()', this.options.signal);
         this.host.phase.checkNotClosed();
-        const { isDone: isThreadDone, ...progress } = await control.call('awaitBackup');
+        const { isDone: isThreadDone, corrupt, ...progress } = await control.call('awaitBackup');
+        if (corrupt !== undefined) {
+          const source = this.nodes.find(({ address }) => address === corrupt.address)!;
+          this.corrupt.set(source, corrupt.problem);
+          throw this.corruptionError();
+        }
         isDone = isThreadDone;
         this.progress.set(node!.threadIndex, progress);
         this.reportProgress();

@@ -259,10 +259,13 @@ export class NodeSupervisor {
   }
 
   /**
-   * Makes a node's thread kill the node, or discard the killed node's in-memory data. It does
+   * Makes a node's thread stop the node, or discard the killed node's in-memory data. It does
    * nothing if the thread is not running.
    */
-  async notifyThread(method: 'killNode' | 'forgetNode', address: ActorAddress): Promise<void> {
+  async notifyThread(
+    method: 'killNode' | 'closeNode' | 'forgetNode',
+    address: ActorAddress,
+  ): Promise<void> {
     const { threads, nodes } = this.options;
     const thread = threads.get(nodes.get(address).threadIndex);
     if (thread !== undefined) await threads.notify(thread, [], method, address);
@@ -330,9 +333,14 @@ export class NodeSupervisor {
 
   /** Restarts a node. A failure is reported as an event, because no caller waits for the result. */
   startInBackground(address: ActorAddress): void {
+    void this.startOrReport(address);
+  }
+
+  /** Works like {@link startInBackground}, and resolves when the attempt has finished. */
+  async startOrReport(address: ActorAddress): Promise<void> {
     // If the directory is unavailable, `HostDisks` calls this method again when it returns.
     if (!this.mayStart(this.options.nodes.get(address))) return;
-    this.startOrReplace(address).catch((error: unknown) => {
+    await this.startOrReplace(address).catch((error: unknown) => {
       // The failure is not reported here if the thread has exited or the node was stopped
       // concurrently, because the handlers of those events take care of the node.
       const isHandled = this.options.phase.current === 'closed' || isThreadGone(error);

@@ -12,6 +12,7 @@
  * | `host-disks.ts` | Monitors data directories and disk redundancy |
  * | `host-network.ts` | Distributes link faults and message observers |
  * | `host-clients.ts` | Connects and notifies clients |
+ * | `host-corruption.ts` | Injects corruption, and restarts nodes to salvage their files |
  * | `cluster-backup.ts` | Takes online backups |
  *
  * Invariants:
@@ -67,6 +68,7 @@ import {
 import { startNodes, unverifiedDataWarning } from './first-start.ts';
 import { watchForForgottenClose } from './forgotten-close.ts';
 import { HostClients } from './host-clients.ts';
+import { HostCorruption } from './host-corruption.ts';
 import { HostDisks } from './host-disks.ts';
 import { HostNetwork } from './host-network.ts';
 import { findFreeAddresses, HostRing, isKnownToMembers, type UsedAddresses } from './host-ring.ts';
@@ -110,6 +112,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   private readonly supervisor: NodeSupervisor;
   private readonly ring: HostRing;
   private readonly disks: HostDisks;
+  private readonly corruption: HostCorruption;
   private readonly commits = new CommitQueue();
   /** The first error of a thread or node while the host was opening. */
   private openError: Error | null = null;
@@ -119,6 +122,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   private readonly failedEarly: NodeFailure[] = [];
   /** The backup in progress, or `null`. */
   private backup: Promise<BackupResult> | null = null;
+  private storeFailureCount = 0;
   private closing: Promise<void> | null = null;
   private endWatch = () => {};
 
@@ -199,6 +203,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       ring: () => this.ring,
       onStatus: (address, status, reason) => this.onStatus(address, status, reason),
     });
+    this.corruption = new HostCorruption({ ...shared, supervisor: this.supervisor });
     this.ring = new HostRing({
       ...shared,
       membership,
@@ -301,6 +306,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
 
   private onNodeFailed(notice: NodeFailure): void {
     if (!this.isCurrentNotice(notice)) return;
+    if (notice.error.code === 'RINGLET_STORE_FAILED') this.storeFailureCount++;
     if (this.phase.current !== 'opening') {
       this.supervisor.onNodeFailed(notice);
     } else if (notice.error.code === 'RINGLET_STORE_FAILED' && this.hosted.addresses.length > 1) {
@@ -328,6 +334,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     this.disks.onStatus();
     const type = status === 'up' ? 'up' : 'down';
     this.options.onEvent({ type, member, reason });
+    if (type === 'up' && reason === 'salvaged') void this.corruption.watchRepair(member);
     // A node that is down no longer delays the removal of departed nodes.
     if (type === 'down') this.ring.onChanged();
   }
@@ -429,6 +436,11 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     directory.removeFiles(node.id);
     this.onFault({ type: 'wipe', member: address });
     await directory.directories.saved();
+  }
+
+  async corruptNode(address: ActorAddress): Promise<void> {
+    await this.clients.drainWrites();
+    await this.corruption.inject(address);
   }
 
   async pauseNode(address: ActorAddress): Promise<void> {
@@ -661,6 +673,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     return {
       directory: this.options.directory,
       phase: this.phase,
+      storeFailureCount: () => this.storeFailureCount,
       nodes: () =>
         this.hosted.entries.map(([address, { id, threadIndex, life, startingLife, state }]) => ({
           address,
@@ -673,6 +686,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       controlOf: (threadIndex) => this.threads.get(threadIndex)?.control ?? null,
       callAll: (name, ...parameters) => this.callAll(name, ...parameters),
       members: () => this.ring.savedMembers(),
+      salvage: (address) => this.corruption.salvage(address),
     };
   }
 

@@ -16,7 +16,7 @@ import { resolveConfig } from '../../lib/core/config/resolve-config.ts';
 import { threadOptions } from '../system/node-options.ts';
 import { releaseName } from '../system/release.ts';
 import type { MessageLink } from '../transport/message-link.ts';
-import type { ThreadTask } from '../transport/thread-messages.ts';
+import type { ThreadTask, VerifierTask } from '../transport/thread-messages.ts';
 
 const MEBIBYTE = 1024 * 1024;
 /**
@@ -52,7 +52,7 @@ export class ThreadWorker implements ThreadRunner {
   private readonly fail: (reason: unknown) => void;
 
   /** @param entry The file that the thread loads, as a URL. */
-  constructor({ limits }: ClusterConfig, entry?: string) {
+  constructor({ limits }: Pick<ClusterConfig, 'limits'>, entry?: string) {
     // A pool such as piscina has no benefit for one long-lived task. Loading it would cost each
     // process and thread 0.5 MB and a few milliseconds.
     //
@@ -81,8 +81,9 @@ export class ThreadWorker implements ThreadRunner {
     );
   }
 
-  begin(task: ThreadTask): void {
-    this.worker.postMessage(task, [task.controlPort, task.noticePort]);
+  begin(task: ThreadTask | VerifierTask): void {
+    const ports = 'isVerifier' in task ? [task.controlPort] : [task.controlPort, task.noticePort];
+    this.worker.postMessage(task, ports);
   }
 
   end(reason: Error): Promise<void> {

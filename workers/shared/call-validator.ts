@@ -55,6 +55,7 @@ const parameterSchemas = {
   killNode: tuple(node),
   restartNode: tuple(node),
   wipeNode: tuple(node),
+  corruptNode: tuple(node),
   pauseNode: tuple(node),
   resumeNode: tuple(node),
   skewClock: tuple(node, skewMs),

@@ -58,8 +58,8 @@ export type HostNotification =
   | { readonly type: 'event'; readonly event: HostEvent }
   /** An event for one of the client's observers, with a time by the host's clock. */
   | { readonly type: 'observation'; readonly id: number; readonly observation: Observation }
-  /** The progress of the backup that this client process requested. */
-  | { readonly type: 'backup'; readonly progress: BackupProgress };
+  /** The progress of a backup that this client process requested. */
+  | { readonly type: 'backup'; readonly id: number; readonly progress: BackupProgress };
 
 /** The calls with which a client process commits a ring plan. */
 export interface CommitMethods {
@@ -118,8 +118,12 @@ export interface HostMethods extends CommitMethods, ObserverMethods {
     readonly key: RecordKey;
   }): Promise<{ readonly record: Uint8Array | null; readonly isDamaged: boolean }>;
   /**
-   * Takes a backup. @param name An absolute path, because the processes may have different working
-   * directories.
+   * Takes a backup. `name` is an absolute path, because the processes may have different working
+   * directories. The progress notifications carry `id`.
    */
-  backUp(name: string): Promise<BackupResult>;
+  backUp(request: {
+    readonly id: number;
+    readonly name: string;
+    readonly isLastAttempt: boolean;
+  }): Promise<BackupResult>;
 }

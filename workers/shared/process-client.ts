@@ -104,7 +104,9 @@ export class ProcessClient implements CurrentHost {
    * The progress callback of the running backup. One suffices, because a cluster runs one backup at
    * a time.
    */
-  private onBackupProgress: (progress: BackupProgress) => void = () => {};
+  /** The progress listeners of the backups in flight, by the ID of their call. */
+  private readonly backupListeners = new Map<number, (progress: BackupProgress) => void>();
+  private backupCount = 0;
   private readonly ringListeners = new Set<() => void>();
 
   /**
@@ -166,7 +168,8 @@ export class ProcessClient implements CurrentHost {
       if (notification.type === 'heirs') this.successorRank = notification.count;
       if (notification.type === 'leaving') this.replacementMs = notification.replacementMs;
       if (notification.type === 'observation') this.observers.receive(notification);
-      if (notification.type === 'backup') this.onBackupProgress(notification.progress);
+      if (notification.type === 'backup')
+        this.backupListeners.get(notification.id)?.(notification.progress);
       if (notification.type === 'view' || notification.type === 'heirs') {
         for (const listener of [...this.ringListeners]) listener();
       }
@@ -236,6 +239,7 @@ export class ProcessClient implements CurrentHost {
   readonly killNode = this.forward('killNode');
   readonly restartNode = this.forward('restartNode');
   readonly wipeNode = this.forward('wipeNode');
+  readonly corruptNode = this.forward('corruptNode');
   readonly pauseNode = this.forward('pauseNode');
   readonly resumeNode = this.forward('resumeNode');
   readonly skewClock = this.forward('skewClock');
@@ -265,27 +269,33 @@ export class ProcessClient implements CurrentHost {
   };
 
   readonly backUp: HostHandle['backUp'] = async (name, options) => {
-    const given = readOptions('backup option', options, { signal: true, onProgress: true });
+    const given = readOptions('backup option', options, {
+      signal: true,
+      onProgress: true,
+      isLastAttempt: true,
+    });
     checkName(name);
     const aborter = new AbortController();
     const signal = AbortSignal.any([aborter.signal, ...(given.signal ? [given.signal] : [])]);
     const thrown: unknown[] = [];
-    this.onBackupProgress = (progress) => {
+    const id = this.backupCount++;
+    this.backupListeners.set(id, (progress) => {
       try {
         given.onProgress?.(progress);
       } catch (error) {
         thrown.push(error);
         aborter.abort();
       }
-    };
+    });
     try {
       // The path is made absolute below, because the host may have a different working directory.
       const wait = { signal, timeoutMs: BACKUP_MS_MAX };
-      return await this.call('backUp', path.resolve(name), wait);
+      const request = { id, name: path.resolve(name), isLastAttempt: given.isLastAttempt ?? false };
+      return await this.call('backUp', request, wait);
     } catch (error) {
       throw thrown.length > 0 ? thrown[0] : error;
     } finally {
-      this.onBackupProgress = () => {};
+      this.backupListeners.delete(id);
     }
   };
 

@@ -201,10 +201,11 @@ export class ProcessServer {
         const isDamaged = record === CORRUPT;
         return { record: isDamaged ? null : record, isDamaged };
       },
-      backUp: (name, signal) =>
+      backUp: ({ id, name, isLastAttempt }, signal) =>
         host().backUp(name, {
+          isLastAttempt,
           signal: signal ?? undefined,
-          onProgress: (progress) => notify({ type: 'backup', progress }),
+          onProgress: (progress) => notify({ type: 'backup', id, progress }),
         }),
     });
     port.on('message', (message: CallMessage) => calls.receive(message));

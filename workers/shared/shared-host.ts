@@ -109,6 +109,7 @@ export class SharedHost implements HostHandle {
   readonly killNode = this.withFailover('killNode');
   readonly restartNode = this.withFailover('restartNode');
   readonly wipeNode = this.withFailover('wipeNode');
+  readonly corruptNode = this.withFailover('corruptNode');
   readonly pauseNode = this.withFailover('pauseNode');
   readonly resumeNode = this.withFailover('resumeNode');
   readonly skewClock = this.withFailover('skewClock');

@@ -186,6 +186,15 @@ export class NodeLifecycle {
     return this.queueOf(address).drain();
   }
 
+  close(address: ActorAddress): Promise<void> {
+    try {
+      this.options.runner.get(address)?.store.close();
+    } catch {
+      // Corruption can prevent the flush. The next start then recovers the records from the log.
+    }
+    return this.kill(address);
+  }
+
   private discard(address: ActorAddress, steps: DiskSteps, mayBlock: boolean): void {
     // The node is down in any case. If its files are unusable, its next start reports that.
     this.queueOf(address)

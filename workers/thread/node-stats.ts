@@ -34,6 +34,7 @@ export function stateOf(cell: NodeCell, life: number): NodeState {
     hasForgotten: counters.amnesiaCount > 0,
     isReadOnly,
     behindCount: counters.behindCount,
+    gapCount: counters.gapCount,
     owedCount: counters.owedCount,
     hintCount: counters.hintCount,
     downPeers: peers.filter(({ verdict }) => verdict === 'down').map(({ peer }) => peer),

@@ -37,7 +37,6 @@ import {
 import { exposeControl } from '../transport/control.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import {
-  type BackupProgress,
   type CutReport,
   type NodeStart,
   type NodeStartReport,
@@ -57,7 +56,7 @@ import { stateOf, statsOf } from './node-stats.ts';
 import { nodeOf } from './open-node.ts';
 import { listReplicas } from './replica-listing.ts';
 import { RingNotifier } from './ring-notifier.ts';
-import { StoreBackups } from './store-backups.ts';
+import { type BackupStatus, StoreBackups } from './store-backups.ts';
 import { ThreadLoad, type ThreadLoadSample } from './thread-load.ts';
 import { VerdictCollector } from './verdict-collector.ts';
 
@@ -157,6 +156,11 @@ export class NodeThread {
   /** Stops a node or cancels its start, and resolves when its files are closed. */
   killNode(address: ActorAddress, mayBlock = false): Promise<void> {
     return this.lifecycle.kill(address, mayBlock);
+  }
+
+  /** Works like {@link killNode}, but first flushes the node's write buffer if possible. */
+  closeNode(address: ActorAddress): Promise<void> {
+    return this.lifecycle.close(address);
   }
 
   /**
@@ -500,7 +504,7 @@ export class NodeThread {
    * Reports the backup's progress as soon as the current phase is done, or otherwise after a short
    * wait. It rejects if the backup of a store has failed.
    */
-  awaitBackup(): Promise<BackupProgress & { isDone: boolean }> {
+  awaitBackup(): Promise<BackupStatus> {
     return this.backups.wait();
   }
 

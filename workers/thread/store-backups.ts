@@ -4,6 +4,7 @@
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
+import { messageOf } from '../../lib/core/errors.ts';
 import type { NodeStore, RunningBackup } from '../store/node-store.ts';
 import { hostTime } from '../system/host-time.ts';
 import type { BackupProgress, StoreFiles } from '../transport/thread-messages.ts';
@@ -16,6 +17,12 @@ const SLICE_PAGES = 64;
 
 /** How long a call waits for the store backups before it reports their progress. */
 const REPORT_INTERVAL_MS = 100;
+
+export interface BackupStatus extends BackupProgress {
+  readonly isDone: boolean;
+  /** A store that is too corrupt to be copied, if there is one. */
+  readonly corrupt?: { readonly address: ActorAddress; readonly problem: string };
+}
 
 export class StoreBackups {
   private readonly backups = new Map<ActorAddress, RunningBackup>();
@@ -33,16 +40,20 @@ export class StoreBackups {
    * Waits until all store backups have finished their current phase, or for
    * {@link REPORT_INTERVAL_MS}.
    *
-   * @throws the error of a backup that has failed
+   * @throws the error of a backup that has failed for another reason than corruption
    */
-  async wait(): Promise<BackupProgress & { readonly isDone: boolean }> {
+  async wait(): Promise<BackupStatus> {
     const isDone = await this.areIdle();
     const backups = [...this.backups.values()];
-    const failed = backups.find(({ error }) => error !== null);
-    if (failed !== undefined) throw failed.error;
     const copiedBytes = backups.reduce((sum, { progress }) => sum + progress.copiedBytes, 0);
     const totalBytes = backups.reduce((sum, { progress }) => sum + progress.totalBytes, 0);
-    return { copiedBytes, totalBytes, isDone };
+    const status = { copiedBytes, totalBytes, isDone };
+    for (const [address, { error }] of this.backups) {
+      if (error === null) continue;
+      if (error.code !== 'RINGLET_STORE_CORRUPT') throw error;
+      return { ...status, corrupt: { address, problem: messageOf(error.cause) } };
+    }
+    return status;
   }
 
   /**

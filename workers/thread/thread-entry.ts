@@ -3,6 +3,7 @@
  * version is checked before the native module is loaded.
  */
 import { assertNodeVersion } from '../system/assert-node-version.ts';
+import type { ThreadTask, VerifierTask } from '../transport/thread-messages.ts';
 import { firstTask } from './first-task.ts';
 
 // The host compares this name with its own before the thread starts any node.
@@ -10,7 +11,8 @@ export { releaseName } from '../system/release.ts';
 
 assertNodeVersion();
 const { NodeThread } = await import('./node-thread.ts');
-const task = await firstTask;
-new NodeThread(task);
+const task = (await firstTask) as ThreadTask | VerifierTask;
+if ('isVerifier' in task) (await import('./verifier-thread.ts')).serveVerifications(task);
+else new NodeThread(task);
 // The thread exits explicitly, because a preloaded module may keep a timer or port open.
 task.controlPort.once('close', () => process.exit());

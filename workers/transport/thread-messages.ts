@@ -155,6 +155,8 @@ export interface NodeState extends NonNullable<NodeCondition['stats']> {
    * True if the node has learned from its peers since it started that its store was rolled back.
    */
   readonly hasForgotten: boolean;
+  /** The number of gaps that salvage has left and that are not repaired yet. */
+  readonly gapCount: number;
 }
 
 /** The gauges and counters of one node. */
@@ -333,4 +335,21 @@ export function withPorts<From, To>(
   if (notice.type === 'attach') return { ...notice, port: replace(notice.port) };
   if (notice.type !== 'open') return notice;
   return { ...notice, links: notice.links.map((link) => ({ ...link, port: replace(link.port) })) };
+}
+
+/** The task of a thread that verifies the stores of a backup instead of running nodes. */
+export interface VerifierTask {
+  readonly isVerifier: true;
+  readonly controlPort: MessagePort;
+}
+
+/** The result of verifying one store of a backup. */
+export interface CopyVerdict {
+  /** A description of corruption in the store's pages or logs, or `null` if there is none. */
+  readonly problem: string | null;
+  /** The number of records and hints that fail their checksum. */
+  readonly corruptCount: number;
+  readonly gapCount: number;
+  /** True if the file was built by salvage, however long ago. */
+  readonly isSalvaged: boolean;
 }

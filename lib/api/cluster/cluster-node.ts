@@ -81,6 +81,22 @@ export class ClusterNode<NodeStats> {
   }
 
   /**
+   * Overwrites a random page of records in the node's store file with zeros, like a bad disk block.
+   * The node restarts, salvages the rest of the file, and then gets the lost records from the other
+   * nodes in the background. Records that only this node had are lost. A killed node runs briefly to
+   * flush its log, and then stays down until {@link restart}.
+   *
+   * @throws {RingletError} RINGLET_FAULT_SPEC if the node has no records, or with
+   * `durability: 'memory'`. RINGLET_DATADIR if its files are unavailable. RINGLET_NODE_STOPPED if it
+   * is started or stopped concurrently.
+   */
+  corrupt(): Promise<void>;
+  async corrupt(...args: unknown[]): Promise<void> {
+    rejectRestriction('corrupt', "destroys a random page of the node's file", args);
+    await this.host.corruptNode(this.address);
+  }
+
+  /**
    * Suspends the node, like a long GC pause. Its messages and timers wait until {@link resume}.
    * Messages that exceed the mailbox limits are rejected.
    *

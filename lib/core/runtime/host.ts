@@ -18,7 +18,10 @@ import type { TransferAction, TransferStatus } from './transfer.ts';
 /** A fault that was injected or removed, other than the kill or restart of a node. */
 export type HostFault =
   | NetworkCommand
-  | { readonly type: 'wipe' | 'pause' | 'resume'; readonly member: ActorAddress }
+  | {
+      readonly type: 'wipe' | 'corrupt' | 'repaired' | 'pause' | 'resume';
+      readonly member: ActorAddress;
+    }
   | {
       readonly type: 'skew-clock' | 'slow-disk';
       readonly member: ActorAddress;
@@ -273,6 +276,8 @@ export interface ClusterHost<Stats> extends RingHost {
   restartNode(address: ActorAddress): Promise<void>;
   /** Kills a node and removes its files. */
   wipeNode(address: ActorAddress): Promise<void>;
+  /** Destroys a page of a node's store file. */
+  corruptNode(address: ActorAddress): Promise<void>;
   pauseNode(address: ActorAddress): Promise<void>;
   resumeNode(address: ActorAddress): Promise<void>;
   skewClock(address: ActorAddress, skewMs: number): Promise<void>;

@@ -32,6 +32,7 @@ function openSlowHost(deadThread: number | null = null) {
   const host = {
     directory: { createBackupDirectory: () => copy },
     phase,
+    storeFailureCount: () => 0,
     nodes: () =>
       ['a', 'b'].map((id, index) => ({
         address: index,
@@ -90,11 +91,17 @@ function openHost(missedCount: number) {
     if (name === 'finishBackup') finished.push(given);
     return name === 'awaitBackup' ? { isDone: true, copiedBytes: 1, totalBytes: 1 } : true;
   };
-  const copy = { path: 'copy', filesOf: () => ({}), finish() {}, discard() {} };
+  const copy = {
+    path: 'copy',
+    filesOf: () => ({ storePath: 'copy/a.db' }),
+    finish() {},
+    discard() {},
+  };
   const host = {
     directory: { createBackupDirectory: () => copy },
     nodes: () => [{ address: 0, id: 'a', threadIndex: 0, life: 1, isUp: true }],
     phase: new HostPhase(),
+    storeFailureCount: () => 0,
     controlOf: () => ({ call }),
     members: () => ({}),
     async callAll(name: string) {

@@ -1,0 +1,122 @@
+/**
+ * Verifies the stores of a backup on a worker thread of its own, because SQLite's integrity check
+ * cannot pause and would delay requests on any other thread.
+ *
+ * The calling thread verifies small stores, for which starting a worker takes longer than the work.
+ * It also takes over if the worker fails, as it does where the permission model forbids workers.
+ */
+import { once } from 'node:events';
+import fs from 'node:fs';
+import { MessageChannel, type MessagePort } from 'node:worker_threads';
+import { defaultLimits } from '../../lib/core/config/limits.ts';
+import { messageOf, quote } from '../../lib/core/errors.ts';
+import { fileError } from '../store/store-errors.ts';
+import { verifyCopy } from '../store/verify-copy.ts';
+import { hostTime, setImmediate } from '../system/host-time.ts';
+import type { CopyVerdict, StoreFiles } from '../transport/thread-messages.ts';
+import { contentSuffixes } from '../wal/file-names.ts';
+import { ThreadWorker } from './thread-worker.ts';
+
+const SMALL_STORE_BYTES = 512 * 1024;
+
+/** The number of records that the calling thread verifies between two pauses. */
+const SLICE_COUNT = 256;
+
+const POLL_MS = 100;
+
+/** True if a store can be opened, but has corrupt records or gaps. */
+export function hasUnrepairedLoss({ corruptCount, gapCount }: CopyVerdict): boolean {
+  return corruptCount + gapCount > 0;
+}
+
+/**
+ * Returns a verdict for each store. No file is open any more when the promise settles.
+ *
+ * @param poll Called several times per second. If it throws, the verification is aborted.
+ * @throws {RingletError} RINGLET_DATADIR if a store cannot be read
+ */
+export async function verifyCopies(
+  stores: readonly StoreFiles[],
+  poll: () => void = () => {},
+): Promise<CopyVerdict[]> {
+  const verdicts = stores.every(isSmall) ? [] : await verifyOnWorker(stores, poll);
+  for (const files of stores.slice(verdicts.length)) verdicts.push(await verifyInline(files, poll));
+  return verdicts;
+}
+
+function isSmall({ storePath }: StoreFiles): boolean {
+  const sizeOf = (file: string) => fs.statSync(file, { throwIfNoEntry: false })?.size ?? 0;
+  const bytes = contentSuffixes.reduce((sum, suffix) => sum + sizeOf(storePath + suffix), 0);
+  return bytes <= SMALL_STORE_BYTES;
+}
+
+/** Returns fewer verdicts than there are stores if the worker fails. */
+async function verifyOnWorker(
+  stores: readonly StoreFiles[],
+  poll: () => void,
+): Promise<CopyVerdict[]> {
+  const started = startWorker();
+  if (started === null) return [];
+  const { worker, port } = started;
+  const ended = Promise.allSettled([worker.ended]).then(() => null);
+  const verdicts: CopyVerdict[] = [];
+  try {
+    for (const files of stores) {
+      port.postMessage(files);
+      const response = Promise.race([once(port, 'message'), ended]);
+      const isPending = response.then(() => false);
+      while (await Promise.race([isPending, hostTime.sleep(POLL_MS).then(() => true)])) poll();
+      const message = await response;
+      if (message === null) break;
+      verdicts.push(message[0]);
+    }
+    return verdicts;
+  } finally {
+    await worker.end(new Error('not needed'));
+    port.close();
+  }
+}
+
+function startWorker(): { worker: ThreadWorker; port: MessagePort } | null {
+  try {
+    const worker = new ThreadWorker({ limits: defaultLimits });
+    const { port1, port2 } = new MessageChannel();
+    worker.begin({ isVerifier: true, controlPort: port2 });
+    return { worker, port: port1 };
+  } catch {
+    return null;
+  }
+}
+
+async function verifyInline(files: StoreFiles, poll: () => void): Promise<CopyVerdict> {
+  const steps: Generator<void, CopyVerdict | null> = verifyCopy(files);
+  try {
+    for (let pollMs = 0; ; ) {
+      await new Promise<void>((resolve) => setImmediate(resolve));
+      if (hostTime.nowMs >= pollMs) {
+        pollMs = hostTime.nowMs + POLL_MS;
+        poll();
+      }
+      const verdict = runSlice(steps, files);
+      if (verdict !== null) return verdict;
+    }
+  } finally {
+    steps.return(null);
+  }
+}
+
+function runSlice(
+  steps: Generator<void, CopyVerdict | null>,
+  { storePath }: StoreFiles,
+): CopyVerdict | null {
+  try {
+    for (let count = 0; count < SLICE_COUNT; count++) {
+      const step = steps.next();
+      if (step.done) return step.value;
+    }
+    return null;
+  } catch (error) {
+    const problem = `Cannot verify the backup ${quote(storePath)}: ${messageOf(error)}`;
+    throw fileError(error, 'RINGLET_DATADIR', problem);
+  }
+}

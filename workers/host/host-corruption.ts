@@ -1,0 +1,141 @@
+/**
+ * Restarts nodes so that they verify and salvage their files, either because a backup has found
+ * corruption or because the application injects it. It also logs when a salvaged node is repaired.
+ *
+ * Invariant: a node's files are changed only while its store is closed.
+ */
+import type { ActorAddress } from '../../lib/core/base/address.ts';
+import { messageOf, RingletError } from '../../lib/core/errors.ts';
+import { corruptPage } from '../store/corrupt-page.ts';
+import { HighWaterMarkFile } from '../store/high-water-mark.ts';
+import { fileError } from '../store/store-errors.ts';
+import { hostTime } from '../system/host-time.ts';
+import type { HostParts } from './host-state.ts';
+import type { NodeSupervisor } from './node-supervisor.ts';
+
+/** The shortest and the longest interval between two checks of whether a node is repaired. */
+const POLL_MS_MIN = 50;
+const POLL_MS_MAX = 2000;
+
+interface HostCorruptionOptions extends HostParts {
+  readonly supervisor: NodeSupervisor;
+}
+
+export class HostCorruption {
+  private readonly options: HostCorruptionOptions;
+  /** The salvaged nodes whose repair has not been logged yet. */
+  private readonly unrepaired = new Set<ActorAddress>();
+
+  constructor(options: HostCorruptionOptions) {
+    this.options = options;
+  }
+
+  /** Implements `ClusterNode.corrupt`. */
+  async inject(address: ActorAddress): Promise<void> {
+    const { config, phase, nodes, supervisor } = this.options;
+    phase.checkNotClosed();
+    const node = nodes.get(address);
+    if (config.durability === 'memory') {
+      const problem = 'A cluster with durability "memory" has no files to corrupt';
+      const advice = 'Open the cluster with durability "full".';
+      throw new RingletError('RINGLET_FAULT_SPEC', problem, { advice });
+    }
+    const wasKilled = node.state === 'killed';
+    // Only a running node can move its latest records from the write-ahead log to pages.
+    if (node.state !== 'up') await supervisor.start(address);
+    const state = wasKilled ? 'killed' : 'down';
+    if (!(await this.closeStore(address, state, 'stopped to corrupt its file'))) {
+      const problem = `corrupt(): node ${node.id} was started or stopped concurrently, so its file was not changed`;
+      const advice = 'Wait for the other operation to finish, then retry.';
+      throw new RingletError('RINGLET_NODE_STOPPED', problem, { definite: true, advice });
+    }
+    try {
+      this.corruptFile(address);
+    } finally {
+      if (!wasKilled) await supervisor.startOrReport(address);
+    }
+  }
+
+  private corruptFile(address: ActorAddress): void {
+    const { nodes, directory, onEvent } = this.options;
+    const { id } = nodes.get(address);
+    try {
+      if (!corruptPage(directory.filesOf(id))) {
+        const advice = 'Write some data first.';
+        throw new RingletError('RINGLET_FAULT_SPEC', `Node ${id} has no records to corrupt`, {
+          advice,
+        });
+      }
+    } catch (error) {
+      const problem = `Cannot corrupt the file of node ${id}: ${messageOf(error)}`;
+      throw fileError(error, 'RINGLET_DATADIR', problem);
+    }
+    this.requestVerification(id);
+    onEvent({ type: 'fault', fault: { type: 'corrupt', member: address } });
+  }
+
+  /**
+   * Makes a node verify its files, and salvage them if they are corrupt. A node that the application
+   * has killed does so at its next start.
+   */
+  async salvage(address: ActorAddress): Promise<void> {
+    const { config, nodes, supervisor } = this.options;
+    const { id, state } = nodes.get(address);
+    const reason = 'a backup has found corruption in its files';
+    if (state === 'up' && !(await this.closeStore(address, 'down', reason))) return;
+    this.requestVerification(id);
+    if (state === 'up' || (state === 'down' && config.restartNodes)) {
+      await supervisor.startOrReport(address);
+    }
+  }
+
+  /**
+   * Stops a node after flushing its write buffer, which has intact records even if its log does not.
+   *
+   * @returns `false` if the node was started or stopped concurrently
+   */
+  private async closeStore(
+    address: ActorAddress,
+    state: 'down' | 'killed',
+    reason: string,
+  ): Promise<boolean> {
+    const { nodes, phase, supervisor } = this.options;
+    const node = nodes.get(address);
+    supervisor.setDown(address, state, reason, state === 'down');
+    const { life } = node;
+    await supervisor.notifyThread('closeNode', address);
+    phase.checkNotClosed();
+    return node.life === life;
+  }
+
+  private requestVerification(id: string): void {
+    let mark: HighWaterMarkFile | null = null;
+    try {
+      mark = new HighWaterMarkFile(this.options.directory.filesOf(id).markPath);
+      if (mark.stored !== null) mark.write(mark.stored, true);
+    } catch {
+      // The node's next start reports that its files are unusable.
+    } finally {
+      mark?.close();
+    }
+  }
+
+  /** Logs an event once a salvaged node has no gaps left. */
+  async watchRepair(address: ActorAddress): Promise<void> {
+    const { nodes, phase, threads, onEvent } = this.options;
+    if (this.unrepaired.has(address)) return;
+    this.unrepaired.add(address);
+    for (let delayMs = POLL_MS_MIN; ; delayMs = Math.min(POLL_MS_MAX, 1.2 * delayMs)) {
+      await hostTime.sleep(delayMs, true);
+      const node = nodes.find(address);
+      if (phase.current === 'closed' || node === undefined) break;
+      const control = threads.get(node.threadIndex)?.control;
+      const states = await control?.call('nodeStates').catch(() => []);
+      const state = states?.find((one) => one.address === address && one.life === node.life);
+      if (state?.gapCount !== 0 || state.behindCount > 0) continue;
+      onEvent({ type: 'fault', fault: { type: 'repaired', member: address } });
+      break;
+    }
+    this.unrepaired.delete(address);
+  }
+}
