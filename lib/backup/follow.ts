@@ -234,6 +234,8 @@ function lineOf(event: CommandEvent): string | null {
       return `Cannot register this backup in ${quote(event.folder)} (${event.reason}), so the application will not retain logs for it, and nodes may have to be copied again. Check that this process can write to the directory.`;
     case 'restored':
       return `The data directory was restored from a backup. The data from before the restore was saved in ${quote(event.path)}, which is never deleted automatically.`;
+    case 'salvaged':
+      return `The data directory may have lost records to corruption. Check it with \`ringlet inspect\`. The earlier data was saved in ${quote(event.path)}, which is never deleted automatically.`;
     case 'saved': {
       const removed =
         event.removed.length === 0

@@ -4,22 +4,21 @@
  * the background while the follower keeps running. Backup retention then deletes all but the `keep`
  * most recent ones (`workers/host/backup-retention.ts`).
  *
- * Invariant: a restore point gets its timestamped name only after it was verified as intact, and
+ * Invariant: a restore point gets its timestamped name only after it was verified, and
  * older ones are deleted only after that.
  */
-import { execFile } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 import {
-  type DirectoryReport,
   deleteOldBackups,
   describeModified,
   type Follower,
   newTimedName,
+  readUnrepairedNodes,
   timedNames,
   timeOfName,
+  unrepairedLossError,
 } from '../../workers/internal.ts';
-import { childProcessOptions } from '../../workers/system/node-options.ts';
 import { renameFile } from '../../workers/system/rename-file.ts';
 import { createPrivateFile, syncDirectory } from '../../workers/system/sync-files.ts';
 import { messageOf, quote } from '../core/errors.ts';
@@ -86,18 +85,12 @@ export class RestorePoints {
 
   private async save(): Promise<void> {
     const { follower, unfinished } = this;
-    const { content, absentIds, paths } = follower;
+    const { content, paths } = follower;
     const nowMs = Date.now();
     if (!this.isDue(nowMs)) return;
     const name = newTimedName(paths.path, nowMs);
     fs.rmSync(unfinished, { recursive: true, force: true });
     if (!(await follower.saveSnapshot(unfinished, this.ending.signal))) return;
-    const { problems } = await inspect(unfinished, this.ending.signal);
-    const damage = problems.filter((line) => !absentIds.some((id) => line.startsWith(`${id}: `)));
-    if (damage.length > 0) {
-      follower.markCopiesSuspect();
-      throw new Error(`the backup is corrupt and will be copied again (${damage.join('; ')})`);
-    }
     const backupPath = path.join(paths.path, name);
     renameFile(unfinished, backupPath);
     syncDirectory(paths.path);
@@ -110,6 +103,10 @@ export class RestorePoints {
       // restore point with the same content.
     }
     this.emit({ type: 'saved', path: backupPath, removed });
+    const unrepaired = readUnrepairedNodes(backupPath);
+    if (unrepaired.length > 0) {
+      this.emit({ type: 'undeleted', reason: unrepairedLossError(backupPath, unrepaired).message });
+    }
     if (error !== null) this.emit({ type: 'undeleted', reason: error.message });
     for (const kept of modified) {
       if (!this.reportedModified.includes(kept))
@@ -149,25 +146,4 @@ export class RestorePoints {
     this.ending.abort();
     await this.work;
   }
-}
-
-/**
- * Runs `ringlet inspect` in a child process. Inspection reads every page of each store
- * synchronously, so in this process it would block the continuous backup.
- */
-function inspect(
-  directory: string,
-  signal: AbortSignal,
-): Promise<Pick<DirectoryReport, 'problems'>> {
-  const words = [process.argv[1]!, 'inspect', directory, '--json'];
-  const options = { signal, env: childProcessOptions().env, maxBuffer: Number.POSITIVE_INFINITY };
-  return new Promise((resolve, reject) => {
-    execFile(process.execPath, words, options, (error, stdout, stderr) => {
-      try {
-        resolve(JSON.parse(stdout) as DirectoryReport);
-      } catch {
-        reject(new Error(`verification did not finish: ${stderr.trim() || messageOf(error)}`));
-      }
-    });
-  });
 }

@@ -18,6 +18,7 @@ import {
   LOCK_FILE,
   MARKS_DIRECTORY,
 } from '../directory/directory-names.ts';
+import { hasUnrepairedLoss, verifyCopies } from '../host/backup-verifier.ts';
 import { hostTime } from '../system/host-time.ts';
 import { createPrivateDirectory, syncDirectory } from '../system/sync-files.ts';
 import { type CutOutcome, type FollowedLog, readToConsistentCut } from './consistent-cut.ts';
@@ -162,6 +163,17 @@ export class BackupCopy {
     return true;
   }
 
+  /** Verifies nodes together with their logs, and records which of them have no loss. */
+  async recheckLoss(ids: readonly string[]): Promise<void> {
+    const verdicts = await verifyCopies(ids.map((id) => this.storeOf(id).files));
+    const nodes = this.nodes.map((node) => {
+      const verdict = verdicts[ids.indexOf(node.id)];
+      const isIntact = verdict?.problem === null && !hasUnrepairedLoss(verdict);
+      return isIntact ? { ...node, mayHaveLoss: false } : node;
+    });
+    this.save({ ...this.manifest!, nodes });
+  }
+
   /**
    * Checkpoints the longest WAL in this copy if it has reached `CHECKPOINT_BYTES`. The other logs
    * wait for a later call, unless they have reached twice that size.
@@ -174,8 +186,8 @@ export class BackupCopy {
       this.forget(node.id);
       store.writeMark(node, false);
       const commitNumber = await store.checkpoint(node.incarnation);
-      // A different commit number means that the end of the WAL was corrupt. The node stays out of
-      // the manifest and is copied again.
+      // A different commit number means that the store or its WAL was corrupt. The node stays out
+      // of the manifest and is copied again.
       if (commitNumber !== node.position.commitNumber) continue;
       this.add({ ...node, fileBytes: store.fileBytes, blockBytes: 0, logBytes: 0 });
     }

@@ -12,7 +12,9 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { defaultLimits } from '../../lib/core/config/limits.ts';
+import { RingletError } from '../../lib/core/errors.ts';
 import { storeFiles, storeFilesIn } from '../directory/directory-names.ts';
+import { hasUnrepairedLoss, verifyCopies } from '../host/backup-verifier.ts';
 import { HighWaterMarkFile } from '../store/high-water-mark.ts';
 import { openNodeStore } from '../store/open-store.ts';
 import { removeTruncatedWal } from '../store/sqlite-wal.ts';
@@ -61,8 +63,8 @@ export class CopiedStore {
   }
 
   /**
-   * Copies a store's file without its WAL, because a file copy of a log that is being appended to
-   * may have holes.
+   * Copies and verifies a store's file without its WAL, because a file copy of a log that is being
+   * appended to may have holes.
    *
    * @returns `null` if the source is missing, or if it changed during every attempt
    * @throws {RingletError} RINGLET_STORE_CORRUPT, RINGLET_DISK_FULL, and SQLite and system errors
@@ -75,7 +77,15 @@ export class CopiedStore {
     removeTruncatedWal(files.storePath, copied.walCheckpoint);
     fs.rmSync(files.markPath);
     const incarnation = await finalizeCopy(files, 0);
+    const verdict = (await verifyCopies([files]))[0]!;
+    if (verdict.problem !== null) {
+      const problem = `the file is corrupt (${verdict.problem})`;
+      const advice =
+        'To salvage it, call `cluster.backup()` in the application, or run `ringlet backup` without --follow while the application is stopped.';
+      throw new RingletError('RINGLET_STORE_CORRUPT', problem, { advice });
+    }
     const commitNumber = await this.checkpoint(incarnation);
+    if (commitNumber === null) return null;
     const position = { commitNumber, incarnation, row: null };
     const { id } = this;
     return {
@@ -86,15 +96,18 @@ export class CopiedStore {
       salt: drawSalt(),
       position,
       formerIncarnation: incarnation,
+      isSalvaged: verdict.isSalvaged,
+      // The source's log may add gaps to a salvaged store, or close them.
+      mayHaveLoss: verdict.isSalvaged || hasUnrepairedLoss(verdict),
     };
   }
 
   /**
    * Applies the WAL to the store's tables and deletes it, by opening and closing the store.
    *
-   * @returns the number of the store's last commit
+   * @returns the number of the store's last commit, or `null` if the store is corrupt
    */
-  async checkpoint(incarnation: number): Promise<number> {
+  async checkpoint(incarnation: number): Promise<number | null> {
     const { storePath, markPath } = this.files;
     const store = openNodeStore({
       path: storePath,
@@ -110,6 +123,12 @@ export class CopiedStore {
     });
     const { commitNumber } = store;
     store.close();
+    // Opening a corrupt store salvages it, but the source still has the records that this loses.
+    const setAside = fs
+      .readdirSync(this.directory)
+      .filter((name) => name.startsWith(`${this.id}.db.corrupt-`));
+    for (const name of setAside) fs.rmSync(path.join(this.directory, name));
+    if (setAside.length > 0) return null;
     // On a full disk, a store closes without an error but keeps its WAL.
     if (fs.existsSync(this.logPath)) throw diskFullError(storePath);
     await finalizeCopy(this.files, commitNumber);

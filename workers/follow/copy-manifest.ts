@@ -36,6 +36,10 @@ export interface CopiedNode {
    * commits, so the change of incarnation does not count as data loss.
    */
   readonly formerIncarnation: number;
+  /** True if salvage has built the store file. @default false */
+  readonly isSalvaged?: boolean;
+  /** True unless the store is known to have no corrupt records and no gaps. @default false */
+  readonly mayHaveLoss?: boolean;
 }
 
 export interface CopyManifest {

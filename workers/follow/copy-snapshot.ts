@@ -1,15 +1,22 @@
 /**
  * Saves one copy of a continuous backup as a separate backup: either a restore point, or the data
- * from before the source was restored.
+ * from before the source was restored or salvaged.
  */
 import fs from 'node:fs';
 import path from 'node:path';
+import { recordUnrepairedNodes } from '../directory/backup-loss.ts';
 import { asCopy, findCluster, writeCluster } from '../directory/cluster-file.ts';
-import { createMarksDirectory, MARKS_DIRECTORY } from '../directory/directory-names.ts';
+import {
+  createMarksDirectory,
+  MARKS_DIRECTORY,
+  storeFilesIn,
+} from '../directory/directory-names.ts';
+import { hasUnrepairedLoss, verifyCopies } from '../host/backup-verifier.ts';
 import { copyChangingFile } from '../system/copy-file.ts';
 import { createPrivateDirectory, syncDirectory, syncFile } from '../system/sync-files.ts';
 import type { BackupCopy } from './backup-copy.ts';
 import { CopiedStore } from './copied-store.ts';
+import type { CopyManifest } from './copy-manifest.ts';
 
 /**
  * Duplicates one of a continuous backup's copies of the cluster into a separate backup, while the
@@ -47,6 +54,31 @@ export async function copySnapshot(
   syncDirectory(path.join(directory, MARKS_DIRECTORY));
   writeCluster(directory, asCopy(cluster));
   return true;
+}
+
+/**
+ * Verifies the result of {@link copySnapshot}, and marks it if it has a loss that came from the source.
+ *
+ * @returns descriptions of any other corruption, which must have arisen in the backup
+ */
+export async function verifySnapshot(
+  { nodes, absentIds }: CopyManifest,
+  directory: string,
+  signal: AbortSignal,
+): Promise<string[]> {
+  const present = nodes.filter(({ id }) => !absentIds.includes(id));
+  const stores = present.map(({ id }) => storeFilesIn(directory, id));
+  const verdicts = await verifyCopies(stores, () => signal.throwIfAborted());
+  const unrepaired = present.filter((_, index) => hasUnrepairedLoss(verdicts[index]!));
+  recordUnrepairedNodes(
+    directory,
+    unrepaired.map(({ id }) => id),
+  );
+  return present.flatMap(({ id, mayHaveLoss }, index) => {
+    const { problem, corruptCount } = verdicts[index]!;
+    if (problem !== null) return `${id}: ${problem}`;
+    return corruptCount > 0 && !mayHaveLoss ? `${id}: corrupt records: ${corruptCount}` : [];
+  });
 }
 
 /**

@@ -7,8 +7,8 @@
  *
  * 1. It checkpoints the staging copy if a node's write-ahead log (WAL) there has grown long. A
  *    checkpoint applies that WAL to the copied store's tables and deletes it.
- * 2. It copies the whole store of each node that is new, or whose next commits are no longer in the
- *    source's WAL.
+ * 2. It copies and verifies the whole store of each node that is new, or whose next commits are no
+ *    longer in the source's WAL.
  * 3. It appends the source's new commits to the staging copy, up to a consistent cut of all nodes.
  * 4. It atomically switches the link `latest`, which makes the staging copy the current one.
  *
@@ -19,19 +19,18 @@
  * | `follow-target.ts` | The current and staging copies |
  * | `latest-link.ts` | Switching the link, on Unix and on Windows |
  * | `backup-copy.ts`, `copied-store.ts` | Updating and checkpointing one copy |
+ * | `source-loss.ts` | Detecting that the source has lost data |
  * | `copy-snapshot.ts` | Saving a copy as a separate backup |
  *
  * Invariants:
  * 1. A failed pass leaves the current copy unchanged. A pass without new commits writes nothing.
- * 2. If the source was restored, the current copy is saved as a separate backup before it is
- *    replaced.
+ * 2. If the source was restored, or has lost records to corruption, the current copy is saved as a
+ *    separate backup before it is replaced.
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { problemOf, quote } from '../../lib/core/errors.ts';
-import type { ClusterFile } from '../directory/cluster-file.ts';
+import { adviceOf, problemOf, quote } from '../../lib/core/errors.ts';
 import { timedName } from '../host/backup-retention.ts';
-import { canOpenWith } from '../host/first-start.ts';
 import { HighWaterMarkFile } from '../store/high-water-mark.ts';
 import { isDiskFull } from '../store/store-errors.ts';
 import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/host-time.ts';
@@ -39,11 +38,17 @@ import { renameFile } from '../system/rename-file.ts';
 import { syncDirectory } from '../system/sync-files.ts';
 import { COPYING_MS_MAX } from '../wal/replication-slots.ts';
 import type { BackupCopy } from './backup-copy.ts';
-import { type CopyManifest, describeContent } from './copy-manifest.ts';
-import { copySnapshot } from './copy-snapshot.ts';
+import { describeContent } from './copy-manifest.ts';
+import { copySnapshot, verifySnapshot } from './copy-snapshot.ts';
 import { explainUnlessFatal, FatalBackupError } from './fatal-backup-error.ts';
 import { FollowTarget, resolveTarget } from './follow-target.ts';
 import { FollowedSource } from './followed-source.ts';
+import {
+  canTolerateLossOf,
+  hasNewCommits,
+  newlyDamagedNodes,
+  nodesWithLoss,
+} from './source-loss.ts';
 
 /** The maximum number of unsuccessful searches for a consistent cut in one update of the backup. */
 const SEARCH_COUNT_MAX = 5;
@@ -60,6 +65,9 @@ const ABSENCE_WAIT_MS = 3000;
  * copies a whole store.
  */
 const RETRY_MS_MAX = 300_000;
+
+/** How long the backup waits for a salvaged node to be repaired before it continues with the loss. */
+const REPAIR_WAIT_MS = 10_000;
 
 /** An event that the follower reports while it updates the backup. */
 export type FollowerEvent =
@@ -80,7 +88,9 @@ export type FollowerEvent =
    */
   | { readonly type: 'unnoticed'; readonly folder: string; readonly reason: string }
   /** The source was restored. The backup at `path` has the data from before the restore. */
-  | { readonly type: 'restored'; readonly path: string };
+  | { readonly type: 'restored'; readonly path: string }
+  /** The source may have lost records to corruption. The backup at `path` has the earlier data. */
+  | { readonly type: 'salvaged'; readonly path: string };
 
 export type PassOutcome =
   /** The current copy is a snapshot of the source as of `wallMs`. */
@@ -97,6 +107,8 @@ export class Follower {
   private readonly onEvent: (event: FollowerEvent) => void;
   private readonly absent = new AbsentNodes();
   private hasSlot = true;
+  /** The time until which the backup waits for the source to repair a loss, if it is waiting. */
+  private repairDeadlineMs: number | null = null;
   /** True while {@link saveSnapshot} reads a copy. Checkpoints are suspended during that time. */
   private isSaving = false;
   /**
@@ -174,20 +186,32 @@ export class Follower {
     target.check();
     const copy = target.staging;
     source.readCluster();
-    const outcome = await this.withLock(copy, () => this.advanceToCut(copy));
-    if (outcome.status === 'waiting') return outcome;
     const { previous } = target;
+    const outcome = await this.withLock(copy, async () => {
+      const cut = await this.advanceToCut(copy);
+      return cut.status === 'waiting' ? cut : ((await this.awaitRepair(copy, previous)) ?? cut);
+    });
+    if (outcome.status === 'waiting') return outcome;
     const earlier = previous?.manifest ?? null;
     const later = copy.manifest!;
     const stage = source.restoreStage;
     // Right after a restore of the source, any store with a new incarnation counts as having lost
     // data. Its commit number proves nothing, because the same number may now stand for other data.
     const lossy = earlier === null ? [] : nodesWithLoss(earlier, later, stage === 'detected');
+    const isDamaged = earlier !== null && newlyDamagedNodes(earlier, later).length > 0;
+    const isTolerable = (ids: readonly string[]) =>
+      ids.length === 0 || canTolerateLossOf(source.cluster, [...ids, ...later.absentIds]);
+    const isSalvaged = (id: string) =>
+      later.nodes.some((node) => node.id === id && node.isSalvaged);
     if (lossy.length > 0 && stage !== null) {
-      if (!(await this.preserve(previous!))) return inUse(previous!);
+      if (!(await this.preserve(previous!, 'restore'))) return inUse(previous!);
+    } else if (!isTolerable(lossy.filter((id) => !isSalvaged(id)))) {
+      throw this.lossError(lossy);
+    } else if (isDamaged || !isTolerable(lossy)) {
+      if (!(await this.preserve(previous!, 'salvage'))) return inUse(previous!);
+      // If only one of the alternating copies had the loss, it would look new in every other pass.
+      if (isDamaged) this.suspectCopies.add(previous!);
     } else if (lossy.length > 0) {
-      if (!canTolerateLossOf(source.cluster, [...lossy, ...later.absentIds]))
-        throw this.lossError(lossy);
       // Some nodes have lost commits. The other nodes may be about to be rolled back too, one by
       // one. The backup therefore keeps its last good copy until an intact node makes a new commit.
       if (target.current !== null && !hasNewCommits(earlier!, later, lossy)) {
@@ -207,6 +231,23 @@ export class Follower {
     return outcome;
   }
 
+  /** Returns a `waiting` outcome while the staging copy has a new loss that the source may yet repair. */
+  private async awaitRepair(
+    copy: BackupCopy,
+    previous: BackupCopy | null,
+  ): Promise<PassOutcome | null> {
+    const findDamaged = () => newlyDamagedNodes(previous?.manifest ?? null, copy.manifest!);
+    await copy.recheckLoss(findDamaged());
+    const ids = findDamaged();
+    if (ids.length > 0 && previous !== null && this.source.cluster.members.length > 1) {
+      this.repairDeadlineMs ??= hostTime.nowMs + REPAIR_WAIT_MS;
+      const reason = `these nodes have lost records that are not repaired yet: ${ids.join(', ')}`;
+      if (hostTime.nowMs < this.repairDeadlineMs) return { status: 'waiting', reason };
+    }
+    this.repairDeadlineMs = null;
+    return null;
+  }
+
   private lossError(ids: readonly string[]): FatalBackupError {
     const problem = `it has lost data that the backup still has (nodes: ${ids.join(', ')}), so the backup was left unchanged`;
     const slots = this.source.slotPaths.map((file) => quote(file)).join(' and ');
@@ -220,12 +261,12 @@ export class Follower {
    *
    * @returns `false` if the copy changed in the meantime
    */
-  private async preserve(copy: BackupCopy): Promise<boolean> {
+  private async preserve(copy: BackupCopy, cause: 'restore' | 'salvage'): Promise<boolean> {
     const content = describeContent(copy.manifest!);
     if (content === this.preservedContent) return true;
     const unfinished = path.join(this.target.copiesPath, 'new-before-restore');
     const remove = () => fs.rmSync(unfinished, { recursive: true, force: true });
-    const name = path.join(this.target.path, `before-restore-${timedName(hostTime.wallMs)}`);
+    const name = path.join(this.target.path, `before-${cause}-${timedName(hostTime.wallMs)}`);
     let backupPath = name;
     for (let count = 2; fs.existsSync(backupPath); count++) backupPath = `${name}-${count}`;
     remove();
@@ -238,7 +279,7 @@ export class Follower {
     }
     syncDirectory(this.target.path);
     this.preservedContent = content;
-    this.onEvent({ type: 'restored', path: backupPath });
+    this.onEvent({ type: cause === 'restore' ? 'restored' : 'salvaged', path: backupPath });
     return true;
   }
 
@@ -338,7 +379,8 @@ export class Follower {
         if (await this.whileCopying(id, () => copy.copyNode(this.source, id))) return true;
       } catch (error) {
         if (isDiskFull(error)) throw error;
-        reason = `${file} cannot be copied: ${problemOf(error)}`;
+        const advice = adviceOf(error);
+        reason = `${file} cannot be copied: ${problemOf(error)}${advice === undefined ? '' : `. ${advice}`}`;
       }
     }
     this.absent.add(id, reason, true);
@@ -383,26 +425,25 @@ export class Follower {
   }
 
   /**
-   * Saves the current copy as a separate backup. Call this between passes. Later passes may run
-   * concurrently.
+   * Saves the current copy as a separate backup, and verifies it. Call this between passes. Later
+   * passes may run concurrently.
    *
    * @returns `false` if the copy was modified during the save (see `copySnapshot`)
+   * @throws if the backup is corrupt, in which case later passes rebuild both copies from the source
    */
   async saveSnapshot(directory: string, signal: AbortSignal): Promise<boolean> {
+    const current = this.target.current!;
+    const manifest = current.manifest!;
     this.isSaving = true;
     try {
-      return await copySnapshot(this.target.current!, directory, signal);
+      if (!(await copySnapshot(current, directory, signal))) return false;
     } finally {
       this.isSaving = false;
     }
-  }
-
-  /**
-   * Marks both copies of the backup as possibly corrupt, so that the next updates rebuild them from
-   * the source, one after the other.
-   */
-  markCopiesSuspect(): void {
+    const problems = await verifySnapshot(manifest, directory, signal);
+    if (problems.length === 0) return true;
     for (const copy of this.target.copies) this.suspectCopies.add(copy);
+    throw new Error(`the backup is corrupt and will be copied again (${problems.join('; ')})`);
   }
 
   close(): void {
@@ -457,48 +498,4 @@ class AbsentNodes {
   reasonOf(id: string): string {
     return this.absences.get(id)!.reason;
   }
-}
-
-/**
- * True if the backup is usable without these nodes. The remaining members must be able to have
- * every acknowledged write, which is also the rule for opening a cluster. A restored backup can
- * rebuild a lost store from the other replicas, but not if most stores are lost.
- */
-function canTolerateLossOf(cluster: ClusterFile, ids: readonly string[]): boolean {
-  if (ids.length === 0) return true;
-  const others = cluster.members.map(({ id }) => id).filter((id) => !ids.includes(id));
-  return canOpenWith(cluster, others);
-}
-
-/**
- * Compares two copies of the backup, and returns the nodes that may have lost commits between the
- * earlier and the later one.
- *
- * @param isStrict Whether every new incarnation counts as a loss.
- */
-function nodesWithLoss(earlier: CopyManifest, later: CopyManifest, isStrict: boolean): string[] {
-  const lossy = later.nodes.filter(({ id, position, formerIncarnation }) => {
-    const before = earlier.nodes.find((node) => node.id === id)?.position;
-    if (before === undefined || later.absentIds.includes(id)) return false;
-    const isSameLife =
-      position.incarnation === before.incarnation ||
-      (!isStrict && formerIncarnation === before.incarnation);
-    return !isSameLife || position.commitNumber < before.commitNumber;
-  });
-  return lossy.map(({ id }) => id);
-}
-
-/**
- * True if any node that has lost no data has more commits in the later copy than in the earlier
- * one.
- */
-function hasNewCommits(
-  earlier: CopyManifest,
-  later: CopyManifest,
-  lossy: readonly string[],
-): boolean {
-  return later.nodes.some(({ id, position }) => {
-    const before = earlier.nodes.find((node) => node.id === id)?.position.commitNumber ?? 0;
-    return !lossy.includes(id) && position.commitNumber > before;
-  });
 }
