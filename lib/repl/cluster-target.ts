@@ -48,6 +48,7 @@ export function replTargetOf(
       maps: (options) => cluster.maps({ ...options, location: from }),
       transaction: cluster.transaction.bind(cluster),
     }),
+    events: cluster.events,
     network: cluster.network,
     node: (id) => cluster.node(id),
     plan: () => cluster.plan(),

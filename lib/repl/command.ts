@@ -5,6 +5,7 @@
 import type { KeyReport } from '../../workers/internal.ts';
 import type { Key } from '../core/base/key.ts';
 import type {
+  ClusterEvents,
   ClusterRing,
   LinkSettings,
   NetworkFault,
@@ -105,11 +106,13 @@ export interface ReplTarget {
     faults(): Promise<readonly NetworkFault[]>;
     counters(): Promise<readonly { readonly dropped: Readonly<Record<string, number>> }[]>;
   };
+  readonly events: Pick<ClusterEvents, 'follow'>;
   node(id: string): {
     readonly isUp: boolean;
     kill(): Promise<void>;
     restart(): Promise<void>;
     wipe(): Promise<void>;
+    corrupt(): Promise<void>;
     pause(): Promise<void>;
     resume(): Promise<void>;
     slowDisk(delayMs: number): Promise<void>;

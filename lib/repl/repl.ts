@@ -18,6 +18,7 @@ import type {
 import { type Completion, completeLine } from './completion.ts';
 import { ConvergenceCheck } from './convergence.ts';
 import { entryCommands } from './entry-commands.ts';
+import { corruptCommand, eventsCommand } from './event-commands.ts';
 import { faultCommands, freezeCommands } from './fault-commands.ts';
 import { formatHelp } from './help.ts';
 import { jobCommands } from './job-commands.ts';
@@ -128,11 +129,16 @@ export function createRepl(
       ...clientCommands(target, selection),
     },
     'Job queues': jobCommands(target, selection),
-    'Fault injection': { ...faultCommands(target), ...freezeCommands(target) },
+    'Fault injection': {
+      ...faultCommands(target),
+      ...freezeCommands(target),
+      corrupt: corruptCommand(target),
+    },
     'Add and remove nodes (ring changes)': planner.commands,
     'Monitor and control ring changes': changeCommands(target, screen, lastChange),
     'Diagnostics and maintenance': {
       status: statusCommand(target),
+      events: eventsCommand(target),
       replicas: replicasCommand(target, selection),
       ...viewCommands(target),
       trace,

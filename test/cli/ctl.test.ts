@@ -57,6 +57,7 @@ const STEPS: readonly (readonly [commands: string, output: RegExp])[] = [
   ['job-pause mails', /paused/i],
   ['job-resume mails', /resumed/i],
   ['job-remove mails one', /1|one/],
+  ['corrupt b\nevents', /was corrupted.*salvaged/s],
   ['kill b', /killed/],
   ['assert down b', /ok/],
   ['assert fails freeze b', /ok/],

@@ -40,7 +40,16 @@ test.serial(
     const { cluster, run, rejects } = await openReplCluster(t, ZONED);
     const before = await run('status');
     for (const line of [
-      ...['kill %', 'restart %', 'wipe %', 'freeze %', 'thaw %', 'slow-disk % 5', 'stats %'],
+      ...[
+        'kill %',
+        'restart %',
+        'wipe %',
+        'corrupt %',
+        'freeze %',
+        'thaw %',
+        'slow-disk % 5',
+        'stats %',
+      ],
       ...[
         'partition b|%',
         'isolate %',

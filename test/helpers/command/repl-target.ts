@@ -49,6 +49,7 @@ export function createTarget({
   const node = (id: string) => ({
     ...faults.node(id),
     isUp: id !== 'b',
+    corrupt: async () => {},
     pause: async () => {},
     resume: async () => {},
     slowDisk: async () => {},
@@ -79,6 +80,7 @@ export function createTarget({
       faults: async () => [],
       counters: async () => [],
     },
+    events: { follow: () => ({ earlier: [], stop() {} }) },
     node,
     plan,
     ring: () => ({

@@ -1,0 +1,53 @@
+/** `cluster.node(id).corrupt()` damages a real file, which the node salvages and repairs. */
+import fs from 'node:fs';
+import path from 'node:path';
+import { Cluster } from '../../../lib/index.ts';
+import { replTargetOf } from '../../../lib/repl/cluster-target.ts';
+import { createRepl } from '../../../lib/repl/repl.ts';
+import test from '../../helpers/runner/serial.ts';
+import { quickFolder } from '../../helpers/store/quick-folder.ts';
+import { damageOptions, ITEMS } from '../../helpers/store/store-damage.ts';
+
+function untilRepaired({ events }: Cluster): Promise<void> {
+  return new Promise((resolve) => events.follow(({ type }) => type === 'repaired' && resolve()));
+}
+
+test('a client process corrupts each node in turn, and the event log shows the repairs', async (t) => {
+  const dataDir = path.join(quickFolder(t), 'data');
+  const options = { ...damageOptions, dataDir, nodes: 3, threads: 1, shared: true };
+  await using _host = await Cluster.open(options);
+  await using cluster = await Cluster.open({ ...options, host: false });
+  await cluster.map('teas').setMany(Object.entries(ITEMS));
+  const repl = createRepl(replTargetOf(cluster, { kind: 'map', name: 'teas' }));
+  for (const id of cluster.nodeIds) {
+    const [{ text }] = await Promise.all([repl.execute(`corrupt ${id}`), untilRepaired(cluster)]);
+    t.regex(text.join(), /was corrupted.*salvaged/s);
+    t.true(fs.existsSync(path.join(dataDir, `${id}.db.corrupt-1`)));
+  }
+  t.regex((await repl.execute('events')).text.join(), /c was corrupted.*salvaged.*c is repaired/s);
+  for (const [key, value] of Object.entries(ITEMS)) t.is(await cluster.map('teas').get(key), value);
+  t.like(await cluster.verify(), { missingCount: 0, damagedCount: 0 });
+});
+
+test('a killed node stays down, and loses the records that no other node has', async (t) => {
+  await using cluster = await Cluster.open({ ...damageOptions, nodes: 1 });
+  await cluster.bucket('teas').put('green', Uint8Array.of(1));
+  const node = cluster.node('a');
+  await node.kill();
+  await node.corrupt();
+  t.false(node.isUp);
+  await node.restart();
+  await t.throwsAsync(cluster.bucket('teas').get('green'), { code: 'RINGLET_RECORD_CORRUPT' });
+});
+
+test('corrupt() rejects an argument, an empty node, memory and a closed cluster', async (t) => {
+  await using cluster = await Cluster.open({ ...damageOptions, nodes: 1 });
+  const node = cluster.node('a');
+  await t.throwsAsync(Reflect.apply(node.corrupt, node, ['key']), { message: /random page/ });
+  await t.throwsAsync(node.corrupt(), { code: 'RINGLET_FAULT_SPEC', message: /no records/ });
+  t.true(node.isUp);
+  await cluster.close();
+  await t.throwsAsync(node.corrupt(), { code: 'RINGLET_CLOSED' });
+  await using memory = await Cluster.open({ nodes: 1, threads: 0, durability: 'memory' });
+  await t.throwsAsync(memory.node('a').corrupt(), { code: 'RINGLET_FAULT_SPEC' });
+});
