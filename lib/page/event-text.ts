@@ -36,6 +36,8 @@ export function describeEvent(event: LoggedEvent, zones: readonly Zone[]): strin
       return `A page in the file of node ${event.node} was corrupted`;
     case 'repaired':
       return `Node ${event.node} is repaired: it has recovered all records that salvage could not read`;
+    case 'records-lost':
+      return `Node ${event.node} has lost records that no other node can restore: stop the cluster and run \`ringlet recover\` to review them`;
     case 'pause':
       return `Node ${event.node} is paused (frozen)`;
     case 'resume':

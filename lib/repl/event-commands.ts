@@ -43,19 +43,18 @@ async function corruptNode(target: ReplTarget, id: string): Promise<string[]> {
     if ('node' in event && event.node === id) events.push(event);
   });
   const node = target.node(id);
-  const isRepaired = () => events.at(-1)?.type === 'repaired';
-  const isWaiting = () => node.isUp && target.nodeIds.length > 1 && !isRepaired();
+  const isSettled = () => ['repaired', 'records-lost'].includes(events.at(-1)?.type ?? '');
   try {
     await node.corrupt();
     const endMs = performance.now() + REPAIR_WAIT_MS;
     do await sleep(POLL_MS);
-    while (isWaiting() && performance.now() < endMs);
+    while (node.isUp && !isSettled() && performance.now() < endMs);
   } finally {
     stop();
   }
-  if (isRepaired()) return formatEvents(events);
+  if (isSettled()) return formatEvents(events);
   const outlook = node.isUp
-    ? `Node ${id} is not repaired yet. It needs other nodes that have the lost records. If there are none, see \`ringlet recover\`.`
+    ? `Node ${id} is not repaired yet. Check that the other nodes are up and reachable.`
     : `Use \`restart ${id}\` to salvage the file, and \`events\` to see the repair.`;
   return [...formatEvents(events), outlook];
 }

@@ -120,7 +120,7 @@ export class HostCorruption {
     }
   }
 
-  /** Logs an event once a salvaged node has no gaps left. */
+  /** Logs an event once a salvaged node has repaired all the gaps that it can. */
   async watchRepair(address: ActorAddress): Promise<void> {
     const { nodes, phase, threads, onEvent } = this.options;
     if (this.unrepaired.has(address)) return;
@@ -132,8 +132,10 @@ export class HostCorruption {
       const control = threads.get(node.threadIndex)?.control;
       const states = await control?.call('nodeStates').catch(() => []);
       const state = states?.find((one) => one.address === address && one.life === node.life);
-      if (state?.gapCount !== 0 || state.behindCount > 0) continue;
-      onEvent({ type: 'fault', fault: { type: 'repaired', member: address } });
+      if (state === undefined || state.gapCount > state.lostGapCount) continue;
+      if (state.gapCount === 0 && state.behindCount > 0) continue;
+      const type = state.gapCount === 0 ? 'repaired' : 'records-lost';
+      onEvent({ type: 'fault', fault: { type, member: address } });
       break;
     }
     this.unrepaired.delete(address);

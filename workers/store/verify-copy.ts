@@ -18,10 +18,9 @@ import { HighWaterMarkFile } from './high-water-mark.ts';
 import { LegacyReader } from './legacy/legacy-reader.ts';
 import { CorruptFileError, isCorruption } from './store-errors.ts';
 import { checkPages, type OpenStoreFile, openStoreFile } from './store-file.ts';
-import { formatOf, STORE_FORMAT_VERSION } from './store-format.ts';
+import { formatOf, SALVAGED_FORMAT_VERSION, STORE_FORMAT_VERSION } from './store-format.ts';
 import { readTables } from './tables/read-tables.ts';
 import { RecordTables, type TableChange } from './tables/record-tables.ts';
-import { SPLIT_FORMAT_VERSION } from './tables/value-table.ts';
 
 /**
  * Reads a copied store completely. It yields after each record, so that the caller can pause.
@@ -40,7 +39,7 @@ export function* verifyCopy(files: StoreFiles): Generator<void, CopyVerdict> {
       yield;
     }
     checkPages(file.database);
-    const isSalvaged = formatOf(file.database) > SPLIT_FORMAT_VERSION;
+    const isSalvaged = formatOf(file.database) >= SALVAGED_FORMAT_VERSION;
     return { problem: null, corruptCount, gapCount, isSalvaged };
   } catch (error) {
     if (!(error instanceof CorruptFileError || isCorruption(error))) throw error;

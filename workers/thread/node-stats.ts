@@ -35,6 +35,7 @@ export function stateOf(cell: NodeCell, life: number): NodeState {
     isReadOnly,
     behindCount: counters.behindCount,
     gapCount: counters.gapCount,
+    lostGapCount: counters.lostGapCount,
     owedCount: counters.owedCount,
     hintCount: counters.hintCount,
     downPeers: peers.filter(({ verdict }) => verdict === 'down').map(({ peer }) => peer),

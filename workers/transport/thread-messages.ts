@@ -157,6 +157,8 @@ export interface NodeState extends NonNullable<NodeCondition['stats']> {
   readonly hasForgotten: boolean;
   /** The number of gaps that salvage has left and that are not repaired yet. */
   readonly gapCount: number;
+  /** The number of those gaps that no other node can fill. */
+  readonly lostGapCount: number;
 }
 
 /** The gauges and counters of one node. */

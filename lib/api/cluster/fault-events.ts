@@ -8,7 +8,10 @@ import type { NodeNames } from './node-names.ts';
 
 /** For internal use. A fault was injected or removed. Kills and restarts are `ClusterEvent`s. */
 export type FaultEvent =
-  | { readonly type: 'wipe' | 'corrupt' | 'repaired' | 'pause' | 'resume'; readonly node: string }
+  | {
+      readonly type: 'wipe' | 'corrupt' | 'repaired' | 'records-lost' | 'pause' | 'resume';
+      readonly node: string;
+    }
   | { readonly type: 'skew-clock' | 'slow-disk'; readonly node: string; readonly ms: number }
   /** The groups are empty if the network is no longer partitioned. */
   | { readonly type: 'partition'; readonly groups: readonly (readonly string[])[] }

@@ -19,7 +19,7 @@ import type { TransferAction, TransferStatus } from './transfer.ts';
 export type HostFault =
   | NetworkCommand
   | {
-      readonly type: 'wipe' | 'corrupt' | 'repaired' | 'pause' | 'resume';
+      readonly type: 'wipe' | 'corrupt' | 'repaired' | 'records-lost' | 'pause' | 'resume';
       readonly member: ActorAddress;
     }
   | {

@@ -8,8 +8,8 @@ import test from '../../helpers/runner/serial.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 import { damageOptions, ITEMS } from '../../helpers/store/store-damage.ts';
 
-function untilRepaired({ events }: Cluster): Promise<void> {
-  return new Promise((resolve) => events.follow(({ type }) => type === 'repaired' && resolve()));
+function untilLogged({ events }: Cluster, wanted: string): Promise<void> {
+  return new Promise((resolve) => events.follow(({ type }) => type === wanted && resolve()));
 }
 
 test('a client process corrupts each node in turn, and the event log shows the repairs', async (t) => {
@@ -20,7 +20,10 @@ test('a client process corrupts each node in turn, and the event log shows the r
   await cluster.map('teas').setMany(Object.entries(ITEMS));
   const repl = createRepl(replTargetOf(cluster, { kind: 'map', name: 'teas' }));
   for (const id of cluster.nodeIds) {
-    const [{ text }] = await Promise.all([repl.execute(`corrupt ${id}`), untilRepaired(cluster)]);
+    const [{ text }] = await Promise.all([
+      repl.execute(`corrupt ${id}`),
+      untilLogged(cluster, 'repaired'),
+    ]);
     t.regex(text.join(), /was corrupted.*salvaged/s);
     t.true(fs.existsSync(path.join(dataDir, `${id}.db.corrupt-1`)));
   }
@@ -36,7 +39,7 @@ test('a killed node stays down, and loses the records that no other node has', a
   await node.kill();
   await node.corrupt();
   t.false(node.isUp);
-  await node.restart();
+  await Promise.all([node.restart(), untilLogged(cluster, 'records-lost')]);
   await t.throwsAsync(cluster.bucket('teas').get('green'), { code: 'RINGLET_RECORD_CORRUPT' });
 });
 
