@@ -80,6 +80,11 @@ for (const isRestarted of [false, true]) {
       fill(full);
       if (isRestarted) await restartProcess();
       for (const key of keys) t.is(await get(key), 2);
+      const together = cluster.transaction(keys.map((key) => [map(), key] as const));
+      t.deepEqual(
+        await cluster.settle(together),
+        keys.map(() => ({ n: 2 })),
+      );
       t.is(await get('absent'), undefined);
       t.is(Object.keys(await list(t)).length, 15);
       await t.throwsAsync(cluster.settle(map().set('kept', { n: 3 })));

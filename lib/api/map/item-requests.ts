@@ -120,7 +120,15 @@ export class ItemRequests {
    */
   *writeBack(location: ItemLocation, found: FoundItem, settings: TimedSettings): Steps<void> {
     const isNothing = found.sequenceNumber === 0;
-    if (!found.isOnMajority && !isNothing) yield* this.store(location, found, settings);
+    if (found.isOnMajority || isNothing) return;
+    try {
+      yield* this.store(location, found, settings);
+    } catch (error) {
+      if (!this.isOfFullDisk(error)) throw error;
+      // A replica that the read did not ask may complete the majority.
+      const all = yield* this.readAllReplicas(location, settings);
+      if (!all.isOnMajority || all.sequenceNumber !== found.sequenceNumber) throw error;
+    }
   }
 
   /**

@@ -16,10 +16,11 @@ import { UnrecoveredItems } from './full-disk-reads.ts';
 import type { InDoubtWrites } from './in-doubt-writes.ts';
 import type { ItemIndexes } from './index/item-indexes.ts';
 import type { IntentRecords } from './intent-records.ts';
-import { type ItemWrite, removalWith } from './item.ts';
+import { type ItemWrite, itemAt, removalWith } from './item.ts';
+import type { Decide } from './item-change.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
 import type { SequenceNumbers } from './sequence-numbers.ts';
-import { run, runInBackground, type Steps, sleep, wait } from './steps.ts';
+import { all, awaited, run, runInBackground, type Steps, sleep, wait } from './steps.ts';
 import { type Intent, Transaction } from './transaction.ts';
 
 interface RecoveryOptions {
@@ -92,6 +93,30 @@ export class Recovery {
       if (this.unrecovered === null) throw error;
       return this.extendDeadline(settings);
     }
+  }
+
+  /**
+   * Runs a change that turns out to write nothing, such as a read-only transaction, while a full disk
+   * postpones recovery. It needs no locks, because no item can change until recovery is done.
+   *
+   * @param error The error of recovery, which is thrown in all other cases.
+   */
+  *changeWithoutWriting(
+    locations: readonly ItemLocation[],
+    decide: Decide,
+    settings: TimedSettings,
+    error: unknown,
+  ): Steps<readonly number[]> {
+    const { unrecovered, options } = this;
+    if (unrecovered === null || !options.requests.isOfFullDisk(error)) throw error;
+    const writes = yield* all(locations.map((location) => unrecovered.read(location, settings)));
+    if (this.isDone || writes.includes(null)) throw error;
+    const { wallMs } = options.time;
+    const items = writes.map((write) => itemAt(write!, wallMs));
+    const decided = decide(items);
+    const decision = 'then' in decided ? yield* awaited(decided) : decided;
+    if (decision.some((next) => next !== null)) throw error;
+    return items.map(({ ticket }) => ticket);
   }
 
   private begin(settings: TimedSettings): void {

@@ -378,7 +378,11 @@ export class Sequencer {
     const keys = mapList(locations, ({ recordKey }) => recordKey);
     let timed = settings;
     if (!this.tryLock(keys)) {
-      timed = yield* this.awaitRecovery(settings);
+      try {
+        timed = yield* this.awaitRecovery(settings);
+      } catch (error) {
+        return yield* this.recovery.changeWithoutWriting(locations, decide, settings, error);
+      }
       const request = { locations, keys, action: decide, settings: timed, skipsQueue };
       const combined = yield* this.combiner.lockOrApply(request);
       if (combined !== null) return combined;
