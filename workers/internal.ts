@@ -44,7 +44,7 @@ export {
 export { type HostHandle, type OpenedHost, openHost } from './host/open-host.ts';
 export { ThreadHost } from './host/thread-host.ts';
 export { backUpOrRepair } from './host/verified-backup.ts';
-export { findLostRecords, isPartlyDamaged } from './inspect/diagnosis.ts';
+export { findLostRecords } from './inspect/diagnosis.ts';
 export { copyDirectory } from './inspect/directory-copy.ts';
 export {
   combineReports,
@@ -53,6 +53,7 @@ export {
   findLosses,
   inspectNode,
   isForeign,
+  isPartlyDamaged,
   type Losses,
   type NodeReport,
   pendingChanges,

@@ -9,16 +9,16 @@ import { storeFilesIn } from '../directory/directory-names.ts';
 import { openTemporaryDirectory } from '../directory/held-directory.ts';
 import { locateNode } from '../directory/node-location.ts';
 import type { NodeStore } from '../store/open-store.ts';
-import { type DirectorySurvey, findLosses, isForeign, type NodeReport } from './inspect.ts';
+import {
+  type DirectorySurvey,
+  findLosses,
+  isForeign,
+  isPartlyDamaged,
+  type NodeReport,
+} from './inspect.ts';
 import { findDamage, findLostRanges } from './lost-keys.ts';
 import { describeLostRanges, type LostRecords, type QueueOf } from './lost-records.ts';
 import { copyForInspection, openOffline } from './offline-store.ts';
-
-/** True if a store has lost only some of its records. */
-export function isPartlyDamaged({ opening, content }: NodeReport): boolean {
-  if (opening.status === 'salvaged') return true;
-  return content !== null && content.gapCount + content.spaces.records.damagedCount > 0;
-}
 
 /** Returns the records whose latest write may have no intact replica. */
 export async function findLostRecords(

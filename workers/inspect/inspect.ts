@@ -497,6 +497,14 @@ function hasLoss(
   return opening.status === 'rolled-back' && !isGranted;
 }
 
+/** True if a store has gaps or corrupt records, or is corrupt and may be salvaged. */
+export function isPartlyDamaged({ opening, content, fileCheck }: NodeReport): boolean {
+  if (content === null) return fileCheck !== null && opening.status !== 'quarantined';
+  return (
+    opening.status === 'salvaged' || content.gapCount + content.spaces.records.damagedCount > 0
+  );
+}
+
 export interface Losses {
   /** The nodes that have every write that they acknowledged, apart from corrupt records and gaps. */
   readonly left: readonly string[];
@@ -518,8 +526,7 @@ export interface Losses {
  */
 export function findLosses(cluster: ClusterFile, nodes: readonly NodeReport[]): Losses {
   const isLost = (node: NodeReport) => node.opening.status === 'refused' || hasLoss(node, cluster);
-  const hasRecords = (node: NodeReport) =>
-    node.content !== null || node.opening.status === 'salvaged';
+  const hasRecords = (node: NodeReport) => node.content !== null || isPartlyDamaged(node);
   const lost = nodes.filter(isLost).map(({ id, opening }) => ({ id, problem: opening.detail }));
   const left = nodes.filter((node) => !isLost(node) && hasRecords(node)).map(({ id }) => id);
   const ring = ringOf(cluster);

@@ -68,7 +68,9 @@ export function findLostRanges(
   const byPartition = [...Map.groupBy(all, ({ partition }) => partition)];
   return byPartition.flatMap(([partition, gaps]) => {
     const owners = replicaNodesOf(ring, partition, cluster.replicationFactor);
-    const replicas = damage.filter(({ id }) => owners.includes(id) && !lostNodes.includes(id));
+    const present = damage.filter(({ id }) => owners.includes(id));
+    const current = present.filter(({ id }) => !lostNodes.includes(id));
+    const replicas = current.length > 0 ? current : present;
     // A lost node counts toward every write quorum.
     const quorum = Math.max(1, (owners.length >>> 1) + 1 - (owners.length - replicas.length));
     const isOpen = (gap: Gap) =>

@@ -285,28 +285,28 @@ const damages: readonly Damage[] = [
     title: 'a corrupt metadata row',
     from: 'clean',
     apply: (folder) => change(`${folder}/a.db`, 'UPDATE meta SET incarnation = incarnation + 1'),
-    status: 'quarantined',
+    status: 'salvaged',
     problems: [/^a: the metadata row fails its checksum$/],
   },
   {
     title: 'a corrupt SQLite page',
     from: 'clean',
     apply: (folder) => flipByte(`${folder}/a.db`, 2 * 8192),
-    status: 'quarantined',
+    status: 'salvaged',
     problems: [/^a: /],
   },
   {
     title: 'a missing table',
     from: 'clean',
     apply: (folder) => change(`${folder}/a.db`, 'DROP TABLE hint'),
-    status: 'quarantined',
+    status: 'salvaged',
     problems: [/^a: the file does not have the tables of a Ringlet store$/],
   },
   {
     title: 'a corrupt file header',
     from: 'clean',
     apply: (folder) => flipByte(`${folder}/a.db`, 3),
-    status: 'quarantined',
+    status: 'salvaged',
     problems: [/^a: the file is not a SQLite database$/],
   },
   {
@@ -440,14 +440,14 @@ const corruptKeys = {
 };
 
 for (const [title, sql] of Object.entries(corruptKeys)) {
-  test(`inspect reports ${title} as corruption, and the store is quarantined`, async (t) => {
+  test(`inspect reports ${title} as corruption, and the store is salvaged`, async (t) => {
     const folder = copyOf(t, 'clean');
     change(`${folder}/a.db`, sql);
     const { problems, nodes } = await inspect(t, folder);
     t.deepEqual(problems, ['a: the rows of the store are missing or out of order']);
-    t.is(nodes[0]!.opening.status, 'quarantined');
+    t.is(nodes[0]!.opening.status, 'salvaged');
     fs.rmSync(`${folder}/marks/a.mark`);
-    t.is(openReally(folder, folderNodes)[0]!.status, 'quarantined');
+    t.regex(openReally(folder, folderNodes)[0]!.detail, /the store was rebuilt/);
   });
 }
 
@@ -530,13 +530,13 @@ test('inspect lists quarantined files without reporting the directory as corrupt
   t.is(report.verdict, 'sound');
 });
 
-test('a store whose SQLite header makes it read-only is quarantined', async (t) => {
+test('a store whose SQLite header makes it read-only is salvaged', async (t) => {
   const folder = copyOf(t, 'clean');
   // The version in the header by which SQLite decides whether it may write.
   flipByte(`${folder}/a.db`, 18);
   const { nodes } = await inspect(t, folder);
-  t.is(nodes[0]!.opening.status, 'quarantined');
-  t.is(openReally(folder, folderNodes)[0]!.status, 'quarantined');
+  t.is(nodes[0]!.opening.status, 'salvaged');
+  t.is(openReally(folder, folderNodes)[0]!.status, 'salvaged');
 });
 
 test('inspect rejects a store in a newer format with RINGLET_FORMAT_NEWER', async (t) => {
