@@ -5,7 +5,7 @@
  */
 import type { NodeCounters } from '../../actors/node.ts';
 import type { ActorAddress } from '../core/base/address.ts';
-import { splitRecordKey } from '../core/base/address.ts';
+import { keyAfter, splitRecordKey } from '../core/base/address.ts';
 import { checkInteger, checkNumber } from '../core/base/check.ts';
 import { inspect } from '../core/base/console.ts';
 import { type Key, publicKey } from '../core/base/key.ts';
@@ -234,6 +234,28 @@ export class SimulatedNode {
   rotMeta(): void {
     this.crash();
     this.act((world) => world.disk(this.address).rotMeta());
+  }
+
+  /**
+   * Destroys one random record as if its page were unreadable, so that the node salvages its store and
+   * gets the record from the other nodes. If the node is running, it is crashed and restarted.
+   *
+   * @throws {RingletError} RINGLET_FAULT_SPEC if the node has no records
+   */
+  corrupt(): void {
+    const wasUp = this.isUp;
+    this.crash();
+    const hasRecords = this.recorded.act(({ world, random }) => {
+      const disk = world.disk(this.address);
+      const lost = disk.rotRecord(random);
+      if (lost === null) return false;
+      const { partition, key } = lost;
+      disk.salvage([{ partition, from: key, to: keyAfter(key), known: 'fingerprints' }]);
+      return true;
+    });
+    if (wasUp) this.restart();
+    if (!hasRecords)
+      throw fault(`Node ${this.id} has no records to corrupt`, 'Write some data first.');
   }
 
   /** Erases the node's disk. If the node is running, it is crashed first. */

@@ -433,6 +433,17 @@ test('a simulated node detects a corrupt journal or store file when it restarts'
   t.is(copies('k')[1], 'missing');
 });
 
+test('a simulated node loses a record to corrupt(), and gets it back from its peers', async (t) => {
+  const { cluster, put, copies } = open();
+  t.throws(() => cluster.node('b').corrupt(), { code: 'RINGLET_FAULT_SPEC' });
+  await put('k', 'v');
+  await cluster.runUntilQuiet();
+  cluster.node('b').corrupt();
+  t.not(copies('k')[1], 'v');
+  await cluster.run(10_000);
+  t.deepEqual(copies('k'), ['v', 'v', 'v']);
+});
+
 test('a node restarts from its own older disk image, but rejects that of another node', async (t) => {
   const { cluster, put, copies } = open();
   const [a, b] = [cluster.node('a'), cluster.node('b')];
