@@ -93,6 +93,7 @@ test.serial(
     const dataDir = await create(t, 3, async (cluster) => {
       await cluster.map('items').set(['group', 'large'], 'doomed'.padEnd(1000));
       await cluster.map('items').set('kept', 'survivor'.padEnd(1000));
+      await cluster.map('items').set('small', 'survivor');
       await cluster.bucket('carts').put('small\u009b', Buffer.from('doomed'));
     });
     corruptText(dataDir, 'abc', 'doomed');
@@ -112,7 +113,7 @@ test.serial(
     t.like(await runCommand(['inspect', dataDir]), { status: 0 });
     await using cluster = await Cluster.open({ dataDir });
     t.is(await cluster.map('items').get(['group', 'large']), undefined);
-    t.deepEqual(await Array.fromAsync(cluster.map('items').keys()), ['kept']);
+    t.deepEqual(await Array.fromAsync(cluster.map('items').keys()), ['kept', 'small']);
     await t.notThrowsAsync(Array.fromAsync(cluster.export()));
   },
 );
@@ -143,6 +144,21 @@ test.serial('recover reports the range of keys that a corrupt page has hidden', 
   );
   t.true(missing.length > 0);
   t.true(missing.every((key) => lost.some(({ from, to }) => key >= `${from}` && key <= `${to}`)));
+});
+
+test.serial("a bucket's own replication factor decides whether its keys are lost", async (t) => {
+  const dataDir = await create(t, 3, async (cluster) => {
+    const bucket = cluster.bucket('cache', { n: 1 });
+    for (let n = 0; n < 20; n++) await bucket.put(`key-${n}`, Buffer.from('value'));
+    await cluster.map('items').set('key', 1);
+  });
+  const store = openOffline(findCluster(dataDir)!, 'a', storeFilesIn(dataDir, 'a'), {});
+  for (const partition of partitionsOf(store))
+    writeGap(store.notes, entirePartitionGap(partition), 1);
+  store.close();
+  const { stdout } = await runCommand(['recover', dataDir]);
+  t.regex(stdout, /^lost +bucket "cache"\n +the latest writes of any keys, in /m);
+  t.notRegex(stdout, /"items"/);
 });
 
 for (const [what, isLost] of [

@@ -2,13 +2,22 @@
  * Finds the keys whose latest write may have no intact replica. Gaps are judged by the rule that
  * the nodes apply to reads (`lib/core/store/gaps.ts`).
  */
-import { keyAfter, type PartitionId, type RecordKey } from '../../lib/core/base/address.ts';
+import {
+  keyAfter,
+  MAP_START,
+  type PartitionId,
+  type RecordKey,
+} from '../../lib/core/base/address.ts';
+import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
 import { preferenceList } from '../../lib/core/ring/preference-lists.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import {
   coversKey,
+  entirePartitionGap,
   filledMarkOf,
   type Gap,
+  intersectGaps,
+  isSingleKey,
   isVersionCovered,
   lostGaps,
   readGaps,
@@ -18,21 +27,19 @@ import { keyFingerprint } from '../../lib/core/store/key-hash.ts';
 import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
 import { type ClusterFile, ringOf } from '../directory/cluster-file.ts';
 import {
-  findCorruptRecords,
-  isSingleKey,
   type KeyRange,
   knownKeys,
+  type RecordScan,
   type StoreSet,
+  scanRecords,
   survivorOf,
 } from './store-set.ts';
 
 /** The records that one store cannot read. */
-export interface StoreDamage {
+export interface StoreDamage extends RecordScan {
   readonly id: string;
   readonly store: PartitionStore;
   readonly gaps: readonly StoredGap[];
-  /** The records that fail their checksum, each as a gap of one key. */
-  readonly corrupt: readonly Gap[];
 }
 
 export interface LostRange extends KeyRange {
@@ -42,11 +49,14 @@ export interface LostRange extends KeyRange {
   readonly hasSurvivor: boolean;
 }
 
+/** Returns true if a key that has a surviving replica does not count as lost. */
+type IsExempt = (key: RecordKey, survivor: Uint8Array) => boolean;
+
 export async function findDamage(stores: StoreSet, signal: AbortSignal): Promise<StoreDamage[]> {
   const damage: StoreDamage[] = [];
   for (const [id, store] of stores) {
-    const corrupt = await findCorruptRecords(store, signal);
-    damage.push({ id, store, gaps: readGaps(store.notes), corrupt });
+    const scan = await scanRecords(store, signal);
+    damage.push({ id, store, gaps: readGaps(store.notes), ...scan });
   }
   return damage;
 }
@@ -66,28 +76,50 @@ export function findLostRanges(
   const stores: StoreSet = new Map(damage.map(({ id, store }) => [id, store]));
   const all = damage.flatMap(({ gaps, corrupt }) => [...gaps, ...corrupt]);
   const byPartition = [...Map.groupBy(all, ({ partition }) => partition)];
-  return byPartition.flatMap(([partition, gaps]) => {
-    const owners = replicaNodesOf(ring, partition, cluster.replicationFactor);
+  const n = cluster.replicationFactor;
+  const factors = new Set([n, ...damage.flatMap((one) => [...one.factors])]);
+  const lostWith = (partition: PartitionId, factor: number): LostRange[] => {
+    const owners = replicaNodesOf(ring, partition, factor);
     const present = damage.filter(({ id }) => owners.includes(id));
     const current = present.filter(({ id }) => !lostNodes.includes(id));
     const replicas = current.length > 0 ? current : present;
     // A lost node counts toward every write quorum.
     const quorum = Math.max(1, (owners.length >>> 1) + 1 - (owners.length - replicas.length));
-    const isOpen = (gap: Gap) =>
-      gap.partition === partition &&
-      (gap.version === null || !isVersionCovered(gap, survivorOf(stores, partition, gap.from)));
-    // The nodes replace a corrupt record of unknown version with any intact replica.
-    const open = replicas.map(({ gaps, corrupt }) =>
-      [...gaps, ...corrupt.filter(({ version }) => version !== null)].filter(isOpen),
-    );
-    const withoutSurvivor = gaps.filter(
-      (gap) => isSingleKey(gap) && survivorOf(stores, partition, gap.from) === null,
-    );
-    const isFilled = (key: RecordKey) => replicas.some((one) => hasFilled(one, partition, key));
-    const ranges = [...lostGaps(open, quorum), ...withoutSurvivor].flatMap((gap) =>
-      rangesOf(gap, stores, isFilled),
-    );
+    const open = replicas.map((replica) => unprovenGaps(replica, partition, stores));
+    // Only buckets can have their own replication factor.
+    const keys = {
+      ...entirePartitionGap(partition),
+      to: factor === n ? null : (MAP_START as RecordKey),
+    };
+    const isExempt: IsExempt = (key, survivor) =>
+      replicationFactorOf(survivor) !== factor ||
+      replicas.some((one) => hasFilled(one, partition, key));
+    return lostGaps(open, quorum)
+      .flatMap((gap) => intersectGaps(gap, keys) ?? [])
+      .flatMap((gap) => rangesOf(gap, stores, isExempt));
+  };
+  return byPartition.flatMap(([partition, gaps]) => {
+    const ranges = [
+      ...[...factors].flatMap((factor) => lostWith(partition, factor)),
+      // A key without any survivor is lost, however few nodes had it.
+      ...gaps.filter(isSingleKey).flatMap((gap) => rangesOf(gap, stores, () => true)),
+    ];
     return [...new Map(ranges.map((range) => [JSON.stringify(range), range])).values()];
+  });
+}
+
+/** Returns a store's gaps and corrupt records, except those whose version provably survives. */
+function unprovenGaps(
+  { store, gaps, corrupt }: StoreDamage,
+  partition: PartitionId,
+  stores: StoreSet,
+): Gap[] {
+  return [...gaps, ...corrupt].filter((gap) => {
+    if (gap.partition !== partition) return false;
+    const survivor = isSingleKey(gap) ? survivorOf(stores, partition, gap.from) : null;
+    if (survivor === null) return true;
+    const remains = 'id' in gap ? null : store.remainsOf?.(partition, gap.from);
+    return !isVersionCovered(gap, survivor) && remains?.matches(survivor) !== true;
   });
 }
 
@@ -101,11 +133,12 @@ function hasFilled({ store, gaps }: StoreDamage, partition: PartitionId, key: Re
 }
 
 /** Splits a gap into the keys that the other stores reveal, and a range for the remaining ones. */
-function rangesOf(gap: Gap, stores: StoreSet, isFilled: (key: RecordKey) => boolean): LostRange[] {
+function rangesOf(gap: Gap, stores: StoreSet, isExempt: IsExempt): LostRange[] {
   const { partition, from, to, fingerprints } = gap;
   const ofKey = (key: RecordKey): LostRange[] => {
-    const hasSurvivor = survivorOf(stores, partition, key) !== null;
-    if (hasSurvivor && isFilled(key)) return [];
+    const survivor = survivorOf(stores, partition, key);
+    const hasSurvivor = survivor !== null;
+    if (hasSurvivor && isExempt(key, survivor)) return [];
     return [{ partition, from: key, to: keyAfter(key), count: 1, hasSurvivor }];
   };
   if (isSingleKey(gap)) return ofKey(from);

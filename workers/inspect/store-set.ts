@@ -3,8 +3,8 @@ import { setImmediate } from 'node:timers/promises';
 import { decodeHint } from '../../actors/replica/hint-table.ts';
 import { keyAfter, type PartitionId, type RecordKey } from '../../lib/core/base/address.ts';
 import { copyBytes } from '../../lib/core/base/bytes.ts';
-import { mergeRecords } from '../../lib/core/clock/version-set.ts';
-import { coversKey, type Gap } from '../../lib/core/store/gaps.ts';
+import { mergeRecords, replicationFactorOf } from '../../lib/core/clock/version-set.ts';
+import { coversKey, entirePartitionGap, type Gap } from '../../lib/core/store/gaps.ts';
 import {
   CORRUPT,
   type PartitionStore,
@@ -72,33 +72,27 @@ export function survivorOf(
   return merged;
 }
 
-function singleKeyGap(partition: PartitionId, key: RecordKey): Gap {
-  return { partition, from: key, to: keyAfter(key), fingerprints: null, version: null };
+export interface RecordScan {
+  /** The records that fail their checksum, each as a gap of one key. */
+  readonly corrupt: readonly Gap[];
+  /** The replication factors of the other records. */
+  readonly factors: ReadonlySet<number>;
 }
 
-export function isSingleKey({ from, to }: KeyRange): boolean {
-  return to === keyAfter(from);
-}
-
-/** Verifies every record of a store, and returns a gap for each corrupt one. */
-export async function findCorruptRecords(
-  store: PartitionStore,
-  signal: AbortSignal,
-): Promise<Gap[]> {
-  const gaps: Gap[] = [];
+/** Verifies every record of a store. */
+export async function scanRecords(store: PartitionStore, signal: AbortSignal): Promise<RecordScan> {
+  const corrupt: Gap[] = [];
+  const factors = new Set<number>();
   for (const partition of partitionsOf(store)) {
     await setImmediate();
     signal.throwIfAborted();
-    // The outline is read first, because the store hides it once it has found the value corrupt.
-    const entries = entriesIn(store.outlines, { partition, from: '' as RecordKey, to: null });
-    for (const { key, record, complete } of entries) {
-      if (record === CORRUPT) {
-        gaps.push(singleKeyGap(partition, key));
-      } else if (complete !== undefined && store.get(partition, key) === CORRUPT) {
-        const version = { digest: complete, outline: copyBytes(record) };
-        gaps.push({ ...singleKeyGap(partition, key), version });
-      }
+    const all = entirePartitionGap(partition);
+    for (const { key, record, complete } of entriesIn(store.outlines, all)) {
+      if (record !== CORRUPT) factors.add(replicationFactorOf(record));
+      if ((complete === undefined ? record : store.get(partition, key)) !== CORRUPT) continue;
+      const version = store.remainsOf?.(partition, key)?.version ?? null;
+      corrupt.push({ ...all, from: key, to: keyAfter(key), version });
     }
   }
-  return gaps;
+  return { corrupt, factors };
 }
