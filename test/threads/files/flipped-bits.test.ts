@@ -24,13 +24,13 @@ interface Flip {
 
 const pageOf = (position: number): number => position - (position % PAGE_SIZE);
 const inValue: Flip = { text: 'value1033', offsetOf: (at) => at + 20 };
-const inPageType: Flip = { text: KEY, offsetOf: pageOf };
+const inKey: Flip = { text: KEY, offsetOf: (at) => at + 5 };
 const flips: Readonly<Record<string, Flip>> = {
   'a value': inValue,
-  'a key': { text: KEY, offsetOf: (at) => at + 5 },
+  'a key': inKey,
   'the prefix of a key': { text: KEY, offsetOf: (at) => at - 1 },
   'a row header': { text: KEY, offsetOf: (at) => at - 5 },
-  'a page type': inPageType,
+  'a page type': { text: KEY, offsetOf: pageOf },
   'the row count of a page': { text: KEY, offsetOf: (at) => pageOf(at) + 4 },
 };
 
@@ -203,10 +203,10 @@ test('replacing a node fails and keeps its files if the only source replica is u
   const change = await cluster.plan().replace('a', 'z').commit();
   await change.pause();
   await cluster.node('a').kill();
-  flipBit(t, fixture, inPageType, ['a']);
+  flipBit(t, fixture, inKey, ['a']);
   await attempt(() => cluster.node('a').restart());
   await change.resume();
-  await t.throwsAsync(change.done, { code: 'RINGLET_STORE_CORRUPT', message: /node a/ });
-  await t.throwsAsync(cluster.node('a').restart(), { code: 'RINGLET_STORE_CORRUPT' });
-  t.true(fs.readFileSync(path.join(fixture.dataDir, 'a.db')).includes(KEY));
+  await t.throwsAsync(change.done, { code: 'RINGLET_RECORD_CORRUPT' });
+  for (const name of ['a.db', 'a.db.corrupt-1'])
+    t.true(fs.existsSync(path.join(fixture.dataDir, name)));
 });

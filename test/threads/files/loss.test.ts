@@ -328,3 +328,12 @@ test('a cluster completes a salvage that was interrupted between its renames', a
   t.true(fs.existsSync(`${file}-salvaged`));
   t.is(await countKeys(dataDir), KEY_COUNT);
 });
+
+test('a single node loses no key with its metadata table, even for the second time', async (t) => {
+  const dataDir = await filledFolder(t, 1);
+  for (const number of [1, 2]) {
+    damagePageOf(`${dataDir}/a.db`, 'snapshot 0');
+    t.is(await countKeys(dataDir), KEY_COUNT);
+    t.true(fs.existsSync(`${dataDir}/a.db.corrupt-${number}`));
+  }
+});

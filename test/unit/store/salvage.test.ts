@@ -76,6 +76,16 @@ test('a zeroed page costs only its own rows, with or without logged commits [slo
   }
 });
 
+test('a corrupt page type costs no record', (t) => {
+  const fixture = new SalvageFixture(t, 100);
+  const pages = ['record', 'value'].flatMap((table) => fixture.pagesOf(table));
+  for (const [index, { pageno, pagetype }] of pages.entries()) {
+    if (pagetype !== 'overflow')
+      fixture.damage(pageno, (page) => page.writeUInt8(page[0]! ^ (8 >> (index % 2))));
+  }
+  t.is(fixture.countLost(), 0);
+});
+
 test('salvage keeps the log of a store that has never flushed', (t) => {
   const fixture = new SalvageFixture(t, 0);
   fixture.restore(new Map());

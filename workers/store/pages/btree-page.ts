@@ -73,8 +73,17 @@ export function readBtreePage(file: PageFile, number: number, kind: TreeKind): B
 
 /** @param start The offset of the page's header. */
 export function parseBtreePage(page: Buffer, kind: TreeKind, start = 0): BtreePage | null {
-  const isLeaf = page[start] === pageTypes[kind].leaf;
-  if (!isLeaf && page[start] !== pageTypes[kind].interior) return null;
+  const { leaf, interior } = pageTypes[kind];
+  const type = page[start];
+  const declared =
+    type === leaf || type === interior ? parseAs(page, kind, start, type === leaf) : null;
+  if (declared?.isComplete) return declared;
+  // If only the page type is corrupt, the cells fill the page exactly under the correct type.
+  const guesses = [true, false].map((isLeaf) => parseAs(page, kind, start, isLeaf));
+  return guesses.find(({ isComplete, cells }) => isComplete && cells.length > 0) ?? declared;
+}
+
+function parseAs(page: Buffer, kind: TreeKind, start: number, isLeaf: boolean): BtreePage {
   const cellCount = page.readUInt16BE(start + 3);
   const contentStart = page.readUInt16BE(start + 5) || 65_536;
   const freeBlocks = freeBlocksOf(page, page.readUInt16BE(start + 1));

@@ -52,13 +52,13 @@ export class SalvagedRows {
   private hasLostHints = false;
   private hasLostMetadata = false;
   private readonly source: SalvageSource;
-  private readonly mayHaveEarlierGaps: boolean;
+  private readonly wasSalvaged: boolean;
 
   constructor(source: SalvageSource) {
     this.source = source;
     const { meta, headerVersion } = source.pages;
     const format = meta?.formats[0] ?? headerVersion;
-    this.mayHaveEarlierGaps = format < STORE_FORMAT_VERSION || format >= SALVAGED_FORMAT_VERSION;
+    this.wasSalvaged = format < STORE_FORMAT_VERSION || format >= SALVAGED_FORMAT_VERSION;
   }
 
   /** Describes the loss after {@link changes} has ended. */
@@ -120,7 +120,11 @@ export class SalvagedRows {
       else {
         this.hasLostMetadata = true;
         for (const key of lostFlags(lost)) yield metadataRow(lost.partition, key, PRESENT);
-        if (this.mayHaveEarlierGaps && mayHaveHeldGap(lost, partitionCount)) {
+        // Other files rarely have gaps, so only an unexplained fingerprint suggests one there.
+        if (
+          (this.wasSalvaged || lost.fingerprints !== null) &&
+          mayHaveHeldGap(lost, partitionCount)
+        ) {
           yield* this.addGap(entirePartitionGap(lost.partition), false);
         }
       }
