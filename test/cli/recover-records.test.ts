@@ -148,7 +148,7 @@ test.serial('recover reports the range of keys that a corrupt page has hidden', 
 
 test.serial("a bucket's own replication factor decides whether its keys are lost", async (t) => {
   const dataDir = await create(t, 3, async (cluster) => {
-    const bucket = cluster.bucket('cache', { n: 1 });
+    const bucket = cluster.bucket('cache', { replication: { n: 1 } });
     for (let n = 0; n < 20; n++) await bucket.put(`key-${n}`, Buffer.from('value'));
     await cluster.map('items').set('key', 1);
   });

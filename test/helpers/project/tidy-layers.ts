@@ -69,9 +69,9 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
   [
     ['workers/follow/', 'Continuous backup'],
     ['workers/inspect/', 'Offline inspection of a data directory'],
-    ['workers/recover/', 'Offline repair after an accepted data loss'],
     ['workers/shared/', 'Sharing a data directory between processes, with failover'],
   ],
+  [['workers/recover/', 'Offline repair after an accepted data loss']],
   [['lib/jobs/', 'The job queue']],
   [
     ['lib/index.ts', 'The entry point `ringlet`'],
