@@ -44,9 +44,19 @@ async function setUp(seed = 1) {
   }
   const get = (key: string) => cluster.settle(map().get(key)).then((value) => value?.n);
 
+  /** Advances time in short steps, because a cluster with a stale, full replica is never idle. */
+  async function all<T>(source: AsyncIterable<T>): Promise<T[]> {
+    const listed = listOf(source);
+    let hasEnded = false;
+    void Promise.allSettled([listed]).then(() => {
+      hasEnded = true;
+    });
+    while (!hasEnded) await cluster.run(10);
+    return listed;
+  }
+
   /** Returns the items, after checking that all kinds of listings agree. */
   async function list(t: ExecutionContext): Promise<Record<string, number>> {
-    const all = <T>(source: AsyncIterable<T>) => cluster.settle(listOf(source));
     const entries = await all(map().entries());
     t.deepEqual(await all(map().entries({ reverse: true })), entries.toReversed());
     t.deepEqual(await all(map().entries({ gte: 'b', limit: 1 })), [

@@ -79,8 +79,8 @@ test("a corrupt byte in a write-ahead log row loses only that row's commit [slow
   for (let offset = 0; offset < ends.at(-1)!; offset++) {
     flipByte(file, offset);
     const hit = ends.findIndex((end) => offset < end) + 1;
-    // A log is unreadable without its header row. The high-water mark detects that loss.
-    const left = offset < start ? [] : numbers(1, 8).filter((commitNumber) => commitNumber !== hit);
+    // The header row has no commit.
+    const left = numbers(1, 8).filter((commitNumber) => offset < start || commitNumber !== hit);
     t.deepEqual(read(t, store), left, `byte ${offset}`);
     fs.writeFileSync(file, sound);
   }
