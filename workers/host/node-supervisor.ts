@@ -317,7 +317,7 @@ export class NodeSupervisor {
 
   /** Handles a node that its thread has stopped after an error in a handler, commit or fsync. */
   onNodeFailed({ address, error }: Extract<ThreadNotice, { type: 'node-failed' }>): void {
-    const { config, nodes, threads } = this.options;
+    const { config, directory, nodes, threads } = this.options;
     const node = nodes.get(address);
     // A disk error is not the thread's fault, so it does not count toward the thread's restart
     // limit. Once reopened, the store may still serve reads.
@@ -326,8 +326,11 @@ export class NodeSupervisor {
     const willRestart = isOfDisk ? config.restartNodes : threads.mayRestart(node.threadIndex);
     if (error.code === 'RINGLET_STORE_FAILED') node.isSuspect = true;
     const reason = downReason(problemOf(cause), willRestart);
-    this.setDown(address, 'down', reason, willRestart && !isOfDisk);
-    if (willRestart && isOfDisk) this.retryAfterDiskError(address);
+    const backoffMs = willRestart && isOfDisk ? this.diskRetries.nextBackoffMs(address) : 0;
+    // With several directories, the failed disk may be taken offline before the node has started.
+    const isPrompt = !isOfDisk || (backoffMs === 0 && !directory.directories.areSeveral);
+    this.setDown(address, 'down', reason, willRestart && isPrompt);
+    if (willRestart && isOfDisk) this.retryAfterDiskError(address, backoffMs);
     else if (willRestart) this.startInBackground(address);
   }
 
@@ -413,9 +416,11 @@ export class NodeSupervisor {
   }
 
   /** Restarts a node after a backoff that grows while its disk keeps failing. */
-  retryAfterDiskError(address: ActorAddress): void {
+  retryAfterDiskError(
+    address: ActorAddress,
+    backoffMs: number = this.diskRetries.nextBackoffMs(address),
+  ): void {
     const { phase, nodes } = this.options;
-    const backoffMs = this.diskRetries.nextBackoffMs(address);
     if (backoffMs === 0) {
       this.startInBackground(address);
       return;

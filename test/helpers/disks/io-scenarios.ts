@@ -136,6 +136,14 @@ const scenarios = {
     await assertComplete(cluster);
   },
 
+  async singleError() {
+    await fillCluster(1);
+    await using cluster = await Cluster.open(options);
+    const fault = io.inject({ operation: 'read', pattern: `${options.dataDir}/*.db`, times: 1 });
+    await assertComplete(cluster);
+    assert.equal(fault.failureCount(), 1);
+  },
+
   async clusterFile() {
     await fillCluster(3);
     const clusterFile = path.join(options.dataDir, 'cluster.json');

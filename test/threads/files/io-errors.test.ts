@@ -19,6 +19,7 @@ for (const [scenario, title] of Object.entries({
   everyRead: 'a store loses nothing, whichever read fails while it opens, serves or closes',
   badBlocks: 'bad blocks in the logs and the mark cost only the commits in those blocks',
   outage: 'all nodes return by themselves after read errors while opening or serving',
+  singleError: 'reads wait for the only node while it restarts after a read error',
   clusterFile: 'an unreadable cluster.json is restored from its spare',
   clusterFileOfNode: "an unreadable cluster.json does not keep its directory's node down",
   fullDisk: 'a cluster that opens on a full disk serves reads, and writes once it has space',
