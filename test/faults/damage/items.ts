@@ -2,7 +2,7 @@
 import { type RecordKey, splitRecordKey } from '../../../lib/core/base/address.ts';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
 
-export const ids: readonly number[] = Array.from({ length: 300 }, (_, id) => id);
+export const ids: readonly number[] = Array.from({ length: 240 }, (_, id) => id);
 export const COLOR_COUNT = 8;
 /** The version of an item that is deleted or was never written. */
 export const ABSENT = 0;

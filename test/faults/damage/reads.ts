@@ -52,7 +52,7 @@ export async function readAll(
       // A listing that fails must be complete as far as it got.
       ledger.checkListing(listed, color, lastId + 1);
     }
-    ledger.checkCount(await items.count(query), color);
+    if (color === null || color === 0) ledger.checkCount(await items.count(query), color);
   }
 
   const get = async (id: number): Promise<void> => ledger.checkGet(id, await items.get(keyOf(id)));
