@@ -195,7 +195,9 @@ export class Injector implements Disposable {
       }
       case 'unreadable block':
       case 'brief read error':
-        this.ioFaults.push(io.inject({ operation: 'read', file, start, end }));
+        this.ioFaults.push(
+          io.inject({ operation: 'read', file, start, end, endsOnTruncate: isPermanent(one) }),
+        );
         break;
       case 'write error': {
         // Some files are replaced instead of overwritten, so their temporary files fail too.

@@ -42,8 +42,6 @@ export function storedVersion(record: Buffer): number {
 
 export function openCluster(options: ClusterOptions): Promise<Cluster> {
   return Cluster.open({
-    seed: 1,
-    partitions: 8,
     threads: 0,
     warmUpMs: 0,
     // Concurrent rounds slow down each other's requests, which would throttle the repairs.

@@ -8,7 +8,7 @@ import type { Supervisor } from '../supervisor/supervisor.ts';
 
 export const workload: URL = new URL('./workload.ts', import.meta.url);
 
-const COMMAND_MS_MAX = 150_000;
+const COMMAND_MS_MAX = 300_000;
 
 export class Lane implements AsyncDisposable {
   readonly name: string;

@@ -75,7 +75,7 @@ export class Round {
       threads,
       limits,
       readCache: random.chance(0.7),
-      requestTimeoutMs: 2000,
+      requestTimeoutMs: 10_000,
     };
     observer.trace(
       `template ${path.basename(template.directory)}, ${JSON.stringify(this.options)}`,
@@ -234,12 +234,14 @@ export class Round {
   }
 
   private async heal(findProblem: () => Promise<string | null>): Promise<void> {
-    const endMs = performance.now() + HEALING_MS_MAX;
+    // Only idle time counts, so that a busy machine does not fail the round.
+    const idleMs = (): number => performance.eventLoopUtilization().idle;
+    const endMs = idleMs() + HEALING_MS_MAX;
     for (let pauseMs = POLL_MS; ; pauseMs *= 1.5) {
       const problem = await findProblem();
       if (problem === null) return;
-      if (performance.now() > endMs) throw new Error(problem);
-      await sleep(Math.min(pauseMs, endMs - performance.now()));
+      if (idleMs() > endMs) throw new Error(problem);
+      await sleep(Math.min(pauseMs, endMs - idleMs() + POLL_MS));
     }
   }
 

@@ -32,6 +32,8 @@ export async function buildTemplates(parent: string, nodeCount: number): Promise
     await using cluster = await openCluster({
       dataDir,
       nodes: nodeCount,
+      seed: 1,
+      partitions: 8,
       requestTimeoutMs: 60_000,
       limits,
     });

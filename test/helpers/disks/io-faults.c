@@ -25,8 +25,8 @@ enum { RULE_COUNT = 32, BLOCK_BYTES = 4096, CURRENT_OFFSET = -1 };
 
 static struct rule {
   volatile int64_t operation;
-  int64_t matches, skip, times, start, end, device, inode;
-  char pattern[960];
+  int64_t matches, skip, times, start, end, device, inode, birth_ns, ends_on_truncate;
+  char pattern[944];
 } *rules;
 
 #define REAL(name) ({ \
@@ -45,7 +45,13 @@ __attribute__((constructor)) static void map_rules(void) {
 }
 
 static int selects(const struct rule *rule, int fd, const struct stat *file) {
-  if (rule->inode) return rule->inode == file->st_ino && rule->device == file->st_dev;
+  if (rule->inode) {
+    if (rule->inode != file->st_ino || rule->device != file->st_dev) return 0;
+    /* A new file may reuse the inode number of a deleted one. */
+    struct statx more;
+    if (statx(fd, "", AT_EMPTY_PATH, STATX_BTIME, &more) || !(more.stx_mask & STATX_BTIME)) return 1;
+    return rule->birth_ns == more.stx_btime.tv_sec * 1000000000 + more.stx_btime.tv_nsec;
+  }
   char descriptor[32], path[PATH_MAX];
   snprintf(descriptor, sizeof descriptor, "/proc/self/fd/%d", fd);
   ssize_t length = readlink(descriptor, path, sizeof path - 1);
@@ -100,6 +106,15 @@ TRANSFERS(writev, WRITE, const struct iovec *, int, total(data, count))
 
 int fsync(int fd) { return fails(SYNC, fd, 0, 0) ? -1 : REAL(fsync)(fd); }
 int fdatasync(int fd) { return fails(SYNC, fd, 0, 0) ? -1 : REAL(fdatasync)(fd); }
+
+int ftruncate64(int fd, off64_t size) {
+  struct stat file;
+  for (struct rule *rule = rules; rules && rule < rules + RULE_COUNT; rule++) {
+    if (!rule->operation || !rule->ends_on_truncate || size > rule->start) continue;
+    if (fstat(fd, &file) == 0 && selects(rule, fd, &file)) rule->end = 0;
+  }
+  return REAL(ftruncate64)(fd, size);
+}
 
 static int copy_fails(int from, const off64_t *start, int to, int64_t size) {
   return fails(READ, from, start ? *start : CURRENT_OFFSET, size) ||

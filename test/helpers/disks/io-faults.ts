@@ -13,8 +13,6 @@ const OPERATIONS = { read: 1, write: 2, fsync: 3, grow: 4 };
 const RULE_COUNT = 32;
 const RULE_BYTES = 1024;
 const FIELD_BYTES = 8;
-/** Unlike other descriptors, one with this flag can be closed without releasing SQLite's locks. */
-const O_PATH = 0o10000000;
 
 export type IoRule = {
   /** `grow` fails writes that need a new block with ENOSPC. The others fail with EIO. */
@@ -26,6 +24,8 @@ export type IoRule = {
   readonly skip?: number;
   /** The number of failures. By default, calls fail until the fault is cleared. */
   readonly times?: number;
+  /** Whether the fault ends when a truncation frees the range, as it would free a bad block. */
+  readonly endsOnTruncate?: boolean;
 } & (
   | {
       /** An existing file. Like a bad block, the fault follows it when it is renamed. */
@@ -83,10 +83,12 @@ export class IoFaults {
     while (rules[offset]) offset += RULE_BYTES;
     if (offset === rules.length) throw new Error(`more than ${RULE_COUNT} faults are active`);
 
-    // The open descriptor prevents another file from reusing the inode number.
-    const pin = 'file' in rule ? fs.openSync(rule.file, O_PATH) : null;
-    const { dev, ino } = pin === null ? { dev: 0, ino: 0 } : fs.fstatSync(pin, { bigint: true });
-    const fields = BigInt64Array.from([0, 0, skip, times, start, end, dev, ino], BigInt);
+    const file = 'file' in rule ? fs.statSync(rule.file, { bigint: true }) : null;
+    const identity = file === null ? [0, 0, 0] : [file.dev, file.ino, file.birthtimeNs];
+    const fields = BigInt64Array.from(
+      [0, 0, skip, times, start, end, ...identity, rule.endsOnTruncate ?? false],
+      BigInt,
+    );
     const pattern = Buffer.from('pattern' in rule ? rule.pattern : '');
     this.write(offset, Buffer.concat([Buffer.from(fields.buffer), pattern], RULE_BYTES));
     // The operation activates the rule, so it is written last.
@@ -102,7 +104,6 @@ export class IoFaults {
       if (finalCount !== null) return;
       this.write(offset, Buffer.of(0));
       finalCount = failureCount();
-      if (pin !== null) fs.closeSync(pin);
     };
     return { failureCount, clear, [Symbol.dispose]: clear };
   }
