@@ -6,6 +6,7 @@
 
 import fs from 'node:fs';
 import path from 'node:path';
+import { crc32 } from 'node:zlib';
 import { createHashSeed } from '../../lib/core/base/hash.ts';
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
 import { codeOf } from '../../lib/core/errors.ts';
@@ -274,7 +275,17 @@ export function textOfCluster({ membership, ...cluster }: ClusterFile): string {
   const encoded =
     membership === null ? null : Buffer.from(encodeMembershipState(membership)).toString('base64');
   const content = { ...cluster, format: CLUSTER_FORMAT_VERSION, membership: encoded };
-  return `${JSON.stringify(content, null, 2)}\n`;
+  const fields = JSON.stringify(content, null, 2).slice(0, -'\n}'.length);
+  return `${fields},\n  "checksum": ${crc32(fields)}\n}\n`;
+}
+
+/**
+ * The optional last field is the CRC-32 of the text before it. Ringlet 0.5.0 preserves the field
+ * without updating it, but writes `membership` after it, so an outdated checksum is ignored.
+ */
+function failsChecksum(text: string): boolean {
+  const match = /,\n {2}"checksum": (\d+)\n\}\n$/.exec(text);
+  return match !== null && Number(match[1]) !== crc32(text.slice(0, match.index));
 }
 
 function hasStores(directory: string): boolean {
@@ -380,8 +391,12 @@ function parseCluster(text: string): ClusterFile | null {
     return null;
   }
   if (typeof parsed !== 'object' || parsed === null) return null;
-  const cluster = parsed as Partial<ClusterFile>;
+  const { checksum: _, ...cluster } = parsed as Partial<ClusterFile> & { checksum?: unknown };
   if (!isCount(cluster.format) || cluster.format < 1) return null;
+  // A newer format is believed without its checksum, unless one flipped bit explains its number.
+  const flipped = cluster.format ^ CLUSTER_FORMAT_VERSION;
+  const isNewer = cluster.format > CLUSTER_FORMAT_VERSION && (flipped & (flipped - 1)) !== 0;
+  if (!isNewer && failsChecksum(text)) return null;
   const isReadable =
     typeof cluster.clusterId === 'string' &&
     isCount(cluster.seed) &&

@@ -271,7 +271,9 @@ function openRepaired(file: string, open: () => Database.Database): Database.Dat
   try {
     return open();
   } catch (error) {
-    if (!isCorruption(error) && !isReadError(error)) throw error;
+    // A corrupt header can also make the file look read-only, or of an unsupported format.
+    const isUnusable = ['SQLITE_READONLY', 'SQLITE_ERROR'].includes(sqliteCodeOf(error));
+    if (!isCorruption(error) && !isReadError(error) && !isUnusable) throw error;
     fs.truncateSync(file);
     return open();
   }

@@ -104,7 +104,7 @@ mountTest('`recover` rejects an unmounted disk, unless --folder confirms the pat
   // Format 3 has no mount points, so the next start must add them.
   for (const folder of [first, second]) {
     const file = path.join(folder, 'cluster.json');
-    const text = fs.readFileSync(file, 'utf8').replace(/"mountPoint": .*/g, '');
+    const text = fs.readFileSync(file, 'utf8').replace(/"mountPoint": .*|,\s+"checksum": \d+/g, '');
     fs.writeFileSync(file, text.replace(/"format": \d+/, '"format": 3'));
   }
   await writeRound({ nodes }, 2);

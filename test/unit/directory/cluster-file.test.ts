@@ -6,9 +6,12 @@ import { isRingletError } from '../../../lib/core/errors.ts';
 import {
   asCopy,
   CLUSTER_FORMAT_VERSION,
+  type ClusterFile,
   findCluster,
+  textOfCluster,
 } from '../../../workers/directory/cluster-file.ts';
 import { searchCluster } from '../../../workers/directory/cluster-search.ts';
+import { quickFolder } from '../../helpers/store/quick-folder.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 function archived(format: number): string {
@@ -61,4 +64,30 @@ test('an invalid value in any field of cluster.json is tolerated or reported as 
     }
   }
   t.true(refusedCount > 400, String(refusedCount));
+});
+
+function currentFile(folder: string): { file: string; cluster: ClusterFile } {
+  const file = path.join(folder, 'cluster.json');
+  fs.writeFileSync(file, archived(CLUSTER_FORMAT_VERSION));
+  return { file, cluster: findCluster(folder)! };
+}
+
+test('a flipped bit in cluster.json never changes its meaning', (t) => {
+  const folder = quickFolder(t);
+  const { file, cluster } = currentFile(folder);
+  const text = textOfCluster(cluster);
+  for (let offset = 0; offset < text.lastIndexOf(','); offset++) {
+    const bytes = Buffer.from(text);
+    bytes[offset]! ^= 1;
+    fs.writeFileSync(file, bytes);
+    t.throws(() => findCluster(folder), { code: 'RINGLET_STORE_CORRUPT' }, `byte ${offset}`);
+  }
+});
+
+test('the outdated checksum in a cluster.json that 0.5.0 has rewritten is ignored', (t) => {
+  const folder = temporaryFolder(t);
+  const { file, cluster } = currentFile(folder);
+  const { membership, ...fields } = JSON.parse(textOfCluster(cluster));
+  fs.writeFileSync(file, `${JSON.stringify({ ...fields, revision: 99, membership }, null, 2)}\n`);
+  t.deepEqual(findCluster(folder), { ...cluster, revision: 99 });
 });
