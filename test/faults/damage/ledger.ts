@@ -92,6 +92,11 @@ export class Ledger {
     return this.mustOpen && this.doubtedKeys.size === 0;
   }
 
+  /** Returns true if a write has failed, and no get has shown yet that it was applied. */
+  isInDoubt(id: number): boolean {
+    return this.allowed[id]!.length > 1;
+  }
+
   mustServe(id: number): boolean {
     // A key without a record cannot always be told from the unreadable keys around it.
     if (this.allowed[id]!.includes(ABSENT)) return this.mustServeAll;

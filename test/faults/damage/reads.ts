@@ -5,6 +5,8 @@ import type { Ledger } from './ledger.ts';
 
 export interface FailedRead {
   readonly read: string;
+  /** The item of a get, or `null` for a listing. */
+  readonly id: number | null;
   readonly error: RingletError;
   /** True if the damage does not justify the failure, so the read must eventually succeed. */
   readonly isRequired: boolean;
@@ -30,9 +32,10 @@ export async function readAll(
   const items = itemsOf(cluster);
   const failures: FailedRead[] = [];
 
-  async function track(read: string, isRequired: boolean, call: Promise<void>): Promise<void> {
+  async function track(read: string, id: number | null, call: Promise<void>): Promise<void> {
+    const isRequired = id === null ? ledger.mustServeAll : ledger.mustServe(id);
     const error = await attempt(call);
-    if (error) failures.push({ read, error, isRequired });
+    if (error) failures.push({ read, id, error, isRequired });
   }
 
   async function list(color: number | null): Promise<void> {
@@ -56,10 +59,10 @@ export async function readAll(
   }
 
   const get = async (id: number): Promise<void> => ledger.checkGet(id, await items.get(keyOf(id)));
-  const gets = () => ids.map((id) => track(`get ${id}`, ledger.mustServe(id), get(id)));
+  const gets = () => ids.map((id) => track(`get ${id}`, id, get(id)));
   const listings = () =>
     [null, ...Array(COLOR_COUNT).keys()].map((color) =>
-      track(color === null ? 'scan' : `index query ${color}`, ledger.mustServeAll, list(color)),
+      track(color === null ? 'scan' : `index query ${color}`, null, list(color)),
     );
   for (const start of startsWithListings ? [listings, gets] : [gets, listings])
     await Promise.all(start());

@@ -129,7 +129,7 @@ export class Round {
     if (this.random.chance(0.5)) await readAll(cluster, this.ledger, this.random.chance(0.5));
     await this.write(cluster);
     if (this.case.fault === 'full disk') {
-      await this.awaitReads(cluster, 'on a full disk');
+      await this.awaitReads(cluster, 'on a full disk', true);
       this.injector.clear();
     }
     await this.awaitReads(cluster, 'without a restart');
@@ -209,12 +209,20 @@ export class Round {
   }
 
   /** Reads until only the failures that the damage justifies are left, and returns those. */
-  private async awaitReads(cluster: Cluster, when: string): Promise<FailedRead[]> {
+  private async awaitReads(
+    cluster: Cluster,
+    when: string,
+    isDiskFull = false,
+  ): Promise<FailedRead[]> {
     const startsWithListings = this.random.chance(0.5);
     let failures: FailedRead[] = [];
     await this.heal(async () => {
       failures = await readAll(cluster, this.ledger, startsWithListings);
-      const required = failures.filter(({ isRequired }) => isRequired);
+      // A get must first settle a write whose outcome is unknown, which needs space.
+      const required = failures.filter(
+        ({ id, isRequired }) =>
+          isRequired && !(isDiskFull && id !== null && this.ledger.isInDoubt(id)),
+      );
       return required.length === 0 ? null : `${when}, ${describeFailures(required)}`;
     });
     this.observer.trace(
