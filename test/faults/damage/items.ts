@@ -18,6 +18,11 @@ export function keyOf(id: number): string {
   return `${id}`.padStart(3, '0').padEnd(id % 2 === 0 ? 0 : 700, '-');
 }
 
+/** Shortens the long keys in a message. */
+export function withoutPadding(message: string): string {
+  return message.replace(/-{9,}/g, '…');
+}
+
 export function idOf(key: string): number {
   return Number.parseInt(key, 10);
 }

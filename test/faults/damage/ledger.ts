@@ -2,7 +2,8 @@
  * Judges the reads of a round. It knows every write, and which replicas the damage has hit.
  *
  * - A read never returns anything but the latest write, until the user accepts a loss.
- * - After that, an item can revert only if no replica of its latest write was intact.
+ * - After that, an item can revert only if no replica of its latest write was intact, and the
+ *   preview of the loss included it.
  * - Before that, reads may keep failing only if a majority of a record's replicas is in doubt,
  *   because that majority could have acknowledged a later write.
  */
@@ -50,6 +51,7 @@ export class Ledger {
     await perform(version);
     this.allowed[id] = [version];
     this.lost.delete(id);
+    this.doubtedIds.delete(id);
   }
 
   /** Records damage, given its impact on every node. */
@@ -77,8 +79,8 @@ export class Ledger {
     }
   }
 
-  acceptLoss(): void {
-    for (const id of this.lost) this.allowed[id] = this.histories[id]!;
+  acceptLoss(isPreviewed: (id: number) => boolean): void {
+    for (const id of this.lost) if (isPreviewed(id)) this.allowed[id] = this.histories[id]!;
     this.unboundedNodes.clear();
     this.doubtedKeys.clear();
     this.doubtedIds.clear();

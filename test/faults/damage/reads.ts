@@ -1,6 +1,6 @@
 /** Reads all items in every way, and has the ledger judge the results. */
 import { type Cluster, isRingletError, type RingletError } from '../../../lib/index.ts';
-import { COLOR_COUNT, idOf, ids, itemsOf, keyOf, type Value } from './items.ts';
+import { COLOR_COUNT, idOf, ids, itemsOf, keyOf, type Value, withoutPadding } from './items.ts';
 import type { Ledger } from './ledger.ts';
 
 export interface FailedRead {
@@ -69,7 +69,16 @@ export async function readAll(
   return failures;
 }
 
+/** Returns the reason why an export fails, or `null` if it succeeds. */
+export async function checkExport(cluster: Cluster, ledger: Ledger): Promise<string | null> {
+  const lines = await attempt(Array.fromAsync(cluster.export({ maps: ['items'] })));
+  if (isRingletError(lines)) return `the export fails: ${lines.message}`;
+  const items = lines.map((line): { key: string; json: Value } => JSON.parse(line));
+  ledger.checkListing(new Map(items.map(({ key, json }) => [idOf(key), json])), null);
+  return null;
+}
+
 export function describeFailures(failures: readonly FailedRead[]): string {
   const { read, error } = failures[0]!;
-  return `${failures.length} reads fail, such as ${read} with ${error.code}: ${error.message.replace(/-{9,}/g, '…')}`;
+  return `${failures.length} reads fail, such as ${read} with ${error.code}: ${withoutPadding(error.message)}`;
 }

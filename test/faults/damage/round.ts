@@ -6,15 +6,15 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import Database from 'better-sqlite3';
-import { recover } from '../../../lib/cli/recover.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { type Cluster, type ClusterOptions, isRingletError } from '../../../lib/index.ts';
 import { type Case, isLog, isPermanent } from './cases.ts';
 import { Injector } from './injector.ts';
 import { ids, openCluster, writeItem } from './items.ts';
 import { Ledger } from './ledger.ts';
-import { attempt, describeFailures, type FailedRead, readAll } from './reads.ts';
-import type { Template } from './templates.ts';
+import { attempt, checkExport, describeFailures, type FailedRead, readAll } from './reads.ts';
+import { previewAndRecover } from './recovery.ts';
+import { keepOnlyPinnedWals, type Template } from './templates.ts';
 
 /** The time that the cluster gets to heal. It exceeds the longest backoff between restarts. */
 const HEALING_MS_MAX = 40_000;
@@ -48,10 +48,17 @@ export class Round {
     const { place, moment, nodeCount } = plan.case;
     const random = new Prng(plan.seed);
     const dataDir = path.join(plan.directory, 'data');
+    const needsOldWal = place === 'SQLite WAL' && (moment === 'closed' || moment === 'opening');
     const template = random.pick(
-      templates.filter((one) => one.nodeCount === nodeCount && (one.hasCrashed || !isLog(place))),
+      templates.filter(
+        (one) =>
+          one.nodeCount === nodeCount &&
+          (one.hasCrashed || !isLog(place)) &&
+          !(one.isLagging && needsOldWal),
+      ),
     );
     fs.cpSync(template.directory, dataDir, { recursive: true });
+    if (needsOldWal && random.chance(0.3)) keepOnlyPinnedWals(dataDir);
     this.case = plan.case;
     this.dataDir = dataDir;
     this.random = random;
@@ -130,6 +137,7 @@ export class Round {
     await this.write(cluster);
     if (this.case.fault === 'full disk') {
       await this.awaitReads(cluster, 'on a full disk', true);
+      await this.heal(() => checkExport(cluster, this.ledger));
       this.injector.clear();
     }
     await this.awaitReads(cluster, 'without a restart');
@@ -159,15 +167,7 @@ export class Round {
     const { trace, count } = this.observer;
     count('rounds that needed `recover`');
     count(`rounds that needed \`recover\`, ${this.case.place}`);
-    const say = (line = ''): void => trace(`recover: ${line.replace(/-{9,}/g, '…')}`);
-    const output = { isJson: true, say, remark: say, result: () => {} };
-    const status = await recover(
-      this.dataDir,
-      { folder: [], yes: true },
-      { output, signal: new AbortController().signal },
-    );
-    if (status !== 0) throw new Error(`recover exited with status ${status}`);
-    this.ledger.acceptLoss();
+    this.ledger.acceptLoss(await previewAndRecover(this.dataDir, trace));
   }
 
   private async backUp(cluster: Cluster): Promise<void> {

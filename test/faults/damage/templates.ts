@@ -12,6 +12,8 @@ export interface Template {
   /** Whether the latest writes are only in the logs. */
   readonly hasCrashed: boolean;
 
+  /** Whether one node was stopped before the latest writes. That node has no SQLite WAL. */
+  readonly isLagging: boolean;
   /** The versions of each item, oldest first. */
   readonly histories: readonly (readonly number[])[];
 }
@@ -51,7 +53,8 @@ export async function buildTemplates(parent: string, nodeCount: number): Promise
     }
   }
 
-  async function save(name: string, hasCrashed: boolean): Promise<void> {
+  async function save(isLagging: boolean, hasCrashed: boolean): Promise<void> {
+    const name = `${isLagging ? 'lagging' : 'current'}-${hasCrashed ? 'crashed' : 'closed'}`;
     const directory = path.join(parent, `${name}-${nodeCount}`);
     await copyLiveDirectory(dataDir, directory);
     fs.copyFileSync(releasedLock, path.join(directory, 'ringlet.lock'));
@@ -59,29 +62,37 @@ export async function buildTemplates(parent: string, nodeCount: number): Promise
       directory,
       nodeCount,
       hasCrashed,
+      isLagging,
       histories: structuredClone(histories),
     });
   }
 
   await session(async (cluster) => {
     await change(cluster, ids.length - 30);
-    await cluster.map('scratch').set('pages', 'x'.repeat(150_000));
+    await cluster.map('scratch').set('pages', 'x'.repeat(400_000));
     await cluster.repair();
   });
   fs.copyFileSync(path.join(dataDir, 'ringlet.lock'), releasedLock);
   // Deleting a flushed value puts its pages on the free list.
   await session((cluster) => cluster.map('scratch').delete('pages'));
-  for (const name of nodeCount === 1 ? ['current'] : ['current', 'lagging']) {
+  for (const isLagging of nodeCount === 1 ? [false] : [false, true]) {
     await session(
       async (cluster) => {
-        if (name === 'lagging') await cluster.node('c').kill();
+        if (isLagging) await cluster.node('c').kill();
         await change(cluster, 90);
-        await save(`${name}-crashed`, true);
+        await save(isLagging, true);
       },
       // One flush occurs, so that SQLite's WAL and both log files are in use.
       { bufferCountMax: 160 },
     );
-    await save(`${name}-closed`, false);
+    await save(isLagging, false);
   }
   return templates;
+}
+
+/** Leaves SQLite's WALs as a process does that exits during a checkpoint. */
+export function keepOnlyPinnedWals(dataDir: string): void {
+  for (const name of fs.readdirSync(dataDir).filter((one) => one.endsWith('-wal'))) {
+    fs.renameSync(path.join(dataDir, name), path.join(dataDir, `${name}-pinned`));
+  }
 }
