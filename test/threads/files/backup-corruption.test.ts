@@ -7,6 +7,7 @@ import { Cluster } from '../../../lib/index.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 import { inspectNode, surveyDirectory } from '../../../workers/inspect/inspect.ts';
 import test from '../../helpers/runner/serial.ts';
+import { SharedProcess } from '../../helpers/shared/shared-process.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 import { damageOptions, damageValue, fillDirectory } from '../../helpers/store/store-damage.ts';
 
@@ -16,7 +17,7 @@ async function prepare(t: ExecutionContext, nodes: number) {
   const parent = fs.realpathSync(quickFolder(t));
   const [dataDir, target] = [path.join(parent, 'data'), path.join(parent, 'backups')];
   await fillDirectory(dataDir, nodes);
-  const open = (shared = false) => Cluster.open({ ...damageOptions, dataDir, shared });
+  const open = () => Cluster.open({ ...damageOptions, dataDir });
   await using cluster = await open();
   const first = path.basename((await cluster.backup(target, { keep: 1 })).path);
   const output = { ...createOutput(false), say() {}, remark() {} };
@@ -60,7 +61,8 @@ for (const state of ['closed', 'locked', 'shared']) {
   test(`the command takes an intact backup of a ${state} directory with a bad page`, async (t) => {
     const { dataDir, target, open, runCommand } = await prepare(t, 3);
     damageValue(dataDir, 'b', 'page');
-    await using _cluster = state === 'closed' ? null : await open(state === 'shared');
+    if (state === 'shared') await SharedProcess.start(t, { ...damageOptions, dataDir });
+    await using _cluster = state === 'locked' ? await open() : null;
     t.is(await runCommand(), 0);
     t.deepEqual(await problemsOf(path.join(target, fs.readdirSync(target)[0]!)), []);
   });
@@ -101,8 +103,8 @@ for (const [damage, before, fill] of [
 }
 
 test('a rejected backup does not silence the progress of another in a client process', async (t) => {
-  const { dataDir, open } = await prepare(t, 1);
-  await using _host = await open(true);
+  const { dataDir } = await prepare(t, 3);
+  await SharedProcess.start(t, { ...damageOptions, dataDir });
   await using client = await Cluster.open({
     ...damageOptions,
     dataDir,

@@ -5,6 +5,7 @@ import { Cluster } from '../../../lib/index.ts';
 import { replTargetOf } from '../../../lib/repl/cluster-target.ts';
 import { createRepl } from '../../../lib/repl/repl.ts';
 import test from '../../helpers/runner/serial.ts';
+import { SharedProcess } from '../../helpers/shared/shared-process.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 import { damageOptions, ITEMS } from '../../helpers/store/store-damage.ts';
 
@@ -15,7 +16,7 @@ function untilLogged({ events }: Cluster, wanted: string): Promise<void> {
 test('a client process corrupts each node in turn, and the event log shows the repairs', async (t) => {
   const dataDir = path.join(quickFolder(t), 'data');
   const options = { ...damageOptions, dataDir, nodes: 3, threads: 1, shared: true };
-  await using _host = await Cluster.open(options);
+  await SharedProcess.start(t, options);
   await using cluster = await Cluster.open({ ...options, host: false });
   await cluster.map('teas').setMany(Object.entries(ITEMS));
   const repl = createRepl(replTargetOf(cluster, { kind: 'map', name: 'teas' }));
