@@ -22,6 +22,7 @@ import { openOffline } from '../../workers/inspect/offline-store.ts';
 import { entriesIn, partitionsOf } from '../../workers/inspect/store-set.ts';
 import { runCommand } from '../helpers/command/command.ts';
 import { canInjectIoFaults, IO_FAULTS_PREREQUISITE, IoFaults } from '../helpers/disks/io-faults.ts';
+import { listed } from '../helpers/jobs/simulated-process.ts';
 import { needing } from '../helpers/runner/prerequisites.ts';
 import { snapshotOf } from '../helpers/store/data-folder.ts';
 import { temporaryFolder } from '../helpers/store/store-fixture.ts';
@@ -40,7 +41,7 @@ const codec = {
 const usersOf = (cluster: Cluster) => cluster.map('users', { codec, indexes: { city: 'city' } });
 
 async function usersIn(cluster: Cluster, city: string): Promise<unknown[]> {
-  return await Array.fromAsync(usersOf(cluster).keys({ index: 'city', equals: city }));
+  return await listed(usersOf(cluster).keys({ index: 'city', equals: city }));
 }
 
 async function create(
@@ -113,8 +114,8 @@ test.serial(
     t.like(await runCommand(['inspect', dataDir]), { status: 0 });
     await using cluster = await Cluster.open({ dataDir });
     t.is(await cluster.map('items').get(['group', 'large']), undefined);
-    t.deepEqual(await Array.fromAsync(cluster.map('items').keys()), ['kept', 'small']);
-    await t.notThrowsAsync(Array.fromAsync(cluster.export()));
+    t.deepEqual(await listed(cluster.map('items').keys()), ['kept', 'small']);
+    await t.notThrowsAsync(listed(cluster.export()));
   },
 );
 
@@ -136,7 +137,7 @@ test.serial('recover reports the range of keys that a corrupt page has hidden', 
   const lost = await accept(t, dataDir);
   t.deepEqual(lost, preview.lostRecords);
   await using cluster = await Cluster.open({ dataDir });
-  const kept = new Set(await Array.fromAsync(cluster.map('items').keys()));
+  const kept = new Set(await listed(cluster.map('items').keys()));
   const missing = keys.filter((key) => !kept.has(key));
   t.is(
     missing.length,
@@ -192,20 +193,22 @@ test.serial('an item reverts to its surviving replica, and its index follows', a
   t.deepEqual([await usersIn(cluster, 'Oslo'), await usersIn(cluster, 'Rome')], [['ann'], []]);
 });
 
-test.serial('writes take effect after the reservation of sequence numbers was lost', async (t) => {
-  const dataDir = await create(t, 1, (cluster) => cluster.map('items').set('key', 0));
-  const write = async (value: number) => {
-    await using cluster = await Cluster.open({ dataDir });
-    await cluster.map('items').set('key', value);
-  };
-  // Each restart moves the sequence numbers further ahead of the clock.
-  for (const value of [1, 2]) await write(value);
-  loseRecords(dataDir, 'a', (key) => key === SEQUENCE_KEY);
-  await accept(t, dataDir);
-  await write(3);
-  await using cluster = await Cluster.open({ dataDir });
-  t.is(await cluster.map('items').get('key'), 3);
-});
+test.serial(
+  'versions keep increasing after the reservation of sequence numbers was lost',
+  async (t) => {
+    const dataDir = await create(t, 1, (cluster) => cluster.map('items').set('first', 0));
+    const write = async (key: string) => {
+      await using cluster = await Cluster.open({ dataDir });
+      await cluster.map('items').set(key, 0);
+      return Number.parseInt((await cluster.map('items').entry(key)).version, 36);
+    };
+    // A restart moves the sequence numbers ahead of the clock.
+    const before = await write('before');
+    loseRecords(dataDir, 'a', (key) => key === SEQUENCE_KEY);
+    await accept(t, dataDir);
+    t.true((await write('after')) > before);
+  },
+);
 
 test.serial('all surviving jobs run, although a lost job held their key', async (t) => {
   const dataDir = temporaryFolder(t);
@@ -281,6 +284,6 @@ ioTest('an unreadable block counts as lost only if it stays unreadable', async (
   const lost = (await recover()).lostRecords.map(({ key }: LostRecords) => key);
   t.true(lost.includes('key-100'));
   await using cluster = await Cluster.open({ dataDir });
-  const kept = await Array.fromAsync(cluster.map('items').keys());
+  const kept = await listed(cluster.map('items').keys());
   t.deepEqual([...kept, ...lost].sort(), keys.sort());
 });

@@ -86,7 +86,7 @@ export class MapMetadata {
 
   /**
    * Raises the reservation above every stored sequence number. Those can be ahead of the clock, so
-   * new writes could otherwise lose to the items that they are meant to replace.
+   * new writes would otherwise get lower versions than earlier ones.
    */
   restoreReservation(): void {
     let highest = 0;
