@@ -42,10 +42,8 @@ export function replTargetOf(
     maps: (options) => cluster.maps({ ...listing(), ...options }),
     replicas: (selected, key) => readReplicas(cluster, selected, key),
     queuesAt: (from) => ({
-      config: cluster.config,
-      nodeIds: cluster.nodeIds,
       map: (name, options) => cluster.map(name, { ...options, location: from }),
-      maps: (options) => cluster.maps({ ...options, location: from }),
+      maps: () => cluster.maps({ location: from }),
       transaction: cluster.transaction.bind(cluster),
     }),
     network: cluster.network,
