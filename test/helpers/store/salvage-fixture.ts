@@ -123,12 +123,17 @@ export class SalvageFixture {
    * Opens the store, and throws unless each record is current, marked as corrupt, or absent and in a gap.
    *
    * @param change By default, the store is salvaged even if opening it would find no corruption.
+   * @param status The expected status of the open.
    * @returns the number of existing records that are corrupt or in gaps
    */
-  countLost(when = '', change: Partial<NodeStoreOptions> = { corruption: 'a test' }): number {
+  countLost(
+    when = '',
+    change: Partial<NodeStoreOptions> = { corruption: 'a test' },
+    status = /salvaged/,
+  ): number {
     const store = this.open(change);
     try {
-      assert.equal(store.openReport.status, 'salvaged', `${when}: ${store.openReport.detail}`);
+      assert.match(store.openReport.status, status, `${when}: ${store.openReport.detail}`);
       const gaps = readGaps(store.notes);
       let lostCount = 0;
       for (const [index, expected] of this.model) {

@@ -102,15 +102,16 @@ test('salvage keeps the log of a store that has never flushed', (t) => {
 });
 
 test('salvage does not follow a corrupt pointer to the outdated rows of a free page', (t) => {
-  const fixture = new SalvageFixture(t, 100);
-  const [root, leaf] = fixture.pagesOf('record');
+  const fixture = new SalvageFixture(t);
+  const [, parent, leaf] = fixture.pagesOf('record');
   const old = fs.readFileSync(fixture.file);
   const store = fixture.open();
   fixture.write(store, 2, 'NEW 2;');
   store.close();
   const free = old.readUInt32BE((old.readUInt32BE(32) - 1) * PAGE_SIZE + 8);
+  t.is(old[PAGE_SIZE + 5 * (free - 3)], 2, 'the pointer map records the page as free');
   fixture.damage(free, (page) => old.copy(page, 0, (leaf!.pageno - 1) * PAGE_SIZE));
-  fixture.damage(root!.pageno, (page) => page.writeUInt32BE(free, page.readUInt16BE(12)));
+  fixture.damage(parent!.pageno, (page) => page.writeUInt32BE(free, page.readUInt16BE(12)));
   const corrupt = fixture.files();
   t.is(fixture.countLost(), 0);
   fixture.restore(corrupt);
@@ -301,7 +302,7 @@ test('salvage recovers from a checkpoint that a bad block of the SQLite WAL has 
   const wal = files.get('a.db-wal')!;
   t.true(wal.length > 20 * frameBytes);
   const lostCounts: number[] = [];
-  for (let start = 2 * frameBytes; start < wal.length - 4096; start += 2.5 * frameBytes) {
+  for (let start = 2 * frameBytes; start < wal.length - 4096; start += frameBytes) {
     fixture.restore(files);
     // A checkpoint copies pages in ascending order, so the metadata row is ahead of most records.
     const torn = [files.get('a.db')!.subarray(0, 12 * PAGE_SIZE), oldFile.subarray(12 * PAGE_SIZE)];
@@ -311,7 +312,8 @@ test('salvage recovers from a checkpoint that a bad block of the SQLite WAL has 
     const mark = new HighWaterMarkFile(`${fixture.file}.mark`);
     mark.write(mark.stored!, true);
     mark.close();
-    lostCounts.push(fixture.countLost(`offset ${start}`, {}));
+    // The pages are consistent unless the checkpoint has copied one of a lost transaction.
+    lostCounts.push(fixture.countLost(`offset ${start}`, {}, /salvaged|recovered/));
   }
   t.true(lostCounts.filter((count) => count === 0).length > lostCounts.length / 2);
 });
