@@ -491,6 +491,7 @@ export class AntiEntropy {
       // A received record may have a higher replication factor, so the partition may now have more
       // replica nodes than were compared.
       else if (otherOwners(this.options, partition).every((owner) => peers.includes(owner))) {
+        if (this.gaps.needsSecondSweep(partition, sweep.corruptOnPeers.has(partition))) continue;
         if (!this.gaps.onSynced(context, partition, sweep.lossesIn(partition))) continue;
         context.probe.sometimes('anti-entropy: an owed partition is in sync', true);
         this.options.metadata.finishSync(partition, syncRequestCount);

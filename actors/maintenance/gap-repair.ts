@@ -4,7 +4,8 @@
  * latest acknowledged write of a key, unless a majority of its replicas have the key in a gap.
  *
  * Invariants:
- * 1. A gap is closed only by a sweep that began after the gap appeared.
+ * 1. A gap is judged by the second sweep that began after it appeared. The first fetches the surviving
+ *    records. The second sends them to any peer whose record is corrupt, which then reports a gap too.
  * 2. The keys that a majority has lost stay in a gap until the user accepts the loss.
  * 3. A node with amnesia counts as having lost every key. It inherits the resulting gaps before its
  *    amnesia ends, so that it never vouches for a record that may be outdated.
@@ -52,11 +53,13 @@ export class GapRepair {
   private readonly options: GapRepairOptions;
   /** The gaps that existed when the running sweep began. */
   private swept = new Set<StoredGap>();
-  /** The gaps that one sweep could not close. The peers may just have been closing their own. */
-  private readonly unclosed = new WeakSet<StoredGap>();
+  /** The gaps that have had their first sweep. */
+  private readonly fetched = new WeakSet<StoredGap>();
   /** The gaps that two sweeps could not close. */
   private readonly lost: WeakSet<StoredGap>;
   private readonly accepted = new WeakSet<StoredGap>();
+  /** The partitions for which {@link needsSecondSweep} last returned true. */
+  private readonly repeated = new Set<PartitionId>();
 
   constructor(options: GapRepairOptions) {
     this.options = options;
@@ -124,6 +127,14 @@ export class GapRepair {
     this.swept = new Set(this.all);
   }
 
+  /** True once for a partition with amnesia in which a peer has corrupt records (see invariant 1). */
+  needsSecondSweep(partition: PartitionId, isCorruptOnPeer: boolean): boolean {
+    const hasAmnesia = this.options.metadata.hasAmnesiaIn(partition);
+    if (this.repeated.delete(partition) || !isCorruptOnPeer || !hasAmnesia) return false;
+    this.repeated.add(partition);
+    return true;
+  }
+
   /**
    * Closes or shrinks the gaps of a partition that is now in sync with all other replica nodes.
    * @param losses What those nodes reported during the sweep.
@@ -137,10 +148,14 @@ export class GapRepair {
     const judge = new LossJudge(this.options, partition, losses);
     for (const gap of gaps.of(partition)) {
       if (!this.swept.has(gap)) continue;
+      if (!this.fetched.has(gap)) {
+        this.fetched.add(gap);
+        continue;
+      }
       const parts = gaps.isOverwritten(gap) || this.accepted.has(gap) ? [] : judge.lostPartsOf(gap);
       context.probe.sometimes('anti-entropy: a gap is closed', parts.length === 0);
       if (!parts.some((part) => hasSameKeys(part, gap))) gaps.shrink(gap, parts);
-      else (this.unclosed.has(gap) ? this.lost : this.unclosed).add(gap);
+      else this.lost.add(gap);
     }
     if (metadata.hasAmnesiaIn(partition)) {
       for (const part of judge.inheritedGaps()) {

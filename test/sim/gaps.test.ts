@@ -1,4 +1,5 @@
 /** Tests which keys a cluster serves and restores after its nodes have lost records to corruption. */
+
 import test from 'ava';
 import {
   type ActorAddress,
@@ -11,6 +12,7 @@ import type { UnreadableRange } from '../../lib/sim/disk/salvage.ts';
 import { hasSeparateValue } from '../../lib/sim/disk/separate-values.ts';
 import { json, SimulatedCluster } from '../../lib/simulator.ts';
 import { settingsOf } from '../helpers/cluster/request-settings.ts';
+import { listOf } from '../helpers/runner/list-of.ts';
 
 const CORRUPT_ERROR = { code: 'RINGLET_RECORD_CORRUPT' };
 const [A, B, C] = [0, 1, 2] as [ActorAddress, ActorAddress, ActorAddress];
@@ -56,8 +58,7 @@ async function open(nodes = 3, n = 3) {
   const map = cluster.map<string>('m');
   const set = (name: string, value: string) => cluster.settle(map.set(['g', name], value));
   const get = (name: string) => cluster.settle(map.get(['g', name]));
-  const list = (options = {}) =>
-    cluster.settle(Array.fromAsync(map.values({ group: 'g', ...options })));
+  const list = (options = {}) => cluster.settle(listOf(map.values({ group: 'g', ...options })));
   for (const name of NAMES) await set(name, 'old');
   await cluster.run(2000);
   /** Writes `new` to the item `k2` on the nodes A and B only. */
@@ -213,10 +214,9 @@ test('lost internal records leave items, transactions and indexes usable', async
       ([item]) => [{ color: 'blue' }, item],
     ),
   );
-  t.deepEqual(
-    await next.cluster.settle(Array.fromAsync(map.keys({ index: 'byColor', equals: 'red' }))),
-    ['copy'],
-  );
+  t.deepEqual(await next.cluster.settle(listOf(map.keys({ index: 'byColor', equals: 'red' }))), [
+    'copy',
+  ]);
 });
 
 test('the gap of a bucket with one replica stays open in a cluster with three', async (t) => {
@@ -284,4 +284,28 @@ test('a delete removes the outdated value that all replicas of a lost key store'
   await t.throwsAsync(cluster.settle(bucket.get('k')), CORRUPT_ERROR);
   await cluster.settle(bucket.delete('k'));
   t.deepEqual((await cluster.settle(bucket.get('k'))).siblings, []);
+});
+
+test('a gap and a corrupt record together form a majority', async (t) => {
+  for (const [corrupt, outdated] of [
+    [B, C],
+    [C, B],
+  ] as const) {
+    const { cluster, world, salvage, range } = openEmpty();
+    const bucket = cluster.bucket('b', { codec: json(), replication: { strict: true } });
+    await cluster.settle(bucket.set('k', 'old'));
+    await cluster.run(2000);
+    world.crash(outdated);
+    await cluster.settle(bucket.set('k', 'new'));
+    world.disk(corrupt).rotRecord(new Prng(1));
+    // The corrupt replica cannot fetch the outdated record itself.
+    await cluster.network.block(['b'], ['c']);
+    await cluster.network.block(['c'], ['b']);
+    world.restart(outdated);
+    salvage(A, range('k'));
+    await cluster.run(HEAL_MS);
+    cluster.heal();
+    await cluster.run(HEAL_MS);
+    await t.throwsAsync(cluster.settle(bucket.get('k')), CORRUPT_ERROR);
+  }
 });

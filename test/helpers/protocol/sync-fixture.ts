@@ -215,6 +215,8 @@ export class SyncFixture extends LinkedMachines<SyncNode> {
           node.parts.replica.repair(context, partition, key, record, epoch, null);
         }
         return;
+      case MessageKind.RangeOwed:
+        return node.parts.metadata.requireSync(message.partition);
       case MessageKind.RepairRange:
         return antiEntropy.repair(context, source, message);
       default:

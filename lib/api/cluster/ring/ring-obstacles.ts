@@ -84,7 +84,7 @@ export class RingObstacles {
     if (range !== undefined) {
       return new RingletError(
         'RINGLET_RECORD_CORRUPT',
-        `The membership change is blocked, because some keys of partition ${range.partition} were lost to corruption`,
+        `The membership change is blocked, because node ${nodeNames(host)(range.address)} has lost keys of partition ${range.partition} to corruption`,
         {
           advice: `Accept the loss with \`ringlet recover\`, and open the cluster again. ${RESUME}`,
         },
