@@ -10,6 +10,7 @@ import {
   lostGaps,
 } from '../../../lib/core/store/gaps.ts';
 import { keyFingerprint } from '../../../lib/core/store/key-hash.ts';
+import '../../helpers/runner/same-cases.ts';
 
 const partition = 3 as PartitionId;
 const keys = ['a', 'a\0', 'b', 'c', 'c\0', 'd'] as RecordKey[];

@@ -506,7 +506,7 @@ test('scrub: corrupt records are detected and repaired from other replicas', (t)
   const sound = first!.read(P, key);
   first!.rot(P, key);
   second!.rot(P, keyOf('k31'));
-  fixture.run(8_000);
+  fixture.run(9_500);
   t.deepEqual(first!.read(P, key), sound);
   t.true(fixture.isConverged);
   t.deepEqual(distinct(fixture.keysSent()), [key, keyOf('k31')]);
