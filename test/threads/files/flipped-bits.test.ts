@@ -121,7 +121,14 @@ const operations: Readonly<Record<string, Operation>> = {
     await checkDirectory(t, fixture, fixture.target);
   },
   'a continuous backup': async (t, fixture) => {
-    (await fixture.follow()).close();
+    const follower = await fixture.follow();
+    const outcome = await follower.pass();
+    follower.close();
+    if (!fs.existsSync(fixture.latest)) {
+      t.is(outcome.status, 'waiting');
+      t.regex(JSON.stringify([outcome, fixture.events]), /a\.db.* cannot be copied/);
+      return;
+    }
     const restored = path.join(fixture.parent, 'restored');
     fs.cpSync(fs.realpathSync(fixture.latest), restored, { recursive: true });
     await checkDirectory(t, fixture, restored);
