@@ -1,5 +1,11 @@
 /** The text that `ringlet recover` prints before it asks for confirmation, and when it has finished. */
-import type { AcceptedLoss, DirectorySurvey, Losses, NodeReport } from '../../workers/internal.ts';
+import {
+  type AcceptedLoss,
+  type DirectorySurvey,
+  isForeign,
+  type Losses,
+  type NodeReport,
+} from '../../workers/internal.ts';
 import { quote } from '../core/errors.ts';
 import type { Output } from '../terminal/output.ts';
 import { lostRecordLines, summarizeLostRecords } from './lost-records.ts';
@@ -63,10 +69,15 @@ export function sayOutcome(
 }
 
 /** Describes the writes that may be missing, or returns `null` if there are none. */
-function describeMissing({ survey }: Diagnosis, loss: AcceptedLoss): string | null {
+function describeMissing(
+  { survey, nodes, isUnfinished }: Diagnosis,
+  loss: AcceptedLoss,
+): string | null {
   const parts = loss.lostRecords.length === 0 ? [] : [summarizeLostRecords(loss.lostRecords)];
   if (loss.isUnbounded) {
-    parts.push(describeNodeLoss(loss));
+    const areAllReadable =
+      !isUnfinished && nodes.every((node) => node.content !== null && !isForeign(node));
+    parts.push(describeNodeLoss(loss, areAllReadable));
   } else if (survey.folders.some(({ trouble }) => trouble !== null)) {
     // The application may have kept writing to the lost directories while the surviving ones were
     // offline. The surviving directories have no record of such writes.
@@ -76,8 +87,9 @@ function describeMissing({ survey }: Diagnosis, loss: AcceptedLoss): string | nu
   return parts.join('; ') || null;
 }
 
-function describeNodeLoss({ sinceMs, lostShare }: AcceptedLoss): string {
+function describeNodeLoss({ sinceMs, lostShare }: AcceptedLoss, areAllReadable: boolean): string {
   if (sinceMs !== null) return `possibly the writes since ${timeOf(sinceMs)}`;
+  if (areAllReadable) return 'possibly writes in the missing commits, unless another node has them';
   const share = `whatever the lost nodes can no longer read of ${Math.ceil(100 * lostShare)}% of the keys, which had no other replica`;
   const latest = 'possibly the latest writes, and writes that had not reached the intact nodes';
   return lostShare === 0 ? latest : `${share}; restoring a backup may recover more`;
