@@ -137,11 +137,11 @@ export class PartitionMetadata {
     this.epochs.set(partition, epoch instanceof Uint8Array ? readNumber(epoch) : 0);
     if (this.metadata.get(partition, MISSED) !== null) this.missed.add(partition);
     const isSuspect = this.metadata.get(partition, SUSPECT) !== null;
-    // A corrupt epoch counts as lost, so the node may have lost GC rounds of this partition.
     if (!isSuspect && epoch !== CORRUPT) return;
-    this.suspects.add(partition);
+    if (isSuspect) this.suspects.add(partition);
     if (this.isOwned(partition)) this.behind.add(partition);
-    if (isSuspect) return;
+    if (epoch !== CORRUPT) return;
+    // The node must relearn the epoch. Its records are not suspect, because it has lost no commit.
     this.isRejoining = true;
     this.isSaved = false;
   }
@@ -257,6 +257,12 @@ export class PartitionMetadata {
   isOwned(partition: PartitionId): boolean {
     const { ring, self } = this.options;
     return ring.firstFactor(partition, self) <= REPLICATION_FACTOR_MAX;
+  }
+
+  /** True if this node stores the partition's records that have a replication factor of 1. */
+  isFirstOwner(partition: PartitionId): boolean {
+    const { ring, self } = this.options;
+    return ring.firstFactor(partition, self) === 1;
   }
 
   /**

@@ -13,6 +13,7 @@ import {
   contextOf,
   decodeVersionSet,
   encodeVersionSet,
+  replicationFactorOf,
   withoutUnusedEntries,
 } from '../../lib/core/clock/version-set.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
@@ -30,7 +31,7 @@ interface RecordRemovalOptions {
   readonly store: Pick<PartitionStore, 'get' | 'outlines'>;
   readonly records: OwnRecords;
   readonly hints: Pick<HintTable, 'discardSuspect'>;
-  readonly metadata: Pick<PartitionMetadata, 'isWrittenSince' | 'clearSuspect'>;
+  readonly metadata: Pick<PartitionMetadata, 'isWrittenSince' | 'isFirstOwner' | 'clearSuspect'>;
   readonly floor: DotFloor;
   readonly collected: CollectedRecords;
   readonly gate: Pick<ReadGate, 'onCollecting'> | null;
@@ -100,7 +101,7 @@ export class RecordRemoval {
 
   /**
    * Discards all records and hints of a suspect partition, except those that were written after it
-   * became suspect.
+   * became suspect. It also keeps records with a replication factor of 1, which no peer could restore.
    * @returns `false` if the disk is full, in which case only some were removed
    */
   discardSuspect(context: Context, partition: PartitionId): boolean {
@@ -109,8 +110,10 @@ export class RecordRemoval {
     for (;;) {
       const slice = store.outlines.entries(partition, after, SLICE_COUNT);
       for (const entry of slice) {
-        const { key } = entry;
+        const { key, record } = entry;
         after = key;
+        const isSole = record instanceof Uint8Array && replicationFactorOf(record) === 1;
+        if (isSole && metadata.isFirstOwner(partition)) continue;
         if (metadata.isWrittenSince(partition, key)) continue;
         if (!this.release(partition, entry)) return false;
       }

@@ -309,3 +309,43 @@ test('a gap and a corrupt record together form a majority', async (t) => {
     await t.throwsAsync(cluster.settle(bucket.get('k')), CORRUPT_ERROR);
   }
 });
+
+for (const other of ['wiped', 'corrupt'] as const) {
+  test(`the first read after corruption is not stale if the second replica is ${other}`, async (t) => {
+    const { cluster, world, locate } = openEmpty(5);
+    const strict = cluster.bucket('b', { codec: json(), replication: { strict: true } });
+    await cluster.settle(strict.set('k', 'old'));
+    await cluster.run(2000);
+    const owners = world.preferenceLists.of(locate('k').partition, 3);
+    const [first, second, outdated] = owners as [ActorAddress, ActorAddress, ActorAddress];
+    const absent = world.nodes.filter((node) => node === outdated || !owners.includes(node));
+    for (const node of absent) world.crash(node);
+    await cluster.settle(strict.set('k', 'new'));
+    await cluster.run(HEAL_MS);
+    world.disk(first).rotRecord(new Prng(1));
+    if (other === 'corrupt') world.disk(second).rotRecord(new Prng(1));
+    else {
+      world.crash(second);
+      world.disk(second).wipe();
+      world.restart(second);
+    }
+    for (const node of absent) world.restart(node);
+    const read = strict.get('k', { strict: other === 'wiped' });
+    await t.throwsAsync(cluster.settle(read), CORRUPT_ERROR);
+  });
+}
+
+test('a node that has lost a GC round keeps the records that have no other replica', async (t) => {
+  const { cluster, world, map, locate, get } = await open(3, 1);
+  const { partition } = locate('k1');
+  const owner = world.preferenceLists.of(partition, 1)[0]!;
+  await cluster.settle(map.delete(['g', 'k4']));
+  const image = world.disk(owner).takeImage();
+  await cluster.run(5 * HEAL_MS);
+  t.true(world.node(owner).metadata.epochOf(partition) > 0);
+  world.crash(owner);
+  world.disk(owner).putBack(image);
+  world.restart(owner);
+  await cluster.run(HEAL_MS);
+  t.deepEqual([await get('k1'), await get('k4')], ['old', undefined]);
+});

@@ -70,6 +70,7 @@ import {
   hasOldRecord,
   isOnQuorum,
   isReliable,
+  mayBeLost,
   mergedRecord,
 } from './get-core.ts';
 import { ReadTargets } from './read-targets.ts';
@@ -369,7 +370,7 @@ export class GetCoordinator {
     const { required } = request.message;
     const status = getStatus(request.core);
     const isMet = status === 'found' || status === 'missing';
-    const verdict = isMet && request.core.gapSlots !== 0 ? gapVerdict(request.core) : 'reliable';
+    const verdict = isMet && mayBeLost(request.core) ? gapVerdict(request.core) : 'reliable';
     if (verdict === 'lost') return 'corrupt';
     if (verdict === 'unknown') {
       this.targets.queryRemainingOwners(context, request);

@@ -98,8 +98,13 @@ export function addLoss(core: GetCore, slot: number, loss: KeyLoss): void {
   else core.amnesiaSlots |= 1 << slot;
 }
 
+/** True if corruption may have kept the latest write out of a quorum's replies. */
+export function mayBeLost({ gapSlots, amnesiaSlots, corruptCount }: GetCore): boolean {
+  return gapSlots !== 0 || (corruptCount > 0 && amnesiaSlots !== 0);
+}
+
 /**
- * Judges a read of a key that is in a gap on some replica node. An acknowledged write is on a
+ * Judges a read of a key that some replica node has lost. An acknowledged write is on a
  * majority, so the replies include it unless a majority has lost the key or has not replied. A read
  * with a smaller quorum may be stale, so R intact records are also enough.
  */

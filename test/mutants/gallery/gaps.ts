@@ -32,7 +32,7 @@ export const gapMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'actors/request/reads/get-coordinator.ts',
-        replace: 'request.core.gapSlots !== 0',
+        replace: 'mayBeLost(request.core)',
         by: 'false',
       },
     ],

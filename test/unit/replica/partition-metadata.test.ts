@@ -53,20 +53,16 @@ test('a GC epoch is not raised if a full disk rejects its write', (t) => {
   t.true(machine.parts.metadata.raiseEpoch(P, 0));
 });
 
-test('a corrupt GC epoch marks only its own partition as lagging and possibly rolled back', (t) => {
+test('a corrupt GC epoch must be relearned, and marks only its own partition as lagging', (t) => {
   const machine = withDamagedEpoch(P);
   const { metadata } = machine.parts;
   t.is(metadata.epochOf(P), 0);
   t.true(metadata.isBehind(P));
-  t.true(metadata.suspects.has(P));
+  t.true(metadata.isRejoining);
   t.false(metadata.isBehind(Q));
-  t.false(metadata.suspects.has(Q));
+  t.is(metadata.suspects.size, 0);
   const foreign = withDamagedEpoch(FOREIGN);
-  t.true(foreign.parts.metadata.suspects.has(FOREIGN));
-  t.true(
-    foreign.parts.metadata.isBehind(FOREIGN),
-    'the partition counts as lagging, which blocks tombstone GC',
-  );
+  t.true(foreign.parts.metadata.isRejoining);
   t.deepEqual(toCompare(foreign), []);
 });
 

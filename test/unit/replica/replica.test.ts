@@ -614,6 +614,16 @@ test('a new store discards no records when it learns a newer GC epoch', (t) => {
   t.is(machine.parts.replica.counters.emptiedCount, 0);
 });
 
+test('a store with a corrupt GC epoch keeps its records when it relearns the epoch', (t) => {
+  const machine = new ReplicaMachine();
+  machine.turn(({ replica }, context) => replica.observeEpoch(context, P, 1));
+  written(machine, 1);
+  machine.damage('notes', P, 'epoch' as RecordKey);
+  machine.restart();
+  machine.turn(({ replica }, context) => replica.observeEpoch(context, P, 1));
+  checkValues(t, machine, [1]);
+});
+
 test('a rolled-back partition keeps its records once anti-entropy has completed', (t) => {
   const machine = new ReplicaMachine();
   written(machine, 1);
@@ -661,12 +671,11 @@ test('a rolled-back store also discards corrupt records and takes a new actor ID
 });
 
 test("a blind write does not supersede the node's own values that it discarded after a suspected rollback", (t) => {
-  // The epoch is corrupt, so the partition becomes suspect while the incarnation is unchanged.
+  // The partition becomes suspect while the incarnation is unchanged.
   const machine = new ReplicaMachine();
   machine.turn(({ replica }, context) => replica.observeEpoch(context, P, 1));
   const first = written(machine, 1);
-  machine.damage('notes', P, 'epoch' as RecordKey);
-  machine.restart();
+  machine.turn(({ metadata }) => metadata.markSuspect(P));
   machine.turn(({ replica }, context) => replica.observeEpoch(context, P, 2));
   t.is(machine.record(P, k), null);
   const second = written(machine, 2);
