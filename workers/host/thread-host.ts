@@ -65,7 +65,7 @@ import {
   backUpCluster,
   type SnapshotOptions,
 } from './cluster-backup.ts';
-import { startNodes, unverifiedDataWarning } from './first-start.ts';
+import { isDiskError, startNodes, unverifiedDataWarning } from './first-start.ts';
 import { watchForForgottenClose } from './forgotten-close.ts';
 import { HostClients } from './host-clients.ts';
 import { HostCorruption } from './host-corruption.ts';
@@ -309,8 +309,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     if (notice.error.code === 'RINGLET_STORE_FAILED') this.storeFailureCount++;
     if (this.phase.current !== 'opening') {
       this.supervisor.onNodeFailed(notice);
-    } else if (notice.error.code === 'RINGLET_STORE_FAILED' && this.hosted.addresses.length > 1) {
-      // A corrupt store does not fail the open, because the other nodes can restore its data.
+    } else if (isDiskError(decodeError(notice.error))) {
+      // The open succeeds, because a restart salvages a corrupt store and can read on a full disk.
       this.failedEarly.push(notice);
     } else {
       this.openError ??= decodeError(notice.error);
