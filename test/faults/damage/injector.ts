@@ -249,12 +249,8 @@ export class Injector implements Disposable {
     const hit = [...layout.replicas.values()].filter(({ extents }) =>
       extents.some((one) => damaged.some((other) => overlaps(one, other))),
     );
-    // These places describe the state of the store, or hold keys that no manifest lists.
-    const isUnbounded =
-      ['log', 'SQLite WAL', 'mark', 'cluster.json'].includes(this.options.case.place) ||
-      pages.some((page) =>
-        ['schema', 'meta', 'note'].includes(`${layout.pages.roles.get(page)?.table}`),
-      );
+    // Nothing else lists the keys in a log, and no node starts without cluster.json.
+    const isUnbounded = ['log', 'SQLite WAL', 'cluster.json'].includes(this.options.case.place);
     return { layout, keys: new Set(hit.map(({ key }) => key)), isUnbounded };
   }
 }

@@ -1,5 +1,6 @@
 /** Reads all items in every way, and has the ledger judge the results. */
 import { type Cluster, isRingletError, type RingletError } from '../../../lib/index.ts';
+import { listOf } from '../../helpers/runner/list-of.ts';
 import { COLOR_COUNT, idOf, ids, itemsOf, keyOf, type Value, withoutPadding } from './items.ts';
 import type { Ledger } from './ledger.ts';
 
@@ -71,7 +72,7 @@ export async function readAll(
 
 /** Returns the reason why an export fails, or `null` if it succeeds. */
 export async function checkExport(cluster: Cluster, ledger: Ledger): Promise<string | null> {
-  const lines = await attempt(Array.fromAsync(cluster.export({ maps: ['items'] })));
+  const lines = await attempt(listOf(cluster.export({ maps: ['items'] })));
   if (isRingletError(lines)) return `the export fails: ${lines.message}`;
   const items = lines.map((line): { key: string; json: Value } => JSON.parse(line));
   ledger.checkListing(new Map(items.map(({ key, json }) => [idOf(key), json])), null);

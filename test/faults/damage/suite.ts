@@ -39,7 +39,7 @@ export const suite: Suite<Options> = {
         '--processes <count>',
         'the number of concurrent rounds',
         integer(1, 64),
-        Math.min(16, 3 * os.availableParallelism()),
+        Math.min(16, 4 * os.availableParallelism()),
       );
   },
   skipReason: () => (canInjectIoFaults() ? null : `this suite needs ${IO_FAULTS_PREREQUISITE}`),
