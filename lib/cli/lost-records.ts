@@ -31,7 +31,14 @@ export function summarizeLostRecords(records: readonly LostRecords[]): string {
       ...(keyCount > 0 ? [plural(keyCount, 'key')] : []),
       ...(rangeCount > 0 ? [plural(rangeCount, 'key range')] : []),
     ];
-    return `${counts.join(' and ')} of ${subject}`;
+    const survivorCount = group.filter(
+      ({ key, hasSurvivor }) => key !== undefined && hasSurvivor,
+    ).length;
+    const survivors =
+      survivorCount > 0
+        ? ` (${formatCount(survivorCount)} with a surviving value that may be outdated)`
+        : '';
+    return `${counts.join(' and ')} of ${subject}${survivors}`;
   });
   return parts.join(', ') || 'the records listed above';
 }

@@ -359,7 +359,10 @@ export const errorCodes = {
     advice:
       'Correct the line and repeat the import. Values that were already imported are skipped.',
   },
-  /** Too few replicas of the key passed their checksum. */
+  /**
+   * The latest write of a key, or of a key in a scanned range, may have been lost to corruption.
+   * `ringlet recover` lists such keys, and lets you accept the loss.
+   */
   RINGLET_RECORD_CORRUPT: {
     definite: 'reads',
     advice:

@@ -132,6 +132,8 @@ test.serial('recover reports the range of keys that a corrupt page has hidden', 
     .all()[1] as [number, number];
   database.close();
   fs.writeFileSync(file, fs.readFileSync(file).fill(0, start, start + size));
+  const { stdout } = await runCommand(['inspect', dataDir]);
+  t.regex(stdout, /^a: the file is corrupt \(SQLite reports: [^*\n]+\)$/m);
   const preview = JSON.parse((await runCommand(['recover', dataDir, '--json'])).stdout);
   t.like(preview, { left: ['a'], mayMissWrites: true, isRecovered: false });
   const lost = await accept(t, dataDir);
@@ -145,6 +147,16 @@ test.serial('recover reports the range of keys that a corrupt page has hidden', 
   );
   t.true(missing.length > 0);
   t.true(missing.every((key) => lost.some(({ from, to }) => key >= `${from}` && key <= `${to}`)));
+});
+
+test.serial('a listing that reaches a lost key names that key in its error', async (t) => {
+  const dataDir = await create(t, 1, (cluster) => cluster.map('items').set('doomed', 1));
+  loseRecords(dataDir, 'a', (key) => key.endsWith('doomed'));
+  await using cluster = await Cluster.open({ dataDir });
+  await t.throwsAsync(listed(cluster.map('items').keys()), {
+    code: 'RINGLET_RECORD_CORRUPT',
+    message: /map items\/doomed/,
+  });
 });
 
 test.serial("a bucket's own replication factor decides whether its keys are lost", async (t) => {
@@ -188,6 +200,11 @@ test.serial('an item reverts to its surviving replica, and its index follows', a
     t.deepEqual(await usersIn(cluster, 'Oslo'), []);
   }
   loseRecords(dataDir, 'ab', (key) => key === `${mapPrefix('users')}ann`);
+  const { stdout } = await runCommand(['recover', dataDir]);
+  t.regex(
+    stdout,
+    /^missing +1 key of map "users" \(1 with a surviving value that may be outdated\)$/m,
+  );
   t.like(await accept(t, dataDir), [{ name: 'users', key: 'ann', hasSurvivor: true }]);
   await using cluster = await Cluster.open({ dataDir });
   t.deepEqual([await usersIn(cluster, 'Oslo'), await usersIn(cluster, 'Rome')], [['ann'], []]);

@@ -329,7 +329,13 @@ function checkTables(database: Database.Database, file: string): void {
  */
 export function checkPages(database: Database.Database): void {
   const result = database.pragma('integrity_check(1)', { simple: true });
-  if (result !== 'ok') throw new CorruptFileError(String(result));
+  if (result !== 'ok') throw new CorruptFileError(integrityProblem(String(result)));
+}
+
+/** Formats the result of a failed integrity check as one line, without SQLite's heading. */
+export function integrityProblem(result: string): string {
+  const findings = result.split('\n').filter((line) => !line.startsWith('*** in database'));
+  return `the file is corrupt (SQLite reports: ${findings.join('; ')})`;
 }
 
 /**

@@ -7,6 +7,7 @@
 import fs from 'node:fs';
 import Database from 'better-sqlite3';
 import type { DiskSteps } from '../wal/disk-steps.ts';
+import { integrityProblem } from './store-file.ts';
 import { readTables } from './tables/read-tables.ts';
 import { RecordTables } from './tables/record-tables.ts';
 
@@ -25,5 +26,5 @@ export function* verifyStore(database: Database.Database): DiskSteps {
   const isLarge = fs.statSync(database.name).size > FULL_CHECK_BYTES_MAX;
   const check = isLarge ? 'integrity_check(sqlite_schema)' : 'integrity_check(1)';
   const result = String(database.pragma(check, { simple: true }));
-  if (result !== 'ok') throw new Database.SqliteError(result, 'SQLITE_CORRUPT');
+  if (result !== 'ok') throw new Database.SqliteError(integrityProblem(result), 'SQLITE_CORRUPT');
 }

@@ -12,6 +12,7 @@ import { zoneShares } from '../../core/config/local-quorums.ts';
 import { currentQuorums, type Replication } from '../../core/config/replication.ts';
 import { zonesOf } from '../../core/config/zones.ts';
 import { type ErrorCode, RingletError } from '../../core/errors.ts';
+import { describeKey } from '../../core/protocol/describe.ts';
 import type {
   ClientGetReply,
   ClientPutReply,
@@ -176,9 +177,17 @@ export function readError(
   { needed, received }: ClientGetReply | ClientScanReply,
 ): RingletError {
   const count = `${received} of ${needed} required replicas responded`;
+  // Listings and job queues also read single keys, so the caller may not know which one failed.
+  const key = request.subject === null ? 'the key' : describeKey(request.subject);
   const problems: Record<typeof status, Problem> = {
     timeout: ['RINGLET_TIMEOUT', `timed out after ${count}`, TIMEOUT_ADVICE],
-    'quorum-unmet': ['RINGLET_QUORUM_UNMET', `only ${count}`, quorumAdvice(request)],
+    'quorum-unmet': [
+      'RINGLET_QUORUM_UNMET',
+      received < needed
+        ? `only ${count}`
+        : 'the replicas that responded may lack the latest write, and the others did not respond',
+      quorumAdvice(request),
+    ],
     unavailable: [
       'RINGLET_UNAVAILABLE',
       `too few nodes are reachable for a read quorum of ${needed}`,
@@ -190,8 +199,8 @@ export function readError(
         : [
             'RINGLET_RECORD_CORRUPT',
             received < needed
-              ? `only ${count} with intact data, and the record is corrupt on the others`
-              : "the key's latest write may have been lost to corruption",
+              ? `only ${count} with intact data, and ${key} is corrupt on the others`
+              : `the latest write of ${key} may have been lost to corruption`,
             'Overwrite the key with set(), delete it, restore it from a backup, or accept the loss with `ringlet recover`.',
           ],
     overloaded: ['RINGLET_OVERLOADED', 'the nodes are overloaded', OVERLOAD_ADVICE],
