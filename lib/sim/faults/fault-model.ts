@@ -114,6 +114,8 @@ export class FaultModel {
   private readonly partitions = new Map<PartitionId, PartitionState>();
   /** True if a whole shared disk has lost its data since the last repair. */
   private hasLostDisk = false;
+  /** The partitions in which the administrator has given up lost keys. No repair restores those. */
+  readonly acceptedLosses = new Set<PartitionId>();
 
   constructor(options: FaultModelOptions) {
     this.options = options;

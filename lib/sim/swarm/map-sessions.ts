@@ -251,8 +251,11 @@ export class MapSessions {
     // If faults stay within what the quorums tolerate, every key is checked, even one that has lost
     // a replica. Such a key must still be linearizable: a node reports that it has lost records,
     // and reads then contact all replica nodes.
-    const isChecked = (key: RecordKey) =>
-      plan.isWithinModel || model.isIntact(partitions.get(key)!);
+    const isChecked = (key: RecordKey) => {
+      const partition = partitions.get(key)!;
+      if (plan.isWithinModel) return true;
+      return model.isIntact(partition) && !model.acceptedLosses.has(partition);
+    };
     const earlierMaxima = this.processes.map(({ sequencer }) => sequencer.earlierMax);
     const found = this.history.check(isChecked, this.crashesNodes, earlierMaxima);
     if (found !== null) report(found.checker, found.problem);
