@@ -10,7 +10,6 @@ import { type Extent, overlaps, readIfExists, StoreLayout } from './store-layout
 
 const BLOCK_BYTES = 4096;
 const BRIEF_MS_MAX = 1000;
-const POLL_MS = 25;
 /** Half of the flips hit the first bytes of a page, row or file, where its structure is described. */
 const HEADER_BYTES = 24;
 const SQLITE_HEADER_BYTES = 108;
@@ -34,7 +33,6 @@ export class Injector implements Disposable {
   private readonly options: InjectorOptions;
   private readonly ioFaults: IoFault[] = [];
   private targets: Target[] = [];
-  private timer: NodeJS.Timeout | undefined;
 
   constructor(options: InjectorOptions) {
     this.options = options;
@@ -83,18 +81,6 @@ export class Injector implements Disposable {
     }
     if (isPermanent(one)) ledger.recordDamage(this.impactsOn(layouts));
     for (const target of this.targets) this.damage(target);
-    if (one.fault === 'brief read error' || one.fault === 'write error') this.endSoon();
-  }
-
-  /** Ends the fault at a random time after its first error, so that it cannot pass unnoticed. */
-  private endSoon(): void {
-    let leftMs = this.options.random.int(BRIEF_MS_MAX);
-    this.timer = setInterval(() => {
-      if (this.hasTakenEffect) leftMs -= POLL_MS;
-      if (leftMs >= 0) return;
-      this.clear();
-      this.options.trace('the fault ends');
-    }, POLL_MS);
   }
 
   /**
@@ -112,7 +98,6 @@ export class Injector implements Disposable {
   }
 
   clear(): void {
-    clearInterval(this.timer);
     for (const fault of this.ioFaults) fault.clear();
   }
 
@@ -194,9 +179,13 @@ export class Injector implements Disposable {
         break;
       }
       case 'unreadable block':
+        this.ioFaults.push(
+          io.inject({ operation: 'read', file, start, end, endsOnTruncate: true }),
+        );
+        break;
       case 'brief read error':
         this.ioFaults.push(
-          io.inject({ operation: 'read', file, start, end, endsOnTruncate: isPermanent(one) }),
+          io.inject({ operation: 'read', file, start, end, durationMs: random.int(BRIEF_MS_MAX) }),
         );
         break;
       case 'write error': {
@@ -208,6 +197,7 @@ export class Injector implements Disposable {
             pattern,
             start,
             end,
+            durationMs: random.int(BRIEF_MS_MAX),
           }),
         );
         break;

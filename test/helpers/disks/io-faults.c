@@ -18,6 +18,7 @@
 #include <sys/statfs.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
+#include <time.h>
 #include <unistd.h>
 
 enum { READ = 1, WRITE, SYNC, GROW };
@@ -26,7 +27,8 @@ enum { RULE_COUNT = 32, BLOCK_BYTES = 4096, CURRENT_OFFSET = -1 };
 static struct rule {
   volatile int64_t operation;
   int64_t matches, skip, times, start, end, device, inode, birth_ns, ends_on_truncate;
-  char pattern[944];
+  int64_t duration_ms, first_failure_ms;
+  char pattern[928];
 } *rules;
 
 #define REAL(name) ({ \
@@ -60,6 +62,12 @@ static int selects(const struct rule *rule, int fd, const struct stat *file) {
   return fnmatch(rule->pattern, path, 0) == 0;
 }
 
+static int64_t now_ms(void) {
+  struct timespec now;
+  clock_gettime(CLOCK_MONOTONIC, &now);
+  return now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
 /* Returns whether a rule makes the call fail, and if so sets errno. */
 static int fails(int operation, int fd, int64_t start, int64_t size) {
   struct stat file = {0};
@@ -74,8 +82,10 @@ static int fails(int operation, int fd, int64_t start, int64_t size) {
     if (kind == READ && end > file.st_size) end = file.st_size;
     if (kind != SYNC && (end <= start || end <= rule->start || start >= rule->end)) continue;
     if (kind == GROW && (end - 1) / BLOCK_BYTES * BLOCK_BYTES < file.st_size) continue;
+    if (rule->first_failure_ms && now_ms() - rule->first_failure_ms > rule->duration_ms) continue;
     int64_t turn = __atomic_fetch_add(&rule->matches, 1, __ATOMIC_SEQ_CST) - rule->skip;
     if (turn < 0 || turn >= rule->times) continue;
+    if (!rule->first_failure_ms) rule->first_failure_ms = now_ms();
     errno = kind == GROW ? ENOSPC : EIO;
     return 1;
   }

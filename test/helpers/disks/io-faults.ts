@@ -24,6 +24,8 @@ export type IoRule = {
   readonly skip?: number;
   /** The number of failures. By default, calls fail until the fault is cleared. */
   readonly times?: number;
+  /** How long the fault lasts after its first failure. Unlike a timer, this works on a blocked thread. */
+  readonly durationMs?: number;
   /** Whether the fault ends when a truncation frees the range, as it would free a bad block. */
   readonly endsOnTruncate?: boolean;
 } & (
@@ -77,7 +79,7 @@ export class IoFaults {
   }
 
   inject(rule: IoRule): IoFault {
-    const { skip = 0, times = 2 ** 53, start = 0, end = 2 ** 53 } = rule;
+    const { skip = 0, times = 2 ** 53, start = 0, end = 2 ** 53, durationMs = 2 ** 53 } = rule;
     const rules = fs.readFileSync(this.file);
     let offset = 0;
     while (rules[offset]) offset += RULE_BYTES;
@@ -86,7 +88,7 @@ export class IoFaults {
     const file = 'file' in rule ? fs.statSync(rule.file, { bigint: true }) : null;
     const identity = file === null ? [0, 0, 0] : [file.dev, file.ino, file.birthtimeNs];
     const fields = BigInt64Array.from(
-      [0, 0, skip, times, start, end, ...identity, rule.endsOnTruncate ?? false],
+      [0, 0, skip, times, start, end, ...identity, rule.endsOnTruncate ?? false, durationMs, 0],
       BigInt,
     );
     const pattern = Buffer.from('pattern' in rule ? rule.pattern : '');
