@@ -349,3 +349,22 @@ test('a node that has lost a GC round keeps the records that have no other repli
   await cluster.run(HEAL_MS);
   t.deepEqual([await get('k1'), await get('k4')], ['old', undefined]);
 });
+
+test('a key fails if a rolled-back node has discarded its only intact replica', async (t) => {
+  const { cluster, world, map, salvage, range, get, list } = await open();
+  const lost = range('k2');
+  const image = world.disk(C).takeImage();
+  await cluster.settle(map.delete(['g', 'k4']));
+  await cluster.run(5 * HEAL_MS);
+  world.crash(C);
+  world.disk(C).putBack(image);
+  for (const node of [A, B]) salvage(node, lost);
+  world.restart(C);
+  for (let round = 0; round < 3; round++) {
+    await t.throwsAsync(get('k2'), CORRUPT_ERROR);
+    await t.throwsAsync(list(), CORRUPT_ERROR);
+    await cluster.run(HEAL_MS);
+  }
+  t.true(world.node(C).counters.emptiedCount > 0);
+  t.deepEqual([await get('k1'), await get('k4')], ['old', undefined]);
+});
