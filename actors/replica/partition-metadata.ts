@@ -33,7 +33,13 @@ import { upperBound } from '../../lib/core/base/search.ts';
 import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/replication.ts';
 import type { CollectionEpoch, KeyLoss, LossReport } from '../../lib/core/protocol/messages.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
-import { behindEntry, encodeGap, type Gap } from '../../lib/core/store/gaps.ts';
+import {
+  AMNESIA,
+  behindEntry,
+  encodeGap,
+  type Gap,
+  WRITTEN_PREFIX,
+} from '../../lib/core/store/gaps.ts';
 import type { StoreLoss } from '../../lib/core/store/opening.ts';
 import {
   CORRUPT,
@@ -51,12 +57,6 @@ type Interval = Pick<Gap, 'partition' | 'from' | 'to'>;
 const EPOCH = 'epoch' as RecordKey;
 const MISSED = 'missed' as RecordKey;
 const SUSPECT = 'doubted' as RecordKey;
-/**
- * The prefix of the metadata keys that mark records as written after a data loss was detected.
- * Marked records are kept when the older records are discarded. All other metadata keys are words,
- * so they sort after this prefix.
- */
-const WRITTEN_PREFIX = '+';
 /** The metadata keys for the node as a whole, which are stored under partition 0. */
 const BEHIND = behindEntry.key;
 const REJOINING = 'unsure' as RecordKey;
@@ -67,8 +67,6 @@ const SLICE_COUNT = 256;
 
 /** The value of a metadata entry that serves only as a flag. */
 const PRESENT = new Uint8Array([1]);
-/** The value of {@link BEHIND} if the cause is amnesia. */
-const AMNESIA = new Uint8Array([2]);
 
 interface PartitionMetadataOptions {
   readonly self: ActorAddress;

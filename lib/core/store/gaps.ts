@@ -49,6 +49,15 @@ const PAGE_COUNT = 256;
 
 /** The metadata row of partition 0 that makes a node treat all its partitions as behind. */
 export const behindEntry = { key: 'behind' as RecordKey, record: new Uint8Array([1]) } as const;
+/** The value of that row if the cause is amnesia. */
+export const AMNESIA: Uint8Array = new Uint8Array([2]);
+
+/**
+ * The prefix of the metadata keys that mark records as written after a data loss was detected.
+ * Marked records are kept when the older records are discarded. All other metadata keys are words,
+ * so they sort after this prefix.
+ */
+export const WRITTEN_PREFIX = '+';
 
 export function isSingleKey({ from, to }: Pick<Gap, 'from' | 'to'>): boolean {
   return to === `${from}\0`;

@@ -172,6 +172,29 @@ test('a second salvage keeps earlier gaps, even if their rows are lost', (t) => 
   again.close();
 });
 
+test('salvage keeps the amnesia flag and the marks of keys written since a rollback', (t) => {
+  const fixture = new SalvageFixture(t, 10, 20);
+  const markOf = (index: number) => keyOf(`+${fixture.addressOf(index)[1]}`);
+  const store = fixture.open();
+  store.notes.put(partitionId(0), behindEntry.key, Uint8Array.of(2));
+  store.notes.put(p1, keyOf('floor'), bytesOf('another row'));
+  for (const key of [keyOf('doubted'), markOf(3)]) store.notes.put(p1, key, Uint8Array.of(1));
+  store.close();
+  const intact = fixture.files();
+  for (const damage of [
+    () => damageText(fixture.file, 'another row'),
+    () => fixture.damage(fixture.pagesOf('note')[0]!.pageno),
+  ]) {
+    fixture.restore(intact);
+    damage();
+    const salvaged = fixture.open({ corruption: 'a test' });
+    const behind = textOf(salvaged.notes.get(partitionId(0), behindEntry.key));
+    const marked = [1, 3, 7].filter((index) => salvaged.notes.get(p1, markOf(index)) !== null);
+    salvaged.close();
+    t.deepEqual({ behind, marked }, { behind: '\x02', marked: [3] });
+  }
+});
+
 test('a store opens as salvaged, with a new incarnation, until its first commit', (t) => {
   const fixture = new SalvageFixture(t, 10);
   const first = fixture.open();

@@ -11,8 +11,10 @@ import { REPORT_KEY } from './salvage-report.ts';
 /** The key of the saved record count, which salvage invalidates. */
 export const RECORD_COUNT_KEY = 'size' as RecordKey;
 
-/** The keys of flags, whose values carry no information. */
-const partitionFlags = ['doubted', 'missed'];
+export const SUSPECT_KEY = 'doubted' as RecordKey;
+
+/** The keys of flags, which can be restored without their values. */
+const partitionFlags = [SUSPECT_KEY, 'missed'];
 const nodeFlags = ['behind', 'unsure'];
 
 /** The keys of rows that a node can do without. A row that is not listed counts as a possible gap. */
@@ -42,7 +44,10 @@ export function mayHaveHeldGap(lost: Gap, partitionCount: number): boolean {
   return keysIn(lost, known).length + lostFlags(lost).length < fingerprints.length;
 }
 
-function keysIn({ partition, from, to, fingerprints }: Gap, keys: readonly string[]): RecordKey[] {
+export function keysIn(
+  { partition, from, to, fingerprints }: Gap,
+  keys: readonly string[],
+): RecordKey[] {
   const keyspaceId = keyspaceIdOf('notes', partition);
   return (keys as RecordKey[]).filter(
     (key) =>

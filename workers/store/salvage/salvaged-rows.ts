@@ -5,6 +5,7 @@
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { firstIndexOf } from '../../../lib/core/base/search.ts';
 import {
+  AMNESIA,
   behindEntry,
   coversKey,
   entirePartitionGap,
@@ -29,6 +30,7 @@ import { type FoundRow, KeySurvey, rangeOfKey } from './key-survey.ts';
 import type { LoggedCommits } from './logged-commits.ts';
 import { lostFlags, mayHaveHeldGap, RECORD_COUNT_KEY } from './lost-metadata.ts';
 import { type KeyRange, keyAt, keyspaceAt, positionOf } from './positions.ts';
+import { RollbackState } from './rollback-state.ts';
 import type { ValueLookup } from './value-lookup.ts';
 
 export interface SalvageSource {
@@ -51,6 +53,7 @@ export class SalvagedRows {
   private unknownCount = 0;
   private hasLostHints = false;
   private hasLostMetadata = false;
+  private readonly rollback = new RollbackState();
   private readonly source: SalvageSource;
   private readonly wasSalvaged: boolean;
 
@@ -74,6 +77,17 @@ export class SalvagedRows {
   }
 
   *changes(): Changes {
+    const { rollback } = this;
+    for (const change of this.rowsAndGaps()) {
+      if (change !== undefined) rollback.onRow(change);
+      yield change;
+    }
+    if (rollback.mayHaveLostMarks) yield* this.restoreMarks();
+    if (!rollback.hasAmnesia && (this.hasLostMetadata || this.source.log.mayBeBehind))
+      yield metadataRow(0 as PartitionId, behindEntry.key, behindEntry.record);
+  }
+
+  private *rowsAndGaps(): Changes {
     const { pages, tree, log, partitionCount } = this.source;
     for (const space of spaceNames) {
       for (const found of new KeySurvey(pages, tree, space, this.isLogged).run()) {
@@ -91,8 +105,22 @@ export class SalvagedRows {
       yield* this.addGap(entirePartitionGap(partition as PartitionId), true);
     }
     yield metadataRow(0 as PartitionId, RECORD_COUNT_KEY, REMOVAL);
-    if (this.hasLostMetadata || log.mayBeBehind)
-      yield metadataRow(0 as PartitionId, behindEntry.key, behindEntry.record);
+  }
+
+  /** Reads the keys a second time, to find those whose marks have the lost fingerprints. */
+  private *restoreMarks(): Changes {
+    const { rollback } = this;
+    const { pages, tree, log } = this.source;
+    for (const space of ['records', 'hints'] as const) {
+      for (const found of new KeySurvey(pages, tree, space, this.isLogged).run()) {
+        if (found === undefined) yield;
+        else if ('entry' in found) rollback.matchKey(keyspaceAt(found.position), found.entry.key);
+      }
+    }
+    for (const keyspaceId of log.buffer.keyspaceIds())
+      for (const key of log.buffer.sortedKeys(keyspaceId)) rollback.matchKey(keyspaceId, key);
+    for (const [keyspaceId, key] of rollback.matchedMarks())
+      if (!this.isLogged(positionOf(keyspaceId, key))) yield { keyspaceId, key, record: PRESENT };
   }
 
   private readonly isLogged = (position: string): boolean =>
@@ -119,7 +147,10 @@ export class SalvagedRows {
       else if (space === 'hints') this.hasLostHints = true;
       else {
         this.hasLostMetadata = true;
-        for (const key of lostFlags(lost)) yield metadataRow(lost.partition, key, PRESENT);
+        this.rollback.onLostMetadata(lost);
+        // If the reason why the node was behind is lost, it must assume the worse one.
+        for (const key of lostFlags(lost))
+          yield metadataRow(lost.partition, key, key === behindEntry.key ? AMNESIA : PRESENT);
         // Other files rarely have gaps, so only an unexplained fingerprint suggests one there.
         if (
           (this.wasSalvaged || lost.fingerprints !== null) &&
