@@ -363,6 +363,7 @@ export function createReplicaParts(
     pending,
     ring,
     partitionCount,
+    replicationFactor,
     loss: options.loss,
   });
   const floor = new DotFloor(self, store);

@@ -28,7 +28,7 @@ import type { PeerLoss } from './range-comparison.ts';
 export interface GapRepairOptions extends LossJudgeOptions {
   readonly metadata: Pick<
     PartitionMetadata,
-    'gaps' | 'hasAmnesiaIn' | 'isOwned' | 'lossIn' | 'requireSync' | 'syncReason'
+    'gaps' | 'hasAmnesiaIn' | 'isOwned' | 'lossIn' | 'requireSync' | 'syncReason' | 'unreplicated'
   >;
 }
 

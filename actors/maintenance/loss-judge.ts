@@ -20,6 +20,7 @@ import {
   lostGaps,
 } from '../../lib/core/store/gaps.ts';
 import { CORRUPT, type OutlineSource } from '../../lib/core/store/partition-store.ts';
+import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import type { PeerLoss } from './range-comparison.ts';
 
@@ -28,6 +29,7 @@ export interface LossJudgeOptions {
   /** The default replication factor, which all map items have. */
   readonly replicationFactor: number;
   readonly ring: Pick<RingView, 'readers' | 'owners'>;
+  readonly metadata: Pick<PartitionMetadata, 'unreplicated'>;
   readonly outlines: OutlineSource;
   readonly trees: Pick<RangeTrees, 'heldPartitions' | 'factorsOf'>;
 }
@@ -49,6 +51,7 @@ export class LossJudge {
     this.partition = partition;
     this.losses = losses;
     const held = trees.heldPartitions().flatMap((other) => trees.factorsOf(other));
+    if (options.metadata.unreplicated.has(partition)) held.push(1);
     this.factors = new Set([replicationFactor, ...held]);
   }
 

@@ -10,6 +10,7 @@
  *   committed data (amnesia), so these may have been garbage-collected since.
  * - The keys of each suspect partition that were written after it became suspect.
  * - The gaps, which are the keys that the node has lost to corruption (`gap-table.ts`).
+ * - The partitions that have held records without a second replica.
  * - Whether the node is rejoining, which means that it does not yet know which GC rounds it has
  *   lost (see `actors/maintenance/rejoin-check.ts`).
  *
@@ -38,6 +39,7 @@ import {
   behindEntry,
   encodeGap,
   type Gap,
+  UNREPLICATED_KEY,
   WRITTEN_PREFIX,
 } from '../../lib/core/store/gaps.ts';
 import type { StoreLoss } from '../../lib/core/store/opening.ts';
@@ -74,6 +76,8 @@ interface PartitionMetadataOptions {
   readonly pending: Pick<PendingWrites, 'onEpoch'>;
   readonly ring: Pick<RingView, 'firstFactor'>;
   readonly partitionCount: number;
+  /** The cluster's default replication factor. */
+  readonly replicationFactor: number;
   /** The kind of data loss that the store may have had since it was last open. */
   readonly loss: StoreLoss;
 }
@@ -86,6 +90,8 @@ export class PartitionMetadata {
   /** The partitions that are behind because the store was lost or rolled back. */
   private amnesic = new Set<PartitionId>();
   readonly gaps: GapTable;
+  /** The partitions that have the row {@link UNREPLICATED_KEY}. */
+  readonly unreplicated = new Set<PartitionId>();
   private readonly missed = new Set<PartitionId>();
   /** The partitions whose records may predate a data loss. See {@link markSuspect}. */
   readonly suspects = new Set<PartitionId>();
@@ -134,6 +140,7 @@ export class PartitionMetadata {
     const epoch = this.metadata.get(partition, EPOCH);
     this.epochs.set(partition, epoch instanceof Uint8Array ? readNumber(epoch) : 0);
     if (this.metadata.get(partition, MISSED) !== null) this.missed.add(partition);
+    if (this.metadata.get(partition, UNREPLICATED_KEY) !== null) this.unreplicated.add(partition);
     const isSuspect = this.metadata.get(partition, SUSPECT) !== null;
     if (!isSuspect && epoch !== CORRUPT) return;
     if (isSuspect) this.suspects.add(partition);
@@ -261,6 +268,17 @@ export class PartitionMetadata {
   isFirstOwner(partition: PartitionId): boolean {
     const { ring, self } = this.options;
     return ring.firstFactor(partition, self) === 1;
+  }
+
+  /**
+   * Records that a partition holds a record with a replication factor of 1.
+   * @returns `false` if the disk is full
+   */
+  markUnreplicated(partition: PartitionId): boolean {
+    if (this.options.replicationFactor === 1 || this.unreplicated.has(partition)) return true;
+    if (!this.metadata.put(partition, UNREPLICATED_KEY, PRESENT)) return false;
+    this.unreplicated.add(partition);
+    return true;
   }
 
   /**

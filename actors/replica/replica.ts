@@ -57,6 +57,7 @@ import {
   isOnlyValue,
   mergeRecords,
   mergeVersionSets,
+  replicationFactorOf,
   siblingCount,
   timestampOf,
   updateVersionSet,
@@ -602,6 +603,8 @@ export class Replica {
     if (metadata.suspects.size > 0 && !metadata.markWritten(partition, key)) return 'disk-full';
     // 2. Write the record.
     if (hintFor === null) {
+      if (replicationFactorOf(record) === 1 && !metadata.markUnreplicated(partition))
+        return 'disk-full';
       if (before === CORRUPT && !this.recordLoss(partition, key, record)) return 'disk-full';
       if (!records.change(partition, key, before, record, complete)) return 'disk-full';
       metadata.gaps.onStored(partition, key, record);

@@ -231,6 +231,18 @@ test('the gap of a bucket with one replica stays open in a cluster with three', 
   t.deepEqual((await cluster.settle(bucket.get('k7'))).siblings, ['again']);
 });
 
+for (const known of ['fingerprints', 'nothing'] as const) {
+  test(`a gap stays open if it held all unreplicated records (known: ${known})`, async (t) => {
+    const { cluster, world, salvage, range } = openEmpty();
+    const bucket = cluster.bucket('b', { codec: json(), replication: { n: 1 } });
+    await cluster.settle(bucket.set('k', 'value'));
+    const lost = range('k', 'k', known);
+    salvage(world.preferenceLists.of(lost.partition, 1)[0]!, lost);
+    await cluster.run(HEAL_MS);
+    await t.throwsAsync(cluster.settle(bucket.get('k')), CORRUPT_ERROR);
+  });
+}
+
 for (const isOutdated of [false, true]) {
   const outcome = isOutdated ? 'an outdated replica does not replace' : 'a current replica repairs';
   test(`${outcome} two corrupt ones`, async (t) => {

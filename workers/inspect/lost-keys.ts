@@ -22,6 +22,7 @@ import {
   lostGaps,
   readGaps,
   type StoredGap,
+  UNREPLICATED_KEY,
 } from '../../lib/core/store/gaps.ts';
 import { keyFingerprint } from '../../lib/core/store/key-hash.ts';
 import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
@@ -99,8 +100,13 @@ export function findLostRanges(
       .flatMap((gap) => rangesOf(gap, stores, isExempt));
   };
   return byPartition.flatMap(([partition, gaps]) => {
+    const isUnreplicated = damage.some(
+      ({ store }) => store.notes.get(partition, UNREPLICATED_KEY) !== null,
+    );
     const ranges = [
-      ...[...factors].flatMap((factor) => lostWith(partition, factor)),
+      ...[...(isUnreplicated ? new Set(factors).add(1) : factors)].flatMap((factor) =>
+        lostWith(partition, factor),
+      ),
       // A key without any survivor is lost, however few nodes had it.
       ...gaps.filter(isSingleKey).flatMap((gap) => rangesOf(gap, stores, () => true)),
     ];

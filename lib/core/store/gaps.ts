@@ -59,6 +59,12 @@ export const AMNESIA: Uint8Array = new Uint8Array([2]);
  */
 export const WRITTEN_PREFIX = '+';
 
+/**
+ * The metadata row of a partition that has held a record with a replication factor of 1, although the
+ * cluster's default is higher. If a gap takes all such records, nothing else shows that they existed.
+ */
+export const UNREPLICATED_KEY = 'unreplicated' as RecordKey;
+
 export function isSingleKey({ from, to }: Pick<Gap, 'from' | 'to'>): boolean {
   return to === `${from}\0`;
 }

@@ -3,7 +3,7 @@
  * its metadata, but it must not forget an earlier gap, or that its records may be outdated.
  */
 import type { RecordKey } from '../../../lib/core/base/address.ts';
-import { GAP_PREFIX, type Gap } from '../../../lib/core/store/gaps.ts';
+import { GAP_PREFIX, type Gap, UNREPLICATED_KEY } from '../../../lib/core/store/gaps.ts';
 import { keyFingerprint } from '../../../lib/core/store/key-hash.ts';
 import { keyspaceIdOf } from '../../../lib/core/store/keyspace-id.ts';
 import { REPORT_KEY } from './salvage-report.ts';
@@ -14,7 +14,7 @@ export const RECORD_COUNT_KEY = 'size' as RecordKey;
 export const SUSPECT_KEY = 'doubted' as RecordKey;
 
 /** The keys of flags, which can be restored without their values. */
-const partitionFlags = [SUSPECT_KEY, 'missed'];
+const partitionFlags = [SUSPECT_KEY, 'missed', UNREPLICATED_KEY];
 const nodeFlags = ['behind', 'unsure'];
 
 /** The keys of rows that a node can do without. A row that is not listed counts as a possible gap. */
