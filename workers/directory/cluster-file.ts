@@ -33,7 +33,7 @@ import { CLUSTER_FILE, MARKS_DIRECTORY } from './directory-names.ts';
 import { listWithoutSystemEntries } from './system-entries.ts';
 
 /** The newest version of `cluster.json` that this Ringlet can read. It writes this version. */
-export const CLUSTER_FORMAT_VERSION = 4;
+export const CLUSTER_FORMAT_VERSION = 5;
 
 /**
  * The settings that are fixed when a cluster is created. They determine which nodes store each
@@ -279,10 +279,7 @@ export function textOfCluster({ membership, ...cluster }: ClusterFile): string {
   return `${fields},\n  "checksum": ${crc32(fields)}\n}\n`;
 }
 
-/**
- * The optional last field is the CRC-32 of the text before it. Ringlet 0.5.0 preserves the field
- * without updating it, but writes `membership` after it, so an outdated checksum is ignored.
- */
+/** Since format 5, the last field is the CRC-32 of the text before it. */
 function failsChecksum(text: string): boolean {
   const match = /,\n {2}"checksum": (\d+)\n\}\n$/.exec(text);
   return match !== null && Number(match[1]) !== crc32(text.slice(0, match.index));

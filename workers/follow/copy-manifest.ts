@@ -14,10 +14,10 @@ import type { TailPosition } from './log-tail.ts';
 const MANIFEST_FILE = 'follow.json';
 
 /**
- * The version of the manifest's format. A manifest with another version is ignored, and its copy is
- * rebuilt.
+ * The version of the manifest's format. Format 1 lacks `isSalvaged` and `mayHaveLoss`. A manifest with
+ * an unknown version is ignored, and its copy is rebuilt.
  */
-const MANIFEST_FORMAT = 1;
+const MANIFEST_FORMAT = 2;
 
 export interface CopiedNode {
   readonly id: string;
@@ -65,7 +65,9 @@ export function readManifest(directory: string): CopyManifest | null {
   const text = fs.readFileSync(file, 'utf8');
   try {
     const { format, ...manifest } = JSON.parse(text) as CopyManifest & { format: number };
-    return format === MANIFEST_FORMAT && Array.isArray(manifest.nodes) ? manifest : null;
+    return format >= 1 && format <= MANIFEST_FORMAT && Array.isArray(manifest.nodes)
+      ? manifest
+      : null;
   } catch {
     return null;
   }

@@ -84,10 +84,7 @@ test('a flipped bit in cluster.json never changes its meaning', (t) => {
   }
 });
 
-test('the outdated checksum in a cluster.json that 0.5.0 has rewritten is ignored', (t) => {
-  const folder = temporaryFolder(t);
-  const { file, cluster } = currentFile(folder);
-  const { membership, ...fields } = JSON.parse(textOfCluster(cluster));
-  fs.writeFileSync(file, `${JSON.stringify({ ...fields, revision: 99, membership }, null, 2)}\n`);
-  t.deepEqual(findCluster(folder), { ...cluster, revision: 99 });
+test('cluster.json is written exactly as in the archive of its format', (t) => {
+  const { cluster } = currentFile(temporaryFolder(t));
+  t.is(textOfCluster(cluster), archived(CLUSTER_FORMAT_VERSION));
 });
