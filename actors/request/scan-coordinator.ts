@@ -356,8 +356,11 @@ export class ScanCoordinator {
       key !== null,
     );
     if (key === null) return false;
-    scan.wanted =
-      wanted.order === 'ascending' ? { ...wanted, from: key } : { ...wanted, to: keyAfter(key) };
+    // The nodes would no longer report a gap before that key, so the listing would omit lost keys.
+    if (!scan.losses.some((loss) => loss?.gaps.length)) {
+      scan.wanted =
+        wanted.order === 'ascending' ? { ...wanted, from: key } : { ...wanted, to: keyAfter(key) };
+    }
     scan.passesDeleted = false;
     scan.usesDigest = false;
     this.restart(context, scan);

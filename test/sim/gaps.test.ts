@@ -369,7 +369,7 @@ test('a key fails if a rolled-back node has discarded its only intact replica', 
   await cluster.settle(map.delete(['g', 'k4']));
   await cluster.run(5 * HEAL_MS);
   world.crash(C);
-  world.disk(C).putBack(image);
+  world.disk(C).putBack(image, 'file');
   for (const node of [A, B]) salvage(node, lost);
   world.restart(C);
   for (let round = 0; round < 3; round++) {
