@@ -547,6 +547,8 @@ export class Client {
 
   onMemberStatus(member: ActorAddress, status: NodeStatus): void {
     const { downCount } = this.nodes.health;
+    if (status === 'up' && this.nodes.health.isReturning(member))
+      this.nodes.health.lastReturnMs = this.options.link.nowMs();
     this.nodes.onMemberStatus(member, status);
     if (status !== 'up') this.requests.onMemberDown(member);
     else if (this.nodes.health.downCount < downCount) this.sender.directWrites.onMemberUp(member);

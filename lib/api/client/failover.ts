@@ -137,9 +137,26 @@ export class Failover {
     if (leaveToEarlier(request)) return true;
     if (status === 'unavailable' && this.awaitReconnect(request, nowMs)) return true;
     if (!isMovable(request) || !request.isIdempotent || request.sawFullDisk) return false;
+    if (status === 'quorum-unmet' && this.hasMissedRestartingNode(request)) {
+      retryLater(request);
+      return true;
+    }
     // A write that has missed its quorum may be stored, and must keep that indefinite outcome.
     const hasNoEffect = request.operation !== 'put' || status === 'unavailable';
     return hasNoEffect && this.awaitRestart(request, nowMs);
+  }
+
+  /**
+   * True if a replica node of a read is restarting, or a node has returned since the read was sent. R live
+   * nodes are not enough if one of them has lost the key, so the read may need that node.
+   */
+  private hasMissedRestartingNode(request: MovableRequest): boolean {
+    if (request.operation === 'put') return false;
+    const { health, lists } = this.options.nodes;
+    if (health.lastReturnMs >= request.lastSentMs) return true;
+    if (!this.options.router.mayAwaitNodes(request)) return false;
+    const { partition } = request.kind === MessageKind.ClientScan ? request.wanted : request;
+    return lists.of(partition, request.replicationFactor).some((node) => health.isReturning(node));
   }
 
   /**

@@ -47,6 +47,8 @@ export class NodeHealth {
   private readonly excused = new Set<ActorAddress>();
   /** The number of times that any node has gone down. */
   outageCount = 0;
+  /** The last time that a `returning` node came up. */
+  lastReturnMs: number = Number.NEGATIVE_INFINITY;
   /** The time that a healthy coordinator needs to consult another zone. It does not count as silence. */
   zoneRoundTripMs = 0;
   /** For each node, the send time of the first request since its last message, plus that round trip. */

@@ -804,3 +804,18 @@ test('a write that the preferred node rejects is retried on other nodes', (t) =>
     asked.join(),
   );
 });
+
+for (const statuses of [['returning'], ['returning', 'up']] as const) {
+  test(`a read that misses its quorum during a restart is retried (node ${statuses.at(-1)})`, (t) => {
+    const fixture = new Fixture();
+    const scan = fixture.scan(1);
+    const { address } = ring.members.find((member) => member.address !== scan.target)!;
+    for (const status of statuses) fixture.client.onMemberStatus(address, status);
+    fixture.answerScan(scan, 'quorum-unmet');
+    t.is(fixture.ends.size, 0);
+    fixture.client.onMemberStatus(address, 'up');
+    fixture.pass(20);
+    fixture.answerScan(fixture.scans.shift()!, 'quorum-unmet');
+    t.is(fixture.ends.get(1), 'RINGLET_QUORUM_UNMET', 'a failure after the restart is final');
+  });
+}
