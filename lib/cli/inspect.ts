@@ -6,12 +6,15 @@ import {
   combineReports,
   type DirectoryReport,
   type DirectorySurvey,
+  findLosses,
   findLostRecords,
+  isPartlyDamaged,
   type LostRecords,
   type NodeReport,
   pendingChanges,
   probeCluster,
   spaceNames,
+  unfinishedRecoveryOf,
 } from '../../workers/internal.ts';
 import { isRingletError, quote } from '../core/errors.ts';
 import { queueOfMap } from '../jobs/find-queues.ts';
@@ -87,11 +90,24 @@ function sayReport(report: InspectReport, output: Output): void {
   for (const line of lostRecordLines(report.lostRecords)) output.say(line);
   if (report.lostRecords.length > 0)
     output.say('Restore a backup, or accept this loss with `ringlet recover`.');
+  else if (isRepairable(report))
+    output.say('No writes are lost. Run `ringlet recover` to repair the corruption.');
   output.say(
     report.verdict === 'sound'
       ? 'The data directory is intact.'
       : 'The data directory has corrupt or missing data. See docs/troubleshooting.md.',
   );
+}
+
+/**
+ * True if corruption is the only problem of a directory without lost records. The search for lost
+ * records is conclusive only if the directory is not in use.
+ */
+function isRepairable(report: InspectReport): boolean {
+  const { cluster, nodes, isInUse } = report;
+  if (cluster === null || isInUse || !nodes.some(isPartlyDamaged)) return false;
+  if (unfinishedRecoveryOf(report) !== null) return false;
+  return findLosses(cluster, nodes).left.length === nodes.length;
 }
 
 /** The maximum number of buckets, and of maps, that the report lists. The rest are only counted. */

@@ -89,7 +89,10 @@ export async function recover(
     );
     return finish(diagnosis.loss, false);
   }
-  const { loss, isRecovered } = await runRecovery(diagnosis, moves, terminal);
+  const { loss, isRecovered } = await runRecovery(diagnosis, moves, {
+    ...terminal,
+    reportsStores: true,
+  });
   sayOutcome(diagnosis, loss, isRecovered, output);
   return finish(loss, isRecovered);
 }

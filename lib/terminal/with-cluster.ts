@@ -22,6 +22,8 @@ export interface Terminal {
    * its work watches the signal and then reports partial results. @default 0
    */
   readonly interruptGraceMs?: number;
+  /** True if the command reports damaged stores itself, so opening does not warn of them. */
+  readonly reportsStores?: boolean;
 }
 
 /**
@@ -33,7 +35,7 @@ export interface Terminal {
  */
 export async function withCluster<T>(
   options: ClusterOptions,
-  { output, signal, interruptGraceMs = 0 }: Terminal,
+  { output, signal, interruptGraceMs = 0, reportsStores = false }: Terminal,
   work: (cluster: Cluster) => Promise<T>,
   hasInjectedCorruption = false,
 ): Promise<T> {
@@ -49,7 +51,7 @@ export async function withCluster<T>(
     ...options,
     ...(isClientProcess && { host: false }),
   });
-  remarkOnLostData(cluster, output);
+  remarkOnLostData(cluster, output, reportsStores);
   remarkOnIgnoredZones(options, cluster.config, output);
   const close = () =>
     cluster.close().catch((error: unknown) => {

@@ -149,6 +149,17 @@ test.serial('recover reports the range of keys that a corrupt page has hidden', 
   t.true(missing.every((key) => lost.some(({ from, to }) => key >= `${from}` && key <= `${to}`)));
 });
 
+test.serial('inspect and recover report no loss if corruption is repairable', async (t) => {
+  const dataDir = await create(t, 3, (cluster) => cluster.map('items').set('key', 'survivor'));
+  corruptText(dataDir, 'a', 'survivor');
+  const inspected = await runCommand(['inspect', dataDir]);
+  t.is(inspected.status, 1);
+  t.regex(inspected.stdout, /^No writes are lost\. Run `ringlet recover`/m);
+  const { stdout, stderr } = await runCommand(['recover', dataDir, '--yes']);
+  t.regex(stdout, /No writes were lost/);
+  t.notRegex(stderr, /lost data/);
+});
+
 test.serial('a listing that reaches a lost key names that key in its error', async (t) => {
   const dataDir = await create(t, 1, (cluster) => cluster.map('items').set('doomed', 1));
   loseRecords(dataDir, 'a', (key) => key.endsWith('doomed'));
