@@ -5,9 +5,11 @@ import {
   type ActorAddress,
   INTENT_PREFIX,
   keyAfter,
+  mapPrefix,
   type RecordKey,
 } from '../../lib/core/base/address.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
+import { JobQueue } from '../../lib/jobs/job-queue.ts';
 import type { UnreadableRange } from '../../lib/sim/disk/salvage.ts';
 import { hasSeparateValue } from '../../lib/sim/disk/separate-values.ts';
 import { json, SimulatedCluster } from '../../lib/simulator.ts';
@@ -380,3 +382,38 @@ test('a key fails if a rolled-back node has discarded its only intact replica', 
   t.true(world.node(C).counters.emptiedCount > 0);
   t.deepEqual([await get('k1'), await get('k4')], ['old', undefined]);
 });
+
+for (const [kind, options] of [
+  ['plain', {}],
+  ['indexed', { priority: 1 }],
+] as const) {
+  test(`a queue skips a lost ${kind} job, and runs it once it is readable`, async (t) => {
+    const { cluster, world, salvage } = openEmpty();
+    const queue = new JobQueue<string>(cluster, 'mail');
+    for (const name of NAMES) await cluster.settle(queue.add(`${name} task`.padEnd(2000), options));
+    await cluster.run(2000);
+    const { partition, key } = [...world.store(A).all()].find(
+      ({ key, record }) =>
+        key.startsWith(mapPrefix('mail')) && Buffer.from(record as Uint8Array).includes('k1 task'),
+    )!;
+    const map = cluster.map('mail');
+    const [first] = await cluster.settle(listOf(map.items()));
+    // After a loss, a scan of plain jobs needs all nodes, so no intact replica can be offline.
+    if (kind === 'indexed') world.crash(C);
+    for (const node of kind === 'indexed' ? [A, B] : [A, B, C])
+      salvage(node, { partition, from: key, to: keyAfter(key), known: 'versions' });
+    const started: string[] = [];
+    const stop = new AbortController();
+    const working = queue.work((task) => void started.push(task.slice(0, 2)), {
+      signal: stop.signal,
+    });
+    await cluster.run(3000);
+    t.deepEqual(started, ['k2', 'k3', 'k4']);
+    if (kind === 'indexed') world.restart(C);
+    else await cluster.settle(map.set(first!.key, first!.value));
+    await cluster.run(HEAL_MS);
+    t.deepEqual(started, ['k2', 'k3', 'k4', 'k1']);
+    stop.abort();
+    await cluster.settle(working);
+  });
+}

@@ -36,7 +36,7 @@ import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
 import type { Given } from '../../core/config/option-group.ts';
 import { type Replication, resolveReplication } from '../../core/config/replication.ts';
-import { checkAborted } from '../../core/errors.ts';
+import { checkAborted, isRingletError } from '../../core/errors.ts';
 import type { PageContent, PageRequest } from '../../core/protocol/messages.ts';
 import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 import { isDeferred } from '../../core/store/deferred-records.ts';
@@ -106,6 +106,15 @@ export interface Scan {
   readonly isHomeOnly?: boolean;
   /** True to also yield the expired values that the nodes still store. @default false */
   readonly includesExpired?: boolean;
+  /** If set, the scan reports and skips each single key that is lost to corruption. */
+  readonly onLost?: ((key: RecordKey) => void) | undefined;
+}
+
+/** Reports a key that is lost to corruption. Rethrows other errors, or any without `onLost`. */
+export function skipLost(error: unknown, key: RecordKey, onLost: Scan['onLost']): null {
+  if (onLost === undefined || !isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
+  onLost(key);
+  return null;
 }
 
 /** A live key that a scan has found, with its record. */
@@ -287,7 +296,7 @@ export async function* scanRecordBatches(
       const batch = nextBatch(found, start, progress.leftCount);
       start += batch.length;
       checkAborted('Scan', settings.signal);
-      if (batch.some(isOmitted)) await reader.fetchOmitted(batch);
+      if (batch.some(isOmitted)) await reader.fetchOmitted(batch, scan.onLost);
       yield liveRecords(batch, progress, time, settings.signal);
       if (progress.leftCount === 0) return;
     }
@@ -538,12 +547,14 @@ class ScanReader {
    * Reads the records that pages have omitted because they are deferred, large or corrupt. The
    * record of a key that turns out to be deleted becomes `null`.
    */
-  async fetchOmitted(batch: readonly FoundRecord[]): Promise<void> {
+  async fetchOmitted(batch: readonly FoundRecord[], onLost: Scan['onLost']): Promise<void> {
     const budget = new TimeoutBudget(this.time, this.settings);
     await fetchDeferred(this.client, batch, budget.first);
     const settings = budget.rest();
     await inParallel(batch.filter(isOmitted), batch.length, async (found) => {
-      found.record = await readListedRecord(this.client, found, settings);
+      found.record = await readListedRecord(this.client, found, settings).catch((error: unknown) =>
+        skipLost(error, found.key, onLost),
+      );
     });
   }
 }

@@ -216,6 +216,20 @@ export function indexesOf<T>(map: ClusterMap<T>): Promise<readonly WantedIndex[]
   return items.indexes.define(formatOf(map).name, [], settingsOf(noOptions));
 }
 
+/**
+ * Returns a view of a JSON map whose scans and index queries report and skip the items that are lost
+ * to corruption. A lost key range or index entry still fails them.
+ */
+export function skippingLostItems<T>(
+  map: ClusterMap<T>,
+  onLost: (key: ItemKey) => void,
+): ClusterMap<T> {
+  const format = formatOf(map);
+  const onLostItem = (key: RecordKey) => onLost(format.keyOf(key));
+  const environment = { ...(environmentOfMap(map) as MapEnvironment), onLostItem };
+  return new ClusterMap<T>(map.name, noOptions, environment);
+}
+
 function formatOf<T>(map: ClusterMap<T>): MapFormat {
   const { ring } = environmentOfMap(map);
   return new MapFormat(map.name, { ring, limits: { keyBytesMax: Number.POSITIVE_INFINITY } });

@@ -19,6 +19,7 @@ import {
   type ScanEnvironment,
   type ScannedRecord,
   scanRecordBatches,
+  skipLost,
 } from '../bucket/scan.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
 import { findItem, type Item, itemAt } from './item.ts';
@@ -63,7 +64,10 @@ export async function* scanItemByItem(
     scan: scanAllReplicas(environment.client),
   };
   const all = { ...scan, limit: Number.POSITIVE_INFINITY, keysOnly: true };
-  const readOne = (found: ScannedRecord) => readItem(environment, unapplied, found, scan, settings);
+  const readOne = (found: ScannedRecord) =>
+    readItem(environment, unapplied, found, scan, settings).catch((error: unknown) =>
+      skipLost(error, found.key, scan.onLost),
+    );
   const keys = scanRecordBatches({ ...environment, client }, all, settings);
   let leftCount = limit;
   for await (const part of regroup(unapplied.addKeys(keys, scan), PARALLEL_COUNT)) {

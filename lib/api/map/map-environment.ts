@@ -1,4 +1,5 @@
 /** The internal services that a store provides to its maps. */
+import type { RecordKey } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import type { Limits } from '../../core/config/limits.ts';
@@ -46,6 +47,8 @@ export interface MapServices {
 
 /** The internal services that the maps of a cluster share. Applications do not use this type. */
 export interface MapEnvironment extends MapServices {
+  /** If set, scans and index queries report and skip the items that are lost to corruption. */
+  readonly onLostItem?: (key: RecordKey) => void;
   readonly client: Pick<Client, 'get' | 'scan' | 'ring'> & Partial<Pick<Client, 'readCounts'>>;
   readonly replication: Replication;
   readonly requestTimeoutMs: number;

@@ -8,7 +8,7 @@ import { requestEach } from '../../core/base/lists.ts';
 import { SiblingCursor } from '../../core/clock/sibling-cursor.ts';
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { withCaller } from '../../core/errors.ts';
-import { type Scan, type ScannedRecord, scanRecordBatches } from '../bucket/scan.ts';
+import { type Scan, type ScannedRecord, scanRecordBatches, skipLost } from '../bucket/scan.ts';
 import type { RequestSettings } from '../client/client.ts';
 import { currentItem, findItem, type Item, itemAt } from './item.ts';
 import { countItems } from './item-count.ts';
@@ -44,6 +44,7 @@ export class NodeReads implements ItemReads {
   readerOf(copy: CopyChoice | undefined, settings: RequestSettings): ItemReader {
     const { environment } = this;
     if (copy === undefined) {
+      if (environment.onLostItem !== undefined) return this.skippingReader(settings);
       return this.readerFrom(
         (scan) => scanItemBatches(environment, scan, settings),
         (location) => environment.items.read(location, settings),
@@ -68,6 +69,26 @@ export class NodeReads implements ItemReads {
     };
     const records = (scan: Scan) => scanRecordBatches({ ...environment, client }, scan, settings);
     return this.readerFrom(records, read, true);
+  }
+
+  /** Returns a reader that omits lost items. It counts as stale, so their index entries are kept. */
+  private skippingReader(settings: RequestSettings): ItemReader {
+    const { environment } = this;
+    const { items, time, onLostItem } = environment;
+    return this.readerFrom(
+      (scan) => {
+        // Index entries must not be skipped, and neither must the items of an index backfill.
+        const onLost = isIndexKey(scan.from) || scan.includesExpired ? undefined : onLostItem;
+        return scanItemBatches(environment, { ...scan, onLost }, settings);
+      },
+      (location) => items.read(location, settings),
+      true,
+      (location) =>
+        readListedItem(environment, location, settings).catch((error: unknown) => {
+          skipLost(error, location.recordKey, onLostItem);
+          return itemAt(findItem(null, false), time.wallMs);
+        }),
+    );
   }
 
   private readerFrom(

@@ -14,6 +14,7 @@ import { retryTransient } from '../retry-transient.ts';
 import { CLOCK_CHECK_MS } from '../waiter.ts';
 import { watchWithRetry } from '../watch-with-retry.ts';
 import { backfillSortKeys, findPriorities, LEGACY_INDEX, listLane } from './lanes.ts';
+import { LostJobs } from './lost-jobs.ts';
 import { PollSchedule } from './poll-schedule.ts';
 import type { Lane, PageItem, PrefetchQueue } from './prefetch-queue.ts';
 
@@ -38,6 +39,7 @@ export class Backlog {
   private readonly createPrefetch: () => PrefetchQueue;
   private readonly listener: BacklogListener;
   private readonly signal: AbortSignal;
+  private readonly lost: LostJobs;
   private readonly polls: PollSchedule;
   /** True if a poll is due, but has not yet reloaded the prefetch queue. */
   private isOutdated = false;
@@ -64,6 +66,7 @@ export class Backlog {
     this.listener = listener;
     this.signal = signal;
     this.prefetch = createPrefetch();
+    this.lost = new LostJobs(store, signal, () => this.reset());
     this.polls = new PollSchedule(time, queues?.pollMs);
     this.offsetMs = time.wallMs - time.nowMs;
   }
@@ -105,9 +108,11 @@ export class Backlog {
     for (let after = ''; !signal.aborted && this.prefetch.hasReadPlainJobsAfter(after); ) {
       const changedIds = new Set<string>();
       this.changedIds = changedIds;
-      const page = await listLane(store, null, after, RESCAN_PAGE_SIZE).finally(() => {
-        this.changedIds = null;
-      });
+      const page = await this.lost
+        .skipIn((source) => listLane(source, null, after, RESCAN_PAGE_SIZE))
+        .finally(() => {
+          this.changedIds = null;
+        });
       for (const { id, job } of page)
         if (!changedIds.has(id)) this.prefetch.addIfUnknown(id, job, store.wallMs);
       this.listener.onMissedChanges();
@@ -144,7 +149,7 @@ export class Backlog {
   }
 
   private async findLanes(prefetch: PrefetchQueue): Promise<void> {
-    for (const priority of [null, ...(await findPriorities(this.store))])
+    for (const priority of [null, ...(await this.lost.skipIn(findPriorities))])
       prefetch.markUnread(priority);
     this.isLoaded = prefetch === this.prefetch;
   }
@@ -157,12 +162,12 @@ export class Backlog {
 
   /** Reports the running jobs among the first `count` jobs of each lane, without caching them. */
   async findRunning(count: number): Promise<void> {
-    for (const priority of [null, ...(await findPriorities(this.store))])
+    for (const priority of [null, ...(await this.lost.skipIn(findPriorities))])
       await this.list(priority, '', count);
   }
 
   private async list(priority: number | null, after: string, count: number): Promise<PageItem[]> {
-    const page = await listLane(this.store, priority, after, count);
+    const page = await this.lost.skipIn((source) => listLane(source, priority, after, count));
     for (const { id, job } of page)
       if (job?.worker !== undefined) this.listener.onRunning(id, job.worker);
     return page;

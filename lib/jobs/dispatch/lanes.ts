@@ -17,7 +17,9 @@ export const LEGACY_INDEX = 'due';
 const PARALLEL_COUNT = 64;
 
 /** Returns the distinct priorities of the jobs in the index, in ascending order. */
-export async function findPriorities<Task>({ jobs }: JobStore<Task>): Promise<number[]> {
+export async function findPriorities<Task>({
+  jobs,
+}: Pick<JobStore<Task>, 'jobs'>): Promise<number[]> {
   const found: number[] = [];
   for (let count = -1; count < found.length; ) {
     count = found.length;
@@ -34,7 +36,7 @@ export async function findPriorities<Task>({ jobs }: JobStore<Task>): Promise<nu
  * index entry.
  */
 export async function listLane<Task>(
-  { jobs }: JobStore<Task>,
+  { jobs }: Pick<JobStore<Task>, 'jobs'>,
   priority: number | null,
   after: string,
   limit: number,
