@@ -17,7 +17,7 @@ interface Resource {
   ): Result;
 }
 
-type ResourceClass = new (type: string) => Resource;
+export type ResourceClass = new (type: string) => Resource;
 
 const RESOURCE_TYPE = 'Ringlet';
 
