@@ -127,7 +127,8 @@ test('verify() finds missing, diverged and corrupt replicas, and anti-entropy re
   await cluster.network.heal();
   const report = await askUntil(
     () => cluster.verify(),
-    ({ divergedCount }) => divergedCount === 0,
+    // A replaced record counts as corrupt until anti-entropy has confirmed that it is current.
+    ({ divergedCount, damagedCount }) => divergedCount + damagedCount === 0,
   );
   t.deepEqual(report, clean);
   for (const key of keys) t.true((await bucket.get(key, { r: 3 })).siblings.includes(key));
