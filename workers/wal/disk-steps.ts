@@ -8,6 +8,7 @@
  * between threads.
  */
 import fs from 'node:fs';
+import os from 'node:os';
 import { codeOf } from '../../lib/core/errors.ts';
 import { performance, setImmediate, setTimeout } from '../system/host-time.ts';
 import { ifExists } from '../system/lost-files.ts';
@@ -181,11 +182,18 @@ export function* readFileSteps(file: string): DiskSteps<Buffer> {
   return bytes;
 }
 
-/** Reads a file of any size, whereas `fs.readFileSync` fails above 2 GiB. */
+/** Allocates room for a file's content. A corrupt size must stop only its node, not the process. */
+function allocateFor(descriptor: number): Buffer {
+  const { size } = fs.fstatSync(descriptor);
+  if (size > os.totalmem()) throw new RangeError(`a log of ${size} bytes does not fit in memory`);
+  return Buffer.allocUnsafeSlow(size);
+}
+
+/** Reads a file that fits in memory, whereas `fs.readFileSync` fails above 2 GiB. */
 function readBlocking(file: string): Buffer {
   const descriptor = fs.openSync(file, 'r');
   try {
-    const bytes = Buffer.allocUnsafeSlow(fs.fstatSync(descriptor).size);
+    const bytes = allocateFor(descriptor);
     for (let end = 0; end < bytes.length; ) {
       const bytesRead = fs.readSync(descriptor, bytes.subarray(end, end + READ_BYTES));
       if (bytesRead === 0) return bytes.subarray(0, end);
@@ -200,7 +208,7 @@ function readBlocking(file: string): Buffer {
 async function readInBackground(file: string): Promise<Buffer> {
   const handle = await fs.promises.open(file, 'r');
   try {
-    const bytes = Buffer.allocUnsafeSlow(fs.fstatSync(handle.fd).size);
+    const bytes = allocateFor(handle.fd);
     for (let end = 0; end < bytes.length; ) {
       const { bytesRead } = await handle.read(bytes, end, Math.min(READ_BYTES, bytes.length - end));
       if (bytesRead === 0) return bytes.subarray(0, end);

@@ -1,6 +1,7 @@
 /** Tests opening a single-directory cluster when the files of some nodes cannot be opened. */
 
 import fs from 'node:fs';
+import os from 'node:os';
 import path from 'node:path';
 import { Cluster } from '../../../lib/index.ts';
 import test from '../../helpers/runner/serial.ts';
@@ -11,10 +12,10 @@ test('one node that cannot be opened stays down and is retried, but two such nod
   const options = { dataDir: temporaryFolder(t), nodes: 3, partitions: 8 };
   await writeRound(options, 1);
   const logOf = (id: string) => path.join(options.dataDir, `${id}.db-log0`);
-  // Permissions would not keep out root. Node.js cannot read a file of this size at once, and it takes no space.
+  // Permissions would not keep out root. A log of this size does not fit in memory, and it takes no space.
   for (const id of ['a', 'b']) {
     fs.writeFileSync(logOf(id), '');
-    fs.truncateSync(logOf(id), 2 ** 32);
+    fs.truncateSync(logOf(id), 2 * os.totalmem());
   }
   await t.throwsAsync(Cluster.open(options), { code: 'RINGLET_STORE_FAILED' });
   fs.rmSync(logOf('b'));
