@@ -62,7 +62,7 @@ export const ringMutants: readonly Mutant[] = [
   {
     id: 'owner-without-records',
     bug: 'a new replica node serves reads before its transfer is complete',
-    checkers: ['I8', 'I7', 'I1'],
+    checkers: ['I8', 'I7', 'I1', 'I19'],
     changes: [{ file: intake, replace: 'return this.lacking.length === 0 &&', by: 'return' }],
     // With a single replica, no other node can mask the missing records.
     plan: { ...ringChanges, n: 1, r: 1, w: 1 },
