@@ -167,3 +167,15 @@ test('listings work on full disks after a crash while a node is down, and gets w
   await cluster.run(5000);
   t.is(await get('kept'), 1);
 });
+
+test('after a crash, a read on a full disk waits for a slow replica instead of rewriting its item', async (t) => {
+  const { cluster, map, fill, restartProcess, get } = await setUp();
+  // Without anti-entropy, all partitions may still have in-doubt writes.
+  cluster.network.rule('no-sync', { kinds: ['SyncRoots'] }, { type: 'drop' });
+  await restartProcess();
+  t.is(await get('changed'), 1);
+  fill(['a', 'b']);
+  await t.throwsAsync(cluster.settle(cluster.map('plain').set('key', 1)));
+  cluster.network.rule('slow', { kinds: ['ReplicaGet'] }, { type: 'delay', delayMs: 600 });
+  t.deepEqual(await cluster.settle(map().get('kept', { timeoutMs: 10_000 })), { n: 1 });
+});

@@ -100,8 +100,12 @@ export class InDoubtWrites {
   *readAllReplicas(location: ItemLocation, settings: TimedSettings): Steps<FoundItem | null> {
     const { requests, time } = this.options;
     const { nowMs } = time;
-    if (nowMs < this.unresponsiveUntilMs) return null;
-    const timeoutMs = REPLICA_TIMEOUT_MS + (this.options.client.zoneRoundTripMs ?? 0);
+    // Giving up leads to a rewrite, which a full disk would interrupt and thus leave unreadable.
+    const { isDiskFull } = requests;
+    if (nowMs < this.unresponsiveUntilMs && !isDiskFull) return null;
+    const timeoutMs = isDiskFull
+      ? Number.POSITIVE_INFINITY
+      : REPLICA_TIMEOUT_MS + (this.options.client.zoneRoundTripMs ?? 0);
     const endMs = Math.min(nowMs + timeoutMs, (nowMs + settings.endMs) / 2);
     try {
       // The read includes nodes that are excluded from quorums after a disk failure. Such a node
