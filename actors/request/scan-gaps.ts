@@ -14,7 +14,7 @@ import {
 } from '../../lib/core/store/gaps.ts';
 import { mergePages } from '../replica/page-reader.ts';
 
-/** What the nodes that replied have lost, by their index in the quorum tally. */
+/** The loss reports of the nodes that replied, by their index in the quorum tally. */
 export type ScanLosses = (LossReport | null | undefined)[];
 
 /** Returns the keys of the nodes' gaps for which the replies may lack the latest write. */

@@ -259,7 +259,7 @@ export const recordKeys = listOf(recordKey, 1, 2);
 
 const encodedGaps = listOf(bytes, 1, 2);
 
-/** What a node has lost in a partition. */
+/** A node's report of its data loss in a partition. */
 export type LossReport = TypeOf<typeof lossReport>;
 const lossReport = structOf((from) => ({
   /** True if the node's store was lost or rolled back, so that any key may be affected. */

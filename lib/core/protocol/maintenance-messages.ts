@@ -67,7 +67,7 @@ const rangeState = structOf((from) => ({
   state: from.read(rangeComparison),
   /** True if the range may contain corrupt application data, whatever the comparison's result. */
   hasCorruptData: from.read(flag),
-  /** What the node has lost in the partition. Only the first range of each partition reports it. */
+  /** The node's data loss in the partition. Only the first range of each partition reports it. */
   loss: from.read(optionalLossReport),
   /** The later of the two nodes' tombstone GC epochs. */
   epoch: from.read(collectionEpoch),

@@ -460,6 +460,6 @@ export const replicaScanReply = message('replica', 'coordinator', 'data', (from)
   epoch: from.read(collectionEpoch),
   /** True if the node may have lost records of this partition. */
   isBehind: from.read(flag),
-  /** What the node has lost in the requested interval. */
+  /** The node's data loss in the requested interval. */
   loss: from.read(optionalLossReport),
 }));

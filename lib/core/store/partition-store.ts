@@ -56,7 +56,7 @@ export interface OutlineSource {
   entries(...page: Parameters<RecordSpace['entries']>): OutlineEntry[];
 }
 
-/** What a store can still tell about a corrupt record. */
+/** The surviving information about a corrupt record. */
 export interface RecordRemains {
   /** The record's version, if only its value is corrupt. */
   readonly version: { readonly digest: Digest; readonly outline: Uint8Array } | null;

@@ -18,7 +18,7 @@ export interface UnreadableRange {
   readonly from: RecordKey;
   /** The first key beyond the interval, or `null` for the end of the partition. */
   readonly to: RecordKey | null;
-  /** What is still known about the records. */
+  /** The information about the records that remains readable. */
   readonly known: 'versions' | 'fingerprints' | 'nothing';
   /** True if the partition's GC epoch, dot floor and saved ring are lost too. @default false */
   readonly losesMetadata?: boolean;

@@ -66,7 +66,7 @@ export const createRecordTablesSql: string = [
 /** A record to write. It is `REMOVAL` to remove the key, or `CORRUPT` to keep it as corrupt. */
 export interface TableChange extends StoreEntry {
   readonly keyspaceId: KeyspaceId;
-  /** What is left of the column `sealed` of a `CORRUPT` record. */
+  /** The remaining bytes of the column `sealed` of a `CORRUPT` record. */
   readonly remains?: Uint8Array;
 }
 
