@@ -97,7 +97,11 @@ export class ThreadWorker implements ThreadRunner {
  * Starts as many workers as the options specify. An existing data directory may need fewer or more.
  */
 export function startWorkers(options: ClusterOptions, entry?: string): ThreadWorker[] {
-  const config = resolveConfig(options, { coreCount: availableParallelism(), randomSeed: 0 });
+  const config = resolveConfig(options, {
+    coreCount: availableParallelism(),
+    containerBytes: process.constrainedMemory(),
+    randomSeed: 0,
+  });
   return Array.from({ length: config.threads }, () => new ThreadWorker(config, entry));
 }
 

@@ -4,6 +4,7 @@
  */
 import type { Durability } from '../../lib/core/config/durability.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
+import type { MemoryPlan } from '../../lib/core/config/memory-plan.ts';
 import type { RingletError } from '../../lib/core/errors.ts';
 import type { MemoryImage } from '../../lib/core/store/memory-store.ts';
 import type { OpenReport, RecordedState } from '../../lib/core/store/opening.ts';
@@ -39,6 +40,8 @@ export interface NodeStoreOptions {
   readonly nodeId: string;
   readonly durability: Durability;
   readonly limits: Pick<Limits, 'bufferCountMax' | 'bufferBytesMax'>;
+  /** The cluster-wide shares of the memory budget. @default the shares of the default budget */
+  readonly memory?: MemoryPlan;
   /**
    * True if other nodes hold replicas, so that a store that has lost data may open. Without peers,
    * opening it fails.

@@ -96,6 +96,7 @@ export function storeOptionsFor(
     hasPeers: peers === 'some',
     acceptsPowerLoss: peers === 'unsure',
     limits: config.limits,
+    memory: config.memory,
     createIncarnation: () => drawIncarnation(random),
     bootId,
     isSuspect,

@@ -8,6 +8,15 @@
  */
 export interface Limits {
   /**
+   * The memory budget in bytes, which all nodes share for write buffers, caches, queued requests and
+   * worker threads. It excludes Node.js itself, the application's objects, and the data of a cluster
+   * with `durability: 'memory'`. A budget that is too small for the nodes or for `valueBytesMax` is
+   * rejected with an error that names the minimum.
+   *
+   * @default 1342177280 (1280 MiB), or 60% of the container's memory limit if that is less
+   */
+  readonly memoryBytesMax: number;
+  /**
    * The maximum size of a key in bytes, up to 65536. String keys are measured as UTF-8.
    *
    * @default 1024
@@ -205,6 +214,7 @@ export interface Limits {
 }
 
 export const defaultLimits: Limits = Object.freeze({
+  memoryBytesMax: 1280 * 1024 * 1024,
   keyBytesMax: 1024,
   valueBytesMax: 8 * 1024 * 1024,
   siblingCountMax: 100,
