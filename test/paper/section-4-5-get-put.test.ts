@@ -7,7 +7,8 @@ import { VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
 test('claim: any of the top N nodes of the preference list can coordinate a request', async (t) => {
   const fixture = new VirtualFixture({ seed: 1, nodes: 5 });
   for (let count = 0; count < 60; count++) {
-    await fixture.settle(fixture.bucket.put('k', 'v'));
+    // Consecutive puts of one key would keep their coordinator, so each uses a new handle.
+    await fixture.settle(fixture.cluster.bucket(fixture.bucket.name).put('k', Uint8Array.of(1)));
     await fixture.settle(fixture.bucket.get('k'));
   }
   for (const kind of ['ClientGet', 'ClientPut'] as const) {
@@ -132,17 +133,11 @@ test('claim: a read waits for R replies and returns all versions that are causal
   const fixture = new VirtualFixture({ seed: 5, nodes: 3, replication: { n: 3, r: 3, w: 1 } });
   const { world, bucket, nodes } = fixture;
   world.applyNetwork({ type: 'partition', groups: nodes.map((node) => [node]) });
-  const written = new Set<number>();
-  while (written.size < 3) {
-    const before = fixture.sentOf('ClientPut').length;
-    const request = bucket.put('k', `v${before}`);
-    written.add(fixture.lastCoordinator('ClientPut'));
-    await fixture.settle(request);
-  }
+  const ids = ['a', 'b', 'c'];
+  for (const id of ids) await fixture.settle(bucket.put('k', id, { coordinator: id }));
   world.applyNetwork({ type: 'heal' });
-  const count = fixture.sentOf('ClientPut').length;
   const { siblings } = await fixture.settle(bucket.get('k'));
-  t.deepEqual(siblings.toSorted(), Array.from({ length: count }, (_, index) => `v${index}`).sort());
+  t.deepEqual(siblings.toSorted(), ids);
 });
 
 test('claim: the latency of an operation is that of the slowest of the R or W replicas', async (t) => {

@@ -18,7 +18,7 @@
  *
  * In last-writer-wins mode, the only difference is that nodes keep just the newest value.
  */
-import type { ActorAddress } from '../../core/base/address.ts';
+import type { ActorAddress, RecordKey } from '../../core/base/address.ts';
 import { inspect } from '../../core/base/console.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import { NO_EXPIRY, vectorOf } from '../../core/clock/version-set.ts';
@@ -71,6 +71,11 @@ const NO_CONTEXT: SeenContext = Object.freeze({ vector: EMPTY_VECTOR, preferred:
 export class BucketRequests {
   private readonly environment: RequestEnvironment;
   private readonly lastWriterWins: boolean;
+  /**
+   * The last acknowledged write without a context. If the next one has the same key, it goes to the
+   * same coordinator, because a lagging replica would accept it beyond `limits.siblingCountMax`.
+   */
+  private lastBlindWrite: { key: RecordKey; coordinator: ActorAddress } | null = null;
 
   constructor(environment: RequestEnvironment, lastWriterWins: boolean) {
     this.environment = environment;
@@ -251,11 +256,14 @@ export class BucketRequests {
     known: SessionKey | null,
   ): Promise<PutResult> {
     const { client, time } = this.environment;
+    const key = located.recordKey;
+    const isBlind = preferred === null && !this.lastWriterWins;
+    const previous = this.lastBlindWrite?.key === key ? this.lastBlindWrite.coordinator : null;
     const sent: ClientWrite = {
       value,
       context: vector,
       // Writes that replace all versions go through the same node, so that they create no siblings.
-      preferred: isReplacing ? 'first' : preferred,
+      preferred: isReplacing ? 'first' : (preferred ?? previous),
       lastWriterWins: this.lastWriterWins,
       // The client computes the expiry time as an integer, so every resend carries the same one.
       expiresMs: ttlMs === NO_EXPIRY ? NO_EXPIRY : Math.ceil(time.wallMs + ttlMs),
@@ -263,13 +271,14 @@ export class BucketRequests {
     };
     return new Promise((resolve) => {
       const end = (result: ClientPutResult) => {
+        if (isBlind) this.lastBlindWrite = { key, coordinator: result.coordinator };
         known?.onWritten(vector, result.context, result.dot);
         resolve(new StoredPut(result, located));
       };
       const fail = (error: unknown) => resolve(rejected(error));
       if (value === null && !sent.lastWriterWins)
         this.sendTombstone(located, sent, settings, end, fail);
-      else client.startPut(located.partition, located.recordKey, sent, settings, end, fail);
+      else client.startPut(located.partition, key, sent, settings, end, fail);
     });
   }
 

@@ -27,7 +27,7 @@ export interface Limits {
   /**
    * The number of siblings (concurrent values) of a bucket's key at which a write that would add
    * another fails with RINGLET_TOO_MANY_SIBLINGS. Each coordinator checks only its own replica, so
-   * concurrent writes can leave several times as many siblings.
+   * writes through different coordinators can leave several times as many siblings.
    *
    * @default 100
    */

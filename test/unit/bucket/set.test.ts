@@ -44,6 +44,16 @@ async function outcomeOf(request: Promise<unknown>): Promise<string> {
   );
 }
 
+test('consecutive puts stop exactly at the sibling limit, even if replicas lag', async (t) => {
+  const options = { limits: { siblingCountMax: 4 }, links: { latencyMs: 5 } };
+  const { bucket, settle } = openBucket({}, options);
+  for (const key of ['a', 'b', 'c']) {
+    const put = () => settle(bucket.put(key, 'value', { w: 1 }));
+    for (let count = 0; count < 4; count++) await put();
+    await t.throwsAsync(put(), { code: 'RINGLET_TOO_MANY_SIBLINGS' });
+  }
+});
+
 test('set() replaces all siblings, even when the key is at the sibling limit', async (t) => {
   const { bucket, other, settle, siblings } = openBucket();
   for (let count = 0; count < 100; count++) {

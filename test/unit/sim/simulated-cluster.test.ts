@@ -97,7 +97,7 @@ test('console.log prints a summary of clusters, buckets and results, without the
   t.is(inspect(await put('k', 'w')), '{ context: undefined }');
   t.regex(
     inspect(await get('k')),
-    new RegExp(`^{\\s+siblings: \\[ 'v', 'w' \\],\\s+${context.source}\\s+}$`),
+    new RegExp(`^{\\s+siblings: \\[ 'w', 'v' \\],\\s+${context.source}\\s+}$`),
   );
   t.regex(inspect(await get('none')), new RegExp(`^{ value: undefined, ${context.source} }$`));
 });
