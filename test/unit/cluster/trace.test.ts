@@ -132,15 +132,16 @@ test('concurrent requests for one key get separate trace spans, and the simulati
   t.deepEqual(spansOf(trace), [
     '- client > b get carts/k: found, 2 of 2',
     '- client > a get carts/k: found, 2 of 2',
-    '- client > b put carts/k: stored, 2 of 2',
+    '- client > d put carts/k: stored, 2 of 2',
     '1 a > b read: found',
     '1 a > d read: found',
     '0 b > a read: found',
     '0 b > d read: found',
-    '2 b > a copy: stored',
-    '2 b > d copy: stored',
+    '2 d > b copy: stored',
+    '2 d > a copy: stored',
     // The write had already reached one of the replicas.
-    '1 a > d repair: sent',
+    '1 a > b repair: sent',
+    '0 b > a repair: sent',
   ]);
   t.is(cluster.fork().fingerprint, cluster.fingerprint);
 });
