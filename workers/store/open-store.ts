@@ -160,9 +160,7 @@ function* recoverStore(
     const tables = new RecordTables(connection);
     const buffer = createWriteBuffer(database, options);
     const rows = yield* readWal(connection, log, meta, session.mark, options.bootId);
-    const { lastNumber, damagedCount } = yield* replay(rows, meta.writtenNumber, buffer, () =>
-      buffer.endRow(),
-    );
+    const { lastNumber, damagedCount } = yield* replay(rows, meta.writtenNumber, buffer);
     if (report === null && (options.verifies ?? mark.needsVerification))
       yield* verifyStore(connection);
     // The high-water mark file records that an earlier session suspected corruption. If that file

@@ -380,11 +380,16 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['power-cut'],
     changes: [
       {
-        file: 'workers/wal/log-file.ts',
+        file: 'workers/wal/log-scanner.ts',
         replace: 'return row.salt === before.salt && row.commitNumber > before.commitNumber;',
         by: 'return row.commitNumber !== before.commitNumber;',
       },
-      { file: writeAheadLog, replace: 'if (row.commitNumber <= lastNumber) continue;', by: '' },
+      { file: writeAheadLog, replace: 'if (last.commitNumber <= lastNumber) continue;', by: '' },
+      {
+        file: 'workers/wal/logged-rows.ts',
+        replace: 'if (row.commitNumber <= lastNumber) continue;',
+        by: '',
+      },
     ],
     powerCuts: 'full',
     seedCountMax: 10,

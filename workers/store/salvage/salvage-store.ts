@@ -1,6 +1,6 @@
 /**
  * Salvage rebuilds a corrupt store from its verifiable rows and its write-ahead log, and records what is
- * missing as gaps (`lib/core/store/gaps.ts`). It streams the rows, so apart from the log and the new
+ * missing as gaps (`lib/core/store/gaps.ts`). It streams the rows, so apart from the log's keys and the new
  * file's manifest, it keeps only a few numbers per page in memory.
  *
  * Invariants:
