@@ -273,6 +273,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       clusterId,
       bootId,
       threadOf: this.hosted.threadOf,
+      nodeCount: this.hosted.count,
       randomSeed: randomNumber(),
       networkCommands: this.network.activeFaultCommands(),
       zones: this.network.zones,

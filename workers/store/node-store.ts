@@ -42,6 +42,8 @@ export interface NodeStoreOptions {
   readonly limits: Pick<Limits, 'bufferCountMax' | 'bufferBytesMax'>;
   /** The cluster-wide shares of the memory budget. @default the shares of the default budget */
   readonly memory?: MemoryPlan;
+  /** Returns the current number of nodes that share that memory. @default 5 */
+  readonly nodeCount?: () => number;
   /**
    * True if other nodes hold replicas, so that a store that has lost data may open. Without peers,
    * opening it fails.
@@ -150,7 +152,11 @@ export interface RunningBackup {
   end(): void;
 }
 
+/** An estimate of the memory that a store takes from the pools of the memory plan. */
+export type StoreMemoryUse = Pick<MemoryPlan, 'writeBufferBytes' | 'pageCacheBytes'>;
+
 export interface NodeStore extends PartitionStore {
+  readonly memoryUse: StoreMemoryUse;
   readonly openReport: OpenReport;
   /** Returns the procedure of `discard`, which stops the store and closes its files. */
   discardSteps(): DiskSteps;

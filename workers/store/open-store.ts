@@ -18,6 +18,7 @@ import {
 import { type DiskSteps, runBlocking, throttleProgress } from '../wal/disk-steps.ts';
 import { readWal, replay } from '../wal/wal-replay.ts';
 import { WriteAheadLog } from '../wal/write-ahead-log.ts';
+import { BufferPolicy } from './buffer-policy.ts';
 import { FailureDiagnosis } from './failure-diagnosis.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 import { migrateStore, removeBlockFile } from './legacy/migration.ts';
@@ -26,7 +27,7 @@ import { StorePages } from './pages/store-pages.ts';
 import { resumeInstallation } from './salvage/installation.ts';
 import { withSalvageReport } from './salvage/salvage-report.ts';
 import { salvageStore } from './salvage/salvage-store.ts';
-import { createWriteBuffer, SqliteStore } from './sqlite-store.ts';
+import { SqliteStore } from './sqlite-store.ts';
 import type { WalCheckpoint } from './sqlite-wal.ts';
 import { StoreDatabase } from './store-database.ts';
 import { CorruptFileError, openingError } from './store-errors.ts';
@@ -77,7 +78,8 @@ export function* openStoreSteps(options: NodeStoreOptions): DiskSteps<NodeStore>
     function* discardSteps(): DiskSteps {
       store.discard();
     }
-    return Object.assign(store, { openReport, backUp: () => null, discardSteps });
+    const memoryUse = { writeBufferBytes: 0, pageCacheBytes: 0 };
+    return Object.assign(store, { openReport, memoryUse, backUp: () => null, discardSteps });
   }
   checkSqliteVersion(sqliteVersion());
   const diagnosis = new FailureDiagnosis(options);
@@ -158,7 +160,8 @@ function* recoverStore(
     database = new StoreDatabase(connection, mark, options.disk);
     const session = new StoreSession(options, database, log, meta, mark);
     const tables = new RecordTables(connection);
-    const buffer = createWriteBuffer(database, options);
+    const policy = new BufferPolicy(database, options);
+    const buffer = policy.createBuffer();
     const rows = yield* readWal(connection, log, meta, session.mark, options.bootId);
     const { lastNumber, damagedCount } = yield* replay(rows, meta.writtenNumber, buffer);
     if (report === null && (options.verifies ?? mark.needsVerification))
@@ -178,6 +181,7 @@ function* recoverStore(
       session,
       log,
       tables,
+      policy,
       buffer,
       damagedCount,
       openReport,

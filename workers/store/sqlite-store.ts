@@ -10,6 +10,7 @@
  * - When the fsync completes, the store calls `onDurable`, which releases the messages that were
  *   waiting for the commit.
  * - A full buffer becomes the frozen buffer. A new buffer replaces it, and the WAL rotates.
+ *   `buffer-policy.ts` decides when a buffer is full.
  * - `maintain` flushes slices of the frozen buffer to the tables (`background-writer.ts`).
  *
  * A store is `open`, `failed` after an error, or `closed`. While the disk is full, an open store is
@@ -55,7 +56,8 @@ import { type DiskSteps, runBlocking } from '../wal/disk-steps.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { WriteBuffer } from '../wal/write-buffer.ts';
 import { BackgroundWriter } from './background-writer.ts';
-import type { NodeStore, NodeStoreOptions } from './node-store.ts';
+import type { BufferPolicy } from './buffer-policy.ts';
+import type { NodeStore, NodeStoreOptions, StoreMemoryUse } from './node-store.ts';
 import { StoreBackup } from './store-backup.ts';
 import type { StoreDatabase } from './store-database.ts';
 import {
@@ -85,6 +87,7 @@ interface StoreParts {
   readonly session: StoreSession;
   readonly log: WriteAheadLog;
   readonly tables: RecordTables;
+  readonly policy: BufferPolicy;
   /** The replayed records, which are in the WAL but have not been flushed yet. */
   readonly buffer: WriteBuffer;
   /** The number of WAL rows that are corrupt or missing. */
@@ -92,15 +95,6 @@ interface StoreParts {
   readonly openReport: OpenReport;
   /** Reports progress during startup and during the last flush, which can take a long time. */
   readonly reportProgress: () => void;
-}
-
-/** Returns an empty write buffer. A store that has outgrown one buffer is expected to fill more. */
-export function createWriteBuffer(
-  database: StoreDatabase,
-  { limits: { bufferBytesMax } }: NodeStoreOptions,
-): WriteBuffer {
-  const isLarge = database.bytes >= bufferBytesMax;
-  return isLarge ? WriteBuffer.preallocated(bufferBytesMax) : new WriteBuffer();
 }
 
 export class SqliteStore extends KeyspaceStore implements NodeStore {
@@ -115,6 +109,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   private readonly session: StoreSession;
   private readonly log: WriteAheadLog;
   private readonly tables: RecordTables;
+  private readonly policy: BufferPolicy;
   private state: 'open' | 'failed' | 'closed' = 'open';
   private isReadOnly = false;
 
@@ -161,6 +156,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     // rotates its WAL on every commit, and would have to read the slots each time.
     if (options.writesDirectly !== true) this.log.markPath = options.markPath ?? null;
     this.tables = parts.tables;
+    this.policy = parts.policy;
     this.current = parts.buffer;
     this.damagedCount = parts.damagedCount;
     this.reportProgress = parts.reportProgress;
@@ -288,9 +284,9 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
 
   get(keyspaceId: KeyspaceId, key: RecordKey): StoredRecord {
     this.getCount++;
-    const buffered = this.getBuffered(keyspaceId, key);
-    if (buffered !== null) return isRemoval(buffered) ? null : buffered;
     assert(this.state === 'open', 'a failed or closed store is not read');
+    const buffered = this.current.get(keyspaceId, key) ?? this.frozen?.get(keyspaceId, key);
+    if (buffered) return isRemoval(buffered) ? null : buffered;
     try {
       const found = this.tables.get(keyspaceId, key);
       if (found === CORRUPT) this.corruptCount++;
@@ -302,8 +298,9 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
 
   protected override getOutline(keyspaceId: KeyspaceId, key: RecordKey): OutlineEntry | null {
     this.getCount++;
-    const record = this.getBuffered(keyspaceId, key);
-    if (record !== null) return isRemoval(record) ? null : { key, record };
+    const buffered =
+      this.current.getOutline(keyspaceId, key) ?? this.frozen?.getOutline(keyspaceId, key);
+    if (buffered) return isRemoval(buffered.record as Uint8Array) ? null : buffered;
     const found = this.attempt('read', () => this.tables.getOutline(keyspaceId, key));
     if (found?.record === CORRUPT) this.corruptCount++;
     return found;
@@ -313,15 +310,13 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     return this.attempt('read', () => this.tables.remainsOf(keyspaceId, key));
   }
 
-  private getBuffered(keyspaceId: KeyspaceId, key: RecordKey): Uint8Array | null {
-    return (
-      this.current.get(keyspaceId, key) ?? this.writer.frozen?.buffer.get(keyspaceId, key) ?? null
-    );
+  private get frozen(): WriteBuffer | undefined {
+    return this.writer.frozen?.buffer;
   }
 
   private mayHave(keyspaceId: KeyspaceId, key: RecordKey): boolean {
-    const buffered = this.getBuffered(keyspaceId, key);
-    if (buffered !== null) return !isRemoval(buffered);
+    const size = this.current.sizeOf(keyspaceId, key) ?? this.frozen?.sizeOf(keyspaceId, key);
+    if (typeof size === 'number') return size > 0;
     return this.attempt('read', () => this.tables.mayHave(keyspaceId, key));
   }
 
@@ -333,7 +328,8 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   }
 
   protected override listOutlines(keyspaceId: KeyspaceId, ...page: PageBounds): OutlineEntry[] {
-    return this.list(() => layeredEntries(this.layers(), keyspaceId, ...page));
+    const layers = this.layers(({ outlineLayer }) => outlineLayer);
+    return this.list(() => layeredEntries(layers, keyspaceId, ...page));
   }
 
   private list(read: () => StoreEntry[]): StoreEntry[] {
@@ -347,10 +343,9 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     return this.attempt('read', () => layeredNextPartition(this.layers(), space, after));
   }
 
-  private layers(): Layer[] {
-    const { current, tables } = this;
-    const { frozen } = this.writer;
-    return frozen === null ? [current, tables] : [current, frozen.buffer, tables];
+  private layers(layerOf = (buffer: WriteBuffer): Layer => buffer): Layer[] {
+    const { current, frozen, tables } = this;
+    return frozen ? [layerOf(current), layerOf(frozen), tables] : [layerOf(current), tables];
   }
 
   // ---------------------------------------------------------------------------- Background flushes
@@ -372,13 +367,14 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   }
 
   get isStalled(): boolean {
-    return !this.isReadOnly && (this.writer.isFarBehind || this.usedFraction >= 1);
+    if (this.isReadOnly) return false;
+    if (this.writer.isFarBehind || this.usedFraction >= 1) return true;
+    return this.frozen !== undefined && this.policy.exceedsShare(this.current, this.frozen);
   }
 
   /** The fraction of the active buffer that is filled. */
   private get usedFraction(): number {
-    const { bufferCountMax, bufferBytesMax } = this.options.limits;
-    return Math.max(this.current.count / bufferCountMax, this.current.walBytes / bufferBytesMax);
+    return this.policy.usedFraction(this.current);
   }
 
   maintain(recordCountMax: number, sliceMs?: number): boolean {
@@ -406,6 +402,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
 
   /** Keeps memory bounded after a commit. */
   private boundBuffers(): void {
+    this.attempt('maintain', this.updatePolicy);
     const { writer, usedFraction } = this;
     writer.pace(usedFraction);
     // Without a runtime that holds back further writes, the commit itself must catch up.
@@ -417,6 +414,8 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     }
     this.switchFullBuffer();
   }
+
+  private readonly updatePolicy = (): void => this.policy.update(this.current);
 
   /** Freezes the active buffer if it is full, and the previous one is no longer needed. */
   private switchFullBuffer(): void {
@@ -432,7 +431,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   /** @param isEarly True if the buffer is not full, so that its successor is unlikely to fill up. */
   private freezeBuffer(isEarly = false): void {
     this.writer.startFlush(this.current, this.log.commitNumber);
-    this.current = isEarly ? new WriteBuffer() : createWriteBuffer(this.database, this.options);
+    this.current = isEarly ? new WriteBuffer() : this.policy.createBuffer(this.current);
   }
 
   private rotateLog(): void {
@@ -549,12 +548,22 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   *discardSteps(): DiskSteps {
     if (this.state === 'closed') return;
     this.state = 'closed';
+    this.current.release();
+    this.frozen?.release();
     const logClosed = new Promise<void>((resolve) => this.log.close(resolve));
     yield* this.database.close();
     // A blocked thread cannot wait for an fsync in flight, so the log files then close after it.
     yield { runBlocking: () => {}, runInBackground: () => logClosed };
     if (this.needsVerification) this.session.requestVerification(this.durableNumber);
     this.session.close();
+  }
+
+  get memoryUse(): StoreMemoryUse {
+    if (this.state === 'closed') return { writeBufferBytes: 0, pageCacheBytes: 0 };
+    return {
+      writeBufferBytes: this.current.memoryBytes + (this.frozen?.memoryBytes ?? 0),
+      pageCacheBytes: this.policy.pageCacheBytes,
+    };
   }
 
   stats(): StoreStats {

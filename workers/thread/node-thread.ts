@@ -102,6 +102,7 @@ export class NodeThread {
    * has suspended the thread's turns for its consistent cut.
    */
   private hold: HostTimer | null = null;
+  private nodeCount: number;
   private isTurnScheduled = false;
   /** True if the last turn handled at most {@link LIGHT_TURN_COUNT} messages. */
   private isLight = true;
@@ -117,6 +118,7 @@ export class NodeThread {
   ) {
     const { config } = task;
     this.task = task;
+    this.nodeCount = task.nodeCount;
     this.router = new MailboxRouter(task, this.scheduleTurn);
     this.runner = new TurnRunner(config.limits, {
       route: this.router.route,
@@ -136,6 +138,7 @@ export class NodeThread {
       task,
       runner: this.runner,
       storeOptionsOf,
+      nodeCount: () => this.nodeCount,
       meterOf: (id) => this.load.meterOf(id),
       needsOtherThread: (other) => !this.router.isLocal(other),
       fsyncScheduler: this.fsyncScheduler,
@@ -183,6 +186,11 @@ export class NodeThread {
   /** Discards the retained data of an in-memory node that was killed. */
   forgetNode(address: ActorAddress): void {
     this.lifecycle.forgetImage(address);
+  }
+
+  /** Sets the number of nodes that share the memory budget. A store adapts at its next commit. */
+  setNodeCount(nodeCount: number): void {
+    this.nodeCount = nodeCount;
   }
 
   pauseNode(address: ActorAddress): Promise<void> {

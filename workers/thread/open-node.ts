@@ -29,6 +29,8 @@ const SCRUB_DELAY_MS = 1000;
 export interface NodeEnvironment {
   readonly task: ThreadTask;
   readonly rings: RingCache;
+  /** Returns the current number of nodes on all threads. */
+  readonly nodeCount: () => number;
   /** Returns true if the given node runs on another thread. */
   readonly needsOtherThread: (other: ActorAddress) => boolean;
   /** The scheduler that fsyncs the WALs of all stores on the thread. */
@@ -82,7 +84,7 @@ export function* openNode(
 export function storeOptionsFor(
   { node, peers, isSuspect, corruption = null }: StoreStart,
   random: Prng,
-  { task, fsyncScheduler, onProgress, onSalvageProgress, storeOptions }: NodeEnvironment,
+  { task, nodeCount, fsyncScheduler, onProgress, onSalvageProgress, storeOptions }: NodeEnvironment,
 ): NodeStoreOptions {
   const { config, clusterId, bootId } = task;
   return {
@@ -97,6 +99,7 @@ export function storeOptionsFor(
     acceptsPowerLoss: peers === 'unsure',
     limits: config.limits,
     memory: config.memory,
+    nodeCount,
     createIncarnation: () => drawIncarnation(random),
     bootId,
     isSuspect,

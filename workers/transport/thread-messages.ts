@@ -73,6 +73,8 @@ export interface ThreadTask {
   readonly config: ClusterConfig;
   /** The index of each node's thread, by node address. */
   readonly threadOf: readonly number[];
+  /** The number of nodes on all threads when the thread starts, including those that are down. */
+  readonly nodeCount: number;
   readonly clusterId: string;
   readonly bootId: string;
   /**

@@ -57,7 +57,7 @@ const NODE_BYTES = MIB;
 /** The memory of an idle worker thread. */
 const THREAD_BYTES = 12 * MIB;
 /** The default plan gives this many nodes full write buffers, and includes their fixed state. */
-const PLANNED_NODE_COUNT = 5;
+export const PLANNED_NODE_COUNT = 5;
 /** Larger write buffers would make closing and crash recovery too slow. */
 const BUFFER_SCALE_MAX = 4;
 
