@@ -243,6 +243,13 @@ export class BackgroundWriter {
     if (!this.isShrinkDue) this.isCheckpointDue = true;
   }
 
+  /** Schedules a checkpoint that also truncates SQLite's WAL. */
+  requestWalTruncation(): void {
+    this.database.checkpointer.isTruncationDue = true;
+    this.isCheckpointDue = true;
+    this.hasWork = true;
+  }
+
   /** Shrinks the file before the store closes, unless that would take long. */
   shrinkOnClose(): void {
     for (let left = LAST_STEP_COUNT; left > 0 && !this.hitDiskFull && this.isShrinkDue; left--) {

@@ -13,6 +13,7 @@ import type { BackupProgress, StoreFiles, StoreProgress } from '../transport/thr
 import type { Disk } from '../wal/disk.ts';
 import type { DiskSteps } from '../wal/disk-steps.ts';
 import type { FsyncScheduler } from '../wal/fsync-scheduler.ts';
+import type { IdleOptions } from './idle-detector.ts';
 
 export interface NodeStoreOptions {
   /** The path of the SQLite file. The store's other files add a suffix to it. */
@@ -58,6 +59,13 @@ export interface NodeStoreOptions {
    * @default false
    */
   readonly acceptsPowerLoss?: boolean;
+  /**
+   * The period and clock by which the store detects that it is idle, and then releases memory and disk
+   * space.
+   *
+   * @default the store never counts as idle
+   */
+  readonly idle?: IdleOptions;
   /** Returns a random integer below 2^37 as the ID of a new incarnation. */
   readonly createIncarnation: () => number;
   /**

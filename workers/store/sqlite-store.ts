@@ -12,6 +12,7 @@
  * - A full buffer becomes the frozen buffer. A new buffer replaces it, and the WAL rotates.
  *   `buffer-policy.ts` decides when a buffer is full.
  * - `maintain` flushes slices of the frozen buffer to the tables (`background-writer.ts`).
+ * - An idle store flushes early, and truncates its logs (`idle-cleanup.ts`).
  *
  * A store is `open`, `failed` after an error, or `closed`. While the disk is full, an open store is
  * read-only and periodically probes the disk.
@@ -57,6 +58,7 @@ import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { WriteBuffer } from '../wal/write-buffer.ts';
 import { BackgroundWriter } from './background-writer.ts';
 import type { BufferPolicy } from './buffer-policy.ts';
+import { IdleCleanup } from './idle-cleanup.ts';
 import type { NodeStore, NodeStoreOptions, StoreMemoryUse } from './node-store.ts';
 import { StoreBackup } from './store-backup.ts';
 import type { StoreDatabase } from './store-database.ts';
@@ -122,6 +124,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
    * after the last flushed one and before those in the active buffer.
    */
   private readonly writer: BackgroundWriter;
+  private readonly idleCleanup: IdleCleanup | null;
   hasUncommitted = false;
   onDurable: PartitionStore['onDurable'] = null;
   isPatient = false;
@@ -161,6 +164,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     this.damagedCount = parts.damagedCount;
     this.reportProgress = parts.reportProgress;
     this.writer = new BackgroundWriter(parts, options);
+    this.idleCleanup = this.createIdleCleanup();
     this.log.listener = {
       onSynced: (commitNumber) => this.onSynced(commitNumber),
       onFailed: (error) => this.onSyncFailed(error),
@@ -215,6 +219,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     try {
       // The row holds all puts and removals of the turn (group commit). The WAL adds the commit
       // number and checksum to the row's header, and appends it to the current file.
+      this.idleCleanup?.onCommit(this.current.rowBytes);
       log.append(this.current.endRow());
       this.hasUncommitted = false;
       this.commitCount++;
@@ -239,7 +244,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   }
 
   private onSynced(commitNumber: number): void {
-    if (this.writer.frozen?.writtenCount === 0) this.onWork?.();
+    if (this.writer.frozen?.writtenCount === 0 || this.isCleanupDue) this.onWork?.();
     if (!this.waitsForSyncs) return;
     // The high-water mark is written only after the fsync. If it were ahead of the WAL after a
     // power loss, an intact store would appear to have lost commits.
@@ -358,6 +363,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
 
   get backlog(): Backlog {
     if (this.isReadOnly) return performance.now() >= this.probeMs ? 'due' : 'none';
+    if (this.isCleanupDue) return 'optional';
     const { backlog } = this.writer;
     return backlog !== 'none' && this.isStalled ? 'overdue' : backlog;
   }
@@ -383,11 +389,27 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
       this.attempt('write to', () => runBlocking(this.startWriting()));
     }
     if (this.isReadOnly) return false;
-    if (!this.writer.hasWork) return false;
+    if (this.isCleanupDue) this.attempt('maintain', () => this.idleCleanup!.step());
+    if (!this.writer.hasWork) return this.isCleanupDue;
     const hasMore = this.runWriter(() => this.writer.work(recordCountMax, sliceMs));
     if (this.isReadOnly) return false;
     if (!this.hasUncommitted) this.switchFullBuffer();
-    return (hasMore || this.isStalled) && !this.writer.isWaiting;
+    return (hasMore || this.isStalled || this.isCleanupDue) && !this.writer.isWaiting;
+  }
+
+  private get isCleanupDue(): boolean {
+    return !this.hasUncommitted && this.idleCleanup?.isDue === true;
+  }
+
+  private createIdleCleanup(): IdleCleanup | null {
+    const { log, database, writer, options } = this;
+    if (options.idle === undefined || options.writesDirectly === true) return null;
+    const bufferedBytes = () => this.current.bytes;
+    const startFlush = () => {
+      if (log.commitNumber > this.session.meta.writtenNumber) this.switchBuffer(true);
+      else tryWrite(() => log.rotateRetainedFile(writer.checkpointedNumber));
+    };
+    return new IdleCleanup({ log, database, writer, bufferedBytes, startFlush }, options.idle);
   }
 
   /** Runs work of the background writer, and makes the store read-only if the disk is full. */
@@ -421,7 +443,11 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   private switchFullBuffer(): void {
     // A WAL file can be reused only after a checkpoint has made its flushed records durable.
     if (this.usedFraction < 1 || this.writer.frozen !== null || !this.writer.isCheckpointed) return;
-    this.freezeBuffer();
+    this.switchBuffer();
+  }
+
+  private switchBuffer(isEarly = false): void {
+    this.freezeBuffer(isEarly);
     // The frozen buffer can be flushed only after its WAL rows have been fsynced.
     this.log.requestFsync();
     this.rotateLog();

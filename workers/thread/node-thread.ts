@@ -50,6 +50,7 @@ import {
   type ThreadTask,
 } from '../transport/thread-messages.ts';
 import { FsyncScheduler } from '../wal/fsync-scheduler.ts';
+import type { IdleHeap } from './idle-heap.ts';
 import { MailboxRouter } from './mailbox-router.ts';
 import { NodeLifecycle } from './node-lifecycle.ts';
 import { stateOf, statsOf } from './node-stats.ts';
@@ -94,6 +95,7 @@ export class NodeThread {
   private readonly router: MailboxRouter;
   private readonly lifecycle: NodeLifecycle;
   private readonly verdicts: VerdictCollector;
+  private readonly idleHeap: IdleHeap | null;
   private readonly load = new ThreadLoad();
   private readonly backups = new StoreBackups();
   private readonly fsyncScheduler = new FsyncScheduler();
@@ -111,14 +113,19 @@ export class NodeThread {
   private timer: HostTimer | null = null;
   private timerDueMs = Number.POSITIVE_INFINITY;
 
-  /** @param storeOptionsOf Returns overrides for the options of a node's store, for tests. */
+  /**
+   * @param storeOptionsOf Returns overrides for the options of a node's store, for tests.
+   * @param idleHeap The heap of a worker thread, or `null` on the application's thread.
+   */
   constructor(
     task: ThreadTask,
     storeOptionsOf: (address: ActorAddress) => Partial<NodeStoreOptions> = () => ({}),
+    idleHeap: IdleHeap | null = null,
   ) {
     const { config } = task;
     this.task = task;
     this.nodeCount = task.nodeCount;
+    this.idleHeap = idleHeap;
     this.router = new MailboxRouter(task, this.scheduleTurn);
     this.runner = new TurnRunner(config.limits, {
       route: this.router.route,
@@ -396,8 +403,12 @@ export class NodeThread {
 
   private readonly onTimer = (): void => {
     this.timer = null;
+    this.idleHeap?.poll(this.bufferedBytes);
     this.scheduleTurn();
   };
+
+  private readonly bufferedBytes = (): number =>
+    [...this.runner.all()].reduce((sum, { store }) => sum + store.stats().journalBytes, 0);
 
   // ------------------------------------------------------------- Network simulation and statistics
 

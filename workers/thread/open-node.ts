@@ -10,6 +10,7 @@ import type { RingCache } from '../../lib/core/ring/ring-cache.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import { lossOf, mayBeCorrupt } from '../../lib/core/store/opening.ts';
 import { type NodeStore, type NodeStoreOptions, openStoreSteps } from '../store/open-store.ts';
+import { performance } from '../system/host-time.ts';
 import type {
   NodeStart,
   StoreProgress,
@@ -102,6 +103,7 @@ export function storeOptionsFor(
     nodeCount,
     createIncarnation: () => drawIncarnation(random),
     bootId,
+    idle: { periodMs: config.background.idleMs, now: () => performance.now() },
     isSuspect,
     onProgress,
     fsyncScheduler,

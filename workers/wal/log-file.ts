@@ -277,6 +277,19 @@ export class LogFile {
     }
   }
 
+  /** Releases the preallocated space after the rows, except for `byteCount` bytes. */
+  trim(byteCount: number): void {
+    if (this.size <= this.end + byteCount) return;
+    fs.ftruncateSync(this.descriptor, this.end + byteCount);
+    this.size = this.end + byteCount;
+  }
+
+  /** Discards all rows, and truncates the file to zero bytes. */
+  clear(): void {
+    this.end = this.recoveredEnd = this.lastNumber = 0;
+    this.trim(0);
+  }
+
   private grow(byteCount: number): void {
     const end = this.size + byteCount;
     for (let start = this.size; start < end; start += zeros.length) {

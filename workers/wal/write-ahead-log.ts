@@ -13,7 +13,7 @@
  * buffer is full, the WAL rotates to the other file and overwrites it. Rotation is postponed while
  * the store, a backup or a follower's replication slot (`replication-slots.ts`) still needs the
  * rows in that file. A clean shutdown flushes everything and deletes the files that no follower
- * needs.
+ * needs. An idle store truncates its files under the same conditions as for a rotation.
  *
  * Invariants:
  * 1. A commit is one row of the current file, and rows have consecutive numbers.
@@ -91,6 +91,8 @@ export class WriteAheadLog implements FsyncListener {
   /** The identities of the store's files at the last call of {@link trackFiles}. */
   private openFiles: OpenFiles | null = null;
   private nextFileCheckMs = 0;
+  /** The commit number in the last header for which an fsync was requested. */
+  private syncedHeaderNumber: number | null = null;
 
   /** The listener that is notified when an fsync completes or fails. */
   listener: FsyncListener = { onSynced: () => {}, onFailed: () => {} };
@@ -251,17 +253,53 @@ export class WriteAheadLog implements FsyncListener {
    * @param checkpointedNumber The last commit that is durable in the tables.
    */
   rotate(checkpointedNumber: number): void {
-    const other = this.files[this.current === this.files[0] ? 1 : 0];
+    const { other } = this;
     if (this.current.end > this.retainedBytesMax) this.isHeldForBackup = false;
-    if (this.isHeldForBackup || other.lastNumber > checkpointedNumber) return;
-    if (other.lastNumber > this.followedNumber()) return;
+    if (this.isOtherNeeded(checkpointedNumber)) return;
     this.resetFile(other);
     this.current = other;
   }
 
+  private get other(): LogFile {
+    return this.files[this.current === this.files[0] ? 1 : 0];
+  }
+
+  private isOtherNeeded(checkpointedNumber: number): boolean {
+    const { other } = this;
+    if (this.isHeldForBackup || other.lastNumber > checkpointedNumber) return true;
+    return other.lastNumber > this.followedNumber();
+  }
+
+  /** True until all requested fsyncs have succeeded. */
+  get isSyncing(): boolean {
+    return !this.syncer.isIdle;
+  }
+
+  /** Requests an fsync of the current file's header, unless an earlier fsync has covered it. */
+  requestHeaderFsync(): void {
+    const { current } = this;
+    if (current.firstNumber === this.syncedHeaderNumber || this.other.end === 0) return;
+    this.syncedHeaderNumber = current.firstNumber;
+    this.syncer.request(current.descriptor, this.commitNumber);
+  }
+
   /**
-   * Rotates away from a file that the last session retained for a follower. Otherwise that file
-   * would grow with each session.
+   * Empties the previous file unless it is still needed, and trims the current one. The fsync of
+   * {@link requestHeaderFsync} must have completed. Otherwise a power loss could bring back the older
+   * rows of the current file, without the rows that followed them.
+   *
+   * @returns `true` if no commit up to `checkpointedNumber` remains in the files
+   */
+  truncate(checkpointedNumber: number): boolean {
+    this.current.trim(RESERVED_BYTES);
+    if (this.isOtherNeeded(checkpointedNumber)) return false;
+    this.other.clear();
+    return this.current.firstNumber >= checkpointedNumber;
+  }
+
+  /**
+   * Rotates away from a file whose commits are all checkpointed, but which was retained for a backup
+   * or a follower. Otherwise that file would grow with each session.
    */
   rotateRetainedFile(checkpointedNumber: number): void {
     const isCheckpointed =

@@ -395,6 +395,20 @@ export const storeMutants: readonly Mutant[] = [
     seedCountMax: 10,
   },
   {
+    id: 'idle-store-truncates-needed-log',
+    bug: 'an idle store truncates a log that a follower has not read yet',
+    checkers: ['test'],
+    changes: [
+      {
+        file: writeAheadLog,
+        replace: 'if (this.isOtherNeeded(checkpointedNumber)) return false;',
+        by: '',
+      },
+    ],
+    test: { file: 'test/unit/store/idle-cleanup.test.ts', title: 'until a follower has read it' },
+    seedCountMax: 0,
+  },
+  {
     id: 'log-is-used-again-too-soon',
     bug: 'a write-ahead log file is recycled before its records are durable in the tables',
     checkers: ['power-cut'],
