@@ -5,8 +5,15 @@
  * Invariant: only a budget that the user has set can be rejected as too small.
  */
 
-import { RingletError } from '../errors.ts';
-import { defaultLimits, type Limits } from './limits.ts';
+import { defaultLimits, type Limits, SHARED_BYTES_MAX } from './limits.ts';
+import {
+  BASE_NODE_COUNT,
+  type ClusterSize,
+  checkBudget,
+  minimumBudgetBytes,
+  NODE_BYTES,
+  THREAD_BYTES,
+} from './memory-minimum.ts';
 
 /** The shares of a memory budget in bytes. Each share is the total for all nodes and threads. */
 export interface MemoryPlan {
@@ -28,12 +35,6 @@ export interface MemoryPlan {
   readonly heapBytes: number;
 }
 
-/** The numbers of nodes and worker threads that share a budget. */
-interface ClusterSize {
-  readonly nodeCount: number;
-  readonly threadCount: number;
-}
-
 const MIB = 2 ** 20;
 
 /** The plan of the default budget. Other budgets keep the proportions of its buffers and caches. */
@@ -52,102 +53,150 @@ export const defaultMemoryPlan: MemoryPlan = Object.freeze({
 const CONTAINER_FRACTION = 0.6;
 /** The smallest total of the buffers and caches. */
 const DATA_BYTES_MIN = 11 * MIB;
-/** The memory of a node with empty buffers and caches. */
-const NODE_BYTES = MIB;
-/** The memory of an idle worker thread. */
-const THREAD_BYTES = 12 * MIB;
-/** The default plan gives this many nodes full write buffers, and includes their fixed state. */
-export const PLANNED_NODE_COUNT = 5;
+/** The item cache keeps its keys in the application's heap, which a large budget must not fill. */
+const ITEM_CACHE_BYTES_MAX = 128 * MIB;
 /** Larger write buffers would make closing and crash recovery too slow. */
 const BUFFER_SCALE_MAX = 4;
+/** The heap limit of a worker ends its thread, so it stays far above the expected heap size. */
+const THREAD_HEAP_BYTES_MIN = 512 * MIB;
+
+interface PlannedCluster extends ClusterSize {
+  /** True if the nodes keep their data in the heaps of their threads. @default false */
+  readonly isInMemory?: boolean;
+}
 
 /**
  * Returns the plan and the complete limits.
  *
  * @param given The validated limits that the user has set. They are returned unchanged.
- * @param containerBytes The memory limit of the process, or 0 if it has none.
+ * @param containerBytes The memory limit of the process. Without a limit, Node.js reports 0 or 2^64.
  * @throws {RingletError} RINGLET_OPTION_INVALID if the given budget is too small
  */
 export function planMemory(
   given: Partial<Limits>,
-  size: ClusterSize,
+  cluster: PlannedCluster,
   containerBytes = 0,
 ): { readonly memory: MemoryPlan; readonly limits: Limits } {
-  const base = defaultMemoryPlan;
-  const isSet = given.memoryBytesMax !== undefined;
-  const allowedBytes = Math.floor((CONTAINER_FRACTION * (containerBytes || Infinity)) / MIB) * MIB;
-  const targetBytes = given.memoryBytesMax ?? Math.min(allowedBytes, base.budgetBytes);
-  const { valueBytesMax = defaultLimits.valueBytesMax, sharedBytesMax = 0 } = given;
-  if (isSet)
-    checkMemoryBudget({ memoryBytesMax: targetBytes, valueBytesMax, sharedBytesMax }, size);
+  checkBudget(given, cluster);
+  const memory = Object.freeze(
+    given.memoryBytesMax === undefined
+      ? derivePlan(given, cluster, containerBytes || Number.POSITIVE_INFINITY)
+      : divide(given.memoryBytesMax, cluster, given.sharedBytesMax),
+  );
+  const limits = Object.freeze({
+    ...defaultLimits,
+    memoryBytesMax: memory.budgetBytes,
+    sharedBytesMax: memory.readCacheBytes,
+    ...(memory.source === 'option' && bufferLimits(memory)),
+    ...queueLimits(memory, given.valueBytesMax ?? defaultLimits.valueBytesMax),
+    ...(!cluster.isInMemory && { threadHeapBytesMax: threadHeapLimit(memory) }),
+    ...given,
+  });
+  return { memory, limits };
+}
 
-  const budgetScale = targetBytes / base.budgetBytes;
-  const queueBytes = Math.floor(Math.min(1, budgetScale) * base.queueBytes);
-  const spareBytes = targetBytes - queueBytes;
-  const dataBytes = Math.max(DATA_BYTES_MIN, spareBytes - expectedHeapBytes(targetBytes, size));
+/** Divides a budget. A given read cache that exceeds its share reduces the other data shares. */
+function divide(budgetBytes: number, size: ClusterSize, givenCacheBytes?: number): MemoryPlan {
+  const base = defaultMemoryPlan;
+  const queueBytes = Math.floor(Math.min(1, budgetBytes / base.budgetBytes) * base.queueBytes);
+  const spareBytes = budgetBytes - queueBytes;
+  const dataBytes = Math.max(DATA_BYTES_MIN, spareBytes - expectedHeapBytes(budgetBytes, size));
   const otherBaseBytes = base.writeBufferBytes + base.pageCacheBytes + base.itemCacheBytes;
-  const readShare = (dataBytes * base.readCacheBytes) / (otherBaseBytes + base.readCacheBytes);
-  const readCacheBytes = given.sharedBytesMax ?? Math.min(2 ** 36, Math.floor(readShare));
-  // A larger read cache takes memory from the other shares of a set budget, and adds to a default.
-  const otherBytes = dataBytes - (isSet ? Math.max(readShare, readCacheBytes) : readShare);
-  const scale = Math.max(DATA_BYTES_MIN / 2, otherBytes) / otherBaseBytes;
-  const askedBufferScale = isSet
-    ? 0
-    : ((given.bufferBytesMax ?? 0) / defaultLimits.bufferBytesMax) *
-      (size.nodeCount / PLANNED_NODE_COUNT);
-  const shares = {
-    writeBufferBytes: Math.floor(Math.max(scale, askedBufferScale) * base.writeBufferBytes),
-    pageCacheBytes: Math.floor(scale * base.pageCacheBytes),
-    readCacheBytes,
-    itemCacheBytes: Math.floor(scale * base.itemCacheBytes),
-    queueBytes,
-  };
-  const sharedOutBytes = Object.values(shares).reduce((sum, bytes) => sum + bytes);
-  const budgetBytes = isSet
-    ? targetBytes
-    : Math.max(
-        targetBytes,
-        sharedOutBytes + spareBytes - dataBytes,
-        minimumBudgetBytes({ valueBytesMax, sharedBytesMax: readCacheBytes }, size),
-      );
-  const source = isSet ? 'option' : targetBytes < base.budgetBytes ? 'container' : 'default';
-  const heapBytes = Math.max(0, budgetBytes - sharedOutBytes);
-  const bufferScale = Math.min(BUFFER_SCALE_MAX, Math.max(1, scale));
+  const cacheShare = (dataBytes * base.readCacheBytes) / (otherBaseBytes + base.readCacheBytes);
+  const readCacheBytes = givenCacheBytes ?? Math.min(SHARED_BYTES_MAX, Math.floor(cacheShare));
+  const otherBytes = Math.max(DATA_BYTES_MIN / 2, dataBytes - Math.max(cacheShare, readCacheBytes));
+  const shareOf = (baseBytes: number) => Math.floor((otherBytes / otherBaseBytes) * baseBytes);
   return {
-    memory: Object.freeze({ budgetBytes, source, ...shares, heapBytes }),
-    limits: Object.freeze({
-      ...defaultLimits,
-      memoryBytesMax: budgetBytes,
-      sharedBytesMax: readCacheBytes,
-      bufferBytesMax: Math.floor(bufferScale * defaultLimits.bufferBytesMax),
-      bufferCountMax: Math.floor(bufferScale * defaultLimits.bufferCountMax),
-      ...given,
-    }),
+    budgetBytes,
+    source: 'option',
+    writeBufferBytes: shareOf(base.writeBufferBytes),
+    pageCacheBytes: shareOf(base.pageCacheBytes),
+    readCacheBytes,
+    itemCacheBytes: Math.min(ITEM_CACHE_BYTES_MAX, shareOf(base.itemCacheBytes)),
+    queueBytes,
+    heapBytes: Math.max(
+      0,
+      Math.floor(spareBytes - otherBytes - Math.max(cacheShare, readCacheBytes)),
+    ),
+  };
+}
+
+/** Plans a default budget, which grows to hold the buffers and the cache that the user has set. */
+function derivePlan(given: Partial<Limits>, size: ClusterSize, containerBytes: number): MemoryPlan {
+  const base = defaultMemoryPlan;
+  const allowedBytes = Math.floor((CONTAINER_FRACTION * containerBytes) / MIB) * MIB;
+  const plan = divide(Math.min(allowedBytes, base.budgetBytes), size);
+  const { bufferBytesMax = 0, sharedBytesMax = plan.readCacheBytes } = given;
+  const bufferScale =
+    (bufferBytesMax * size.nodeCount) / (defaultLimits.bufferBytesMax * BASE_NODE_COUNT);
+  const writeBufferBytes = Math.max(
+    plan.writeBufferBytes,
+    Math.floor(bufferScale * base.writeBufferBytes),
+  );
+  const addedBytes =
+    writeBufferBytes - plan.writeBufferBytes + Math.max(0, sharedBytesMax - plan.readCacheBytes);
+  const neededBytes = Math.max(plan.budgetBytes + addedBytes, minimumBudgetBytes(given, size));
+  return {
+    ...plan,
+    budgetBytes: Math.min(Number.MAX_SAFE_INTEGER, neededBytes),
+    source: allowedBytes < base.budgetBytes ? 'container' : 'default',
+    writeBufferBytes,
+    readCacheBytes: sharedBytesMax,
   };
 }
 
 /** Estimates the memory of code, heaps and nodes under load. A small budget has smaller heaps. */
-function expectedHeapBytes(budgetBytes: number, size: ClusterSize): number {
-  const commonBytes = Math.min(defaultMemoryPlan.heapBytes, 64 * MIB + Math.floor(budgetBytes / 6));
-  if (size.nodeCount <= PLANNED_NODE_COUNT && budgetBytes >= defaultMemoryPlan.budgetBytes)
-    return commonBytes;
-  const nodeBytes = Math.max(0, size.nodeCount - PLANNED_NODE_COUNT) * NODE_BYTES;
-  return commonBytes + nodeBytes + Math.max(0, size.threadCount - 1) * THREAD_BYTES;
+function expectedHeapBytes(budgetBytes: number, { nodeCount, threadCount }: ClusterSize): number {
+  const base = defaultMemoryPlan;
+  if (nodeCount <= BASE_NODE_COUNT && budgetBytes >= base.budgetBytes) return base.heapBytes;
+  const commonBytes = Math.min(base.heapBytes, 64 * MIB + Math.floor(budgetBytes / 6));
+  const addedBytes =
+    Math.max(0, nodeCount - BASE_NODE_COUNT) * NODE_BYTES +
+    Math.max(0, threadCount - 1) * THREAD_BYTES;
+  // The cap leaves hundreds of nodes enough for their write buffers.
+  return commonBytes + Math.min(addedBytes, Math.floor(budgetBytes / 3));
 }
 
-type SizeLimits = Pick<Limits, 'valueBytesMax' | 'sharedBytesMax'>;
-
-function minimumBudgetBytes(limits: SizeLimits, { nodeCount, threadCount }: ClusterSize): number {
-  const fixedBytes = 8 * MIB + Math.max(2, threadCount) * THREAD_BYTES + nodeCount * NODE_BYTES;
-  return Math.ceil((fixedBytes + 3 * limits.valueBytesMax + limits.sharedBytesMax) / MIB) * MIB;
+/** A budget above the default raises the limits of each node's write buffer. */
+function bufferLimits({ writeBufferBytes }: MemoryPlan): Partial<Limits> {
+  const scale = clamp(writeBufferBytes / defaultMemoryPlan.writeBufferBytes, 1, BUFFER_SCALE_MAX);
+  return {
+    bufferBytesMax: Math.floor(scale * defaultLimits.bufferBytesMax),
+    bufferCountMax: Math.floor(scale * defaultLimits.bufferCountMax),
+  };
 }
 
-/** @throws {RingletError} RINGLET_OPTION_INVALID if the budget is too small for the cluster */
-function checkMemoryBudget(
-  limits: SizeLimits & Pick<Limits, 'memoryBytesMax'>,
-  size: ClusterSize,
-): void {
-  const minimum = minimumBudgetBytes(limits, size);
-  if (limits.memoryBytesMax >= minimum) return;
-  throw new RingletError('RINGLET_OPTION_INVALID', `The minimum memory budget is ${minimum} bytes`);
+/**
+ * A budget below the default shortens the queues, but each still holds two of the largest values.
+ * Mailboxes are not divided by the number of nodes, because a client's send window (`linkCreditBytes`)
+ * limits its bytes in flight to all nodes together.
+ */
+function queueLimits({ queueBytes, source }: MemoryPlan, valueBytesMax: number): Partial<Limits> {
+  // An application that has set no budget should not see its bursts rejected while its container
+  // has room for them.
+  const burstBytes = source === 'option' ? queueBytes : Math.max(2 * queueBytes, 8 * valueBytesMax);
+  const bytesMin = Math.max(8 * MIB, 2 * valueBytesMax + MIB);
+  const heldBytes = clamp(burstBytes, bytesMin, defaultLimits.clientHeldBytesMax);
+  const messageBytes = clamp(heldBytes / 8, bytesMin, defaultLimits.mailboxBytesMax);
+  const heldScale = heldBytes / defaultLimits.clientHeldBytesMax;
+  return {
+    clientHeldBytesMax: heldBytes,
+    clientHeldCountMax: Math.floor(heldScale * defaultLimits.clientHeldCountMax),
+    mailboxBytesMax: Math.floor(messageBytes),
+    linkBacklogBytes: Math.floor(messageBytes),
+    linkCreditBytes: Math.floor(messageBytes / 4),
+    watchBytesMax: Math.min(heldBytes, defaultLimits.watchBytesMax),
+  };
+}
+
+/** V8 collects garbage sooner in a heap with a lower limit. */
+function threadHeapLimit({ budgetBytes }: MemoryPlan): number {
+  const { threadHeapBytesMax, memoryBytesMax } = defaultLimits;
+  const scaledBytes = Math.ceil(((budgetBytes / memoryBytesMax) * threadHeapBytesMax) / MIB) * MIB;
+  return clamp(scaledBytes, THREAD_HEAP_BYTES_MIN, threadHeapBytesMax);
+}
+
+/** If the bounds conflict, `max` wins. */
+function clamp(value: number, min: number, max: number): number {
+  return Math.min(max, Math.max(min, value));
 }

@@ -130,7 +130,7 @@ export function resolveConfig(
     background: resolveBackground(background, zoneLatencyMs),
     ...planMemory(
       checkLimits(limits),
-      { nodeCount: nodes.length, threadCount: threads },
+      { nodeCount: nodes.length, threadCount: threads, isInMemory: durability === 'memory' },
       environment.containerBytes,
     ),
   };
