@@ -11,7 +11,9 @@
  * Invariant: the bounds change only in {@link BufferPolicy.update} and when a buffer is created.
  * Otherwise a store could become stalled without a commit that starts its flush.
  */
-import { defaultMemoryPlan, PLANNED_NODE_COUNT } from '../../lib/core/config/memory-plan.ts';
+
+import { BASE_NODE_COUNT } from '../../lib/core/config/memory-minimum.ts';
+import { defaultMemoryPlan } from '../../lib/core/config/memory-plan.ts';
 import { INDEX_BYTES_PER_KEY, WriteBuffer } from '../wal/write-buffer.ts';
 import type { NodeStoreOptions } from './node-store.ts';
 import type { StoreDatabase } from './store-database.ts';
@@ -71,7 +73,7 @@ export class BufferPolicy {
   }
 
   private updateShares(): void {
-    const nodeCount = this.options.nodeCount?.() ?? PLANNED_NODE_COUNT;
+    const nodeCount = this.options.nodeCount?.() ?? BASE_NODE_COUNT;
     if (nodeCount === this.nodeCount) return;
     this.nodeCount = nodeCount;
     const { memory = defaultMemoryPlan, limits } = this.options;
