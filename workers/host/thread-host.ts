@@ -152,11 +152,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     const { members } = directory.found;
     const threadCount = threadCountOf(config);
     this.options = options;
-    // The read cache is divided among the current members. Nodes that join later get a part of the
-    // same size.
-    const { sharedBytesMax } = config.limits;
-    const copyBytes = sharedBytesMax / Math.max(1, members.length);
-    this.memory = new HostReadCaches(sharedBytesMax === 0 ? null : copyBytes);
+    const size = { bytesMax: config.limits.sharedBytesMax, nodeCount: members.length, threadCount };
+    this.memory = new HostReadCaches(size.bytesMax === 0 ? null : size);
     const memory = this.memory.shared;
     const nodes = new HostedNodes(this.memory);
     this.hosted = nodes;
@@ -763,6 +760,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       const isTemporary = this.options.config.dataDir === null;
       if (!isTemporary || !isRingletError(error, 'RINGLET_STORE_FAILED')) throw error;
     } finally {
+      this.memory.close();
       this.options.directory.close();
       // Abandoned temporary directories are also removed on close, because a short-lived
       // application may exit before the cleanup that was scheduled when it opened the cluster.
