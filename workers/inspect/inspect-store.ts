@@ -125,6 +125,7 @@ export async function readContent(
     ? readTables(new RecordTables(database))
     : new LegacyReader(database).records();
   const spaces = await readSpaces(flushed, logged, versions, signal);
+  logged.release();
   const { partitions, tombstoneCount, expiredCount, siblingCountMax, transactionCount } = versions;
   return {
     journal: { ...journal, lastSeq },

@@ -45,6 +45,9 @@ const LOG_GROWTH_FACTOR = 4;
 const CHECKPOINT_LIMIT_FRACTION = 1 / 16;
 const CHECKPOINT_LOG_FRACTION = 1 / 4;
 
+/** The part of a node's share that the rows of a replayed log may take. */
+const REPLAY_FRACTION = 0.8;
+
 type PolicyOptions = Pick<NodeStoreOptions, 'limits' | 'memory' | 'nodeCount'>;
 
 export class BufferPolicy {
@@ -106,6 +109,11 @@ export class BufferPolicy {
       CHECKPOINT_LIMIT_FRACTION * this.options.limits.bufferBytesMax,
       CHECKPOINT_LOG_FRACTION * this.logBytesMax,
     );
+  }
+
+  /** The size of the largest log that recovery keeps in memory. The rest of the share is for its index. */
+  get replayBytesMax(): number {
+    return REPLAY_FRACTION * (1 + this.flushedAt) * this.memoryBytesMax;
   }
 
   /** Returns the fraction of a buffer that is filled, which is at least 1 if the buffer is full. */

@@ -4,7 +4,8 @@
  *
  * Recovery replays the WAL into a write buffer, and compares the result with the high-water mark to
  * detect lost commits. A corrupt store is salvaged. One that is missing or unrecognizable is replaced by
- * an empty one, provided that other nodes have the lost data.
+ * an empty one, provided that other nodes have the lost data. A log that is too large for the
+ * buffer is flushed in batches (`batched-replay.ts`).
  */
 import fs from 'node:fs';
 import { quote, RingletError } from '../../lib/core/errors.ts';
@@ -13,11 +14,13 @@ import {
   checkLossIsRecoverable,
   classifyMissingStore,
   type HighWaterMark,
+  knownDurableNumber,
   type OpenReport,
 } from '../../lib/core/store/opening.ts';
 import { type DiskSteps, runBlocking, throttleProgress } from '../wal/disk-steps.ts';
-import { readWal, replay } from '../wal/wal-replay.ts';
+import { replay } from '../wal/wal-replay.ts';
 import { WriteAheadLog } from '../wal/write-ahead-log.ts';
+import { BatchedReplay } from './batched-replay.ts';
 import { BufferPolicy } from './buffer-policy.ts';
 import { FailureDiagnosis } from './failure-diagnosis.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
@@ -162,8 +165,13 @@ function* recoverStore(
     const tables = new RecordTables(connection);
     const policy = new BufferPolicy(database, options);
     const buffer = policy.createBuffer();
-    const rows = yield* readWal(connection, log, meta, session.mark, options.bootId);
-    const { lastNumber, damagedCount } = yield* replay(rows, meta.writtenNumber, buffer);
+    const durableNumber = knownDurableNumber(meta, session.mark, options.bootId);
+    const rows = yield* log.read(meta.writtenNumber, durableNumber);
+    const batchBytes = policy.replayBytesMax;
+    const isBatched = rows.bytes > batchBytes;
+    // A large log is only checked at first, because a store that is rejected must stay unchanged.
+    const target = isBatched ? { put() {} } : buffer;
+    const { lastNumber, damagedCount } = yield* replay(rows, meta.writtenNumber, target);
     if (report === null && (options.verifies ?? mark.needsVerification))
       yield* verifyStore(connection);
     // The high-water mark file records that an earlier session suspected corruption. If that file
@@ -175,6 +183,7 @@ function* recoverStore(
       openReport = withSalvageReport(openReport, tables, lastNumber);
     removeBlockFile(options.path);
     session.begin(openReport, report !== null, lastNumber);
+    if (isBatched) session.beginReplay(openReport, meta, lastNumber);
     log.commitNumber = log.syncedNumber = lastNumber;
     const parts = {
       database,
@@ -183,6 +192,9 @@ function* recoverStore(
       tables,
       policy,
       buffer,
+      replay: isBatched
+        ? new BatchedReplay({ database, session, tables, rows, lastNumber, batchBytes })
+        : null,
       damagedCount,
       openReport,
       reportProgress,

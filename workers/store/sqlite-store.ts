@@ -21,7 +21,7 @@
  * 1. Every committed record or removal is in the tables or in a WAL row after `writtenNumber`.
  *    A WAL file is reused only when its rows are durable in the tables.
  * 2. The records of those WAL rows are in the active or the frozen buffer, so reads check the
- *    buffers first.
+ *    buffers first. While a full disk holds up a batched replay, they are in its index instead.
  * 3. No SQLite transaction outlives a call.
  * 4. There are at most two buffers, because the frozen one is flushed as fast as the active one
  *    fills.
@@ -57,6 +57,7 @@ import { type DiskSteps, runBlocking } from '../wal/disk-steps.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { WriteBuffer } from '../wal/write-buffer.ts';
 import { BackgroundWriter } from './background-writer.ts';
+import type { BatchedReplay } from './batched-replay.ts';
 import type { BufferPolicy } from './buffer-policy.ts';
 import { IdleCleanup } from './idle-cleanup.ts';
 import type { NodeStore, NodeStoreOptions, StoreMemoryUse } from './node-store.ts';
@@ -92,6 +93,8 @@ interface StoreParts {
   readonly policy: BufferPolicy;
   /** The replayed records, which are in the WAL but have not been flushed yet. */
   readonly buffer: WriteBuffer;
+  /** The replay of a log that is too large for the buffer, or `null`. */
+  readonly replay: BatchedReplay | null;
   /** The number of WAL rows that are corrupt or missing. */
   readonly damagedCount: number;
   readonly openReport: OpenReport;
@@ -114,6 +117,8 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   private readonly policy: BufferPolicy;
   private state: 'open' | 'failed' | 'closed' = 'open';
   private isReadOnly = false;
+  /** An unfinished replay. Until it ends, the store is read-only and its buffers are empty. */
+  private replay: BatchedReplay | null;
 
   /**
    * The active write buffer, with the commits after the frozen buffer's and all uncommitted puts.
@@ -161,6 +166,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     this.tables = parts.tables;
     this.policy = parts.policy;
     this.current = parts.buffer;
+    this.replay = parts.replay;
     this.damagedCount = parts.damagedCount;
     this.reportProgress = parts.reportProgress;
     this.writer = new BackgroundWriter(parts, options);
@@ -293,6 +299,8 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     const buffered = this.current.get(keyspaceId, key) ?? this.frozen?.get(keyspaceId, key);
     if (buffered) return isRemoval(buffered) ? null : buffered;
     try {
+      const logged = this.replay?.index?.get(keyspaceId, key);
+      if (logged) return isRemoval(logged) ? null : logged;
       const found = this.tables.get(keyspaceId, key);
       if (found === CORRUPT) this.corruptCount++;
       return found;
@@ -306,6 +314,9 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     const buffered =
       this.current.getOutline(keyspaceId, key) ?? this.frozen?.getOutline(keyspaceId, key);
     if (buffered) return isRemoval(buffered.record as Uint8Array) ? null : buffered;
+    const logged =
+      this.replay && this.attempt('read', () => this.replay?.index?.get(keyspaceId, key));
+    if (logged) return isRemoval(logged) ? null : { key, record: logged };
     const found = this.attempt('read', () => this.tables.getOutline(keyspaceId, key));
     if (found?.record === CORRUPT) this.corruptCount++;
     return found;
@@ -350,6 +361,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
 
   private layers(layerOf = (buffer: WriteBuffer): Layer => buffer): Layer[] {
     const { current, frozen, tables } = this;
+    if (this.replay?.index) return [this.replay.index, tables];
     return frozen ? [layerOf(current), layerOf(frozen), tables] : [layerOf(current), tables];
   }
 
@@ -388,7 +400,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     if (this.isReadOnly && performance.now() >= this.probeMs) {
       this.attempt('write to', () => runBlocking(this.startWriting()));
     }
-    if (this.isReadOnly) return false;
+    if (this.isReadOnly) return this.replay?.isAdvancing ?? false;
     if (this.isCleanupDue) this.attempt('maintain', () => this.idleCleanup!.step());
     if (!this.writer.hasWork) return this.isCleanupDue;
     const hasMore = this.runWriter(() => this.writer.work(recordCountMax, sliceMs));
@@ -521,13 +533,16 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
       this.database.pageCountMax = pageCount;
       this.log.bytesMax = pageCount * PAGE_SIZE;
     }
-    this.isReadOnly = !(yield* tryWriteSteps(this.session.startWriting(), this.options.path));
+    const { replay, session, options } = this;
+    this.isReadOnly = !(yield* replay?.startWriting() ??
+      tryWriteSteps(session.startWriting(), options.path));
     if (this.isReadOnly) {
-      this.probeMs = performance.now() + PROBE_INTERVAL_MS;
+      if (!replay?.isAdvancing) this.probeMs = performance.now() + PROBE_INTERVAL_MS;
       // The store is read-only, but the commits that it has recovered are durable, so the
       // high-water mark may advance to the last one.
       this.session.writeMark(this.log.commitNumber);
     } else {
+      this.replay = null;
       this.writer.begin();
       tryWrite(() => this.log.rotateRetainedFile(this.writer.checkpointedNumber));
     }
@@ -576,6 +591,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     this.state = 'closed';
     this.current.release();
     this.frozen?.release();
+    this.replay?.index?.release();
     const logClosed = new Promise<void>((resolve) => this.log.close(resolve));
     yield* this.database.close();
     // A blocked thread cannot wait for an fsync in flight, so the log files then close after it.

@@ -21,6 +21,9 @@ import { formatOf, SALVAGED_FORMAT_VERSION, STORE_FORMAT_VERSION } from './store
 import { readTables } from './tables/read-tables.ts';
 import { RecordTables, type TableChange } from './tables/record-tables.ts';
 
+/** A scan gains little from a page cache, and a backup runs beside a cluster that needs the memory. */
+const CACHE_KIB = 2048;
+
 /**
  * Reads a copied store completely. It yields after each record, so that the caller can pause.
  *
@@ -30,6 +33,7 @@ export function* verifyCopy(files: StoreFiles): Generator<void, CopyVerdict> {
   let file: OpenStoreFile | null = null;
   try {
     file = openStoreFile(files.storePath, null, readBootId());
+    file.database.pragma(`cache_size = -${CACHE_KIB}`);
     const losses = new Losses();
     for (const row of flushedRows(file)) {
       losses.apply(row);

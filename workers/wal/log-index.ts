@@ -34,6 +34,11 @@ export class LogIndex implements Layer {
     this.buffer.endRow();
   }
 
+  /** Frees the index's memory immediately. */
+  release(): void {
+    this.buffer.release();
+  }
+
   private pointerTo(record: Uint8Array, { path, offset }: RowSource): Uint8Array {
     const { pointer, paths } = this;
     if (!paths.includes(path)) paths.push(path);
@@ -45,7 +50,7 @@ export class LogIndex implements Layer {
   }
 
   private recordOf(entry: Uint8Array): Uint8Array {
-    if (entry[0] === INLINE[0]) return entry.slice(1);
+    if (entry[0] === INLINE[0]) return entry.subarray(1);
     const { pointer } = this;
     pointer.set(entry);
     const path = this.paths[pointer[0]!]!;
@@ -56,7 +61,7 @@ export class LogIndex implements Layer {
   }
 
   has(keyspaceId: KeyspaceId, key: RecordKey): boolean {
-    return this.buffer.get(keyspaceId, key) !== null;
+    return this.buffer.sizeOf(keyspaceId, key) !== null;
   }
 
   /** Returns a key's record or removal marker, or `null` if the log has neither. */

@@ -82,6 +82,7 @@ export function* salvageStore(options: NodeStoreOptions, problem: string): DiskS
       }),
     );
     yield* writeChanges(target, rows.changes(), reportProgress);
+    log.index.release();
 
     const details = [problem, `the store was rebuilt, and ${rows.summary}`];
     if (log.rollback !== null) details.unshift(log.rollback.detail);
