@@ -146,6 +146,7 @@ export type { LinkSettings, RuleVerdict } from './core/network/rules.ts';
 export type { MessageKindName } from './core/protocol/message-kind.ts';
 export type { Steward } from './core/ring/steward.ts';
 export type { DiskReport, FolderReport } from './core/runtime/host.ts';
+export type { MemoryUse } from './core/runtime/memory-use.ts';
 export type { TransferStatus } from './core/runtime/transfer.ts';
 export type { StoreStats } from './core/store/partition-store.ts';
 
@@ -305,7 +306,13 @@ export class Cluster extends RunningCluster<NodeStats> {
     const present = threads ?? (await this.stats());
     const nodes = this.nodeIds.map((id) => ({ id, isUp: this.node(id).isUp }));
     const disks = await this.disks();
-    return collectMetrics({ nodes, threads: present, disks, latencies: this.requests });
+    return collectMetrics({
+      nodes,
+      threads: present,
+      disks,
+      latencies: this.requests,
+      budgetBytes: this.config.limits.memoryBytesMax,
+    });
   }
 
   /**

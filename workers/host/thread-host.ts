@@ -46,6 +46,7 @@ import type {
   LostStore,
   NodeRingReport,
 } from '../../lib/core/runtime/host.ts';
+import { sumMemoryUse } from '../../lib/core/runtime/memory-use.ts';
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import type { DataDirectory } from '../directory/data-directory.ts';
 import { type DirectoryLayout, disksWith } from '../directory/directory-layout.ts';
@@ -374,7 +375,10 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
 
   async stats(): Promise<ThreadStats[]> {
     await this.clients.drainWrites();
-    return this.callAll('stats');
+    const [first, ...others] = await this.callAll('stats');
+    if (first === undefined) return [];
+    const own = { ...this.clients.memoryUse, readCacheBytes: this.memory.usedBytes };
+    return [{ ...first, memory: sumMemoryUse([first.memory, own]) }, ...others];
   }
 
   /** Returns the load counters of the running threads, without waiting for any node. */

@@ -53,7 +53,7 @@ import { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 import type { IdleHeap } from './idle-heap.ts';
 import { MailboxRouter } from './mailbox-router.ts';
 import { NodeLifecycle } from './node-lifecycle.ts';
-import { stateOf, statsOf } from './node-stats.ts';
+import { memoryUseOf, stateOf, statsOf } from './node-stats.ts';
 import { nodeOf } from './open-node.ts';
 import { listReplicas } from './replica-listing.ts';
 import { RingNotifier } from './ring-notifier.ts';
@@ -437,7 +437,9 @@ export class NodeThread {
     const { threadIndex } = this.task;
     const { turnCount, messageCount } = this.runner;
     const nodes = [...this.runner.all()].map(statsOf);
-    return { threadIndex, turnCount, messageCount, droppedCount: this.router.droppedCount, nodes };
+    const memory = memoryUseOf([...this.runner.all()], this.task.config.threads > 0);
+    const { droppedCount } = this.router;
+    return { threadIndex, turnCount, messageCount, droppedCount, memory, nodes };
   }
 
   sampleLoad(): ThreadLoadSample {

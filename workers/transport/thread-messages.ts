@@ -18,6 +18,7 @@ import type { NetworkCommand } from '../../lib/core/network/rules.ts';
 import type { MembershipRecord, MembershipState } from '../../lib/core/ring/membership.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import type { NodeCondition } from '../../lib/core/runtime/disk-redundancy.ts';
+import type { MemoryUse } from '../../lib/core/runtime/memory-use.ts';
 import type { TransferStatus } from '../../lib/core/runtime/transfer.ts';
 import type { HighWaterMark, OpenReport, RecordedState } from '../../lib/core/store/opening.ts';
 import type { StoreStats } from '../../lib/core/store/partition-store.ts';
@@ -229,6 +230,11 @@ export interface ThreadStats {
    * running.
    */
   readonly droppedCount: number;
+  /**
+   * The memory that the thread uses. The first entry of `cluster.stats()` also includes the caches and
+   * the request queue that all threads share, so the entries add up to the cluster's total.
+   */
+  readonly memory: MemoryUse;
   /** The statistics of each node that runs on the thread. */
   readonly nodes: readonly NodeStats[];
 }

@@ -92,7 +92,8 @@ export interface Limits {
    */
   readonly clientHeldCountMax: number;
   /**
-   * The maximum total size in bytes of the values in one client's queued requests.
+   * The maximum total size in bytes of the values in one client's queued requests. A larger write
+   * is accepted only if no other value is queued.
    *
    * @default 268435456 (256 MiB), or less with a smaller memory budget
    */

@@ -323,8 +323,7 @@ export class RingPlan {
   /** Leaving nodes count toward the memory budget, because they run until the change is complete. */
   private findBudgetProblem(): string | null {
     const { host, config } = this.scope;
-    // A host process of an earlier release has no memory plan.
-    if (this.joining.length === 0 || config.memory?.source !== 'option') return null;
+    if (this.joining.length === 0 || config.memory.source !== 'option') return null;
     const nodeCount = new Set([...host.nodes, ...this.joining].map(({ id }) => id)).size;
     return findBudgetProblem(config.limits, { nodeCount, threadCount: config.threads });
   }
