@@ -63,8 +63,9 @@ export interface Background {
    */
   readonly gossipMs: number;
   /**
-   * The time in milliseconds with few or no writes after which a node flushes its write buffer,
-   * truncates its logs, and releases unused memory and disk space.
+   * The time in milliseconds without writes after which a node flushes its write buffer,
+   * truncates its logs, and releases unused memory and disk space. A node that receives only a few
+   * writes does so after four times as long.
    *
    * @default 5000
    */
