@@ -16,35 +16,39 @@ export class IdleHeap {
   private readonly intervalMs: number;
   private nextCheckMs = 0;
   private lastUtilization = performance.eventLoopUtilization();
-  /** The memory use after the last collection, without the write buffers. */
-  private baseBytes = usedBytes();
+  /** The lowest results of {@link readSizes} since the last collection. */
+  private baseSizes = readSizes();
 
   constructor(idleMs: number) {
     // Any idle period contains one complete interval of half its length.
     this.intervalMs = idleMs / 2;
   }
 
-  /** @param bufferedBytes Returns the size of the thread's write buffers, which are not garbage. */
-  poll(bufferedBytes: () => number): void {
+  /** Starts a collection if one is due. Call this regularly. */
+  poll(): void {
     const nowMs = performance.now();
     if (nowMs < this.nextCheckMs) return;
     this.nextCheckMs = nowMs + this.intervalMs;
     const { utilization } = performance.eventLoopUtilization(this.lastUtilization);
     this.lastUtilization = performance.eventLoopUtilization();
-    if (utilization > UTILIZATION_MAX) return;
-    const measure = () => usedBytes() - bufferedBytes();
-    if (measure() < this.baseBytes + GROWTH_BYTES_MIN) return;
-    // No further collection starts until this one has completed.
-    this.baseBytes = Number.POSITIVE_INFINITY;
+    const sizes = readSizes();
+    this.baseSizes = sizes.map((size, index) => Math.min(size, this.baseSizes[index]!));
+    const hasGrown = sizes.some((size, index) => size >= this.baseSizes[index]! + GROWTH_BYTES_MIN);
+    if (!hasGrown || utilization > UTILIZATION_MAX) return;
+    this.baseSizes = sizes;
     collectGarbage(() => {
-      this.baseBytes = measure();
+      this.baseSizes = readSizes();
     });
   }
 }
 
-function usedBytes(): number {
+/**
+ * Returns the sizes of the heap and of the array buffers. They are compared separately, because a
+ * flush frees a buffer while it fills the heap with garbage.
+ */
+function readSizes(): number[] {
   const heap = process.getBuiltinModule('node:v8').getHeapStatistics();
-  return heap.total_physical_size + heap.external_memory;
+  return [heap.total_physical_size, heap.external_memory];
 }
 
 /** Collects this thread's garbage through a local inspector session, which needs no port or V8 flag. */

@@ -403,12 +403,9 @@ export class NodeThread {
 
   private readonly onTimer = (): void => {
     this.timer = null;
-    this.idleHeap?.poll(this.bufferedBytes);
+    this.idleHeap?.poll();
     this.scheduleTurn();
   };
-
-  private readonly bufferedBytes = (): number =>
-    [...this.runner.all()].reduce((sum, { store }) => sum + store.stats().journalBytes, 0);
 
   // ------------------------------------------------------------- Network simulation and statistics
 
