@@ -128,8 +128,8 @@ export interface Limits {
   readonly bufferCountMax: number;
   /**
    * The maximum size in bytes of a node's write buffer, including overwritten records. Each of a
-   * node's two log files grows to about this size, however little data the node holds, which adds
-   * up to 560 MiB for five nodes by default. A smaller value makes writes more expensive.
+   * node's two log files grows to the size of the buffer. The buffer stays smaller if the node holds
+   * little data or has a small share of the memory budget. A smaller value makes writes more expensive.
    *
    * @default 58720256 (56 MiB), or more with a larger memory budget
    */
