@@ -129,6 +129,7 @@ export type { Codec } from './core/base/codec.ts';
 export { bytes, string } from './core/base/codecs.ts';
 export { json } from './core/base/json.ts';
 export type { GroupedKey, ItemKey, Key } from './core/base/key.ts';
+export type { MemoryUse } from './core/base/memory-use.ts';
 export type { HistogramSample, MetricFamily, MetricSample } from './core/base/metric-text.ts';
 export type { Background } from './core/config/background.ts';
 export type { ClusterConfig } from './core/config/cluster-config.ts';
@@ -146,7 +147,6 @@ export type { LinkSettings, RuleVerdict } from './core/network/rules.ts';
 export type { MessageKindName } from './core/protocol/message-kind.ts';
 export type { Steward } from './core/ring/steward.ts';
 export type { DiskReport, FolderReport } from './core/runtime/host.ts';
-export type { MemoryUse } from './core/runtime/memory-use.ts';
 export type { TransferStatus } from './core/runtime/transfer.ts';
 export type { StoreStats } from './core/store/partition-store.ts';
 

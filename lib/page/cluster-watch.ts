@@ -2,9 +2,10 @@
  * Builds the web UI's view of a running cluster from its statistics and metrics. It works only when
  * `read` is called, so an unwatched cluster pays nothing.
  */
+
+import { describeMemoryUse, type MemoryUse } from '../core/base/memory-use.ts';
 import type { Clocks } from '../core/base/time.ts';
 import { clusterQuorums, currentQuorums } from '../core/config/replication.ts';
-import { describeMemoryUse, type MemoryUse } from '../core/runtime/memory-use.ts';
 import type {
   ClusterConfig,
   ClusterEvents,

@@ -4,7 +4,7 @@
  */
 import type { KeyReport } from '../../workers/internal.ts';
 import type { Key } from '../core/base/key.ts';
-import type { MemoryUse } from '../core/runtime/memory-use.ts';
+import type { MemoryUse } from '../core/base/memory-use.ts';
 import type {
   ClusterEvents,
   ClusterRing,

@@ -3,7 +3,7 @@
  * repair or back up its data.
  */
 
-import { describeMemoryUse } from '../core/runtime/memory-use.ts';
+import { describeMemoryUse } from '../core/base/memory-use.ts';
 import type { RepairResult } from '../index.ts';
 import { formatTable, plural, round } from '../terminal/output.ts';
 import type { ReplCommand, ReplCommands, ReplTarget } from './command.ts';

@@ -16,11 +16,11 @@ import {
   clientAddress,
 } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
+import type { MemoryUse } from '../../lib/core/base/memory-use.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import type { NetworkCommand } from '../../lib/core/network/rules.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
-import type { MemoryUse } from '../../lib/core/runtime/memory-use.ts';
 import { hostTime } from '../system/host-time.ts';
 import { randomNumber } from '../system/random.ts';
 import { releaseName } from '../system/release.ts';

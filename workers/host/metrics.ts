@@ -6,9 +6,9 @@
  * enforce this.
  */
 import type { NodeCounters } from '../../actors/node.ts';
+import { type MemoryUse, sumMemoryUse } from '../../lib/core/base/memory-use.ts';
 import type { Labels, MetricFamily, MetricSample } from '../../lib/core/base/metric-text.ts';
 import type { DiskReport } from '../../lib/core/runtime/host.ts';
-import { type MemoryUse, sumMemoryUse } from '../../lib/core/runtime/memory-use.ts';
 import type { StoreStats } from '../../lib/core/store/partition-store.ts';
 import {
   latencyBoundsMs,

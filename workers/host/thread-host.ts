@@ -27,6 +27,7 @@ import type { NodeStatus } from '../../lib/api/client/node-health.ts';
 import { CommitQueue } from '../../lib/api/cluster/ring/ring-commit.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { invalidOption, isNumber } from '../../lib/core/base/check.ts';
+import { sumMemoryUse } from '../../lib/core/base/memory-use.ts';
 import { type ClusterConfig, threadCountOf } from '../../lib/core/config/cluster-config.ts';
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
 import { checkNodeDirectories } from '../../lib/core/config/resolve-config.ts';
@@ -46,7 +47,6 @@ import type {
   LostStore,
   NodeRingReport,
 } from '../../lib/core/runtime/host.ts';
-import { sumMemoryUse } from '../../lib/core/runtime/memory-use.ts';
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import type { DataDirectory } from '../directory/data-directory.ts';
 import { type DirectoryLayout, disksWith } from '../directory/directory-layout.ts';

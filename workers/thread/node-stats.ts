@@ -1,6 +1,6 @@
 /** Collects the statistics and the state of a node, which its thread reports to the host. */
 
-import { type MemoryUse, sumMemoryUse } from '../../lib/core/runtime/memory-use.ts';
+import { type MemoryUse, sumMemoryUse } from '../../lib/core/base/memory-use.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import type { NodeStore } from '../store/node-store.ts';
 import type { NodeState, NodeStats } from '../transport/thread-messages.ts';
