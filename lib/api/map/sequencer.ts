@@ -551,6 +551,7 @@ export class Sequencer {
   cacheSupport(): CacheSupport {
     const settings = this.backgroundSettings(BACKGROUND_TIMEOUT_MS);
     return {
+      bytesMax: this.environment.itemCache?.bytesMax,
       observeLocks: (observer) => this.queue.observe(observer),
       mayCache: ({ partition, recordKey }) =>
         this.environment.readCache !== false &&

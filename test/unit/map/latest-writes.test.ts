@@ -125,7 +125,7 @@ test('write cache: values stay intact while the buffers grow to their limit', (t
   const latest = new LatestWrites({ outageCount: 0 }, { bytesMax: 3 * MIB });
   fill(latest, 4000);
   t.true(latest.valueBytes <= 3 * MIB);
-  for (let index = 2000; index < 4000; index++)
+  for (let index = 1600; index < 4000; index++)
     t.true(latest.peek(keyOf(index))?.value?.every((byte) => byte === index % 256));
 });
 
