@@ -173,6 +173,8 @@ export interface NodeStore extends PartitionStore {
   /**
    * Starts an online backup into new files, copying `slicePages` pages at a time. Only one backup
    * may run at a time. Returns `null` for an in-memory store.
+   *
+   * @param after A promise that delays the copying until it resolves.
    */
-  backUp(target: StoreFiles, slicePages: number): RunningBackup | null;
+  backUp(target: StoreFiles, slicePages: number, after?: Promise<void>): RunningBackup | null;
 }

@@ -493,10 +493,10 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     this.runWriter(() => this.writer.flushUpTo(all, this.reportProgress));
   }
 
-  backUp(target: StoreFiles, slicePages: number): StoreBackup {
+  backUp(target: StoreFiles, slicePages: number, after?: Promise<void>): StoreBackup {
     assert(this.options.writesDirectly !== true, 'every commit goes through the write-ahead log');
     const source = { database: this.database.connection, log: this.log };
-    return new StoreBackup(source, target, slicePages);
+    return new StoreBackup(source, target, slicePages, after);
   }
 
   // ----------------------------------------------------------------- Opening and closing the store

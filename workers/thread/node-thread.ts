@@ -57,7 +57,7 @@ import { memoryUseOf, stateOf, statsOf } from './node-stats.ts';
 import { nodeOf } from './open-node.ts';
 import { listReplicas } from './replica-listing.ts';
 import { RingNotifier } from './ring-notifier.ts';
-import { type BackupStatus, StoreBackups } from './store-backups.ts';
+import { type BackupStatus, copyCountMax, StoreBackups } from './store-backups.ts';
 import { ThreadLoad, type ThreadLoadSample } from './thread-load.ts';
 import { VerdictCollector } from './verdict-collector.ts';
 
@@ -515,7 +515,8 @@ export class NodeThread {
     const stores = [...targets].map(
       ([address, files]) => [address, this.cell(address).store as NodeStore, files] as const,
     );
-    this.backups.begin(stores);
+    const { memory, threads } = this.task.config;
+    this.backups.begin(stores, copyCountMax(memory.budgetBytes, threads));
   }
 
   /**
