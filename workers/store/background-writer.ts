@@ -154,9 +154,11 @@ export class BackgroundWriter {
    * @param used The fraction of the active buffer that is filled.
    */
   pace(used: number): void {
-    const { flushedAt } = this.policy;
-    if (this.frozen === null || (used < flushedAt && !this.mayWrite)) return;
-    this.usedAtStart ??= used;
+    if (this.frozen === null) return;
+    const flushedAt = this.policy.flushedAt(this.frozen.buffer);
+    if (used < flushedAt && !this.mayWrite) return;
+    // The used fraction falls if the buffer's bounds grow.
+    this.usedAtStart = Math.min(used, this.usedAtStart ?? used);
     const rest = flushedAt - this.usedAtStart;
     const fraction = used >= flushedAt ? 1 : (used - this.usedAtStart) / rest;
     this.pacedCount = Math.ceil(fraction * this.frozen.buffer.count);

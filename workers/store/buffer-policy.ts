@@ -29,6 +29,8 @@ const SHARE_BYTES_MIN = MIB / 4;
  */
 const FLUSHED_AT_MIN = 1 / 3;
 const FLUSHED_AT_MAX = 3 / 4;
+/** A buffer whose records are mostly overwritten is cheap to flush, so it is freed sooner. */
+const OVERWRITTEN_FLUSHED_AT = 1 / 2;
 
 /**
  * The total size that the active logs of all nodes may reach however little data they hold, and the
@@ -51,11 +53,11 @@ const REPLAY_FRACTION = 0.8;
 type PolicyOptions = Pick<NodeStoreOptions, 'limits' | 'memory' | 'nodeCount'>;
 
 export class BufferPolicy {
-  /** The fraction of the active buffer that may fill before the frozen one must be flushed. */
-  flushedAt = FLUSHED_AT_MAX;
   private readonly database: StoreDatabase;
   private readonly options: PolicyOptions;
   private nodeCount = 0;
+  /** The fraction of a second buffer that fits in the share beside a full one. */
+  private overlap = FLUSHED_AT_MAX;
   /** The maximum size of one buffer and its index. */
   private memoryBytesMax = 0;
   private cacheBytesMax = 0;
@@ -82,8 +84,8 @@ export class BufferPolicy {
     const { memory = defaultMemoryPlan, limits } = this.options;
     const shareBytes = Math.max(SHARE_BYTES_MIN, memory.writeBufferBytes / nodeCount);
     const spareFraction = shareBytes / limits.bufferBytesMax - 1;
-    this.flushedAt = Math.min(FLUSHED_AT_MAX, Math.max(FLUSHED_AT_MIN, spareFraction));
-    this.memoryBytesMax = shareBytes / (1 + this.flushedAt);
+    this.overlap = Math.min(FLUSHED_AT_MAX, Math.max(FLUSHED_AT_MIN, spareFraction));
+    this.memoryBytesMax = shareBytes / (1 + this.overlap);
     this.baseLogBytes = Math.max(BASE_LOG_BYTES_MIN, BASE_LOGS_BYTES / nodeCount);
     this.cacheBytesMax = Math.max(SHARE_BYTES_MIN, Math.floor(memory.pageCacheBytes / nodeCount));
     this.database.cacheBytesMax = this.cacheBytesMax;
@@ -113,7 +115,7 @@ export class BufferPolicy {
 
   /** The size of the largest log that recovery keeps in memory. The rest of the share is for its index. */
   get replayBytesMax(): number {
-    return REPLAY_FRACTION * (1 + this.flushedAt) * this.memoryBytesMax;
+    return REPLAY_FRACTION * (1 + this.overlap) * this.memoryBytesMax;
   }
 
   /** Returns the fraction of a buffer that is filled, which is at least 1 if the buffer is full. */
@@ -126,9 +128,15 @@ export class BufferPolicy {
     );
   }
 
+  /** Returns the fraction of the active buffer that may fill before a frozen one must be flushed. */
+  flushedAt({ bytes, walBytes }: WriteBuffer): number {
+    const isOverwritten = walBytes >= Math.max(this.baseLogBytes, 2 * bytes);
+    return isOverwritten ? Math.min(this.overlap, OVERWRITTEN_FLUSHED_AT) : this.overlap;
+  }
+
   /** True if an active buffer has taken all the memory that a frozen buffer leaves of the share. */
   exceedsShare(active: WriteBuffer, frozen: WriteBuffer): boolean {
-    const spareBytes = (1 + this.flushedAt) * this.memoryBytesMax - frozen.memoryBytes;
+    const spareBytes = (1 + this.overlap) * this.memoryBytesMax - frozen.memoryBytes;
     // A frozen buffer may exceed the share after a large commit or a join. The node then keeps
     // serving requests while it flushes.
     return active.memoryBytes > Math.max(spareBytes, this.flushedAt * this.memoryBytesMax);
