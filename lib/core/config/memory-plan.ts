@@ -59,6 +59,10 @@ const ITEM_CACHE_BYTES_MAX = 128 * MIB;
 const BUFFER_SCALE_MAX = 4;
 /** The heap limit of a worker ends its thread, so it stays far above the expected heap size. */
 const THREAD_HEAP_BYTES_MIN = 512 * MIB;
+/** The approximate memory of a queued request, without its value. */
+const REQUEST_BYTES = 4096;
+/** The queue must hold the writes that one `setMany()` has in flight, with their index entries. */
+const HELD_COUNT_MIN = 16_384;
 
 interface PlannedCluster extends ClusterSize {
   /** True if the nodes keep their data in the heaps of their threads. @default false */
@@ -178,10 +182,14 @@ function queueLimits({ queueBytes, source }: MemoryPlan, valueBytesMax: number):
   const bytesMin = Math.max(8 * MIB, 2 * valueBytesMax + MIB);
   const heldBytes = clamp(burstBytes, bytesMin, defaultLimits.clientHeldBytesMax);
   const messageBytes = clamp(heldBytes / 8, bytesMin, defaultLimits.mailboxBytesMax);
-  const heldScale = heldBytes / defaultLimits.clientHeldBytesMax;
+  const fittingCount = Math.floor(
+    (source === 'option' ? queueBytes : 4 * queueBytes) / REQUEST_BYTES,
+  );
   return {
     clientHeldBytesMax: heldBytes,
-    clientHeldCountMax: Math.floor(heldScale * defaultLimits.clientHeldCountMax),
+    ...(queueBytes < defaultMemoryPlan.queueBytes && {
+      clientHeldCountMax: Math.max(HELD_COUNT_MIN, fittingCount),
+    }),
     mailboxBytesMax: Math.floor(messageBytes),
     linkBacklogBytes: Math.floor(messageBytes),
     linkCreditBytes: Math.floor(messageBytes / 4),

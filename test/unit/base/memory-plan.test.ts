@@ -26,6 +26,7 @@ test('the default follows the container, and the option overrides it', (t) => {
   for (const name of [
     'sharedBytesMax',
     'clientHeldBytesMax',
+    'clientHeldCountMax',
     'mailboxBytesMax',
     'threadHeapBytesMax',
   ] as const) {
