@@ -10,8 +10,8 @@ async function measureShare(cluster: Cluster): Promise<number> {
   const poolBytes = cluster.config.memory.writeBufferBytes;
   const map = cluster.map('items', { codec: bytes });
   let peakBytes = 0;
-  for (let written = 0; written < poolBytes; written += VALUE_BYTES) {
-    await map.set('key', new Uint8Array(VALUE_BYTES));
+  for (let index = 0; index < poolBytes / VALUE_BYTES; index++) {
+    await map.set(`k${index % 32}`, new Uint8Array(VALUE_BYTES));
     const nodes = (await cluster.stats()).flatMap((thread) => thread.nodes);
     peakBytes = Math.max(peakBytes, ...nodes.map(({ store }) => store.journalBytes));
   }
