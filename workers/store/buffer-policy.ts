@@ -139,7 +139,7 @@ export class BufferPolicy {
     const spareBytes = (1 + this.overlap) * this.memoryBytesMax - frozen.memoryBytes;
     // A frozen buffer may exceed the share after a large commit or a join. The node then keeps
     // serving requests while it flushes.
-    return active.memoryBytes > Math.max(spareBytes, this.flushedAt * this.memoryBytesMax);
+    return active.memoryBytes > Math.max(spareBytes, this.overlap * this.memoryBytesMax);
   }
 
   /**
