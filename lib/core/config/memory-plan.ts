@@ -153,7 +153,7 @@ function derivePlan(given: Partial<Limits>, size: ClusterSize, containerBytes: n
 function expectedHeapBytes(budgetBytes: number, { nodeCount, threadCount }: ClusterSize): number {
   const base = defaultMemoryPlan;
   if (nodeCount <= BASE_NODE_COUNT && budgetBytes >= base.budgetBytes) return base.heapBytes;
-  const commonBytes = Math.min(base.heapBytes, 80 * MIB + Math.floor(budgetBytes / 20));
+  const commonBytes = Math.min(base.heapBytes, 64 * MIB + Math.floor(budgetBytes / 6));
   const addedBytes =
     Math.max(0, nodeCount - BASE_NODE_COUNT) * NODE_BYTES +
     Math.max(0, threadCount - 1) * THREAD_BYTES;
