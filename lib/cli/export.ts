@@ -142,12 +142,11 @@ async function writeLines(
 async function writeTables(
   directory: string,
   target: string,
-  { output, signal, memoryBudget }: Terminal,
+  { output, signal }: Terminal,
 ): Promise<void> {
   await using cluster = await openOwnCluster({
     dataDir: directory,
     seed: 1,
-    memoryBytesMax: memoryBudget,
     overrides: remarkOnMigration(output),
   });
   remarkOnLostData(cluster, output);

@@ -53,7 +53,6 @@ export function replTargetOf(
     ring: () => cluster.ring(),
     transition: () => cluster.transition(),
     isHandingOver: () => isHandingOver(hostOf(cluster)),
-    memoryBudgetBytes: cluster.config.limits.memoryBytesMax,
     stats: () => cluster.stats(),
     verify: (options) => cluster.verify(options),
     repair: (options) => cluster.repair(options),

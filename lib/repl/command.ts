@@ -4,7 +4,6 @@
  */
 import type { KeyReport } from '../../workers/internal.ts';
 import type { Key } from '../core/base/key.ts';
-import type { MemoryUse } from '../core/base/memory-use.ts';
 import type {
   ClusterEvents,
   ClusterRing,
@@ -125,10 +124,7 @@ export interface ReplTarget {
   transition(): RingTransition | null;
   /** True while nodes hand over the replicas that a completed ring change has taken from them. */
   isHandingOver?(): Promise<boolean>;
-  readonly memoryBudgetBytes?: number;
-  stats(): Promise<
-    readonly { readonly nodes: readonly NodeSummary[]; readonly memory?: MemoryUse }[]
-  >;
+  stats(): Promise<readonly { readonly nodes: readonly NodeSummary[] }[]>;
   verify(options?: VerifyOptions): Promise<VerifyReport>;
   repair(options?: RepairOptions): Promise<RepairResult>;
   trace<T>(work: () => Promise<T>): Promise<Trace<T>>;

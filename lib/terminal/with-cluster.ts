@@ -8,13 +8,12 @@ import type { ClusterOptions } from '../index.ts';
 import { Cluster, isRingletError } from '../index.ts';
 import { errorLine } from './exit.ts';
 import { remarkOnLostData } from './lost-data.ts';
-import { type MemoryArguments, withMemoryBudget } from './memory-option.ts';
 import { remarkOnMigration } from './migration-progress.ts';
 import type { Output } from './output.ts';
 import { remarkOnIgnoredZones } from './zones.ts';
 
-/** The environment of a command: its output, its memory budget, and the signal that interrupts it. */
-export interface Terminal extends MemoryArguments {
+/** The environment of a command: its output, and the signal that interrupts it. */
+export interface Terminal {
   readonly output: Output;
   /** The signal that aborts when the command is interrupted, for example by Ctrl-C or SIGTERM. */
   readonly signal: AbortSignal;
@@ -36,7 +35,7 @@ export interface Terminal extends MemoryArguments {
  */
 export async function withCluster<T>(
   options: ClusterOptions,
-  { output, signal, interruptGraceMs = 0, reportsStores = false, memoryBudget }: Terminal,
+  { output, signal, interruptGraceMs = 0, reportsStores = false }: Terminal,
   work: (cluster: Cluster) => Promise<T>,
   hasInjectedCorruption = false,
 ): Promise<T> {
@@ -49,7 +48,7 @@ export async function withCluster<T>(
     ...remarkOnMigration(output),
     // A command gains nothing from a lower latency of its first requests.
     warmUpMs: 0,
-    ...withMemoryBudget(options, { memoryBudget }),
+    ...options,
     ...(isClientProcess && { host: false }),
   });
   remarkOnLostData(cluster, output, reportsStores);

@@ -34,7 +34,10 @@ import { describeMembers, type FollowedSource } from './followed-source.ts';
 import { LogAppender } from './log-appender.ts';
 import { LogTail } from './log-tail.ts';
 
-/** The WAL size that triggers a checkpoint. A cluster that opens the copy must replay the log. */
+/**
+ * The WAL size that triggers a checkpoint. A cluster that opens the copy loads the whole log into
+ * memory.
+ */
 const CHECKPOINT_BYTES = 64 * 1024 * 1024;
 
 /**

@@ -80,7 +80,6 @@ export class HostRing {
       await directory.directories.saved();
       phase.checkNotClosed();
       onNode(address, threadIndex);
-      void threads.notifyAll('setNodeCount', nodes.count);
       await threads.notifyAll('assignNode', address, threadIndex);
       await supervisor.start(address);
     } catch (error) {
@@ -111,7 +110,6 @@ export class HostRing {
       onEvent({ type: 'down', member: address, reason });
     }
     nodes.remove(address);
-    void threads.notifyAll('setNodeCount', nodes.count);
     directory.directories.removeNode(node.id);
     void this.saveIfPossible();
     this.onChanged();

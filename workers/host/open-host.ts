@@ -209,11 +209,7 @@ export function shapeOptionsOf(options: ClusterOptions): ShapeOptions {
 }
 
 function machineDefaults() {
-  return {
-    coreCount: availableParallelism(),
-    containerBytes: process.constrainedMemory(),
-    randomSeed: randomNumber(),
-  };
+  return { coreCount: availableParallelism(), randomSeed: randomNumber() };
 }
 
 /** A host whose nodes have started on threads of this process. */

@@ -50,14 +50,13 @@ import {
   type ThreadTask,
 } from '../transport/thread-messages.ts';
 import { FsyncScheduler } from '../wal/fsync-scheduler.ts';
-import type { IdleHeap } from './idle-heap.ts';
 import { MailboxRouter } from './mailbox-router.ts';
 import { NodeLifecycle } from './node-lifecycle.ts';
-import { memoryUseOf, stateOf, statsOf } from './node-stats.ts';
+import { stateOf, statsOf } from './node-stats.ts';
 import { nodeOf } from './open-node.ts';
 import { listReplicas } from './replica-listing.ts';
 import { RingNotifier } from './ring-notifier.ts';
-import { type BackupStatus, copyCountMax, StoreBackups } from './store-backups.ts';
+import { type BackupStatus, StoreBackups } from './store-backups.ts';
 import { ThreadLoad, type ThreadLoadSample } from './thread-load.ts';
 import { VerdictCollector } from './verdict-collector.ts';
 
@@ -95,7 +94,6 @@ export class NodeThread {
   private readonly router: MailboxRouter;
   private readonly lifecycle: NodeLifecycle;
   private readonly verdicts: VerdictCollector;
-  private readonly idleHeap: IdleHeap | null;
   private readonly load = new ThreadLoad();
   private readonly backups = new StoreBackups();
   private readonly fsyncScheduler = new FsyncScheduler();
@@ -104,7 +102,6 @@ export class NodeThread {
    * has suspended the thread's turns for its consistent cut.
    */
   private hold: HostTimer | null = null;
-  private nodeCount: number;
   private isTurnScheduled = false;
   /** True if the last turn handled at most {@link LIGHT_TURN_COUNT} messages. */
   private isLight = true;
@@ -113,19 +110,13 @@ export class NodeThread {
   private timer: HostTimer | null = null;
   private timerDueMs = Number.POSITIVE_INFINITY;
 
-  /**
-   * @param storeOptionsOf Returns overrides for the options of a node's store, for tests.
-   * @param idleHeap The heap of a worker thread, or `null` on the application's thread.
-   */
+  /** @param storeOptionsOf Returns overrides for the options of a node's store, for tests. */
   constructor(
     task: ThreadTask,
     storeOptionsOf: (address: ActorAddress) => Partial<NodeStoreOptions> = () => ({}),
-    idleHeap: IdleHeap | null = null,
   ) {
     const { config } = task;
     this.task = task;
-    this.nodeCount = task.nodeCount;
-    this.idleHeap = idleHeap;
     this.router = new MailboxRouter(task, this.scheduleTurn);
     this.runner = new TurnRunner(config.limits, {
       route: this.router.route,
@@ -145,7 +136,6 @@ export class NodeThread {
       task,
       runner: this.runner,
       storeOptionsOf,
-      nodeCount: () => this.nodeCount,
       meterOf: (id) => this.load.meterOf(id),
       needsOtherThread: (other) => !this.router.isLocal(other),
       fsyncScheduler: this.fsyncScheduler,
@@ -193,11 +183,6 @@ export class NodeThread {
   /** Discards the retained data of an in-memory node that was killed. */
   forgetNode(address: ActorAddress): void {
     this.lifecycle.forgetImage(address);
-  }
-
-  /** Sets the number of nodes that share the memory budget. A store adapts at its next commit. */
-  setNodeCount(nodeCount: number): void {
-    this.nodeCount = nodeCount;
   }
 
   pauseNode(address: ActorAddress): Promise<void> {
@@ -403,7 +388,6 @@ export class NodeThread {
 
   private readonly onTimer = (): void => {
     this.timer = null;
-    this.idleHeap?.poll();
     this.scheduleTurn();
   };
 
@@ -434,9 +418,7 @@ export class NodeThread {
     const { threadIndex } = this.task;
     const { turnCount, messageCount } = this.runner;
     const nodes = [...this.runner.all()].map(statsOf);
-    const memory = memoryUseOf([...this.runner.all()], this.task.config.threads > 0);
-    const { droppedCount } = this.router;
-    return { threadIndex, turnCount, messageCount, droppedCount, memory, nodes };
+    return { threadIndex, turnCount, messageCount, droppedCount: this.router.droppedCount, nodes };
   }
 
   sampleLoad(): ThreadLoadSample {
@@ -515,8 +497,7 @@ export class NodeThread {
     const stores = [...targets].map(
       ([address, files]) => [address, this.cell(address).store as NodeStore, files] as const,
     );
-    const { memory, threads } = this.task.config;
-    this.backups.begin(stores, copyCountMax(memory.budgetBytes, threads));
+    this.backups.begin(stores);
   }
 
   /**

@@ -10,7 +10,6 @@ import type { RingCache } from '../../lib/core/ring/ring-cache.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import { lossOf, mayBeCorrupt } from '../../lib/core/store/opening.ts';
 import { type NodeStore, type NodeStoreOptions, openStoreSteps } from '../store/open-store.ts';
-import { performance } from '../system/host-time.ts';
 import type {
   NodeStart,
   StoreProgress,
@@ -30,8 +29,6 @@ const SCRUB_DELAY_MS = 1000;
 export interface NodeEnvironment {
   readonly task: ThreadTask;
   readonly rings: RingCache;
-  /** Returns the current number of nodes on all threads. */
-  readonly nodeCount: () => number;
   /** Returns true if the given node runs on another thread. */
   readonly needsOtherThread: (other: ActorAddress) => boolean;
   /** The scheduler that fsyncs the WALs of all stores on the thread. */
@@ -85,7 +82,7 @@ export function* openNode(
 export function storeOptionsFor(
   { node, peers, isSuspect, corruption = null }: StoreStart,
   random: Prng,
-  { task, nodeCount, fsyncScheduler, onProgress, onSalvageProgress, storeOptions }: NodeEnvironment,
+  { task, fsyncScheduler, onProgress, onSalvageProgress, storeOptions }: NodeEnvironment,
 ): NodeStoreOptions {
   const { config, clusterId, bootId } = task;
   return {
@@ -99,11 +96,8 @@ export function storeOptionsFor(
     hasPeers: peers === 'some',
     acceptsPowerLoss: peers === 'unsure',
     limits: config.limits,
-    memory: config.memory,
-    nodeCount,
     createIncarnation: () => drawIncarnation(random),
     bootId,
-    idle: { periodMs: config.background.idleMs, now: () => performance.now() },
     isSuspect,
     onProgress,
     fsyncScheduler,

@@ -50,12 +50,7 @@ export class DirectReads {
   }
 
   addNode(node: ActorAddress, copies: SharedArrayBuffer): void {
-    this.copiesOf[node] = new ReadCache(copies, node);
-  }
-
-  /** Drops the references to the caches, so that a closed client does not keep them in memory. */
-  close(): void {
-    this.copiesOf.length = 0;
+    this.copiesOf[node] = new ReadCache(copies);
   }
 
   /**

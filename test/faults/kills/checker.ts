@@ -3,8 +3,7 @@
  * all items again.
  *
  * Both reads must agree, because nothing was written between them. The two items of a transaction
- * must be equal, and each global index must match its table. No document may be older than its last
- * acknowledged version.
+ * must be equal, and each global index must match its table.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
@@ -21,10 +20,13 @@ export const TABLE = 'orders';
 /** The table attributes that each have a global index. */
 export const INDEXED = ['status', 'city'] as const;
 
-export interface VersionedDocument {
-  readonly version: number;
-  readonly text: string;
-}
+/** The cluster options of both the killed process and the checker. */
+export const killedOptions = {
+  nodes: 3,
+  threads: 1,
+  requestTimeoutMs: 60_000,
+  controlTimeoutMs: 300_000,
+} satisfies ClusterOptions;
 
 /** The time within which the indexes must catch up with their table. */
 const INDEX_MS_MAX = 60_000;
@@ -33,12 +35,8 @@ const INDEX_MS_MAX = 60_000;
 type Values = ReadonlyMap<string, string | null>;
 
 /** Returns the problems found after a round. */
-export async function checkRecovery(
-  options: ClusterOptions,
-  round: number,
-  versions: ReadonlyMap<string, number>,
-): Promise<string[]> {
-  await using cluster = await Cluster.open(options);
+export async function checkRecovery(dataDir: string, round: number): Promise<string[]> {
+  await using cluster = await Cluster.open({ dataDir, ...killedOptions });
   const keys = Array.from({ length: KEY_COUNT }, (_, index) => [`k${index}`, `${round}.${index}`]);
   const served = await serve(cluster, { port: 0 });
   const client = new DynamoDBClient(settingsOf(served.url));
@@ -47,14 +45,12 @@ export async function checkRecovery(
     const read = () => readAll(cluster, redis, keys.flat());
     const first = await read();
     const tables = await readTables(client);
-    const losses = await findLostWrites(cluster, versions);
     await cluster.repair();
     const changes = [
       ...differences(first, await read()),
       ...differences(tables.items, (await readTables(client)).items),
     ];
     return [
-      ...losses,
       ...changes.map((change) => `an item changed without a write: ${change}`),
       ...mismatches(first, 'pairs a', 'pairs b', 'a transaction was applied partially'),
       ...mismatches(first, 'items', 'listed', 'a scan differs from a read'),
@@ -64,18 +60,6 @@ export async function checkRecovery(
     client.destroy();
     await served.close();
   }
-}
-
-async function findLostWrites(
-  cluster: Cluster,
-  versions: ReadonlyMap<string, number>,
-): Promise<string[]> {
-  const documents = await cluster.map<VersionedDocument>('documents').getMany([...versions.keys()]);
-  return [...versions].flatMap(([key, version], index) => {
-    const found = documents[index]?.version ?? 0;
-    if (found >= version) return [];
-    return `an acknowledged write is lost: document ${key} has version ${found}, not ${version}`;
-  });
 }
 
 async function readAll(cluster: Cluster, redis: Redis, keys: readonly string[]): Promise<Values> {

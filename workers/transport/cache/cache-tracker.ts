@@ -54,7 +54,6 @@ export class CacheTracker implements LockObserver {
   private readonly push: (update: CacheUpdate) => void;
   private readonly stopObserving: () => void;
   private readonly items = new Map<string, TrackedItem>();
-  private readonly bytesMax: number;
   private bytes = 0;
   /** The earliest expiry time of the values that were pushed since the cache was last cleared. */
   private firstExpiryMs = Number.POSITIVE_INFINITY;
@@ -64,7 +63,6 @@ export class CacheTracker implements LockObserver {
   /** @param push Sends an update to the client, in order with the responses. */
   constructor(sequencer: CacheSupport, file: StampWriter, push: (update: CacheUpdate) => void) {
     this.sequencer = sequencer;
-    this.bytesMax = Math.min(CACHE_BYTES_MAX, sequencer.bytesMax ?? CACHE_BYTES_MAX);
     this.file = file;
     this.push = push;
     this.stopObserving = sequencer.observeLocks(this);
@@ -77,7 +75,7 @@ export class CacheTracker implements LockObserver {
     if (tracked !== undefined) return this.renew(tracked) ? tracked : null;
     // Index entries are not cached, because the sequencer writes them without their locks.
     if (recordKey >= INTENT_PREFIX) return null;
-    if (this.items.size === SLOT_COUNT || this.bytes + recordKey.length > this.bytesMax)
+    if (this.items.size === SLOT_COUNT || this.bytes + recordKey.length > CACHE_BYTES_MAX)
       this.clear();
     if (this.isStopped) return null;
     this.bytes += recordKey.length;
@@ -144,7 +142,7 @@ export class CacheTracker implements LockObserver {
       this.firstExpiryMs = Math.min(this.firstExpiryMs, item.expiresMs);
     }
     this.bytes += valueBytes - tracked.valueBytes;
-    if (this.bytes > this.bytesMax) {
+    if (this.bytes > CACHE_BYTES_MAX) {
       this.clear();
       return;
     }
