@@ -80,9 +80,9 @@ test.serial(
 
 test.serial('web UI: dropped messages and replicas that missed a write are flagged', async (t) => {
   const key = 'cut';
-  const [, owner] = cluster.preferenceList(bucket, key);
+  const [coordinator, owner] = cluster.preferenceList(bucket, key);
   await cluster.network.partition([[owner!]]);
-  const { id } = await ask({ type: 'write', key, value: 'tea' });
+  const { id } = await ask({ type: 'write', key, value: 'tea', coordinator: coordinator! });
   await cluster.run(100);
   const { steps } = createSequence((await calls.follow(id))!.spans);
   const failed = steps.filter(({ hasFailed }) => hasFailed);
