@@ -129,12 +129,14 @@ export type { Codec } from './core/base/codec.ts';
 export { bytes, string } from './core/base/codecs.ts';
 export { json } from './core/base/json.ts';
 export type { GroupedKey, ItemKey, Key } from './core/base/key.ts';
+export type { MemoryUse } from './core/base/memory-use.ts';
 export type { HistogramSample, MetricFamily, MetricSample } from './core/base/metric-text.ts';
 export type { Background } from './core/config/background.ts';
 export type { ClusterConfig } from './core/config/cluster-config.ts';
 export type { ClusterOptions, MigrationProgress } from './core/config/cluster-options.ts';
 export type { Durability } from './core/config/durability.ts';
 export type { Limits } from './core/config/limits.ts';
+export type { MemoryPlan } from './core/config/memory-plan.ts';
 export type { NodeConfig, NodeOptions } from './core/config/node-options.ts';
 export type { Replication } from './core/config/replication.ts';
 export { errorCodes } from './core/error-codes.ts';
@@ -304,7 +306,13 @@ export class Cluster extends RunningCluster<NodeStats> {
     const present = threads ?? (await this.stats());
     const nodes = this.nodeIds.map((id) => ({ id, isUp: this.node(id).isUp }));
     const disks = await this.disks();
-    return collectMetrics({ nodes, threads: present, disks, latencies: this.requests });
+    return collectMetrics({
+      nodes,
+      threads: present,
+      disks,
+      latencies: this.requests,
+      budgetBytes: this.config.limits.memoryBytesMax,
+    });
   }
 
   /**

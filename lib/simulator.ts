@@ -61,6 +61,7 @@ export type { ClusterConfig } from './core/config/cluster-config.ts';
 export type { ClusterOptions, MigrationProgress } from './core/config/cluster-options.ts';
 export type { Durability } from './core/config/durability.ts';
 export type { Limits } from './core/config/limits.ts';
+export type { MemoryPlan } from './core/config/memory-plan.ts';
 export type { NodeOptions } from './core/config/node-options.ts';
 export type { Replication } from './core/config/replication.ts';
 export { errorCodes } from './core/error-codes.ts';

@@ -588,3 +588,21 @@ test.serial(
     t.deepEqual(fs.readdirSync(data), loaded);
   },
 );
+
+test.serial('the footprint benchmark runs every step in a simulated container', async (t) => {
+  t.timeout(300_000);
+  const { rows } = JSON.parse(
+    await run(
+      'footprint/main.ts',
+      ...['sessions', 'load', 'cycles', 'close', 'growth', '--containers', '512'],
+      ...['--records', '100', '--sizes', '50,100', '--scale', '0.01', '--json'],
+    ),
+  );
+  for (const side of ['SQLite', 'Ringlet in 512 MiB']) {
+    t.true(rows.sessions[side].idleDiskMiB > 0 && rows.sessions[side].recoveryPeakMiB > 0);
+    t.true(rows.load[side].getsPerSecond > 0 && rows.cycles[side].afterLastMiB > 0);
+    t.true(rows.close[side].closeSeconds > 0 && rows.growth[side]['insertsPerSecond at 100'] > 0);
+  }
+  const { budgetMiB } = rows.load['Ringlet in 512 MiB'];
+  t.true(budgetMiB > 0 && budgetMiB < 512);
+});

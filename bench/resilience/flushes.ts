@@ -37,9 +37,13 @@ export async function prepareFlush(subject: Subject, leadMs: number): Promise<vo
   const writesPerBuffer = (recordCount * cluster.nodeIds.length) / replication.n;
   const leadWrites = (workload.scaled(WARM_UP_MS + leadMs) / 1000) * (OPEN_LOOP_PER_SECOND / 2);
   await subject.settle();
-  for (;;) {
+  for (let lastFill = 0; ; ) {
+    const fill = await readFill(subject);
+    // A small data set or memory budget makes a buffer flush before it reaches its limits.
+    if (fill < lastFill) break;
+    lastFill = fill;
     // Each step covers half of the remainder, so that an inexact estimate cannot overshoot.
-    const count = Math.floor(((1 - (await readFill(subject))) * writesPerBuffer - leadWrites) / 2);
+    const count = Math.floor(((1 - fill) * writesPerBuffer - leadWrites) / 2);
     if (count < IN_FLIGHT) break;
     const load = { first: 0, count, inFlight: IN_FLIGHT };
     await generateLoad(load, () => subject.set(workload.drawKey()));

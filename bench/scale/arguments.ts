@@ -1,4 +1,4 @@
-/** The command-line options that the scale and resilience benchmarks share. */
+/** The command-line options that the scale, footprint and resilience benchmarks share. */
 import { execFileSync } from 'node:child_process';
 import path from 'node:path';
 import { type Command, InvalidArgumentError } from 'commander';
@@ -14,9 +14,9 @@ export interface SizeArguments extends Omit<SideSetup, 'checkout' | 'dataDir'> {
   readonly json?: boolean;
 }
 
-export function addSizeOptions(command: Command): Command {
+export function addSizeOptions(command: Command, records = 400_000): Command {
   return command
-    .option('--records <count>', 'number of records', integer(1, 2 ** 31), 400_000)
+    .option('--records <count>', 'number of records', integer(1, 2 ** 31), records)
     .option('--value-bytes <count>', 'size of each value', integer(1, 2 ** 20), 1000)
     .option('--options <json>', 'options for Cluster.open', parseOptions, {})
     .option('--checkout <dir>', 'add a built checkout as a side (repeatable)', addCheckout)

@@ -1,9 +1,9 @@
 /** Measures the time, CPU time and I/O of this process during one phase of the scale benchmark. */
-import fs from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Latencies } from '../../lib/terminal/latencies.ts';
 import { generateLoad, type Perform } from '../cost/load.ts';
 import { runDuring } from '../harness/phase.ts';
+import { measure } from './process-cost.ts';
 
 export type Figures = Readonly<Record<string, number>>;
 
@@ -17,33 +17,6 @@ const TIMER_RESOLUTION_MS = 1;
 
 /** A process counts as idle while it reads and writes less than this. */
 const IDLE_MB_PER_SECOND = 5;
-
-/**
- * Returns the process's totals. The bytes are those of system calls, whether or not they reach the
- * disk, and are known only on Linux.
- */
-function readTotals() {
-  const io = process.platform === 'linux' ? fs.readFileSync('/proc/self/io', 'utf8') : '';
-  const { user, system } = process.cpuUsage();
-  return {
-    seconds: performance.now() / 1000,
-    cpuSeconds: (user + system) / 1e6,
-    readMB: Number(/rchar: (\d+)/.exec(io)?.[1]) / 1e6,
-    writtenMB: Number(/wchar: (\d+)/.exec(io)?.[1]) / 1e6,
-  };
-}
-
-export async function measure(work: () => unknown): Promise<ReturnType<typeof readTotals>> {
-  const before = readTotals();
-  await work();
-  const after = readTotals();
-  return {
-    seconds: after.seconds - before.seconds,
-    cpuSeconds: after.cpuSeconds - before.cpuSeconds,
-    readMB: after.readMB - before.readMB,
-    writtenMB: after.writtenMB - before.writtenMB,
-  };
-}
 
 /** Runs a closed loop, and returns its rate and the cost of each operation. */
 export async function measureLoop(

@@ -4,7 +4,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { cacheFiles } from '../harness/page-cache.ts';
 import { importPackage } from '../macro/package.ts';
-import { type Figures, measure, measureDuring, measureLoop, untilIdle } from './measure.ts';
+import { type Figures, measureDuring, measureLoop, untilIdle } from './measure.ts';
+import { measure } from './process-cost.ts';
 import {
   GET_COUNT,
   IN_FLIGHT,

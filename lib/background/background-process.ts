@@ -51,7 +51,7 @@ export async function runBackgroundProcess(
     const options = { ...clusterOptionsOf(given), ...(await serverOptionsOf(given)), shared: true };
     await withCluster(
       options,
-      { output, signal, interruptGraceMs: SHUTDOWN_GRACE_MS },
+      { output, signal, interruptGraceMs: SHUTDOWN_GRACE_MS, memoryBudget: given.memoryBudget },
       async (cluster) => {
         await checkControllable(cluster);
         const directories = (await cluster.disks()).folders.map(({ path }) => path);

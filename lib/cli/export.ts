@@ -142,11 +142,12 @@ async function writeLines(
 async function writeTables(
   directory: string,
   target: string,
-  { output, signal }: Terminal,
+  { output, signal, memoryBudget }: Terminal,
 ): Promise<void> {
   await using cluster = await openOwnCluster({
     dataDir: directory,
     seed: 1,
+    memoryBytesMax: memoryBudget,
     overrides: remarkOnMigration(output),
   });
   remarkOnLostData(cluster, output);

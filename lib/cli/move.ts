@@ -50,6 +50,7 @@ export async function move(
   await using cluster = await openOwnCluster({
     dataDir: given.data,
     seed: 1,
+    memoryBytesMax: terminal.memoryBudget,
     overrides: remarkOnMigration(terminal.output),
   });
   remarkOnLostData(cluster, terminal.output);

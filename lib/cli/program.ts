@@ -22,6 +22,7 @@ import {
 } from '../terminal/exit.ts';
 import { HELP_COLUMNS } from '../terminal/help-format.ts';
 import { checkPathArguments } from '../terminal/local-paths.ts';
+import { type MemoryArguments, memoryBudgetOption } from '../terminal/memory-option.ts';
 import {
   addClusterOptions,
   addClusterOptionsWithoutData,
@@ -121,8 +122,10 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
       // not need.
       const args = parsed.slice(0, -1);
       if (statusOnlyCommands.has((parsed.at(-1) as Command).name())) continueWithoutStdout();
-      const { json = false } = args.at(-1) as { readonly json?: boolean };
-      const terminal: Terminal = { output: createOutput(json), signal };
+      const { json = false, memoryBudget } = args.at(-1) as MemoryArguments & {
+        readonly json?: boolean;
+      };
+      const terminal: Terminal = { output: createOutput(json), signal, memoryBudget };
       const command = await load();
       onStatus(await command(...([...args, terminal] as never[])));
     };
@@ -359,6 +362,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
       interval,
     )
     .option('--json', `${JSON_DESCRIPTION}; with --follow, print one object per event`)
+    .addOption(memoryBudgetOption().conflicts('follow'))
     .action(run(async () => (await import('./backup.ts')).backup));
 
   addCommand(program, 'export', help.exportHelp)
@@ -380,6 +384,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
         'export the tables of "ringlet serve" to this directory instead, in the format of DynamoDB\'s import from S3',
       ).conflicts(['bucket', 'map', 'replication']),
     )
+    .addOption(memoryBudgetOption())
     .action(run(async () => (await import('./export.ts')).exportDirectory));
 
   const importCommand = addCommand(program, 'import', help.importHelp)
@@ -433,6 +438,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
       'ringlet-move.json',
     )
     .option('--json', JSON_DESCRIPTION)
+    .addOption(memoryBudgetOption())
     .action(run(async () => (await import('./move.ts')).move));
 
   addCommand(program, 'inspect', help.inspectHelp)
@@ -450,6 +456,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     )
     .option('--yes', 'do not ask for confirmation')
     .option('--json', JSON_DESCRIPTION)
+    .addOption(memoryBudgetOption())
     .action(run(async () => (await import('./recover.ts')).recover));
 
   program.commandsGroup('Verify Ringlet itself:');

@@ -37,7 +37,15 @@ export interface ServeArguments extends FaultOptions, ShapeArguments {
 }
 
 export async function serveCluster(
-  { data, memory, page: pagePort, requestTimeoutMs, controlTimeoutMs, ...rest }: ServeArguments,
+  {
+    data,
+    memory,
+    page: pagePort,
+    requestTimeoutMs,
+    controlTimeoutMs,
+    memoryBudget,
+    ...rest
+  }: ServeArguments,
   { output, signal }: Terminal,
 ): Promise<ExitStatus> {
   const { nodes, threads, replication, durability, zones, zoneLatency, location, ...given } = rest;
@@ -57,6 +65,7 @@ export async function serveCluster(
   await using cluster = await openOwnCluster({
     dataDir: data,
     isInMemory: memory,
+    memoryBytesMax: memoryBudget,
     seed: given.seed,
     overrides: { ...overrides, ...remarkOnMigration(output) },
     ...timeouts,

@@ -2,6 +2,8 @@
  * Builds the web UI's view of a running cluster from its statistics and metrics. It works only when
  * `read` is called, so an unwatched cluster pays nothing.
  */
+
+import { describeMemoryUse, type MemoryUse } from '../core/base/memory-use.ts';
 import type { Clocks } from '../core/base/time.ts';
 import { clusterQuorums, currentQuorums } from '../core/config/replication.ts';
 import type {
@@ -37,11 +39,13 @@ export interface WatchedNode {
 
 export interface WatchedThread {
   readonly nodes: readonly WatchedNode[];
+  readonly memory?: MemoryUse;
 }
 
 /** The subset of a cluster from which views are built. A real `Cluster` implements it directly. */
 export interface WatchedCluster<Thread extends WatchedThread> {
-  readonly config: Pick<ClusterConfig, 'replication' | 'quorums' | 'zoneLatencyMs'>;
+  readonly config: Pick<ClusterConfig, 'replication' | 'quorums' | 'zoneLatencyMs'> &
+    Partial<Pick<ClusterConfig, 'memory'>>;
   readonly events: Pick<ClusterEvents, 'follow'>;
   readonly network: Pick<ClusterNetwork, 'counters' | 'faults'>;
   readonly nodeIds: readonly string[];
@@ -144,8 +148,10 @@ export class ClusterWatch<Thread extends WatchedThread> {
     if (this.requests.length > WINDOW_COUNT) this.requests.shift();
     const placed = members.map((member) => ({ weight: 1, ...member }));
     const { n, r, w } = currentQuorums(clusterQuorums(cluster.config), placed);
+    const memory = describeMemoryUse(threads, cluster.config.memory?.budgetBytes);
     return {
       replication: { n, r, w },
+      ...(memory !== null && { memory }),
       nodes,
       zones: listZones(members.filter(({ id }) => nodes.some((node) => node.id === id))),
       zoneLatencyMs,

@@ -45,6 +45,8 @@ export interface ClusterView {
   readonly owners: readonly (readonly string[])[];
   /** The nodes that block a membership change because they are not running. */
   readonly awaited: readonly string[];
+  /** The use of the memory budget, such as `42 of 256 MiB`. Missing for a simulated cluster. */
+  readonly memory?: string;
   /** The state of the cluster's disks. Missing if the cluster has only one data directory. */
   readonly disks?: DiskReport | undefined;
   /**

@@ -53,6 +53,7 @@ export function replTargetOf(
     ring: () => cluster.ring(),
     transition: () => cluster.transition(),
     isHandingOver: () => isHandingOver(hostOf(cluster)),
+    memoryBudgetBytes: cluster.config.limits.memoryBytesMax,
     stats: () => cluster.stats(),
     verify: (options) => cluster.verify(options),
     repair: (options) => cluster.repair(options),

@@ -4,6 +4,7 @@
  */
 import type { KeyReport } from '../../workers/internal.ts';
 import type { Key } from '../core/base/key.ts';
+import type { MemoryUse } from '../core/base/memory-use.ts';
 import type {
   ClusterEvents,
   ClusterRing,
@@ -124,7 +125,10 @@ export interface ReplTarget {
   transition(): RingTransition | null;
   /** True while nodes hand over the replicas that a completed ring change has taken from them. */
   isHandingOver?(): Promise<boolean>;
-  stats(): Promise<readonly { readonly nodes: readonly NodeSummary[] }[]>;
+  readonly memoryBudgetBytes?: number;
+  stats(): Promise<
+    readonly { readonly nodes: readonly NodeSummary[]; readonly memory?: MemoryUse }[]
+  >;
   verify(options?: VerifyOptions): Promise<VerifyReport>;
   repair(options?: RepairOptions): Promise<RepairResult>;
   trace<T>(work: () => Promise<T>): Promise<Trace<T>>;

@@ -2,6 +2,8 @@
  * The REPL commands for diagnostics and maintenance, which show the cluster's state and verify,
  * repair or back up its data.
  */
+
+import { describeMemoryUse } from '../core/base/memory-use.ts';
 import type { RepairResult } from '../index.ts';
 import { formatTable, plural, round } from '../terminal/output.ts';
 import type { ReplCommand, ReplCommands, ReplTarget } from './command.ts';
@@ -62,7 +64,9 @@ export function viewCommands(target: ReplTarget): ReplCommands {
       async run(names) {
         if (names === undefined) {
           const result = await target.stats();
-          return { text: formatStats(result.flatMap(({ nodes }) => nodes)), result };
+          const table = formatStats(result.flatMap(({ nodes }) => nodes));
+          const memory = describeMemoryUse(result, target.memoryBudgetBytes);
+          return { text: memory === null ? table : [...table, `Memory: ${memory}`], result };
         }
         const ids = topologyOf(target).select(names);
         const all = await Promise.all(ids.map((id) => target.node(id).stats()));

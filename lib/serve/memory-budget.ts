@@ -8,6 +8,8 @@
  * 2. One read may always proceed, so the server cannot deadlock.
  */
 
+import type { Limits } from '../core/config/limits.ts';
+
 interface Waiting {
   readonly count: number;
   readonly valueBytes: number | undefined;
@@ -21,6 +23,14 @@ interface Waiting {
 const REMEMBERED_COUNT = 32;
 
 const BYTES_MAX = 256 * 1024 * 1024;
+
+/** This is enough for the largest DynamoDB batch and the items that it reads. */
+const BYTES_MIN = 64 * 1024 * 1024;
+
+/** Returns the default budget of a server, which shrinks with the request queue of its cluster. */
+export function serverBudgetOf(limits?: Pick<Limits, 'clientHeldBytesMax'>): number {
+  return Math.min(BYTES_MAX, Math.max(BYTES_MIN, limits?.clientHeldBytesMax ?? BYTES_MAX));
+}
 
 export class MemoryBudget {
   readonly bytesMax: number;

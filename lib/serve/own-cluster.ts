@@ -44,6 +44,8 @@ interface OwnClusterOptions {
    * The size of the read cache. See `limits.sharedBytesMax`. @default the same as for any cluster
    */
   readonly sharedBytesMax?: number;
+  /** The memory budget. See `limits.memoryBytesMax`. @default the same as for any cluster */
+  readonly memoryBytesMax?: number | undefined;
   /** The timeouts of `Cluster.open`, which can be raised for very busy machines. */
   readonly requestTimeoutMs?: number | undefined;
   readonly controlTimeoutMs?: number | undefined;
@@ -68,13 +70,13 @@ const PARTITION_COUNT_MIN = 8;
  */
 export function openOwnCluster(given: OwnClusterOptions): Promise<Cluster> {
   const { dataDir, seed, requestTimeoutMs = REQUEST_TIMEOUT_MS } = given;
-  const { controlTimeoutMs, sharedBytesMax, overrides = {} } = given;
+  const { controlTimeoutMs, sharedBytesMax, memoryBytesMax, overrides = {} } = given;
   const options = {
     requestTimeoutMs,
     ...(controlTimeoutMs !== undefined && { controlTimeoutMs }),
     // An existing data directory keeps the nodes that it already has.
     ...(dataDir !== undefined && hasCluster(dataDir) ? {} : { nodes: 3 }),
-    limits: { keyBytesMax: KEY_BYTES_MAX, ...(sharedBytesMax !== undefined && { sharedBytesMax }) },
+    limits: { keyBytesMax: KEY_BYTES_MAX, sharedBytesMax, memoryBytesMax },
   };
   if (given.isInMemory) {
     const { nodes = 3, replication } = overrides;

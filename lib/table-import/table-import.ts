@@ -55,7 +55,7 @@ export async function importTables(
   directory: string,
   exportPath: string,
   given: TableImportOptions,
-  { output, signal }: Terminal,
+  { output, signal, memoryBudget }: Terminal,
 ): Promise<ExitStatus> {
   const bad = new BadLines(output, given.skipBad ?? false);
   const tables = findTables(exportPath);
@@ -73,6 +73,7 @@ export async function importTables(
   await using cluster = await openOwnCluster({
     dataDir: directory,
     seed: 1,
+    memoryBytesMax: memoryBudget,
     overrides: remarkOnMigration(output),
   });
   remarkOnLostData(cluster, output);

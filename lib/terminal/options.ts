@@ -6,6 +6,7 @@ import { THREAD_COUNT_MAX } from '../core/config/cluster-config.ts';
 import { durabilities } from '../core/config/durability.ts';
 import { REPLICATION_FACTOR_MAX } from '../core/config/replication.ts';
 import type { ClusterConfig, ClusterOptions, Durability, Replication } from '../index.ts';
+import { type MemoryArguments, memoryBudgetOption, withMemoryBudget } from './memory-option.ts';
 import { plural } from './output.ts';
 import {
   addLocationOption,
@@ -17,7 +18,7 @@ import {
 } from './zones.ts';
 
 /** The options that {@link addClusterOptions} adds, as parsed by Commander. */
-export interface ClusterArguments extends ZoneArguments {
+export interface ClusterArguments extends ZoneArguments, MemoryArguments {
   readonly nodes?: number;
   readonly threads?: number;
   readonly replication?: Replication;
@@ -73,6 +74,7 @@ export function addClusterOptionsWithoutData(
         .choices(durabilities)
         .default('full'),
     )
+    .addOption(memoryBudgetOption())
     .option(
       '--seed <number>',
       'seed for all random choices (default: random)',
@@ -103,7 +105,8 @@ export function addServeClusterOptions(command: Command): Command {
       new Option('--durability <mode>', `${DURABILITY_DESCRIPTION}; the default is "normal"`)
         .choices(durabilities)
         .conflicts('memory'),
-    );
+    )
+    .addOption(memoryBudgetOption());
   return addLocationOption(addZoneOptions(command), 'the servers');
 }
 
@@ -114,7 +117,7 @@ export function addServeClusterOptions(command: Command): Command {
 export function clusterOptionsOf(given: ClusterArguments): ClusterOptions {
   return {
     durability: given.durability,
-    ...zoneOptionsOf(given),
+    ...withMemoryBudget(zoneOptionsOf(given), given),
     ...(given.nodes === undefined ? {} : { nodes: given.nodes }),
     ...(given.threads === undefined ? {} : { threads: given.threads }),
     ...(given.replication === undefined ? {} : { replication: given.replication }),

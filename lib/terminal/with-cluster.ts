@@ -8,12 +8,13 @@ import type { ClusterOptions } from '../index.ts';
 import { Cluster, isRingletError } from '../index.ts';
 import { errorLine } from './exit.ts';
 import { remarkOnLostData } from './lost-data.ts';
+import { type MemoryArguments, withMemoryBudget } from './memory-option.ts';
 import { remarkOnMigration } from './migration-progress.ts';
 import type { Output } from './output.ts';
 import { remarkOnIgnoredZones } from './zones.ts';
 
-/** The environment of a command: its output, and the signal that interrupts it. */
-export interface Terminal {
+/** The environment of a command: its output, its memory budget, and the signal that interrupts it. */
+export interface Terminal extends MemoryArguments {
   readonly output: Output;
   /** The signal that aborts when the command is interrupted, for example by Ctrl-C or SIGTERM. */
   readonly signal: AbortSignal;
@@ -35,7 +36,7 @@ export interface Terminal {
  */
 export async function withCluster<T>(
   options: ClusterOptions,
-  { output, signal, interruptGraceMs = 0, reportsStores = false }: Terminal,
+  { output, signal, interruptGraceMs = 0, reportsStores = false, memoryBudget }: Terminal,
   work: (cluster: Cluster) => Promise<T>,
   hasInjectedCorruption = false,
 ): Promise<T> {
@@ -48,7 +49,7 @@ export async function withCluster<T>(
     ...remarkOnMigration(output),
     // A command gains nothing from a lower latency of its first requests.
     warmUpMs: 0,
-    ...options,
+    ...withMemoryBudget(options, { memoryBudget }),
     ...(isClientProcess && { host: false }),
   });
   remarkOnLostData(cluster, output, reportsStores);

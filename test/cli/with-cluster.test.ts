@@ -6,6 +6,7 @@ import { createOutput } from '../../lib/terminal/output.ts';
 import { withCluster } from '../../lib/terminal/with-cluster.ts';
 import { findOwner } from '../../workers/directory/directory-lock.ts';
 import { SharedProcess, sharedOptions } from '../helpers/shared/shared-process.ts';
+import { neverIdle } from '../helpers/store/never-idle.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';
 
 test("failover: a CLI command that joined an application's cluster never becomes its host", async (t) => {
@@ -32,7 +33,13 @@ test('corruption that is detected on close fails a command, unless the command i
   const terminal = { output: createOutput(true), signal: new AbortController().signal };
   const damage = (folder: string, hasInjectedCorruption: boolean) =>
     withCluster(
-      { dataDir: path.join(dataDir, folder), nodes: 1, threads: 1, durability: 'normal' },
+      {
+        ...neverIdle,
+        dataDir: path.join(dataDir, folder),
+        nodes: 1,
+        threads: 1,
+        durability: 'normal',
+      },
       terminal,
       async (cluster) => {
         const map = cluster.map<string>('m');

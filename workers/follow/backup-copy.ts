@@ -34,10 +34,7 @@ import { describeMembers, type FollowedSource } from './followed-source.ts';
 import { LogAppender } from './log-appender.ts';
 import { LogTail } from './log-tail.ts';
 
-/**
- * The WAL size that triggers a checkpoint. A cluster that opens the copy loads the whole log into
- * memory.
- */
+/** The WAL size that triggers a checkpoint. A cluster that opens the copy must replay the log. */
 const CHECKPOINT_BYTES = 64 * 1024 * 1024;
 
 /**

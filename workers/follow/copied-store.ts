@@ -5,17 +5,17 @@
  *
  * The store file is copied from the source once. After that, the source's new commits are appended
  * to the copy's WAL. A checkpoint applies that WAL to the store's tables and deletes it, which
- * bounds its size and the memory needed to open the backup. It works by opening and closing the
+ * bounds its size and the time needed to open the backup. It works by opening and closing the
  * copied store, so it runs the store's normal crash recovery, and migrates a store that an earlier
  * release has written.
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { defaultLimits } from '../../lib/core/config/limits.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import { storeFiles, storeFilesIn } from '../directory/directory-names.ts';
 import { hasUnrepairedLoss, verifyCopies } from '../host/backup-verifier.ts';
 import { HighWaterMarkFile } from '../store/high-water-mark.ts';
+import { offlineMemory } from '../store/offline-memory.ts';
 import { openNodeStore } from '../store/open-store.ts';
 import { removeTruncatedWal } from '../store/sqlite-wal.ts';
 import { finalizeCopy } from '../store/store-backup.ts';
@@ -115,7 +115,7 @@ export class CopiedStore {
       clusterId: this.clusterId,
       nodeId: this.id,
       durability: 'full',
-      limits: defaultLimits,
+      ...offlineMemory(1),
       hasPeers: false,
       // The incarnation can be reused, because no node runs on this store and creates dots with it.
       createIncarnation: () => incarnation,

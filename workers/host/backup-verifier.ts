@@ -24,6 +24,9 @@ const SLICE_COUNT = 256;
 
 const POLL_MS = 100;
 
+/** A small budget gives the worker a small young generation, which frees verified records sooner. */
+const WORKER_LIMITS = { ...defaultLimits, memoryBytesMax: 64 * 1024 * 1024 };
+
 /** True if a store can be opened, but has corrupt records or gaps. */
 export function hasUnrepairedLoss({ corruptCount, gapCount }: CopyVerdict): boolean {
   return corruptCount + gapCount > 0;
@@ -79,7 +82,7 @@ async function verifyOnWorker(
 
 function startWorker(): { worker: ThreadWorker; port: MessagePort } | null {
   try {
-    const worker = new ThreadWorker({ limits: defaultLimits });
+    const worker = new ThreadWorker({ limits: WORKER_LIMITS });
     const { port1, port2 } = new MessageChannel();
     worker.begin({ isVerifier: true, controlPort: port2 });
     return { worker, port: port1 };

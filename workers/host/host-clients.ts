@@ -16,6 +16,7 @@ import {
   clientAddress,
 } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
+import type { MemoryUse } from '../../lib/core/base/memory-use.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import type { NetworkCommand } from '../../lib/core/network/rules.ts';
@@ -69,6 +70,13 @@ export class HostClients {
   /** The number of clients in this thread. */
   get localCount(): number {
     return this.endpoints.size;
+  }
+
+  /** The memory of the clients in this thread. */
+  get memoryUse(): Pick<MemoryUse, 'itemCacheBytes' | 'queueBytes'> {
+    let queueBytes = 0;
+    for (const { client } of this.endpoints.values()) queueBytes += client.queuedBytes;
+    return { itemCacheBytes: this.items?.cachedBytes() ?? 0, queueBytes };
   }
 
   /** The number of clients in other threads and processes. */

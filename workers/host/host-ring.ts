@@ -80,6 +80,7 @@ export class HostRing {
       await directory.directories.saved();
       phase.checkNotClosed();
       onNode(address, threadIndex);
+      void threads.notifyAll('setNodeCount', nodes.count);
       await threads.notifyAll('assignNode', address, threadIndex);
       await supervisor.start(address);
     } catch (error) {
@@ -110,6 +111,7 @@ export class HostRing {
       onEvent({ type: 'down', member: address, reason });
     }
     nodes.remove(address);
+    void threads.notifyAll('setNodeCount', nodes.count);
     directory.directories.removeNode(node.id);
     void this.saveIfPossible();
     this.onChanged();

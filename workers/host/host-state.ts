@@ -151,7 +151,7 @@ export class HostedNodes {
 
   add(address: ActorAddress, id: string, threadIndex: number): void {
     this.threadOf[address] = threadIndex;
-    this.memory.addNode(address);
+    this.memory.addNode(address, threadIndex);
     this.nodes.set(address, {
       id,
       threadIndex,

@@ -6,6 +6,7 @@
  * enforce this.
  */
 import type { NodeCounters } from '../../actors/node.ts';
+import { type MemoryUse, sumMemoryUse } from '../../lib/core/base/memory-use.ts';
 import type { Labels, MetricFamily, MetricSample } from '../../lib/core/base/metric-text.ts';
 import type { DiskReport } from '../../lib/core/runtime/host.ts';
 import type { StoreStats } from '../../lib/core/store/partition-store.ts';
@@ -236,7 +237,19 @@ const threadMetrics = {
   ],
 } as const satisfies Partial<Record<keyof ThreadStats, Metric>>;
 
+const usedMemory = 'Memory that counts toward the budget, in bytes, by part.';
+
+const memoryMetrics: Readonly<Record<keyof MemoryUse, Metric>> = {
+  writeBufferBytes: ['memory_used_bytes{part="write-buffers"}', usedMemory],
+  pageCacheBytes: ['memory_used_bytes{part="page-caches"}', usedMemory],
+  readCacheBytes: ['memory_used_bytes{part="read-cache"}', usedMemory],
+  itemCacheBytes: ['memory_used_bytes{part="item-cache"}', usedMemory],
+  queueBytes: ['memory_used_bytes{part="queues"}', usedMemory],
+  heapBytes: ['memory_used_bytes{part="heaps"}', usedMemory],
+};
+
 interface MetricsSource {
+  readonly budgetBytes: number;
   readonly nodes: readonly { readonly id: string; readonly isUp: boolean }[];
   readonly threads: readonly ThreadStats[];
   readonly disks: DiskReport;
@@ -249,6 +262,7 @@ export function collectMetrics({
   threads,
   disks,
   latencies,
+  budgetBytes,
 }: MetricsSource): MetricFamily[] {
   const families = new Families();
   for (const { id, isUp } of nodes) {
@@ -266,6 +280,8 @@ export function collectMetrics({
       status === 'ok',
     );
   }
+  families.add(['memory_budget_bytes', 'Memory budget of the cluster, in bytes.'], {}, budgetBytes);
+  families.addAll(memoryMetrics, sumMemoryUse(threads.map(({ memory }) => memory)), {});
   for (const thread of threads) {
     families.addAll(threadMetrics, thread, { thread: String(thread.threadIndex) });
     for (const node of thread.nodes) addNode(families, node);

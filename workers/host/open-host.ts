@@ -209,7 +209,11 @@ export function shapeOptionsOf(options: ClusterOptions): ShapeOptions {
 }
 
 function machineDefaults() {
-  return { coreCount: availableParallelism(), randomSeed: randomNumber() };
+  return {
+    coreCount: availableParallelism(),
+    containerBytes: process.constrainedMemory(),
+    randomSeed: randomNumber(),
+  };
 }
 
 /** A host whose nodes have started on threads of this process. */

@@ -27,6 +27,7 @@ import type { NodeStatus } from '../../lib/api/client/node-health.ts';
 import { CommitQueue } from '../../lib/api/cluster/ring/ring-commit.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { invalidOption, isNumber } from '../../lib/core/base/check.ts';
+import { sumMemoryUse } from '../../lib/core/base/memory-use.ts';
 import { type ClusterConfig, threadCountOf } from '../../lib/core/config/cluster-config.ts';
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
 import { checkNodeDirectories } from '../../lib/core/config/resolve-config.ts';
@@ -152,11 +153,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     const { members } = directory.found;
     const threadCount = threadCountOf(config);
     this.options = options;
-    // The read cache is divided among the current members. Nodes that join later get a part of the
-    // same size.
-    const { sharedBytesMax } = config.limits;
-    const copyBytes = sharedBytesMax / Math.max(1, members.length);
-    this.memory = new HostReadCaches(sharedBytesMax === 0 ? null : copyBytes);
+    const size = { bytesMax: config.limits.sharedBytesMax, nodeCount: members.length, threadCount };
+    this.memory = new HostReadCaches(size.bytesMax === 0 ? null : size);
     const memory = this.memory.shared;
     const nodes = new HostedNodes(this.memory);
     this.hosted = nodes;
@@ -273,6 +271,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       clusterId,
       bootId,
       threadOf: this.hosted.threadOf,
+      nodeCount: this.hosted.count,
       randomSeed: randomNumber(),
       networkCommands: this.network.activeFaultCommands(),
       zones: this.network.zones,
@@ -376,7 +375,10 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
 
   async stats(): Promise<ThreadStats[]> {
     await this.clients.drainWrites();
-    return this.callAll('stats');
+    const [first, ...others] = await this.callAll('stats');
+    if (first === undefined) return [];
+    const own = { ...this.clients.memoryUse, readCacheBytes: this.memory.usedBytes };
+    return [{ ...first, memory: sumMemoryUse([first.memory, own]) }, ...others];
   }
 
   /** Returns the load counters of the running threads, without waiting for any node. */
@@ -762,6 +764,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       const isTemporary = this.options.config.dataDir === null;
       if (!isTemporary || !isRingletError(error, 'RINGLET_STORE_FAILED')) throw error;
     } finally {
+      this.memory.close();
       this.options.directory.close();
       // Abandoned temporary directories are also removed on close, because a short-lived
       // application may exit before the cleanup that was scheduled when it opened the cluster.

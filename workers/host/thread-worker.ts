@@ -12,6 +12,7 @@ import { Worker } from 'node:worker_threads';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
+import { defaultLimits } from '../../lib/core/config/limits.ts';
 import { resolveConfig } from '../../lib/core/config/resolve-config.ts';
 import { threadOptions } from '../system/node-options.ts';
 import { releaseName } from '../system/release.ts';
@@ -20,7 +21,7 @@ import type { ThreadTask, VerifierTask } from '../transport/thread-messages.ts';
 
 const MEBIBYTE = 1024 * 1024;
 /**
- * The size of V8's young generation in a worker. It is limited so that running out of memory ends
+ * The largest size of V8's young generation in a worker. It is limited so that running out of memory ends
  * only that worker, and not the whole process.
  *
  * When a worker reaches its heap limit, Node.js grants it 16 MiB more to shut down. The process
@@ -29,6 +30,16 @@ const MEBIBYTE = 1024 * 1024;
  * much smaller size (3 MiB) would save 2 MB per thread, but cost more CPU time per request.
  */
 const YOUNG_GENERATION_MIB = 48;
+
+/** Below the default budget, the young generations together take up to a tenth of the budget. */
+function youngGenerationMib(budgetBytes: number, threadCount: number): number {
+  if (budgetBytes >= defaultLimits.memoryBytesMax) return YOUNG_GENERATION_MIB;
+  const shareMib = budgetBytes / MEBIBYTE / 10 / threadCount;
+  // A young generation consists of three spaces, and V8 may round each up to a power of two.
+  return [YOUNG_GENERATION_MIB, 24, 12].find((mib) => mib <= shareMib) ?? 6;
+}
+
+type WorkerConfig = Pick<ClusterConfig, 'limits'> & Partial<Pick<ClusterConfig, 'threads'>>;
 
 /** The executor of a thread's nodes, which is either a worker or the host's own thread. */
 export interface ThreadRunner {
@@ -52,7 +63,7 @@ export class ThreadWorker implements ThreadRunner {
   private readonly fail: (reason: unknown) => void;
 
   /** @param entry The file that the thread loads, as a URL. */
-  constructor({ limits }: Pick<ClusterConfig, 'limits'>, entry?: string) {
+  constructor({ limits, threads = 1 }: WorkerConfig, entry?: string) {
     // A pool such as piscina has no benefit for one long-lived task. Loading it would cost each
     // process and thread 0.5 MB and a few milliseconds.
     //
@@ -65,7 +76,7 @@ export class ThreadWorker implements ThreadRunner {
       ...(needsCustomLoader() ? {} : threadOptions()),
       resourceLimits: {
         maxOldGenerationSizeMb: limits.threadHeapBytesMax / MEBIBYTE,
-        maxYoungGenerationSizeMb: YOUNG_GENERATION_MIB,
+        maxYoungGenerationSizeMb: youngGenerationMib(limits.memoryBytesMax, threads),
       },
     });
     this.worker = worker;
@@ -97,7 +108,11 @@ export class ThreadWorker implements ThreadRunner {
  * Starts as many workers as the options specify. An existing data directory may need fewer or more.
  */
 export function startWorkers(options: ClusterOptions, entry?: string): ThreadWorker[] {
-  const config = resolveConfig(options, { coreCount: availableParallelism(), randomSeed: 0 });
+  const config = resolveConfig(options, {
+    coreCount: availableParallelism(),
+    containerBytes: process.constrainedMemory(),
+    randomSeed: 0,
+  });
   return Array.from({ length: config.threads }, () => new ThreadWorker(config, entry));
 }
 

@@ -20,7 +20,6 @@ import {
   spaceOf,
 } from '../../lib/core/store/keyspace-id.ts';
 import { isRemoval } from '../../lib/core/store/layers.ts';
-import { ObjectBuffer } from '../../lib/core/store/object-buffer.ts';
 import { CORRUPT, type StoreEntry } from '../../lib/core/store/partition-store.ts';
 import { LegacyReader } from '../store/legacy/legacy-reader.ts';
 import { checkPages } from '../store/store-file.ts';
@@ -28,8 +27,9 @@ import { formatOf, STORE_FORMAT_VERSION } from '../store/store-format.ts';
 import { readTables } from '../store/tables/read-tables.ts';
 import { RecordTables, type TableChange } from '../store/tables/record-tables.ts';
 import { runBlocking } from '../wal/disk-steps.ts';
+import { LogIndex } from '../wal/log-index.ts';
+import type { WalRow } from '../wal/logged-rows.ts';
 import { replay, type WalContent } from '../wal/wal-replay.ts';
-import type { WalRow } from '../wal/write-ahead-log.ts';
 
 /** The number of rows to read between checks of the abort signal. */
 const SLICE_COUNT = 4096;
@@ -115,16 +115,17 @@ export async function readContent(
   signal: AbortSignal,
 ): Promise<StoreContent> {
   checkPages(database);
-  const buffer = new ObjectBuffer();
+  const logged = new LogIndex();
   const { lastNumber: lastSeq, ...journal } = runBlocking(
-    replay(journalRows, writtenNumber, buffer),
+    replay(journalRows, writtenNumber, logged),
   );
   const versions = new VersionTally();
   const isCurrent = formatOf(database) >= STORE_FORMAT_VERSION;
   const flushed = isCurrent
     ? readTables(new RecordTables(database))
     : new LegacyReader(database).records();
-  const spaces = await readSpaces(flushed, buffer, versions, signal);
+  const spaces = await readSpaces(flushed, logged, versions, signal);
+  logged.release();
   const { partitions, tombstoneCount, expiredCount, siblingCountMax, transactionCount } = versions;
   return {
     journal: { ...journal, lastSeq },
@@ -142,7 +143,7 @@ export async function readContent(
 
 async function readSpaces(
   flushed: Iterable<TableChange>,
-  buffer: ObjectBuffer,
+  logged: LogIndex,
   versions: VersionTally,
   signal: AbortSignal,
 ): Promise<StoreContent['spaces']> {
@@ -152,15 +153,15 @@ async function readSpaces(
     if (++tally.tableCount % SLICE_COUNT === 0) await yieldToEventLoop(signal);
     // A table row is skipped if the write-ahead log has a newer record for its key. Such a row may
     // be partly overwritten, which is not corruption.
-    if (buffer.get(keyspaceId, key) !== null) continue;
+    if (logged.has(keyspaceId, key)) continue;
     if (record === CORRUPT) tally.addCorrupt(partitionOfKeyspace(keyspaceId), key);
     else tally.add(partitionOfKeyspace(keyspaceId), key, record);
   }
-  for (const keyspaceId of buffer.keyspaceIds()) {
+  for (const keyspaceId of logged.keyspaceIds()) {
     const tally = tallies[spaceOf(keyspaceId)];
-    for (const key of buffer.sortedKeys(keyspaceId)) {
+    for (const key of logged.sortedKeys(keyspaceId)) {
       if (++tally.journalCount % SLICE_COUNT === 0) await yieldToEventLoop(signal);
-      const record = buffer.get(keyspaceId, key)!;
+      const record = logged.get(keyspaceId, key)!;
       if (!isRemoval(record)) tally.add(partitionOfKeyspace(keyspaceId), key, record);
     }
   }

@@ -2,8 +2,8 @@
 import fs from 'node:fs';
 import { Prng } from '../../lib/core/base/prng.ts';
 import { drawIncarnation } from '../../lib/core/clock/version-vector.ts';
-import { defaultLimits } from '../../lib/core/config/limits.ts';
 import { type ClusterFile, progressEntryOf } from '../directory/cluster-file.ts';
+import { offlineMemory } from '../store/offline-memory.ts';
 import { type NodeStore, type NodeStoreOptions, openNodeStore } from '../store/open-store.ts';
 import { resumeInstallation } from '../store/salvage/installation.ts';
 import { copyStore, type StoreCopy } from '../store/store-copy.ts';
@@ -48,7 +48,7 @@ export function openOffline(
     nodeId,
     partitionCount: cluster.partitions,
     durability: 'full',
-    limits: defaultLimits,
+    ...offlineMemory(cluster.members.length),
     createIncarnation,
     bootId: readBootId(),
     ...options,

@@ -4,7 +4,7 @@
  * processes.
  */
 import type { OwnItems } from '../../lib/api/map/item-access.ts';
-import { openItems } from '../../lib/api/map/open-items.ts';
+import { cacheSettingsOf, openItems } from '../../lib/api/map/open-items.ts';
 import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
 import { messageOf, quote } from '../../lib/core/errors.ts';
 import { type DataDirectory, openDataDirectory } from '../directory/data-directory.ts';
@@ -182,7 +182,7 @@ export class InProcessHost {
     this.items = openItems({
       ...environmentOf(config, ring, client),
       traceScope,
-      readCache: config.readCache,
+      ...cacheSettingsOf(config),
     });
     host.clients.items = this.items;
   }

@@ -8,6 +8,7 @@ import { CommitQueue } from '../../lib/api/cluster/ring/ring-commit.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { isBytes } from '../../lib/core/base/bytes.ts';
 import { readOptions } from '../../lib/core/base/check.ts';
+import { defaultLimits } from '../../lib/core/config/limits.ts';
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
 import { abortError, RingletError } from '../../lib/core/errors.ts';
 import type { MembershipState } from '../../lib/core/ring/membership.ts';
@@ -127,8 +128,11 @@ export class ProcessClient implements CurrentHost {
     try {
       await client.call('join', { version: releaseName, mayHost, ageMs }, { timeoutMs, signal });
       // The send buffer must hold a burst of writes until the host reads it. The limit is doubled,
-      // because abandoned requests may still be in the buffer.
-      client.wire.waitingBytesMax = 2 * client.open.config.limits.clientHeldBytesMax;
+      // because abandoned requests may still be in the buffer. A small memory budget does not
+      // lower it, because the buffer also holds keys, and an overflow closes the connection.
+      const { clientHeldBytesMax } = client.open.config.limits;
+      client.wire.waitingBytesMax =
+        2 * Math.max(clientHeldBytesMax, defaultLimits.clientHeldBytesMax);
       return client;
     } catch (error) {
       client.close();

@@ -18,6 +18,7 @@ import type { Disk } from '../wal/disk.ts';
 import { FrozenBuffer, SLICE_BYTES_MAX } from '../wal/frozen-buffer.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import type { WriteBuffer } from '../wal/write-buffer.ts';
+import type { BufferPolicy } from './buffer-policy.ts';
 import type { CheckpointRequest } from './checkpointer.ts';
 import type { NodeStoreOptions } from './node-store.ts';
 import type { StoreDatabase } from './store-database.ts';
@@ -25,12 +26,6 @@ import { tryWrite } from './store-errors.ts';
 import { PAGE_SIZE } from './store-file.ts';
 import type { StoreSession } from './store-session.ts';
 import type { RecordTables } from './tables/record-tables.ts';
-
-/**
- * A background checkpoint runs when SQLite's WAL reaches this fraction of a full write buffer.
- * Smaller checkpoints need more fsyncs, and larger ones make requests wait longer.
- */
-const WAL_PART_MAX = 1 / 16;
 
 /**
  * While requests compete with a flush that is on schedule, checkpoints are this many times smaller.
@@ -59,12 +54,6 @@ const LAST_STEP_COUNT = 256;
 const SLICE_COUNT_MIN = 16;
 const SLICE_COUNT_MAX = 512;
 
-/**
- * The flush of the frozen buffer must be complete when the active buffer is filled to this
- * fraction.
- */
-const WRITTEN_AT = 3 / 4;
-
 /** The fraction of the frozen buffer by which a flush may fall behind its schedule. */
 const LAG_FRACTION_MAX = 1 / 16;
 
@@ -77,9 +66,10 @@ interface WriterParts {
   readonly database: StoreDatabase;
   readonly tables: RecordTables;
   readonly session: StoreSession;
+  readonly policy: BufferPolicy;
 }
 
-type WriterOptions = Pick<NodeStoreOptions, 'limits' | 'disk'>;
+type WriterOptions = Pick<NodeStoreOptions, 'disk'>;
 
 export class BackgroundWriter {
   /** The frozen write buffer that is being flushed, or `null` if there is none. */
@@ -112,16 +102,20 @@ export class BackgroundWriter {
   private readonly database: StoreDatabase;
   private readonly tables: RecordTables;
   private readonly session: StoreSession;
-  readonly walPagesMax: number;
+  private readonly policy: BufferPolicy;
 
-  constructor({ log, database, tables, session }: WriterParts, options: WriterOptions) {
+  constructor({ log, database, tables, session, policy }: WriterParts, options: WriterOptions) {
     this.log = log;
     this.disk = options.disk;
     this.database = database;
     this.tables = tables;
     this.session = session;
-    const pageCount = Math.floor((options.limits.bufferBytesMax * WAL_PART_MAX) / PAGE_SIZE);
-    this.walPagesMax = Math.max(WAL_PAGES_MIN, pageCount);
+    this.policy = policy;
+  }
+
+  /** The number of pages in SQLite's WAL at which a checkpoint is due. */
+  get walPagesMax(): number {
+    return Math.max(WAL_PAGES_MIN, Math.floor(this.policy.checkpointBytes / PAGE_SIZE));
   }
 
   /** Prepares background work. Call this when the store becomes writable. */
@@ -160,10 +154,13 @@ export class BackgroundWriter {
    * @param used The fraction of the active buffer that is filled.
    */
   pace(used: number): void {
-    if (this.frozen === null || (used < WRITTEN_AT && !this.mayWrite)) return;
-    this.usedAtStart ??= used;
-    const rest = WRITTEN_AT - this.usedAtStart;
-    const fraction = used >= WRITTEN_AT ? 1 : (used - this.usedAtStart) / rest;
+    if (this.frozen === null) return;
+    const flushedAt = this.policy.flushedAt(this.frozen.buffer);
+    if (used < flushedAt && !this.mayWrite) return;
+    // The used fraction falls if the buffer's bounds grow.
+    this.usedAtStart = Math.min(used, this.usedAtStart ?? used);
+    const rest = flushedAt - this.usedAtStart;
+    const fraction = used >= flushedAt ? 1 : (used - this.usedAtStart) / rest;
     this.pacedCount = Math.ceil(fraction * this.frozen.buffer.count);
   }
 
@@ -248,6 +245,13 @@ export class BackgroundWriter {
     if (!this.isShrinkDue) this.isCheckpointDue = true;
   }
 
+  /** Schedules a checkpoint that also truncates SQLite's WAL. */
+  requestWalTruncation(): void {
+    this.database.checkpointer.isTruncationDue = true;
+    this.isCheckpointDue = true;
+    this.hasWork = true;
+  }
+
   /** Shrinks the file before the store closes, unless that would take long. */
   shrinkOnClose(): void {
     for (let left = LAST_STEP_COUNT; left > 0 && !this.hitDiskFull && this.isShrinkDue; left--) {
@@ -298,6 +302,7 @@ export class BackgroundWriter {
     if (!isDone) return 0;
     frozen.advance(slice);
     if (isLast) {
+      frozen.buffer.release();
       this.frozen = null;
       this.isCheckpointDue = true;
       this.isShrinkDue = this.database.hasManyFreePages;

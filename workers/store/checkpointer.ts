@@ -17,6 +17,7 @@
  *
  * Invariant: no transaction runs during a background checkpoint. Reads continue.
  */
+import fs from 'node:fs';
 import { dirname } from 'node:path';
 import type Database from 'better-sqlite3';
 import { Disk } from '../wal/disk.ts';
@@ -34,6 +35,9 @@ import { readSqliteWalId, WAL_FRAME_HEAD_BYTES } from './sqlite-wal.ts';
 import { tryWrite } from './store-errors.ts';
 import { PAGE_SIZE, WAL_BYTES_KEPT } from './store-file.ts';
 
+/** A WAL up to this size is not worth truncating. */
+const MINIMAL_WAL_BYTES = 64 * 1024;
+
 export interface CheckpointRequest {
   /** Returns true if a WAL of this size must be retained because another process is copying the file. */
   isHeld(pageCount: number): boolean;
@@ -49,6 +53,8 @@ const UNCONDITIONAL: CheckpointRequest = { isHeld: () => false, onDurable: () =>
 export class Checkpointer {
   /** Called when {@link advance} can continue. Without it, all checkpoints block the thread. */
   onReady: (() => void) | null = null;
+  /** True if the next checkpoint that copies the WAL also truncates it. */
+  isTruncationDue = false;
   private readonly connection: Database.Database;
   private readonly disk: Disk;
   private readonly markFile: HighWaterMarkFile;
@@ -91,12 +97,35 @@ export class Checkpointer {
     return pageCount - copiedCount - this.durablePages;
   }
 
+  /** True if the WAL file is small, and has at most the page with which it was restarted. */
+  get isWalMinimal(): boolean {
+    const [, pageCount] = this.measureWal.get()!;
+    const status = fs.statSync(`${this.connection.name}-wal`, { throwIfNoEntry: false });
+    return pageCount <= 1 && (status?.size ?? 0) <= MINIMAL_WAL_BYTES;
+  }
+
   /** Runs a complete checkpoint, and blocks the thread meanwhile. */
   run(request?: CheckpointRequest): void {
     this.finish();
     if (this.holdWal(request)) runBlocking(this.syncWal());
-    else this.copyPages()();
+    else {
+      this.copyPages()();
+      if (this.isTruncationDue) runBlocking(this.restartTruncated());
+    }
     request?.onDurable();
+  }
+
+  /** Truncates and restarts a checkpointed WAL, with the same fsyncs as a background checkpoint. */
+  private *restartTruncated(): DiskSteps {
+    this.truncateWal();
+    yield* this.syncWal();
+    this.durablePages = Number(tryWrite(() => this.beginWal(), this.connection.name));
+    yield* this.syncWal();
+  }
+
+  private truncateWal(): void {
+    this.isTruncationDue = false;
+    this.withoutFsync(() => this.connection.pragma('wal_checkpoint(TRUNCATE)'));
   }
 
   /** Starts a background checkpoint, or runs a blocking one if that is not possible. */
@@ -184,8 +213,8 @@ export class Checkpointer {
     if (this.isClosing) return unpinWal(name);
 
     // A restart would shorten such a WAL, and a power loss could then leave only its older pages.
-    if (walBytes > WAL_BYTES_KEPT) {
-      this.withoutFsync(() => this.connection.pragma('wal_checkpoint(TRUNCATE)'));
+    if (walBytes > WAL_BYTES_KEPT || this.isTruncationDue) {
+      this.truncateWal();
       yield wal;
     }
     const isWritten = tryWrite(() => this.beginWal(), name);

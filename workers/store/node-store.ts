@@ -4,6 +4,7 @@
  */
 import type { Durability } from '../../lib/core/config/durability.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
+import type { MemoryPlan } from '../../lib/core/config/memory-plan.ts';
 import type { RingletError } from '../../lib/core/errors.ts';
 import type { MemoryImage } from '../../lib/core/store/memory-store.ts';
 import type { OpenReport, RecordedState } from '../../lib/core/store/opening.ts';
@@ -12,6 +13,7 @@ import type { BackupProgress, StoreFiles, StoreProgress } from '../transport/thr
 import type { Disk } from '../wal/disk.ts';
 import type { DiskSteps } from '../wal/disk-steps.ts';
 import type { FsyncScheduler } from '../wal/fsync-scheduler.ts';
+import type { IdleOptions } from './idle-detector.ts';
 
 export interface NodeStoreOptions {
   /** The path of the SQLite file. The store's other files add a suffix to it. */
@@ -39,6 +41,10 @@ export interface NodeStoreOptions {
   readonly nodeId: string;
   readonly durability: Durability;
   readonly limits: Pick<Limits, 'bufferCountMax' | 'bufferBytesMax'>;
+  /** The cluster-wide shares of the memory budget. @default the shares of the default budget */
+  readonly memory?: MemoryPlan;
+  /** Returns the current number of nodes that share that memory. @default 5 */
+  readonly nodeCount?: () => number;
   /**
    * True if other nodes hold replicas, so that a store that has lost data may open. Without peers,
    * opening it fails.
@@ -53,6 +59,13 @@ export interface NodeStoreOptions {
    * @default false
    */
   readonly acceptsPowerLoss?: boolean;
+  /**
+   * The period and clock by which the store detects that it is idle, and then releases memory and disk
+   * space.
+   *
+   * @default the store never counts as idle
+   */
+  readonly idle?: IdleOptions;
   /** Returns a random integer below 2^37 as the ID of a new incarnation. */
   readonly createIncarnation: () => number;
   /**
@@ -147,7 +160,11 @@ export interface RunningBackup {
   end(): void;
 }
 
+/** An estimate of the memory that a store takes from the pools of the memory plan. */
+export type StoreMemoryUse = Pick<MemoryPlan, 'writeBufferBytes' | 'pageCacheBytes'>;
+
 export interface NodeStore extends PartitionStore {
+  readonly memoryUse: StoreMemoryUse;
   readonly openReport: OpenReport;
   /** Returns the procedure of `discard`, which stops the store and closes its files. */
   discardSteps(): DiskSteps;
@@ -156,6 +173,8 @@ export interface NodeStore extends PartitionStore {
   /**
    * Starts an online backup into new files, copying `slicePages` pages at a time. Only one backup
    * may run at a time. Returns `null` for an in-memory store.
+   *
+   * @param after A promise that delays the copying until it resolves.
    */
-  backUp(target: StoreFiles, slicePages: number): RunningBackup | null;
+  backUp(target: StoreFiles, slicePages: number, after?: Promise<void>): RunningBackup | null;
 }

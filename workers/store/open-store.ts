@@ -4,7 +4,8 @@
  *
  * Recovery replays the WAL into a write buffer, and compares the result with the high-water mark to
  * detect lost commits. A corrupt store is salvaged. One that is missing or unrecognizable is replaced by
- * an empty one, provided that other nodes have the lost data.
+ * an empty one, provided that other nodes have the lost data. A log that is too large for the
+ * buffer is flushed in batches (`batched-replay.ts`).
  */
 import fs from 'node:fs';
 import { quote, RingletError } from '../../lib/core/errors.ts';
@@ -13,11 +14,14 @@ import {
   checkLossIsRecoverable,
   classifyMissingStore,
   type HighWaterMark,
+  knownDurableNumber,
   type OpenReport,
 } from '../../lib/core/store/opening.ts';
 import { type DiskSteps, runBlocking, throttleProgress } from '../wal/disk-steps.ts';
-import { readWal, replay } from '../wal/wal-replay.ts';
+import { replay } from '../wal/wal-replay.ts';
 import { WriteAheadLog } from '../wal/write-ahead-log.ts';
+import { BatchedReplay } from './batched-replay.ts';
+import { BufferPolicy } from './buffer-policy.ts';
 import { FailureDiagnosis } from './failure-diagnosis.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 import { migrateStore, removeBlockFile } from './legacy/migration.ts';
@@ -26,7 +30,7 @@ import { StorePages } from './pages/store-pages.ts';
 import { resumeInstallation } from './salvage/installation.ts';
 import { withSalvageReport } from './salvage/salvage-report.ts';
 import { salvageStore } from './salvage/salvage-store.ts';
-import { createWriteBuffer, SqliteStore } from './sqlite-store.ts';
+import { SqliteStore } from './sqlite-store.ts';
 import type { WalCheckpoint } from './sqlite-wal.ts';
 import { StoreDatabase } from './store-database.ts';
 import { CorruptFileError, openingError } from './store-errors.ts';
@@ -77,7 +81,8 @@ export function* openStoreSteps(options: NodeStoreOptions): DiskSteps<NodeStore>
     function* discardSteps(): DiskSteps {
       store.discard();
     }
-    return Object.assign(store, { openReport, backUp: () => null, discardSteps });
+    const memoryUse = { writeBufferBytes: 0, pageCacheBytes: 0 };
+    return Object.assign(store, { openReport, memoryUse, backUp: () => null, discardSteps });
   }
   checkSqliteVersion(sqliteVersion());
   const diagnosis = new FailureDiagnosis(options);
@@ -158,11 +163,15 @@ function* recoverStore(
     database = new StoreDatabase(connection, mark, options.disk);
     const session = new StoreSession(options, database, log, meta, mark);
     const tables = new RecordTables(connection);
-    const buffer = createWriteBuffer(database, options);
-    const rows = yield* readWal(connection, log, meta, session.mark, options.bootId);
-    const { lastNumber, damagedCount } = yield* replay(rows, meta.writtenNumber, buffer, () =>
-      buffer.endRow(),
-    );
+    const policy = new BufferPolicy(database, options);
+    const buffer = policy.createBuffer();
+    const durableNumber = knownDurableNumber(meta, session.mark, options.bootId);
+    const rows = yield* log.read(meta.writtenNumber, durableNumber);
+    const batchBytes = policy.replayBytesMax;
+    const isBatched = rows.bytes > batchBytes;
+    // A large log is only checked at first, because a store that is rejected must stay unchanged.
+    const target = isBatched ? { put() {} } : buffer;
+    const { lastNumber, damagedCount } = yield* replay(rows, meta.writtenNumber, target);
     if (report === null && (options.verifies ?? mark.needsVerification))
       yield* verifyStore(connection);
     // The high-water mark file records that an earlier session suspected corruption. If that file
@@ -174,13 +183,18 @@ function* recoverStore(
       openReport = withSalvageReport(openReport, tables, lastNumber);
     removeBlockFile(options.path);
     session.begin(openReport, report !== null, lastNumber);
+    if (isBatched) session.beginReplay(openReport, meta, lastNumber);
     log.commitNumber = log.syncedNumber = lastNumber;
     const parts = {
       database,
       session,
       log,
       tables,
+      policy,
       buffer,
+      replay: isBatched
+        ? new BatchedReplay({ database, session, tables, rows, lastNumber, batchBytes })
+        : null,
       damagedCount,
       openReport,
       reportProgress,

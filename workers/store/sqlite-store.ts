@@ -10,7 +10,9 @@
  * - When the fsync completes, the store calls `onDurable`, which releases the messages that were
  *   waiting for the commit.
  * - A full buffer becomes the frozen buffer. A new buffer replaces it, and the WAL rotates.
+ *   `buffer-policy.ts` decides when a buffer is full.
  * - `maintain` flushes slices of the frozen buffer to the tables (`background-writer.ts`).
+ * - An idle store flushes early, and truncates its logs (`idle-cleanup.ts`).
  *
  * A store is `open`, `failed` after an error, or `closed`. While the disk is full, an open store is
  * read-only and periodically probes the disk.
@@ -19,7 +21,7 @@
  * 1. Every committed record or removal is in the tables or in a WAL row after `writtenNumber`.
  *    A WAL file is reused only when its rows are durable in the tables.
  * 2. The records of those WAL rows are in the active or the frozen buffer, so reads check the
- *    buffers first.
+ *    buffers first. While a full disk holds up a batched replay, they are in its index instead.
  * 3. No SQLite transaction outlives a call.
  * 4. There are at most two buffers, because the frozen one is flushed as fast as the active one
  *    fills.
@@ -55,7 +57,10 @@ import { type DiskSteps, runBlocking } from '../wal/disk-steps.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { WriteBuffer } from '../wal/write-buffer.ts';
 import { BackgroundWriter } from './background-writer.ts';
-import type { NodeStore, NodeStoreOptions } from './node-store.ts';
+import type { BatchedReplay } from './batched-replay.ts';
+import type { BufferPolicy } from './buffer-policy.ts';
+import { IdleCleanup } from './idle-cleanup.ts';
+import type { NodeStore, NodeStoreOptions, StoreMemoryUse } from './node-store.ts';
 import { StoreBackup } from './store-backup.ts';
 import type { StoreDatabase } from './store-database.ts';
 import {
@@ -85,22 +90,16 @@ interface StoreParts {
   readonly session: StoreSession;
   readonly log: WriteAheadLog;
   readonly tables: RecordTables;
+  readonly policy: BufferPolicy;
   /** The replayed records, which are in the WAL but have not been flushed yet. */
   readonly buffer: WriteBuffer;
+  /** The replay of a log that is too large for the buffer, or `null`. */
+  readonly replay: BatchedReplay | null;
   /** The number of WAL rows that are corrupt or missing. */
   readonly damagedCount: number;
   readonly openReport: OpenReport;
   /** Reports progress during startup and during the last flush, which can take a long time. */
   readonly reportProgress: () => void;
-}
-
-/** Returns an empty write buffer. A store that has outgrown one buffer is expected to fill more. */
-export function createWriteBuffer(
-  database: StoreDatabase,
-  { limits: { bufferBytesMax } }: NodeStoreOptions,
-): WriteBuffer {
-  const isLarge = database.bytes >= bufferBytesMax;
-  return isLarge ? WriteBuffer.preallocated(bufferBytesMax) : new WriteBuffer();
 }
 
 export class SqliteStore extends KeyspaceStore implements NodeStore {
@@ -115,8 +114,11 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   private readonly session: StoreSession;
   private readonly log: WriteAheadLog;
   private readonly tables: RecordTables;
+  private readonly policy: BufferPolicy;
   private state: 'open' | 'failed' | 'closed' = 'open';
   private isReadOnly = false;
+  /** An unfinished replay. Until it ends, the store is read-only and its buffers are empty. */
+  private replay: BatchedReplay | null;
 
   /**
    * The active write buffer, with the commits after the frozen buffer's and all uncommitted puts.
@@ -127,6 +129,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
    * after the last flushed one and before those in the active buffer.
    */
   private readonly writer: BackgroundWriter;
+  private readonly idleCleanup: IdleCleanup | null;
   hasUncommitted = false;
   onDurable: PartitionStore['onDurable'] = null;
   isPatient = false;
@@ -161,10 +164,13 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     // rotates its WAL on every commit, and would have to read the slots each time.
     if (options.writesDirectly !== true) this.log.markPath = options.markPath ?? null;
     this.tables = parts.tables;
+    this.policy = parts.policy;
     this.current = parts.buffer;
+    this.replay = parts.replay;
     this.damagedCount = parts.damagedCount;
     this.reportProgress = parts.reportProgress;
     this.writer = new BackgroundWriter(parts, options);
+    this.idleCleanup = this.createIdleCleanup();
     this.log.listener = {
       onSynced: (commitNumber) => this.onSynced(commitNumber),
       onFailed: (error) => this.onSyncFailed(error),
@@ -219,6 +225,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     try {
       // The row holds all puts and removals of the turn (group commit). The WAL adds the commit
       // number and checksum to the row's header, and appends it to the current file.
+      this.idleCleanup?.onCommit(this.current.rowBytes);
       log.append(this.current.endRow());
       this.hasUncommitted = false;
       this.commitCount++;
@@ -243,7 +250,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   }
 
   private onSynced(commitNumber: number): void {
-    if (this.writer.frozen?.writtenCount === 0) this.onWork?.();
+    if (this.writer.frozen?.writtenCount === 0 || this.isCleanupDue) this.onWork?.();
     if (!this.waitsForSyncs) return;
     // The high-water mark is written only after the fsync. If it were ahead of the WAL after a
     // power loss, an intact store would appear to have lost commits.
@@ -288,10 +295,12 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
 
   get(keyspaceId: KeyspaceId, key: RecordKey): StoredRecord {
     this.getCount++;
-    const buffered = this.getBuffered(keyspaceId, key);
-    if (buffered !== null) return isRemoval(buffered) ? null : buffered;
     assert(this.state === 'open', 'a failed or closed store is not read');
+    const buffered = this.current.get(keyspaceId, key) ?? this.frozen?.get(keyspaceId, key);
+    if (buffered) return isRemoval(buffered) ? null : buffered;
     try {
+      const logged = this.replay?.index?.get(keyspaceId, key);
+      if (logged) return isRemoval(logged) ? null : logged;
       const found = this.tables.get(keyspaceId, key);
       if (found === CORRUPT) this.corruptCount++;
       return found;
@@ -302,8 +311,12 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
 
   protected override getOutline(keyspaceId: KeyspaceId, key: RecordKey): OutlineEntry | null {
     this.getCount++;
-    const record = this.getBuffered(keyspaceId, key);
-    if (record !== null) return isRemoval(record) ? null : { key, record };
+    const buffered =
+      this.current.getOutline(keyspaceId, key) ?? this.frozen?.getOutline(keyspaceId, key);
+    if (buffered) return isRemoval(buffered.record as Uint8Array) ? null : buffered;
+    const logged =
+      this.replay && this.attempt('read', () => this.replay?.index?.get(keyspaceId, key));
+    if (logged) return isRemoval(logged) ? null : { key, record: logged };
     const found = this.attempt('read', () => this.tables.getOutline(keyspaceId, key));
     if (found?.record === CORRUPT) this.corruptCount++;
     return found;
@@ -313,15 +326,13 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     return this.attempt('read', () => this.tables.remainsOf(keyspaceId, key));
   }
 
-  private getBuffered(keyspaceId: KeyspaceId, key: RecordKey): Uint8Array | null {
-    return (
-      this.current.get(keyspaceId, key) ?? this.writer.frozen?.buffer.get(keyspaceId, key) ?? null
-    );
+  private get frozen(): WriteBuffer | undefined {
+    return this.writer.frozen?.buffer;
   }
 
   private mayHave(keyspaceId: KeyspaceId, key: RecordKey): boolean {
-    const buffered = this.getBuffered(keyspaceId, key);
-    if (buffered !== null) return !isRemoval(buffered);
+    const size = this.current.sizeOf(keyspaceId, key) ?? this.frozen?.sizeOf(keyspaceId, key);
+    if (typeof size === 'number') return size > 0;
     return this.attempt('read', () => this.tables.mayHave(keyspaceId, key));
   }
 
@@ -333,7 +344,8 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   }
 
   protected override listOutlines(keyspaceId: KeyspaceId, ...page: PageBounds): OutlineEntry[] {
-    return this.list(() => layeredEntries(this.layers(), keyspaceId, ...page));
+    const layers = this.layers(({ outlineLayer }) => outlineLayer);
+    return this.list(() => layeredEntries(layers, keyspaceId, ...page));
   }
 
   private list(read: () => StoreEntry[]): StoreEntry[] {
@@ -347,10 +359,10 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     return this.attempt('read', () => layeredNextPartition(this.layers(), space, after));
   }
 
-  private layers(): Layer[] {
-    const { current, tables } = this;
-    const { frozen } = this.writer;
-    return frozen === null ? [current, tables] : [current, frozen.buffer, tables];
+  private layers(layerOf = (buffer: WriteBuffer): Layer => buffer): Layer[] {
+    const { current, frozen, tables } = this;
+    if (this.replay?.index) return [this.replay.index, tables];
+    return frozen ? [layerOf(current), layerOf(frozen), tables] : [layerOf(current), tables];
   }
 
   // ---------------------------------------------------------------------------- Background flushes
@@ -363,6 +375,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
 
   get backlog(): Backlog {
     if (this.isReadOnly) return performance.now() >= this.probeMs ? 'due' : 'none';
+    if (this.isCleanupDue) return 'optional';
     const { backlog } = this.writer;
     return backlog !== 'none' && this.isStalled ? 'overdue' : backlog;
   }
@@ -372,13 +385,14 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   }
 
   get isStalled(): boolean {
-    return !this.isReadOnly && (this.writer.isFarBehind || this.usedFraction >= 1);
+    if (this.isReadOnly) return false;
+    if (this.writer.isFarBehind || this.usedFraction >= 1) return true;
+    return this.frozen !== undefined && this.policy.exceedsShare(this.current, this.frozen);
   }
 
   /** The fraction of the active buffer that is filled. */
   private get usedFraction(): number {
-    const { bufferCountMax, bufferBytesMax } = this.options.limits;
-    return Math.max(this.current.count / bufferCountMax, this.current.walBytes / bufferBytesMax);
+    return this.policy.usedFraction(this.current);
   }
 
   maintain(recordCountMax: number, sliceMs?: number): boolean {
@@ -386,12 +400,28 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     if (this.isReadOnly && performance.now() >= this.probeMs) {
       this.attempt('write to', () => runBlocking(this.startWriting()));
     }
-    if (this.isReadOnly) return false;
-    if (!this.writer.hasWork) return false;
+    if (this.isReadOnly) return this.replay?.isAdvancing ?? false;
+    if (this.isCleanupDue) this.attempt('maintain', () => this.idleCleanup!.step());
+    if (!this.writer.hasWork) return this.isCleanupDue;
     const hasMore = this.runWriter(() => this.writer.work(recordCountMax, sliceMs));
     if (this.isReadOnly) return false;
     if (!this.hasUncommitted) this.switchFullBuffer();
-    return (hasMore || this.isStalled) && !this.writer.isWaiting;
+    return (hasMore || this.isStalled || this.isCleanupDue) && !this.writer.isWaiting;
+  }
+
+  private get isCleanupDue(): boolean {
+    return !this.hasUncommitted && this.idleCleanup?.isDue === true;
+  }
+
+  private createIdleCleanup(): IdleCleanup | null {
+    const { log, database, writer, options } = this;
+    if (options.idle === undefined || options.writesDirectly === true) return null;
+    const bufferedBytes = () => this.current.bytes;
+    const startFlush = () => {
+      if (log.commitNumber > this.session.meta.writtenNumber) this.switchBuffer(true);
+      else tryWrite(() => log.rotateRetainedFile(writer.checkpointedNumber));
+    };
+    return new IdleCleanup({ log, database, writer, bufferedBytes, startFlush }, options.idle);
   }
 
   /** Runs work of the background writer, and makes the store read-only if the disk is full. */
@@ -406,6 +436,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
 
   /** Keeps memory bounded after a commit. */
   private boundBuffers(): void {
+    this.attempt('maintain', this.updatePolicy);
     const { writer, usedFraction } = this;
     writer.pace(usedFraction);
     // Without a runtime that holds back further writes, the commit itself must catch up.
@@ -418,11 +449,17 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     this.switchFullBuffer();
   }
 
+  private readonly updatePolicy = (): void => this.policy.update(this.current);
+
   /** Freezes the active buffer if it is full, and the previous one is no longer needed. */
   private switchFullBuffer(): void {
     // A WAL file can be reused only after a checkpoint has made its flushed records durable.
     if (this.usedFraction < 1 || this.writer.frozen !== null || !this.writer.isCheckpointed) return;
-    this.freezeBuffer();
+    this.switchBuffer();
+  }
+
+  private switchBuffer(isEarly = false): void {
+    this.freezeBuffer(isEarly);
     // The frozen buffer can be flushed only after its WAL rows have been fsynced.
     this.log.requestFsync();
     this.rotateLog();
@@ -432,7 +469,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   /** @param isEarly True if the buffer is not full, so that its successor is unlikely to fill up. */
   private freezeBuffer(isEarly = false): void {
     this.writer.startFlush(this.current, this.log.commitNumber);
-    this.current = isEarly ? new WriteBuffer() : createWriteBuffer(this.database, this.options);
+    this.current = isEarly ? new WriteBuffer() : this.policy.createBuffer(this.current);
   }
 
   private rotateLog(): void {
@@ -456,10 +493,10 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     this.runWriter(() => this.writer.flushUpTo(all, this.reportProgress));
   }
 
-  backUp(target: StoreFiles, slicePages: number): StoreBackup {
+  backUp(target: StoreFiles, slicePages: number, after?: Promise<void>): StoreBackup {
     assert(this.options.writesDirectly !== true, 'every commit goes through the write-ahead log');
     const source = { database: this.database.connection, log: this.log };
-    return new StoreBackup(source, target, slicePages);
+    return new StoreBackup(source, target, slicePages, after);
   }
 
   // ----------------------------------------------------------------- Opening and closing the store
@@ -496,13 +533,16 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
       this.database.pageCountMax = pageCount;
       this.log.bytesMax = pageCount * PAGE_SIZE;
     }
-    this.isReadOnly = !(yield* tryWriteSteps(this.session.startWriting(), this.options.path));
+    const { replay, session, options } = this;
+    this.isReadOnly = !(yield* replay?.startWriting() ??
+      tryWriteSteps(session.startWriting(), options.path));
     if (this.isReadOnly) {
-      this.probeMs = performance.now() + PROBE_INTERVAL_MS;
+      if (!replay?.isAdvancing) this.probeMs = performance.now() + PROBE_INTERVAL_MS;
       // The store is read-only, but the commits that it has recovered are durable, so the
       // high-water mark may advance to the last one.
       this.session.writeMark(this.log.commitNumber);
     } else {
+      this.replay = null;
       this.writer.begin();
       tryWrite(() => this.log.rotateRetainedFile(this.writer.checkpointedNumber));
     }
@@ -549,12 +589,23 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   *discardSteps(): DiskSteps {
     if (this.state === 'closed') return;
     this.state = 'closed';
+    this.current.release();
+    this.frozen?.release();
+    this.replay?.index?.release();
     const logClosed = new Promise<void>((resolve) => this.log.close(resolve));
     yield* this.database.close();
     // A blocked thread cannot wait for an fsync in flight, so the log files then close after it.
     yield { runBlocking: () => {}, runInBackground: () => logClosed };
     if (this.needsVerification) this.session.requestVerification(this.durableNumber);
     this.session.close();
+  }
+
+  get memoryUse(): StoreMemoryUse {
+    if (this.state === 'closed') return { writeBufferBytes: 0, pageCacheBytes: 0 };
+    return {
+      writeBufferBytes: this.current.memoryBytes + (this.frozen?.memoryBytes ?? 0),
+      pageCacheBytes: this.policy.pageCacheBytes,
+    };
   }
 
   stats(): StoreStats {

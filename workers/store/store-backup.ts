@@ -64,12 +64,13 @@ export class StoreBackup implements RunningBackup {
    * Starts copying the store.
    *
    * @param slicePages The number of pages that are copied between two turns.
+   * @param after A promise that delays the copying until it resolves.
    */
-  constructor(source: BackupSource, target: StoreFiles, slicePages: number) {
+  constructor(source: BackupSource, target: StoreFiles, slicePages: number, after?: Promise<void>) {
     this.source = source;
     this.target = target;
     this.slicePages = slicePages;
-    this.work = this.watched(this.copyFile());
+    this.work = this.watched(this.copyFile(after));
   }
 
   get progress(): BackupProgress {
@@ -94,7 +95,12 @@ export class StoreBackup implements RunningBackup {
     });
   }
 
-  private async copyFile(): Promise<void> {
+  private async copyFile(after: Promise<void> | undefined): Promise<void> {
+    if (after !== undefined) {
+      this.totalPages = this.source.database.pragma('page_count', { simple: true }) as number;
+      await after;
+      this.checkEnded();
+    }
     // The file is created here so that it has private permissions before SQLite opens it.
     const file = await fs.promises.open(this.target.storePath, 'wx', 0o600);
     inheritOwner(file.fd, this.target.storePath);

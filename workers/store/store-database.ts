@@ -38,6 +38,11 @@ export class StoreDatabase {
     this.connection.pragma(`max_page_count = ${pageCount}`);
   }
 
+  /** Limits the size of SQLite's page cache. */
+  set cacheBytesMax(bytes: number) {
+    this.connection.pragma(`cache_size = -${Math.floor(bytes / 1024)}`);
+  }
+
   transaction(work: () => void): void {
     assert(!this.checkpointer.isRunning, 'no transaction runs during a checkpoint');
     this.statements.begin.run();

@@ -75,6 +75,10 @@ export class StoreSession {
    * it is one ahead of the store, so that the loss stays detectable until the node has recorded it.
    */
   private leastMark = 0;
+  /** The lowest high-water mark during a batched replay. */
+  private replayMark = 0;
+  /** The fields of the previous session that stay in the file during a batched replay. */
+  private replayMeta: Partial<StoreMeta> = {};
   /** True if the file was created for this session, and is therefore already marked as in use. */
   private isNew = false;
   /** True once a write of this session has succeeded. */
@@ -129,6 +133,32 @@ export class StoreSession {
   }
 
   /**
+   * Keeps a loss detectable until {@link endReplay}, because the node cannot record it during a long
+   * replay. Claiming the file would otherwise erase the traces of a power loss or a missing mark.
+   *
+   * @param previous The metadata of the previous session.
+   */
+  beginReplay(report: OpenReport, previous: StoreMeta, lastNumber: number): void {
+    if (report.status !== 'rolled-back') return;
+    if (report.durability !== undefined)
+      this.replayMeta = { durability: previous.durability, bootId: previous.bootId };
+    // A store without peers gets this far only if the user has accepted the loss.
+    else if (this.options.hasPeers ?? true) this.replayMark = lastNumber + 1;
+  }
+
+  /** Makes the batches of a replay durable. It can be retried after a failure. */
+  *endReplay(): DiskSteps {
+    this.replayMeta = {};
+    this.replayMark = 0;
+    yield* this.commitMeta({});
+    yield* this.syncMark(this.log.commitNumber);
+  }
+
+  private saveMeta(meta: StoreMeta): void {
+    this.metaWriter.write({ ...meta, ...this.replayMeta });
+  }
+
+  /**
    * Marks the file as in use, which also proves that the disk accepts writes. It can be retried
    * after a failure.
    */
@@ -176,7 +206,7 @@ export class StoreSession {
     const { meta } = this;
     yield* this.markFile.announce(meta.incarnation, this.incarnationInFile);
     if (this.hasWritten) yield* this.commitMeta({});
-    else yield* this.database.firstTransaction(() => this.metaWriter.write(meta));
+    else yield* this.database.firstTransaction(() => this.saveMeta(meta));
     this.incarnationInFile = meta.incarnation;
     yield* this.syncMark(commitNumber);
   }
@@ -187,14 +217,14 @@ export class StoreSession {
    */
   writeMeta(change: Partial<StoreMeta>): void {
     const meta = { ...this.meta, ...change };
-    this.metaWriter.write(meta);
+    this.saveMeta(meta);
     this.meta = meta;
   }
 
   /** Updates the metadata row atomically and durably. */
   private *commitMeta(change: Partial<StoreMeta>): DiskSteps {
     const meta = { ...this.meta, ...change };
-    yield* this.database.syncedTransaction(() => this.metaWriter.write(meta));
+    yield* this.database.syncedTransaction(() => this.saveMeta(meta));
     this.meta = meta;
   }
 
@@ -235,7 +265,10 @@ export class StoreSession {
     // the mark is the evidence that the old incarnation must not be used again.
     if (incarnation !== this.incarnationInFile) return;
     try {
-      this.markFile.write({ commitNumber: Math.max(commitNumber, this.leastMark), incarnation });
+      this.markFile.write({
+        commitNumber: Math.max(commitNumber, this.leastMark, this.replayMark),
+        incarnation,
+      });
     } catch (error) {
       if (!isOutOfSpace(error)) throw error;
     }
@@ -243,7 +276,7 @@ export class StoreSession {
 
   private markAt(commitNumber: number): HighWaterMark {
     return {
-      commitNumber: Math.max(commitNumber, this.leastMark),
+      commitNumber: Math.max(commitNumber, this.leastMark, this.replayMark),
       incarnation: this.meta.incarnation,
     };
   }

@@ -7,7 +7,6 @@ import { messageOf } from '../../lib/core/errors.ts';
 import { gapOfEntry } from '../../lib/core/store/gaps.ts';
 import { partitionOfKeyspace, spaceOf } from '../../lib/core/store/keyspace-id.ts';
 import { isRemoval } from '../../lib/core/store/layers.ts';
-import { ObjectBuffer } from '../../lib/core/store/object-buffer.ts';
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import { readBootId } from '../system/boot-id.ts';
 import type { CopyVerdict, StoreFiles } from '../transport/thread-messages.ts';
@@ -22,6 +21,9 @@ import { formatOf, SALVAGED_FORMAT_VERSION, STORE_FORMAT_VERSION } from './store
 import { readTables } from './tables/read-tables.ts';
 import { RecordTables, type TableChange } from './tables/record-tables.ts';
 
+/** A scan gains little from a page cache, and a backup runs beside a cluster that needs the memory. */
+const CACHE_KIB = 2048;
+
 /**
  * Reads a copied store completely. It yields after each record, so that the caller can pause.
  *
@@ -31,16 +33,21 @@ export function* verifyCopy(files: StoreFiles): Generator<void, CopyVerdict> {
   let file: OpenStoreFile | null = null;
   try {
     file = openStoreFile(files.storePath, null, readBootId());
-    let [corruptCount, gapCount] = [0, 0];
-    for (const row of currentRows(file, replayLog(file, files))) {
-      // Corrupt metadata other than a gap is not a loss, because a node rebuilds it.
-      if (spaceOf(row.keyspaceId) !== 'notes') corruptCount += Number(row.record === CORRUPT);
-      else if (gapOfEntry(partitionOfKeyspace(row.keyspaceId), row) !== null) gapCount++;
+    file.database.pragma(`cache_size = -${CACHE_KIB}`);
+    const losses = new Losses();
+    for (const row of flushedRows(file)) {
+      losses.apply(row);
       yield;
     }
+    replayLog(file, files, losses);
     checkPages(file.database);
     const isSalvaged = formatOf(file.database) >= SALVAGED_FORMAT_VERSION;
-    return { problem: null, corruptCount, gapCount, isSalvaged };
+    return {
+      problem: null,
+      corruptCount: losses.corrupt.size,
+      gapCount: losses.gaps.size,
+      isSalvaged,
+    };
   } catch (error) {
     if (!(error instanceof CorruptFileError || isCorruption(error))) throw error;
     const problem = messageOf(error).replaceAll('\n', ' ');
@@ -50,30 +57,43 @@ export function* verifyCopy(files: StoreFiles): Generator<void, CopyVerdict> {
   }
 }
 
-function replayLog({ database, meta }: OpenStoreFile, files: StoreFiles): ObjectBuffer {
+function replayLog({ database, meta }: OpenStoreFile, files: StoreFiles, losses: Losses): void {
   const mark = HighWaterMarkFile.peek(files.markPath);
   if (mark === null) throw new CorruptFileError('the high-water mark is missing or corrupt');
   const log = new WriteAheadLog(files.storePath, meta.clusterId, meta.nodeId);
   const rows = runBlocking(readWal(database, log, meta, mark, readBootId()));
-  const buffer = new ObjectBuffer();
-  const { lastNumber, damagedCount } = runBlocking(replay(rows, meta.writtenNumber, buffer));
+  const { lastNumber, damagedCount } = runBlocking(
+    replay(rows, meta.writtenNumber, {
+      put: (keyspaceId, key, record) => losses.apply({ keyspaceId, key, record }),
+    }),
+  );
   if (damagedCount > 0 || lastNumber < mark.commitNumber) {
     throw new CorruptFileError('commits in the write-ahead log are corrupt or missing');
   }
-  return buffer;
 }
 
-/** Lists the rows that the store has once its write-ahead log is applied. */
-function* currentRows({ database }: OpenStoreFile, logged: ObjectBuffer): Generator<TableChange> {
-  const flushed =
-    formatOf(database) >= STORE_FORMAT_VERSION
-      ? readTables(new RecordTables(database))
-      : new LegacyReader(database).records();
-  for (const row of flushed) if (logged.get(row.keyspaceId, row.key) === null) yield row;
-  for (const keyspaceId of logged.keyspaceIds()) {
-    for (const key of logged.sortedKeys(keyspaceId)) {
-      const record = logged.get(keyspaceId, key)!;
-      if (!isRemoval(record)) yield { keyspaceId, key, record };
-    }
+function flushedRows({ database }: OpenStoreFile): Iterable<TableChange> {
+  return formatOf(database) >= STORE_FORMAT_VERSION
+    ? readTables(new RecordTables(database))
+    : new LegacyReader(database).records();
+}
+
+/** The keys whose newest row is corrupt or describes a gap. Intact records take no memory. */
+class Losses {
+  readonly corrupt = new Set<string>();
+  readonly gaps = new Set<string>();
+
+  apply(row: TableChange): void {
+    const { keyspaceId, key, record } = row;
+    // Corrupt metadata other than a gap is not a loss, because a node rebuilds it.
+    const isMetadata = spaceOf(keyspaceId) === 'notes';
+    const keys = isMetadata ? this.gaps : this.corrupt;
+    if (isMetadata ? isGap(row) : record === CORRUPT) keys.add(`${keyspaceId} ${key}`);
+    else if (keys.size > 0) keys.delete(`${keyspaceId} ${key}`);
   }
+}
+
+function isGap(row: TableChange): boolean {
+  if (row.record !== CORRUPT && isRemoval(row.record)) return false;
+  return gapOfEntry(partitionOfKeyspace(row.keyspaceId), row) !== null;
 }

@@ -1,5 +1,8 @@
 /** Collects the statistics and the state of a node, which its thread reports to the host. */
+
+import { type MemoryUse, sumMemoryUse } from '../../lib/core/base/memory-use.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
+import type { NodeStore } from '../store/node-store.ts';
 import type { NodeState, NodeStats } from '../transport/thread-messages.ts';
 import { nodeOf } from './open-node.ts';
 
@@ -21,6 +24,21 @@ export function statsOf(cell: NodeCell): NodeStats {
     transfers: actor.transfers.list(),
     store: cell.store.stats(),
   };
+}
+
+/** @param isWorker False on the application's thread, whose heap is not part of the budget. */
+export function memoryUseOf(cells: readonly NodeCell[], isWorker: boolean): MemoryUse {
+  return sumMemoryUse([
+    {
+      heapBytes: isWorker
+        ? process.getBuiltinModule('node:v8').getHeapStatistics().total_physical_size
+        : 0,
+    },
+    ...cells.map(({ store, mailbox }) => ({
+      ...(store as NodeStore).memoryUse,
+      queueBytes: mailbox.bytes,
+    })),
+  ]);
 }
 
 export function stateOf(cell: NodeCell, life: number): NodeState {

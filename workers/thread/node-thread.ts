@@ -50,13 +50,14 @@ import {
   type ThreadTask,
 } from '../transport/thread-messages.ts';
 import { FsyncScheduler } from '../wal/fsync-scheduler.ts';
+import type { IdleHeap } from './idle-heap.ts';
 import { MailboxRouter } from './mailbox-router.ts';
 import { NodeLifecycle } from './node-lifecycle.ts';
-import { stateOf, statsOf } from './node-stats.ts';
+import { memoryUseOf, stateOf, statsOf } from './node-stats.ts';
 import { nodeOf } from './open-node.ts';
 import { listReplicas } from './replica-listing.ts';
 import { RingNotifier } from './ring-notifier.ts';
-import { type BackupStatus, StoreBackups } from './store-backups.ts';
+import { type BackupStatus, copyCountMax, StoreBackups } from './store-backups.ts';
 import { ThreadLoad, type ThreadLoadSample } from './thread-load.ts';
 import { VerdictCollector } from './verdict-collector.ts';
 
@@ -94,6 +95,7 @@ export class NodeThread {
   private readonly router: MailboxRouter;
   private readonly lifecycle: NodeLifecycle;
   private readonly verdicts: VerdictCollector;
+  private readonly idleHeap: IdleHeap | null;
   private readonly load = new ThreadLoad();
   private readonly backups = new StoreBackups();
   private readonly fsyncScheduler = new FsyncScheduler();
@@ -102,6 +104,7 @@ export class NodeThread {
    * has suspended the thread's turns for its consistent cut.
    */
   private hold: HostTimer | null = null;
+  private nodeCount: number;
   private isTurnScheduled = false;
   /** True if the last turn handled at most {@link LIGHT_TURN_COUNT} messages. */
   private isLight = true;
@@ -110,13 +113,19 @@ export class NodeThread {
   private timer: HostTimer | null = null;
   private timerDueMs = Number.POSITIVE_INFINITY;
 
-  /** @param storeOptionsOf Returns overrides for the options of a node's store, for tests. */
+  /**
+   * @param storeOptionsOf Returns overrides for the options of a node's store, for tests.
+   * @param idleHeap The heap of a worker thread, or `null` on the application's thread.
+   */
   constructor(
     task: ThreadTask,
     storeOptionsOf: (address: ActorAddress) => Partial<NodeStoreOptions> = () => ({}),
+    idleHeap: IdleHeap | null = null,
   ) {
     const { config } = task;
     this.task = task;
+    this.nodeCount = task.nodeCount;
+    this.idleHeap = idleHeap;
     this.router = new MailboxRouter(task, this.scheduleTurn);
     this.runner = new TurnRunner(config.limits, {
       route: this.router.route,
@@ -136,6 +145,7 @@ export class NodeThread {
       task,
       runner: this.runner,
       storeOptionsOf,
+      nodeCount: () => this.nodeCount,
       meterOf: (id) => this.load.meterOf(id),
       needsOtherThread: (other) => !this.router.isLocal(other),
       fsyncScheduler: this.fsyncScheduler,
@@ -183,6 +193,11 @@ export class NodeThread {
   /** Discards the retained data of an in-memory node that was killed. */
   forgetNode(address: ActorAddress): void {
     this.lifecycle.forgetImage(address);
+  }
+
+  /** Sets the number of nodes that share the memory budget. A store adapts at its next commit. */
+  setNodeCount(nodeCount: number): void {
+    this.nodeCount = nodeCount;
   }
 
   pauseNode(address: ActorAddress): Promise<void> {
@@ -388,6 +403,7 @@ export class NodeThread {
 
   private readonly onTimer = (): void => {
     this.timer = null;
+    this.idleHeap?.poll();
     this.scheduleTurn();
   };
 
@@ -418,7 +434,9 @@ export class NodeThread {
     const { threadIndex } = this.task;
     const { turnCount, messageCount } = this.runner;
     const nodes = [...this.runner.all()].map(statsOf);
-    return { threadIndex, turnCount, messageCount, droppedCount: this.router.droppedCount, nodes };
+    const memory = memoryUseOf([...this.runner.all()], this.task.config.threads > 0);
+    const { droppedCount } = this.router;
+    return { threadIndex, turnCount, messageCount, droppedCount, memory, nodes };
   }
 
   sampleLoad(): ThreadLoadSample {
@@ -497,7 +515,8 @@ export class NodeThread {
     const stores = [...targets].map(
       ([address, files]) => [address, this.cell(address).store as NodeStore, files] as const,
     );
-    this.backups.begin(stores);
+    const { memory, threads } = this.task.config;
+    this.backups.begin(stores, copyCountMax(memory.budgetBytes, threads));
   }
 
   /**

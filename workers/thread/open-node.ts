@@ -10,6 +10,7 @@ import type { RingCache } from '../../lib/core/ring/ring-cache.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import { lossOf, mayBeCorrupt } from '../../lib/core/store/opening.ts';
 import { type NodeStore, type NodeStoreOptions, openStoreSteps } from '../store/open-store.ts';
+import { performance } from '../system/host-time.ts';
 import type {
   NodeStart,
   StoreProgress,
@@ -29,6 +30,8 @@ const SCRUB_DELAY_MS = 1000;
 export interface NodeEnvironment {
   readonly task: ThreadTask;
   readonly rings: RingCache;
+  /** Returns the current number of nodes on all threads. */
+  readonly nodeCount: () => number;
   /** Returns true if the given node runs on another thread. */
   readonly needsOtherThread: (other: ActorAddress) => boolean;
   /** The scheduler that fsyncs the WALs of all stores on the thread. */
@@ -82,7 +85,7 @@ export function* openNode(
 export function storeOptionsFor(
   { node, peers, isSuspect, corruption = null }: StoreStart,
   random: Prng,
-  { task, fsyncScheduler, onProgress, onSalvageProgress, storeOptions }: NodeEnvironment,
+  { task, nodeCount, fsyncScheduler, onProgress, onSalvageProgress, storeOptions }: NodeEnvironment,
 ): NodeStoreOptions {
   const { config, clusterId, bootId } = task;
   return {
@@ -96,8 +99,11 @@ export function storeOptionsFor(
     hasPeers: peers === 'some',
     acceptsPowerLoss: peers === 'unsure',
     limits: config.limits,
+    memory: config.memory,
+    nodeCount,
     createIncarnation: () => drawIncarnation(random),
     bootId,
+    idle: { periodMs: config.background.idleMs, now: () => performance.now() },
     isSuspect,
     onProgress,
     fsyncScheduler,

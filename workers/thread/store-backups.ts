@@ -4,6 +4,7 @@
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
+import { defaultLimits } from '../../lib/core/config/limits.ts';
 import { messageOf } from '../../lib/core/errors.ts';
 import type { NodeStore, RunningBackup } from '../store/node-store.ts';
 import { hostTime } from '../system/host-time.ts';
@@ -18,6 +19,18 @@ const SLICE_PAGES = 64;
 /** How long a call waits for the store backups before it reports their progress. */
 const REPORT_INTERVAL_MS = 100;
 
+/** SQLite's cache for the target of a copy takes about 32 MiB, which may be an eighth of the budget. */
+const BUDGET_BYTES_PER_COPY = 256 * 1024 * 1024;
+
+/**
+ * Returns the number of stores that one thread may copy at a time. Only a small budget limits it,
+ * because a store that finishes early must retain its log until the last one has been copied.
+ */
+export function copyCountMax(budgetBytes: number, threadCount: number): number {
+  if (budgetBytes >= defaultLimits.memoryBytesMax) return Number.POSITIVE_INFINITY;
+  return Math.max(1, Math.round(budgetBytes / BUDGET_BYTES_PER_COPY / Math.max(1, threadCount)));
+}
+
 export interface BackupStatus extends BackupProgress {
   readonly isDone: boolean;
   /** A store that is too corrupt to be copied, if there is one. */
@@ -27,11 +40,16 @@ export interface BackupStatus extends BackupProgress {
 export class StoreBackups {
   private readonly backups = new Map<ActorAddress, RunningBackup>();
 
-  begin(stores: readonly (readonly [ActorAddress, NodeStore, StoreFiles])[]): void {
-    const slicePages = Math.ceil(SLICE_PAGES / stores.length);
+  begin(
+    stores: readonly (readonly [ActorAddress, NodeStore, StoreFiles])[],
+    countMax: number,
+  ): void {
+    const slicePages = Math.ceil(SLICE_PAGES / Math.min(stores.length, countMax));
+    const copies: Promise<void>[] = [];
     for (const [address, store, target] of stores) {
-      const backup = store.backUp(target, slicePages);
+      const backup = store.backUp(target, slicePages, copies.at(-countMax));
       assert(backup !== null, 'the store has a file');
+      copies.push(backup.work);
       this.backups.set(address, backup);
     }
   }

@@ -11,8 +11,9 @@ export { releaseName } from '../system/release.ts';
 
 assertNodeVersion();
 const { NodeThread } = await import('./node-thread.ts');
+const { IdleHeap } = await import('./idle-heap.ts');
 const task = (await firstTask) as ThreadTask | VerifierTask;
 if ('isVerifier' in task) (await import('./verifier-thread.ts')).serveVerifications(task);
-else new NodeThread(task);
+else new NodeThread(task, undefined, new IdleHeap(task.config.background.idleMs));
 // The thread exits explicitly, because a preloaded module may keep a timer or port open.
 task.controlPort.once('close', () => process.exit());

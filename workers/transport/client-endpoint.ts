@@ -190,6 +190,7 @@ export class ClientEndpoint implements ClientLink {
 
   close(): void {
     this.client.close();
+    this.direct?.close();
     if (this.sweepTimer !== null) clearTimeout(this.sweepTimer);
     for (const port of this.ports.values()) port.close();
     this.ports.clear();

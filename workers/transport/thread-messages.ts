@@ -9,6 +9,7 @@ import type { AdmissionStats } from '../../actors/replica/admission.ts';
 import type { SharedMemory } from '../../lib/api/client/direct-reads.ts';
 import type { NodeStatus } from '../../lib/api/client/node-health.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
+import type { MemoryUse } from '../../lib/core/base/memory-use.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import type { Durability } from '../../lib/core/config/durability.ts';
 import type { ErrorData } from '../../lib/core/error-serialization.ts';
@@ -73,6 +74,8 @@ export interface ThreadTask {
   readonly config: ClusterConfig;
   /** The index of each node's thread, by node address. */
   readonly threadOf: readonly number[];
+  /** The number of nodes on all threads when the thread starts, including those that are down. */
+  readonly nodeCount: number;
   readonly clusterId: string;
   readonly bootId: string;
   /**
@@ -227,6 +230,11 @@ export interface ThreadStats {
    * running.
    */
   readonly droppedCount: number;
+  /**
+   * The memory that the thread uses. The first entry of `cluster.stats()` also includes the caches and
+   * the request queue that all threads share, so the entries add up to the cluster's total.
+   */
+  readonly memory: MemoryUse;
   /** The statistics of each node that runs on the thread. */
   readonly nodes: readonly NodeStats[];
 }

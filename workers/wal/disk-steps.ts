@@ -8,8 +8,6 @@
  * between threads.
  */
 import fs from 'node:fs';
-import os from 'node:os';
-import { codeOf } from '../../lib/core/errors.ts';
 import { performance, setImmediate, setTimeout } from '../system/host-time.ts';
 import { ifExists } from '../system/lost-files.ts';
 import { isUnsupportedSync } from '../system/sync-files.ts';
@@ -24,8 +22,8 @@ const SLICE_MS_MAX = 2;
 
 const SLEEP_SLICE_MS = 100;
 
-/** Each read of a file waits for a round of the event loop, so the reads are large. */
-const READ_BYTES = 16 * 1024 * 1024;
+/** A single read fails above 2 GiB. */
+const READ_BYTES_MAX = 2 ** 30;
 
 /** An operation that waits for the disk. A driver calls one of its two methods. */
 export interface DiskOperation {
@@ -164,58 +162,29 @@ export function* truncateSteps(descriptor: number, size: number): DiskSteps {
   };
 }
 
-/** Reads a whole file. A missing file counts as empty. */
-export function* readFileSteps(file: string): DiskSteps<Buffer> {
-  let bytes: Buffer = Buffer.alloc(0);
-  try {
+/** Fills `target` from a file. Returns the number of bytes read, which is smaller at the file's end. */
+export function* readSteps(
+  descriptor: number,
+  target: Uint8Array,
+  position: number,
+): DiskSteps<number> {
+  let end = 0;
+  while (end < target.length) {
+    const start = end;
+    const size = Math.min(READ_BYTES_MAX, target.length - start);
     yield {
       runBlocking: () => {
-        bytes = readBlocking(file);
+        end += fs.readSync(descriptor, target, start, size, position + start);
       },
-      runInBackground: async () => {
-        bytes = await readInBackground(file);
-      },
+      runInBackground: () =>
+        completion((onEnd) =>
+          fs.read(descriptor, target, start, size, position + start, (error, bytesRead) => {
+            end += bytesRead;
+            onEnd(error);
+          }),
+        ),
     };
-  } catch (error) {
-    if (codeOf(error) !== 'ENOENT') throw error;
+    if (end === start) break;
   }
-  return bytes;
-}
-
-/** Allocates room for a file's content. A corrupt size must stop only its node, not the process. */
-function allocateFor(descriptor: number): Buffer {
-  const { size } = fs.fstatSync(descriptor);
-  if (size > os.totalmem()) throw new RangeError(`a log of ${size} bytes does not fit in memory`);
-  return Buffer.allocUnsafeSlow(size);
-}
-
-/** Reads a file that fits in memory, whereas `fs.readFileSync` fails above 2 GiB. */
-function readBlocking(file: string): Buffer {
-  const descriptor = fs.openSync(file, 'r');
-  try {
-    const bytes = allocateFor(descriptor);
-    for (let end = 0; end < bytes.length; ) {
-      const bytesRead = fs.readSync(descriptor, bytes.subarray(end, end + READ_BYTES));
-      if (bytesRead === 0) return bytes.subarray(0, end);
-      end += bytesRead;
-    }
-    return bytes;
-  } finally {
-    fs.closeSync(descriptor);
-  }
-}
-
-async function readInBackground(file: string): Promise<Buffer> {
-  const handle = await fs.promises.open(file, 'r');
-  try {
-    const bytes = allocateFor(handle.fd);
-    for (let end = 0; end < bytes.length; ) {
-      const { bytesRead } = await handle.read(bytes, end, Math.min(READ_BYTES, bytes.length - end));
-      if (bytesRead === 0) return bytes.subarray(0, end);
-      end += bytesRead;
-    }
-    return bytes;
-  } finally {
-    await handle.close();
-  }
+  return end;
 }

@@ -29,6 +29,15 @@ const PART_COUNT_MIN = 1024;
  */
 const PARTS_MAX = 64;
 
+/** The memory for the records of a slice, which all stores of a thread reuse. */
+let sliceMemory: ArrayBuffer | null = null;
+
+function allocateInSlice(offset: number, size: number): Uint8Array {
+  if (offset + size > SLICE_BYTES_MAX) return new Uint8Array(size);
+  sliceMemory ??= new ArrayBuffer(SLICE_BYTES_MAX);
+  return new Uint8Array(sliceMemory, offset, size);
+}
+
 export class FrozenBuffer {
   readonly buffer: WriteBuffer;
   /** The number of the last commit whose records are in the buffer. */
@@ -73,18 +82,20 @@ export class FrozenBuffer {
 
   /**
    * Returns the next records to flush, at least one and at most `countMax`. It does not advance the
-   * position, because their transaction may still fail.
+   * position, because their transaction may still fail. The records are valid until the thread takes
+   * another slice.
    */
   slice(countMax: number): LogRecord[] {
     const slice: LogRecord[] = [];
     let bytes = 0;
+    const allocate = (size: number) => allocateInSlice(bytes, size);
     let keyIndex = this.keyIndex;
     for (let index = this.keyspaceIndex; index < this.keyspaceIds.length; index++) {
       const keyspaceId = this.keyspaceIds[index]!;
       const keys = this.keysAt(index);
       for (let key = keys.at(keyIndex); key !== undefined; key = keys.at(++keyIndex)) {
         if (slice.length >= countMax || bytes >= SLICE_BYTES_MAX) return slice;
-        const record = this.buffer.get(keyspaceId, key)!;
+        const record = this.buffer.get(keyspaceId, key, allocate)!;
         slice.push({ keyspaceId, key, record });
         bytes += record.length;
       }

@@ -30,12 +30,12 @@ import { KEYSPACE_COUNT, type KeyspaceId } from '../../lib/core/store/keyspace-i
 import { inheritOwner } from '../system/file-owner.ts';
 import { hostTime, performance } from '../system/host-time.ts';
 import { openPrivateFile } from '../system/sync-files.ts';
-import { type DiskSteps, readFileSteps, truncateSteps } from './disk-steps.ts';
+import { type DiskSteps, truncateSteps } from './disk-steps.ts';
 
-const LENGTH = 4;
+export const LENGTH = 4;
 export const SALT = 8;
 const UNSYNCED = 12;
-const COMMIT_NUMBER = 16;
+export const COMMIT_NUMBER = 16;
 
 /** The size of a WAL row's header, which precedes its first record. */
 export const ROW_HEAD_BYTES = 24;
@@ -118,14 +118,24 @@ export interface LogRow extends RowNumbers {
   readonly end: number;
 }
 
-/** Returns the row at `start`, or `null` if it is incomplete or fails its checksum. */
-export function rowAt(file: Uint8Array, start: number, seed: number): LogRow | null {
-  if (start + ROW_HEAD_BYTES > file.length) return null;
-  const head = new DataView(file.buffer, file.byteOffset + start, ROW_HEAD_BYTES);
-  const length = head.getUint32(LENGTH, true);
-  const end = start + length;
-  if (length < ROW_HEAD_BYTES || end > file.length) return null;
-  if (head.getUint32(0, true) !== crc32(file.subarray(start + LENGTH, end), seed)) return null;
+/**
+ * Returns the row at the file offset `start`, or `null` if it is incomplete or fails its checksum.
+ *
+ * @param offset The file offset of `bytes`.
+ */
+export function rowAt(bytes: Uint8Array, start: number, seed: number, offset = 0): LogRow | null {
+  const at = start - offset;
+  if (at + ROW_HEAD_BYTES > bytes.length) return null;
+  const head = new DataView(bytes.buffer, bytes.byteOffset + at, ROW_HEAD_BYTES);
+  const end = at + head.getUint32(LENGTH, true);
+  if (end < at + ROW_HEAD_BYTES || end > bytes.length) return null;
+  if (head.getUint32(0, true) !== crc32(bytes.subarray(at + LENGTH, end), seed)) return null;
+  return headAt(head, start);
+}
+
+/** Decodes the header of the row at the file offset `start`, without verifying its checksum. */
+export function headAt(head: DataView, start: number): LogRow {
+  const end = start + head.getUint32(LENGTH, true);
   const commitNumber = head.getFloat64(COMMIT_NUMBER, true);
   const syncedNumber = commitNumber - head.getUint32(UNSYNCED, true);
   return { commitNumber, syncedNumber, salt: head.getUint32(SALT, true), start, end };
@@ -158,15 +168,6 @@ export function readRecords(bytes: Uint8Array): LogRecord[] | null {
   }
 }
 
-/** The bytes of a WAL file and all of its intact rows, including the header row. */
-export interface LogContent {
-  readonly file: LogFile;
-  readonly bytes: Buffer;
-  readonly rows: readonly LogRow[];
-  /** The last commit that any of the rows shows to have been fsynced. */
-  readonly syncedNumber: number;
-}
-
 export class LogFile {
   readonly path: string;
   /**
@@ -182,9 +183,10 @@ export class LogFile {
   recoveredEnd = 0;
   /** The size limit with which tests simulate a full disk. */
   bytesMax = Number.POSITIVE_INFINITY;
+  /** True if recovery has found rows but no header row, which {@link open} then restores. */
+  lacksHeader = false;
   private readonly seed: number;
   private salt = 0;
-  private lacksHeader = false;
   private size = 0;
   private openDescriptor: number | null = null;
 
@@ -208,52 +210,7 @@ export class LogFile {
     return fs.fstatSync(this.descriptor).nlink === 0;
   }
 
-  /** Reads the file and verifies its rows. */
-  *read(): DiskSteps<LogContent> {
-    const bytes = yield* readFileSteps(this.path);
-    const rows: LogRow[] = [];
-    let syncedNumber = 0;
-    for (let row = rowAt(bytes, 0, this.seed) ?? (yield* this.searchFirst(bytes)); row !== null; ) {
-      rows.push(row);
-      syncedNumber = Math.max(syncedNumber, row.syncedNumber);
-      const next = rowAt(bytes, row.end, this.seed);
-      if (Math.floor(row.start / STEP_BYTES) < Math.floor(row.end / STEP_BYTES)) yield;
-      row = next !== null && isNext(next, row) ? next : yield* this.searchAfter(bytes, row);
-    }
-    return { file: this, bytes, rows, syncedNumber };
-  }
-
-  /** Searches for the first intact row of a file whose header row, and thus salt, is lost. */
-  private *searchFirst(bytes: Buffer): DiskSteps<LogRow | null> {
-    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-    for (let start = ROW_HEAD_BYTES; start + ROW_HEAD_BYTES <= bytes.length; start++) {
-      if (start % STEP_BYTES === 0) yield;
-      const commitNumber = view.getFloat64(start + COMMIT_NUMBER, true);
-      if (commitNumber < 1 || !Number.isSafeInteger(commitNumber)) continue;
-      const row = rowAt(bytes, start, this.seed);
-      if (row === null) continue;
-      this.lacksHeader = true;
-      return row;
-    }
-    return null;
-  }
-
-  /** Searches for the salt of the next intact row, which may follow a corrupt one. */
-  private *searchAfter(bytes: Buffer, before: LogRow): DiskSteps<LogRow | null> {
-    const salt = bytes.subarray(before.start + SALT, before.start + SALT + 4);
-    for (let start = before.end + SALT + 1; start < bytes.length; start += STEP_BYTES) {
-      // The chunks overlap, because a salt may cross their boundary.
-      const chunk = bytes.subarray(start, start + STEP_BYTES + salt.length - 1);
-      for (let at = chunk.indexOf(salt); at !== -1; at = chunk.indexOf(salt, at + 1)) {
-        const row = rowAt(bytes, start + at - SALT, this.seed);
-        if (row !== null && isNext(row, before)) return row;
-      }
-      yield;
-    }
-    return null;
-  }
-
-  /** Sets the write position to the end of a row that {@link read} returned. */
+  /** Sets the write position to the end of a row that recovery has accepted. */
   continueAfter(row: LogRow): void {
     if (this.end === 0) this.firstNumber = row.commitNumber - 1;
     this.end = this.recoveredEnd = row.end;
@@ -320,6 +277,19 @@ export class LogFile {
     }
   }
 
+  /** Releases the preallocated space after the rows, except for `byteCount` bytes. */
+  trim(byteCount: number): void {
+    if (this.size <= this.end + byteCount) return;
+    fs.ftruncateSync(this.descriptor, this.end + byteCount);
+    this.size = this.end + byteCount;
+  }
+
+  /** Discards all rows, and truncates the file to zero bytes. */
+  clear(): void {
+    this.end = this.recoveredEnd = this.lastNumber = 0;
+    this.trim(0);
+  }
+
   private grow(byteCount: number): void {
     const end = this.size + byteCount;
     for (let start = this.size; start < end; start += zeros.length) {
@@ -375,13 +345,6 @@ export class LogFile {
  */
 export function drawSalt(): number {
   return crc32(`${hostTime.wallMs} ${performance.now()} ${Math.random()}`) || 1;
-}
-
-/**
- * Returns true if `row` is later than `before` and was written since the same reset of the file.
- */
-function isNext(row: LogRow, before: LogRow): boolean {
-  return row.salt === before.salt && row.commitNumber > before.commitNumber;
 }
 
 /**

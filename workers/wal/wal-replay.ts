@@ -17,7 +17,8 @@ import {
 } from '../../lib/core/store/opening.ts';
 import type { DiskSteps } from './disk-steps.ts';
 import { readRecords } from './log-file.ts';
-import type { WalRow, WriteAheadLog } from './write-ahead-log.ts';
+import type { RowSource, WalRow } from './logged-rows.ts';
+import type { WriteAheadLog } from './write-ahead-log.ts';
 
 const CHECKSUM_SIZE = 4;
 
@@ -39,17 +40,21 @@ export interface WalContent {
   readonly damaged: readonly number[];
 }
 
+/** The receiver of replayed records. It must copy the bytes that it keeps. */
+interface ReplayTarget {
+  put(keyspaceId: KeyspaceId, key: RecordKey, record: Uint8Array, source?: RowSource): void;
+  endRow?(): void;
+}
+
 /**
  * Replays WAL rows into a buffer, skipping and counting the corrupt ones.
  *
  * @param writtenNumber The number of the commit before the first row.
- * @param onRow Called after each row.
  */
 export function* replay(
   rows: Iterable<WalRow>,
   writtenNumber: number,
-  buffer: { put(keyspaceId: KeyspaceId, key: RecordKey, record: Uint8Array): void },
-  onRow: () => void = () => {},
+  buffer: ReplayTarget,
 ): DiskSteps<WalContent> {
   const damaged: number[] = [];
   let [rowCount, bytes, lastNumber, damagedCount] = [0, 0, writtenNumber, 0];
@@ -66,11 +71,11 @@ export function* replay(
       damaged.push(commitNumber);
     }
     for (const { keyspaceId, key, record } of row.records ?? [])
-      buffer.put(keyspaceId, key, record);
+      buffer.put(keyspaceId, key, record, row.source);
     rowCount++;
     bytes += row.bytes;
     lastNumber = row.commitNumber;
-    onRow();
+    buffer.endRow?.();
     if (bytes < pauseAt) continue;
     pauseAt = bytes + REPLAY_STEP_BYTES;
     yield;

@@ -45,6 +45,11 @@ export class WalSyncer implements FsyncRequest {
     this.listener = listener;
   }
 
+  /** True if all requested fsyncs have succeeded. */
+  get isIdle(): boolean {
+    return this.state === 'idle';
+  }
+
   /** Requests an fsync of everything up to a commit that has been written to the given file. */
   request(descriptor: number, commitNumber: number): void {
     if (!this.descriptors.includes(descriptor)) this.descriptors.push(descriptor);

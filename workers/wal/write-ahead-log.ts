@@ -13,7 +13,7 @@
  * buffer is full, the WAL rotates to the other file and overwrites it. Rotation is postponed while
  * the store, a backup or a follower's replication slot (`replication-slots.ts`) still needs the
  * rows in that file. A clean shutdown flushes everything and deletes the files that no follower
- * needs.
+ * needs. An idle store truncates its files under the same conditions as for a rotation.
  *
  * Invariants:
  * 1. A commit is one row of the current file, and rows have consecutive numbers.
@@ -32,14 +32,9 @@ import { Disk } from './disk.ts';
 import { type DiskSteps, syncSteps } from './disk-steps.ts';
 import { contentSuffixes, logSuffixes } from './file-names.ts';
 import { FsyncScheduler } from './fsync-scheduler.ts';
-import {
-  copyRows,
-  type LogContent,
-  LogFile,
-  type LogRecord,
-  ROW_HEAD_BYTES,
-  readRecords,
-} from './log-file.ts';
+import { copyRows, LogFile, ROW_HEAD_BYTES } from './log-file.ts';
+import { type LogContent, scanLog } from './log-scanner.ts';
+import { LoggedRows } from './logged-rows.ts';
 import { NO_RETENTION, readRetention, type WalRetention } from './replication-slots.ts';
 import { type FsyncListener, WalSyncer } from './wal-syncer.ts';
 
@@ -52,19 +47,8 @@ const RESERVED_BYTES = 64 * 1024;
  */
 const FILE_CHECK_INTERVAL_MS = 100;
 
-/**
- * The size up to which a WAL file may grow for a backup or a follower. A cluster that opens the
- * backup loads the whole file into memory.
- */
+/** The size up to which a WAL file may grow for a backup or a follower. */
 const RETAINED_BYTES_MAX = 256 * 1024 * 1024;
-
-/** One commit, as read from the WAL. */
-export interface WalRow {
-  readonly commitNumber: number;
-  readonly bytes: number;
-  /** The commit's records, or `null` if the row is corrupt. */
-  readonly records: readonly LogRecord[] | null;
-}
 
 /**
  * Returns the checksum seed of a store's WAL files, which makes the rows of any other store
@@ -100,12 +84,15 @@ export class WriteAheadLog implements FsyncListener {
   markPath: string | null = null;
   private readonly storePath: string;
   private readonly nodeId: string;
+  private readonly seed: number;
   private readonly files: readonly [LogFile, LogFile];
   private current: LogFile;
   private readonly syncer: WalSyncer;
   /** The identities of the store's files at the last call of {@link trackFiles}. */
   private openFiles: OpenFiles | null = null;
   private nextFileCheckMs = 0;
+  /** The commit number in the last header for which an fsync was requested. */
+  private syncedHeaderNumber: number | null = null;
 
   /** The listener that is notified when an fsync completes or fails. */
   listener: FsyncListener = { onSynced: () => {}, onFailed: () => {} };
@@ -120,8 +107,8 @@ export class WriteAheadLog implements FsyncListener {
   ) {
     this.storePath = storePath;
     this.nodeId = nodeId;
-    const seed = seedOf(clusterId, nodeId);
-    const [first, second] = logSuffixes.map((suffix) => new LogFile(storePath + suffix, seed));
+    this.seed = seedOf(clusterId, nodeId);
+    const [first, second] = logSuffixes.map((suffix) => new LogFile(storePath + suffix, this.seed));
     this.files = [first!, second!];
     this.current = this.files[0];
     this.syncer = new WalSyncer(fsyncScheduler, disk, this);
@@ -148,42 +135,42 @@ export class WriteAheadLog implements FsyncListener {
   }
 
   /**
-   * Returns the commits after number `after` in order. Iterating positions the WAL behind
+   * Returns the commits after number `after` in order, and positions the WAL behind
    * them. A power loss can leave rows after a gap, because the kernel writes in any order. If the
    * missing row was never fsynced, the WAL ends at the gap.
    *
    * @param syncedNumber The last commit that is known to have been fsynced. The rows' headers may
    * show a later one.
    */
-  *read(after: number, syncedNumber: number): DiskSteps<Iterable<WalRow>> {
-    const contents = [yield* this.files[0].read(), yield* this.files[1].read()]
-      .filter(({ rows }) => rows.length > 0)
-      .sort((one, other) => one.rows[0]!.commitNumber - other.rows[0]!.commitNumber);
+  *read(after: number, syncedNumber: number): DiskSteps<LoggedRows> {
+    const contents: (LogContent & { readonly file: LogFile })[] = [];
+    for (const file of this.files) {
+      const content = yield* scanLog(file.path, this.seed, after);
+      if (content.segments.length > 0) contents.push({ ...content, file });
+    }
+    const startOf = ({ segments }: LogContent) => segments[0]!.first.commitNumber;
+    contents.sort((one, other) => startOf(one) - startOf(other));
     const neededNumber = Math.max(syncedNumber, ...contents.map((one) => one.syncedNumber));
-    return this.acceptRows(contents, after, neededNumber);
-  }
 
-  private *acceptRows(
-    contents: readonly LogContent[],
-    after: number,
-    neededNumber: number,
-  ): Generator<WalRow> {
+    const rows = new LoggedRows(this.seed);
     let lastNumber = after;
-    for (const { file, bytes, rows } of contents) {
-      for (const row of rows) {
+    for (const { file, segments } of contents) {
+      file.lacksHeader = segments[0]!.first.start > 0;
+      for (const { first, last } of segments) {
         // The row at the start of a file is a header without records.
-        if (row.start === 0) continue;
-        if (row.commitNumber > lastNumber + 1 && lastNumber >= neededNumber) return;
+        if (first.start === 0) continue;
+        if (first.commitNumber > lastNumber + 1 && lastNumber >= neededNumber) return rows;
         // Rows up to commit `after` are not replayed, but they stay in the file, because their
         // flushed records may not be durable yet.
-        file.continueAfter(row);
+        file.continueAfter(first);
+        file.continueAfter(last);
         this.current = file;
-        if (row.commitNumber <= lastNumber) continue;
-        lastNumber = row.commitNumber;
-        const records = readRecords(bytes.subarray(row.start + ROW_HEAD_BYTES, row.end));
-        yield { commitNumber: row.commitNumber, bytes: row.end - row.start, records };
+        if (last.commitNumber <= lastNumber) continue;
+        lastNumber = last.commitNumber;
+        rows.add(file.path, { first, last });
       }
     }
+    return rows;
   }
 
   /**
@@ -266,17 +253,53 @@ export class WriteAheadLog implements FsyncListener {
    * @param checkpointedNumber The last commit that is durable in the tables.
    */
   rotate(checkpointedNumber: number): void {
-    const other = this.files[this.current === this.files[0] ? 1 : 0];
+    const { other } = this;
     if (this.current.end > this.retainedBytesMax) this.isHeldForBackup = false;
-    if (this.isHeldForBackup || other.lastNumber > checkpointedNumber) return;
-    if (other.lastNumber > this.followedNumber()) return;
+    if (this.isOtherNeeded(checkpointedNumber)) return;
     this.resetFile(other);
     this.current = other;
   }
 
+  private get other(): LogFile {
+    return this.files[this.current === this.files[0] ? 1 : 0];
+  }
+
+  private isOtherNeeded(checkpointedNumber: number): boolean {
+    const { other } = this;
+    if (this.isHeldForBackup || other.lastNumber > checkpointedNumber) return true;
+    return other.lastNumber > this.followedNumber();
+  }
+
+  /** True until all requested fsyncs have succeeded. */
+  get isSyncing(): boolean {
+    return !this.syncer.isIdle;
+  }
+
+  /** Requests an fsync of the current file's header, unless an earlier fsync has covered it. */
+  requestHeaderFsync(): void {
+    const { current } = this;
+    if (current.firstNumber === this.syncedHeaderNumber || this.other.end === 0) return;
+    this.syncedHeaderNumber = current.firstNumber;
+    this.syncer.request(current.descriptor, this.commitNumber);
+  }
+
   /**
-   * Rotates away from a file that the last session retained for a follower. Otherwise that file
-   * would grow with each session.
+   * Empties the previous file unless it is still needed, and trims the current one. The fsync of
+   * {@link requestHeaderFsync} must have completed. Otherwise a power loss could bring back the older
+   * rows of the current file, without the rows that followed them.
+   *
+   * @returns `true` if no commit up to `checkpointedNumber` remains in the files
+   */
+  truncate(checkpointedNumber: number): boolean {
+    this.current.trim(RESERVED_BYTES);
+    if (this.isOtherNeeded(checkpointedNumber)) return false;
+    this.other.clear();
+    return this.current.firstNumber >= checkpointedNumber;
+  }
+
+  /**
+   * Rotates away from a file whose commits are all checkpointed, but which was retained for a backup
+   * or a follower. Otherwise that file would grow with each session.
    */
   rotateRetainedFile(checkpointedNumber: number): void {
     const isCheckpointed =

@@ -7,8 +7,7 @@
  * repeatedly visit hundreds of thousands of them.
  *
  * Invariants:
- * 1. The bytes that `get` returns never change. Bytes are therefore written only once, except for a
- *    row's header, and a row that outgrows its memory block continues in a copy.
+ * 1. Reads return copies, so a memory block can be freed as soon as the buffer no longer needs it.
  * 2. Each key has one index entry. Entries keep their numbers, and those with the same keyspace ID
  *    form a linked list.
  * 3. The memory blocks before the current one take at most twice the size of the live records, plus
@@ -17,17 +16,26 @@
 
 import type { KeyOrder, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
-import { readBinaryString, writeBinaryString } from '../../lib/core/base/bytes.ts';
+import { allocateBytes, readBinaryString, writeBinaryString } from '../../lib/core/base/bytes.ts';
 import { upperBound } from '../../lib/core/base/search.ts';
+import { recordDigest } from '../../lib/core/store/digest.ts';
 import {
   type KeyspaceId,
   nextPartitionOf,
   type SpaceName,
 } from '../../lib/core/store/keyspace-id.ts';
 import type { Layer } from '../../lib/core/store/layers.ts';
-import type { StoreEntry } from '../../lib/core/store/partition-store.ts';
+import { outlineOf } from '../../lib/core/store/outline.ts';
+import type { OutlineEntry, StoreEntry } from '../../lib/core/store/partition-store.ts';
 import { pageOfSorted } from '../../lib/core/store/sorted-records.ts';
 import { RECORD_HEAD_BYTES_MAX, ROW_HEAD_BYTES } from './log-file.ts';
+import { allocateBlock, freeBlock } from './memory-blocks.ts';
+
+/** The approximate size of the index for each key, including its spare capacity. */
+export const INDEX_BYTES_PER_KEY = 64;
+
+/** A record up to this size serves as its own outline, because copying it is cheap. */
+const OWN_OUTLINE_BYTES_MAX = 4096;
 
 /**
  * The bounds of the memory block size. Blocks start small, because most buffers of an idle cluster
@@ -109,6 +117,7 @@ export class WriteBuffer implements Layer {
   /** The total size of the completed WAL rows, including overwritten records. */
   walBytes = 0;
 
+  private isReleased = false;
   private readonly blockBytesMax: number;
   private readonly blocks: (Uint8Array | null)[] = [];
   private blockBytes = 0;
@@ -141,6 +150,8 @@ export class WriteBuffer implements Layer {
   /** The number of the newest index entry in each keyspace. */
   private readonly lastOf = new Map<KeyspaceId, number>();
   private readonly sorted = new Map<KeyspaceId, SortedKeyspace>();
+  /** The outlines of large records that have been read, by the offset of their index entry. */
+  private readonly outlines = new Map<number, OutlineEntry>();
 
   /**
    * The memory blocks with numbers below this one are being emptied of live records, so that they
@@ -176,16 +187,50 @@ export class WriteBuffer implements Layer {
 
   // ------------------------------------------------------------ Reading and writing records by key
 
-  get(keyspaceId: KeyspaceId, key: RecordKey): Uint8Array | null {
+  /** Returns a copy of a key's record, in memory that `allocate` provides. */
+  get(
+    keyspaceId: KeyspaceId,
+    key: RecordKey,
+    allocate: (size: number) => Uint8Array = allocateBytes,
+  ): Uint8Array | null {
     const entry = this.find(keyspaceId, key);
-    return entry < 0 ? null : this.recordAt(entry);
+    return entry < 0 ? null : this.recordAt(entry, allocate);
   }
 
-  private recordAt(entry: number): Uint8Array {
+  private recordAt(
+    entry: number,
+    allocate: (size: number) => Uint8Array = allocateBytes,
+  ): Uint8Array {
     const { table } = this;
     const start = table[entry + RECORD_START]!;
-    const block = this.blocks[table[entry + BLOCK]!]!;
-    return block.subarray(start, start + table[entry + RECORD_LENGTH]!);
+    const copy = allocate(table[entry + RECORD_LENGTH]!);
+    copy.set(this.blocks[table[entry + BLOCK]!]!.subarray(start, start + copy.length));
+    return copy;
+  }
+
+  /** Returns the size of a key's record, which is 0 for a removal, or `null` if there is none. */
+  sizeOf(keyspaceId: KeyspaceId, key: RecordKey): number | null {
+    const entry = this.find(keyspaceId, key);
+    return entry < 0 ? null : this.table[entry + RECORD_LENGTH]!;
+  }
+
+  /** Returns the outline of a record of the `records` table. */
+  getOutline(keyspaceId: KeyspaceId, key: RecordKey): OutlineEntry | null {
+    const entry = this.find(keyspaceId, key);
+    return entry < 0 ? null : this.outlineAt(entry, key);
+  }
+
+  private outlineAt(entry: number, key: RecordKey): OutlineEntry {
+    const size = this.table[entry + RECORD_LENGTH]!;
+    if (size <= OWN_OUTLINE_BYTES_MAX) return { key, record: this.recordAt(entry) };
+    let outline = this.outlines.get(entry);
+    if (outline === undefined) {
+      const record = this.recordAt(entry);
+      const complete = { size, ...recordDigest(key, record) };
+      outline = { key, record: new Uint8Array(outlineOf(record)), complete };
+      this.outlines.set(entry, outline);
+    }
+    return outline;
   }
 
   /**
@@ -211,6 +256,7 @@ export class WriteBuffer implements Layer {
     let entry = this.find(keyspaceId, key);
     if (entry < 0) entry = this.add(keyspaceId, key);
     const { table } = this;
+    if (table[entry + RECORD_LENGTH]! > OWN_OUTLINE_BYTES_MAX) this.outlines.delete(entry);
     this.bytes += record.length - table[entry + RECORD_LENGTH]!;
     table[entry + BLOCK] = this.blockNumber;
     table[entry + KEY_START] = keyStart;
@@ -227,6 +273,7 @@ export class WriteBuffer implements Layer {
    */
   private find(keyspaceId: KeyspaceId, key: RecordKey): number {
     if (key === this.foundKey && keyspaceId === this.foundKeyspaceId) return this.foundEntry;
+    assert(!this.isReleased, 'a released write buffer is not used');
     const { slots, table } = this;
     const hash = hashOf(keyspaceId, key);
     const mask = slots.length - 1;
@@ -266,6 +313,7 @@ export class WriteBuffer implements Layer {
     if (entry === this.table.length) {
       const table = new Int32Array(2 * entry);
       table.set(this.table);
+      freeBlock(this.table);
       this.table = table;
     }
     this.table[entry + HASH] = this.foundHash;
@@ -299,6 +347,7 @@ export class WriteBuffer implements Layer {
       slots[slot] = hash;
       slots[slot + 1] = number + 1;
     }
+    freeBlock(this.slots);
     this.slots = slots;
   }
 
@@ -306,7 +355,7 @@ export class WriteBuffer implements Layer {
 
   /**
    * Completes the current WAL row and starts a new one. Returns the completed row, whose header is
-   * still blank.
+   * still blank. The row is valid until the next put or {@link release}.
    */
   endRow(): Uint8Array {
     const row = this.block.subarray(this.rowStart, this.rowEnd);
@@ -349,9 +398,26 @@ export class WriteBuffer implements Layer {
 
   // ------------------------------------------------------- Allocating and reclaiming memory blocks
 
+  /** The approximate memory of the records and the index, without pages that were never written. */
+  get memoryBytes(): number {
+    return Math.min(this.walBytes, this.blockBytes) + this.count * INDEX_BYTES_PER_KEY;
+  }
+
+  /** Frees the buffer's memory immediately. Afterward, only its counters may be used. */
+  release(): void {
+    if (this.isReleased) return;
+    for (const block of [...this.blocks.splice(0), this.table, this.slots]) {
+      if (block !== null) freeBlock(block);
+    }
+    this.foundKey = null;
+    this.sorted.clear();
+    this.outlines.clear();
+    this.isReleased = true;
+  }
+
   private addBlock(bytesMin: number): Uint8Array {
     const usual = Math.min(this.blockBytesMax, Math.max(BLOCK_BYTES_MIN, this.blockBytes));
-    const block = new Uint8Array(Math.max(usual, bytesMin));
+    const block = allocateBlock(Math.max(usual, bytesMin));
     this.blocks.push(block);
     this.blockBytes += block.length;
     return block;
@@ -397,7 +463,10 @@ export class WriteBuffer implements Layer {
 
   private dropEmptied(): void {
     for (let number = 0; number < this.emptiedEnd; number++) {
-      this.blockBytes -= this.blocks[number]?.length ?? 0;
+      const block = this.blocks[number];
+      if (!block) continue;
+      this.blockBytes -= block.length;
+      freeBlock(block);
       this.blocks[number] = null;
     }
     this.emptiedEnd = 0;
@@ -463,19 +532,34 @@ export class WriteBuffer implements Layer {
     return { keys, nextEntry: number };
   }
 
-  entries(
+  entries(...page: Parameters<Layer['entries']>): StoreEntry[] {
+    return this.findPage(...page).map(({ key, record }) => ({
+      key,
+      record: this.recordAt(record),
+    }));
+  }
+
+  /** The buffer as a layer whose entries are outlines, so that listing keys copies no large values. */
+  readonly outlineLayer: Layer = {
+    entries: (...page) =>
+      this.findPage(...page).map(({ key, record }) => this.outlineAt(record, key)),
+    nextPartition: (space, after) => this.nextPartition(space, after),
+  };
+
+  /** Lists a page of keys, with the offsets of their index entries in place of the records. */
+  private findPage(
     keyspaceId: KeyspaceId,
     after: RecordKey | null,
     countMax: number,
     order: KeyOrder = 'ascending',
     through: RecordKey | null = null,
-  ): StoreEntry[] {
+  ): { key: RecordKey; record: number }[] {
     const sorted = this.sortedKeyspace(keyspaceId);
     if (sorted === null) return [];
     const { keys, entries } = sorted;
     return pageOfSorted(keys, { after, through }, countMax, order, (index) => {
       if (entries[index]! < 0) entries[index] = this.find(keyspaceId, keys[index]!);
-      return this.recordAt(entries[index]!);
+      return entries[index]!;
     });
   }
 

@@ -19,7 +19,7 @@ import { type Codec, hasCustomDecode } from '../../core/base/codec.ts';
 import { bytes as bytesCodec } from '../../core/base/codecs.ts';
 import { inspect } from '../../core/base/console.ts';
 import { type Key, publicKey } from '../../core/base/key.ts';
-import { checkEach, requestEach } from '../../core/base/lists.ts';
+import { checkEach, requestEach, splitBySize } from '../../core/base/lists.ts';
 import { decodeContextToken } from '../../core/clock/context-token.ts';
 import {
   contextOf,
@@ -346,12 +346,18 @@ export class Bucket<T> {
     const writes = checkEach('operations', operations, (operation) => {
       const { type, key, value, ...given } = readOperation(operation);
       const encoded = value === null ? null : this.valueFormat.encode(value.value);
-      return { type, write: this.writeOf(key, encoded, given) };
+      return { type, write: this.writeOf(key, encoded, given), bytes: encoded?.length ?? 0 };
     });
     checkDistinct(writes.map(({ write }) => write.located.recordKey));
-    return requestEach('operations', writes, ({ type, write }) =>
-      batchOutcome(() => this.requests[type](write, settings)),
-    );
+    const outcomes: BatchOutcome[][] = [];
+    for (const group of splitBySize(writes, ({ bytes }) => bytes)) {
+      outcomes.push(
+        await requestEach('operations', group, ({ type, write }) =>
+          batchOutcome(() => this.requests[type](write, settings)),
+        ),
+      );
+    }
+    return outcomes.flat();
   }
 
   /**

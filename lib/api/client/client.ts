@@ -213,6 +213,11 @@ export class Client {
     return this.requests.table.count + this.sender.directWrites.pendingCount;
   }
 
+  /** The total size of the values that wait to be sent. */
+  get queuedBytes(): number {
+    return this.requests.queue.bytes;
+  }
+
   /**
    * Reads a key's merged record from R nodes.
    *

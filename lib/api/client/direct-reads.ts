@@ -50,7 +50,12 @@ export class DirectReads {
   }
 
   addNode(node: ActorAddress, copies: SharedArrayBuffer): void {
-    this.copiesOf[node] = new ReadCache(copies);
+    this.copiesOf[node] = new ReadCache(copies, node);
+  }
+
+  /** Drops the references to the caches, so that a closed client does not keep them in memory. */
+  close(): void {
+    this.copiesOf.length = 0;
   }
 
   /**

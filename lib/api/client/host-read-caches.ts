@@ -3,9 +3,21 @@
  * and clients read those without a message. See `lib/api/client/direct-reads.ts`.
  */
 import type { ActorAddress } from '../../core/base/address.ts';
-import { createReadCache, ReadCache } from '../../core/runtime/read-cache.ts';
+import {
+  createReadCache,
+  READ_CACHE_BYTES_MAX,
+  ReadCache,
+  readCacheUsedBytes,
+} from '../../core/runtime/read-cache.ts';
 import { createReadGate, HOST, ReadGate } from '../../core/runtime/read-gate.ts';
 import type { SharedMemory } from './direct-reads.ts';
+
+/** The total size of the read cache, and the initial nodes and threads that share it. */
+interface ReadCacheSize {
+  readonly bytesMax: number;
+  readonly nodeCount: number;
+  readonly threadCount: number;
+}
 
 export class HostReadCaches {
   /**
@@ -15,25 +27,41 @@ export class HostReadCaches {
   readonly shared: SharedMemory;
   private readonly copies = new Map<ActorAddress, SharedArrayBuffer>();
   private readonly gate: ReadGate;
-  private readonly copyBytes: number | null;
+  /** The buffers of each thread. A thread has several only if its share is too large for one. */
+  private readonly buffers = new Map<number, SharedArrayBuffer[]>();
+  private readonly size: ReadCacheSize | null;
 
-  /**
-   * @param copyBytes The size of each node's cache, or `null` to disable caching. The operating
-   * system allocates a page only when it is first written.
-   */
-  constructor(copyBytes: number | null) {
+  /** @param size The size of the cache, or `null` to disable caching. */
+  constructor(size: ReadCacheSize | null) {
     const gate = createReadGate();
     this.gate = new ReadGate(gate);
-    this.copyBytes = copyBytes;
+    this.size = size;
     this.shared = { gate, copies: this.copies };
   }
 
-  addNode(node: ActorAddress): void {
-    if (this.copyBytes !== null) this.copies.set(node, createReadCache(this.copyBytes));
+  /** An upper bound on the resident memory of the caches. */
+  get usedBytes(): number {
+    const buffers = [...this.buffers.values()].flat();
+    return buffers.reduce((sum, buffer) => sum + readCacheUsedBytes(buffer), 0);
+  }
+
+  /** Assigns a node to a buffer of its thread. The node must never run on another thread. */
+  addNode(node: ActorAddress, threadIndex: number): void {
+    if (this.size === null) return;
+    const [next, ...others] =
+      this.buffers.get(threadIndex) ?? createBuffers(this.size, threadIndex);
+    this.buffers.set(threadIndex, [...others, next!]);
+    this.copies.set(node, next!);
+  }
+
+  /** Drops the references to the buffers, so that a closed host does not keep them in memory. */
+  close(): void {
+    this.buffers.clear();
+    this.copies.clear();
   }
 
   /**
-   * Discards the cache of a permanently removed node, and clears its state in the read gate, which
+   * Forgets a permanently removed node, and clears its state in the read gate, which
    * could otherwise disable reads from the shared-memory caches forever.
    */
   forgetNode(node: ActorAddress): void {
@@ -61,6 +89,16 @@ export class HostReadCaches {
   }
 }
 
+/** Allocates a thread's share of the cache, which is proportional to its initial nodes. */
+function createBuffers(size: ReadCacheSize, threadIndex: number): SharedArrayBuffer[] {
+  // A thread without nodes needs a share for those that join later.
+  const nodeCount = Math.max(size.nodeCount, size.threadCount);
+  const bytes =
+    (size.bytesMax * Math.ceil((nodeCount - threadIndex) / size.threadCount)) / nodeCount;
+  const length = Math.max(1, Math.ceil(bytes / READ_CACHE_BYTES_MAX));
+  return Array.from({ length }, () => createReadCache(bytes / length));
+}
+
 /**
  * Returns a node's shared-memory read cache and the gate that tells clients whether they may use
  * the caches. The cache is `null` if caching is disabled.
@@ -73,6 +111,6 @@ export function memoryOf(
   const copies = memory.copies.get(node);
   return {
     gate: new ReadGate(memory.gate),
-    copies: copies === undefined ? null : new ReadCache(copies),
+    copies: copies === undefined ? null : new ReadCache(copies, node),
   };
 }

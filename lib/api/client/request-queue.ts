@@ -26,7 +26,8 @@ export class RequestQueue {
   private readonly limits: QueueLimits;
   private readonly forWindow = new RequestList<ClientRequest>();
   private readonly forNodes = new RequestList<ClientRequest>();
-  private bytes = 0;
+  /** The total size of the queued values. */
+  bytes = 0;
   /** A lower bound for the deadlines of all queued requests. */
   private dueMs = Number.POSITIVE_INFINITY;
   /** The time of the last response from any node that was not a timeout. */
@@ -49,7 +50,9 @@ export class RequestQueue {
   hasRoom(bytes: number): boolean {
     const { clientHeldCountMax, clientHeldBytesMax } = this.limits;
     const count = this.forWindow.count + this.forNodes.count;
-    return count < clientHeldCountMax && this.bytes + bytes <= clientHeldBytesMax;
+    // One write may exceed the limit, or a large transaction would succeed only on an idle client.
+    const fits = bytes === 0 || this.bytes === 0 || this.bytes + bytes <= clientHeldBytesMax;
+    return count < clientHeldCountMax && fits;
   }
 
   /** Appends a request regardless of the limits. A request that is already queued is moved. */

@@ -88,7 +88,7 @@ export class ClientRequests {
   private lastId: number;
   private readonly nextId = () => ++this.lastId as RequestId;
   private readonly sent = new RequestList<ClientRequest>();
-  private readonly queue: RequestQueue;
+  readonly queue: RequestQueue;
   private isClosed = false;
 
   constructor(options: ClientRequestsOptions) {

@@ -27,7 +27,7 @@ import type { ItemLocation } from '../map/item-requests.ts';
 import { MapAccess } from '../map/map-access.ts';
 import type { MapEnvironment } from '../map/map-environment.ts';
 import { NodeReads } from '../map/node-reads.ts';
-import { openItems } from '../map/open-items.ts';
+import { cacheSettingsOf, openItems } from '../map/open-items.ts';
 import { ClusterNetwork } from './cluster-network.ts';
 import { ClusterNode, type HostThreadStats } from './cluster-node.ts';
 import { ClusterEvents, underReplicationListener } from './events.ts';
@@ -144,7 +144,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
     const onUnderReplicated = underReplicationListener(this.events, nameOf);
     this.environment = { ...parts.environment, onUnderReplicated };
     if (parts.items === undefined) {
-      const items = openItems({ ...this.environment, readCache: parts.config.readCache });
+      const items = openItems({ ...this.environment, ...cacheSettingsOf(parts.config) });
       parts.serveItems?.(items);
       this.items = items;
     } else this.items = parts.items;

@@ -11,6 +11,8 @@ import type { Item } from './item.ts';
 import type { ItemLocation } from './item-requests.ts';
 
 export interface CacheSupport {
+  /** The size of the sequencer's cache, which a client's cache does not exceed. */
+  readonly bytesMax?: number | undefined;
   /** Reports when keys are locked and unlocked. Returns a function that ends the reports. */
   observeLocks(observer: LockObserver): () => void;
   /**

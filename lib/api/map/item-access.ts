@@ -103,6 +103,8 @@ export interface OwnItems extends ItemAccess {
   readonly isSettled: boolean;
   /** Returns the interface through which the caches of other processes follow the items. */
   cacheSupport(): CacheSupport;
+  /** Returns the size of the values in the sequencer's cache. */
+  cachedBytes(): number;
   /** The number of open watches. */
   readonly watchCount: number;
   /** Deletes the ephemeral item of a client that has exited. A failure is ignored. */

@@ -2,7 +2,9 @@
  * Starts the sequencer and the watches of a cluster. It wraps the sequencer's coroutines in
  * promises, whose errors have the caller's stack trace.
  */
+
 import type { HostTime } from '../../core/base/time.ts';
+import type { ClusterConfig } from '../../core/config/cluster-config.ts';
 import type { Limits } from '../../core/config/limits.ts';
 import { rejected } from '../bucket/requests.ts';
 import type { Client } from '../client/client.ts';
@@ -84,6 +86,7 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     get isSettled() {
       return sequencer.isSettled;
     },
+    cachedBytes: () => sequencer.cachedBytes,
     get watchCount() {
       return watches.count;
     },
@@ -106,4 +109,12 @@ export function openItems(environment: AccessEnvironment): OwnItems {
       return sequencer.close() ? promised(sequencer.recordCleanShutdown()).catch(() => {}) : null;
     },
   };
+}
+
+/** Returns the cache settings of a cluster for {@link openItems}. */
+export function cacheSettingsOf(
+  config: ClusterConfig,
+): Pick<AccessEnvironment, 'readCache' | 'itemCache'> {
+  const itemCache = { bytesMax: config.memory.itemCacheBytes, idleMs: config.background.idleMs };
+  return { readCache: config.readCache, itemCache };
 }

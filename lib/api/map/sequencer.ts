@@ -102,6 +102,8 @@ export interface SequencerEnvironment {
   >;
   /** False if neither the sequencer nor other processes may cache items. @default true */
   readonly readCache?: boolean;
+  /** The size of the cache of latest writes, and the idle time after which a full one is released. */
+  readonly itemCache?: { readonly bytesMax: number; readonly idleMs: number };
   /** The async context that identifies the trace of the running code. */
   readonly traceScope?: Scope<unknown>;
   /** Lets the simulator count the writes that store several changes. */
@@ -146,10 +148,13 @@ export class Sequencer {
   isClosed = false;
 
   constructor(environment: SequencerEnvironment) {
-    const { client, time, ring, replication, limits } = environment;
+    const { client, time, ring, replication, limits, itemCache } = environment;
     this.environment = environment;
     this.queue = new KeyQueue({ time, bytesMax: limits.clientHeldBytesMax });
-    this.latest = new LatestWrites(client, environment.readCache);
+    this.latest = new LatestWrites(client, {
+      bytesMax: environment.readCache === false ? 0 : itemCache?.bytesMax,
+      awaitIdleTimeout: itemCache && (() => time.sleep(itemCache.idleMs, true)),
+    });
     this.bytesIndexer = indexerOf(bytes, limits.keyBytesMax);
     this.requests = new ItemRequests(client, time);
     const partition = partitionOf(ring, INTENT_PREFIX);
@@ -546,6 +551,7 @@ export class Sequencer {
   cacheSupport(): CacheSupport {
     const settings = this.backgroundSettings(BACKGROUND_TIMEOUT_MS);
     return {
+      bytesMax: this.environment.itemCache?.bytesMax,
       observeLocks: (observer) => this.queue.observe(observer),
       mayCache: ({ partition, recordKey }) =>
         this.environment.readCache !== false &&
@@ -590,6 +596,11 @@ export class Sequencer {
     return this.requests.isDiskFull ? this.unfinished.committedWrites() : [];
   }
 
+  /** The size of the values in the cache of latest writes. */
+  get cachedBytes(): number {
+    return this.latest.valueBytes;
+  }
+
   get isRecovered(): boolean {
     return this.recovery.isDone;
   }
@@ -627,6 +638,7 @@ export class Sequencer {
   close(): boolean {
     const isFirst = !this.isClosed;
     this.isClosed = true;
+    this.latest.close();
     this.inDoubtWrites.close();
     this.appliedIntents.removeAll();
     return isFirst && this.isSettled && this.unfinished.size === 0 && this.queue.isIdle;

@@ -14,6 +14,7 @@
  */
 import type { PartitionId, RecordKey } from '../../core/base/address.ts';
 import { ByteReader, ByteWriter } from '../../core/base/bytes.ts';
+import { splitBySize } from '../../core/base/lists.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { isRingletError } from '../../core/errors.ts';
 import type { ItemWrite } from './item.ts';
@@ -77,13 +78,16 @@ export class Transaction {
     if (this.state === 'done') return;
     yield* this.begin(settings);
     const { writes, isReplayed } = this.intent;
-    yield* all<unknown>(
-      writes.map((located) =>
-        isReplayed
-          ? this.replay(located, settings)
-          : this.requests.store(located.location, located.write, settings),
-      ),
-    );
+    // If the writes overflowed the client's queue together, every attempt would fail.
+    for (const group of splitBySize(writes, ({ write }) => write.value?.length ?? 0)) {
+      yield* all<unknown>(
+        group.map((located) =>
+          isReplayed
+            ? this.replay(located, settings)
+            : this.requests.store(located.location, located.write, settings),
+        ),
+      );
+    }
     this.state = 'done';
     this.onDone();
   }

@@ -34,6 +34,7 @@ export function reproducingCommand(
     '--nodes': cluster.nodes,
     '--threads': cluster.threads,
     '--durability': cluster.durability,
+    '--memory-budget': given.memoryBudget,
     '--clients': hasFixedClients ? plan.clients : null,
     '--target': plan.targetPerSecond,
     '--node-capacity': plan.nodeCapacity,

@@ -444,8 +444,13 @@ export class ByteReader {
 /**
  * Allocates memory that all threads can share. Some browsers have no `SharedArrayBuffer`, but
  * Ringlet uses only one thread there, so a plain buffer is enough.
+ *
+ * @param isMapped True for a growable buffer, which V8 maps directly from the operating system.
+ * `malloc` would make all pages of a reused block resident, and keep them after it is freed.
  */
-export function shareMemory(byteLength: number): SharedArrayBuffer {
-  if (typeof SharedArrayBuffer !== 'undefined') return new SharedArrayBuffer(byteLength);
-  return new ArrayBuffer(byteLength) as unknown as SharedArrayBuffer;
+export function shareMemory(byteLength: number, isMapped = false): SharedArrayBuffer {
+  if (typeof SharedArrayBuffer === 'undefined')
+    return new ArrayBuffer(byteLength) as unknown as SharedArrayBuffer;
+  if (!isMapped) return new SharedArrayBuffer(byteLength);
+  return new SharedArrayBuffer(byteLength, { maxByteLength: byteLength });
 }

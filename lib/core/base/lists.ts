@@ -76,3 +76,25 @@ export function withIndex(error: unknown, name: string, index: number): unknown 
   const problem = `${name}[${index}]: ${problemOf(error)}`;
   return new RingletError(code, problem, { definite, cause, advice: adviceOf(error) });
 }
+
+/** The total size of the values that one call writes concurrently. It fits any default queue. */
+const GROUP_BYTES_MAX = 8 * 1024 * 1024;
+
+/** Splits writes into consecutive groups, each of which is small enough to be sent concurrently. */
+export function splitBySize<Item>(
+  items: readonly Item[],
+  bytesOf: (item: Item) => number,
+): Item[][] {
+  const groups: Item[][] = [];
+  let groupBytes = Number.POSITIVE_INFINITY;
+  for (const item of items) {
+    const bytes = bytesOf(item);
+    if (groupBytes + bytes > GROUP_BYTES_MAX) {
+      groups.push([]);
+      groupBytes = 0;
+    }
+    groups.at(-1)!.push(item);
+    groupBytes += bytes;
+  }
+  return groups;
+}

@@ -63,6 +63,14 @@ export interface Background {
    */
   readonly gossipMs: number;
   /**
+   * The time in milliseconds without writes after which a node flushes its write buffer,
+   * truncates its logs, and releases unused memory and disk space. A node that receives only a few
+   * writes does so after four times as long.
+   *
+   * @default 5000
+   */
+  readonly idleMs: number;
+  /**
    * The p99 request latency in milliseconds above which background work is throttled. On a slow
    * machine, the threshold is instead 1.5 times the latency without background work, if that is
    * higher.
@@ -88,6 +96,7 @@ export const defaultBackground: Background = Object.freeze({
   scrubPeriodMs: 86_400_000,
   collectMs: 5000,
   gossipMs: 1000,
+  idleMs: 5000,
   latencyMsMax: 20,
   latencyWindowMs: 60_000,
 });

@@ -7,6 +7,7 @@ import type { Steward } from '../ring/steward.ts';
 import type { Background } from './background.ts';
 import type { Durability } from './durability.ts';
 import type { Limits } from './limits.ts';
+import type { MemoryPlan } from './memory-plan.ts';
 import type { NodeConfig } from './node-options.ts';
 import type { Replication } from './replication.ts';
 
@@ -73,6 +74,8 @@ export interface ClusterConfig {
   readonly background: Background;
   /** The limits on sizes, memory use and queue lengths. */
   readonly limits: Limits;
+  /** The division of `limits.memoryBytesMax` among buffers, caches, queues and heaps. */
+  readonly memory: MemoryPlan;
 }
 
 /** The most worker threads that a cluster can have. */

@@ -8,6 +8,15 @@
  */
 export interface Limits {
   /**
+   * The memory budget in bytes, which all nodes share for write buffers, caches, queued requests and
+   * worker threads. It excludes Node.js itself, the application's objects, and the data of a cluster
+   * with `durability: 'memory'`. A budget that is too small for the nodes or for `valueBytesMax` is
+   * rejected with an error that names the minimum.
+   *
+   * @default 1342177280 (1280 MiB), or 60% of the container's memory limit if that is less
+   */
+  readonly memoryBytesMax: number;
+  /**
    * The maximum size of a key in bytes, up to 65536. String keys are measured as UTF-8.
    *
    * @default 1024
@@ -37,7 +46,7 @@ export interface Limits {
    * The maximum total size in bytes of the values and records in each of a node's mailbox queues,
    * except the control queue.
    *
-   * @default 33554432 (32 MiB)
+   * @default 33554432 (32 MiB), or less with a smaller memory budget
    */
   readonly mailboxBytesMax: number;
   /**
@@ -79,27 +88,28 @@ export interface Limits {
    * The maximum number of requests in one client's queue. Further requests fail with
    * RINGLET_OVERLOADED. With 0, a request fails immediately if the nodes have no capacity for it.
    *
-   * @default 262144
+   * @default 262144, or less with a smaller memory budget
    */
   readonly clientHeldCountMax: number;
   /**
-   * The maximum total size in bytes of the values in one client's queued requests.
+   * The maximum total size in bytes of the values in one client's queued requests. A larger write
+   * is accepted only if no other value is queued.
    *
-   * @default 268435456 (256 MiB)
+   * @default 268435456 (256 MiB), or less with a smaller memory budget
    */
   readonly clientHeldBytesMax: number;
   /**
    * The flow control window between threads: the number of bytes that one thread can send to
    * another before it must wait for an acknowledgment.
    *
-   * @default 8388608 (8 MiB)
+   * @default 8388608 (8 MiB), or less with a smaller memory budget
    */
   readonly linkCreditBytes: number;
   /**
    * The maximum number of bytes that a thread queues while flow control stops it from sending to
    * another thread. Further messages are rejected.
    *
-   * @default 33554432 (32 MiB)
+   * @default 33554432 (32 MiB), or less with a smaller memory budget
    */
   readonly linkBacklogBytes: number;
   /**
@@ -113,22 +123,22 @@ export interface Limits {
    * The maximum number of records in a node's in-memory write buffer, which is flushed to disk in
    * key order. A larger buffer makes writes cheaper.
    *
-   * @default 262144
+   * @default 262144, or more with a larger memory budget
    */
   readonly bufferCountMax: number;
   /**
    * The maximum size in bytes of a node's write buffer, including overwritten records. Each of a
-   * node's two log files grows to about this size, however little data the node holds, which adds
-   * up to 560 MiB for five nodes by default. A smaller value makes writes more expensive.
+   * node's two log files grows to the size of the buffer. The buffer stays smaller if the node holds
+   * little data or has a small share of the memory budget. A smaller value makes writes more expensive.
    *
-   * @default 58720256 (56 MiB)
+   * @default 58720256 (56 MiB), or more with a larger memory budget
    */
   readonly bufferBytesMax: number;
   /**
    * The maximum JavaScript heap size of each worker thread in bytes, at least 32 MiB. A thread that
    * exceeds it is restarted. The Node.js flag `--max-old-space-size` overrides this limit.
    *
-   * @default 4294967296 (4 GiB)
+   * @default 4294967296 (4 GiB), or less with a smaller memory budget
    */
   readonly threadHeapBytesMax: number;
   /**
@@ -184,7 +194,7 @@ export interface Limits {
    * The maximum size in bytes of the unread changes that are buffered for one `map.watch()`
    * iterator. An iterator that falls further behind fails with RINGLET_WATCH_BEHIND.
    *
-   * @default 67108864 (64 MiB)
+   * @default 67108864 (64 MiB), or less with a smaller memory budget
    */
   readonly watchBytesMax: number;
   /**
@@ -199,12 +209,13 @@ export interface Limits {
    * up to 64 GiB. Clients read cached records without sending a message. 0 disables the cache,
    * and also sends every map write through a coordinator.
    *
-   * @default 134217728 (128 MiB)
+   * @default 134217728 (128 MiB), scaled with the memory budget
    */
   readonly sharedBytesMax: number;
 }
 
 export const defaultLimits: Limits = Object.freeze({
+  memoryBytesMax: 1280 * 1024 * 1024,
   keyBytesMax: 1024,
   valueBytesMax: 8 * 1024 * 1024,
   siblingCountMax: 100,
@@ -236,6 +247,9 @@ export const defaultLimits: Limits = Object.freeze({
   sharedBytesMax: 128 * 1024 * 1024,
 });
 
+/** The largest valid size of the read cache. */
+export const SHARED_BYTES_MAX: number = 2 ** 36;
+
 /** The valid ranges of limits. A limit that is not listed here may be any integer of at least 1. */
 export const limitRanges: {
   readonly [Name in keyof Limits]?: readonly [min: number, max: number];
@@ -244,7 +258,7 @@ export const limitRanges: {
   valueBytesMax: [1, 2 ** 30],
   // With a much smaller heap, a worker thread cannot start and would crash the entire process.
   threadHeapBytesMax: [32 * 1024 * 1024, Number.MAX_SAFE_INTEGER],
-  sharedBytesMax: [0, 2 ** 36],
+  sharedBytesMax: [0, SHARED_BYTES_MAX],
   clientHeldCountMax: [0, Number.MAX_SAFE_INTEGER],
 };
 

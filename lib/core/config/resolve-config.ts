@@ -27,6 +27,7 @@ import { type Durability, durabilities } from './durability.ts';
 import { checkTimeout, REQUEST_TIMEOUT_MS_MAX } from './durations.ts';
 import { defaultLimits, type Limits, limitRanges } from './limits.ts';
 import { checkLocationType } from './location.ts';
+import { planMemory } from './memory-plan.ts';
 import { type NodeConfig, resolveNodes } from './node-options.ts';
 import { type Given, pathsOf } from './option-group.ts';
 import { currentQuorums, replicationPaths, resolveClusterReplication } from './replication.ts';
@@ -40,6 +41,8 @@ interface ConfigEnvironment {
   readonly coreCount: number;
   /** A random integer below 2^32, which is the default seed. */
   readonly randomSeed: number;
+  /** The memory limit of the process in bytes. It is 0 or omitted if there is none. */
+  readonly containerBytes?: number;
 }
 
 /** The paths of the options at all levels, suggested for an option that is at the wrong level. */
@@ -125,7 +128,11 @@ export function resolveConfig(
     hedgeAfterMs: resolveHedge(hedgeAfterMs),
     steward: checkOneOf('steward', steward, ['off', 'auto', 'pinned']),
     background: resolveBackground(background, zoneLatencyMs),
-    limits: resolveLimits(limits),
+    ...planMemory(
+      checkLimits(limits),
+      { nodeCount: nodes.length, threadCount: threads, isInMemory: durability === 'memory' },
+      environment.containerBytes,
+    ),
   };
   checkNodeDirectories(config, nodes);
   if (!config.create && config.dataDir === null) {
@@ -212,11 +219,15 @@ function defaultPartitionCount(nodeCount: number): number {
   return count;
 }
 
-function resolveLimits(limits: Given<Limits>): Limits {
-  return resolveNumbers('limit', limits, defaultLimits, (name, value) => {
+/** Validates the limits, and returns those that are set. */
+function checkLimits(limits: Given<Limits>): Partial<Limits> {
+  const checked = resolveNumbers('limit', limits, defaultLimits, (name, value) => {
     const [min, max] = limitRanges[name] ?? [1, Number.MAX_SAFE_INTEGER];
     return checkInteger(`limits.${name}`, value, min, max);
   });
+  return Object.fromEntries(
+    Object.entries(checked).filter(([name]) => limits[name as keyof Limits] !== undefined),
+  );
 }
 
 function resolveBackground(background: Given<Background>, zoneLatencyMs: number): Background {

@@ -165,6 +165,10 @@ export class Mailbox {
     this.limits = limits;
   }
 
+  get bytes(): number {
+    return this.control.bytes + this.readsAndReplies.bytes + this.data.bytes + this.requests.bytes;
+  }
+
   get count(): number {
     return this.control.count + this.readsAndReplies.count + this.data.count + this.requests.count;
   }

@@ -6,6 +6,10 @@
  * The memory consists of a ring buffer of records and an index. The index is a set-associative hash
  * table: each key maps to one set and can use any of its seven slots.
  *
+ * The nodes of a thread share one buffer, so a join needs no further memory. Each entry belongs to
+ * one node. The operating system allocates a page when it is first written, so the ring buffer
+ * wraps early instead of growing if most of its entries have been invalidated.
+ *
  * Reads are lock-free. A reader copies a record and then verifies that the writer has not wrapped
  * around to it in the meantime. Readers ignore the oldest eighth of the buffer, so that the node
  * does not overwrite what they are reading.
@@ -13,37 +17,51 @@
  * Invariants:
  * 1. If a record or its digest is found in the cache, the node's store has that record, committed
  *    and durable.
- * 2. Each cache has a single writer, which is its node.
+ * 2. Each buffer has a single writer, which is the thread of its nodes.
  */
-import type { PartitionId, RecordKey } from '../base/address.ts';
+import {
+  type ActorAddress,
+  NODE_COUNT_MAX,
+  type PartitionId,
+  type RecordKey,
+} from '../base/address.ts';
 import { allocateBytes, shareMemory } from '../base/bytes.ts';
 import { hashString } from '../base/hash.ts';
 import type { Digest } from '../store/digest.ts';
 import type { Commits } from '../store/partition-store.ts';
 
 /**
- * The size of the header. The cache is an array of 32-bit words: a header with the `END` and
- * `IS_USED` fields, then the index, then the ring buffer.
+ * The size of the header. The cache is an array of 32-bit words: a header with the following
+ * fields, then the index, then the ring buffer.
  */
-const HEAD_WORDS = 16;
+const HEAD_WORDS = 32;
 const END = 0;
-const IS_USED = 1;
+/**
+ * The number of words of the ring buffer that have ever been written. This field and the next ones
+ * are in a CPU cache line that readers do not need.
+ */
+const HIGH_WATER = 16;
+/** The number of words of the current lap that belong to invalidated entries. */
+const GARBAGE = 17;
+/** The number of the set that was swept last. */
+const SWEPT = 18;
 
 /**
  * The size in words of one set in the cache's index. A set fills one CPU cache line. It has seven
- * slots, each with a hash and a position. The next word holds the store's commit number at the last
- * write to any key of the set.
+ * slots, each with a tag and a position. A tag is the key's hash, with the node in its low bits.
  */
 const SET_WORDS = 16;
 const SLOT_WORDS = 2;
-const WRITTEN = 14;
+const SLOTS_END = 14;
+const NODE_MASK = NODE_COUNT_MAX - 1;
 
 /**
  * The size of an entry's header in the ring buffer, and the offsets of its fields. The key and the
  * record follow it, each aligned to a word.
  */
 const ENTRY_WORDS = 5;
-const PARTITION = 0;
+/** The node in the high 16 bits, and the partition in the low ones. */
+const OWNER = 0;
 const KEY_LENGTH = 1;
 /** The length is 0 if the entry has only a digest. */
 const RECORD_LENGTH = 2;
@@ -63,17 +81,41 @@ const SET_BYTES = 4 * SET_WORDS * (1 + LOG_PART);
 const SET_COUNT_MIN = 32;
 const SET_COUNT_MAX = 2 ** 24;
 
+/** The size of the largest buffer that {@link createReadCache} returns. */
+export const READ_CACHE_BYTES_MAX = SET_COUNT_MAX * SET_BYTES;
+
+/**
+ * The fraction of invalidated entries at which the ring buffer wraps early. That evicts the other
+ * entries, so it adds at most one miss for every three that writes have caused.
+ */
+const GARBAGE_FRACTION_MAX = 0.75;
+/**
+ * A lap takes at least 1 MiB and a sixteenth of the ring buffer, so that positions are not reused
+ * too soon.
+ */
+const LAP_WORDS_MIN = 2 ** 18;
+const LAP_FRACTION_MIN = 1 / 16;
+
+/** The maximum number of key groups for which a node tracks the last write. */
+const WRITE_GROUP_COUNT_MAX = 16_384;
+
 /** The largest record that a loop copies faster than `TypedArray.set`. */
 const LOOP_BYTES_MAX = 512;
 
 /**
- * Allocates the memory for one node's read cache. Its size is at most `bytesMax`, but at least
+ * Allocates the memory for one thread's read cache. Its size is at most `bytesMax`, but at least
  * about 18 KiB.
  */
 export function createReadCache(bytesMax: number): SharedArrayBuffer {
   const fittingCount = Math.floor((bytesMax - 4 * HEAD_WORDS) / SET_BYTES);
   const setCount = Math.min(SET_COUNT_MAX, Math.max(SET_COUNT_MIN, fittingCount));
-  return shareMemory(4 * HEAD_WORDS + setCount * SET_BYTES);
+  return shareMemory(4 * HEAD_WORDS + setCount * SET_BYTES, setCount > SET_COUNT_MIN);
+}
+
+/** Returns an upper bound on the resident memory of a buffer from {@link createReadCache}. */
+export function readCacheUsedBytes(buffer: SharedArrayBuffer): number {
+  const usedWords = new Uint32Array(buffer, 0, HEAD_WORDS)[HIGH_WATER]!;
+  return usedWords === 0 ? 0 : 4 * usedWords + Math.floor(buffer.byteLength / (1 + LOG_PART));
 }
 
 export function hashCacheKey(partition: PartitionId, key: RecordKey): number {
@@ -101,7 +143,14 @@ function wordsOf(byteCount: number): number {
   return (byteCount + 3) >>> 2;
 }
 
+function entryWords(keyLength: number, recordLength: number): number {
+  return ENTRY_WORDS + wordsOf(keyLength) + wordsOf(recordLength);
+}
+
+/** One node's entries in a buffer from {@link createReadCache}. */
 export class ReadCache {
+  private readonly node: ActorAddress;
+  private readonly buffer: SharedArrayBuffer;
   private readonly words: Int32Array;
   private readonly bytes: Uint8Array;
   private readonly setCount: number;
@@ -119,12 +168,18 @@ export class ReadCache {
   /** The size of the record that {@link find} last found, and its offset in bytes. */
   private recordLength = 0;
   private recordStart = 0;
-  /** The number of the set that {@link sweep} last visited. */
-  private sweptSet = 0;
+  /**
+   * The store's commit number at the last write to each group of keys. Only the node needs it, so it
+   * is created on first use.
+   */
+  private lastWrites: Int32Array | null = null;
 
-  constructor(buffer: SharedArrayBuffer) {
-    this.words = new Int32Array(buffer);
-    this.bytes = new Uint8Array(buffer);
+  constructor(buffer: SharedArrayBuffer, node: ActorAddress) {
+    this.node = node;
+    this.buffer = buffer;
+    // Without a fixed length, views of a growable buffer are slower.
+    this.words = new Int32Array(buffer, 0, buffer.byteLength / 4);
+    this.bytes = new Uint8Array(buffer, 0, buffer.byteLength);
     const logWords = ((this.words.length - HEAD_WORDS) * LOG_PART) / (LOG_PART + 1);
     this.logStart = this.words.length - logWords;
     this.logWords = logWords;
@@ -137,10 +192,29 @@ export class ReadCache {
 
   /** Removes the entries that the node cached before it restarted. */
   clear(): void {
-    // A cache that was never used is not zeroed, because writing to it would make the operating
-    // system allocate its pages.
-    if (this.words[IS_USED] === 1) this.words.fill(0, HEAD_WORDS, this.logStart);
-    this.words[IS_USED] = 1;
+    const { words, logStart, node } = this;
+    this.lastWrites = null;
+    if (words[HIGH_WATER] === 0) return;
+    for (let slot = HEAD_WORDS; slot < logStart; slot += SLOT_WORDS) {
+      if ((words[slot]! & NODE_MASK) === node) this.discard(slot);
+    }
+  }
+
+  private get writeGroups(): Int32Array {
+    this.lastWrites ??= new Int32Array(Math.min(this.setCount, WRITE_GROUP_COUNT_MAX));
+    return this.lastWrites;
+  }
+
+  /** Empties a slot, and counts its entry as garbage. */
+  private discard(slot: number): void {
+    const { words } = this;
+    const position = words[slot + 1]!;
+    if (position === 0) return;
+    Atomics.store(words, slot + 1, 0);
+    const isInCurrentLap = ((position ^ words[END]!) & ~this.logMask) === 0;
+    if (!isInCurrentLap) return;
+    const start = this.startOf(position);
+    words[GARBAGE]! += entryWords(words[start + KEY_LENGTH]!, words[start + RECORD_LENGTH]!);
   }
 
   /**
@@ -149,21 +223,23 @@ export class ReadCache {
    * @param commitNumber The store's last commit.
    */
   invalidate(partition: PartitionId, key: RecordKey, commitNumber: number): void {
-    const { words } = this;
+    const { words, writeGroups } = this;
     const hash = hashCacheKey(partition, key);
+    writeGroups[(hash & 0x7fffffff) % writeGroups.length] = commitNumber;
+    if (words[HIGH_WATER] === 0) return;
     const set = this.setOf(hash);
-    words[set + WRITTEN] = commitNumber;
-    for (let slot = set; slot < set + WRITTEN; slot += SLOT_WORDS) {
-      if (words[slot] === hash) Atomics.store(words, slot + 1, 0);
+    const tag = this.tagOf(hash);
+    for (let slot = set; slot < set + SLOTS_END; slot += SLOT_WORDS) {
+      if (words[slot] === tag) this.discard(slot);
     }
   }
 
   /** Caches a record or its digest, unless its last modification may not be durable yet. */
   offer(partition: PartitionId, key: RecordKey, entry: CacheEntry, commits: Commits): void {
-    const { words } = this;
+    const { words, writeGroups } = this;
     const hash = hashCacheKey(partition, key);
     const set = this.setOf(hash);
-    if (isPending(words[set + WRITTEN]!, commits)) return;
+    if (isPending(writeGroups[(hash & 0x7fffffff) % writeGroups.length]!, commits)) return;
     const cached = this.find(hash, partition, key);
     // An old entry is replaced, because its eviction would soon make the new entries of the other
     // nodes useless.
@@ -172,8 +248,8 @@ export class ReadCache {
     if (position === 0) return;
     this.sweep(position);
     const slot = this.chooseSlot(set, position, cached);
-    Atomics.store(words, slot + 1, 0);
-    Atomics.store(words, slot, hash);
+    this.discard(slot);
+    Atomics.store(words, slot, this.tagOf(hash));
     Atomics.store(words, slot + 1, position);
   }
 
@@ -191,17 +267,20 @@ export class ReadCache {
     const { words, bytes, logMask, logStart, logWords } = this;
     const { record } = entry;
     const recordLength = record === null ? 0 : record.length;
-    const length = ENTRY_WORDS + wordsOf(key.length) + wordsOf(recordLength);
+    const length = entryWords(key.length, recordLength);
     if (8 * length >= logWords) return 0;
     let position = words[END]!;
-    if ((position & logMask) + length > logWords) position = ((position | logMask) + 1) | 0;
+    if (this.shouldWrap((position & logMask) + length)) position = ((position | logMask) + 1) | 0;
     // Position 0 is reserved to mean "no entry", so it is skipped when the counter wraps.
     if (position === 0) position = logMask + 1;
     // The new end is published first, so that readers see it before any entry is overwritten.
     Atomics.store(words, END, (position + length) | 0);
-    const start = logStart + (position & logMask);
+    const offset = position & logMask;
+    if (offset === 0) words[GARBAGE] = 0;
+    if (offset + length > words[HIGH_WATER]! >>> 0) words[HIGH_WATER] = offset + length;
+    const start = logStart + offset;
     const { high, low } = entry.digest;
-    words[start + PARTITION] = partition;
+    words[start + OWNER] = (this.node << 16) | partition;
     words[start + KEY_LENGTH] = key.length;
     words[start + RECORD_LENGTH] = recordLength;
     words[start + DIGEST_HIGH] = high;
@@ -213,6 +292,14 @@ export class ReadCache {
     return position;
   }
 
+  /** True if an entry that would end at this offset should start the next lap instead. */
+  private shouldWrap(end: number): boolean {
+    const { words, logWords } = this;
+    if (end > logWords) return true;
+    const freeEnd = Math.max(words[HIGH_WATER]! >>> 0, LAP_WORDS_MIN, LAP_FRACTION_MIN * logWords);
+    return end > freeEnd && words[GARBAGE]! > GARBAGE_FRACTION_MAX * end;
+  }
+
   /**
    * Returns the slot for a new entry, which is the one with the oldest entry if none is available.
    *
@@ -222,7 +309,7 @@ export class ReadCache {
     const { words } = this;
     let oldest = set;
     let greatestAge = -1;
-    for (let slot = set; slot < set + WRITTEN; slot += SLOT_WORDS) {
+    for (let slot = set; slot < set + SLOTS_END; slot += SLOT_WORDS) {
       const other = words[slot + 1]!;
       if (other === replaced) return slot;
       const age = (position - other) >>> 0;
@@ -237,9 +324,9 @@ export class ReadCache {
    */
   private sweep(position: number): void {
     const { words } = this;
-    this.sweptSet = (this.sweptSet + 1) % this.setCount;
-    const set = this.setOf(this.sweptSet);
-    for (let slot = set; slot < set + WRITTEN; slot += SLOT_WORDS) {
+    words[SWEPT] = (words[SWEPT]! + 1) % this.setCount;
+    const set = HEAD_WORDS + words[SWEPT] * SET_WORDS;
+    for (let slot = set; slot < set + SLOTS_END; slot += SLOT_WORDS) {
       const other = words[slot + 1]!;
       const isOverwritten = other !== 0 && (position - other) >>> 0 > this.readableWords;
       if (isOverwritten) Atomics.store(words, slot + 1, 0);
@@ -256,8 +343,9 @@ export class ReadCache {
   find(hash: number, partition: PartitionId, key: RecordKey): number {
     const { words } = this;
     const set = this.setOf(hash);
-    for (let slot = set; slot < set + WRITTEN; slot += SLOT_WORDS) {
-      if (words[slot] !== hash) continue;
+    const tag = this.tagOf(hash);
+    for (let slot = set; slot < set + SLOTS_END; slot += SLOT_WORDS) {
+      if (words[slot] !== tag) continue;
       const position = Atomics.load(words, slot + 1);
       if (position !== 0 && this.isOf(position, partition, key)) return position;
     }
@@ -267,7 +355,7 @@ export class ReadCache {
   private isOf(position: number, partition: PartitionId, key: RecordKey): boolean {
     const { words, bytes } = this;
     const start = this.startOf(position);
-    if (words[start + PARTITION] !== partition) return false;
+    if (words[start + OWNER] !== ((this.node << 16) | partition)) return false;
     const recordLength = words[start + RECORD_LENGTH]!;
     // If the entry was overwritten concurrently, its size fields are garbage and must not be used.
     if (words[start + KEY_LENGTH] !== key.length || !this.isIntact(position)) return false;
@@ -311,7 +399,7 @@ export class ReadCache {
   read(): Uint8Array {
     const { bytes, recordLength, recordStart: start } = this;
     const record = allocateBytes(recordLength);
-    if (recordLength > LOOP_BYTES_MAX) record.set(bytes.subarray(start, start + recordLength));
+    if (recordLength > LOOP_BYTES_MAX) record.set(new Uint8Array(this.buffer, start, recordLength));
     else for (let index = 0; index < recordLength; index++) record[index] = bytes[start + index]!;
     return record;
   }
@@ -321,6 +409,10 @@ export class ReadCache {
   }
 
   private setOf(hash: number): number {
-    return HEAD_WORDS + ((hash & 0x7fffffff) % this.setCount) * SET_WORDS;
+    return HEAD_WORDS + (((hash + this.node) & 0x7fffffff) % this.setCount) * SET_WORDS;
+  }
+
+  private tagOf(hash: number): number {
+    return (hash & ~NODE_MASK) | this.node;
   }
 }

@@ -16,6 +16,7 @@ import { Cluster, type MapStore } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { checkLocalPath } from '../../terminal/local-paths.ts';
 import { remarkOnLostData } from '../../terminal/lost-data.ts';
+import { withMemoryBudget } from '../../terminal/memory-option.ts';
 import { remarkOnMigration } from '../../terminal/migration-progress.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
 import { endpointOf } from '../api-client.ts';
@@ -125,7 +126,7 @@ async function openDirectory(dataDir: string, opening: Opening): Promise<OpenedS
         dataDir,
         shared: true,
         host,
-        ...own,
+        ...withMemoryBudget(own, opening),
         ...remarkOnMigration(output),
       });
       remarkOnLostData(opened, output);

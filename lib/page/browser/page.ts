@@ -106,6 +106,7 @@ export function showCluster(source: ViewSource): void {
     // Nodes that have left the cluster are dropped from the selection.
     chosen = new Set(next.nodes.map(({ id }) => id).filter((id) => chosen.has(id)));
     setText(byId('summary'), summaryOf(next));
+    setText(byId('memory'), next.memory === undefined ? '' : `Memory: ${next.memory}`);
     if (next.journal !== null) showActivityLog(byId('journal'), next.journal);
     charts.add(next.requests);
     render();

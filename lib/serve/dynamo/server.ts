@@ -15,7 +15,7 @@ import type { IncomingMessage, RequestListener, Server, ServerResponse } from 'n
 import type { Socket } from 'node:net';
 import { type FaultDraws, noFaults } from '../faults.ts';
 import { authorityOf, closeServer, listenLocally } from '../loopback.ts';
-import { MemoryBudget } from '../memory-budget.ts';
+import { MemoryBudget, serverBudgetOf } from '../memory-budget.ts';
 import { DYNAMO_PORT } from '../ports.ts';
 import { DynamoError } from './errors.ts';
 import { FastPathConnection } from './fast-path-connection.ts';
@@ -56,7 +56,7 @@ export interface DynamoServerOptions {
   /**
    * The memory limit for all in-flight requests and their responses, in bytes. A request that
    * exceeds it is rejected, and a request whose result might exceed it waits for others to finish.
-   * @default 268435456
+   * @default the cluster's `limits.clientHeldBytesMax`, but from 64 to 256 MiB
    */
   readonly memoryBytesMax?: number | undefined;
   /**
@@ -104,7 +104,7 @@ export class DynamoServer {
     {
       port = DYNAMO_PORT,
       host,
-      memoryBytesMax,
+      memoryBytesMax = serverBudgetOf(cluster.config?.limits),
       keepAliveMs = KEEP_ALIVE_MS,
       faults = noFaults,
       check,

@@ -6,7 +6,7 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import { type FaultDraws, noFaults, undisturbed } from '../faults.ts';
 import { authorityOf, closeServer, listenLocally } from '../loopback.ts';
-import { MemoryBudget } from '../memory-budget.ts';
+import { MemoryBudget, serverBudgetOf } from '../memory-budget.ts';
 import { REDIS_PORT } from '../ports.ts';
 import type { ClientState } from './commands/command.ts';
 import { Connection, type ServerState } from './connection.ts';
@@ -29,7 +29,7 @@ export interface RedisServerOptions {
    * The memory limit for the requests and replies of all connections, in bytes. A command whose
    * reply would exceed it fails with `OOM` and changes nothing. A connection whose requests exceed
    * it is closed.
-   * @default 268435456
+   * @default the cluster's `limits.clientHeldBytesMax`, but from 64 to 256 MiB
    */
   readonly memoryBytesMax?: number;
   /**
@@ -68,7 +68,7 @@ export class RedisServer {
       port = REDIS_PORT,
       host,
       map = 'redis',
-      memoryBytesMax,
+      memoryBytesMax = serverBudgetOf(cluster.config.limits),
       reads = 'last',
       faults = noFaults,
     } = options;

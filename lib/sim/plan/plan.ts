@@ -79,7 +79,7 @@ const plannedLimits = [
  */
 export interface Plan
   extends Replication,
-    Background,
+    Omit<Background, 'idleMs'>,
     Pick<Limits, (typeof plannedLimits)[number]>,
     Pick<ClusterConfig, 'readRepairSample' | 'hedgeAfterMs' | 'steward'> {
   /** The seed for all random choices in the run. */
@@ -291,7 +291,10 @@ export function fitPlan(plan: Plan): Plan {
 /** Returns the cluster options that a plan specifies. */
 export function clusterOptionsOf(plan: Plan): ClusterOptions {
   const { nodes, threads, partitions, n, r, w, pr, pw, strict, hedgeAfterMs } = plan;
-  const periods = Object.keys(defaultBackground) as (keyof Background)[];
+  // A simulated store has no idle cleanup.
+  const periods = (Object.keys(defaultBackground) as (keyof Background)[]).filter(
+    (name) => name !== 'idleMs',
+  );
   return {
     nodes,
     threads,

@@ -190,7 +190,8 @@ export class NodeHost {
       after: (durationMs, action) => schedule(clock.nowMs + durationMs, action),
     });
     this.machines.push(machine);
-    memory.addNode(address);
+    // A simulated node has its own buffer, as if it were alone on a thread.
+    memory.addNode(address, address);
     this.running.push(null);
     this.names.push(nodeId);
     this.nodes = Object.freeze([...this.nodes, address]);

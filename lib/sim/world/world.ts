@@ -125,7 +125,7 @@ export interface WorldOptions extends ClusterOptions {
  * Requests the smallest possible shared-memory read cache. It fills quickly, so that evictions are
  * tested.
  */
-const READ_CACHE_BYTES = 0;
+const READ_CACHE_SIZE = { bytesMax: 0, nodeCount: 1, threadCount: 1 };
 
 /** The initial wall-clock time, which is an arbitrary fixed Unix time. */
 const WALL_START_MS = 1_767_225_600_000;
@@ -209,7 +209,7 @@ export class World {
     if (observer.onVerdict !== undefined) {
       this.observeNetwork(everything, (event) => observer.onVerdict?.(event));
     }
-    this.memory = new HostReadCaches(readsDirectly ? READ_CACHE_BYTES : null);
+    this.memory = new HostReadCaches(readsDirectly ? READ_CACHE_SIZE : null);
     if (zoneLatencyMs > 0) this.memory.setWatched(true);
     this.router = this.createRouter(clients);
     this.threads = Array.from({ length: threadCountOf(config) }, (_, index) =>

@@ -1,6 +1,7 @@
 /** The items of the fault matrix. An item's ID and version determine its key and its value. */
 import { type RecordKey, splitRecordKey } from '../../../lib/core/base/address.ts';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
+import { neverIdle } from '../../helpers/store/never-idle.ts';
 
 export const ids: readonly number[] = Array.from({ length: 240 }, (_, id) => id);
 export const COLOR_COUNT = 8;
@@ -49,9 +50,14 @@ export function openCluster(options: ClusterOptions): Promise<Cluster> {
   return Cluster.open({
     threads: 0,
     warmUpMs: 0,
-    // Concurrent rounds slow down each other's requests, which would throttle the repairs.
-    background: { latencyMsMax: 60_000 },
     ...options,
+    background: {
+      // Concurrent rounds slow down each other's requests, which would throttle the repairs.
+      latencyMsMax: 60_000,
+      // An idle node would remove the log entries and free pages that a round is about to damage.
+      ...neverIdle.background,
+      ...options.background,
+    },
     limits: { sharedBytesMax: 2 ** 20, ...options.limits },
   });
 }

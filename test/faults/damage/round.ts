@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import Database from 'better-sqlite3';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { type Cluster, type ClusterOptions, isRingletError } from '../../../lib/index.ts';
+import { PAUSE_MS_MAX, SHORT_IDLE_MS, SMALL_BUDGET_BYTES } from '../supervisor/small-budget.ts';
 import { type Case, isLog, isPermanent } from './cases.ts';
 import { Injector } from './injector.ts';
 import { ids, openCluster, writeItem } from './items.ts';
@@ -43,6 +44,8 @@ export class Round {
   private readonly injector: Injector;
   private readonly options: ClusterOptions;
   private readonly unwritten: Set<number>;
+  /** The length of the round's idle period, or 0 if it has none. */
+  private readonly pauseMs: number;
 
   constructor(plan: RoundPlan, templates: readonly Template[], observer: RoundObserver) {
     const { place, moment, nodeCount } = plan.case;
@@ -74,13 +77,21 @@ export class Round {
     });
     // The injector can parse the files of running nodes only if those run on its own thread.
     const threads = moment === 'closed' ? 1 : 0;
+    // The ledger cannot track records that a flush moves through an unreadable block.
+    const mayFlush = plan.case.fault !== 'unreadable block';
     // A small write buffer makes the nodes flush and checkpoint during the fault.
-    const limits =
-      plan.case.fault !== 'unreadable block' && random.chance(0.5) ? { bufferCountMax: 32 } : {};
+    const limits = mayFlush && random.chance(0.5) ? { bufferCountMax: 32 } : {};
+    const budgetRandom = new Prng(plan.seed).split('budget');
+    const hasSmallBudget = budgetRandom.chance(0.5);
+    // The place must still exist when the fault is injected.
+    const keepsPlace = moment === 'closed' || !(isLog(place) || place === 'free list page');
+    const becomesIdle = hasSmallBudget && keepsPlace && mayFlush;
+    this.pauseMs = becomesIdle ? SHORT_IDLE_MS + budgetRandom.int(PAUSE_MS_MAX) : 0;
     this.options = {
       dataDir,
       threads,
-      limits,
+      limits: { ...limits, ...(hasSmallBudget && { memoryBytesMax: SMALL_BUDGET_BYTES }) },
+      ...(becomesIdle && { background: { idleMs: SHORT_IDLE_MS } }),
       readCache: random.chance(0.7),
       requestTimeoutMs: 10_000,
     };
@@ -135,6 +146,10 @@ export class Round {
     const isCrashing = this.random.chance(isLog(this.case.place) ? 0.7 : 0.2);
     if (this.random.chance(0.5)) await readAll(cluster, this.ledger, this.random.chance(0.5));
     await this.write(cluster);
+    if (this.pauseMs > 0) {
+      this.observer.count('idle periods');
+      await sleep(this.pauseMs);
+    }
     if (this.case.fault === 'full disk') {
       await this.awaitReads(cluster, 'on a full disk', true);
       await this.heal(() => checkExport(cluster, this.ledger));

@@ -27,7 +27,7 @@ function linkKey(chain: string, index: number): string {
 
 /**
  * Runs the workload until `isOver` returns true.
- * @param run An ID that differs for each process that opens the data directory.
+ * @param run An ID that differs for each call on the same data directory.
  */
 export async function writeLedger(
   cluster: Cluster,

@@ -2,7 +2,7 @@
  * Continuous backup: in each round, an application and its data directory are destroyed
  * under load while `ringlet backup --follow` runs. Before that, the application and the follower
  * may be killed or stopped, and restarted. The backup must be intact, a consistent snapshot, and at
- * most a few seconds old.
+ * most a few seconds old. With a small memory budget, the application is also idle at each step.
  */
 
 import fs from 'node:fs';
@@ -12,6 +12,14 @@ import type { Prng } from '../../../lib/core/base/prng.ts';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
 import { runBriefly } from '../../helpers/command/command.ts';
 import { FollowerProcess, type PrintedEvent } from '../../helpers/follow/follower-process.ts';
+import {
+  addBudgetFlag,
+  type BudgetOptions,
+  hasSmallBudget,
+  leaveIdle,
+  SHORT_IDLE_MS,
+  SMALL_BUDGET_BYTES,
+} from '../supervisor/small-budget.ts';
 import type { Suite } from '../supervisor/suite.ts';
 import { readLedger } from './ledger.ts';
 
@@ -22,14 +30,16 @@ const AGE_MS_MAX = 5000;
 
 const allSteps = ['kill application', 'close application', 'kill follower', 'close follower'];
 
-export const suite: Suite<{ ageMsMax?: number }> = {
+export const suite: Suite<BudgetOptions & { ageMsMax?: number }> = {
   workload: new URL('./workload.ts', import.meta.url),
   rounds: 50,
   roundsPerCluster: 1,
-  setUp(run, { ageMsMax = AGE_MS_MAX }) {
+  flags: addBudgetFlag,
+  setUp(run, { ageMsMax = AGE_MS_MAX, ...given }, round) {
     const { dataDir, random, report } = run;
     const target = path.join(run.directory, 'backup');
-    const options = drawOptions(dataDir, random);
+    const isSmall = hasSmallBudget(given, round);
+    const options = drawOptions(dataDir, random, isSmall);
     const steps = Array.from({ length: random.int(3) }, () => random.pick(allSteps));
     const isFollowerKilled = random.chance(0.5);
     const pausesMs = [0, ...steps].map(() => random.int(STEP_MS_MAX));
@@ -57,6 +67,7 @@ export const suite: Suite<{ ageMsMax?: number }> = {
       if (hasBothCopies) await nextEvent('advanced');
       for (const [index, step] of steps.entries()) {
         await setTimeout(pausesMs[index]);
+        if (isSmall) await leaveIdle(run, application);
         if (step.endsWith('application')) {
           await application.stop(step.startsWith('kill') ? 'kill' : 'close');
           application = await run.spawn(options);
@@ -65,7 +76,12 @@ export const suite: Suite<{ ageMsMax?: number }> = {
         } else {
           await follower.end(step.startsWith('kill') ? 'SIGKILL' : 'SIGTERM');
           follower = await startFollower();
+          if (isSmall) await application.ask('resume');
         }
+      }
+      if (isSmall) {
+        await leaveIdle(run, application);
+        if (random.chance(0.7)) await application.ask('resume');
       }
       await setTimeout(pausesMs.at(-1));
       destroyedMs = Date.now();
@@ -99,7 +115,10 @@ export const suite: Suite<{ ageMsMax?: number }> = {
     const cluster = `nodes=${options.nodes} threads=${options.threads} durability=${options.durability}`;
     const end = isFollowerKilled ? 'destroy source and kill follower' : 'destroy source';
     return {
-      faults: () => ({ name: [cluster, ...steps, end].join(', '), inject }),
+      faults: () => ({
+        name: [cluster, ...(isSmall ? ['small budget'] : []), ...steps, end].join(', '),
+        inject,
+      }),
       checker: {
         onEntry({ text, wallMs }) {
           if (text.startsWith('link ')) acknowledged.set(text.slice('link '.length), wallMs);
@@ -114,7 +133,7 @@ function momentOf({ moment }: PrintedEvent): number {
   return moment === undefined ? 0 : Date.parse(moment);
 }
 
-function drawOptions(dataDir: string, random: Prng): ClusterOptions {
+function drawOptions(dataDir: string, random: Prng, isSmall: boolean): ClusterOptions {
   // With small buffers, a store rotates its WAL many times between two passes of the follower.
   const limits = random.chance(0.5) ? { bufferBytesMax: 256 * 1024 } : {};
   const nodes = [1, 3, 5, 8][random.int(4)]!;
@@ -126,7 +145,8 @@ function drawOptions(dataDir: string, random: Prng): ClusterOptions {
     threads: Math.min(nodes, 1 + random.int(2)),
     durability: random.chance(0.5) ? 'full' : 'normal',
     shared: random.chance(0.25),
-    limits,
+    limits: { ...limits, ...(isSmall && { memoryBytesMax: SMALL_BUDGET_BYTES }) },
+    ...(isSmall && { background: { idleMs: SHORT_IDLE_MS } }),
   };
 }
 

@@ -5,15 +5,23 @@ import { writeLedger } from './ledger.ts';
 
 const { name, random, settings } = workloadContext<ClusterOptions>();
 const cluster = await Cluster.open(settings);
-const firstLink = Promise.withResolvers<void>();
-let isOver = false;
-const onLink = (key: string) => firstLink.resolve(record(`link ${key}`));
-const writing = writeLedger(cluster, name, random, () => isOver, onLink);
-await firstLink.promise;
-serveCommands({
-  async close() {
-    isOver = true;
-    await writing;
-    await cluster.close();
-  },
-});
+let isPaused = false;
+let runCount = 0;
+let writing: Promise<void>;
+
+/** Starts new chains, and waits for the first acknowledgment. */
+function resume(): Promise<void> {
+  const firstLink = Promise.withResolvers<void>();
+  const onLink = (key: string) => firstLink.resolve(record(`link ${key}`));
+  isPaused = false;
+  writing = writeLedger(cluster, `${name}.${runCount++}`, random, () => isPaused, onLink);
+  return firstLink.promise;
+}
+
+function pause(): Promise<void> {
+  isPaused = true;
+  return writing;
+}
+
+await resume();
+serveCommands({ pause, resume, close: () => pause().then(() => cluster.close()) });

@@ -3,7 +3,8 @@
  * all items again.
  *
  * Both reads must agree, because nothing was written between them. The two items of a transaction
- * must be equal, and each global index must match its table.
+ * must be equal, and each global index must match its table. No document may be older than its last
+ * acknowledged version.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
@@ -20,13 +21,10 @@ export const TABLE = 'orders';
 /** The table attributes that each have a global index. */
 export const INDEXED = ['status', 'city'] as const;
 
-/** The cluster options of both the killed process and the checker. */
-export const killedOptions = {
-  nodes: 3,
-  threads: 1,
-  requestTimeoutMs: 60_000,
-  controlTimeoutMs: 300_000,
-} satisfies ClusterOptions;
+export interface VersionedDocument {
+  readonly version: number;
+  readonly text: string;
+}
 
 /** The time within which the indexes must catch up with their table. */
 const INDEX_MS_MAX = 60_000;
@@ -35,8 +33,12 @@ const INDEX_MS_MAX = 60_000;
 type Values = ReadonlyMap<string, string | null>;
 
 /** Returns the problems found after a round. */
-export async function checkRecovery(dataDir: string, round: number): Promise<string[]> {
-  await using cluster = await Cluster.open({ dataDir, ...killedOptions });
+export async function checkRecovery(
+  options: ClusterOptions,
+  round: number,
+  versions: ReadonlyMap<string, number>,
+): Promise<string[]> {
+  await using cluster = await Cluster.open(options);
   const keys = Array.from({ length: KEY_COUNT }, (_, index) => [`k${index}`, `${round}.${index}`]);
   const served = await serve(cluster, { port: 0 });
   const client = new DynamoDBClient(settingsOf(served.url));
@@ -45,12 +47,14 @@ export async function checkRecovery(dataDir: string, round: number): Promise<str
     const read = () => readAll(cluster, redis, keys.flat());
     const first = await read();
     const tables = await readTables(client);
+    const losses = await findLostWrites(cluster, versions);
     await cluster.repair();
     const changes = [
       ...differences(first, await read()),
       ...differences(tables.items, (await readTables(client)).items),
     ];
     return [
+      ...losses,
       ...changes.map((change) => `an item changed without a write: ${change}`),
       ...mismatches(first, 'pairs a', 'pairs b', 'a transaction was applied partially'),
       ...mismatches(first, 'items', 'listed', 'a scan differs from a read'),
@@ -60,6 +64,18 @@ export async function checkRecovery(dataDir: string, round: number): Promise<str
     client.destroy();
     await served.close();
   }
+}
+
+async function findLostWrites(
+  cluster: Cluster,
+  versions: ReadonlyMap<string, number>,
+): Promise<string[]> {
+  const documents = await cluster.map<VersionedDocument>('documents').getMany([...versions.keys()]);
+  return [...versions].flatMap(([key, version], index) => {
+    const found = documents[index]?.version ?? 0;
+    if (found >= version) return [];
+    return `an acknowledged write is lost: document ${key} has version ${found}, not ${version}`;
+  });
 }
 
 async function readAll(cluster: Cluster, redis: Redis, keys: readonly string[]): Promise<Values> {

@@ -1,23 +1,26 @@
 /**
  * A process that performs every kind of atomic write until it is killed: map writes, transactions,
- * writes to a DynamoDB table with two global indexes, and Redis commands.
+ * writes to a DynamoDB table with two global indexes, and Redis commands. It also writes large
+ * documents, which fill small write buffers, and logs each as `document KEY VERSION`.
  */
 
 import { CreateTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { DeleteCommand, DynamoDBDocumentClient, PutCommand } from '@aws-sdk/lib-dynamodb';
 import { Redis } from 'ioredis';
-import { Cluster } from '../../../lib/index.ts';
+import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
 import { serve } from '../../../lib/serve/serve.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
-import { serveCommands, workloadContext } from '../supervisor/workload.ts';
-import { INDEXED, KEY_COUNT, killedOptions, TABLE } from './checker.ts';
+import { record, serveCommands, workloadContext } from '../supervisor/workload.ts';
+import { INDEXED, KEY_COUNT, TABLE, type VersionedDocument } from './checker.ts';
 
 /** The number of concurrent writers for each kind of write. */
 const WRITER_COUNT = 24;
+const DOCUMENT_COUNT = 100;
+const DOCUMENT_BYTES = 32_000;
 
-const { random, settings } = workloadContext<{ dataDir: string; round: number }>();
-const { dataDir, round } = settings;
-const cluster = await Cluster.open({ dataDir, ...killedOptions });
+const { random, settings } = workloadContext<{ options: ClusterOptions; round: number }>();
+const { options, round } = settings;
+const cluster = await Cluster.open(options);
 const served = await serve(cluster, { port: 0 });
 const client = new DynamoDBClient(settingsOf(served.url));
 const documents = DynamoDBDocumentClient.from(client);
@@ -27,6 +30,8 @@ const pairs = cluster.map<string>('pairs');
 if (round === 0) await createTable();
 
 let count = 0;
+let isPaused = false;
+let writers: Promise<unknown>;
 /**
  * Picks a key. Half of the keys are new in each round, and the others are overwritten in every
  * round.
@@ -61,10 +66,19 @@ const kinds: readonly (() => Promise<unknown>)[] = [
     const key = keyOf();
     return random.chance(0.2) ? redis.del(key) : redis.set(key, `${round} ${count}`);
   },
+  async () => {
+    const key = `${random.int(DOCUMENT_COUNT)}`;
+    let version = 0;
+    await cluster.map<VersionedDocument>('documents').update(key, (document) => {
+      version = (document?.version ?? 0) + 1;
+      return { version, text: 'x'.repeat(DOCUMENT_BYTES) };
+    });
+    record(`document ${key} ${version}`);
+  },
 ];
 
-async function write(change: () => Promise<unknown>): Promise<never> {
-  for (;;) {
+async function write(change: () => Promise<unknown>): Promise<void> {
+  while (!isPaused) {
     count++;
     await change();
   }
@@ -89,10 +103,20 @@ async function createTable(): Promise<void> {
   );
 }
 
-// On a busy machine, the kill could otherwise come before the first write is stored.
-await Promise.all(kinds.map((change) => change()));
-const writers = kinds.flatMap((change) =>
-  Array.from({ length: WRITER_COUNT }, () => write(change)),
-);
-serveCommands({});
-await Promise.all(writers);
+async function resume(): Promise<void> {
+  isPaused = false;
+  // On a busy machine, the kill could otherwise come before the first write is stored.
+  await Promise.all(kinds.map((change) => change()));
+  writers = Promise.all(
+    kinds.flatMap((change) => Array.from({ length: WRITER_COUNT }, () => write(change))),
+  );
+}
+
+await resume();
+serveCommands({
+  resume,
+  async pause() {
+    isPaused = true;
+    await writers;
+  },
+});

@@ -22,6 +22,8 @@ export class Supervisor implements AsyncDisposable {
   readonly random: Prng;
   readonly report: Report;
   readonly log: AckLog;
+  /** Additional environment variables for new processes. */
+  readonly env: Record<string, string> = {};
   readonly listeners: ((entry: Entry) => void)[] = [];
   /** The resources to release at the end, after all processes have been sent SIGKILL. */
   readonly resources = new AsyncDisposableStack();

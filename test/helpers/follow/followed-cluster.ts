@@ -6,6 +6,7 @@ import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
 import { Follower, type FollowerEvent } from '../../../workers/follow/follower.ts';
+import { neverIdle } from '../store/never-idle.ts';
 import { quickFolder } from '../store/quick-folder.ts';
 
 export class FollowedCluster {
@@ -39,7 +40,7 @@ export class FollowedCluster {
   }
 
   open(dataDir = this.dataDir): Promise<Cluster> {
-    return Cluster.open({ nodes: 3, threads: 0, ...this.options, dataDir });
+    return Cluster.open({ ...neverIdle, nodes: 3, threads: 0, ...this.options, dataDir });
   }
 
   /** Opens a data directory, sets the items and closes it. */

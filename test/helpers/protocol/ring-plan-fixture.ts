@@ -8,6 +8,7 @@ import { RingPlan, type RingPlanScope } from '../../../lib/api/cluster/ring/ring
 import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
 import { assert } from '../../../lib/core/base/assert.ts';
 import { createHashSeed } from '../../../lib/core/base/hash.ts';
+import { planMemory } from '../../../lib/core/config/memory-plan.ts';
 import type { ProposedChange } from '../../../lib/core/protocol/messages.ts';
 import { initialMembership, type MembershipState } from '../../../lib/core/ring/membership.ts';
 import { createMembers, createRing } from '../../../lib/core/ring/ring.ts';
@@ -87,7 +88,13 @@ export class PlannedRing {
   private readonly scope: RingPlanScope = {
     queue: new CommitQueue(),
     host: this.createHost(),
-    config: { zoneLatencyMs: 0, replication, requestTimeoutMs: 1000 },
+    config: {
+      ...planMemory({}, { nodeCount: 5, threadCount: 1 }),
+      threads: 1,
+      zoneLatencyMs: 0,
+      replication,
+      requestTimeoutMs: 1000,
+    },
     time: { nowMs: 0, sleep: () => new Promise<void>(() => {}) },
     restoreEntry: () => Promise.reject(new Error('The mock ring has no records')),
     client: {

@@ -19,6 +19,7 @@ import { syncFile } from '../../../workers/system/sync-files.ts';
 import { Disk } from '../../../workers/wal/disk.ts';
 import { runInBackground } from '../../../workers/wal/disk-steps.ts';
 import { FsyncScheduler } from '../../../workers/wal/fsync-scheduler.ts';
+import { IdleClock } from './idle-clock.ts';
 import {
   bytesOf,
   keyOf,
@@ -33,6 +34,8 @@ import { type FolderImage, SyncedFiles, writeImage } from './synced-files.ts';
 const p0 = partitionId(0);
 
 const TURN_COUNT = 100;
+/** A run with idle periods is shorter, because each of them has many power losses. */
+const IDLE_TURN_COUNT = 30;
 const KEY_COUNT = 8;
 
 /** The contents of a disk after a power loss, and what the store had guaranteed at that time. */
@@ -53,9 +56,13 @@ export async function losePowerOften(
   t: Teardown,
   seed: number,
   durability: Durability,
+  hasIdlePeriods = false,
 ): Promise<string | null> {
   const world = new World(t, seed, durability);
-  for (let turn = 0; turn < TURN_COUNT; turn++) await world.act();
+  for (let turn = 0; turn < (hasIdlePeriods ? IDLE_TURN_COUNT : TURN_COUNT); turn++) {
+    await world.act();
+    if (hasIdlePeriods && turn % 5 === 4) await world.idle();
+  }
   return world.findProblem();
 }
 
@@ -77,6 +84,7 @@ class World {
   /** The index of the last state that was durable when the store was last closed or killed. */
   private endedIndex = 0;
   private isWriting = false;
+  private readonly clock = new IdleClock();
   /** The scheduler ignores the real disk's speed, so that a seed always produces the same run. */
   private readonly fsyncScheduler = new FsyncScheduler(Number.POSITIVE_INFINITY);
 
@@ -127,6 +135,18 @@ class World {
     // After the first write, the file is no longer marked as cleanly closed but nothing is fsynced
     // yet, so this case is always tested.
     this.lose(isFirst ? 1 : 0.05);
+  }
+
+  /** Lets an idle period pass, with power losses and a few writes between the cleanup's steps. */
+  async idle(): Promise<void> {
+    const { store, random } = this;
+    if (store === null) return;
+    if (random.chance(0.5)) store.workInBackground!(() => {});
+    await this.clock.pass(store, 1, () => {
+      if (random.chance(0.05)) this.write(store);
+      this.lose(0.5);
+    });
+    this.lose(1);
   }
 
   /** Simulates a killed process: the page cache keeps its writes, but nothing more is fsynced. */
@@ -220,7 +240,7 @@ class World {
 
   private optionsOf(folder: string, bootId: string): NodeStoreOptions {
     const { durability, fsyncScheduler } = this;
-    const change = { durability, fsyncScheduler, bootId };
+    const change = { durability, fsyncScheduler, bootId, ...this.clock.options };
     return storeOptions(path.join(folder, 'a.db'), change);
   }
 }

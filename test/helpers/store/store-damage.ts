@@ -4,6 +4,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
 import { PAGE_SIZE } from '../../../workers/store/store-format.ts';
+import { neverIdle } from './never-idle.ts';
 
 /** The stores are large enough to be verified on a worker thread. */
 export const ITEMS: Readonly<Record<string, string>> = Object.fromEntries(
@@ -11,6 +12,7 @@ export const ITEMS: Readonly<Record<string, string>> = Object.fromEntries(
 );
 
 export const damageOptions: ClusterOptions = {
+  ...neverIdle,
   partitions: 8,
   threads: 0,
   requestTimeoutMs: 60_000,

@@ -13,7 +13,8 @@ import type {
 import type { NodeStoreOptions } from '../../../workers/store/open-store.ts';
 import { runBlocking } from '../../../workers/wal/disk-steps.ts';
 import { blocksSuffix, contentSuffixes, logSuffixes } from '../../../workers/wal/file-names.ts';
-import { LogFile } from '../../../workers/wal/log-file.ts';
+import { type LogRow, rowAt } from '../../../workers/wal/log-file.ts';
+import { scanLog } from '../../../workers/wal/log-scanner.ts';
 import { seedOf } from '../../../workers/wal/write-ahead-log.ts';
 import { smallLimits } from './small-limits.ts';
 
@@ -66,14 +67,23 @@ export function copyStoreFiles(from: string, to: string): void {
   }
 }
 
+/** Returns the intact rows of a WAL file of node a's store, including the header row. */
+export function logRows(file: string): LogRow[] {
+  const [bytes, seed] = [fs.readFileSync(file), seedOf(clusterId, 'a')];
+  return runBlocking(scanLog(file, seed)).segments.flatMap(({ first, last }) => {
+    const rows = [first];
+    while (rows.at(-1)!.end < last.end) rows.push(rowAt(bytes, rows.at(-1)!.end, seed)!);
+    return rows;
+  });
+}
+
 /** Truncates the WAL files of node a's store after the given commit. */
 export function cutLogs(store: string, lastNumber: number): void {
   for (const file of logSuffixes.map((suffix) => store + suffix)) {
     if (!fs.existsSync(file)) continue;
-    const { rows } = runBlocking(new LogFile(file, seedOf(clusterId, 'a')).read());
     fs.truncateSync(
       file,
-      rows.findLast(({ commitNumber }) => commitNumber <= lastNumber)?.end ?? 0,
+      logRows(file).findLast(({ commitNumber }) => commitNumber <= lastNumber)?.end ?? 0,
     );
   }
 }

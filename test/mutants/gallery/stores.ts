@@ -380,14 +380,33 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['power-cut'],
     changes: [
       {
-        file: 'workers/wal/log-file.ts',
+        file: 'workers/wal/log-scanner.ts',
         replace: 'return row.salt === before.salt && row.commitNumber > before.commitNumber;',
         by: 'return row.commitNumber !== before.commitNumber;',
       },
-      { file: writeAheadLog, replace: 'if (row.commitNumber <= lastNumber) continue;', by: '' },
+      { file: writeAheadLog, replace: 'if (last.commitNumber <= lastNumber) continue;', by: '' },
+      {
+        file: 'workers/wal/logged-rows.ts',
+        replace: 'if (row.commitNumber <= lastNumber) continue;',
+        by: '',
+      },
     ],
     powerCuts: 'full',
     seedCountMax: 10,
+  },
+  {
+    id: 'idle-store-truncates-needed-log',
+    bug: 'an idle store truncates a log that a follower has not read yet',
+    checkers: ['test'],
+    changes: [
+      {
+        file: writeAheadLog,
+        replace: 'if (this.isOtherNeeded(checkpointedNumber)) return false;',
+        by: '',
+      },
+    ],
+    test: { file: 'test/unit/store/idle-cleanup.test.ts', title: 'until a follower has read it' },
+    seedCountMax: 0,
   },
   {
     id: 'log-is-used-again-too-soon',

@@ -1,6 +1,6 @@
 /** Compares the read cache with a plain map. A cached record must be current and durable. */
 import { fc, testProp } from '@fast-check/ava';
-import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
+import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
 import { createReadCache, hashCacheKey, ReadCache } from '../../../lib/core/runtime/read-cache.ts';
 import { DigestedRecord } from '../../../lib/core/store/digested-record.ts';
 import '../../helpers/runner/same-cases.ts';
@@ -22,7 +22,10 @@ testProp(
   [fc.array(step, { minLength: 200, maxLength: 1500, size: 'max' })],
   (t, steps) => {
     const buffer = createReadCache(0);
-    const [node, reader] = [new ReadCache(buffer), new ReadCache(buffer)];
+    const [node, reader] = [
+      new ReadCache(buffer, nodeAddress(3)),
+      new ReadCache(buffer, nodeAddress(3)),
+    ];
     const committed = new Map<string, Uint8Array>();
     const written = new Map<string, Uint8Array>();
     /** The number of the commit that has each key's last write. */

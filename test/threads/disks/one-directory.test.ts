@@ -12,7 +12,7 @@ test('one node that cannot be opened stays down and is retried, but two such nod
   const options = { dataDir: temporaryFolder(t), nodes: 3, partitions: 8 };
   await writeRound(options, 1);
   const logOf = (id: string) => path.join(options.dataDir, `${id}.db-log0`);
-  // Permissions would not keep out root. A log of this size does not fit in memory, and it takes no space.
+  // Permissions would not keep out root. A log of this size is refused, and it takes no space.
   for (const id of ['a', 'b']) {
     fs.writeFileSync(logOf(id), '');
     fs.truncateSync(logOf(id), 2 * os.totalmem());

@@ -25,6 +25,7 @@ import {
 import { loggedWrite } from '../../helpers/crash/logged-write.ts';
 import { WriteLog } from '../../helpers/crash/write-log.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
+import { neverIdle } from '../../helpers/store/never-idle.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 import {
   bytesOf,
@@ -76,7 +77,8 @@ test.serial(
     t.timeout(60_000);
     const dataDir = quickFolder(t);
     // With the default limits the log has everything until the store is closed.
-    const settings = { ...eagerOptions, dataDir, limits: {} };
+    const background = { ...eagerOptions.background, ...neverIdle.background };
+    const settings = { ...eagerOptions, dataDir, background, limits: {} };
     const processes = new CrashedCluster(settings, 60);
     await processes.run('once');
     fs.rmSync(`${storePathIn(dataDir, 'c')}-log0`);

@@ -4,6 +4,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { Cluster } from '../../../lib/index.ts';
+import { neverIdle } from '../../helpers/store/never-idle.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 /** Copies the matching files of a cluster that is open for the given number of times. */
@@ -15,7 +16,13 @@ async function copyOpenCluster(
 ) {
   const [dataDir, copy] = [temporaryFolder(t), temporaryFolder(t)];
   for (let count = 1; count <= openCount; count++) {
-    await using cluster = await Cluster.open({ dataDir, nodes, threads: 0, partitions: 8 });
+    await using cluster = await Cluster.open({
+      ...neverIdle,
+      dataDir,
+      nodes,
+      threads: 0,
+      partitions: 8,
+    });
     await cluster.map('m').set(`key ${count}`, count);
     for (const name of fs.readdirSync(dataDir).filter((one) => names.test(one)))
       fs.copyFileSync(path.join(dataDir, name), path.join(copy, name));

@@ -15,6 +15,7 @@ import { askUntil } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
 import { snapshotOf } from '../../helpers/store/data-folder.ts';
 import { copyLiveDirectory } from '../../helpers/store/live-copy.ts';
+import { neverIdle } from '../../helpers/store/never-idle.ts';
 import { storeOptions, temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 const KEY_COUNT = 20;
@@ -120,7 +121,7 @@ test('a two-node cluster keeps all keys when one node loses its store', async (t
 test('a copy of a live data directory without its write-ahead logs is rejected as rolled back', async (t) => {
   const dataDir = temporaryFolder(t);
   const copy = `${temporaryFolder(t)}/copy`;
-  await using cluster = await Cluster.open({ dataDir, nodes: 3, threads: 1 });
+  await using cluster = await Cluster.open({ ...neverIdle, dataDir, nodes: 3, threads: 1 });
   await cluster.bucket('b', { codec: string }).put('k', 'v', { w: 3 });
   await copyLiveDirectory(dataDir, copy);
   for (const file of fs.globSync(`${copy}/*.db-{wal*,log?}`)) fs.rmSync(file);

@@ -9,6 +9,7 @@ import { Prng } from '../../../lib/core/base/prng.ts';
 import { Cluster, string } from '../../../lib/index.ts';
 import { logSuffixes } from '../../../workers/wal/file-names.ts';
 import test from '../../helpers/runner/serial.ts';
+import { neverIdle } from '../../helpers/store/never-idle.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 import {
   type FolderImage,
@@ -18,7 +19,7 @@ import {
 } from '../../helpers/store/synced-files.ts';
 
 const NODE_IDS = ['a', 'b', 'c'];
-const options = { nodes: 3, threads: 0, partitions: 8, requestTimeoutMs: 60_000 };
+const options = { ...neverIdle, nodes: 3, threads: 0, partitions: 8, requestTimeoutMs: 60_000 };
 
 /** Opens a cluster with `durability: 'full'`, and completes the sequencer's recovery. */
 async function openWatched(t: ExecutionContext) {

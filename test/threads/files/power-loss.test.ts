@@ -11,4 +11,8 @@ for (const durability of ['full', 'normal'] as const) {
       t.is(await losePowerOften(t, seed, durability), null);
     });
   }
+
+  test(`the guarantees of durability '${durability}' hold after a power loss in an idle period (seed 1)`, async (t) => {
+    t.is(await losePowerOften(t, 1, durability, true), null);
+  });
 }

@@ -4,6 +4,7 @@ import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { Cluster } from '../../../lib/index.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
+import { neverIdle } from '../../helpers/store/never-idle.ts';
 import { openFilesIn, refersTo } from '../../helpers/store/open-files.ts';
 import { flipByte, temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
@@ -14,7 +15,7 @@ const options = { nodes: 3, partitions: 8, threads: 0, requestTimeoutMs: 30_000 
 
 async function openCluster(t: ExecutionContext) {
   const dataDir = temporaryFolder(t);
-  const cluster = await Cluster.open({ ...options, dataDir });
+  const cluster = await Cluster.open({ ...options, ...neverIdle, dataDir });
   t.teardown(() => cluster.close());
   const counts = cluster.map<number>('counts');
   await counts.set('visits', 0);

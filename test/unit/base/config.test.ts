@@ -7,6 +7,7 @@ import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts
 import type { Durability } from '../../../lib/core/config/durability.ts';
 import { checkTimeout } from '../../../lib/core/config/durations.ts';
 import { defaultLimits, type Limits } from '../../../lib/core/config/limits.ts';
+import { defaultMemoryPlan } from '../../../lib/core/config/memory-plan.ts';
 import { resolveReplication } from '../../../lib/core/config/replication.ts';
 import { resolveConfig } from '../../../lib/core/config/resolve-config.ts';
 import { type ErrorCode, isRingletError } from '../../../lib/core/errors.ts';
@@ -53,6 +54,7 @@ test('every option has a default', (t) => {
     steward: 'auto',
     background: defaultBackground,
     limits: defaultLimits,
+    memory: defaultMemoryPlan,
   });
 });
 
@@ -83,6 +85,7 @@ test('explicit options override the defaults, and undefined options do not', (t)
   const parts = { background: { probeMs: 5 }, limits: { keyBytesMax: 65_536 } };
   t.deepEqual(resolve({ ...given, ...parts }), {
     ...given,
+    memory: defaultMemoryPlan,
     nodes: [
       { id: 'x', weight: 2, rack: 'r1' },
       { id: 'y', weight: 1, rack: null },

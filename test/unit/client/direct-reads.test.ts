@@ -22,8 +22,8 @@ const synced = { commitNumber: 1, durableNumber: 1 };
 
 /** Three nodes that share memory with a reader. */
 function share() {
-  const memory = new HostReadCaches(0);
-  for (const owner of owners) memory.addNode(owner);
+  const memory = new HostReadCaches({ bytesMax: 0, nodeCount: 3, threadCount: 2 });
+  for (const owner of owners) memory.addNode(owner, owner % 2);
   const shared = memory.shared;
   const nodes = owners.map((owner) => memoryOf(shared, owner)!.copies!);
   const nodeGate = new ReadGate(shared.gate);
@@ -133,12 +133,12 @@ test('the read cache misses on evicted and oversized records', (t) => {
 });
 
 test('a read cache of any size uses over 70% of its memory, even when its offsets wrap around', (t) => {
-  for (const bytesMax of [73_792, 75_000, 100_000, 147_000]) {
+  for (const bytesMax of [73_856, 75_000, 100_000, 147_000]) {
     for (const firstPosition of [0, 2 ** 31 - 2 ** 16, -(2 ** 16)]) {
       const buffer = createReadCache(bytesMax);
       t.true(buffer.byteLength <= bytesMax);
       new Int32Array(buffer)[0] = firstPosition;
-      const cache = new ReadCache(buffer);
+      const cache = new ReadCache(buffer, owners[0]!);
       const names = Array.from({ length: 1000 }, (_, index) => `k${index}` as RecordKey);
       const isCached = (name: RecordKey, index: number) => {
         if (cache.find(hashCacheKey(partition, name), partition, name) === 0) return false;

@@ -205,6 +205,14 @@ test('backpressure: a value that exceeds the byte limit of the queue is rejected
   t.deepEqual([...fixture.ends], [[2, 'RINGLET_OVERLOADED definite']]);
 });
 
+test('backpressure: the queue accepts one value that is larger than its byte limit', (t) => {
+  const fixture = new Fixture({ clientHeldBytesMax: 100 });
+  fixture.putAll(WINDOW);
+  fixture.put(1, {}, 500);
+  fixture.put(2, {}, 10);
+  t.deepEqual([...fixture.ends], [[2, 'RINGLET_OVERLOADED definite']]);
+});
+
 test('backpressure: queued requests count toward clientCountMax', (t) => {
   const fixture = new Fixture({ clientCountMax: WINDOW + 5 });
   fixture.putAll(WINDOW + 6);

@@ -36,7 +36,7 @@ const total =
 const downCount: Count = ({ nodes, world }) =>
   nodes.flatMap((node) => world.node(node).peers).reduce((sum, peer) => sum + peer.downCount, 0);
 
-type Period = Exclude<keyof Background, 'latencyMsMax' | 'latencyWindowMs'>;
+type Period = Exclude<keyof Background, 'idleMs' | 'latencyMsMax' | 'latencyWindowMs'>;
 
 /** Counters that are higher the shorter a period is. */
 const counts: Readonly<Record<Period, { count: Count; others?: Partial<Background> }>> = {

@@ -3,6 +3,7 @@ import test from 'ava';
 import type { FoundItem } from '../../../lib/api/map/item.ts';
 import { LatestWrites } from '../../../lib/api/map/latest-writes.ts';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
+import { sleepOf } from '../../../lib/core/base/time.ts';
 
 const write = (sequenceNumber: number, value: Uint8Array | null): FoundItem => ({
   ...{ sequenceNumber, value, expiresMs: 7, isOnMajority: true },
@@ -110,4 +111,78 @@ test('write cache: all entries are invalidated after a node outage', (t) => {
     keys.filter((key) => latest.take(key) !== null),
     [],
   );
+});
+
+const MIB = 2 ** 20;
+
+/** Caches items of 1,000 bytes, whose bytes depend on their keys. */
+function fill(latest: LatestWrites, count: number): void {
+  for (let index = 0; index < count; index++)
+    latest.put(keyOf(index), write(index, new Uint8Array(1000).fill(index)));
+}
+
+test('write cache: values stay intact while the buffers grow to their limit', (t) => {
+  const latest = new LatestWrites({ outageCount: 0 }, { bytesMax: 3 * MIB });
+  fill(latest, 4000);
+  t.true(latest.valueBytes <= 3 * MIB);
+  for (let index = 1600; index < 4000; index++)
+    t.true(latest.peek(keyOf(index))?.value?.every((byte) => byte === index % 256));
+});
+
+test('write cache: long keys count toward the limit', (t) => {
+  const latest = new LatestWrites({ outageCount: 0 }, { bytesMax: MIB });
+  const keys = Array.from({ length: 2000 }, (_, index) => keyOf(index).padEnd(1024) as RecordKey);
+  for (const key of keys) latest.put(key, write(1, Uint8Array.of(1)));
+  t.true(keys.filter((key) => latest.peek(key) !== null).length <= 1024);
+});
+
+test('write cache: an oversized value removes only its own item', (t) => {
+  const latest = new LatestWrites({ outageCount: 0 }, { bytesMax: MIB });
+  fill(latest, 3);
+  for (const index of [0, 1]) latest.put(keyOf(index), write(9, new Uint8Array(MIB)));
+  t.deepEqual(
+    [0, 1, 2].map((index) => latest.peek(keyOf(index))?.sequenceNumber),
+    [undefined, undefined, 2],
+  );
+});
+
+test('write cache: its size follows the live items, not the number of writes', (t) => {
+  const latest = new LatestWrites({ outageCount: 0 });
+  const value = new Uint8Array(4000);
+  for (let index = 0; index < 7000; index++) {
+    latest.put(keyOf(index), write(1, value));
+    latest.forget(keyOf(index - 10));
+    latest.put(keyOf(index - 10), write(2, null));
+  }
+  t.true(latest.valueBytes < 9 * MIB);
+  const live = new LatestWrites({ outageCount: 0 });
+  fill(live, 20_000);
+  t.not(live.peek(keyOf(0)), null);
+});
+
+test('write cache: it is released when idle only if the items did not fit', (t) => {
+  const timers: (() => void)[] = [];
+  const awaitIdleTimeout = () => sleepOf((_, task) => timers.push(task))(1);
+  const latest = new LatestWrites({ outageCount: 0 }, { bytesMax: MIB, awaitIdleTimeout });
+  fill(latest, 1000);
+  t.is(timers.length, 0);
+  fill(latest, 3000);
+  for (let period = 0; period < 3; period++) {
+    timers.pop()!();
+    t.not(latest.peek(keyOf(2999)), null, 'reads keep the cache');
+  }
+  for (let period = 0; period < 2; period++) timers.pop()!();
+  t.deepEqual([latest.valueBytes, timers.length], [0, 0]);
+  fill(latest, 500);
+  t.is(latest.peek(keyOf(7))?.value?.[999], 7);
+});
+
+test('write cache: closing it frees its values, but not those that it has returned', (t) => {
+  const latest = new LatestWrites({ outageCount: 0 });
+  fill(latest, 1000);
+  const taken = latest.take(keyOf(7));
+  latest.close();
+  fill(latest, 1);
+  t.is(latest.valueBytes, 0);
+  t.is(taken?.value?.[999], 7);
 });

@@ -10,9 +10,6 @@ import { openNodeStore } from '../../../workers/store/open-store.ts';
 import { checkSqliteVersion } from '../../../workers/store/store-file.ts';
 import { STORE_FORMAT_VERSION_MAX } from '../../../workers/store/store-format.ts';
 import { performance } from '../../../workers/system/host-time.ts';
-import { runBlocking } from '../../../workers/wal/disk-steps.ts';
-import { LogFile } from '../../../workers/wal/log-file.ts';
-import { seedOf } from '../../../workers/wal/write-ahead-log.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 import {
   createFile,
@@ -26,11 +23,11 @@ import {
 } from '../../helpers/store/filled-store.ts';
 import {
   bytesOf,
-  clusterId,
   copyStoreFiles,
   damageText,
   flipByte,
   keyOf,
+  logRows,
   partitionId,
   storeOptions,
   storeSuffixes,
@@ -178,7 +175,7 @@ const losses: Record<string, (image: string, databaseBefore: Buffer) => void> = 
 
 /** Where the last row ends in the first log file of a store. */
 function endOfRows(store: string): number {
-  return runBlocking(new LogFile(`${store}-log0`, seedOf(clusterId, 'a')).read()).rows.at(-1)!.end;
+  return logRows(`${store}-log0`).at(-1)!.end;
 }
 
 for (const [title, lose] of Object.entries(losses)) {

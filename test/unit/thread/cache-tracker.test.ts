@@ -20,7 +20,7 @@ function itemOf(ticket: number, size = 1): Item {
   return { ticket, value: new Uint8Array(size), expiresMs: NO_EXPIRY };
 }
 
-function open() {
+function open(bytesMax?: number) {
   const state = { latest: itemOf(1), collectedMs: 0, isLocked: false, isFileBroken: false };
   const stamps = new Uint32Array(SLOT_COUNT);
   /** The items in the client's cache, whether they are valid or not. */
@@ -34,6 +34,7 @@ function open() {
   };
   const tracker = new CacheTracker(
     {
+      bytesMax,
       observeLocks: () => () => {},
       mayCache: () => !state.isLocked,
       collectedExpiryMs: () => state.collectedMs,
@@ -145,6 +146,12 @@ test('the byte limit also holds when the values of tracked items grow', async (t
   for (const own of locations) await read(own);
   for (const own of locations) await read(own, itemOf(2, VALUE_BYTES_MAX));
   t.true(cached.size * VALUE_BYTES_MAX <= CACHE_BYTES_MAX);
+});
+
+test("a client's cache is no larger than that of a host with a small memory budget", async (t) => {
+  const { cached, readTwice } = open(10_000);
+  for (let index = 0; index < 25; index++) await readTwice(locationOf(`${index}`), itemOf(1, 1000));
+  t.true(cached.size > 0 && cached.size < 10, `${cached.size} items`);
 });
 
 test('index entries are not cached', async (t) => {

@@ -41,6 +41,7 @@ function openThread(storePath: string) {
     bootId,
     threadIndex: 0,
     threadOf: [0],
+    nodeCount: 1,
     randomSeed: 1,
     networkCommands: [],
     zones: new Map(),

@@ -2,10 +2,10 @@
 import { knownDurableNumber, type OpenReport } from '../../../lib/core/store/opening.ts';
 import type { DiskSteps } from '../../wal/disk-steps.ts';
 import { logSuffixes } from '../../wal/file-names.ts';
-import { LogFile } from '../../wal/log-file.ts';
+import { LogIndex } from '../../wal/log-index.ts';
+import { scanLog } from '../../wal/log-scanner.ts';
 import { replay } from '../../wal/wal-replay.ts';
 import { seedOf, WriteAheadLog } from '../../wal/write-ahead-log.ts';
-import { WriteBuffer } from '../../wal/write-buffer.ts';
 import type { HighWaterMarkFile } from '../high-water-mark.ts';
 import type { NodeStoreOptions } from '../node-store.ts';
 import type { StorePages } from '../pages/store-pages.ts';
@@ -14,7 +14,7 @@ import { checkLastSession } from '../store-session.ts';
 
 export interface LoggedCommits {
   /** The newest logged record or removal of each key. */
-  readonly buffer: WriteBuffer;
+  readonly index: LogIndex;
   /** The report of the commits that the store may have lost, or `null` if it has all of them. */
   readonly rollback: OpenReport | null;
   /** True if a row of the tables may be outdated although the log does not supersede it. */
@@ -62,15 +62,13 @@ export function* readLoggedCommits(
   const mark = markFile.markOf(old.incarnation);
   const log = new WriteAheadLog(path, clusterId, nodeId);
   const durableNumber = Math.max(old.writtenNumber, knownDurableNumber(old, mark, bootId));
-  const buffer = new WriteBuffer();
-  const found = yield* replay(yield* log.read(after, durableNumber), after, buffer, () =>
-    buffer.endRow(),
-  );
+  const index = new LogIndex();
+  const found = yield* replay(yield* log.read(after, durableNumber), after, index);
   const { lastNumber } = found;
   const damagedCount = found.damagedCount + (pages.meta === null ? corruptCount : 0);
   const report = checkLastSession(options, old, mark, { lastNumber, damagedCount });
   return {
-    buffer,
+    index,
     rollback: report.status === 'rolled-back' ? report : null,
     mayBeBehind: pages.meta === null && !isClean,
     mayHaveStaleRows: isTorn && !hasRecentFlushes,
@@ -95,12 +93,12 @@ interface LogBounds {
 function* readLogBounds({ path, clusterId, nodeId }: NodeStoreOptions): DiskSteps<LogBounds> {
   const bounds: LogBounds = { starts: [], endNumber: 0, corruptCount: 0 };
   for (const suffix of logSuffixes) {
-    const { rows, bytes } = yield* new LogFile(path + suffix, seedOf(clusterId, nodeId)).read();
-    const hasLostStart = rows[0]?.start !== 0;
-    if (bytes.length > 0 && hasLostStart) bounds.corruptCount++;
-    if (rows.length === 0) continue;
-    bounds.starts.push(rows[0]!.commitNumber - Number(hasLostStart));
-    bounds.endNumber = Math.max(bounds.endNumber, rows.at(-1)!.commitNumber);
+    const { segments, fileBytes } = yield* scanLog(path + suffix, seedOf(clusterId, nodeId));
+    const hasLostStart = segments[0]?.first.start !== 0;
+    if (fileBytes > 0 && hasLostStart) bounds.corruptCount++;
+    if (segments.length === 0) continue;
+    bounds.starts.push(segments[0]!.first.commitNumber - Number(hasLostStart));
+    bounds.endNumber = Math.max(bounds.endNumber, segments.at(-1)!.last.commitNumber);
   }
   return bounds;
 }

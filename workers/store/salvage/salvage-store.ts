@@ -1,6 +1,6 @@
 /**
  * Salvage rebuilds a corrupt store from its verifiable rows and its write-ahead log, and records what is
- * missing as gaps (`lib/core/store/gaps.ts`). It streams the rows, so apart from the log and the new
+ * missing as gaps (`lib/core/store/gaps.ts`). It streams the rows, so apart from the log's keys and the new
  * file's manifest, it keeps only a few numbers per page in memory.
  *
  * Invariants:
@@ -82,6 +82,7 @@ export function* salvageStore(options: NodeStoreOptions, problem: string): DiskS
       }),
     );
     yield* writeChanges(target, rows.changes(), reportProgress);
+    log.index.release();
 
     const details = [problem, `the store was rebuilt, and ${rows.summary}`];
     if (log.rollback !== null) details.unshift(log.rollback.detail);

@@ -96,9 +96,9 @@ export class SalvagedRows {
         else yield* this.recordLoss(space, found, null);
       }
     }
-    for (const keyspaceId of log.buffer.keyspaceIds()) {
-      for (const key of log.buffer.sortedKeys(keyspaceId)) {
-        yield { keyspaceId, key, record: log.buffer.get(keyspaceId, key)! };
+    for (const keyspaceId of log.index.keyspaceIds()) {
+      for (const key of log.index.sortedKeys(keyspaceId)) {
+        yield { keyspaceId, key, record: log.index.get(keyspaceId, key)! };
       }
     }
     for (let partition = 0; log.mayHaveStaleRows && partition < partitionCount; partition++) {
@@ -117,14 +117,14 @@ export class SalvagedRows {
         else if ('entry' in found) rollback.matchKey(keyspaceAt(found.position), found.entry.key);
       }
     }
-    for (const keyspaceId of log.buffer.keyspaceIds())
-      for (const key of log.buffer.sortedKeys(keyspaceId)) rollback.matchKey(keyspaceId, key);
+    for (const keyspaceId of log.index.keyspaceIds())
+      for (const key of log.index.sortedKeys(keyspaceId)) rollback.matchKey(keyspaceId, key);
     for (const [keyspaceId, key] of rollback.matchedMarks())
       if (!this.isLogged(positionOf(keyspaceId, key))) yield { keyspaceId, key, record: PRESENT };
   }
 
   private readonly isLogged = (position: string): boolean =>
-    this.source.log.buffer.get(keyspaceAt(position), keyAt(position)) !== null;
+    this.source.log.index.has(keyspaceAt(position), keyAt(position));
 
   private *copyRow(space: SpaceName, { position, entry, sealed }: FoundRow): Changes {
     if (this.isLogged(position)) return;
@@ -178,7 +178,7 @@ export class SalvagedRows {
   }
 
   private loggedKeysIn(gap: Gap): RecordKey[] {
-    const keys = this.source.log.buffer.sortedKeys(gap.partition);
+    const keys = this.source.log.index.sortedKeys(gap.partition);
     const start = firstIndexOf(keys, (key) => key >= gap.from);
     const end = firstIndexOf(keys, (key) => gap.to !== null && key >= gap.to);
     return keys.slice(start, end);

@@ -3,8 +3,11 @@ import type { RecordKey } from '../../../lib/core/base/address.ts';
 import { type KeyspaceId, keyspaceIdOf, spaceNames } from '../../../lib/core/store/keyspace-id.ts';
 import type { RecordTables, TableChange } from './record-tables.ts';
 
-/** The number of records that are read at a time. Each may have several megabytes. */
+/** The number of records that are read at a time. */
 const PAGE_COUNT = 32;
+
+/** If a page has a record above this size, its values are read one at a time. */
+const LARGE_BYTES = 64 * 1024;
 
 export function* readTables(tables: RecordTables): Generator<TableChange> {
   for (const space of spaceNames) {
@@ -17,8 +20,12 @@ export function* readTables(tables: RecordTables): Generator<TableChange> {
 
 function* readKeyspace(tables: RecordTables, keyspaceId: KeyspaceId): Generator<TableChange> {
   for (let after: RecordKey | null = null; ; ) {
-    const page = tables.withValues(keyspaceId, tables.entries(keyspaceId, after, PAGE_COUNT));
-    for (const { key, record } of page) yield { keyspaceId, key, record };
+    const page = tables.entries(keyspaceId, after, PAGE_COUNT);
+    const isLarge = page.some(({ complete }) => (complete?.size ?? 0) > LARGE_BYTES);
+    for (const part of isLarge ? page.map((entry) => [entry]) : [page]) {
+      for (const { key, record } of tables.withValues(keyspaceId, part))
+        yield { keyspaceId, key, record };
+    }
     if (page.length < PAGE_COUNT) return;
     after = page.at(-1)!.key;
   }

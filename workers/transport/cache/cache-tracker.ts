@@ -54,6 +54,7 @@ export class CacheTracker implements LockObserver {
   private readonly push: (update: CacheUpdate) => void;
   private readonly stopObserving: () => void;
   private readonly items = new Map<string, TrackedItem>();
+  private readonly bytesMax: number;
   private bytes = 0;
   /** The earliest expiry time of the values that were pushed since the cache was last cleared. */
   private firstExpiryMs = Number.POSITIVE_INFINITY;
@@ -63,6 +64,7 @@ export class CacheTracker implements LockObserver {
   /** @param push Sends an update to the client, in order with the responses. */
   constructor(sequencer: CacheSupport, file: StampWriter, push: (update: CacheUpdate) => void) {
     this.sequencer = sequencer;
+    this.bytesMax = Math.min(CACHE_BYTES_MAX, sequencer.bytesMax ?? CACHE_BYTES_MAX);
     this.file = file;
     this.push = push;
     this.stopObserving = sequencer.observeLocks(this);
@@ -75,7 +77,7 @@ export class CacheTracker implements LockObserver {
     if (tracked !== undefined) return this.renew(tracked) ? tracked : null;
     // Index entries are not cached, because the sequencer writes them without their locks.
     if (recordKey >= INTENT_PREFIX) return null;
-    if (this.items.size === SLOT_COUNT || this.bytes + recordKey.length > CACHE_BYTES_MAX)
+    if (this.items.size === SLOT_COUNT || this.bytes + recordKey.length > this.bytesMax)
       this.clear();
     if (this.isStopped) return null;
     this.bytes += recordKey.length;
@@ -142,7 +144,7 @@ export class CacheTracker implements LockObserver {
       this.firstExpiryMs = Math.min(this.firstExpiryMs, item.expiresMs);
     }
     this.bytes += valueBytes - tracked.valueBytes;
-    if (this.bytes > CACHE_BYTES_MAX) {
+    if (this.bytes > this.bytesMax) {
       this.clear();
       return;
     }

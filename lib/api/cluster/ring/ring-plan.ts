@@ -15,6 +15,7 @@ import { inspect } from '../../../core/base/console.ts';
 import { rejectRestriction } from '../../../core/base/ignored-arguments.ts';
 import type { StepTiming } from '../../../core/base/time.ts';
 import type { ClusterConfig } from '../../../core/config/cluster-config.ts';
+import { findBudgetProblem } from '../../../core/config/memory-minimum.ts';
 import {
   checkRack,
   checkWeight,
@@ -57,7 +58,13 @@ export interface RingPlanScope extends ObstacleScope {
   readonly host: PlanHost;
   readonly config: Pick<
     ClusterConfig,
-    'replication' | 'quorums' | 'requestTimeoutMs' | 'zoneLatencyMs'
+    | 'replication'
+    | 'quorums'
+    | 'requestTimeoutMs'
+    | 'zoneLatencyMs'
+    | 'limits'
+    | 'memory'
+    | 'threads'
   >;
   readonly client: Pick<Client, 'changeRing' | 'repair'>;
   readonly time: StepTiming;
@@ -313,6 +320,14 @@ export class RingPlan {
     });
   }
 
+  /** Leaving nodes count toward the memory budget, because they run until the change is complete. */
+  private findBudgetProblem(): string | null {
+    const { host, config } = this.scope;
+    if (this.joining.length === 0 || config.memory.source !== 'option') return null;
+    const nodeCount = new Set([...host.nodes, ...this.joining].map(({ id }) => id)).size;
+    return findBudgetProblem(config.limits, { nodeCount, threadCount: config.threads });
+  }
+
   /**
    * Applies the plan's steps in order to the ring that will result from the changes in progress.
    */
@@ -328,6 +343,8 @@ export class RingPlan {
     if (steps.length > CHANGE_COUNT_MAX) {
       problems.push(`the plan has ${steps.length} changes, but the limit is ${CHANGE_COUNT_MAX}`);
     }
+    const budgetProblem = this.findBudgetProblem();
+    if (budgetProblem !== null) problems.push(budgetProblem);
     let { members } = before;
     for (const step of steps) {
       const request = step(members, free, disks);

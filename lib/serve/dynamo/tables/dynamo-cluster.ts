@@ -2,5 +2,5 @@
 import type { Cluster, ClusterConfig } from '../../../index.ts';
 
 export interface DynamoCluster extends Pick<Cluster, 'map' | 'transaction'> {
-  readonly config?: Pick<ClusterConfig, 'shared'>;
+  readonly config?: Pick<ClusterConfig, 'shared'> & Partial<Pick<ClusterConfig, 'limits'>>;
 }
