@@ -223,6 +223,11 @@ function defaultPartitionCount(nodeCount: number): number {
 function checkLimits(limits: Given<Limits>): Partial<Limits> {
   const checked = resolveNumbers('limit', limits, defaultLimits, (name, value) => {
     const [min, max] = limitRanges[name] ?? [1, Number.MAX_SAFE_INTEGER];
+    if (name === 'memoryBytesMax' && !isInteger(value, min, max)) {
+      // The range would be misleading here, because the minimum depends on the cluster.
+      const expected = 'a positive whole number of bytes, such as 256 * 1024 * 1024 for 256 MiB';
+      throw invalidOption(`limits.${name}`, value, expected);
+    }
     return checkInteger(`limits.${name}`, value, min, max);
   });
   return Object.fromEntries(

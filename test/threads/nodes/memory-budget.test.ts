@@ -25,7 +25,7 @@ test.serial('a join that exceeds the budget is rejected with the minimum', async
   t.deepEqual((await cluster.plan().join('x').preview()).problems, []);
   await t.throwsAsync(cluster.plan().join('x').join('y').commit(), {
     code: 'RINGLET_RING_CHANGE',
-    message: /\(44 MiB\) for 6 nodes/,
+    message: /\(44 MiB\) for 6 nodes.* reopened with a larger `limits.memoryBytesMax`/,
   });
   t.is(cluster.nodeIds.length, 4);
 });

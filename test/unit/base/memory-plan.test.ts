@@ -85,6 +85,15 @@ test('a budget must hold the read cache that is set', (t) => {
   });
 });
 
+test('a budget that is not a number of bytes is rejected with an example', (t) => {
+  for (const value of ['256MiB', 0, 0.5, Number.POSITIVE_INFINITY]) {
+    t.throws(() => resolve({ limits: { memoryBytesMax: value as number } }), {
+      code: 'RINGLET_OPTION_INVALID',
+      message: /number of bytes, such as 256 \* 1024 \* 1024/,
+    });
+  }
+});
+
 test('a size has a binary unit in any common spelling', (t) => {
   for (const text of ['512m', '512MB', '512Mi', '512 MiB', '0.5GiB', '524288k', '536870912']) {
     t.is(parseSize(text), 512 * MIB, text);

@@ -325,7 +325,9 @@ export class RingPlan {
     const { host, config } = this.scope;
     if (this.joining.length === 0 || config.memory.source !== 'option') return null;
     const nodeCount = new Set([...host.nodes, ...this.joining].map(({ id }) => id)).size;
-    return findBudgetProblem(config.limits, { nodeCount, threadCount: config.threads });
+    const problem = findBudgetProblem(config.limits, { nodeCount, threadCount: config.threads });
+    if (problem === null) return null;
+    return `${problem}, so the cluster must be reopened with a larger \`limits.memoryBytesMax\` (\`--memory-budget\`) for this join`;
   }
 
   /**
