@@ -86,7 +86,7 @@ export function resendDelayMs({
   return Math.min(RESEND_MS_MAX, timeoutMs * RESEND_FRACTION_MAX);
 }
 
-interface WaitingRead {
+export interface WaitingRead {
   readonly owners: readonly ActorAddress[];
   readonly tally: Tally;
   readonly startedMs: number;

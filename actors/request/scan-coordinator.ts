@@ -67,6 +67,7 @@ import { awaitsOwner, isStalled, rejectionReason } from './request-policy.ts';
 import type { RequestServices } from './request-services.ts';
 import { readQuorumOf } from './ring-quorums.ts';
 import { type ScanLosses, unreliableKeys, withoutUnreliable } from './scan-gaps.ts';
+import { needsSecondDisk, preferSecondDisk } from './second-disk-reads.ts';
 
 interface ScanRequest {
   /** The ID of the requests to the replica nodes. It changes when the scan restarts. */
@@ -274,6 +275,7 @@ export class ScanCoordinator {
     } else if (
       !this.restartForGc(context, scan) &&
       !this.awaitsOwners(context, scan) &&
+      !this.awaitsSecondDisk(context, scan) &&
       !this.restartForMismatch(context, scan) &&
       !this.restartForValue(context, scan)
     ) {
@@ -310,6 +312,16 @@ export class ScanCoordinator {
     const isAwaited = awaitsOwner(this.shared, context, scan);
     context.probe.sometimes('coordinator: a scan waits for an owner that lost nothing', isAwaited);
     return isAwaited;
+  }
+
+  /**
+   * Queries all replica nodes if the scan has its quorum on only one disk.
+   * @returns `true` if the scan should wait for another reply
+   */
+  private awaitsSecondDisk(context: Context, scan: ScanRequest): boolean {
+    if (!needsSecondDisk(this.shared, context, scan, scan.tally)) return false;
+    this.queryRemaining(context, scan);
+    return true;
   }
 
   /**
@@ -406,7 +418,8 @@ export class ScanCoordinator {
   private queryNext(context: Context, scan: ScanRequest): boolean {
     const { load, delays, needsOtherThread } = this.shared;
     const unqueried = unqueriedOwners(this.shared, scan.owners, scan.tally, context.nowMs);
-    const candidates = delays.withoutSlow(unqueried, context.nowMs);
+    const eligible = preferSecondDisk(this.shared, scan.owners, scan.tally, unqueried);
+    const candidates = delays.withoutSlow(eligible, context.nowMs);
     if (candidates.length === 0) return false;
     const node = load.choose(candidates, context.random, needsOtherThread);
     markSent(scan.tally, scan.owners.indexOf(node));

@@ -58,6 +58,7 @@ import { RequestBatches } from '../request-batches.ts';
 import { awaitsOwner, isStalled, rejectionReason, resendDelayMs } from '../request-policy.ts';
 import type { RequestServices } from '../request-services.ts';
 import { primaryQuorumOf, readQuorumOf } from '../ring-quorums.ts';
+import { needsSecondDisk } from '../second-disk-reads.ts';
 import { CoalescedReads } from './coalesced-reads.ts';
 import { type CoordinatedGet, mayBeCollected, mergedOf, NO_FALLBACKS } from './coordinated-get.ts';
 import {
@@ -378,6 +379,7 @@ export class GetCoordinator {
     }
     if (isMet && !isReliable(request.core) && this.awaitsOwners(context, request)) return 'pending';
     if (isMet && this.mayMissWrites(request)) return 'quorum-unmet';
+    if (isMet && this.awaitsSecondDisk(context, request)) return 'pending';
     if (required.length === 0 || status === 'pending') return status;
     const record = mergedOf(request);
     const isSeen = isMet && descends(vectorOf(record), required);
@@ -398,6 +400,18 @@ export class GetCoordinator {
     const { disks } = this.shared.ring;
     if (disks === null || !message.isStrict || message.fanout === 'copy') return false;
     return mayMissSoleReplicas(disks, owners, core.tally, core.behind);
+  }
+
+  /**
+   * Queries all replica nodes if a strict read has its quorum on only one disk.
+   * @returns `true` if the read should wait for another reply
+   */
+  private awaitsSecondDisk(context: Context, request: CoordinatedGet): boolean {
+    const { message, core } = request;
+    if (!message.isStrict || !needsSecondDisk(this.shared, context, request, core.tally))
+      return false;
+    this.targets.queryRemainingOwners(context, request);
+    return true;
   }
 
   /**

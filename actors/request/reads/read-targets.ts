@@ -11,6 +11,7 @@ import type { HeldRecord } from '../../replica/replica.ts';
 import { nextFallback, nodeAt, unqueriedOwners } from '../node-selection.ts';
 import type { RequestBatches } from '../request-batches.ts';
 import type { RequestServices } from '../request-services.ts';
+import { preferSecondDisk } from '../second-disk-reads.ts';
 import { type CoordinatedGet, mayQueryFallback } from './coordinated-get.ts';
 import { addGetFailure, addLoss, addReader, addRecord } from './get-core.ts';
 
@@ -109,7 +110,9 @@ export class ReadTargets {
   queryOwner(context: Context, request: CoordinatedGet): boolean {
     const { owners, core, queriesAll } = request;
     const unqueried = unqueriedOwners(this.shared, owners, core.tally, context.nowMs, queriesAll);
-    const eligible = this.preferSecondDisk(request, unqueried);
+    const eligible = request.message.isStrict
+      ? preferSecondDisk(this.shared, owners, core.tally, unqueried)
+      : unqueried;
     const candidates = this.shared.delays.withoutSlow(eligible, context.nowMs);
     if (candidates.length === 0) return false;
     const node = context.probe.buggify('coordinator: ask regardless of load')
@@ -127,24 +130,6 @@ export class ReadTargets {
     if (!this.queryOwner(context, request)) return false;
     while (this.queryOwner(context, request));
     return true;
-  }
-
-  /**
-   * Restricts a strict read's first remote request to nodes on another disk, so that the record can
-   * be confirmed on two disks.
-   */
-  private preferSecondDisk(
-    { message, owners, core }: CoordinatedGet,
-    candidates: readonly ActorAddress[],
-  ): readonly ActorAddress[] {
-    const { self, ring } = this.shared;
-    const { disks } = ring;
-    if (disks === null || !message.isStrict) return candidates;
-    const isQueried = owners.some(
-      (owner, slot) => disks.areApart(self, owner) && core.tally.states[slot] !== ReplyState.unsent,
-    );
-    const apart = isQueried ? [] : candidates.filter((node) => disks.areApart(self, node));
-    return apart.length > 0 ? apart : candidates;
   }
 
   queryFallback(context: Context, request: CoordinatedGet): boolean {

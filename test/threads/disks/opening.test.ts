@@ -168,6 +168,8 @@ test('a rollback that is too recent to show in cluster.json is detected by the r
   // A process that is killed leaves a cluster.json that is some seconds old.
   fs.writeFileSync(notes, earlier);
   await using cluster = await Cluster.open(options);
+  // The two stale nodes form a quorum long before the other disk replies.
+  for (const id of ['a', 'c']) await cluster.network.link('b', id).set({ latencyMs: 100 });
   t.deepEqual(await valuesOf(cluster), [2]);
   await cluster.bucket('carts').get('ann', { r: 3 });
   const detail = `"${folders[0]}": the store is older than the state that other nodes last saw`;

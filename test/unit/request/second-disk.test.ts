@@ -4,6 +4,7 @@ import type { GetResult } from '../../../lib/api/client/client.ts';
 import { MessageKind } from '../../../lib/core/protocol/messages.ts';
 import { a, aloneOf, b, c, nodesOn, openOnDisks } from '../../helpers/cluster/on-disks.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
+import { listOf } from '../../helpers/runner/list-of.ts';
 import test from '../../helpers/runner/serial.ts';
 
 const atA = { coordinator: 'a' };
@@ -149,3 +150,33 @@ test('a strict read does not report a write as on a quorum if one of two disks l
     t.false(isAgreed());
   }
 });
+
+const readers = {
+  'a strict get': async ({ bucket }: VirtualFixture, timeoutMs: number) =>
+    (await bucket.get('k', { ...atA, strict: true, timeoutMs })).value,
+  'a scan': async ({ bucket }: VirtualFixture, timeoutMs: number) =>
+    (await listOf(bucket.entries({ timeoutMs })))[0]?.[1].value,
+};
+
+for (const [reader, read] of Object.entries(readers)) {
+  test(`${reader} waits for a slow second disk, which may have the only replica`, async (t) => {
+    const fixture = openOnDisks('xyx', { threads: 3, partitions: 8 });
+    const { world } = fixture;
+    await fixture.putEverywhere('k', 'v');
+    const { partition, key } = fixture.locate('k');
+    for (const node of [a, c]) {
+      world.store(node).remove(partition, key);
+      world.store(node).commit();
+    }
+    world.pause(b);
+    world.at(world.nowMs + 1000, () => world.resume(b));
+    t.is(await fixture.settle(read(fixture, 5000)), 'v');
+  });
+
+  test(`${reader} succeeds on one disk if the second does not reply in time`, async (t) => {
+    const fixture = openOnDisks('xyx', { threads: 3, partitions: 8 });
+    await fixture.putEverywhere('k', 'v');
+    fixture.world.pause(b);
+    t.is(await fixture.settle(read(fixture, 1000)), 'v');
+  });
+}
