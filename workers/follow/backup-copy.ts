@@ -5,7 +5,7 @@
  *
  * New commits are appended to one write-ahead log (WAL) for each node. When a WAL reaches
  * `CHECKPOINT_BYTES`, a checkpoint applies it to the node's tables and deletes it. That bounds the
- * size of the log and the memory needed to open the backup. The node is removed from the manifest
+ * size of the log and the time needed to open the backup. The node is removed from the manifest
  * during its checkpoint, so after a crash it is copied again from the source.
  */
 import fs from 'node:fs';
@@ -32,7 +32,7 @@ import {
 } from './copy-manifest.ts';
 import { describeMembers, type FollowedSource } from './followed-source.ts';
 import { LogAppender } from './log-appender.ts';
-import { LogTail } from './log-tail.ts';
+import { LogTail, readLogStarts } from './log-tail.ts';
 
 /** The WAL size that triggers a checkpoint. A cluster that opens the copy must replay the log. */
 const CHECKPOINT_BYTES = 64 * 1024 * 1024;
@@ -137,13 +137,20 @@ export class BackupCopy {
   /**
    * Copies a node's whole store from the source, replacing any earlier copy.
    *
+   * @param previous The other copy, which still has the node's position after an interrupted attempt.
    * @returns `false` if the source is missing or kept changing
    * @throws as `CopiedStore.copyFrom`
    */
-  async copyNode(source: FollowedSource, id: string): Promise<boolean> {
-    const before = this.nodes.find((node) => node.id === id)?.position;
-    this.forget(id);
+  async copyNode(
+    source: FollowedSource,
+    id: string,
+    previous: BackupCopy | null,
+  ): Promise<boolean> {
+    const known = [...this.nodes, ...(previous?.nodes ?? [])];
+    const before = known.find((node) => node.id === id)?.position;
     const store = this.storeOf(id);
+    const logStarts = readLogStarts(source.filesOf(id), store.seed);
+    this.forget(id);
     let node: CopiedNode | null = null;
     try {
       node = await store.copyFrom(source.filesOf(id));
@@ -152,10 +159,12 @@ export class BackupCopy {
       if (node === null) store.remove();
     }
     if (node === null) return false;
-    // A restored store takes a new incarnation when it is opened, which normally indicates data
-    // loss. If its commit number is unchanged, it has lost nothing. The manifest then records the
-    // earlier incarnation as equivalent.
-    const isSame = before?.commitNumber === node.position.commitNumber;
+    // A store takes a new incarnation after a restore or a power loss, which normally indicates data
+    // loss. It has lost nothing if its commit number is unchanged, or if a log starts at that number,
+    // as after an idle period. The manifest then records the earlier incarnation as equivalent.
+    const isSame =
+      before !== undefined &&
+      [node.position.commitNumber, ...logStarts].includes(before.commitNumber);
     this.add(isSame ? { ...node, formerIncarnation: before.incarnation } : node);
     return true;
   }

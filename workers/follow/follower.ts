@@ -376,7 +376,8 @@ export class Follower {
       const why = isIn(copy) ? 'missed' : isIn(this.target.current) ? 'second' : 'new';
       this.onEvent({ type: 'copying', node: id, reason: why });
       try {
-        if (await this.whileCopying(id, () => copy.copyNode(this.source, id))) return true;
+        const work = () => copy.copyNode(this.source, id, this.target.previous);
+        if (await this.whileCopying(id, work)) return true;
       } catch (error) {
         if (isDiskFull(error)) throw error;
         const advice = adviceOf(error);

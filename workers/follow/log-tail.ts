@@ -9,6 +9,7 @@
  */
 import fs from 'node:fs';
 import { HighWaterMarkFile } from '../store/high-water-mark.ts';
+import { readPart } from '../store/sqlite-wal.ts';
 import { ifExists } from '../system/lost-files.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
 import { logSuffixes } from '../wal/file-names.ts';
@@ -237,6 +238,14 @@ export class LogTail {
     if (this.cursor !== null) fs.closeSync(this.cursor.log.descriptor);
     this.cursor = null;
   }
+}
+
+/** Returns the number of the commit that precedes each of a store's log files, even an empty one. */
+export function readLogStarts({ storePath }: StoreFiles, seed: number): number[] {
+  return logSuffixes.flatMap((suffix) => {
+    const header = readPart(storePath + suffix, 0, ROW_HEAD_BYTES);
+    return (header && rowAt(header, 0, seed))?.commitNumber ?? [];
+  });
 }
 
 let slice: Buffer | null = null;
