@@ -50,8 +50,18 @@ export const suite: Suite<BudgetOptions & { ageMsMax?: number }> = {
     const followers: FollowerProcess[] = [];
     let destroyedMs = 0;
 
-    const nextEvent = (type: string) =>
-      run.wait(followers.at(-1)!.next(type), `the follower to report "${type}"`);
+    /** The timeout restarts for each node that is copied, which takes seconds on a busy machine. */
+    async function nextEvent(type: string): Promise<void> {
+      const copied = new Set<string | undefined>();
+      const isProgress = (event: PrintedEvent) =>
+        event.type === type || (event.type === 'copying' && !copied.has(event.node));
+      for (;;) {
+        const next = followers.at(-1)!.events.next(isProgress);
+        const event = await run.wait(next, `the follower to report "${type}"`);
+        if (event.type === type) return;
+        copied.add(event.node);
+      }
+    }
 
     async function startFollower(): Promise<FollowerProcess> {
       const follower = new FollowerProcess(dataDir, target);

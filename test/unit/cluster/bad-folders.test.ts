@@ -13,6 +13,7 @@ import { Cluster, type ClusterOptions, type ErrorCode, string } from '../../../l
 import { logSuffixes } from '../../../workers/wal/file-names.ts';
 import { refused } from '../../helpers/cluster/bad-input.ts';
 import { randomBytes } from '../../helpers/store/filled-store.ts';
+import { neverIdle } from '../../helpers/store/never-idle.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 /** A small cluster that opens quickly and has files. */
@@ -202,7 +203,7 @@ test.serial(
     const folder = await createData(t);
     const program = `
       import { Cluster, string } from ${JSON.stringify(ENTRY)};
-      const options = ${JSON.stringify({ ...withFiles, dataDir: folder })};
+      const options = ${JSON.stringify({ ...withFiles, ...neverIdle, dataDir: folder })};
       const cluster = await Cluster.open(options);
       const bucket = cluster.bucket('b', { codec: string });
       const { context } = await bucket.get('k');
@@ -228,7 +229,7 @@ test.serial(
   'RINGLET_STORE_ROLLED_BACK: a single-node cluster does not open after its log was deleted [slow]',
   async (t) => {
     const folder = path.join(temporaryFolder(t), 'data');
-    const alone: ClusterOptions = { nodes: 1, dataDir: folder };
+    const alone: ClusterOptions = { ...neverIdle, nodes: 1, dataDir: folder };
     const program = `
     import { Cluster, string } from ${JSON.stringify(ENTRY)};
     const cluster = await Cluster.open(${JSON.stringify(alone)});
