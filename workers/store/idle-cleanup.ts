@@ -12,7 +12,7 @@
 import fs from 'node:fs';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import type { BackgroundWriter } from './background-writer.ts';
-import { IdleDetector, type IdleOptions } from './idle-detector.ts';
+import { type BufferSize, IdleDetector, type IdleOptions } from './idle-detector.ts';
 import type { StoreDatabase } from './store-database.ts';
 
 /**
@@ -27,7 +27,7 @@ interface CleanupParts {
   readonly log: WriteAheadLog;
   readonly database: StoreDatabase;
   readonly writer: BackgroundWriter;
-  bufferedBytes(): number;
+  activeBuffer(): BufferSize;
   /** Starts to flush the active write buffer, and rotates the log if possible. */
   startFlush(): void;
 }
@@ -60,7 +60,8 @@ export class IdleCleanup {
   get isDue(): boolean {
     const { log, writer } = this.parts;
     if (writer.hasWork || log.isSyncing || log.commitNumber === this.cleanedNumber) return false;
-    return this.steps === null ? this.detector.isIdle : this.now() >= this.nextStepMs;
+    if (this.steps !== null) return this.now() >= this.nextStepMs;
+    return this.detector.isIdle(this.parts.activeBuffer());
   }
 
   /** Runs the next step. The store must have no uncommitted records. */
@@ -77,6 +78,7 @@ export class IdleCleanup {
     this.detector.restart();
     this.nextStepMs = 0;
     if (!this.hasDiskSpace()) return;
+    this.detector.onFlush(this.parts.activeBuffer());
     this.parts.startFlush();
     yield;
     if (!database.checkpointer.isWalMinimal) writer.requestWalTruncation();
@@ -94,7 +96,7 @@ export class IdleCleanup {
   private hasDiskSpace(): boolean {
     try {
       const { bavail, bsize } = fs.statfsSync(this.parts.database.connection.name);
-      return bavail * bsize >= FREE_BYTES_MIN + FREE_SPACE_FACTOR * this.parts.bufferedBytes();
+      return bavail * bsize >= FREE_BYTES_MIN + FREE_SPACE_FACTOR * this.parts.activeBuffer().bytes;
     } catch {
       // An application may delete its data directory before it closes the cluster.
       return false;

@@ -416,12 +416,12 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   private createIdleCleanup(): IdleCleanup | null {
     const { log, database, writer, options } = this;
     if (options.idle === undefined || options.writesDirectly === true) return null;
-    const bufferedBytes = () => this.current.bytes;
+    const activeBuffer = () => this.current;
     const startFlush = () => {
       if (log.commitNumber > this.session.meta.writtenNumber) this.switchBuffer(true);
       else tryWrite(() => log.rotateRetainedFile(writer.checkpointedNumber));
     };
-    return new IdleCleanup({ log, database, writer, bufferedBytes, startFlush }, options.idle);
+    return new IdleCleanup({ log, database, writer, activeBuffer, startFlush }, options.idle);
   }
 
   /** Runs work of the background writer, and makes the store read-only if the disk is full. */

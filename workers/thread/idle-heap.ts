@@ -5,6 +5,7 @@
  */
 import { performance } from 'node:perf_hooks';
 import { setImmediate } from '../system/host-time.ts';
+import { CollectionSchedule } from './collection-schedule.ts';
 
 /** A thread is idle while its event loop is busy for at most this fraction of the time. */
 const UTILIZATION_MAX = 0.05;
@@ -14,6 +15,7 @@ const GROWTH_BYTES_MIN = 16 * 1024 * 1024;
 
 export class IdleHeap {
   private readonly intervalMs: number;
+  private readonly schedule: CollectionSchedule;
   private nextCheckMs = 0;
   private lastUtilization = performance.eventLoopUtilization();
   /** The lowest results of {@link readSizes} since the last collection. */
@@ -22,6 +24,7 @@ export class IdleHeap {
   constructor(idleMs: number) {
     // Any idle period contains one complete interval of half its length.
     this.intervalMs = idleMs / 2;
+    this.schedule = new CollectionSchedule(idleMs);
   }
 
   /** Starts a collection if one is due. Call this regularly. */
@@ -34,7 +37,9 @@ export class IdleHeap {
     const sizes = readSizes();
     this.baseSizes = sizes.map((size, index) => Math.min(size, this.baseSizes[index]!));
     const hasGrown = sizes.some((size, index) => size >= this.baseSizes[index]! + GROWTH_BYTES_MIN);
-    if (!hasGrown || utilization > UTILIZATION_MAX) return;
+    const isBusy = utilization > UTILIZATION_MAX;
+    if (isBusy) this.schedule.onBusy(nowMs);
+    if (isBusy || !hasGrown || !this.schedule.tryStart(nowMs)) return;
     this.baseSizes = sizes;
     collectGarbage(() => {
       this.baseSizes = readSizes();

@@ -65,7 +65,8 @@ export interface Background {
   /**
    * The time in milliseconds without writes after which a node flushes its write buffer,
    * truncates its logs, and releases unused memory and disk space. A node that receives only a few
-   * writes does so after four times as long.
+   * writes, or that has buffered many small records, waits four times as long. While writes
+   * continue, it flushes many small records early at most once in 60 such periods.
    *
    * @default 5000
    */

@@ -5,6 +5,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { bytes, Cluster } from '../../../lib/index.ts';
+import { CollectionSchedule } from '../../../workers/thread/collection-schedule.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
@@ -39,6 +40,18 @@ for (const threads of [0, 1]) {
     });
   });
 }
+
+test('a worker thread with bursts of load collects rarely, and after they end', (t) => {
+  const schedule = new CollectionSchedule(1);
+  const collectionTimes: number[] = [];
+  for (let nowMs = 0; nowMs <= 150; nowMs += 3) {
+    schedule.onBusy(nowMs);
+    if (schedule.tryStart(nowMs + 1)) collectionTimes.push(nowMs + 1);
+  }
+  t.deepEqual(collectionTimes, [1, 4, 121, 124]);
+  t.false(schedule.tryStart(161));
+  t.true(schedule.tryStart(162));
+});
 
 test('an idle worker thread collects its garbage', async (t) => {
   const worker = new Worker(new URL('../../helpers/cluster/idle-heap-thread.ts', import.meta.url));

@@ -11,6 +11,7 @@ import { p0, putAndCommit, textAt } from '../../helpers/store/filled-store.ts';
 import { IdleClock } from '../../helpers/store/idle-clock.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 import {
+  bytesOf,
   clusterId,
   copyStoreFiles,
   keyOf,
@@ -93,6 +94,21 @@ test('idle store: a busy store does not flush early', async (t) => {
     await clock.pass(store, 0.9);
   }
   t.is(store.stats().bufferedCount, KEY_COUNT + 5);
+});
+
+test('idle store: bursts of small records are flushed rarely, and after they end', async (t) => {
+  const { store, clock } = openFilled(t);
+  await clock.pass(store);
+  const flushPeriods: number[] = [];
+  for (let period = 2; period <= 70; period += 2) {
+    for (let index = 0; index < 300; index++) store.put(p0, keyOf(`job${index}`), bytesOf('done'));
+    store.commit();
+    await clock.pass(store, 2);
+    if (store.stats().bufferedCount === 0) flushPeriods.push(period);
+  }
+  t.deepEqual(flushPeriods, [4, 64]);
+  await clock.pass(store, 2);
+  t.is(store.stats().bufferedCount, 0);
 });
 
 test('idle store: retains the log until a follower has read it, and the follower then continues', async (t) => {
