@@ -17,6 +17,6 @@ test('a command rejects a budget that is too small, and names the minimum', asyn
   ]) {
     const { status, stderr } = await runCommand([...args, '--memory-budget', '1MiB']);
     t.is(status, 2, args[0]);
-    t.regex(stderr, /budget is 1048576 bytes, but the minimum is \d+ bytes \(64 MiB\)/);
+    t.regex(stderr, /budget is 1048576 bytes, but the minimum is \d+ bytes \(120 MiB\)/);
   }
 });

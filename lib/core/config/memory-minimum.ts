@@ -16,13 +16,13 @@ export interface ClusterSize {
 
 const MIB = 2 ** 20;
 /** The memory that is reserved for each node beyond {@link BASE_NODE_COUNT}. */
-export const NODE_BYTES: number = MIB;
+export const NODE_BYTES: number = 1.5 * MIB;
 /** The memory that is reserved for each additional worker thread. */
 export const THREAD_BYTES: number = 12 * MIB;
 /** Every budget has room for the default number of nodes. */
 export const BASE_NODE_COUNT = 5;
-/** The memory that is reserved for the code, two threads and {@link BASE_NODE_COUNT} nodes. */
-const BASE_BYTES = 40 * MIB;
+/** The memory of the code, the heaps and the smallest buffers of {@link BASE_NODE_COUNT} busy nodes. */
+const BASE_BYTES = 96 * MIB;
 /** The largest value must fit once for each of three replicas. */
 const VALUE_COUNT = 3;
 

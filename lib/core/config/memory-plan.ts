@@ -140,9 +140,13 @@ function derivePlan(given: Partial<Limits>, size: ClusterSize, containerBytes: n
   const addedBytes =
     writeBufferBytes - plan.writeBufferBytes + Math.max(0, sharedBytesMax - plan.readCacheBytes);
   const neededBytes = Math.max(plan.budgetBytes + addedBytes, minimumBudgetBytes(given, size));
+  const { pageCacheBytes, itemCacheBytes, queueBytes } = plan;
+  const readBytes = Math.max(sharedBytesMax, plan.readCacheBytes) + pageCacheBytes + itemCacheBytes;
   return {
     ...plan,
     budgetBytes: Math.min(Number.MAX_SAFE_INTEGER, neededBytes),
+    // Raising a budget to the minimum must not enlarge the buffers in a container that is too small.
+    heapBytes: Math.max(0, neededBytes - writeBufferBytes - readBytes - queueBytes),
     source: allowedBytes < base.budgetBytes ? 'container' : 'default',
     writeBufferBytes,
     readCacheBytes: sharedBytesMax,

@@ -11,8 +11,8 @@ export interface BudgetOptions {
   readonly smallBudget?: boolean;
 }
 
-/** This budget is close to the minimum for eight nodes, and has the smallest write buffers. */
-export const SMALL_BUDGET_BYTES: number = 80 * 2 ** 20;
+/** This budget is the minimum for eight nodes, and has the smallest write buffers. */
+export const SMALL_BUDGET_BYTES: number = 125 * 2 ** 20;
 export const SHORT_IDLE_MS = 50;
 /** A random pause of up to this length ends before, during or after the work of an idle node. */
 export const PAUSE_MS_MAX = 2000;

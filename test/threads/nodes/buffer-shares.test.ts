@@ -27,7 +27,7 @@ test("a node's share of the write buffers shrinks after a join and grows after a
     durability: 'normal',
     requestTimeoutMs: 60_000,
     background: { idleMs: 1e9 },
-    limits: { memoryBytesMax: 80 * 2 ** 20, valueBytesMax: 2 * VALUE_BYTES },
+    limits: { memoryBytesMax: 100 * 2 ** 20, valueBytesMax: 2 * VALUE_BYTES },
   });
   await (await cluster.plan().join('c').join('d').commit()).done;
   t.true((await measureShare(cluster)) < 0.3);

@@ -4,10 +4,10 @@ import { bytes, Cluster } from '../../../lib/index.ts';
 import { openReplCluster } from '../../helpers/command/repl-cluster.ts';
 
 const MIB = 2 ** 20;
-/** The smallest budget for values of 1 MiB. Its request queue holds fewer than nine of them. */
-const limits = { memoryBytesMax: 43 * MIB, valueBytesMax: MIB };
+/** The smallest budget for values of 1 MiB. Its request queue holds fewer than 20 of them. */
+const limits = { memoryBytesMax: 99 * MIB, valueBytesMax: MIB };
 const value = new Uint8Array(MIB);
-const keys = Array.from({ length: 14 }, (_, index) => `key-${index}`);
+const keys = Array.from({ length: 26 }, (_, index) => `key-${index}`);
 
 async function open(t: ExecutionContext, nodes: number): Promise<Cluster> {
   const cluster = await Cluster.open({
@@ -25,7 +25,7 @@ test.serial('a join that exceeds the budget is rejected with the minimum', async
   t.deepEqual((await cluster.plan().join('x').preview()).problems, []);
   await t.throwsAsync(cluster.plan().join('x').join('y').commit(), {
     code: 'RINGLET_RING_CHANGE',
-    message: /\(44 MiB\) for 6 nodes.* reopened with a larger `limits.memoryBytesMax`/,
+    message: /\(101 MiB\) for 6 nodes.* reopened with a larger `limits.memoryBytesMax`/,
   });
   t.is(cluster.nodeIds.length, 4);
 });
@@ -74,5 +74,5 @@ test.serial('metrics and the REPL report the budget and its use', async (t) => {
   for (const part of ['write-buffers', 'page-caches', 'read-cache', 'item-cache', 'heaps']) {
     t.regex(metrics, new RegExp(`^ringlet_memory_used_bytes\\{part="${part}"\\} [1-9]`, 'm'));
   }
-  t.regex((await run('stats')).at(-1)!, /^Memory: [1-9]\d* of 43 MiB$/);
+  t.regex((await run('stats')).at(-1)!, /^Memory: [1-9]\d* of 99 MiB$/);
 });

@@ -37,6 +37,15 @@ test('the default follows the container, and the option overrides it', (t) => {
   t.true(large.sharedBytesMax > defaultLimits.sharedBytesMax);
 });
 
+test('the shares add up to a default budget that was raised to the minimum', (t) => {
+  const { budgetBytes, source: _, ...shares } = resolve({}, 64 * MIB).memory;
+  t.is(budgetBytes, 120 * MIB);
+  t.is(
+    Object.values(shares).reduce((sum, bytes) => sum + bytes),
+    budgetBytes,
+  );
+});
+
 test('limits that are set keep their values, and enlarge a default budget', (t) => {
   const given = { bufferBytesMax: 100 * MIB, sharedBytesMax: 500 * MIB, watchBytesMax: 900 * MIB };
   const { memory, limits } = resolve({ limits: given }, 256 * MIB);
@@ -46,7 +55,7 @@ test('limits that are set keep their values, and enlarge a default budget', (t) 
 });
 
 test('a budget does not limit the heaps that hold the data of in-memory nodes', (t) => {
-  const { limits } = resolve({ durability: 'memory', limits: { memoryBytesMax: 64 * MIB } });
+  const { limits } = resolve({ durability: 'memory', limits: { memoryBytesMax: 128 * MIB } });
   t.is(limits.threadHeapBytesMax, defaultLimits.threadHeapBytesMax);
 });
 
@@ -81,7 +90,7 @@ testProp(
 
 test('a budget must hold the read cache that is set', (t) => {
   t.throws(() => resolve({ limits: { memoryBytesMax: 128 * MIB, sharedBytesMax: 128 * MIB } }), {
-    message: /\(168 MiB\) for a read cache/,
+    message: /\(224 MiB\) for a read cache/,
   });
 });
 
