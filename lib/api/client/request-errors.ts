@@ -101,7 +101,10 @@ export function interruptedError({ caller }: FailedRequest, definite: boolean): 
   return new RingletError('RINGLET_INTERRUPTED', problem, { definite, advice });
 }
 
-export function queueFullError({ caller }: FailedRequest, pendingCount: number): RingletError {
+export function queueFullError(
+  { caller }: Pick<FailedRequest, 'caller'>,
+  pendingCount: number,
+): RingletError {
   const problem = `${callName(caller)}: the client's request queue is full, with ${pendingCount} requests pending (\`limits.clientHeldCountMax\`, \`limits.clientHeldBytesMax\`)`;
   return new RingletError('RINGLET_OVERLOADED', problem, { advice: BACKPRESSURE_ADVICE });
 }
@@ -111,7 +114,7 @@ export function pendingLimitError({ caller }: FailedRequest, pendingCount: numbe
   return new RingletError('RINGLET_OVERLOADED', problem, { advice: BACKPRESSURE_ADVICE });
 }
 
-export function queueTimeoutError({ caller }: FailedRequest): RingletError {
+export function queueTimeoutError({ caller }: Pick<FailedRequest, 'caller'>): RingletError {
   const problem = `${callName(caller)}: timed out in the client's queue before it was sent, because the nodes are busy or unresponsive`;
   const advice = 'Reduce the number of concurrent requests, or increase `timeoutMs`.';
   return new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice });

@@ -5,7 +5,7 @@
 
 import type { HostTime } from '../../core/base/time.ts';
 import type { ClusterConfig } from '../../core/config/cluster-config.ts';
-import type { Limits } from '../../core/config/limits.ts';
+import { hasSmallBudget, type Limits } from '../../core/config/limits.ts';
 import { rejected } from '../bucket/requests.ts';
 import type { Client } from '../client/client.ts';
 import { openIndexes } from './index/index-access.ts';
@@ -17,6 +17,7 @@ import { Sequencer, type SequencerEnvironment } from './sequencer.ts';
 import { hostServices } from './services.ts';
 import { resumeIn, run, runInBackground, type Steps } from './steps.ts';
 import { ItemWatches } from './watch/item-watches.ts';
+import { WriteAdmission } from './write-admission.ts';
 
 interface AccessEnvironment
   extends SequencerEnvironment,
@@ -79,8 +80,10 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     ...items,
     ready: (settings) => promised(sequencer.ready(settings)),
   });
+  const admission = hasSmallBudget(limits) ? new WriteAdmission(items, environment) : null;
   return {
     ...items,
+    ...admission?.writes,
     unfinishedKeys: sequencer.unfinished.counters,
     cacheSupport: () => sequencer.cacheSupport(),
     get isSettled() {
@@ -92,6 +95,8 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     },
     deleteEphemeral: (location) => {
       if (keepsEphemeral) return;
+      // The delete must not overtake the client's last write of the item.
+      admission?.flush();
       runInBackground(
         sequencer.set(
           'delete',
@@ -105,6 +110,7 @@ export function openItems(environment: AccessEnvironment): OwnItems {
       keepsEphemeral = true;
     },
     close: () => {
+      admission?.flush();
       watches.close();
       return sequencer.close() ? promised(sequencer.recordCleanShutdown()).catch(() => {}) : null;
     },

@@ -247,6 +247,11 @@ export const defaultLimits: Limits = Object.freeze({
   sharedBytesMax: 128 * 1024 * 1024,
 });
 
+/** True if the memory budget is below the default, so that bursts need stricter backpressure. */
+export function hasSmallBudget({ memoryBytesMax }: Partial<Limits>): boolean {
+  return memoryBytesMax !== undefined && memoryBytesMax < defaultLimits.memoryBytesMax;
+}
+
 /** The largest valid size of the read cache. */
 export const SHARED_BYTES_MAX: number = 2 ** 36;
 
