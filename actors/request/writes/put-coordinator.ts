@@ -45,6 +45,7 @@ import {
 } from '../../../lib/core/protocol/messages.ts';
 import { abandon, markSent, receivedCount } from '../../../lib/core/protocol/quorum.ts';
 import { rejectionOfPut } from '../../../lib/core/protocol/rejections.ts';
+import { transferMs } from '../../../lib/core/protocol/transfer-time.ts';
 import type { RingDisks } from '../../../lib/core/ring/disks.ts';
 import type { MembershipView } from '../../../lib/core/ring/membership.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
@@ -468,11 +469,12 @@ export class PutCoordinator {
   ): CoordinatedPut {
     const { ring, ids, progress } = this.shared;
     const { nowMs } = context;
-    const resendMs = resendDelayMs(message);
+    const sizeMs = transferMs(own.record.length, message.timeoutMs);
+    const resendMs = Math.max(resendDelayMs(message), sizeMs);
     // The wait for a late reply starts after the round trip to another zone. Its minimum grows with
     // that round trip, because a hint in this zone would otherwise beat a reply with a little jitter.
     const { roundTripMs } = this.shared.zones;
-    const leastMs = Math.max(HANDOFF_MS_MIN, this.shared.ownLoad.hedgeMsMin);
+    const leastMs = Math.max(HANDOFF_MS_MIN, this.shared.ownLoad.hedgeMsMin, sizeMs);
     const silenceMs = Math.max(leastMs, roundTripMs, this.latency.value * HANDOFF_FACTOR);
     const handOffMs = Math.min(HANDOFF_MS_MAX, silenceMs, resendMs);
     return {

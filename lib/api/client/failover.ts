@@ -16,6 +16,7 @@
 import type { ActorAddress } from '../../core/base/address.ts';
 import { MessageKind } from '../../core/protocol/messages.ts';
 import { rejectionOfRequest } from '../../core/protocol/rejections.ts';
+import { transferMs } from '../../core/protocol/transfer-time.ts';
 import type { Probe } from '../../core/runtime/actor.ts';
 import type { Reply } from './client-link.ts';
 import { UNRESPONSIVE_MS } from './node-health.ts';
@@ -62,6 +63,7 @@ export class Failover {
     const isSilent = isStalled || nodes.health.onAwaited(coordinator, nowMs) >= silenceMsMax;
     const isDelayed = nodes.delays.of(coordinator, nowMs) > 0;
     if (!isSilent && !isDelayed) return;
+    if (!isStalled && nowMs - lastSentMs < transferMs(request.bytes, leftMs)) return;
     const isFirstSilence = isSilent && !isDelayed && withdrawnMs === null;
     const waitedMs = nowMs - (withdrawnMs ?? lastSentMs);
     if ((isIdempotent ? isHedged : !isFirstSilence) && waitedMs < silenceMsMax) return;

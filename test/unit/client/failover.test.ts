@@ -128,3 +128,12 @@ test('a write that starts over while a silent coordinator has it fails with an i
   for (const durationMs of [1, 1500, 1500]) direct.advance(durationMs);
   t.is(direct.outcomes.get('k'), 'RINGLET_TIMEOUT indefinite');
 });
+
+test('a large write waits longer for a silent coordinator, but still fails over', async (t) => {
+  const fixture = await open();
+  const write = fixture.bucket.put('large', 'x'.repeat(4 * 2 ** 20));
+  fixture.world.pause(fixture.lastCoordinator('ClientPut'));
+  await fixture.cluster.run(900);
+  t.is(fixture.sentOf('WithdrawRequest').length, 0);
+  await t.notThrowsAsync(fixture.settle(write));
+});
