@@ -7,8 +7,10 @@
  */
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
+import { LARGE_VALUE_BYTES } from '../../lib/core/base/padded-bytes.ts';
 import type { KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
 import type { LogRecord } from './log-file.ts';
+import { freeBlock } from './memory-blocks.ts';
 import type { WriteBuffer } from './write-buffer.ts';
 
 /**
@@ -83,7 +85,7 @@ export class FrozenBuffer {
   /**
    * Returns the next records to flush, at least one and at most `countMax`. It does not advance the
    * position, because their transaction may still fail. The records are valid until the thread takes
-   * another slice.
+   * another slice, or until they are passed to {@link advance}.
    */
   slice(countMax: number): LogRecord[] {
     const slice: LogRecord[] = [];
@@ -108,7 +110,8 @@ export class FrozenBuffer {
   advance(slice: readonly LogRecord[]): void {
     assert(this.writtenCount + slice.length <= this.buffer.count, 'more written than held');
     this.writtenCount += slice.length;
-    for (const { keyspaceId } of slice) {
+    for (const { keyspaceId, record } of slice) {
+      if (record.length >= LARGE_VALUE_BYTES && record.buffer !== sliceMemory) freeBlock(record);
       if (keyspaceId !== this.keyspaceIds[this.keyspaceIndex]) this.nextKeyspace();
       this.keyIndex++;
     }

@@ -17,6 +17,7 @@
 import type { KeyOrder, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
 import { allocateBytes, readBinaryString, writeBinaryString } from '../../lib/core/base/bytes.ts';
+import { LARGE_VALUE_BYTES } from '../../lib/core/base/padded-bytes.ts';
 import { upperBound } from '../../lib/core/base/search.ts';
 import { recordDigest } from '../../lib/core/store/digest.ts';
 import {
@@ -229,6 +230,7 @@ export class WriteBuffer implements Layer {
       const complete = { size, ...recordDigest(key, record) };
       outline = { key, record: new Uint8Array(outlineOf(record)), complete };
       this.outlines.set(entry, outline);
+      if (size >= LARGE_VALUE_BYTES) freeBlock(record);
     }
     return outline;
   }

@@ -7,6 +7,7 @@
  */
 
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { LARGE_VALUE_BYTES } from '../../../lib/core/base/padded-bytes.ts';
 import { newestSequenceNumber } from '../../../lib/core/clock/sequenced-record.ts';
 import { contextOf, decodeVersionSet } from '../../../lib/core/clock/version-set.ts';
 import { counterOf, SEQUENCER } from '../../../lib/core/clock/version-vector.ts';
@@ -29,9 +30,13 @@ export function adoptForwardedWrite(
   // garbage-collected. As for any new write, the node's current GC epoch applies.
   const isSequenced = dot.actor === SEQUENCER;
   const readEpoch = isSequenced ? replica.epochOf(partition) : epoch;
-  const status = replica.merge(context, partition, key, record, readEpoch, hintFor);
+  const outcome = replica.replaceOrMerge(context, partition, key, record, readEpoch, hintFor);
+  const status = outcome === 'replaced' ? 'stored' : outcome;
   if (status !== 'stored' && status !== 'stale') return { status };
   if (status === 'stored') replica.onClientWrite(partition, key);
+  // A large record that was stored unchanged is not read back, which would copy it.
+  if (isSequenced && outcome === 'replaced' && record.length >= LARGE_VALUE_BYTES)
+    return { status: 'stored', record, epoch: readEpoch, after: [dot], dot };
   // The node accepts a tombstone without storing it if it has just garbage-collected that same
   // tombstone. This happens when recovery replays a transaction that deleted the key.
   const held = replica.readWithHint(partition, key) ?? (status === 'stored' ? record : null);

@@ -1,7 +1,7 @@
 /**
  * Encodes and decodes the values of a bucket or map with its codec, and enforces the size limit.
  */
-import { copyBytes, isBytes } from '../../core/base/bytes.ts';
+import { isBytes } from '../../core/base/bytes.ts';
 import { invalidOption, show } from '../../core/base/check.ts';
 import {
   type BoundedEncode,
@@ -11,6 +11,7 @@ import {
   valueTooLarge,
 } from '../../core/base/codec.ts';
 import type { ItemKey } from '../../core/base/key.ts';
+import { copyPadded } from '../../core/base/padded-bytes.ts';
 import { isRingletError, RingletError, typeName, withCaller } from '../../core/errors.ts';
 
 export class ValueFormat<T> {
@@ -62,7 +63,7 @@ export class ValueFormat<T> {
       });
     }
     if (encoded.length > valueBytesMax) throw valueTooLarge(encoded.length, valueBytesMax);
-    return boundedEncode === null ? copyBytes(encoded) : encoded;
+    return boundedEncode === null ? copyPadded(encoded) : encoded;
   }
 
   /**

@@ -14,7 +14,7 @@
 import type { ActorAddress, RequestId } from '../../core/base/address.ts';
 import { callName } from '../../core/base/check.ts';
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
-import type { Limits } from '../../core/config/limits.ts';
+import { hasSmallBudget, type Limits } from '../../core/config/limits.ts';
 import { abortError, type RingletError } from '../../core/errors.ts';
 import { clientPutReply, MessageKind, type RequestStalled } from '../../core/protocol/messages.ts';
 import type { Probe } from '../../core/runtime/actor.ts';
@@ -47,7 +47,8 @@ export type ClientLimits = Pick<
   | 'clientHeldCountMax'
   | 'clientHeldBytesMax'
   | 'linkCreditBytes'
->;
+> &
+  Partial<Pick<Limits, 'memoryBytesMax'>>;
 
 const TABLE_SLOT_COUNT_MIN = 1024;
 
@@ -96,7 +97,8 @@ export class ClientRequests {
     const { address, link, nodes, limits, probe, isDurable, firstId, forcesDirectWrite } = options;
     const mayQueue = limits.clientHeldCountMax > 0;
     this.lastId = firstId - 1;
-    this.window = new SendWindow(limits.clientSentCountMax, limits.linkCreditBytes);
+    const replyBytesMax = hasSmallBudget(limits) ? limits.linkCreditBytes : undefined;
+    this.window = new SendWindow(limits.clientSentCountMax, limits.linkCreditBytes, replyBytesMax);
     this.queue = new RequestQueue(limits);
     this.router = new RequestRouter({ nodes, mayQueue, forcesDirectWrite });
     this.sender = new RequestSender(address, {
@@ -270,6 +272,8 @@ export class ClientRequests {
       const latencyMs = nowMs - request.lastSentMs;
       const queuedMs = latencyMs - (request.zone === null ? nodes.health.zoneRoundTripMs : 0);
       this.window.onResponse(request.bytes, queuedMs, request.settings.timeoutMs);
+      const isRead = reply.kind === MessageKind.ClientGetReply;
+      this.window.onValue(isRead ? (reply.record?.length ?? 0) : request.bytes);
       if (request.operation === 'get') nodes.load.onLatency(source, latencyMs);
     }
 
@@ -303,6 +307,7 @@ export class ClientRequests {
   private onDirectlyStored(request: PutRequest, nowMs: number): void {
     this.queue.onResponse(nowMs);
     this.window.onResponse(request.bytes, nowMs - request.lastSentMs, request.settings.timeoutMs);
+    this.window.onValue(request.bytes);
     // Only a trace shows the size of the quorum, so other writes share one reply object.
     const { writeQuorum: needed } = request;
     const reply =

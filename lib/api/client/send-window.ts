@@ -43,9 +43,20 @@ export class SendWindow {
   private isSlowStart = true;
   private count = 0;
   private bytes = 0;
+  private readonly replyBytesMax: number;
+  /** The size of a reply is unknown in advance, so it is estimated from the latest values. */
+  private expectedReplyBytes = 0;
 
-  /** @param bytesMax The maximum total size of the values in flight. */
-  constructor(countMax: number, bytesMax: number) {
+  /**
+   * @param bytesMax The maximum total size of the values in flight.
+   * @param replyBytesMax The maximum total size of the expected replies.
+   */
+  constructor(
+    countMax: number,
+    bytesMax: number,
+    replyBytesMax: number = Number.POSITIVE_INFINITY,
+  ) {
+    this.replyBytesMax = replyBytesMax;
     this.countMax = countMax;
     this.bytesMax = bytesMax;
   }
@@ -57,6 +68,7 @@ export class SendWindow {
 
   hasRoom(bytes: number): boolean {
     if (this.count === 0) return true;
+    if (this.count * this.expectedReplyBytes > this.replyBytesMax) return false;
     return this.count < this.size && this.bytes + bytes <= this.bytesMax * this.share;
   }
 
@@ -72,6 +84,11 @@ export class SendWindow {
   onEnded(bytes: number): void {
     this.count--;
     this.bytes -= bytes;
+  }
+
+  /** Records the size of a value that was read or written. */
+  onValue(bytes: number): void {
+    this.expectedReplyBytes = Math.max(bytes, this.expectedReplyBytes >>> 1);
   }
 
   /** Adjusts the window. Call this for each response, and for each request that timed out. */

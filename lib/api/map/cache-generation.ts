@@ -6,6 +6,7 @@
  */
 import type { RecordKey } from '../../core/base/address.ts';
 import { copyBytes, withOwnBuffer } from '../../core/base/bytes.ts';
+import { isPadded } from '../../core/base/padded-bytes.ts';
 import type { FoundItem, ItemWrite } from './item.ts';
 
 /** The approximate size of an entry on the JavaScript heap, without its key. */
@@ -83,7 +84,8 @@ export class CacheGeneration {
     const length = value === null ? -1 : value.length;
     if (this.heapBytes >= Math.min(this.bytesMax, HEAP_BYTES_MAX)) return false;
     if (this.valueBytes + length > this.bytesMax) return false;
-    const long = value !== null && length > COPIED_BYTES_MAX ? withOwnBuffer(value) : null;
+    let long = length > COPIED_BYTES_MAX ? value : null;
+    if (long !== null && !isPadded(long)) long = withOwnBuffer(long);
     const capacity = long === null ? Math.max(0, length) : 0;
     let cached = this.writes.get(key);
     if (cached === undefined) this.heapBytes += ENTRY_BYTES + key.length;

@@ -15,6 +15,7 @@
 import type { PartitionId, RecordKey } from '../../core/base/address.ts';
 import { ByteReader, ByteWriter } from '../../core/base/bytes.ts';
 import { splitBySize } from '../../core/base/lists.ts';
+import { allocatePadded, LARGE_VALUE_BYTES } from '../../core/base/padded-bytes.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { isRingletError } from '../../core/errors.ts';
 import type { ItemWrite } from './item.ts';
@@ -121,6 +122,8 @@ export class Transaction {
 const writer = new ByteWriter();
 
 export function encodeWrites(writes: readonly LocatedWrite[]): Uint8Array {
+  // Large values bypass the writer, which would copy them each time that it grows.
+  const large: { readonly offset: number; readonly value: Uint8Array }[] = [];
   writer.reset();
   writer.varint(writes.length);
   for (const { location, write } of writes) {
@@ -130,9 +133,23 @@ export function encodeWrites(writes: readonly LocatedWrite[]): Uint8Array {
     writer.varint(sequenceNumber);
     writer.varint(expiresMs === NO_EXPIRY ? 0 : expiresMs);
     writer.varint(value === null ? 0 : value.length + 1);
-    if (value !== null) writer.raw(value);
+    if (value === null) continue;
+    if (value.length < LARGE_VALUE_BYTES) writer.raw(value);
+    else large.push({ offset: writer.length, value });
   }
-  return writer.take();
+  const rest = writer.take();
+  if (large.length === 0) return rest;
+  const bytes = allocatePadded(large.reduce((sum, { value }) => sum + value.length, rest.length));
+  let start = 0;
+  let shift = 0;
+  for (const { offset, value } of large) {
+    bytes.set(rest.subarray(start, offset), start + shift);
+    bytes.set(value, offset + shift);
+    start = offset;
+    shift += value.length;
+  }
+  bytes.set(rest.subarray(start), start + shift);
+  return bytes;
 }
 
 /**

@@ -172,6 +172,9 @@ export function withOwnBuffer(bytes: Uint8Array): Uint8Array {
 /** The largest buffer that a writer keeps for reuse when it is emptied. */
 const KEPT_BYTES_MAX = 1 << 20;
 
+/** The room that a writer leaves after a large value, so that the next fields do not double its buffer. */
+const SPARE_BYTES = 1024;
+
 export class ByteWriter {
   private bytes: Uint8Array<ArrayBuffer>;
   private view: DataView;
@@ -187,8 +190,9 @@ export class ByteWriter {
     if (needed <= this.bytes.length) return;
     // `transfer` frees the old buffer immediately. Under load, the garbage collector would free it
     // too late.
+    const spareBytes = needed > KEPT_BYTES_MAX ? SPARE_BYTES : 0;
     this.bytes = new Uint8Array(
-      this.bytes.buffer.transfer(Math.max(needed, this.bytes.length * 2)),
+      this.bytes.buffer.transfer(Math.max(needed + spareBytes, this.bytes.length * 2)),
     );
     this.view = new DataView(this.bytes.buffer);
   }
@@ -292,6 +296,7 @@ export class ByteWriter {
     // buffer.
     if (length <= KEPT_BYTES_MAX) return bytes.slice(0, length);
     this.restart();
+    if (bytes.length - length <= SPARE_BYTES) return bytes.subarray(0, length);
     // The buffer is trimmed, because up to half of it may be unused. Unused space slows down
     // sending large values between threads.
     return new Uint8Array(bytes.buffer.transfer(length));

@@ -9,7 +9,8 @@
  * The value of each sibling starts with an {@link ItemTag} and the sequence number. Records from
  * earlier releases have the same values, but the dots of the nodes that coordinated them.
  */
-import { allocateBytes, ByteReader, ByteWriter } from '../base/bytes.ts';
+import { ByteReader, ByteWriter, NO_BYTES } from '../base/bytes.ts';
+import { withRoom } from '../base/padded-bytes.ts';
 import { ItemTag } from './item-tag.ts';
 import {
   type DottedSibling,
@@ -32,7 +33,7 @@ const writer = new ByteWriter();
 
 /**
  * Encodes the record of a write. The result equals that of `encodeVersionSet`, but the value is
- * copied only once.
+ * copied at most once.
  */
 export function encodeSequencedRecord(
   { sequenceNumber, value, expiresMs }: SequencedWrite,
@@ -60,11 +61,10 @@ export function encodeSequencedRecord(
   if (isExpiring) writer.varint(expiresMs);
 
   const frame = writer.peek();
-  const record = allocateBytes(frame.length + valueLength);
+  const record = withRoom(value ?? NO_BYTES, valueStart, frame.length - valueStart);
   for (let index = 0; index < frame.length; index++) {
     record[index < valueStart ? index : index + valueLength] = frame[index]!;
   }
-  if (value !== null) record.set(value, valueStart);
   return record;
 }
 
