@@ -60,6 +60,13 @@ export interface NodeStoreOptions {
    */
   readonly acceptsPowerLoss?: boolean;
   /**
+   * Returns true for a report that the caller will record in its first commit. Until that commit, every
+   * open with this option returns the report again.
+   *
+   * @default reports are not saved
+   */
+  readonly retainsReport?: (report: OpenReport) => boolean;
+  /**
    * The period and clock by which the store detects that it is idle, and then releases memory and disk
    * space.
    *

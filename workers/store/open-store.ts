@@ -25,6 +25,7 @@ import { BufferPolicy } from './buffer-policy.ts';
 import { FailureDiagnosis } from './failure-diagnosis.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 import { migrateStore, removeBlockFile } from './legacy/migration.ts';
+import { withSavedLoss } from './loss-report.ts';
 import type { NodeStore, NodeStoreOptions } from './node-store.ts';
 import { StorePages } from './pages/store-pages.ts';
 import { resumeInstallation } from './salvage/installation.ts';
@@ -183,7 +184,12 @@ function* recoverStore(
       openReport = withSalvageReport(openReport, tables, lastNumber);
     removeBlockFile(options.path);
     session.begin(openReport, report !== null, lastNumber);
-    if (isBatched) session.beginReplay(openReport, meta, lastNumber);
+    if (options.retainsReport !== undefined) {
+      openReport = withSavedLoss(openReport, tables, lastNumber);
+      // Salvage has saved its own report.
+      if (openReport.status !== 'salvaged' && options.retainsReport(openReport))
+        session.retainReport({ report: openReport, commitNumber: lastNumber }, tables);
+    }
     log.commitNumber = log.syncedNumber = lastNumber;
     const parts = {
       database,

@@ -25,10 +25,12 @@ import {
 import { type DiskSteps, syncDirectorySteps } from '../wal/disk-steps.ts';
 import { hasLogs, type WriteAheadLog } from '../wal/write-ahead-log.ts';
 import type { HighWaterMarkFile } from './high-water-mark.ts';
+import { type StoredReport, saveLossReport } from './loss-report.ts';
 import type { NodeStoreOptions } from './node-store.ts';
 import type { StoreDatabase } from './store-database.ts';
 import { isOutOfSpace, isSyncFailure } from './store-errors.ts';
 import { MetaWriter, type StoreMeta } from './store-meta.ts';
+import type { RecordTables } from './tables/record-tables.ts';
 
 /**
  * Checks whether commits of the previous session were lost. Call this before anything is written.
@@ -75,10 +77,8 @@ export class StoreSession {
    * it is one ahead of the store, so that the loss stays detectable until the node has recorded it.
    */
   private leastMark = 0;
-  /** The lowest high-water mark during a batched replay. */
-  private replayMark = 0;
-  /** The fields of the previous session that stay in the file during a batched replay. */
-  private replayMeta: Partial<StoreMeta> = {};
+  /** Saves the report of a loss. It is `null` if there is none, or once the report is durable. */
+  private saveReport: (() => DiskSteps) | null = null;
   /** True if the file was created for this session, and is therefore already marked as in use. */
   private isNew = false;
   /** True once a write of this session has succeeded. */
@@ -132,30 +132,15 @@ export class StoreSession {
     this.meta = { ...meta, incarnation, durability, isClean: false, bootId };
   }
 
-  /**
-   * Keeps a loss detectable until {@link endReplay}, because the node cannot record it during a long
-   * replay. Claiming the file would otherwise erase the traces of a power loss or a missing mark.
-   *
-   * @param previous The metadata of the previous session.
-   */
-  beginReplay(report: OpenReport, previous: StoreMeta, lastNumber: number): void {
-    if (report.status !== 'rolled-back') return;
-    if (report.durability !== undefined)
-      this.replayMeta = { durability: previous.durability, bootId: previous.bootId };
-    // A store without peers gets this far only if the user has accepted the loss.
-    else if (this.options.hasPeers ?? true) this.replayMark = lastNumber + 1;
+  /** Makes the session save the report of a loss before it claims the file. */
+  retainReport(stored: StoredReport, tables: RecordTables): void {
+    this.saveReport = () => saveLossReport(this.database, tables, stored);
   }
 
   /** Makes the batches of a replay durable. It can be retried after a failure. */
   *endReplay(): DiskSteps {
-    this.replayMeta = {};
-    this.replayMark = 0;
     yield* this.commitMeta({});
     yield* this.syncMark(this.log.commitNumber);
-  }
-
-  private saveMeta(meta: StoreMeta): void {
-    this.metaWriter.write({ ...meta, ...this.replayMeta });
   }
 
   /**
@@ -167,6 +152,8 @@ export class StoreSession {
     try {
       yield* this.log.begin(isSuspect);
       this.markFile.adoptFile(this.meta.writtenNumber);
+      if (this.saveReport !== null) yield* this.saveReport();
+      this.saveReport = null;
       yield* this.claimFile();
       // The checkpoint rewrites the pages that the previous session may have failed to write or
       // fsync.
@@ -206,7 +193,7 @@ export class StoreSession {
     const { meta } = this;
     yield* this.markFile.announce(meta.incarnation, this.incarnationInFile);
     if (this.hasWritten) yield* this.commitMeta({});
-    else yield* this.database.firstTransaction(() => this.saveMeta(meta));
+    else yield* this.database.firstTransaction(() => this.metaWriter.write(meta));
     this.incarnationInFile = meta.incarnation;
     yield* this.syncMark(commitNumber);
   }
@@ -217,14 +204,14 @@ export class StoreSession {
    */
   writeMeta(change: Partial<StoreMeta>): void {
     const meta = { ...this.meta, ...change };
-    this.saveMeta(meta);
+    this.metaWriter.write(meta);
     this.meta = meta;
   }
 
   /** Updates the metadata row atomically and durably. */
   private *commitMeta(change: Partial<StoreMeta>): DiskSteps {
     const meta = { ...this.meta, ...change };
-    yield* this.database.syncedTransaction(() => this.saveMeta(meta));
+    yield* this.database.syncedTransaction(() => this.metaWriter.write(meta));
     this.meta = meta;
   }
 
@@ -263,10 +250,10 @@ export class StoreSession {
     const { incarnation } = this.meta;
     // The high-water mark stays unchanged until the store file has the new incarnation. Until then,
     // the mark is the evidence that the old incarnation must not be used again.
-    if (incarnation !== this.incarnationInFile) return;
+    if (incarnation !== this.incarnationInFile || this.saveReport !== null) return;
     try {
       this.markFile.write({
-        commitNumber: Math.max(commitNumber, this.leastMark, this.replayMark),
+        commitNumber: Math.max(commitNumber, this.leastMark),
         incarnation,
       });
     } catch (error) {
@@ -276,7 +263,7 @@ export class StoreSession {
 
   private markAt(commitNumber: number): HighWaterMark {
     return {
-      commitNumber: Math.max(commitNumber, this.leastMark, this.replayMark),
+      commitNumber: Math.max(commitNumber, this.leastMark),
       incarnation: this.meta.incarnation,
     };
   }

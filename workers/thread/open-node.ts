@@ -59,9 +59,10 @@ export function* openNode(
   const { address } = start.node;
   const { task, rings, needsOtherThread } = environment;
   const isSuspect = start.isSuspect || isSecond;
-  const store = yield* openStoreSteps(
-    storeOptionsFor({ ...start, isSuspect }, random, environment),
-  );
+  const store = yield* openStoreSteps({
+    ...storeOptionsFor({ ...start, isSuspect }, random, environment),
+    retainsReport: (report) => lossOf(report, start.isFounding) !== 'nothing',
+  });
   // The list of nodes that are down may have changed while the store was opening.
   const { down, isFounding, membership } = start;
   const ownLoss = lossOf(store.openReport, isFounding);

@@ -29,6 +29,7 @@ import { type FolderImage, SyncedFiles, writeImage } from '../../helpers/store/s
 const partition = partitionId(0);
 /** This plan gives a store the smallest possible share, which is less than half of its log. */
 const memory = { ...defaultMemoryPlan, writeBufferBytes: 0 };
+const retainsReport: NodeStoreOptions['retainsReport'] = ({ status }) => status === 'rolled-back';
 const COMMIT_COUNT = 40;
 const KEY_COUNT = 700;
 
@@ -88,8 +89,6 @@ interface Scenario {
   readonly written?: Partial<NodeStoreOptions>;
   readonly opened?: Partial<NodeStoreOptions>;
   readonly damage?: (file: string) => void;
-  /** True if the store reports the loss only until its replay has ended. */
-  readonly isReportedOnce?: boolean;
 }
 
 const scenarios: Scenario[] = [
@@ -104,24 +103,22 @@ const scenarios: Scenario[] = [
     title: 'a missing high-water mark',
     status: 'rolled-back',
     damage: (file) => fs.rmSync(`${file}.mark`),
-    isReportedOnce: true,
   },
   {
     title: 'an earlier power loss',
     status: 'rolled-back',
     written: { durability: 'normal' },
     opened: { bootId: 'boot-2' },
-    isReportedOnce: true,
   },
 ];
 
-for (const { title, status, written, opened, damage, isReportedOnce } of scenarios) {
+for (const { title, status, written, opened, damage } of scenarios) {
   test(`a kill or power loss during a replay keeps the records and the verdict on ${title} [slow]`, async (t) => {
     const { folder, file, records } = await crashedStore(t, written);
     damage?.(file);
     const synced = new SyncedFiles(t, folder);
     synced.begin(fs.readdirSync(folder).map((name) => fs.statSync(path.join(folder, name)).ino))();
-    const options = storeOptions(file, { memory, ...opened });
+    const options = storeOptions(file, { memory, retainsReport, ...opened });
     const crashes = new Map<string, { image: FolderImage; bootId: string }>();
     const add = (image: FolderImage, bootId: string) =>
       crashes.set(bootId + Buffer.concat([...image.values()]).toString('latin1'), {
@@ -150,11 +147,11 @@ for (const { title, status, written, opened, damage, isReportedOnce } of scenari
     for (const { image, bootId } of crashes.values()) {
       writeImage(image, copy);
       const store = openNodeStore(
-        storeOptions(path.join(copy, 'a.db'), { limits: defaultLimits, bootId }),
+        storeOptions(path.join(copy, 'a.db'), { limits: defaultLimits, bootId, retainsReport }),
       );
       const { journalBytes } = store.stats();
       remainders.add(journalBytes);
-      if (!isReportedOnce || journalBytes > 0) t.is(store.openReport.status, status);
+      t.is(store.openReport.status, status);
       assertRecords(t, store, records);
       store.discard();
     }
@@ -172,11 +169,13 @@ test('a loss that no peer can repair is refused before any batch is flushed', as
   t.true(before.equals(fs.readFileSync(file)));
 });
 
-test('a completed replay does not report an earlier power loss again', async (t) => {
+test('an earlier power loss is not reported again after a replay and a commit', async (t) => {
   const { file } = await crashedStore(t, { durability: 'normal' });
   for (const status of ['rolled-back', 'recovered']) {
-    const store = openNodeStore(storeOptions(file, { memory, bootId: 'boot-2' }));
+    const store = openNodeStore(storeOptions(file, { memory, bootId: 'boot-2', retainsReport }));
     t.like(store.openReport, { status });
+    store.put(partition, keyOf('key1'), bytesOf('new'));
+    store.commit();
     store.discard();
   }
 });

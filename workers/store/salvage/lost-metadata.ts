@@ -6,6 +6,7 @@ import type { RecordKey } from '../../../lib/core/base/address.ts';
 import { GAP_PREFIX, type Gap, UNREPLICATED_KEY } from '../../../lib/core/store/gaps.ts';
 import { keyFingerprint } from '../../../lib/core/store/key-hash.ts';
 import { keyspaceIdOf } from '../../../lib/core/store/keyspace-id.ts';
+import { LOSS_REPORT_KEY } from '../loss-report.ts';
 import { REPORT_KEY } from './salvage-report.ts';
 
 /** The key of the saved record count, which salvage invalidates. */
@@ -19,7 +20,15 @@ const nodeFlags = ['behind', 'unsure'];
 
 /** The keys of rows that a node can do without. A row that is not listed counts as a possible gap. */
 const partitionKeys = ['epoch', 'floor'];
-const nodeKeys = ['ring', 'scrub', 'snapshot', 'spent', RECORD_COUNT_KEY, REPORT_KEY];
+const nodeKeys = [
+  'ring',
+  'scrub',
+  'snapshot',
+  'spent',
+  RECORD_COUNT_KEY,
+  REPORT_KEY,
+  LOSS_REPORT_KEY,
+];
 
 /** The shutdown snapshot has one row for this many partitions. */
 const SNAPSHOT_CHUNK_COUNT = 64;
