@@ -4,13 +4,18 @@
  */
 import type { KeyOrder, PartitionId, RecordKey } from '../base/address.ts';
 import { type KeyspaceId, keyspaceIdOf, type SpaceName } from './keyspace-id.ts';
+import { inPartition, scanEachPartition } from './merged-scan.ts';
 import type {
+  BatchReader,
   OutlineEntry,
   OutlineSource,
+  PartitionEntry,
+  PartitionKey,
   PartitionStore,
   RecordSpace,
   StoredRecord,
   StoreEntry,
+  StoreScan,
 } from './partition-store.ts';
 
 /** The paging parameters of `RecordSpace.entries`. */
@@ -26,7 +31,7 @@ export type PageBounds = [
  * keyspace ID.
  */
 export abstract class KeyspaceStore
-  implements RecordSpace, Pick<PartitionStore, 'hints' | 'notes'>
+  implements RecordSpace, BatchReader, Pick<PartitionStore, 'hints' | 'notes'>
 {
   readonly hints: RecordSpace = new Space(this, 'hints');
   readonly notes: RecordSpace = new Space(this, 'notes');
@@ -43,6 +48,23 @@ export abstract class KeyspaceStore
 
   nextPartition(after: PartitionId | null): PartitionId | null {
     return this.nextPartitionIn('records', after);
+  }
+
+  scanOutlines(scan: StoreScan): PartitionEntry[] {
+    return scanEachPartition(this.outlines, scan);
+  }
+
+  getOutlines(keys: readonly PartitionKey[]): (PartitionEntry | null)[] {
+    return keys.map(({ partition, key }) => {
+      const entry = this.getOutline(partition, key);
+      return entry && inPartition(partition, entry);
+    });
+  }
+
+  readRecords(entries: readonly PartitionEntry[]): StoreEntry['record'][] {
+    return entries.map(({ partition, key, record, complete }) =>
+      complete === undefined ? record : this.get(partition, key)!,
+    );
   }
 
   /** Returns the complete record by default. Stores that keep values apart override this method. */

@@ -56,6 +56,48 @@ export interface OutlineSource {
   entries(...page: Parameters<RecordSpace['entries']>): OutlineEntry[];
 }
 
+/** The location of a record in the table of replicas. */
+export interface PartitionKey {
+  readonly partition: PartitionId;
+  readonly key: RecordKey;
+}
+
+/** The outline of a record, with its partition. */
+export interface PartitionEntry extends OutlineEntry, PartitionKey {}
+
+/** One page of a key range that spans several partitions. */
+export interface StoreScan {
+  /** The partitions to read, without duplicates. No key may be stored in two of them. */
+  readonly partitions: readonly PartitionId[];
+  /** The inclusive lower bound, in either order. */
+  readonly from: RecordKey;
+  /** The exclusive upper bound, in either order. */
+  readonly to: RecordKey;
+  readonly order: KeyOrder;
+  readonly countMax: number;
+}
+
+/**
+ * Reads the replicas of many partitions at once. Outlines are read first, so that the caller knows
+ * the size of each record before it decides which values to read.
+ */
+export interface BatchReader {
+  /**
+   * Lists the outlines of several partitions, merged in key order. The result has fewer than
+   * `countMax` entries only if the range has no more.
+   */
+  scanOutlines(scan: StoreScan): PartitionEntry[];
+
+  /** Returns the outline of each key, or `null` for a key that does not exist. */
+  getOutlines(keys: readonly PartitionKey[]): (PartitionEntry | null)[];
+
+  /**
+   * Returns the complete record of each entry. The entries must come from the other two methods,
+   * and the store must not have been changed or maintained since.
+   */
+  readRecords(entries: readonly PartitionEntry[]): StoreEntry['record'][];
+}
+
 /** The surviving information about a corrupt record. */
 export interface RecordRemains {
   /** The record's version, if only its value is corrupt. */
@@ -139,7 +181,7 @@ export type Backlog = 'none' | 'optional' | 'due' | 'overdue';
  * A node's store. Its own methods access the table of replicas, and it has two more tables for
  * hints and metadata. All three are committed atomically.
  */
-export interface PartitionStore extends RecordSpace {
+export interface PartitionStore extends RecordSpace, BatchReader {
   /**
    * The table of hints, which are writes that the node keeps for unreachable replica nodes (Dynamo
    * §4.6).
