@@ -4,6 +4,7 @@ import { listSubcommands, runNode, type Subcommand } from './harness/subcommands
 const rows: readonly (readonly [name: string, file: string, description: string])[] = [
   ['cost', 'bench/cost/main.ts', 'compare CPU time with SQLite and with other checkouts'],
   ['scale', 'bench/scale/main.ts', 'measure a cluster with more data than its caches hold'],
+  ['queries', 'bench/queries/main.ts', 'measure pages, index queries, batched gets and counts'],
   ['footprint', 'bench/footprint/main.ts', 'measure memory and disk usage, also in containers'],
   ['resilience', 'bench/resilience/main.ts', 'measure latency and errors during node faults'],
   ['ycsb', 'bench/ycsb/main.ts', 'run YCSB on Ringlet, SQLite, Redis and etcd'],

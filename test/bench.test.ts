@@ -16,6 +16,7 @@ import { type Result, readResults } from '../bench/harness/results.ts';
 import { checkGoals, remarksOnRows, summarize } from '../bench/harness/standard.ts';
 import { hasClients, hasPackages } from '../bench/peers/presence.ts';
 import { findProgram } from '../bench/peers/servers.ts';
+import { rows as queryRows } from '../bench/queries/catalog.ts';
 import { drawReport } from '../bench/report.ts';
 import { phases as resiliencePhases } from '../bench/resilience/phases.ts';
 import { phases as scalePhases } from '../bench/scale/workload.ts';
@@ -588,6 +589,19 @@ test.serial(
     t.deepEqual(fs.readdirSync(data), loaded);
   },
 );
+
+test.serial('the query benchmark gets the results of SQLite in every row', async (t) => {
+  t.timeout(300_000);
+  const names = ['buffered', 'remote'];
+  const small = ['--records', '60', '--scale', '0.005', '--rounds', '1', '--json'];
+  const { rows } = JSON.parse(await run('queries/main.ts', ...small, '--variants', ...names));
+  t.deepEqual(Object.keys(rows), Object.keys(queryRows));
+  const sides: { variant: string; messages: number }[] = rows['key-page'];
+  t.deepEqual(
+    sides.filter(({ messages }) => messages > 0).map(({ variant }) => variant),
+    names,
+  );
+});
 
 test.serial('the footprint benchmark runs every step in a simulated container', async (t) => {
   t.timeout(300_000);

@@ -1,4 +1,4 @@
-/** The command-line options that the scale, footprint and resilience benchmarks share. */
+/** The command-line options that the scale, query, footprint and resilience benchmarks share. */
 import { execFileSync } from 'node:child_process';
 import path from 'node:path';
 import { type Command, InvalidArgumentError } from 'commander';
@@ -14,10 +14,20 @@ export interface SizeArguments extends Omit<SideSetup, 'checkout' | 'dataDir'> {
   readonly json?: boolean;
 }
 
+export type SideArguments = Omit<SizeArguments, 'valueBytes'>;
+
 export function addSizeOptions(command: Command, records = 400_000): Command {
+  return addSideOptions(command, records).option(
+    '--value-bytes <count>',
+    'size of each value',
+    integer(1, 2 ** 20),
+    1000,
+  );
+}
+
+export function addSideOptions(command: Command, records: number): Command {
   return command
     .option('--records <count>', 'number of records', integer(1, 2 ** 31), records)
-    .option('--value-bytes <count>', 'size of each value', integer(1, 2 ** 20), 1000)
     .option('--options <json>', 'options for Cluster.open', parseOptions, {})
     .option('--checkout <dir>', 'add a built checkout as a side (repeatable)', addCheckout)
     .option('--no-build', 'measure the existing build of this checkout')
@@ -41,7 +51,7 @@ function parseOptions(text: string): object {
 }
 
 /** Builds this checkout if necessary, and returns all checkouts by label, with this one last. */
-export function prepareCheckouts(given: SizeArguments): Map<string, Checkout> {
+export function prepareCheckouts(given: SideArguments): Map<string, Checkout> {
   const isBuilt = given.scale === 1;
   if (isBuilt && given.build) execFileSync(process.execPath, ['build.js'], { cwd: OWN_CHECKOUT });
   const checkouts = new Map<string, Checkout>();

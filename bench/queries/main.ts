@@ -1,0 +1,98 @@
+/** `npm run bench -- queries`: measures pages, index queries, batched gets and counts. */
+import fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { Argument, Command, Option } from 'commander';
+import { ExitStatus } from '../../lib/terminal/exit.ts';
+import { integer } from '../../lib/terminal/options.ts';
+import { createOutput } from '../../lib/terminal/output.ts';
+import { labels } from '../cost/sides.ts';
+import { readArguments } from '../harness/command.ts';
+import {
+  addSideOptions,
+  listPhases,
+  prepareCheckouts,
+  type SideArguments,
+} from '../scale/arguments.ts';
+import { type RowName, rows, type SideSetup, type Variant, variants } from './catalog.ts';
+import { type Figures, formatRow, measureRow, WARM_UP_ROUNDS } from './measure.ts';
+import { loadOnce, Side } from './side.ts';
+
+interface QueryArguments extends SideArguments {
+  readonly variants: readonly Variant[];
+  readonly rounds: number;
+  readonly data?: string;
+  readonly profile?: string;
+}
+
+const rowNames = Object.keys(rows) as RowName[];
+
+const help = `
+The records are orders of about 370 bytes with three indexes, and one query runs
+at a time. The YCSB rows are concurrent, and have one record for every ten orders.
+SQLite and each variant of each checkout take turns, and must return the same
+results. Figures are medians for one call, after ${WARM_UP_ROUNDS} rounds of warm-up. "cold" is
+the CPU time in the first round, and "messages" are those that nodes receive.
+
+Rows:
+${rowNames.map((name) => `  ${name.padEnd(14)} ${rows[name].text}`).join('\n')}
+
+Variants:
+${listPhases(variants)}
+
+Examples:
+  npm run bench -- queries --checkout ../before --data ../loaded
+  npm run bench -- queries key-page ycsb-b-map --variants healthy down`;
+
+function createSides(given: QueryArguments, root: string): Side[] {
+  const sides: Side[] = [];
+  const add = (label: string, checkout: SideSetup['checkout'], variant: Variant) => {
+    const records = variant === 'large' ? 10 * given.records : given.records;
+    const dataDir = path.join(root, `side-${sides.length}`);
+    sides.push(new Side(label, { checkout, variant, dataDir, records, options: given.options }));
+  };
+  const checkouts = prepareCheckouts(given);
+  add(labels.sqlite, null, 'healthy');
+  for (const variant of new Set(given.variants)) {
+    if (variant === 'large') add(labels.sqlite, null, variant);
+    for (const [label, checkout] of checkouts) add(label, checkout, variant);
+  }
+  return sides;
+}
+
+const command = addSideOptions(new Command('npm run bench -- queries'), 100_000)
+  .description('Measure pages, index queries, batched gets and counts.')
+  .addArgument(new Argument('[rows...]', 'the rows to run (default: all)').choices(rowNames))
+  .addOption(
+    new Option('--variants <names...>', 'the variants to compare')
+      .choices(Object.keys(variants))
+      .default(['healthy']),
+  )
+  .option('--rounds <count>', 'number of measured rounds', integer(1, 1000), 5)
+  .option('--data <dir>', 'keep the loaded records in this directory, and reuse them')
+  .option('--profile <dir>', 'write a CPU profile of each thread of this checkout')
+  .addHelpText('after', help);
+const given = readArguments<QueryArguments>(command);
+const wanted = rowNames.filter((name) => command.args.length === 0 || command.args.includes(name));
+const output = createOutput(given.json ?? false);
+
+const root = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-queries-'));
+process.on('exit', () => fs.rmSync(root, { recursive: true, force: true }));
+process.on('SIGINT', () => process.exit(ExitStatus.Interrupted));
+
+const sides = createSides(given, root);
+// All loads come first, because an idle side would flush its write buffers during a later load.
+const loaded = new Map<Side, string>();
+for (const side of sides) loaded.set(side, await loadOnce(side.setup, given.data ?? root));
+const profiling = given.profile ? ['--cpu-prof', `--cpu-prof-dir=${given.profile}`] : [];
+for (const [side, directory] of loaded)
+  await side.start(directory, side.label === labels.own ? profiling : []);
+
+const results: Partial<Record<RowName, Figures[]>> = {};
+for (const row of wanted) {
+  const figures = await measureRow(row, sides, given);
+  results[row] = figures;
+  for (const line of [...formatRow(row, figures), '']) output.say(line);
+}
+await Promise.all(sides.map((side) => side.close()));
+output.result({ records: given.records, rows: results });

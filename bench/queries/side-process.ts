@@ -1,0 +1,116 @@
+/** A process of the query benchmark. It opens one store and runs the commands of its parent. */
+import { hash } from 'node:crypto';
+import path from 'node:path';
+import Database from 'better-sqlite3';
+import { bucketStore, mapStore } from '../../lib/bench/targets/store.ts';
+import type { Cluster } from '../../lib/index.ts';
+import { importPackage } from '../macro/package.ts';
+import type { Checkout } from '../scale/workload.ts';
+import { isYcsbRow, type RowName, type SideSetup, type YcsbRowName } from './catalog.ts';
+import { Orders, type OrderTable } from './orders.ts';
+import { ringletTable, sqliteTable } from './tables.ts';
+import { Ycsb } from './ycsb.ts';
+
+export type Command =
+  | { readonly kind: 'run'; readonly row: RowName; readonly calls: number }
+  | { readonly kind: 'load' | 'churn' | 'change' | 'kill' | 'cpu' | 'messages' | 'close' };
+
+export interface RunResult {
+  readonly cpuMicros: number;
+  readonly elapsedMs: number;
+  /** The hash of all query results. */
+  readonly checksum: string;
+}
+
+interface Store {
+  readonly table: OrderTable;
+  readonly cluster?: Cluster;
+  readonly ycsb?: Readonly<Record<YcsbRowName, Ycsb>>;
+  close(): unknown;
+}
+
+const { checkout, variant, dataDir, records, options }: SideSetup = JSON.parse(process.argv[2]!);
+const { table, cluster, ycsb, close } =
+  checkout === null ? openSqlite() : await openRinglet(checkout);
+const orders = new Orders(table, records);
+
+function openSqlite(): Store {
+  const database = new Database(path.join(dataDir, 'orders.db'));
+  return { table: sqliteTable(database), close: () => database.close() };
+}
+
+async function openRinglet({ isBuilt, directory }: Checkout): Promise<Store> {
+  const library = await importPackage(isBuilt, directory);
+  const cluster = await library.Cluster.open({
+    // The timeouts are long, so that a busy machine makes a run slow instead of making it fail.
+    requestTimeoutMs: 60_000,
+    controlTimeoutMs: 120_000,
+    // A side is idle between its turns, and must not flush its write buffers then.
+    ...(variant === 'buffered' &&
+      (await flushesWhenIdle(library)) && { background: { idleMs: 3_600_000 } }),
+    ...options,
+    dataDir,
+    shared: variant === 'remote',
+  });
+  const map = mapStore(cluster.map<Uint8Array>('ycsb-map', { codec: library.bytes }));
+  const bucket = bucketStore(cluster.bucket<Uint8Array>('ycsb-bucket', { lastWriterWins: true }));
+  const size = Math.ceil(records / 10);
+  const ycsb = {
+    'ycsb-b-map': new Ycsb('workloadb', map, size),
+    'ycsb-e-map': new Ycsb('workloade', map, size),
+    'ycsb-e-bucket': new Ycsb('workloade', bucket, size),
+  };
+  return { table: ringletTable(cluster), cluster, ycsb, close: () => cluster.close() };
+}
+
+/** Older checkouts have no idle cleanup, and reject its option. */
+async function flushesWhenIdle(library: { readonly Cluster: typeof Cluster }): Promise<boolean> {
+  await using probe = await library.Cluster.open({ durability: 'memory' });
+  return 'idleMs' in probe.config.background;
+}
+
+function readCpuMicros(): number {
+  const { user, system } = process.cpuUsage();
+  return user + system;
+}
+
+async function run(row: RowName, calls: number): Promise<RunResult> {
+  const results: unknown[] = [];
+  const startMs = performance.now();
+  const startMicros = readCpuMicros();
+  if (isYcsbRow(row)) await ycsb![row].run(calls);
+  else while (results.length < calls) results.push(await orders.query(row));
+  return {
+    cpuMicros: readCpuMicros() - startMicros,
+    elapsedMs: performance.now() - startMs,
+    checksum: hash('sha256', JSON.stringify(results)),
+  };
+}
+
+async function execute(command: Command): Promise<unknown> {
+  switch (command.kind) {
+    case 'run':
+      return run(command.row, command.calls);
+    case 'load':
+      await ycsb?.['ycsb-e-map'].load();
+      await ycsb?.['ycsb-e-bucket'].load();
+      return orders.load();
+    case 'churn':
+      return orders.churn();
+    case 'change':
+      return orders.change();
+    case 'kill':
+      return cluster!.node(cluster!.nodeIds.at(-1)!).kill();
+    case 'cpu':
+      return readCpuMicros();
+    case 'messages':
+      return ((await cluster?.stats()) ?? []).reduce((sum, thread) => sum + thread.messageCount, 0);
+    case 'close':
+      await close();
+      return null;
+  }
+}
+
+process.on('message', async (command: Command) => process.send!((await execute(command)) ?? null));
+process.on('disconnect', () => process.exit());
+process.send!('ready');

@@ -1,0 +1,84 @@
+/** A side of the query benchmark: one variant of one store, with its own processes and directory. */
+import type { ChildProcess } from 'node:child_process';
+import { hash } from 'node:crypto';
+import fs from 'node:fs';
+import path from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { ask, closeChildren, startChild } from '../harness/children.ts';
+import type { RowName, SideSetup } from './catalog.ts';
+import type { Command, RunResult } from './side-process.ts';
+
+export interface Turn extends RunResult {
+  /** The number of messages that the nodes received. */
+  readonly messages: number;
+}
+
+/** The pause in which the last replicas store the writes that precede a count. */
+const SETTLE_MS = 100;
+
+const send = <Result>(child: ChildProcess, command: Command) => ask<Result>(child, command);
+
+function startProcess(setup: SideSetup, execArgv: string[] = []): Promise<ChildProcess> {
+  return startChild(new URL('side-process.ts', import.meta.url), setup, { execArgv });
+}
+
+/** Returns the directory in `parent` that has a side's records, and loads them if there is none. */
+export async function loadOnce(setup: SideSetup, parent: string): Promise<string> {
+  const { checkout, records, options } = setup;
+  const id = hash('sha256', JSON.stringify([checkout?.directory, options])).slice(0, 8);
+  const loaded = path.join(parent, `queries-${records}-${id}`);
+  if (fs.existsSync(loaded)) return loaded;
+  const dataDir = `${loaded}.partial`;
+  fs.rmSync(dataDir, { recursive: true, force: true });
+  fs.mkdirSync(dataDir, { recursive: true });
+  const child = await startProcess({ ...setup, variant: 'healthy', dataDir });
+  await send(child, { kind: 'load' });
+  await closeChildren([child]);
+  fs.renameSync(dataDir, loaded);
+  return loaded;
+}
+
+export class Side {
+  readonly label: string;
+  readonly setup: SideSetup;
+  /** The first process hosts the store, and the last one runs the queries. */
+  private readonly children: ChildProcess[] = [];
+
+  constructor(label: string, setup: SideSetup) {
+    this.label = label;
+    this.setup = setup;
+  }
+
+  /** Opens a copy of the directory `loaded`, and applies the side's variant to it. */
+  async start(loaded: string, execArgv: string[]): Promise<void> {
+    const { setup, children } = this;
+    fs.cpSync(loaded, setup.dataDir, { recursive: true, preserveTimestamps: true });
+    const host = await startProcess(setup, execArgv);
+    children.push(host);
+    if (setup.variant === 'remote') children.push(await startProcess(setup, execArgv));
+    if (setup.variant === 'buffered') await send(host, { kind: 'churn' });
+    if (setup.variant === 'down') await send(host, { kind: 'kill' });
+  }
+
+  async takeTurn(row: RowName, calls: number): Promise<Turn> {
+    const host = this.children[0]!;
+    const client = this.children.at(-1)!;
+    if (row === 'count') {
+      await send(client, { kind: 'change' });
+      await sleep(SETTLE_MS);
+    }
+    const readHostMicros = async () => (host === client ? 0 : send<number>(host, { kind: 'cpu' }));
+    const messagesBefore = await send<number>(host, { kind: 'messages' });
+    const microsBefore = await readHostMicros();
+    const result = await send<RunResult>(client, { kind: 'run', row, calls });
+    return {
+      ...result,
+      cpuMicros: result.cpuMicros + (await readHostMicros()) - microsBefore,
+      messages: (await send<number>(host, { kind: 'messages' })) - messagesBefore,
+    };
+  }
+
+  close(): Promise<void> {
+    return closeChildren(this.children);
+  }
+}
