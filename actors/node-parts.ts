@@ -45,6 +45,7 @@ import { Replica } from './replica/replica.ts';
 import { RequestIds } from './replica/request-ids.ts';
 import { ShutdownSnapshot } from './replica/shutdown-snapshot.ts';
 import { TombstoneSearch } from './replica/tombstone-search.ts';
+import { BatchGetServer } from './request/batch-get-server.ts';
 import { Coordinator } from './request/coordinator.ts';
 import { DirectWriteServer } from './request/direct-write-server.ts';
 import { ReadRepair } from './request/reads/read-repair.ts';
@@ -121,6 +122,7 @@ export class NodeParts {
   protected readonly coordinator: Coordinator;
   protected readonly readRepair: ReadRepair;
   protected readonly server: ReplicaServer;
+  protected readonly batchGets: BatchGetServer;
   protected readonly directWrites: DirectWriteServer;
 
   // The background tasks that repair replicas and remove tombstones.
@@ -276,6 +278,17 @@ export class NodeParts {
       handoff,
       ownLoad,
       onHandoffDue: (context) => tasks.wake(context, 'handoff'),
+    });
+    this.batchGets = new BatchGetServer({
+      ring,
+      store,
+      hints,
+      metadata,
+      pending: parts.pending,
+      gossip: this.gossip,
+      readCache,
+      ownLoad,
+      counters: coordinator.counters,
     });
     this.directWrites = new DirectWriteServer({
       ring,

@@ -97,6 +97,13 @@ export class RecordedClient {
     this.request(settings.signal, tracked, start, onDone, onFailed);
   };
 
+  readonly getBatch: Client['getBatch'] = (values, settings) =>
+    new Promise((resolve, reject) => {
+      const start: Start<(Uint8Array | undefined)[]> = (client, signal, onDone) =>
+        client.startGetBatch(values, { ...settings, signal }, onDone);
+      this.request(settings.signal, undefined, start, resolve, reject);
+    });
+
   readonly put: Client['put'] = (...args) =>
     new Promise((resolve, reject) => void this.startPut(...args, resolve, reject));
 

@@ -79,7 +79,7 @@ export function methodFormats(partitionCount: number): MethodFormats {
   const ofNoItem = <Body>(body: FieldType<Body>) =>
     request(locations, body, (found) => found.locations.length === 0);
   return {
-    read: [ofOneItem(constant(null)), response(item)],
+    read: [ofOneItem(flag), response(item)],
     set: [ofOneItem(sentValue), response(varint)],
     setMany: [request(locations, manyValues, hasValueForEachItem), response(nothing)],
     change: [request(locations, optional(proposal), isValidChange), response(list(varint))],

@@ -121,7 +121,8 @@ export interface WatchStart {
  * their items.
  */
 export interface ItemMethods {
-  read(request: ItemRequest<null>): Promise<ItemResponse<Item>>;
+  /** Reads an item. The body is true if the read is one of many, which the host then batches. */
+  read(request: ItemRequest<boolean>): Promise<ItemResponse<Item>>;
   set(request: ItemRequest<SentValue>): Promise<ItemResponse<number>>;
   setMany(request: ItemRequest<ManyValues>): Promise<ItemResponse<void>>;
   change(request: ItemRequest<Proposal | null>): Promise<ItemResponse<readonly number[]>>;

@@ -77,7 +77,7 @@ export class ItemServer {
     setMaxListeners(0, this.connection.signal);
     this.link = new ItemLink(port, partitionCount);
     this.calls = new CallPort<ServerMethods, ClientMethods>(this.link, {
-      read: this.withDeadline((request, settings) => this.read(request.locations[0]!, settings)),
+      read: this.withDeadline((request, settings) => this.read(request, settings)),
       set: this.withDeadline((request, settings) => this.set(request, settings)),
       setMany: this.withDeadline((request, settings) => this.setMany(request, settings)),
       change: this.withDeadline((request, settings) => this.change(request, settings)),
@@ -199,9 +199,13 @@ export class ItemServer {
     }
   }
 
-  private read(location: ItemLocation, settings: RequestSettings): Promise<Item> {
+  private read(
+    { locations, body: isBatched }: ItemRequest<boolean>,
+    settings: RequestSettings,
+  ): Promise<Item> {
+    const location = locations[0]!;
     // The client abandons the read at its deadline, so it must not stay in a queue for longer.
-    const read = () => this.items.read(location, { ...settings, countsWaiting: true });
+    const read = () => this.items.read(location, { ...settings, countsWaiting: true, isBatched });
     return this.cache === null ? read() : this.cache.read(location, read);
   }
 

@@ -156,7 +156,7 @@ export class RemoteItems implements ItemAccess {
     // The sequencer checks a location, because it is the first to know about a network partition.
     if (mayReadNodes && settings.location === undefined)
       return this.readDirectly(location, settings);
-    return this.callSequencer('read', 'get', [location], null, settings);
+    return this.callSequencer('read', 'get', [location], settings.isBatched === true, settings);
   }
 
   /** Returns the current state of an item from the cache, or `null` if the request must be sent. */
@@ -198,7 +198,7 @@ export class RemoteItems implements ItemAccess {
     } catch (error) {
       throw withCaller(error);
     }
-    return this.callSequencer('read', 'get', [location], null, remaining(settings, startMs));
+    return this.callSequencer('read', 'get', [location], false, remaining(settings, startMs));
   }
 
   readonly set: ItemAccess['set'] = async (operation, location, next, settings) => {

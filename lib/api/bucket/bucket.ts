@@ -240,8 +240,8 @@ export class Bucket<T> {
   }
 
   /**
-   * Reads up to 100,000 keys. Each key is a separate request with its own quorum and timeout, and
-   * up to 256 run concurrently.
+   * Reads up to 100,000 keys. Each key has its own quorum and timeout. Up to 256 keys are read
+   * concurrently, normally with one request for each node.
    *
    * @returns One entry for each key, in the same order. A missing key has an entry without a value.
    * @throws {RingletError} The same errors as {@link get}. If any key cannot be read, the whole
@@ -251,7 +251,7 @@ export class Bucket<T> {
   async getMany(keys: readonly Key[], options: GetOptions = noOptions): Promise<Entry<T>[]> {
     const given = readOptions('getMany option', options, getOptionNames);
     const fanout = checkFanout(given.fanout);
-    const settings = this.settingsOf(given);
+    const settings = { ...this.settingsOf(given), isBatched: true };
     const located = checkEach('keys', keys, (key) => this.format.locate(key));
     try {
       return await requestEach('keys', located, (one) => this.read(one, fanout, settings));

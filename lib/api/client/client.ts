@@ -35,6 +35,7 @@ import {
   type EndListener,
   kindOfMapCall,
 } from './client-link.ts';
+import { DirectGets, type ListedValue } from './direct-gets.ts';
 import type { DirectReads } from './direct-reads.ts';
 import type { NodeStatus } from './node-health.ts';
 import { NodeSelector } from './node-selector.ts';
@@ -98,6 +99,12 @@ interface ClientOptions {
  */
 const DIRECT_COUNT_MAX = 256;
 
+/** Further gets go to coordinators, where the send window limits them. */
+const BATCHED_COUNT_MAX = 4096;
+
+/** A shorter timeout leaves no time to notice a silent node and then ask a coordinator. */
+const BATCHED_TIMEOUT_MS_MIN = 100;
+
 /** The internal client that routes requests to coordinator nodes and tracks their responses. */
 export class Client {
   /** Buckets and maps add to these counts, because one of their reads can take several requests. */
@@ -106,6 +113,7 @@ export class Client {
   private readonly nodes: NodeSelector;
   private readonly requests: ClientRequests;
   private readonly sender: RequestSender;
+  private readonly gets: DirectGets;
   private isClosed = false;
   /** The reader of the shared-memory cache, or `null` if the host has no such cache. */
   private direct: DirectReads | null;
@@ -122,6 +130,7 @@ export class Client {
     this.nodes.health.gate = this.direct?.gate ?? null;
     const firstId = 1 + random.int(2 ** 20) * 2 ** 32;
     const { nodes } = this;
+    const probe = options.probe ?? { sometimes: () => {} };
     this.requests = new ClientRequests({
       address,
       link,
@@ -129,11 +138,12 @@ export class Client {
       limits,
       firstId,
       onEnded,
-      probe: options.probe ?? { sometimes: () => {} },
+      probe,
       isDurable: options.isDurable ?? true,
       forcesDirectWrite: options.forcesDirectWrite,
     });
     this.sender = this.requests.sender;
+    this.gets = new DirectGets({ link, nodes, sender: this.sender, firstId, probe, onEnded });
   }
 
   /**
@@ -210,7 +220,9 @@ export class Client {
    * finished direct writes did not wait for.
    */
   get pendingCount(): number {
-    return this.requests.table.count + this.sender.directWrites.pendingCount;
+    return (
+      this.requests.table.count + this.gets.pendingCount + this.sender.directWrites.pendingCount
+    );
   }
 
   /** The total size of the values that wait to be sent. */
@@ -245,8 +257,41 @@ export class Client {
     onFailed: (error: RingletError) => void,
   ): void {
     const found = fanout === 'quorum' ? this.readDirectly(partition, key, settings) : null;
-    if (found !== null) this.endDirectly(found, onDone);
-    else this.requests.open(new GetRequest(partition, key, fanout, settings, onDone, onFailed));
+    if (found !== null) return this.endDirectly(found, onDone);
+    const coordinate = (left: RequestSettings): void => {
+      this.requests.open(new GetRequest(partition, key, fanout, left, onDone, onFailed));
+    };
+    const mayBatch = fanout === 'quorum' && this.mayBatch(settings);
+    const readers = mayBatch ? this.directReaders(partition, settings) : null;
+    if (readers === null) coordinate(settings);
+    else this.gets.readQuorum(partition, key, readers, settings, onDone, coordinate);
+  }
+
+  private mayBatch({ isBatched, timeoutMs }: RequestSettings): boolean {
+    if (isBatched !== true || timeoutMs < BATCHED_TIMEOUT_MS_MIN) return false;
+    // Only coordinators balance the load of nodes with a modeled capacity.
+    if (this.sender.directWrites.isMetered) return false;
+    return this.pendingCount < Math.min(BATCHED_COUNT_MAX, this.options.limits.clientCountMax);
+  }
+
+  /**
+   * Fetches the values of a page with one request for each node. It never fails. A result is
+   * `undefined` if the caller must read that key with {@link get}.
+   */
+  getBatch(
+    values: readonly ListedValue[],
+    settings: RequestSettings,
+  ): Promise<(Uint8Array | undefined)[]> {
+    return new Promise((resolve) => this.startGetBatch(values, settings, resolve));
+  }
+
+  startGetBatch(
+    values: readonly ListedValue[],
+    settings: RequestSettings,
+    onDone: (records: (Uint8Array | undefined)[]) => void,
+  ): void {
+    if (this.isClosed || settings.signal?.aborted === true) onDone(values.map(() => undefined));
+    else this.gets.readListed(values, settings, onDone);
   }
 
   /**
@@ -479,6 +524,10 @@ export class Client {
       this.sender.directWrites.receive(source, message);
       return;
     }
+    if (message.kind === MessageKind.BatchGetReply) {
+      this.gets.batches.receive(source, message);
+      return;
+    }
     if (message.kind === MessageKind.MemberStatus) {
       this.onMemberStatus(message.member, message.status);
       return;
@@ -557,6 +606,7 @@ export class Client {
     this.nodes.onMemberStatus(member, status);
     if (status !== 'up') this.requests.onMemberDown(member);
     else if (this.nodes.health.downCount < downCount) this.sender.directWrites.onMemberUp(member);
+    if (status !== 'up') this.gets.batches.abandon(member);
     this.requests.onNodesChanged();
   }
 
@@ -565,11 +615,14 @@ export class Client {
    * periodically.
    */
   sweep(): void {
+    this.gets.batches.sweep();
     this.requests.sweep();
   }
 
   close(): void {
     this.isClosed = true;
+    // The abandoned gets become ordinary requests, which then fail as interrupted.
+    this.gets.batches.abandonAll();
     this.requests.close();
   }
 }

@@ -254,6 +254,8 @@ export interface RequestSettings extends RequestTiming {
    * so its quorum is not lowered. @default false
    */
   readonly countsExcused?: boolean;
+  /** True if a get is one of many, and may share its messages with the others. @default false */
+  readonly isBatched?: boolean | undefined;
   /** True if a scan returns the surviving records of a lost range instead of failing. @default false */
   readonly skipsLostKeys?: boolean;
 }

@@ -111,7 +111,9 @@ export class LinearizableReads {
       else if (!isAgreed) continueWith(this.readLocked(location, timed, true), caller);
       else this.deliver(record, caller);
     };
-    client.startGet(partition, recordKey, 'quorum', timed, onResult, caller.onFailed);
+    // Only this first attempt is batched, because the later ones need a coordinator's merge.
+    const first = settings.isBatched === true ? { ...timed, isBatched: true } : timed;
+    client.startGet(partition, recordKey, 'quorum', first, onResult, caller.onFailed);
   }
 
   /** Passes the item in a record to the caller. The record must be on a majority. */

@@ -45,11 +45,12 @@ export class NodeReads implements ItemReads {
     const { environment } = this;
     if (copy === undefined) {
       if (environment.onLostItem !== undefined) return this.skippingReader(settings);
+      const batched = { ...settings, isBatched: true };
       return this.readerFrom(
         (scan) => scanItemBatches(environment, scan, settings),
-        (location) => environment.items.read(location, settings),
+        (location) => environment.items.read(location, batched),
         false,
-        (location) => readListedItem(environment, location, settings),
+        (location) => readListedItem(environment, location, batched),
       );
     }
     this.singleReplicaReads ??= new SingleReplicaReads(

@@ -96,6 +96,13 @@ function contentOf(message: Message): string {
       const outcome = status === 'read' ? results.map(describeReadResult).join(', ') : status;
       return `${idOf(requestId)} ${outcome}`;
     }
+    case MessageKind.BatchGet:
+      return `${idOf(message.requestId)} ${message.reads.map(describePartitionAndKey).join(', ')}`;
+    case MessageKind.BatchGetReply: {
+      const { requestId, results } = message;
+      const servedCount = results.filter((result) => result !== null).length;
+      return `${idOf(requestId)} served ${servedCount} of ${results.length}`;
+    }
     case MessageKind.ReplicaPut:
     case MessageKind.DirectPut:
       return `${idOf(message.requestId)} ${message.copies.map(describeReplicaWrite).join(', ')}`;

@@ -55,6 +55,8 @@ export const MessageKind = {
   BarrierReply: 50,
   NodeDelay: 51,
   WithdrawRequest: 52,
+  BatchGet: 53,
+  BatchGetReply: 54,
 } as const;
 export type MessageKind = (typeof MessageKind)[keyof typeof MessageKind];
 

@@ -13,6 +13,7 @@
  *    after the commit.
  */
 import type { ActorAddress } from '../base/address.ts';
+import * as batch from './batch-messages.ts';
 import * as client from './client-messages.ts';
 import * as direct from './direct-messages.ts';
 import type { MessageCodec, MessageFactory, MessageOf, MessageRoute } from './layout.ts';
@@ -21,6 +22,7 @@ import { MessageKind, type SentKindName } from './message-kind.ts';
 import * as node from './node-messages.ts';
 import * as replica from './replica-messages.ts';
 
+export * from './batch-messages.ts';
 export * from './client-messages.ts';
 export * from './direct-messages.ts';
 export {
@@ -39,7 +41,7 @@ export * from './message-kind.ts';
 export * from './node-messages.ts';
 export * from './replica-messages.ts';
 
-const exported = { ...client, ...node, ...replica, ...direct, ...maintenance };
+const exported = { ...client, ...node, ...replica, ...direct, ...batch, ...maintenance };
 
 export type Message = MessageOf<(typeof exported)[keyof typeof exported]>;
 

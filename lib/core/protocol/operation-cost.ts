@@ -22,6 +22,11 @@ export function costOfReceiving(message: Message): number {
       return 1;
     case MessageKind.ReplicaGet:
       return message.questions.length;
+    case MessageKind.BatchGet:
+      return message.reads.reduce(
+        (sum, { content }) => sum + (content === 'listed' ? 1 / SCAN_COUNT : 1),
+        0,
+      );
     case MessageKind.ReplicaPut:
     case MessageKind.DirectPut:
       return message.copies.length;

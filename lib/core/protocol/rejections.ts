@@ -7,6 +7,7 @@
 import type { ActorAddress } from '../base/address.ts';
 import { unreachable } from '../base/assert.ts';
 import {
+  batchGetReply,
   type ClientGet,
   type ClientPut,
   type ClientScan,
@@ -44,6 +45,8 @@ export function rejectionOf(message: Message, node: ActorAddress): Message | nul
       return rejectionOf(message.request, node);
     case MessageKind.ReplicaPut:
       return rejectionOfReplicaPut(message, status);
+    case MessageKind.BatchGet:
+      return batchGetReply({ requestId: message.requestId, results: [] });
     case MessageKind.DirectPut:
       return rejectionOfDirectPut(message, status);
     case MessageKind.ReplicaGet:
@@ -84,6 +87,8 @@ export function rejectionOf(message: Message, node: ActorAddress): Message | nul
 export function withoutRecords(message: Message): Message | null {
   const status = 'overloaded';
   switch (message.kind) {
+    case MessageKind.BatchGetReply:
+      return batchGetReply({ requestId: message.requestId, results: [] });
     case MessageKind.ClientGetReply:
       return message.record === null
         ? message

@@ -24,7 +24,7 @@ const CLOCK_LAG_MS = 120_000;
  */
 export class MapProcess {
   readonly sequencer: Sequencer;
-  readonly client: SequencerEnvironment['client'] & Pick<Client, 'directReaders'>;
+  readonly client: SequencerEnvironment['client'] & Pick<Client, 'directReaders' | 'startGetBatch'>;
   /**
    * One callback for each operation in flight, which abandons the operation if the process crashes.
    */
@@ -60,6 +60,8 @@ export class MapProcess {
           whileAlive(onDone),
           whileAlive(onFailed),
         ),
+      startGetBatch: (values, settings, onDone) =>
+        client.startGetBatch(values, { ...settings, signal }, whileAlive(onDone)),
       recall: (location, settings, onDone) =>
         client.recall(location, { ...settings, signal }, whileAlive(onDone)),
       startPut: (partition, key, write, settings, onDone, onFailed) =>

@@ -437,7 +437,8 @@ export class MapSessions {
       });
     };
     if (kind === 'read' && locations.length === 1) {
-      const steps = this.process.sequencer.read(locations[0]!, this.settings);
+      const settings = { ...this.settings, isBatched: operation.id % 2 === 0 };
+      const steps = this.process.sequencer.read(locations[0]!, settings);
       this.follow(operation, steps, (item) => {
         operation.found = [foundValueOf(item)];
         operation.end('done', world.nowMs);

@@ -24,6 +24,8 @@ export const requiredSometimes: readonly string[] = [
   'anti-entropy: found a damaged record',
   'anti-entropy: two owners have a key differently',
   'anti-entropy: waits for requests',
+  'client: a batched get needs a coordinator',
+  'client: a batched get succeeds',
   'client: a direct write needs a coordinator',
   'client: a direct write predates a GC round',
   'client: a read asks no node',

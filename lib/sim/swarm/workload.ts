@@ -510,6 +510,8 @@ class SwarmSession {
       replication,
       location: bucket.location,
       timeoutMs,
+      // Every third session reads like `getMany`.
+      isBatched: this.index % 3 === 2,
       countsWaiting: this.countsWaiting,
       signal: null,
       required,

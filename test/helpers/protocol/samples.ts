@@ -161,6 +161,12 @@ export const samples = {
     answer: 'synced',
     others: [],
   }),
+  BatchGet: messages.batchGet({
+    requestId,
+    ringEpoch: 1,
+    reads: [{ partition, key, replicationFactor: 3, content: 'record' }],
+  }),
+  BatchGetReply: messages.batchGetReply({ requestId, results: [sampleRecord, null] }),
   DirectPut: messages.directPut({
     requestId,
     ringEpoch: 1,

@@ -265,6 +265,23 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       others: fc.array(fc.record({ index: depth, status: copyStatus, epoch: fewer })),
     })
     .map(messages.replicaPutReply),
+  BatchGet: fc
+    .record({
+      requestId,
+      ringEpoch: fewer,
+      reads: fc.array(
+        fc.record({
+          partition,
+          key,
+          replicationFactor: fc.nat(16),
+          content: fc.constantFrom('record', 'digest', 'listed'),
+        }),
+      ),
+    })
+    .map(messages.batchGet),
+  BatchGetReply: fc
+    .record({ requestId, results: fc.array(fc.option(blob)) })
+    .map(messages.batchGetReply),
   DirectPut: fc
     .record({
       requestId,

@@ -99,6 +99,8 @@ const lines: [Message, string][] = [
     'ReplicaPut #17 p5 carts/k17 {a.3f:8="milk" | [a.3f:8 n27.01:2]} for b',
   ],
   [{ ...samples.ReplicaPutReply, status: 'disk-full' }, 'ReplicaPutReply #17 disk-full'],
+  [samples.BatchGet, 'BatchGet #17 p5 carts/k17'],
+  [samples.BatchGetReply, 'BatchGetReply #17 served 1 of 2'],
   [samples.DirectPut, 'DirectPut #17 p5 carts/k17 {a.3f:8="milk" | [a.3f:8 n27.01:2]}'],
   [samples.DirectPutReply, 'DirectPutReply #17 stored, but copy 0 stale'],
   [{ ...samples.MemberStatus, status: 'down' }, 'MemberStatus b down'],

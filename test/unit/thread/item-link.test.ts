@@ -54,7 +54,7 @@ const resultOf = (result: unknown) => ({ result, isSettled: true });
 
 /** A valid request and response for each method. */
 const examples: Record<string, readonly [request: unknown, response: unknown]> = {
-  read: [requestOf([a], null, { coordinator: 'b' }), resultOf(item)],
+  read: [requestOf([a], true, { coordinator: 'b' }), resultOf(item)],
   set: [requestOf([a], sent), resultOf(7)],
   setMany: [requestOf([a, a], { next: [sent, removal], firstIndex: 1024 }), resultOf(undefined)],
   change: [requestOf([a, b], null), resultOf([7, 0])],
@@ -162,7 +162,7 @@ test('the host rejects invalid or unsafe map requests from a client as malformed
   const internal = { partition: 0, recordKey: `${INTENT_PREFIX}!` };
   const indexCall = (method: string, parameters: unknown[], indexer: number | null) =>
     callOf('index', requestOf([], { method, parameters, indexer }));
-  const read = (changes: object) => callOf('read', requestOf([a], null, changes));
+  const read = (changes: object) => callOf('read', requestOf([a], false, changes));
   const invalid = {
     'no item': read({ locations: [] }),
     'an unknown partition': read({ locations: [{ ...a, partition: PARTITION_COUNT }] }),
