@@ -332,13 +332,12 @@ export class NodeParts {
     this.tasks.poll(context);
     context.backgroundShare = this.admission.fraction(context.nowMs);
     const isSettled = !context.isWaiting && this.gossip.isSettled;
-    if (isSettled && this.hints.count === 0 && this.readCache !== null)
-      this.readCache.open(this.ring.ring.epoch);
+    if (!context.isWaiting) this.readCache?.open(this.ring.ring.epoch, isSettled);
     this.pollTimer.scheduleNext(context, isSettled && isStable);
   }
 
   private readonly onRingChanged = (context: Context): void => {
-    this.readCache?.close();
+    this.readCache?.onRingChanged(this.ring.ring.epoch);
     this.zones.setMembers(this.ring.members);
     this.detector.setMembers(addressesOf(this.ring));
     this.trees.onRingChanged();

@@ -50,8 +50,8 @@ interface HintTableOptions {
   readonly pending: Pick<PendingWrites, 'onChange'>;
   readonly floor: DotFloor;
   readonly limits: Pick<Limits, 'hintCountMax' | 'hintBytesMax'>;
-  /** The read cache, which is disabled while any hint exists, or `null` if the node has none. */
-  readonly readCache: Pick<ReadCachePublisher, 'close'> | null;
+  /** Tells clients which partitions have hints. It is `null` if the node has no read cache. */
+  readonly readCache: Pick<ReadCachePublisher, 'onHintsChanged'> | null;
 }
 
 /** A node's counters for hints that it could not keep. */
@@ -353,9 +353,12 @@ export class HintTable {
       const size = sizeOf(key, stored);
       held.sizes.set(key, size);
       held.bytes += size;
-      if (this.count++ === 0) this.options.readCache?.close();
+      this.count++;
     }
-    if (held.sizes.size > 0) this.byPartition.set(partition, held);
+    const hasHints = held.sizes.size > 0;
+    if (hasHints !== this.hasAny(partition))
+      this.options.readCache?.onHintsChanged(partition, hasHints);
+    if (hasHints) this.byPartition.set(partition, held);
     else {
       this.byPartition.delete(partition);
       this.options.metadata.onHintsGone(partition);

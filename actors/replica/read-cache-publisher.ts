@@ -1,18 +1,18 @@
 /**
  * Publishes a node's recently read records to the shared-memory read cache, where clients can read
- * them without a message. The read gate tells clients whether R cached records are equivalent to a
- * quorum read (see `lib/core/runtime/read-gate.ts`). Writes are not published, because that costs
- * each write more than it saves for reads.
+ * them without a message. Writes are not published, because that costs each write more than it
+ * saves for reads. It also publishes the node's state to the read gate
+ * (`lib/core/runtime/read-gate.ts`).
  *
  * Invariants:
  * 1. A cached record is invalidated in the turn that changes it, and therefore before any node or
  *    client learns of the change.
- * 2. The gate closes in the turn in which the node stores a hint or learns of a ring change. It
- *    opens when the node has no hints and no ring change is in progress.
+ * 2. The gate shows a hint or a ring change from the turn in which the node stores or learns it, and
+ *    therefore before the node acknowledges it.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { CacheEntry, ReadCache } from '../../lib/core/runtime/read-cache.ts';
-import type { ReadGate } from '../../lib/core/runtime/read-gate.ts';
+import { hintGroupOf, type ReadGate } from '../../lib/core/runtime/read-gate.ts';
 import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
 
 /** The memory that a node shares with all threads: the read gate and its read cache, if any. */
@@ -32,30 +32,39 @@ interface ReadCachePublisherOptions extends NodeMemory {
 export class ReadCachePublisher {
   private readonly options: ReadCachePublisherOptions;
   private isOpen = false;
+  /** The number of partitions with hints in each of the gate's hint groups. */
+  private readonly hintedCounts = new Map<number, number>();
 
   constructor(options: ReadCachePublisherOptions) {
     this.options = options;
-    options.gate.close(options.self);
-    options.gate.setPaused(options.self, false);
+    options.gate.reset(options.self);
     options.copies.clear();
   }
 
-  /**
-   * Stops clients from using the read cache, because some writes can now be found only by a quorum
-   * read.
-   */
-  close(): void {
-    if (this.isOpen) this.options.gate.close(this.options.self);
+  /** Tells clients that the node serves requests, and from which ring it reads. */
+  open(ringEpoch: number, isSettled: boolean): void {
+    this.options.gate.open(this.options.self, ringEpoch, isSettled);
+    this.isOpen = true;
+  }
+
+  onRingChanged(ringEpoch: number): void {
+    if (this.isOpen) this.open(ringEpoch, false);
+  }
+
+  /** Withdraws the cached records, which may be stale, and closes the gate for the rejoin check. */
+  onAmnesia(): void {
+    const { gate, copies, self } = this.options;
+    gate.close(self);
+    if (this.isOpen) copies.clear();
     this.isOpen = false;
   }
 
-  /**
-   * Allows clients to use the read cache again, because R cached records are again equivalent to a
-   * quorum read.
-   */
-  open(ringEpoch: number): void {
-    if (!this.isOpen) this.options.gate.open(this.options.self, ringEpoch);
-    this.isOpen = true;
+  /** Records that a partition has received its first hint, or has lost its last one. */
+  onHintsChanged(partition: PartitionId, hasHints: boolean): void {
+    const group = hintGroupOf(partition);
+    const count = (this.hintedCounts.get(group) ?? 0) + (hasHints ? 1 : -1);
+    this.hintedCounts.set(group, count);
+    this.options.gate.setHints(this.options.self, group, count > 0);
   }
 
   /** Offers a record or digest that was just read to the read cache. */

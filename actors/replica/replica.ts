@@ -806,6 +806,7 @@ export class Replica {
     // If that check is already running, its own timeout applies.
     if (!metadata.isRejoining) context.isWaiting = true;
     metadata.onAmnesia();
+    this.options.readCache?.onAmnesia();
   }
 
   // -------------------------------------------------------- validating last-writer-wins timestamps

@@ -125,6 +125,8 @@ export class RecordedClient {
 
   readonly directReaders: Client['directReaders'] = (...args) => this.client.directReaders(...args);
 
+  readonly lastOutageOf: Client['lastOutageOf'] = (node) => this.client.lastOutageOf(node);
+
   readonly minorityError: Client['minorityError'] = (...args) => this.client.minorityError(...args);
 
   readonly scan: Client['scan'] = (...args) =>

@@ -7,6 +7,7 @@
 
 import { antiEntropyMutants } from './gallery/anti-entropy.ts';
 import { availabilityMutants } from './gallery/availability.ts';
+import { cacheMutants } from './gallery/caches.ts';
 import { deleteMutants } from './gallery/deletes.ts';
 import { directWriteMutants } from './gallery/direct-writes.ts';
 import { diskMutants } from './gallery/disks.ts';
@@ -40,6 +41,7 @@ export const gallery: readonly Mutant[] = [
   ...antiEntropyMutants,
   ...ringMutants,
   ...mapMutants,
+  ...cacheMutants,
   ...listingMutants,
   ...locationMutants,
   ...directWriteMutants,

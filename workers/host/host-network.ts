@@ -87,11 +87,11 @@ export class HostNetwork {
   }
 
   /**
-   * Disables direct reads from shared memory while links have faults, zone latency or observers,
-   * because such reads bypass the links.
+   * Tells clients whether links have faults, zone latency or observers, because direct requests
+   * bypass the links.
    */
   private updateMemory(): void {
-    this.memory.setWatched(!this.network.isFaultFree);
+    this.memory.setLinkFaults(!this.network.isFaultFree);
     this.memory.setObserved(this.observers.size > 0);
   }
 

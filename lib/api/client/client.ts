@@ -16,7 +16,6 @@ import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../../core
 import { assert } from '../../core/base/assert.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
 import type { Prng } from '../../core/base/prng.ts';
-import { quorumSize } from '../../core/base/quorum-size.ts';
 import type { RingletError } from '../../core/errors.ts';
 import type { NetworkCommand } from '../../core/network/rules.ts';
 import {
@@ -40,6 +39,7 @@ import type { DirectReads } from './direct-reads.ts';
 import type { NodeStatus } from './node-health.ts';
 import { NodeSelector } from './node-selector.ts';
 import { ReadCounts } from './read-counts.ts';
+import { ReadShortcuts } from './read-shortcuts.ts';
 import {
   ChangeRingRequest,
   type ClientPutResult,
@@ -111,6 +111,7 @@ export class Client {
   readonly readCounts: ReadCounts = new ReadCounts();
   private readonly options: ClientOptions;
   private readonly nodes: NodeSelector;
+  private readonly shortcuts: ReadShortcuts;
   private readonly requests: ClientRequests;
   private readonly sender: RequestSender;
   private readonly gets: DirectGets;
@@ -128,6 +129,7 @@ export class Client {
     const { address, ring, random, link, limits, onEnded = ignoreEnd } = options;
     this.nodes = new NodeSelector({ ring, random, link });
     this.nodes.health.gate = this.direct?.gate ?? null;
+    this.shortcuts = new ReadShortcuts(this.nodes);
     const firstId = 1 + random.int(2 ** 20) * 2 ** 32;
     const { nodes } = this;
     const probe = options.probe ?? { sometimes: () => {} };
@@ -215,6 +217,11 @@ export class Client {
     return this.nodes.health.outageCount;
   }
 
+  /** Returns the value of {@link outageCount} after a node's last outage, or 0 if it had none. */
+  lastOutageOf(node: ActorAddress): number {
+    return this.nodes.health.lastOutages[node]!;
+  }
+
   /**
    * The number of requests that are queued or in flight, plus the messages for the replicas that
    * finished direct writes did not wait for.
@@ -296,8 +303,8 @@ export class Client {
 
   /**
    * Checks whether the caller may serve a read from its own cache, and if so counts the read as a
-   * request. A cached result must not hide faults, so it may be used only while all replica nodes
-   * of the partition would respond.
+   * request. A cached result must not hide faults, so it may be used only while a quorum of the
+   * partition's replica nodes would respond.
    *
    * @param onDone Receives `false` if the caller must read from the nodes instead.
    */
@@ -315,41 +322,18 @@ export class Client {
 
   /** Makes the same check as {@link recall}, but counts no request. */
   mayRecall(partition: PartitionId, settings: RequestSettings): boolean {
-    const owners = this.nodes.lists.of(partition, settings.replication.n);
-    return (
-      this.directFor(settings) !== null &&
-      this.nodes.health.areReadyForReads(owners, this.ring.epoch)
-    );
+    return !this.isClosed && this.shortcuts.replicasOf(partition, settings) !== null;
   }
 
-  /**
-   * Returns R replica nodes whose own pages a scan may compare, or `null` if it needs a coordinator.
-   * The conditions are those of a direct read.
-   */
+  /** Returns R replica nodes that a read may query itself, or `null` if it needs a coordinator. */
   directReaders(partition: PartitionId, settings: RequestSettings): readonly ActorAddress[] | null {
-    if (!this.mayRecall(partition, settings) || settings.reader !== undefined) return null;
-    if (this.direct!.isObserved || this.sender.tracer !== null) return null;
-    const { lists, disks, delays } = this.nodes;
-    const nowMs = this.options.link.nowMs();
-    const owners = lists.of(partition, settings.replication.n);
-    const r = quorumSize(settings.replication.r, owners.length);
-    const readers = delays.withoutSlow(owners, nowMs).slice(0, r);
-    if (readers.length < r) return null;
-    if (disks !== null && !readers.some((node) => disks.areApart(readers[0]!, node))) return null;
-    return readers.every((node) => this.nodes.health.isResponsive(node, nowMs)) ? readers : null;
+    if (!this.mayReadReplicas || settings.reader !== undefined) return null;
+    return this.shortcuts.selectReaders(partition, settings, this.options.link.nowMs());
   }
 
-  /** Returns the cache reader, or `null` if a read with these settings must go to a node. */
-  private directFor({
-    replication,
-    required,
-    signal,
-    coordinatorId,
-    location,
-  }: RequestSettings): DirectReads | null {
-    if (this.nodes.health.downCount > 0 || this.isClosed) return null;
-    if (required.length > 0 || signal?.aborted === true || coordinatorId !== undefined) return null;
-    return location === undefined && replication.local !== true ? this.direct : null;
+  /** False while a trace or an observer of the links must see the messages of each quorum read. */
+  private get mayReadReplicas(): boolean {
+    return !this.isClosed && this.direct?.isObserved === false && this.sender.tracer === null;
   }
 
   /** Reads from the shared-memory cache. Returns `null` if the read must go to a coordinator. */
@@ -358,19 +342,17 @@ export class Client {
     key: RecordKey,
     settings: RequestSettings,
   ): GetResult | null {
-    const direct = this.directFor(settings);
-    // A trace shows each quorum read as messages, with the response of each replica.
-    if (direct === null || this.sender.tracer !== null) return null;
+    const owners = this.mayReadReplicas ? this.shortcuts.replicasOf(partition, settings) : null;
+    if (owners === null) return null;
     const { replication, reader } = settings;
     // A single replica may still cache the predecessor of a deferred write. A message to it arrives
     // after that write.
     if (reader !== undefined && this.sender.directWrites.pendingCount > 0) return null;
     const { link, onEnded } = this.options;
     const beganMs = link.nowMs();
-    const owners = reader === undefined ? this.nodes.lists.of(partition, replication.n) : [reader];
     const disks = replication.strict ? this.nodes.disks : null;
-    const r = quorumSize(replication.r, owners.length);
-    const found = direct.read(partition, key, owners, r, this.ring.epoch, disks);
+    const r = this.shortcuts.quorumOf(partition, settings);
+    const found = this.direct!.read(partition, key, owners, r, disks);
     if (found === null) return null;
     onEnded?.('get', link.nowMs() - beganMs, false, NOT_SENT, null);
     return {

@@ -7,9 +7,8 @@
  * the client sends the read to a coordinator.
  *
  * The result is as fresh as a quorum read, because a node evicts a cached record before it stores a
- * new version, and an acknowledged write is on W replicas. The latter does not hold while a
- * fallback node stands in for a replica node, or during a ring change. A flag in shared memory, the
- * read gate, then disables direct reads.
+ * new version, and an acknowledged write is on W replicas. `read-shortcuts.ts` decides when that
+ * holds, and whose caches may be used.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
 import type { RingDisks } from '../../core/ring/disks.ts';
@@ -69,11 +68,8 @@ export class DirectReads {
     key: RecordKey,
     owners: readonly ActorAddress[],
     needed: number,
-    ringEpoch: number,
     disks: RingDisks | null = null,
   ): DirectResult | null {
-    const { gate } = this;
-    if (!gate.isOpen || gate.isObserved) return null;
     const hash = hashCacheKey(partition, key);
     // `source` is the first cache that has the record, or the latest one with a digest until then.
     let source: ReadCache | null = null;
@@ -84,7 +80,7 @@ export class DirectReads {
     for (let index = 0; index < owners.length; index++) {
       const node = owners[index]!;
       const copies = this.copiesOf[node];
-      if (copies === undefined || !gate.isAt(node, ringEpoch)) return null;
+      if (copies === undefined) return null;
       const position = copies.find(hash, partition, key);
       if (position === 0) continue;
       if (source !== null) {

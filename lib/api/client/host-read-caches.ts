@@ -9,7 +9,7 @@ import {
   ReadCache,
   readCacheUsedBytes,
 } from '../../core/runtime/read-cache.ts';
-import { createReadGate, HOST, ReadGate } from '../../core/runtime/read-gate.ts';
+import { createReadGate, ReadGate } from '../../core/runtime/read-gate.ts';
 import type { SharedMemory } from './direct-reads.ts';
 
 /** The total size of the read cache, and the initial nodes and threads that share it. */
@@ -60,12 +60,9 @@ export class HostReadCaches {
     this.copies.clear();
   }
 
-  /**
-   * Forgets a permanently removed node, and clears its state in the read gate, which
-   * could otherwise disable reads from the shared-memory caches forever.
-   */
+  /** Forgets a permanently removed node, whose hints would otherwise stay in the read gate forever. */
   forgetNode(node: ActorAddress): void {
-    this.gate.forget(node);
+    this.gate.reset(node);
     this.copies.delete(node);
   }
 
@@ -74,13 +71,9 @@ export class HostReadCaches {
     this.gate.setPaused(node, isPaused);
   }
 
-  /**
-   * Disables reads from the shared-memory caches while network links have injected faults or
-   * zone latency, which such reads would bypass. This also disables direct writes.
-   */
-  setWatched(isWatched: boolean): void {
-    if (isWatched) this.gate.close(HOST);
-    else this.gate.forget(HOST);
+  /** Records whether links have injected faults or zone latency, which direct requests would bypass. */
+  setLinkFaults(hasLinkFaults: boolean): void {
+    this.gate.setLinkFaults(hasLinkFaults);
   }
 
   /** Disables reads from the shared-memory caches while links have observers. Writes are unaffected. */

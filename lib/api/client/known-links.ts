@@ -31,6 +31,17 @@ export class KnownLinks {
     );
   }
 
+  /**
+   * Returns true if the client knows of faults, and none affects a link between these nodes. Without
+   * any known fault, the host's notice of one may still be in flight.
+   */
+  hasFaultsOnlyOutside(nodes: readonly ActorAddress[]): boolean {
+    const { faults } = this;
+    const isAffected = (source: ActorAddress) =>
+      nodes.some((target) => target !== source && faults.affects(source, target));
+    return faults.hasAny && !nodes.some(isAffected);
+  }
+
   /** Returns the latency that faults add to a round trip between two nodes. */
   roundTripMs(one: ActorAddress, other: ActorAddress): number {
     return this.faults.hasAny ? this.latencyMs(one, other) + this.latencyMs(other, one) : 0;

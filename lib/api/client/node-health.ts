@@ -47,6 +47,8 @@ export class NodeHealth {
   private readonly excused = new Set<ActorAddress>();
   /** The number of times that any node has gone down. */
   outageCount = 0;
+  /** For each node, the value of {@link outageCount} after its last outage, or 0. */
+  readonly lastOutages: Uint32Array = new Uint32Array(NODE_COUNT_MAX);
   /** The last time that a `returning` node came up. */
   lastReturnMs: number = Number.NEGATIVE_INFINITY;
   /** The time that a healthy coordinator needs to consult another zone. It does not count as silence. */
@@ -65,7 +67,7 @@ export class NodeHealth {
     if (status === 'excused') this.excused.add(member);
     else this.excused.delete(member);
     this.downCount += isDown - this.isDown[member]!;
-    this.outageCount += isDown;
+    if (isDown === 1) this.lastOutages[member] = ++this.outageCount;
     this.isDown[member] = isDown;
     this.onMessage(member);
   }
@@ -209,31 +211,17 @@ export class NodeHealth {
   // ------------------------------------------------------------------ Readiness in shared memory
 
   /**
-   * Returns true if all these nodes would respond to a read immediately, and their links have
-   * neither injected faults nor zone latency.
-   */
-  areReadyForReads(owners: readonly ActorAddress[], ringEpoch: number): boolean {
-    const { gate } = this;
-    if (gate === null || !gate.isOpen) return false;
-    for (let index = 0; index < owners.length; index++) {
-      const node = owners[index]!;
-      if (!gate.isAt(node, ringEpoch) || gate.isPaused(node)) return false;
-    }
-    return true;
-  }
-
-  /**
    * Returns true if `needed` of these nodes would store a direct write immediately, none of them is
    * paused, and their links have neither injected faults nor zone latency. The others may be starting.
    */
   areReadyForWrites(owners: readonly ActorAddress[], needed: number, ringEpoch: number): boolean {
     const { gate } = this;
-    if (gate === null || gate.isClosedByHost) return false;
+    if (gate === null || gate.hasLinkFaults) return false;
     let readyCount = 0;
     for (let index = 0; index < owners.length; index++) {
       const node = owners[index]!;
       if (gate.isPaused(node)) return false;
-      if (gate.isAt(node, ringEpoch)) readyCount++;
+      if (gate.isSettledAt(node, ringEpoch)) readyCount++;
     }
     return readyCount >= needed;
   }

@@ -64,6 +64,7 @@ export interface ClusterEnvironment extends BucketEnvironment {
       | 'startRepair'
       | 'ring'
       | 'outageCount'
+      | 'lastOutageOf'
       | 'minorityError'
       | 'repair'
       | 'changeRing'

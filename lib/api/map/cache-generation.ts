@@ -4,13 +4,15 @@
  * Invariant: no view of the generation's buffer leaves this file, because the buffer is reused and
  * can shrink.
  */
-import type { RecordKey } from '../../core/base/address.ts';
+import type { PartitionId, RecordKey } from '../../core/base/address.ts';
 import { copyBytes, withOwnBuffer } from '../../core/base/bytes.ts';
 import { isPadded } from '../../core/base/padded-bytes.ts';
 import type { FoundItem, ItemWrite } from './item.ts';
+import type { ItemLocation } from './item-requests.ts';
+import type { PartitionFilter } from './outage-tracker.ts';
 
 /** The approximate size of an entry on the JavaScript heap, without its key. */
-const ENTRY_BYTES = 96;
+const ENTRY_BYTES = 104;
 /** The limit of a generation's entries and keys, however large the memory budget is. */
 const HEAP_BYTES_MAX = 64 * 1024 * 1024;
 /**
@@ -30,6 +32,7 @@ const COPIED_BYTES_MAX = 4096;
  * `isTaken` and counts as removed. The item's next write then reuses the entry's space.
  */
 interface CachedWrite {
+  readonly partition: PartitionId;
   isTaken: boolean;
   /**
    * The value if it is longer than {@link COPIED_BYTES_MAX}, or `null` if it was copied into the
@@ -80,7 +83,10 @@ export class CacheGeneration {
   }
 
   /** Caches a write. Returns false if the generation is full. */
-  add(key: RecordKey, { value, sequenceNumber, expiresMs }: ItemWrite): boolean {
+  add(
+    { partition, recordKey: key }: ItemLocation,
+    { value, sequenceNumber, expiresMs }: ItemWrite,
+  ): boolean {
     const length = value === null ? -1 : value.length;
     if (this.heapBytes >= Math.min(this.bytesMax, HEAP_BYTES_MAX)) return false;
     if (this.valueBytes + length > this.bytesMax) return false;
@@ -94,6 +100,7 @@ export class CacheGeneration {
     this.longBytes += (long?.length ?? 0) - (cached?.long?.length ?? 0);
     if (cached === undefined || cached.capacity < capacity) {
       cached = {
+        partition,
         isTaken: false,
         long,
         start: this.end,
@@ -134,6 +141,12 @@ export class CacheGeneration {
     if (cached === undefined || cached.isTaken) return false;
     this.markTaken(key, cached);
     return true;
+  }
+
+  removePartitions(isRemoved: PartitionFilter): void {
+    this.writes.forEach((cached, key) => {
+      if (!cached.isTaken && isRemoved(cached.partition)) this.markTaken(key, cached);
+    });
   }
 
   private markTaken(key: RecordKey, cached: CachedWrite): void {

@@ -16,8 +16,8 @@ export interface CacheSupport {
   /** Reports when keys are locked and unlocked. Returns a function that ends the reports. */
   observeLocks(observer: LockObserver): () => void;
   /**
-   * True if the item is not being changed, and all of its replica nodes would respond to a read. A
-   * cache must not hide faults.
+   * True if the item is not being changed, and a majority of its replica nodes would respond to a
+   * read. A cache must not hide faults.
    */
   mayCache(location: ItemLocation): boolean;
   /** Returns an upper bound on the expiry times of the values that nodes have garbage-collected. */

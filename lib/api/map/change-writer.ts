@@ -161,7 +161,7 @@ export class ChangeWriter {
     // A node that went down during the transaction may have lost the writes that it had stored, so
     // the transaction's writes are not cached after an outage.
     if (this.options.client.outageCount !== outageCount) return;
-    for (const { location, write } of writes) this.options.latest.put(location.recordKey, write);
+    for (const { location, write } of writes) this.options.latest.put(location, write);
   }
 
   private forget(writes: readonly LocatedWrite[]): void {

@@ -1,14 +1,14 @@
 /**
  * The sequencer's cache of the latest write to each item. Only the sequencer writes items, so the
- * next change of a cached item needs no read. Reads use the cache too, but only while the nodes
- * would be able to respond (see `Client.recall`).
+ * next change of a cached item needs no read. Reads use the cache too, but only while a majority
+ * of the item's replica nodes would respond (see `Client.recall`).
  *
  * The cache has two generations, and evicts the older one when the younger one is full or consists
  * mostly of deleted items and replaced values. If the items do not fit, the cache is released once
  * it is idle. Otherwise it is kept, because reads do not fill it again.
  *
- * Invariant: the cache is cleared after any node outage. The node may have lost data, so the nodes
- * must be read again.
+ * Invariant: an item is evicted once outages may have destroyed all replicas of its write
+ * (`outage-tracker.ts`).
  */
 import type { RecordKey } from '../../core/base/address.ts';
 import type { StepTime } from '../../core/base/time.ts';
@@ -16,6 +16,8 @@ import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { defaultMemoryPlan } from '../../core/config/memory-plan.ts';
 import { CacheGeneration } from './cache-generation.ts';
 import type { FoundItem, ItemWrite } from './item.ts';
+import type { ItemLocation } from './item-requests.ts';
+import type { OutageTracker } from './outage-tracker.ts';
 
 const GENERATION_BYTES_MAX = 2 ** 30;
 /** A generation ends early once it has this size and this multiple of the cache's live data. */
@@ -23,6 +25,7 @@ const EARLY_END_BYTES_MIN = 4 * 1024 * 1024;
 const LIVE_MULTIPLE_MAX = 4;
 
 interface LatestWritesOptions {
+  readonly outages?: Pick<OutageTracker, 'takePartitionsAtRisk'>;
   /** The limit of the cached values. 0 disables the cache. */
   readonly bytesMax?: number | undefined;
   /** Waits for the idle timeout. Without it, the cache is not released until it is closed. */
@@ -30,14 +33,14 @@ interface LatestWritesOptions {
 }
 
 export class LatestWrites {
-  private readonly nodes: { readonly outageCount: number; readonly collectedExpiryMs?: number };
+  private readonly nodes: { readonly collectedExpiryMs?: number };
+  private readonly outages: LatestWritesOptions['outages'];
   private readonly awaitIdleTimeout: LatestWritesOptions['awaitIdleTimeout'];
   /** The limit of each generation, or 0 if the cache is disabled or closed. */
   private generationBytes: number;
   private isIdleTimerRunning = false;
   /** True if the cache was read or written since the idle timer started. */
   private wasUsed = false;
-  private outageCount = 0;
   /**
    * The generation that receives new writes. When it is full, the old generation is cleared and the
    * two swap.
@@ -48,6 +51,7 @@ export class LatestWrites {
   constructor(nodes: LatestWrites['nodes'], options: LatestWritesOptions = {}) {
     const { bytesMax = defaultMemoryPlan.itemCacheBytes } = options;
     this.nodes = nodes;
+    this.outages = options.outages;
     this.awaitIdleTimeout = options.awaitIdleTimeout;
     this.generationBytes = Math.min(GENERATION_BYTES_MAX, Math.floor(bytesMax / 2));
     this.young = new CacheGeneration(this.generationBytes);
@@ -63,20 +67,21 @@ export class LatestWrites {
    * Caches the latest write of an item, which a majority of the replicas must have. The caller must
    * not modify the value's bytes afterwards.
    */
-  put(key: RecordKey, write: ItemWrite): void {
+  put(location: ItemLocation, write: ItemWrite): void {
+    const key = location.recordKey;
     this.onUse();
     if ((write.value?.length ?? 0) >= this.generationBytes) {
       this.forget(key);
       return;
     }
     if (!this.isMostlyGarbage) {
-      if (this.young.add(key, write)) return;
+      if (this.young.add(location, write)) return;
       if (this.old.usedBytes > 0 && !this.isIdleTimerRunning) this.releaseWhenIdle();
     }
     this.forget(key);
     [this.young, this.old] = [this.old, this.young];
     this.young.clear();
-    this.young.add(key, write);
+    this.young.add(location, write);
   }
 
   private get isMostlyGarbage(): boolean {
@@ -134,12 +139,12 @@ export class LatestWrites {
     });
   }
 
-  /** Records an access, and clears the cache if a node has had an outage since the last one. */
+  /** Records an access, and evicts the items that the nodes may have lost since the last one. */
   private onUse(): void {
     this.wasUsed = true;
-    if (this.nodes.outageCount === this.outageCount) return;
-    this.outageCount = this.nodes.outageCount;
-    this.young.clear();
-    this.old.clear();
+    const isAtRisk = this.outages?.takePartitionsAtRisk() ?? null;
+    if (isAtRisk === null) return;
+    this.young.removePartitions(isAtRisk);
+    this.old.removePartitions(isAtRisk);
   }
 }

@@ -2,7 +2,7 @@
  * The sequencer's linearizable reads of single items. A read uses the first of these sources that
  * applies:
  *
- * 1. The cache of latest writes, if all of the item's replica nodes would respond.
+ * 1. The cache of latest writes, if a majority of the item's replica nodes would respond.
  * 2. A majority of the replicas, if they agree. The client may find their records in the
  *    shared-memory read cache.
  * 3. A change that writes nothing. It locks the item and completes the write that is in flight or

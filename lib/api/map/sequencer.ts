@@ -64,6 +64,7 @@ import { type Decide, type Decision, type NewValue, writeOf } from './item-chang
 import { type ItemLocation, ItemRequests, type TimedSettings } from './item-requests.ts';
 import { LatestWrites } from './latest-writes.ts';
 import { LinearizableReads } from './linearizable-reads.ts';
+import { OutageTracker } from './outage-tracker.ts';
 import { majorityOf } from './quorum.ts';
 import { Recovery } from './recovery.ts';
 import { SequenceNumbers } from './sequence-numbers.ts';
@@ -79,7 +80,14 @@ export interface SequencerEnvironment {
    */
   readonly client: Pick<
     Client,
-    'startGet' | 'startPut' | 'startScan' | 'startRepair' | 'ring' | 'outageCount' | 'minorityError'
+    | 'startGet'
+    | 'startPut'
+    | 'startScan'
+    | 'startRepair'
+    | 'ring'
+    | 'outageCount'
+    | 'lastOutageOf'
+    | 'minorityError'
   > &
     Partial<
       Pick<
@@ -152,6 +160,7 @@ export class Sequencer {
     this.environment = environment;
     this.queue = new KeyQueue({ time, bytesMax: limits.clientHeldBytesMax });
     this.latest = new LatestWrites(client, {
+      outages: new OutageTracker(client, replication.n),
       bytesMax: environment.readCache === false ? 0 : itemCache?.bytesMax,
       awaitIdleTimeout: itemCache && (() => time.sleep(itemCache.idleMs, true)),
     });
@@ -325,7 +334,7 @@ export class Sequencer {
         above = yield* this.writer.store({ location, write, before: found, seenMs }, timed);
         // The item can have a higher number if the record of reserved numbers was lost.
         if (above > write.sequenceNumber) continue;
-        if (shouldCache) this.latest.put(recordKey, write);
+        if (shouldCache) this.latest.put(location, write);
         for (const remove of cleanups ?? []) remove();
         return write.sequenceNumber;
       }
@@ -424,7 +433,7 @@ export class Sequencer {
           above = yield* this.writer.store(first, timed);
           // A replica that the read did not ask can have a higher number, as in `set`.
           if (above > sequenceNumber) continue;
-          this.latest.put(first.location.recordKey, first.write);
+          this.latest.put(first.location, first.write);
         }
         for (const remove of cleanups) remove();
         return mapList(items, (item, index) =>

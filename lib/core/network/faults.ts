@@ -89,6 +89,16 @@ export class NetworkFaults {
     return null;
   }
 
+  /** Returns true if any fault or rule may apply to a message from `source` to `target`. */
+  affects(source: ActorAddress, target: ActorAddress): boolean {
+    const link = this.linkBetween(source, target);
+    if (link.isFaulty || this.defaultSettings !== null || this.isDisconnected(link)) return true;
+    for (const { sources, targets } of this.rules.values()) {
+      if ((sources?.includes(source) ?? true) && (targets?.includes(target) ?? true)) return true;
+    }
+    return false;
+  }
+
   settingsOf(link: Link): LinkSettings | null {
     return link.settings ?? this.defaultSettings;
   }

@@ -190,10 +190,9 @@ export class ReadCache {
 
   // --------------------------------------------------- writing the cache, which only its node does
 
-  /** Removes the entries that the node cached before it restarted. */
+  /** Removes all of the node's entries. */
   clear(): void {
     const { words, logStart, node } = this;
-    this.lastWrites = null;
     if (words[HIGH_WATER] === 0) return;
     for (let slot = HEAD_WORDS; slot < logStart; slot += SLOT_WORDS) {
       if ((words[slot]! & NODE_MASK) === node) this.discard(slot);

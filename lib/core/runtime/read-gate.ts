@@ -1,35 +1,26 @@
 /**
- * The read gate, which tells clients whether they may use the shared-memory read cache
- * (`lib/core/runtime/read-cache.ts`). The gate itself is in shared memory too.
+ * The read gate: the state that the host and the nodes publish in shared memory, from which clients
+ * decide whether a request needs a coordinator (`lib/api/client/read-shortcuts.ts`). It shows which
+ * nodes serve requests, which ring they read from, and for which partitions they hold hints.
  *
- * Reading R cached replicas finds every acknowledged write only if W replica nodes have that write.
- * This does not hold while a fallback node stands in for a replica node, or while the ring is
- * changing. A node that knows of such a write closes the gate before the write is acknowledged.
- * Clients then read through a coordinator, which finds the write.
- *
- * Invariant: the first word of the buffer counts the nodes that keep the gate closed.
+ * Invariant: each flag and state changes with one atomic operation, so a thread that dies cannot
+ * leave the gate inconsistent.
  */
-import { type ActorAddress, NODE_COUNT_MAX } from '../base/address.ts';
+import { type ActorAddress, NODE_COUNT_MAX, type PartitionId } from '../base/address.ts';
 import { shareMemory } from '../base/bytes.ts';
 
-/**
- * The state of a node that has never run or was removed. The state of a node that allows cached
- * reads is its ring epoch plus 1.
- */
-const ABSENT = 0;
-const CLOSED = -1;
+/** The offset of the flag that is 1 while links have faults or zone latency. */
+const LINK_FAULTS = 0;
 
 /**
- * The pseudo-address under which the host blocks cached reads. It does so while links have faults or
- * zone latency.
+ * The offset of the node states. The state of a node that serves requests is its ring epoch plus 1,
+ * negated during a ring change.
  */
-export const HOST = NODE_COUNT_MAX as ActorAddress;
+const STATES = 1;
+const CLOSED = 0;
 
-/**
- * The offset of the pause flags, which follow the gate states. A node's flag is 1 while it is
- * paused.
- */
-const PAUSES = 2 + NODE_COUNT_MAX;
+/** The offset of the pause flags. A node's flag is 1 while it is paused. */
+const PAUSES = STATES + NODE_COUNT_MAX;
 
 /** The offset of the flag that is 1 while the links between nodes have observers. */
 const OBSERVED = PAUSES + NODE_COUNT_MAX;
@@ -40,8 +31,20 @@ const COLLECTED = OBSERVED + 1;
 const RECENTLY_COLLECTED = COLLECTED + 1;
 const MINUTE_MS = 60_000;
 
+/** The offset of the number of words in a hint bitmap that have ever been used. */
+const USED_HINT_WORDS = RECENTLY_COLLECTED + 1;
+/** The offset of the hint bitmaps. Each group of partitions has one, with a bit for each node. */
+const HINTS = USED_HINT_WORDS + 1;
+const HINT_WORDS = NODE_COUNT_MAX / 32;
+const HINT_GROUP_COUNT = 1024;
+
+/** Returns a partition's hint group. Partitions share a group only in very large rings. */
+export function hintGroupOf(partition: PartitionId): number {
+  return partition % HINT_GROUP_COUNT;
+}
+
 export function createReadGate(): SharedArrayBuffer {
-  return shareMemory(4 * (RECENTLY_COLLECTED + 1));
+  return shareMemory(4 * (HINTS + HINT_GROUP_COUNT * HINT_WORDS));
 }
 
 export class ReadGate {
@@ -52,21 +55,53 @@ export class ReadGate {
   }
 
   /**
-   * True if no node keeps the gate closed. Read it before {@link isAt} and {@link isPaused}. Its
-   * atomic load makes all earlier changes visible to their plain loads, which are much cheaper.
+   * True while links have faults or zone latency. Read it before the state of any node. Its atomic
+   * load makes all earlier changes visible to plain loads, which are much cheaper.
    */
-  get isOpen(): boolean {
-    return Atomics.load(this.words, 0) === 0;
+  get hasLinkFaults(): boolean {
+    return Atomics.load(this.words, LINK_FAULTS) === 1;
   }
 
-  /** True while links have faults or zone latency. It is an atomic load, like {@link isOpen}. */
-  get isClosedByHost(): boolean {
-    return Atomics.load(this.words, 1 + HOST) === CLOSED;
+  setLinkFaults(hasLinkFaults: boolean): void {
+    Atomics.store(this.words, LINK_FAULTS, Number(hasLinkFaults));
   }
 
-  /** Returns true if the node allows cached reads and uses the ring with this epoch. */
-  isAt(node: ActorAddress, ringEpoch: number): boolean {
-    return this.words[1 + node] === 1 + ringEpoch;
+  /** Returns the epoch of the ring that a node reads from, or `null` if it serves no requests yet. */
+  ringEpochOf(node: ActorAddress): number | null {
+    const state = this.words[STATES + node]!;
+    return state === CLOSED ? null : Math.abs(state) - 1;
+  }
+
+  /** Returns true if a node serves requests with this ring epoch, and knows of no ring change. */
+  isSettledAt(node: ActorAddress, ringEpoch: number): boolean {
+    return this.words[STATES + node] === 1 + ringEpoch;
+  }
+
+  /**
+   * Returns true if a node holds a hint in the partition's group.
+   *
+   * @param nodes The nodes to check, or `null` for all.
+   */
+  hasHints(partition: PartitionId, nodes: readonly ActorAddress[] | null): boolean {
+    const { words } = this;
+    const start = HINTS + hintGroupOf(partition) * HINT_WORDS;
+    let bits = 0;
+    for (let index = 0; index < words[USED_HINT_WORDS]!; index++) bits |= words[start + index]!;
+    if (bits === 0 || nodes === null) return bits !== 0;
+    for (const node of nodes) {
+      if ((words[start + (node >>> 5)]! & (1 << (node & 31))) !== 0) return true;
+    }
+    return false;
+  }
+
+  /** Records whether a node holds hints in a group of partitions (see {@link hintGroupOf}). */
+  setHints(node: ActorAddress, group: number, hasHints: boolean): void {
+    const offset = HINTS + group * HINT_WORDS + (node >>> 5);
+    const bit = 1 << (node & 31);
+    if (hasHints) {
+      this.raise(USED_HINT_WORDS, 1 + (node >>> 5));
+      Atomics.or(this.words, offset, bit);
+    } else Atomics.and(this.words, offset, ~bit);
   }
 
   /** True if quorum reads must be sent as messages, so that the links' observers see them. */
@@ -86,20 +121,26 @@ export class ReadGate {
     Atomics.store(this.words, PAUSES + node, Number(isPaused));
   }
 
-  /**
-   * Blocks cached reads on behalf of a node, because it knows of a write that only a coordinator
-   * would find.
-   */
+  /** Records that a node serves no requests. */
   close(node: ActorAddress): void {
-    this.set(node, CLOSED);
+    Atomics.store(this.words, STATES + node, CLOSED);
   }
 
   /**
-   * Records that a node knows of no write that cached reads would miss, and that it uses the ring
-   * with this epoch.
+   * Records that a node serves requests, and reads from the ring with this epoch.
+   *
+   * @param isSettled False during a ring change.
    */
-  open(node: ActorAddress, ringEpoch: number): void {
-    this.set(node, 1 + ringEpoch);
+  open(node: ActorAddress, ringEpoch: number, isSettled: boolean): void {
+    Atomics.store(this.words, STATES + node, isSettled ? 1 + ringEpoch : -1 - ringEpoch);
+  }
+
+  /** Clears the state of a node that restarts or was removed. */
+  reset(node: ActorAddress): void {
+    this.close(node);
+    this.setPaused(node, false);
+    if (Atomics.load(this.words, USED_HINT_WORDS) === 0) return;
+    for (let group = 0; group < HINT_GROUP_COUNT; group++) this.setHints(node, group, false);
   }
 
   /**
@@ -128,15 +169,5 @@ export class ReadGate {
   private raise(offset: number, value: number): void {
     let known = Atomics.load(this.words, offset);
     while (known < value) known = Atomics.compareExchange(this.words, offset, known, value);
-  }
-
-  forget(node: ActorAddress): void {
-    this.set(node, ABSENT);
-  }
-
-  private set(node: ActorAddress, state: number): void {
-    const before = Atomics.exchange(this.words, 1 + node, state);
-    const change = Number(state === CLOSED) - Number(before === CLOSED);
-    if (change !== 0) Atomics.add(this.words, 0, change);
   }
 }

@@ -51,6 +51,7 @@ export class MapProcess {
       get outageCount() {
         return client.outageCount;
       },
+      lastOutageOf: (node) => client.lastOutageOf(node),
       startGet: (partition, key, fanout, settings, onDone, onFailed) =>
         client.startGet(
           partition,

@@ -210,7 +210,7 @@ export class World {
       this.observeNetwork(everything, (event) => observer.onVerdict?.(event));
     }
     this.memory = new HostReadCaches(readsDirectly ? READ_CACHE_SIZE : null);
-    if (zoneLatencyMs > 0) this.memory.setWatched(true);
+    if (zoneLatencyMs > 0) this.memory.setLinkFaults(true);
     this.router = this.createRouter(clients);
     this.threads = Array.from({ length: threadCountOf(config) }, (_, index) =>
       this.createThread(index),
@@ -771,7 +771,7 @@ export class World {
     // run.
     const isOff =
       !this.network.isFaultFree && !this.probe.buggify('host: read directly beside links');
-    this.memory.setWatched(isOff);
+    this.memory.setLinkFaults(isOff);
     for (const client of this.clients) client.onNetworkCommands([resolved]);
     this.router.deliverLocally();
   }

@@ -99,7 +99,7 @@ export const mapMutants: readonly Mutant[] = [
       {
         file: combined,
         replace: '      const newest = yield*',
-        by: '      latest.put(last.location.recordKey, last.write);\n      const newest = yield*',
+        by: '      latest.put(last.location, last.write);\n      const newest = yield*',
       },
     ],
     test: {

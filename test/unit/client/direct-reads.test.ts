@@ -16,7 +16,6 @@ import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 const owners = [0, 1, 2].map(nodeAddress);
 const partition = 3 as PartitionId;
 const key = 'key' as RecordKey;
-const EPOCH = 5;
 /** A store whose only commit is durable. */
 const synced = { commitNumber: 1, durableNumber: 1 };
 
@@ -26,11 +25,9 @@ function share() {
   for (const owner of owners) memory.addNode(owner, owner % 2);
   const shared = memory.shared;
   const nodes = owners.map((owner) => memoryOf(shared, owner)!.copies!);
-  const nodeGate = new ReadGate(shared.gate);
-  for (const owner of owners) nodeGate.open(owner, EPOCH);
   const direct = new DirectReads(shared);
-  const read = (needed: number, epoch = EPOCH) => {
-    const found = direct.read(partition, key, owners, needed, epoch);
+  const read = (needed: number) => {
+    const found = direct.read(partition, key, owners, needed);
     return found === null ? null : [...found.record, `at ${found.owner}`];
   };
   const offer = (node: number, ...record: number[]) =>
@@ -39,7 +36,7 @@ function share() {
     const { digest } = new DigestedRecord(key, new Uint8Array(record));
     nodes[node]!.offer(partition, key, { record: null, digest }, synced);
   };
-  return { memory, nodes, gate: nodeGate, read, offer, confirm };
+  return { memory, nodes, read, offer, confirm };
 }
 
 test('a shared-memory read requires R replica nodes to have cached the same record', (t) => {
@@ -78,37 +75,19 @@ test('a cached digest counts toward R, but one node must have cached the record'
   }
 });
 
-test('shared-memory reads are disabled while any node blocks them or a replica has a different ring epoch', (t) => {
-  const { gate, read, offer } = share();
-  for (const node of [0, 1]) offer(node, 7);
-  t.deepEqual(read(2), [7, 'at 0']);
-  t.is(read(2, EPOCH + 1), null);
-  const stranger = nodeAddress(9);
-  gate.close(stranger);
-  gate.close(stranger);
-  t.is(read(2), null);
-  gate.open(stranger, EPOCH + 1);
-  t.deepEqual(read(2), [7, 'at 0']);
-  gate.close(stranger);
-  gate.forget(stranger);
-  t.deepEqual(read(2), [7, 'at 0']);
-  gate.open(owners[1]!, EPOCH + 1);
-  t.is(read(2), null);
-});
-
-test('shared-memory reads are disabled while links are monitored, and a removed node no longer blocks them', (t) => {
-  const { memory, gate, read, offer } = share();
-  offer(0, 7);
-  t.deepEqual(read(1), [7, 'at 0']);
-  memory.setWatched(true);
-  t.is(read(1), null);
-  memory.setWatched(false);
-  t.deepEqual(read(1), [7, 'at 0']);
-  gate.close(owners[2]!);
-  t.is(read(1), null);
-  memory.forgetNode(owners[2]!);
-  t.deepEqual(read(1), [7, 'at 0']);
-  t.is(memoryOf(memory.shared, owners[2]!)!.copies, null);
+test('the read gate tracks the hints of each node until it is removed', (t) => {
+  const { memory } = share();
+  const gate = new ReadGate(memory.shared.gate);
+  const holders = [2, 31, 32, 1023].map(nodeAddress);
+  for (const node of holders) gate.setHints(node, partition, true);
+  t.false(gate.hasHints((partition + 1) as PartitionId, null));
+  for (const node of holders) {
+    t.true(gate.hasHints(partition, null) && gate.hasHints(partition, [node]));
+    memory.forgetNode(node);
+    t.false(gate.hasHints(partition, [node]));
+    t.is(memoryOf(memory.shared, node)!.copies, null);
+  }
+  t.false(gate.hasHints(partition, null));
 });
 
 test('the read cache misses on evicted and oversized records', (t) => {
@@ -247,7 +226,8 @@ test('reads bypass the shared-memory cache while network faults are injected', a
   const fixture = await open();
   await fixture.putEverywhere('k', 'v');
   for (let count = 0; count < 3; count++) await askedFor(fixture, 'k');
-  await fixture.cluster.network.link('a', 'b').set({ latencyMs: 1 });
+  const [source, target] = fixture.replicasOf('k').map((node) => fixture.cluster.nodeIds[node]!);
+  await fixture.cluster.network.link(source!, target!).set({ latencyMs: 1 });
   t.deepEqual(await askedFor(fixture, 'k'), [1, 'v']);
   await fixture.cluster.network.heal();
   t.deepEqual(await askedFor(fixture, 'k'), [0, 'v']);

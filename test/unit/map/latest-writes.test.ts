@@ -2,51 +2,54 @@
 import test from 'ava';
 import type { FoundItem } from '../../../lib/api/map/item.ts';
 import { LatestWrites } from '../../../lib/api/map/latest-writes.ts';
-import type { RecordKey } from '../../../lib/core/base/address.ts';
+import type { PartitionFilter } from '../../../lib/api/map/outage-tracker.ts';
+import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { sleepOf } from '../../../lib/core/base/time.ts';
 
 const write = (sequenceNumber: number, value: Uint8Array | null): FoundItem => ({
   ...{ sequenceNumber, value, expiresMs: 7, isOnMajority: true },
 });
 const keyOf = (index: number) => `k${index}` as RecordKey;
+const locationOf = (index: number) => ({
+  partition: (index % 2) as PartitionId,
+  recordKey: keyOf(index),
+});
 
 test('write cache: take() returns the original bytes and removes the entry', (t) => {
-  const latest = new LatestWrites({ outageCount: 0 });
+  const latest = new LatestWrites({});
   const value = new Uint8Array([1, 2, 3]);
-  latest.put(keyOf(1), write(5, value));
-  latest.put(keyOf(2), write(6, null));
+  latest.put(locationOf(1), write(5, value));
+  latest.put(locationOf(2), write(6, null));
   value.fill(0);
   t.deepEqual(latest.take(keyOf(1)), write(5, new Uint8Array([1, 2, 3])));
   t.deepEqual(latest.take(keyOf(2)), write(6, null));
   t.is(latest.take(keyOf(1)), null);
 });
 
-test('write cache: reads hit an entry until it is invalidated or a node goes down', (t) => {
-  const outages = { outageCount: 0 };
-  const latest = new LatestWrites(outages);
-  for (const index of [1, 2]) latest.put(keyOf(index), write(5, null));
+test('write cache: reads hit an entry until it is invalidated', (t) => {
+  const latest = new LatestWrites({});
+  for (const index of [1, 2]) latest.put(locationOf(index), write(5, null));
   t.deepEqual(latest.peek(keyOf(1)), write(5, null));
   latest.forget(keyOf(1));
   t.is(latest.peek(keyOf(1)), null);
-  outages.outageCount++;
-  t.is(latest.peek(keyOf(2)), null);
+  t.not(latest.peek(keyOf(2)), null);
 });
 
 test('write cache: a reader that mutates a value does not affect other readers', (t) => {
-  const latest = new LatestWrites({ outageCount: 0 });
+  const latest = new LatestWrites({});
   for (const length of [1, 5000]) {
-    latest.put(keyOf(1), write(5, new Uint8Array(length)));
+    latest.put(locationOf(1), write(5, new Uint8Array(length)));
     latest.peek(keyOf(1))!.value!.fill(1);
     t.is(latest.take(keyOf(1))!.value![0], 0);
   }
 });
 
 test('write cache: a large value is not copied, unless it is part of a larger buffer', (t) => {
-  const latest = new LatestWrites({ outageCount: 0 });
+  const latest = new LatestWrites({});
   const buffer = new Uint8Array(100_000).fill(1);
   const part = buffer.subarray(10, 20_000);
-  latest.put(keyOf(1), write(5, buffer));
-  latest.put(keyOf(2), write(6, part));
+  latest.put(locationOf(1), write(5, buffer));
+  latest.put(locationOf(2), write(6, part));
   t.is(latest.take(keyOf(1))?.value, buffer);
   const kept = latest.take(keyOf(2))?.value;
   t.deepEqual(kept, part);
@@ -54,18 +57,18 @@ test('write cache: a large value is not copied, unless it is part of a larger bu
 });
 
 test('write cache: rewriting one key repeatedly does not evict other keys', (t) => {
-  const latest = new LatestWrites({ outageCount: 0 });
-  latest.put(keyOf(0), write(1, Uint8Array.of(1)));
+  const latest = new LatestWrites({});
+  latest.put(locationOf(0), write(1, Uint8Array.of(1)));
   for (const length of [1024 * 1024, 7]) {
     const value = new Uint8Array(length);
     for (let sequenceNumber = 2; sequenceNumber < 100; sequenceNumber++)
-      latest.put(keyOf(1), write(sequenceNumber, value));
+      latest.put(locationOf(1), write(sequenceNumber, value));
   }
   t.is(latest.take(keyOf(0))?.sequenceNumber, 1);
 });
 
 test('write cache: overwriting an entry with a longer or shorter value does not corrupt any entry', (t) => {
-  const latest = new LatestWrites({ outageCount: 0 });
+  const latest = new LatestWrites({});
   const lengths = [3, 1, 3, 0, 5000, null, 2, 9000, 9, null, 4, 9];
   for (const [round, length] of lengths.entries()) {
     const writes = [0, 1, 2].map((index): FoundItem => {
@@ -78,7 +81,7 @@ test('write cache: overwriting an entry with a longer or shorter value does not 
         isOnMajority: true,
       };
     });
-    for (const [index, one] of writes.entries()) latest.put(keyOf(index), one);
+    for (const [index, one] of writes.entries()) latest.put(locationOf(index), one);
     latest.forget(keyOf(1));
     t.deepEqual(
       [0, 1, 2].map((index) => latest.take(keyOf(index))),
@@ -88,29 +91,27 @@ test('write cache: overwriting an entry with a longer or shorter value does not 
 });
 
 test('the oldest writes are evicted when the cache is full', (t) => {
-  const latest = new LatestWrites({ outageCount: 0 });
+  const latest = new LatestWrites({});
   const value = new Uint8Array(1024 * 1024).fill(1);
-  for (let index = 0; index < 100; index++) latest.put(keyOf(index), write(index, value));
+  for (let index = 0; index < 100; index++) latest.put(locationOf(index), write(index, value));
   const kept = Array.from({ length: 100 }, (_, index) => latest.take(keyOf(index))?.sequenceNumber);
   t.is(kept[99], 99);
   const oldest = kept.findIndex((sequenceNumber) => sequenceNumber !== undefined);
   t.true(oldest >= 100 - 32 && oldest <= 100 - 16, `${oldest}`);
-  latest.put(keyOf(0), write(0, new Uint8Array(100 * 1024 * 1024)));
+  latest.put(locationOf(0), write(0, new Uint8Array(100 * 1024 * 1024)));
   t.is(latest.take(keyOf(0)), null, 'an oversized write is not cached');
 });
 
-test('write cache: all entries are invalidated after a node outage', (t) => {
-  const outages = { outageCount: 0 };
-  const latest = new LatestWrites(outages);
-  // So many that the first ones are in the older half.
+test('write cache: both generations evict the partitions that may have lost writes', (t) => {
+  let atRisk: PartitionFilter | null = null;
+  const latest = new LatestWrites({}, { outages: { takePartitionsAtRisk: () => atRisk } });
+  // The values are so large that the first ones are in the older generation.
   const value = new Uint8Array(1024 * 1024);
-  const keys = Array.from({ length: 20 }, (_, index) => keyOf(index));
-  for (const key of keys) latest.put(key, write(5, value));
-  outages.outageCount++;
-  t.deepEqual(
-    keys.filter((key) => latest.take(key) !== null),
-    [],
-  );
+  const locations = Array.from({ length: 20 }, (_, index) => locationOf(index));
+  for (const location of locations) latest.put(location, write(5, value));
+  atRisk = (partition) => partition === 0;
+  for (const { partition, recordKey } of locations)
+    t.is(latest.take(recordKey) === null, partition === 0);
 });
 
 const MIB = 2 ** 20;
@@ -118,11 +119,11 @@ const MIB = 2 ** 20;
 /** Caches items of 1,000 bytes, whose bytes depend on their keys. */
 function fill(latest: LatestWrites, count: number): void {
   for (let index = 0; index < count; index++)
-    latest.put(keyOf(index), write(index, new Uint8Array(1000).fill(index)));
+    latest.put(locationOf(index), write(index, new Uint8Array(1000).fill(index)));
 }
 
 test('write cache: values stay intact while the buffers grow to their limit', (t) => {
-  const latest = new LatestWrites({ outageCount: 0 }, { bytesMax: 3 * MIB });
+  const latest = new LatestWrites({}, { bytesMax: 3 * MIB });
   fill(latest, 4000);
   t.true(latest.valueBytes <= 3 * MIB);
   for (let index = 1600; index < 4000; index++)
@@ -130,16 +131,17 @@ test('write cache: values stay intact while the buffers grow to their limit', (t
 });
 
 test('write cache: long keys count toward the limit', (t) => {
-  const latest = new LatestWrites({ outageCount: 0 }, { bytesMax: MIB });
+  const latest = new LatestWrites({}, { bytesMax: MIB });
   const keys = Array.from({ length: 2000 }, (_, index) => keyOf(index).padEnd(1024) as RecordKey);
-  for (const key of keys) latest.put(key, write(1, Uint8Array.of(1)));
+  for (const key of keys)
+    latest.put({ ...locationOf(0), recordKey: key }, write(1, Uint8Array.of(1)));
   t.true(keys.filter((key) => latest.peek(key) !== null).length <= 1024);
 });
 
 test('write cache: an oversized value removes only its own item', (t) => {
-  const latest = new LatestWrites({ outageCount: 0 }, { bytesMax: MIB });
+  const latest = new LatestWrites({}, { bytesMax: MIB });
   fill(latest, 3);
-  for (const index of [0, 1]) latest.put(keyOf(index), write(9, new Uint8Array(MIB)));
+  for (const index of [0, 1]) latest.put(locationOf(index), write(9, new Uint8Array(MIB)));
   t.deepEqual(
     [0, 1, 2].map((index) => latest.peek(keyOf(index))?.sequenceNumber),
     [undefined, undefined, 2],
@@ -147,15 +149,15 @@ test('write cache: an oversized value removes only its own item', (t) => {
 });
 
 test('write cache: its size follows the live items, not the number of writes', (t) => {
-  const latest = new LatestWrites({ outageCount: 0 });
+  const latest = new LatestWrites({});
   const value = new Uint8Array(4000);
   for (let index = 0; index < 7000; index++) {
-    latest.put(keyOf(index), write(1, value));
+    latest.put(locationOf(index), write(1, value));
     latest.forget(keyOf(index - 10));
-    latest.put(keyOf(index - 10), write(2, null));
+    latest.put(locationOf(index - 10), write(2, null));
   }
   t.true(latest.valueBytes < 9 * MIB);
-  const live = new LatestWrites({ outageCount: 0 });
+  const live = new LatestWrites({});
   fill(live, 20_000);
   t.not(live.peek(keyOf(0)), null);
 });
@@ -163,7 +165,7 @@ test('write cache: its size follows the live items, not the number of writes', (
 test('write cache: it is released when idle only if the items did not fit', (t) => {
   const timers: (() => void)[] = [];
   const awaitIdleTimeout = () => sleepOf((_, task) => timers.push(task))(1);
-  const latest = new LatestWrites({ outageCount: 0 }, { bytesMax: MIB, awaitIdleTimeout });
+  const latest = new LatestWrites({}, { bytesMax: MIB, awaitIdleTimeout });
   fill(latest, 1000);
   t.is(timers.length, 0);
   fill(latest, 3000);
@@ -178,7 +180,7 @@ test('write cache: it is released when idle only if the items did not fit', (t) 
 });
 
 test('write cache: closing it frees its values, but not those that it has returned', (t) => {
-  const latest = new LatestWrites({ outageCount: 0 });
+  const latest = new LatestWrites({});
   fill(latest, 1000);
   const taken = latest.take(keyOf(7));
   latest.close();

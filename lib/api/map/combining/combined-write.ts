@@ -30,7 +30,7 @@ export interface CombinedWriteOptions {
   readonly requests: ItemRequests;
   readonly appliedIntents: AppliedIntents;
   readonly intentPartition: PartitionId;
-  /** True if all replica nodes of a partition are known to be up and reachable. */
+  /** True if a majority of a partition's replica nodes is known to be up and reachable. */
   readonly isHealthy: (partition: PartitionId, settings: TimedSettings) => boolean;
   readonly writer: ChangeWriter;
   readonly latest: LatestWrites;
@@ -216,7 +216,7 @@ export class CombinedWrite {
         sequenceNumbers.take(newest);
         return false;
       }
-      latest.put(last.location.recordKey, last.write);
+      latest.put(last.location, last.write);
     }
     return true;
   }

@@ -1,0 +1,104 @@
+/**
+ * Decides for each partition whether a read may bypass the coordinator. There are three shortcuts:
+ * the item caches of maps, the shared-memory read cache, and direct requests to the replica nodes.
+ * They all depend on {@link ReadShortcuts.replicasOf}.
+ *
+ * Invariants:
+ * 1. Any R of the returned nodes find every write that a coordinator is guaranteed to find, unless
+ *    they have lost data. Such a node caches nothing, and reports the loss in its replies.
+ * 2. A shortcut does not hide a fault. It needs R replica nodes that would respond, and no injected
+ *    fault on the links between the live replica nodes.
+ *
+ * The check runs for every read, so it allocates nothing while the replica nodes are healthy.
+ */
+import type { ActorAddress, PartitionId } from '../../core/base/address.ts';
+import { quorumSize } from '../../core/base/quorum-size.ts';
+import type { NodeSelector } from './node-selector.ts';
+import type { RequestSettings } from './request.ts';
+
+export class ReadShortcuts {
+  private readonly nodes: NodeSelector;
+
+  constructor(nodes: NodeSelector) {
+    this.nodes = nodes;
+  }
+
+  /** Returns the number of replicas that a read needs (R). */
+  quorumOf(partition: PartitionId, settings: RequestSettings): number {
+    return quorumSize(settings.replication.r, this.ownersOf(partition, settings).length);
+  }
+
+  /**
+   * Returns the replica nodes that may serve a read without a coordinator, of which there are at
+   * least R. Returns `null` if the read may take no shortcut.
+   */
+  replicasOf(partition: PartitionId, settings: RequestSettings): readonly ActorAddress[] | null {
+    const { health, lists } = this.nodes;
+    const { gate } = health;
+    if (gate === null || needsCoordinator(settings)) return null;
+    const { r, strict } = settings.replication;
+    const owners = this.ownersOf(partition, settings);
+    if (gate.hasLinkFaults && !this.areLinksIntact(health.upOf(owners))) return null;
+    // A sloppy read can find a hint on any node, but a strict read only on a replica node.
+    if (gate.hasHints(partition, strict ? owners : null)) return null;
+
+    let ready = owners;
+    let isRingChanging = false;
+    for (let index = 0; index < owners.length; index++) {
+      const node = owners[index]!;
+      const responds = health.isUp(node) && !gate.isPaused(node);
+      const ringEpoch = responds ? gate.ringEpochOf(node) : null;
+      if (ringEpoch === null) ready = ready.toSpliced(ready.indexOf(node), 1);
+      else if (ringEpoch !== lists.ring.epoch) return null;
+      else isRingChanging ||= !gate.isSettledAt(node, ringEpoch);
+    }
+    // During a ring change, a future replica node can stand in for a current one without a hint.
+    if (isRingChanging && !strict && ready !== owners) return null;
+    return ready.length >= quorumSize(r, owners.length) ? ready : null;
+  }
+
+  /**
+   * Selects R nodes of {@link replicasOf} for direct requests. They are responsive, not slow, and on
+   * more than one disk if the cluster has several. Returns `null` if there are no such nodes.
+   */
+  selectReaders(
+    partition: PartitionId,
+    settings: RequestSettings,
+    nowMs: number,
+  ): readonly ActorAddress[] | null {
+    const replicas = this.replicasOf(partition, settings);
+    if (replicas === null) return null;
+    const { health, delays, disks } = this.nodes;
+    const needed = this.quorumOf(partition, settings);
+    const readers = delays
+      .withoutSlow(replicas, nowMs)
+      .filter((node) => health.isResponsive(node, nowMs))
+      .slice(0, needed);
+    if (readers.length < needed) return null;
+    const spansDisks = disks === null || readers.some((node) => disks.areApart(readers[0]!, node));
+    return spansDisks ? readers : null;
+  }
+
+  private ownersOf(
+    partition: PartitionId,
+    { reader, replication }: RequestSettings,
+  ): readonly ActorAddress[] {
+    return reader === undefined ? this.nodes.lists.of(partition, replication.n) : [reader];
+  }
+
+  private areLinksIntact(nodes: readonly ActorAddress[]): boolean {
+    const { health, locations } = this.nodes;
+    return health.zoneRoundTripMs === 0 && locations.links.hasFaultsOnlyOutside(nodes);
+  }
+}
+
+/** True if a read has options that only the ordinary request path implements. */
+function needsCoordinator(settings: RequestSettings): boolean {
+  return (
+    settings.required.length > 0 ||
+    settings.signal?.aborted === true ||
+    settings.coordinatorId !== undefined ||
+    settings.location !== undefined ||
+    settings.replication.local === true
+  );
+}

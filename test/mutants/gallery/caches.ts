@@ -1,0 +1,69 @@
+/** Mutants of the rules that decide when a read may use a cache or bypass its coordinator. */
+import type { Mutant } from '../mutant.ts';
+
+const shortcuts = 'lib/api/client/read-shortcuts.ts';
+const outages = 'lib/api/map/outage-tracker.ts';
+const file = 'test/unit/client/read-shortcuts.test.ts';
+
+export const cacheMutants: readonly Mutant[] = [
+  {
+    id: 'cache-without-a-majority',
+    bug: 'the item cache serves reads although a majority is down',
+    checkers: ['test'],
+    changes: [
+      {
+        file: shortcuts,
+        replace: 'ready.length >= quorumSize(r, owners.length)',
+        by: 'ready.length > 0',
+      },
+    ],
+    test: { file, title: 'only while a majority responds' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'shortcut-ignores-hints',
+    bug: 'a sloppy read bypasses the fallback node that holds a hint',
+    checkers: ['test'],
+    changes: [{ file: shortcuts, replace: 'strict ? owners : null', by: 'owners' }],
+    test: { file, title: 'a hint affects only' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'shortcut-hides-link-faults',
+    bug: 'a read bypasses a faulty link between its replica nodes',
+    checkers: ['test'],
+    changes: [
+      {
+        file: shortcuts,
+        replace: 'this.areLinksIntact(health.upOf(owners))',
+        by: 'this.areLinksIntact([])',
+      },
+    ],
+    test: { file, title: 'a link fault affects only' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'shortcut-with-an-old-ring',
+    bug: 'a client reads directly from the replica nodes of an outdated ring',
+    checkers: ['test'],
+    changes: [{ file: shortcuts, replace: 'ringEpoch !== lists.ring.epoch', by: 'false' }],
+    test: { file, title: 'an outdated ring' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'cache-forgets-earlier-outages',
+    bug: 'an item stays cached although its replica nodes have failed one after another',
+    checkers: ['test'],
+    changes: [{ file: outages, replace: 'outage > ignoredCount', by: 'outage > checkedCount' }],
+    test: { file, title: 'restarted one by one' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'cache-outlives-a-removed-node',
+    bug: 'an item stays cached although its only replica node was removed',
+    checkers: ['test'],
+    changes: [{ file: outages, replace: 'return everyPartition;', by: '' }],
+    test: { file, title: 'lost with a removed node' },
+    seedCountMax: 0,
+  },
+];
