@@ -45,10 +45,13 @@ import {
   type Backlog,
   CORRUPT,
   type OutlineEntry,
+  type PartitionEntry,
+  type PartitionKey,
   type PartitionStore,
   type RecordRemains,
   type StoredRecord,
   type StoreEntry,
+  type StoreScan,
   type StoreStats,
 } from '../../lib/core/store/partition-store.ts';
 import { performance } from '../system/host-time.ts';
@@ -60,6 +63,7 @@ import { BackgroundWriter } from './background-writer.ts';
 import type { BatchedReplay } from './batched-replay.ts';
 import type { BufferPolicy } from './buffer-policy.ts';
 import { IdleCleanup } from './idle-cleanup.ts';
+import { LayeredBatchReader } from './layered-batch-reader.ts';
 import type { NodeStore, NodeStoreOptions, StoreMemoryUse } from './node-store.ts';
 import { StoreBackup } from './store-backup.ts';
 import type { StoreDatabase } from './store-database.ts';
@@ -348,10 +352,32 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     return this.list(() => layeredEntries(layers, keyspaceId, ...page));
   }
 
-  private list(read: () => StoreEntry[]): StoreEntry[] {
+  override scanOutlines(scan: StoreScan): PartitionEntry[] {
+    return this.list(() => this.batchReader().scanOutlines(scan));
+  }
+
+  override getOutlines(keys: readonly PartitionKey[]): (PartitionEntry | null)[] {
+    this.getCount += keys.length;
+    return this.list(() => this.batchReader().getOutlines(keys));
+  }
+
+  override readRecords(entries: readonly PartitionEntry[]): StoreEntry['record'][] {
+    const records = this.attempt('read', () => this.batchReader().readRecords(entries));
+    records.forEach((record, index) => {
+      if (record === CORRUPT && entries[index]!.record !== CORRUPT) this.corruptCount++;
+    });
+    return records;
+  }
+
+  private batchReader(): LayeredBatchReader {
+    const { current, frozen, tables, replay } = this;
+    return new LayeredBatchReader(frozen ? [current, frozen] : [replay?.index ?? current], tables);
+  }
+
+  private list<Entry extends StoreEntry | null>(read: () => Entry[]): Entry[] {
     if (this.isStarting) this.reportProgress();
     const found = this.attempt('read', read);
-    for (const { record } of found) if (record === CORRUPT) this.corruptCount++;
+    for (const entry of found) if (entry?.record === CORRUPT) this.corruptCount++;
     return found;
   }
 

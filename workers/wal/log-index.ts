@@ -70,6 +70,11 @@ export class LogIndex implements Layer {
     return entry === null ? null : this.recordOf(entry);
   }
 
+  getOutline(keyspaceId: KeyspaceId, key: RecordKey): StoreEntry | null {
+    const record = this.get(keyspaceId, key);
+    return record && { key, record };
+  }
+
   keyspaceIds(): KeyspaceId[] {
     return this.buffer.keyspaceIds();
   }

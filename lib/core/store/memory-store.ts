@@ -11,8 +11,16 @@ import { copyBytes } from '../base/bytes.ts';
 import type { KeyspaceId, SpaceName } from './keyspace-id.ts';
 import { KeyspaceStore } from './keyspace-store.ts';
 import { isRemoval, layeredEntries, layeredNextPartition, REMOVAL } from './layers.ts';
+import { bufferCursors, isEmptyScan, mergeCursors } from './merged-scan.ts';
 import { ObjectBuffer } from './object-buffer.ts';
-import type { PartitionStore, StoredRecord, StoreEntry, StoreStats } from './partition-store.ts';
+import type {
+  PartitionEntry,
+  PartitionStore,
+  StoredRecord,
+  StoreEntry,
+  StoreScan,
+  StoreStats,
+} from './partition-store.ts';
 
 /**
  * The state of an in-memory store that survives a simulated crash: all commits, and the incarnation
@@ -132,6 +140,11 @@ class MemoryStore extends KeyspaceStore implements PartitionStore {
   ): StoreEntry[] {
     assert(this.isOpen, 'the store is closed');
     return layeredEntries(this.layers(), keyspaceId, after, countMax, order, through);
+  }
+
+  override scanOutlines(scan: StoreScan): PartitionEntry[] {
+    assert(this.isOpen, 'the store is closed');
+    return isEmptyScan(scan) ? [] : mergeCursors(bufferCursors(this.layers(), scan), scan);
   }
 
   nextPartitionIn(space: SpaceName, after: PartitionId | null): PartitionId | null {

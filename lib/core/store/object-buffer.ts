@@ -26,6 +26,11 @@ export class ObjectBuffer implements Layer {
     return this.buffered.get(keyspaceId)?.get(key) ?? null;
   }
 
+  getOutline(keyspaceId: KeyspaceId, key: RecordKey): StoreEntry | null {
+    const record = this.get(keyspaceId, key);
+    return record && { key, record };
+  }
+
   /** Stores `record` without copying it, so the caller must not modify it afterward. */
   put(keyspaceId: KeyspaceId, key: RecordKey, record: Uint8Array): void {
     let records = this.buffered.get(keyspaceId);

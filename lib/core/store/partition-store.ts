@@ -67,7 +67,7 @@ export interface PartitionEntry extends OutlineEntry, PartitionKey {}
 
 /** One page of a key range that spans several partitions. */
 export interface StoreScan {
-  /** The partitions to read, without duplicates. No key may be stored in two of them. */
+  /** The partitions to read, without duplicates. */
   readonly partitions: readonly PartitionId[];
   /** The inclusive lower bound, in either order. */
   readonly from: RecordKey;
@@ -83,8 +83,8 @@ export interface StoreScan {
  */
 export interface BatchReader {
   /**
-   * Lists the outlines of several partitions, merged in key order. The result has fewer than
-   * `countMax` entries only if the range has no more.
+   * Lists the outlines of several partitions, ordered by key and then by partition. The result has
+   * fewer than `countMax` entries only if the range has no more.
    */
   scanOutlines(scan: StoreScan): PartitionEntry[];
 

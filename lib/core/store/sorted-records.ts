@@ -99,7 +99,7 @@ export function pageOfSorted<Content>(
 }
 
 /** Returns the index of the first key that is not less than `key`. */
-function lowerBound(sorted: readonly RecordKey[], key: RecordKey): number {
+export function lowerBound(sorted: readonly RecordKey[], key: RecordKey): number {
   const index = upperBound(sorted, key);
   return index > 0 && sorted[index - 1] === key ? index - 1 : index;
 }

@@ -8,6 +8,7 @@ import type { KeyOrder, PartitionId, RecordKey } from '../../../lib/core/base/ad
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
+import { CORRUPT, type PartitionKey } from '../../../lib/core/store/partition-store.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { PAGE_SIZE } from '../../../workers/store/store-file.ts';
 import { blocksSuffix } from '../../../workers/wal/file-names.ts';
@@ -29,6 +30,7 @@ const ROW_FIELDS = [-8, 14] as const;
 const PAGE_FIELDS = [0, 14] as const;
 
 const keyAt = (index: number) => keyOf(`key-${100 + index}`);
+const nameOf = ({ partition, key }: PartitionKey) => `${partition}/${key}`;
 
 /** Returns a key's value after the given session, or `null` if that session removed it. */
 function valueAt(index: number, session: number): string | null {
@@ -88,7 +90,9 @@ function check(file: string, random: Prng): string | null {
   try {
     store = openNodeStore(storeOptions(file, { hasPeers: false, limits: defaultLimits }));
     const reads = partitions.flatMap((partition) =>
-      [checkGets, checkListing, checkRanges].map((read) => () => read(store!, partition, random)),
+      [checkGets, checkListing, checkRanges, checkBatchedGets, checkMergedPages].map(
+        (read) => () => read(store!, partition, random),
+      ),
     );
     while (reads.length > 0) {
       const problem = reads.splice(random.int(reads.length), 1)[0]!();
@@ -108,6 +112,34 @@ function checkGets(store: NodeStore, partition: PartitionId): string | null {
     const found = textOf(store.get(partition, keyAt(index)));
     if (found !== 'CORRUPT' && found !== valueAt(index, 1))
       return `get() returns a wrong value for ${keyAt(index)}`;
+  }
+  return null;
+}
+
+function checkBatchedGets(store: NodeStore, partition: PartitionId): string | null {
+  const keys = Array.from({ length: KEY_COUNT }, (_, index) => ({ partition, key: keyAt(index) }));
+  const isCorrect = store.getOutlines(keys).every((entry, index) => {
+    const found = entry && textOf(store.readRecords([entry])[0]!);
+    return found === 'CORRUPT' || found === valueAt(index, 1);
+  });
+  return isCorrect ? null : 'a batched get returns a wrong value';
+}
+
+function checkMergedPages(store: NodeStore, _: PartitionId, random: Prng): string | null {
+  const order = random.pick(['ascending', 'descending'] as const);
+  const length = random.pick([4, 30]);
+  for (let first = 0; first < KEY_COUNT; first += length) {
+    const indexes = Array.from({ length }, (_, offset) => first + offset);
+    const [from, to] = [keyAt(first), keyAt(first + length)];
+    const page = store.scanOutlines({ partitions, from, to, order, countMax: 2 * length });
+    const corrupt = page.filter(({ record }) => record === CORRUPT).map(nameOf);
+    const expected = (order === 'ascending' ? indexes : indexes.reverse()).flatMap((index) =>
+      partitions
+        .map((partition) => nameOf({ partition, key: keyAt(index) }))
+        .filter((name) => valueAt(index, 1) !== null || corrupt.includes(name)),
+    );
+    if (page.map(nameOf).join() !== expected.join())
+      return `a merged page from ${from} has the wrong keys`;
   }
   return null;
 }

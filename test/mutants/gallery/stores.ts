@@ -491,12 +491,40 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/tables/record-tables.ts',
+        file: 'workers/store/tables/verified-page.ts',
         replace: '!isComplete || !isInside',
         by: '!isInside',
       },
     ],
     test: { file: 'test/unit/store/field-flips.test.ts', title: 'in the tables' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'merged-scan-ignores-the-manifest',
+    bug: 'a scan of several partitions does not verify that SQLite has returned all rows',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/store/tables/record-tables.ts',
+        replace: 'verifiedPage(this.segmentsOf(partition), rows, interval, count, order)',
+        by: 'rows.filter(({ key }) => isBefore(start, key, order))',
+      },
+    ],
+    test: { file: 'test/unit/store/batch-reads.test.ts', title: 'a hidden row' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'merged-scan-reads-a-partition-once',
+    bug: 'a scan omits the keys of a partition that has more than its expected share of the page',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/core/store/merged-scan.ts',
+        replace: 'this.rows.length >= this.readCount',
+        by: 'false',
+      },
+    ],
+    test: { file: 'test/unit/store/batch-reads.test.ts', title: 'of the SQLite store' },
     seedCountMax: 0,
   },
   {

@@ -67,6 +67,10 @@ function assertRecords(t: ExecutionContext, store: NodeStore, records: Map<strin
     .map(({ key, record }) => `${key} ${textOf(record)}`);
   const expected = [...records].map((entry) => entry.join(' ')).sort();
   t.is(listed.join('\n'), expected.join('\n'));
+  const range = { from: keyOf(''), to: keyOf('z'), order: 'ascending' } as const;
+  const page = store.scanOutlines({ ...range, partitions: [partition], countMax: KEY_COUNT });
+  const scanned = store.readRecords(page).map((record, at) => `${page[at]!.key} ${textOf(record)}`);
+  t.is(scanned.join('\n'), expected.join('\n'));
   const keys = Array.from({ length: KEY_COUNT }, (_, index) => keyOf(`key${index}`));
   t.deepEqual(
     keys.filter((key) => textOf(store.get(partition, key)) !== (records.get(key) ?? null)),

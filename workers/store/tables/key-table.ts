@@ -122,14 +122,7 @@ export class KeyTable {
   private pageQuery(order: KeyOrder, hasAfter: boolean, hasThrough: boolean): Database.Statement {
     const index = (order === 'ascending' ? 0 : 4) + (hasAfter ? 2 : 0) + (hasThrough ? 1 : 0);
     if (this.pages[index] === undefined) {
-      const [later, earlier, forward, backward] =
-        order === 'ascending' ? ['>', '<', 'ASC', 'DESC'] : ['<', '>', 'DESC', 'ASC'];
-      const nearest = (comparison: string, direction: string) =>
-        `coalesce((SELECT key FROM ${this.name} WHERE partition = +? AND key ${comparison} +? ` +
-        `ORDER BY key ${direction} LIMIT 1), ?)`;
-      const start = hasAfter ? `AND key ${later}= ${nearest(`${earlier}=`, backward)}` : '';
-      const end = hasThrough ? `AND key ${earlier}= ${nearest(later, forward)}` : '';
-      const sql = pageSql(this.name, `${start} ${end} ORDER BY key ${forward}`);
+      const sql = pageSql(this.name, neighborClauses(this.name, '+?', order, hasAfter, hasThrough));
       this.pages[index] = prepareLazily(this.database, sql, 'raw');
     }
     return this.pages[index]();
@@ -180,6 +173,29 @@ function unpack(keyspaceId: KeyspaceId, page: PackedPage, order: KeyOrder): KeyR
     rows.push({ key, keyHash, bytes, start, end, valueId: valueIds[rows.length]! });
   }
   return rows;
+}
+
+/**
+ * Returns the conditions and the `ORDER BY` clause that select an interval with the nearest row
+ * outside each bound. Each bound must be passed as two parameters.
+ *
+ * @param partition The SQL expression of the partition, which occurs once before each bound.
+ */
+export function neighborClauses(
+  table: string,
+  partition: string,
+  order: KeyOrder,
+  hasAfter: boolean,
+  hasThrough: boolean,
+): string {
+  const [later, earlier, forward, backward] =
+    order === 'ascending' ? ['>', '<', 'ASC', 'DESC'] : ['<', '>', 'DESC', 'ASC'];
+  const nearest = (comparison: string, direction: string) =>
+    `coalesce((SELECT key FROM ${table} WHERE partition = ${partition} AND key ${comparison} +? ` +
+    `ORDER BY key ${direction} LIMIT 1), ?)`;
+  const start = hasAfter ? `AND key ${later}= ${nearest(`${earlier}=`, backward)}` : '';
+  const end = hasThrough ? `AND key ${earlier}= ${nearest(later, forward)}` : '';
+  return `${start} ${end} ORDER BY key ${forward}`;
 }
 
 /** @param clauses The conditions on the key, followed by an `ORDER BY` clause. */

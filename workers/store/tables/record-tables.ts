@@ -18,6 +18,7 @@ import {
   type RecordKey,
 } from '../../../lib/core/base/address.ts';
 import { NO_BYTES } from '../../../lib/core/base/bytes.ts';
+import type { KeyInterval } from '../../../lib/core/base/key-interval.ts';
 import {
   bySpace,
   type KeyspaceId,
@@ -30,13 +31,24 @@ import {
 } from '../../../lib/core/store/keyspace-id.ts';
 import { isRemoval, type Layer } from '../../../lib/core/store/layers.ts';
 import {
+  firstReadCount,
+  inPartition,
+  PagedCursor,
+  type PagedLayer,
+  type ScanCursor,
+} from '../../../lib/core/store/merged-scan.ts';
+import {
   CORRUPT,
   type OutlineEntry,
+  type PartitionEntry,
+  type PartitionKey,
   type RecordRemains,
   type StoredRecord,
   type StoreEntry,
+  type StoreScan,
 } from '../../../lib/core/store/partition-store.ts';
 import { RowOrderError } from '../store-errors.ts';
+import { BatchQueries } from './batch-queries.ts';
 import {
   createManifestTableSql,
   fingerprintsOf,
@@ -53,9 +65,11 @@ import {
   remainsOfRow,
   sealRow,
   type TableEntry,
+  type ValueReference,
 } from './key-row.ts';
 import { createKeyTableSql, KeyTable } from './key-table.ts';
 import { createValueTableSql, ValueTable } from './value-table.ts';
+import { rowCountOf, verifiedPage } from './verified-page.ts';
 
 export const createRecordTablesSql: string = [
   ...spaceNames.map(createKeyTableSql),
@@ -73,9 +87,22 @@ export interface TableChange extends StoreEntry {
 /** A file with more corrupt values than this counts as corrupt as a whole. */
 const CORRUPT_COUNT_MAX = 100_000;
 
+/** Reading up to this many rows past the end of a scan is cheaper than searching for that end. */
+const OVERRUN_COUNT_MAX = 8;
+
+/** An outline with the ID of its record in the value table. */
+export interface SeparateEntry extends PartitionEntry {
+  readonly complete: ValueReference;
+}
+
+export function isSeparate(entry: PartitionEntry): entry is SeparateEntry {
+  return entry.complete !== undefined && 'id' in entry.complete && entry.complete.id !== 0;
+}
+
 /** The record tables of an open store file. The methods pass on SQLite's errors. */
 export class RecordTables implements Layer {
   private readonly keys: Readonly<Record<SpaceName, KeyTable>>;
+  private readonly batches: BatchQueries;
   private readonly values: ValueTable;
   private readonly manifest: KeyManifest;
   private readonly loaded = new Map<KeyspaceId, Segments>();
@@ -84,6 +111,7 @@ export class RecordTables implements Layer {
 
   constructor(database: Database.Database) {
     this.keys = bySpace((space) => new KeyTable(database, space));
+    this.batches = new BatchQueries(database);
     this.values = new ValueTable(database);
     this.manifest = new KeyManifest(database);
   }
@@ -200,10 +228,21 @@ export class RecordTables implements Layer {
     order: KeyOrder = 'ascending',
     through: RecordKey | null = null,
   ): TableEntry[] {
+    const rows = this.readPage(keyspaceId, { after, through }, countMax, order);
+    return rows.map((row) => this.outlineIn(keyspaceId, row));
+  }
+
+  private readPage(
+    keyspaceId: KeyspaceId,
+    interval: KeyInterval,
+    countMax: number,
+    order: KeyOrder,
+  ): KeyRow[] {
+    const { after, through } = interval;
     const segments = this.segmentsOf(keyspaceId);
     if (segments.isEmpty || countMax === 0) return [];
     if (after !== null && through !== null && !isBefore(after, through, order)) return [];
-    const rowCountMax = after === null ? countMax : countMax + 1;
+    const rowCountMax = rowCountOf(interval, countMax);
     // Each bound costs SQLite a search, which is wasted on a bound that the page cannot reach.
     const isFar =
       after !== null && through !== null && segments.hasKeysBetween(after, through, rowCountMax);
@@ -213,25 +252,7 @@ export class RecordTables implements Layer {
       rowCountMax,
       order,
     );
-    if (rows.length === 0) throw new RowOrderError();
-
-    // A page that has no neighbor on one side must extend to that end of the keyspace.
-    const hasPrevious = after !== null && !isBefore(after, rows[0]!.key, order);
-    const hasNext = through !== null && isBefore(through, rows.at(-1)!.key, order);
-    const isAtEnd = !hasNext && rows.length < rowCountMax;
-    const isComplete =
-      order === 'ascending'
-        ? segments.areConsecutive(rows, !hasPrevious, isAtEnd)
-        : segments.areConsecutive(rows.toReversed(), isAtEnd, !hasPrevious);
-    const start = Number(hasPrevious);
-    const page = rows.slice(start, Math.min(start + countMax, rows.length - Number(hasNext)));
-    // A corrupt key elsewhere can make the search for a neighbor end too far away.
-    const isInside =
-      page.length === 0 ||
-      ((after === null || isBefore(after, page[0]!.key, order)) &&
-        (through === null || !isBefore(through, page.at(-1)!.key, order)));
-    if (!isComplete || !isInside) throw new RowOrderError();
-    return page.map((row) => this.outlineIn(keyspaceId, row));
+    return verifiedPage(segments, rows, interval, countMax, order);
   }
 
   /** Replaces the outlines among these entries with their complete records. */
@@ -255,6 +276,51 @@ export class RecordTables implements Layer {
     const found = this.keys[space].nextPartition(after ?? -1);
     if (found !== listed) throw new RowOrderError();
     return found;
+  }
+
+  // ----------------------------------------------------------------------- Reading many partitions
+
+  /** Opens a cursor on each partition of a scan. One statement reads the first rows of all. */
+  openCursors(scan: StoreScan): ScanCursor[] {
+    const { from, to, order } = scan;
+    const partitions = scan.partitions.filter((partition) => !this.segmentsOf(partition).isEmpty);
+    if (partitions.length === 0) return [];
+    const [start, end] = order === 'ascending' ? [from, to] : [to, from];
+    const count = firstReadCount(scan.countMax, partitions.length);
+    const needsEnd =
+      count > OVERRUN_COUNT_MAX &&
+      partitions.some((partition) => !this.segmentsOf(partition).hasKeysBetween(from, to, count));
+    const interval = { after: start, through: needsEnd ? end : null };
+    const layer: PagedLayer<KeyRow> = {
+      readAfter: (partition, after, countMax) =>
+        this.readPage(partition, { after, through: end }, countMax, order),
+      decode: (partition, row) => this.outlineIn(partition, row),
+    };
+    const rowCount = rowCountOf(interval, count);
+    const found = this.batches.readWithNeighbors(partitions, interval, rowCount, order);
+    return partitions.map((partition, index) => {
+      const rows = found[index]!;
+      const page = verifiedPage(this.segmentsOf(partition), rows, interval, count, order);
+      // The interval excludes its start, so the row of `from` is the neighbor before it.
+      if (order === 'ascending' && rows[0]!.key === from) page.unshift(rows[0]!);
+      return new PagedCursor(layer, partition, page, count);
+    });
+  }
+
+  getOutlines(keys: readonly PartitionKey[]): (PartitionEntry | null)[] {
+    return this.batches.getRows(keys).map((row, index) => {
+      const { partition, key } = keys[index]!;
+      if (row === null) return this.confirmAbsent(partition, key, hashOfKey(partition, key));
+      return inPartition(partition, this.outlineIn(partition, row));
+    });
+  }
+
+  readValues(entries: readonly SeparateEntry[]): StoreEntry['record'][] {
+    const records = this.values.read(entries.map(({ complete }) => complete));
+    entries.forEach(({ partition, key }, index) => {
+      if (records[index] === CORRUPT) this.rememberCorrupt(partition, key);
+    });
+    return records;
   }
 
   // --------------------------------------------------------------------------------------- Writing

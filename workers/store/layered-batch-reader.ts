@@ -1,0 +1,76 @@
+/** Batched reads of a store on disk, which combine its write buffers with its tables. */
+import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { assert } from '../../lib/core/base/assert.ts';
+import { isRemoval } from '../../lib/core/store/layers.ts';
+import {
+  type BufferLayer,
+  bufferCursors,
+  inPartition,
+  isEmptyScan,
+  mergeCursors,
+} from '../../lib/core/store/merged-scan.ts';
+import type {
+  BatchReader,
+  OutlineEntry,
+  PartitionEntry,
+  PartitionKey,
+  StoredRecord,
+  StoreEntry,
+  StoreScan,
+} from '../../lib/core/store/partition-store.ts';
+import { isSeparate, type RecordTables } from './tables/record-tables.ts';
+
+interface RecordBuffer extends BufferLayer {
+  get(partition: PartitionId, key: RecordKey): Uint8Array | null;
+}
+
+export class LayeredBatchReader implements BatchReader {
+  private readonly buffers: readonly RecordBuffer[];
+  private readonly tables: RecordTables;
+
+  /** @param buffers The unflushed records, newest buffer first. */
+  constructor(buffers: readonly RecordBuffer[], tables: RecordTables) {
+    this.buffers = buffers;
+    this.tables = tables;
+  }
+
+  scanOutlines(scan: StoreScan): PartitionEntry[] {
+    if (isEmptyScan(scan)) return [];
+    const cursors = bufferCursors(this.buffers, scan).concat(this.tables.openCursors(scan));
+    return mergeCursors(cursors, scan);
+  }
+
+  getOutlines(keys: readonly PartitionKey[]): (PartitionEntry | null)[] {
+    const buffered = keys.map((key) => this.bufferedOutline(key));
+    const flushed = this.tables.getOutlines(keys.filter((_, index) => buffered[index] === null));
+    let next = 0;
+    return buffered.map((entry, index) => {
+      if (entry === null) return flushed[next++] ?? null;
+      const { partition } = keys[index]!;
+      return isRemoval(entry.record as Uint8Array) ? null : inPartition(partition, entry);
+    });
+  }
+
+  readRecords(entries: readonly PartitionEntry[]): StoreEntry['record'][] {
+    const values = this.tables.readValues(entries.filter(isSeparate));
+    let next = 0;
+    return entries.map((entry) => {
+      if (entry.complete === undefined) return entry.record;
+      return isSeparate(entry) ? values[next++]! : this.lookUpRecord(entry);
+    });
+  }
+
+  private bufferedOutline({ partition, key }: PartitionKey): OutlineEntry | null {
+    let entry: OutlineEntry | null = null;
+    for (const buffer of this.buffers) entry ??= buffer.getOutline(partition, key);
+    return entry;
+  }
+
+  private lookUpRecord({ partition, key }: PartitionKey): StoreEntry['record'] {
+    let record: StoredRecord = null;
+    for (const buffer of this.buffers) record ??= buffer.get(partition, key);
+    record ??= this.tables.get(partition, key);
+    assert(record !== null, 'a record is read in the same turn as its outline');
+    return record;
+  }
+}
