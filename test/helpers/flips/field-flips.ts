@@ -90,10 +90,11 @@ function check(file: string, random: Prng): string | null {
   try {
     store = openNodeStore(storeOptions(file, { hasPeers: false, limits: defaultLimits }));
     const reads = partitions.flatMap((partition) =>
-      [checkGets, checkListing, checkRanges, checkBatchedGets, checkMergedPages].map(
+      [checkGets, checkListing, checkRanges, checkBatchedGets].map(
         (read) => () => read(store!, partition, random),
       ),
     );
+    reads.push(() => checkMergedPages(store!, random));
     while (reads.length > 0) {
       const problem = reads.splice(random.int(reads.length), 1)[0]!();
       if (problem !== null) return problem;
@@ -118,14 +119,16 @@ function checkGets(store: NodeStore, partition: PartitionId): string | null {
 
 function checkBatchedGets(store: NodeStore, partition: PartitionId): string | null {
   const keys = Array.from({ length: KEY_COUNT }, (_, index) => ({ partition, key: keyAt(index) }));
-  const isCorrect = store.getOutlines(keys).every((entry, index) => {
-    const found = entry && textOf(store.readRecords([entry])[0]!);
+  const entries = store.getOutlines(keys);
+  const records = store.readRecords(entries.filter((entry) => entry !== null));
+  const isCorrect = entries.every((entry, index) => {
+    const found = entry && textOf(records.shift()!);
     return found === 'CORRUPT' || found === valueAt(index, 1);
   });
   return isCorrect ? null : 'a batched get returns a wrong value';
 }
 
-function checkMergedPages(store: NodeStore, _: PartitionId, random: Prng): string | null {
+function checkMergedPages(store: NodeStore, random: Prng): string | null {
   const order = random.pick(['ascending', 'descending'] as const);
   const length = random.pick([4, 30]);
   for (let first = 0; first < KEY_COUNT; first += length) {

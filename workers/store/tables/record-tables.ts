@@ -297,7 +297,11 @@ export class RecordTables implements Layer {
       decode: (partition, row) => this.outlineIn(partition, row),
     };
     const rowCount = rowCountOf(interval, count);
-    const found = this.batches.readWithNeighbors(partitions, interval, rowCount, order);
+    // The statement for one partition encodes its rows more cheaply.
+    const found =
+      partitions.length === 1
+        ? [this.keys.records.readWithNeighbors(partitions[0]!, interval, rowCount, order)]
+        : this.batches.readWithNeighbors(partitions, interval, rowCount, order);
     return partitions.map((partition, index) => {
       const rows = found[index]!;
       const page = verifiedPage(this.segmentsOf(partition), rows, interval, count, order);
