@@ -393,7 +393,7 @@ export function createReplicaParts(
     clockSkewMsMax: CLOCK_SKEW_MS_MAX,
   });
   const { siblingCountMax } = limits;
-  const deletedRanges = new DeletedRanges(store.outlines);
+  const deletedRanges = new DeletedRanges(store);
   const records = new OwnRecords({
     pending,
     store,

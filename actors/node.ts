@@ -342,7 +342,7 @@ export class Node extends NodeParts implements Actor {
     const { address } = this.options;
     const request = message.kind === MessageKind.TracedRequest ? message.request : message;
     const isScan = request.kind === MessageKind.ClientScan;
-    const partition = isScan ? request.wanted.partition : request.partition;
+    const partition = isScan ? request.wanted.partitions[0]! : request.partition;
     const { replicationFactor: n, zone } = request;
     const { ring, zones } = this;
     const owners =

@@ -15,6 +15,7 @@
  *    reports that.
  */
 import {
+  isBefore,
   type KeyOrder,
   keyAfter,
   type PartitionId,
@@ -22,8 +23,9 @@ import {
 } from '../../lib/core/base/address.ts';
 import { firstIndexOf } from '../../lib/core/base/search.ts';
 import { hasNoValue } from '../../lib/core/clock/item-tag.ts';
-import type { PageRequest } from '../../lib/core/protocol/messages.ts';
-import type { OutlineSource, StoredRecord } from '../../lib/core/store/partition-store.ts';
+import { type BatchReader, CORRUPT, type StoreScan } from '../../lib/core/store/partition-store.ts';
+
+type ScanRange = Omit<StoreScan, 'countMax'>;
 
 /** A range of keys without values, from `from` (inclusive) to `to` (exclusive). */
 interface DeletedRange {
@@ -61,17 +63,18 @@ const DELETED_COUNT_MAX = 96;
  */
 const REST_COUNT_MIN = 64;
 
-/** The maximum number of tombstones that one call skips. They are read `SLICE_COUNT` at a time. */
+/** The maximum number of tombstones that one call skips. They are read in growing slices. */
 const SKIP_COUNT_MAX = 4096;
-const SLICE_COUNT = 32;
+const SLICE_COUNT_MIN = 32;
+const SLICE_COUNT_MAX = 256;
 
 export class DeletedRanges {
-  private readonly outlines: OutlineSource;
+  private readonly store: Pick<BatchReader, 'scanOutlines'>;
   private readonly partitions = new Map<PartitionId, DeletedRange[]>();
   private rangeCount = 0;
 
-  constructor(outlines: OutlineSource) {
-    this.outlines = outlines;
+  constructor(store: Pick<BatchReader, 'scanOutlines'>) {
+    this.store = store;
   }
 
   /**
@@ -89,39 +92,38 @@ export class DeletedRanges {
     return range.from < position ? range.from : position;
   }
 
+  /** Works like {@link skip}, but returns the nearest position among several partitions. */
+  skipAll(partitions: readonly PartitionId[], position: RecordKey, order: KeyOrder): RecordKey {
+    let nearest: RecordKey | null = null;
+    for (const partition of partitions) {
+      const end = this.skip(partition, position, order);
+      if (end === position) return position;
+      if (nearest === null || isBefore(end, nearest, order)) nearest = end;
+    }
+    return nearest ?? position;
+  }
+
   /**
    * Skips the tombstones at the start of `wanted`. Stops at the first value or at a known deleted
    * range.
    * @param keptCount How many tombstones at the end of the run are left for the scan to return.
    * @returns the position at which a scan can continue, and the number of skipped tombstones
    */
-  readPastDeleted(
-    wanted: Pick<PageRequest, 'partition' | 'from' | 'to' | 'order'>,
-    keptCount: number,
-  ): { position: RecordKey; count: number } {
-    const { partition, from, to, order } = wanted;
-    const isAscending = order === 'ascending';
-    const start = isAscending ? from : to;
+  readPastDeleted(wanted: ScanRange, keptCount: number): { position: RecordKey; count: number } {
+    const { partitions, order } = wanted;
+    const start = startOf(wanted);
     const keys: RecordKey[] = [];
-    const isSkipped = (key: RecordKey, record: StoredRecord) => {
-      const isBeyond = isAscending ? key >= to : key < from;
-      if (isBeyond || !(record instanceof Uint8Array) || !hasNoValue(key, record, 0)) return false;
-      keys.push(key);
-      return true;
-    };
-    // The store's iteration excludes its start key, so an ascending scan reads that key separately.
-    let last = start;
-    if (isAscending) {
-      const first = this.outlines.get(partition, start);
-      if (first !== null && !isSkipped(start, first.record)) return { position: start, count: 0 };
-    }
-    while (keys.length < SKIP_COUNT_MAX) {
-      const entries = this.outlines.entries(partition, last, SLICE_COUNT, order);
-      if (!entries.every(({ key, record }) => isSkipped(key, record))) break;
-      if (entries.length < SLICE_COUNT) break;
-      last = keys.at(-1)!;
-      const next = positionAfter(last, order);
-      const position = this.skip(partition, next, order);
+    for (let next = start; keys.length < SKIP_COUNT_MAX; ) {
+      const countMax = Math.max(SLICE_COUNT_MIN, Math.min(SLICE_COUNT_MAX, keys.length));
+      const fullCount = keys.length + countMax;
+      const slice = { ...beginningAt(wanted, next), countMax };
+      for (const { key, record } of this.store.scanOutlines(slice)) {
+        if (record === CORRUPT || !hasNoValue(key, record, 0)) break;
+        keys.push(key);
+      }
+      if (keys.length < fullCount) break;
+      next = positionAfter(keys.at(-1)!, order);
+      const position = this.skipAll(partitions, next, order);
       if (position !== next) return { position, count: keys.length };
     }
     const count = Math.max(0, keys.length - keptCount);
@@ -165,7 +167,7 @@ export class DeletedRanges {
   private extend(partition: PartitionId, range: DeletedRange): void {
     const { from, to } = range;
     range.deletedCount = 0;
-    const rest = { partition, from: to, to: LAST_KEY, order: 'ascending' } as const;
+    const rest = { partitions: [partition], from: to, to: LAST_KEY, order: 'ascending' } as const;
     const { position, count } = this.readPastDeleted(rest, KEPT_COUNT);
     this.add(partition, from, position, count);
   }
@@ -198,6 +200,16 @@ const LAST_KEY = '\uffff' as RecordKey;
  */
 export function positionAfter(key: RecordKey, order: KeyOrder): RecordKey {
   return order === 'ascending' ? keyAfter(key) : key;
+}
+
+/** Returns the bound at which a page starts, which is the exclusive `to` in descending order. */
+export function startOf({ from, to, order }: ScanRange): RecordKey {
+  return order === 'ascending' ? from : to;
+}
+
+export function beginningAt<Range extends ScanRange>(range: Range, position: RecordKey): Range {
+  if (position === startOf(range)) return range;
+  return range.order === 'ascending' ? { ...range, from: position } : { ...range, to: position };
 }
 
 /** Splits a deleted range at a key that now has a value. */

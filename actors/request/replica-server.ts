@@ -5,7 +5,6 @@
 import type { ActorAddress, RequestId } from '../../lib/core/base/address.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
 import {
-  emptyPage,
   type ReplicaGet,
   type ReplicaPut,
   type ReplicaRead,
@@ -19,6 +18,7 @@ import {
   replicaPutReply,
   replicaScanReply,
 } from '../../lib/core/protocol/messages.ts';
+import { rejectionOfScan } from '../../lib/core/protocol/rejections.ts';
 import { traceIdOf } from '../../lib/core/protocol/trace-ids.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
@@ -32,6 +32,7 @@ import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { PendingWrites } from '../replica/pending-writes.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Gossip } from '../ring/gossip.ts';
+import { scanReplica } from './replica-scans.ts';
 
 /**
  * A reply is split after this many bytes of records. A nearly full mailbox can still accept smaller
@@ -119,27 +120,18 @@ export class ReplicaServer {
   }
 
   onReplicaScan(context: Context, source: ActorAddress, message: ReplicaScan): void {
-    const { replica, pages, ownLoad } = this.options;
-    const { requestId, wanted, ringEpoch, passesDeleted, expected } = message;
-    const { partition } = wanted;
+    const { replica, ownLoad } = this.options;
+    const { requestId, wanted, epochs, ringEpoch, passesDeleted } = message;
     ownLoad.add(context.nowMs, REPLICA_WORK);
-    replica.observeEpoch(context, partition, message.epoch);
-    const hasMoved = this.hasMoved(context, source, ringEpoch);
-    const isCompared = !hasMoved && expected !== null;
-    const isConfirmed = isCompared && pages.digests.confirms(wanted, expected);
-    const { begin, page } =
-      hasMoved || isConfirmed || (isCompared && wanted.content === 'count')
-        ? { begin: null, page: emptyPage }
-        : pages.read(context, wanted, passesDeleted);
-    const status = hasMoved ? 'moved' : isConfirmed ? 'confirmed' : 'read';
+    for (const [index, partition] of wanted.partitions.entries())
+      replica.observeEpoch(context, partition, epochs[index]!);
+    if (this.hasMoved(context, source, ringEpoch)) {
+      context.send(source, rejectionOfScan(requestId, 'moved'));
+      return;
+    }
+    const result = scanReplica(context, this.options, wanted, passesDeleted);
     const load = ownLoad.report(context.nowMs);
-    const epoch = replica.epochOf(partition);
-    const isBehind = this.options.metadata.isBehindIn(wanted);
-    const loss = isBehind ? this.options.metadata.lossIn(wanted) : null;
-    context.send(
-      source,
-      replicaScanReply({ requestId, status, begin, page, load, epoch, isBehind, loss }),
-    );
+    context.send(source, replicaScanReply({ requestId, status: 'read', load, ...result }));
   }
 
   /**

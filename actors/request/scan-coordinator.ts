@@ -1,18 +1,18 @@
 /**
- * Coordinates scans, with one state machine for each page of a partition that a client requests.
- * Whereas `get-coordinator.ts` reads one key from R nodes, this reads all keys of an interval from
- * R replica nodes.
+ * Coordinates scans, with one state machine for each page that a client requests. A page covers a key
+ * range in partitions that have the same replica nodes, so one quorum of R nodes serves them all.
  *
  *     querying ── R nodes have replied ──> responds with their merged pages
  *        │ └──── too few nodes are left ──> fails
  *        ├─ a node uses a newer ring: waits for that ring, then queries its replica nodes
  *        ├─ a node knows a later GC epoch: queries the nodes again
  *        ├─ a node has a value where another skipped tombstones: rescans from there in full
- *        ├─ a node's digest differs, and the replies cannot be merged: rescans without digests
+ *        ├─ the nodes' counts differ: counts a shorter range, or merges the keys
+ *        ├─ a data loss or ring change separates the partitions: tells the client to split them
  *        └─ the deadline passes ──> fails
  *
- * For a count or a page of large values, the coordinator sends the digest of its own page, and the
- * other nodes only confirm it (`page-digests.ts`).
+ * Only the coordinator reads the values that are stored apart from their keys. The other nodes send
+ * their digests (`lib/core/store/deferred-records.ts`).
  *
  * A later GC epoch restarts the scan because the earlier pages may contain records that have since
  * been garbage-collected.
@@ -30,14 +30,20 @@
  * 4. A page never passes keys that a majority has lost to corruption (`scan-gaps.ts`).
  */
 
-import { type ActorAddress, keyAfter, type RequestId } from '../../lib/core/base/address.ts';
+import {
+  type ActorAddress,
+  keyAfter,
+  type RecordKey,
+  type RequestId,
+} from '../../lib/core/base/address.ts';
 import {
   type ClientScan,
+  type ClientScanReply,
   type CollectionEpoch,
   clientScanReply,
   emptyPage,
-  type PageDigest,
   type PageRequest,
+  type RecordPage,
   type ReplicaScanReply,
   replicaScan,
   requestStalled,
@@ -57,12 +63,13 @@ import {
 import { rejectionOfRequest } from '../../lib/core/protocol/rejections.ts';
 import type { MembershipView } from '../../lib/core/ring/membership.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
+import { firstSkippedValue, mergeReplicas, nearestEnd } from '../../lib/core/scan/merge-pages.ts';
+import { areSameNodes } from '../../lib/core/scan/partition-groups.ts';
+import { isEqualDigest } from '../../lib/core/store/digest.ts';
 import type { Gap } from '../../lib/core/store/gaps.ts';
-import { digestOfPage, hasLargeRecords } from '../replica/page-digests.ts';
-import { mergePages, type OwnerPage, withoutDeleted } from '../replica/page-reader.ts';
 import { mayMissSoleReplicas } from './excluded-disk-reads.ts';
-import { localScanReply } from './local-scans.ts';
 import { unqueriedOwners } from './node-selection.ts';
+import { type ReplicaScanResult, readDirectPage, scanReplica } from './replica-scans.ts';
 import { awaitsOwner, isStalled, rejectionReason } from './request-policy.ts';
 import type { RequestServices } from './request-services.ts';
 import { readQuorumOf } from './ring-quorums.ts';
@@ -79,10 +86,10 @@ interface ScanRequest {
   wanted: PageRequest;
   /** True if the replica nodes may omit leading tombstones. */
   passesDeleted: boolean;
-  /** False once the replicas are known to differ. */
-  usesDigest: boolean;
-  /** The digest of the local page, or `null` if the other nodes must send their pages. */
-  expected: PageDigest | null;
+  /** True if the other nodes send digests in place of large values. */
+  usesDigests: boolean;
+  /** The last key of a count that was shortened to the range that all nodes can cover. */
+  countedThrough: RecordKey | null;
   readonly client: ActorAddress;
   readonly message: ClientScan;
   readonly startedMs: number;
@@ -101,17 +108,13 @@ interface ScanRequest {
   voterCount: number;
   tally: Tally;
   /** The pages that the replica nodes have returned, in any order. */
-  pages: OwnerPage[];
+  pages: ReplicaScanResult[];
   /** The nodes that may have lost records, as indexes into the quorum tally. */
   behind: number[];
   losses: ScanLosses;
   overloadedCount: number;
-  /**
-   * The GC epoch in which the replica nodes were queried, and the highest epoch that any of them
-   * reported.
-   */
-  epoch: CollectionEpoch;
-  epochMax: CollectionEpoch;
+  /** The GC epoch of each partition when the replica nodes were queried. */
+  epochs: readonly CollectionEpoch[];
 }
 
 /**
@@ -119,6 +122,18 @@ interface ScanRequest {
  * than for single reads, because a page takes longer to read.
  */
 const HEDGE_DELAY_MS = 100;
+
+/** The maximum number of keys in the page that replaces a count. */
+const MERGED_COUNT_MAX = 1024;
+
+const EMPTY_REPLY = {
+  status: 'read',
+  isWhole: true,
+  page: emptyPage,
+  direct: null,
+  mustSplit: false,
+  count: 0,
+} as const;
 
 export class ScanCoordinator {
   private readonly shared: RequestServices;
@@ -139,15 +154,19 @@ export class ScanCoordinator {
 
   onClientScan(context: Context, client: ActorAddress, message: ClientScan): void {
     const { ring, ownLoad, counters, ids } = this.shared;
-    if (message.wanted.listed.length > 0) {
-      context.send(client, localScanReply(context, this.shared, message));
+    const { requestId, wanted, replicationFactor, readQuorum, timeoutMs } = message;
+    counters.scanCount++;
+    if (message.readsOwnPage) {
+      const direct = readDirectPage(context, this.shared, message);
+      const load = ownLoad.report(context.nowMs);
+      const reply = { ...EMPTY_REPLY, requestId, needed: readQuorum, received: 1, direct, load };
+      context.send(client, clientScanReply(reply));
       return;
     }
-    counters.scanCount++;
-    const { wanted, replicationFactor, timeoutMs } = message;
-    const needed = readQuorumOf(ring, wanted.partition, message);
-    const local = ring.localReaders(wanted.partition, replicationFactor, message.zone);
-    const owners = local?.owners ?? ring.readers(wanted.partition, replicationFactor);
+    const partition = wanted.partitions[0]!;
+    const needed = readQuorumOf(ring, partition, message);
+    const local = ring.localReaders(partition, replicationFactor, message.zone);
+    const owners = local?.owners ?? ring.readers(partition, replicationFactor);
     const voters = local?.voters ?? owners;
     const rejection = rejectionReason(context, this.shared, message, voters, needed, 0);
     if (rejection !== null) {
@@ -160,8 +179,8 @@ export class ScanCoordinator {
       id: ids.take(),
       wanted,
       passesDeleted: true,
-      usesDigest: true,
-      expected: null,
+      usesDigests: wanted.content === 'values',
+      countedThrough: null,
       client,
       message,
       startedMs: context.nowMs,
@@ -178,8 +197,7 @@ export class ScanCoordinator {
       behind: [],
       losses: [],
       overloadedCount: 0,
-      epoch: 0,
-      epochMax: 0,
+      epochs: [],
     };
     ownLoad.waitingCount++;
     this.begin(context, scan);
@@ -187,64 +205,41 @@ export class ScanCoordinator {
 
   /** Reads the local page if this node is a replica node, and requests the remaining pages. */
   private begin(context: Context, scan: ScanRequest): void {
-    const { replica, metadata } = this.shared;
+    const { replica } = this.shared;
     const { wanted } = scan;
     this.scans.set(scan.id, scan);
-    scan.epoch = replica.epochOf(wanted.partition);
-    scan.epochMax = scan.epoch;
+    if (!this.hasSameReaders(scan)) return this.split(context, scan);
+    scan.epochs = wanted.partitions.map((partition) => replica.epochOf(partition));
     const slot = scan.owners.indexOf(context.self);
     if (slot >= 0) {
       markSent(scan.tally, slot);
       countReply(scan.tally, slot, true);
-      scan.pages.push(this.readLocal(context, scan));
-      if (metadata.isBehindIn(wanted)) {
-        scan.behind.push(slot);
-        scan.losses[slot] = metadata.lossIn(wanted);
-      }
+      addResult(scan, slot, scanReplica(context, this.shared, wanted, scan.passesDeleted));
     }
+    if (slot < 0 || scan.behind.length > 0) scan.usesDigests = false;
     this.advance(context, scan);
   }
 
-  /** Reads the local page, and sets the digest that the other nodes should confirm. */
-  private readLocal(context: Context, scan: ScanRequest): OwnerPage {
-    const { pages } = this.shared;
-    const { wanted, usesDigest } = scan;
-    if (usesDigest && wanted.content === 'count') {
-      scan.expected = pages.digests.read(wanted);
-      if (scan.expected !== null) {
-        return { begin: null, page: { ...emptyPage, through: scan.expected.through } };
-      }
-    }
-    const local = pages.read(context, wanted, scan.passesDeleted);
-    if (
-      usesDigest &&
-      wanted.content === 'values' &&
-      scan.tally.needed > 1 &&
-      (hasLargeRecords(local.page) || context.probe.buggify('scan: confirm small records'))
-    ) {
-      scan.expected = digestOfPage(local.page);
-    }
-    return local;
+  /** True if the partitions also have the same replica nodes in this node's ring. */
+  private hasSameReaders({ wanted: { partitions }, message }: ScanRequest): boolean {
+    const readers = partitions.map((id) => this.shared.ring.readers(id, message.replicationFactor));
+    return readers.every((nodes) => areSameNodes(nodes, readers[0]!));
   }
 
   onReplicaScanReply(context: Context, source: ActorAddress, message: ReplicaScanReply): void {
     const { load, peers } = this.shared;
-    const { requestId, status, begin, page, epoch, isBehind } = message;
+    const { requestId, status } = message;
     load.onReply(source, message.load);
     // The latency is not reported, because it depends more on the page's size than on the node.
     peers.onReply(source, context.nowMs, null);
     const scan = this.scans.get(requestId);
     const slot = scan === undefined ? -1 : scan.owners.indexOf(source);
     if (scan === undefined || slot < 0) return;
-    const isRead = status === 'read' || status === 'confirmed';
+    const isRead = status === 'read';
     if (!countReply(scan.tally, slot, isRead)) return;
-    context.probe.sometimes('coordinator: a replica confirms a page', status === 'confirmed');
-    if (status === 'read') scan.pages.push({ begin, page });
-    if (isRead && isBehind) scan.behind.push(slot);
-    if (isRead && message.loss !== null) scan.losses[slot] = message.loss;
+    if (isRead) addResult(scan, slot, message);
     if (status === 'overloaded') scan.overloadedCount++;
     if (status === 'moved') scan.awaitsRing = true;
-    if (epoch > scan.epochMax) scan.epochMax = epoch;
     this.advance(context, scan);
   }
 
@@ -264,6 +259,9 @@ export class ScanCoordinator {
    */
   private advance(context: Context, scan: ScanRequest): void {
     const { tally, awaitsRing } = scan;
+    // The rules for lost data apply to each partition separately.
+    if (scan.behind.length > 0 && scan.wanted.partitions.length > 1)
+      return this.split(context, scan);
     while (quorumOutcome(tally) === 'short' && this.queryNext(context, scan));
     const outcome = quorumOutcome(tally);
     // The replica nodes of an outdated ring may be missing the latest writes, so the scan waits and
@@ -276,7 +274,7 @@ export class ScanCoordinator {
       !this.restartForGc(context, scan) &&
       !this.awaitsOwners(context, scan) &&
       !this.awaitsSecondDisk(context, scan) &&
-      !this.restartForMismatch(context, scan) &&
+      !this.restartForCount(context, scan) &&
       !this.restartForValue(context, scan)
     ) {
       // A scan with R=1 gives no consistency guarantee, so it does not check whether it may have
@@ -295,9 +293,9 @@ export class ScanCoordinator {
     if (unreliable.length > 0) {
       this.queryRemaining(context, scan);
       if (scan.tally.outstanding > 0) return;
-      // A count that the nodes have confirmed does not list its keys.
-      scan.usesDigest = false;
-      if (scan.expected !== null) return this.restart(context, scan);
+      // A count does not list its keys, and a get may be unable to resolve a digest in a gap.
+      if (scan.wanted.content === 'count' || scan.usesDigests)
+        return this.restartWithoutDigests(context, scan);
     }
     this.finish(context, scan, 'read', unreliable);
   }
@@ -331,27 +329,56 @@ export class ScanCoordinator {
    */
   private restartForGc(context: Context, scan: ScanRequest): boolean {
     const { replica } = this.shared;
-    const { partition } = scan.message.wanted;
-    if (scan.epochMax <= scan.epoch) return false;
-    if (!replica.observeEpoch(context, partition, scan.epochMax)) return false;
+    let isOutdated = false;
+    for (const [index, partition] of scan.wanted.partitions.entries()) {
+      const epoch = scan.pages.reduce((max, { epochs }) => Math.max(max, epochs[index]!), 0);
+      if (epoch > scan.epochs[index]! && replica.observeEpoch(context, partition, epoch))
+        isOutdated = true;
+    }
+    if (!isOutdated) return false;
     context.probe.sometimes('coordinator: a scan begins anew for a collection', true);
     this.restart(context, scan);
     return true;
   }
 
   /**
-   * Restarts the scan without a digest if a node differs, unless every node has sent its records. A
-   * node that only confirmed may have the tombstone for a value of the node that differs.
+   * Restarts a count unless all nodes have counted the same keys. If they have stopped at different keys,
+   * they count again up to the nearest one. If they still differ, they send their keys.
    * @returns `false` if the scan was not restarted
    */
-  private restartForMismatch(context: Context, scan: ScanRequest): boolean {
-    const { expected, pages, tally, wanted } = scan;
-    if (expected === null || pages.length === 1) return false;
-    context.probe.sometimes('coordinator: the digest of a page differs', true);
-    if (wanted.content !== 'count' && pages.length === tally.succeeded) return false;
-    scan.usesDigest = false;
-    this.restart(context, scan);
+  private restartForCount(context: Context, scan: ScanRequest): boolean {
+    const { pages, wanted, countedThrough } = scan;
+    if (wanted.content !== 'count') return false;
+    const digests = pages.flatMap(({ digest }) => digest ?? []);
+    if (digests.length === pages.length) {
+      const first = digests[0]!;
+      const end = nearestEnd(digests, 'ascending') ?? countedThrough;
+      const isSameRange = digests.every(({ through }) => (through ?? countedThrough) === end);
+      const isAgreed = digests.every(
+        (other) => other.count === first.count && isEqualDigest(other, first),
+      );
+      context.probe.sometimes('coordinator: the replicas agree on a count', isAgreed);
+      if (isSameRange && isAgreed) return false;
+      if (!isSameRange && countedThrough === null) {
+        scan.countedThrough = end;
+        scan.wanted = { ...wanted, to: keyAfter(end!) };
+        this.restart(context, scan);
+        return true;
+      }
+    }
+    context.probe.sometimes('coordinator: a count merges the keys', true);
+    this.restartWithoutDigests(context, scan);
     return true;
+  }
+
+  private restartWithoutDigests(context: Context, scan: ScanRequest): void {
+    const { wanted } = scan.message;
+    if (wanted.content === 'count') {
+      const countMax = Math.min(wanted.countMax, MERGED_COUNT_MAX);
+      scan.wanted = { ...wanted, content: 'keys', countMax };
+    }
+    scan.usesDigests = false;
+    this.restart(context, scan);
   }
 
   /**
@@ -362,7 +389,7 @@ export class ScanCoordinator {
    */
   private restartForValue(context: Context, scan: ScanRequest): boolean {
     const { wanted } = scan;
-    const key = this.shared.pages.firstOmitted(scan.pages, wanted.order);
+    const key = firstSkippedValue(scan.pages, wanted.order);
     context.probe.sometimes(
       'coordinator: a scan finds a value that an owner left out',
       key !== null,
@@ -374,7 +401,7 @@ export class ScanCoordinator {
         wanted.order === 'ascending' ? { ...wanted, from: key } : { ...wanted, to: keyAfter(key) };
     }
     scan.passesDeleted = false;
-    scan.usesDigest = false;
+    scan.usesDigests = false;
     this.restart(context, scan);
     return true;
   }
@@ -386,12 +413,13 @@ export class ScanCoordinator {
       if (!scan.awaitsRing) continue;
       context.probe.sometimes('coordinator: a scan begins anew for another ring', true);
       const { wanted, replicationFactor, zone } = scan.message;
-      const local = ring.localReaders(wanted.partition, replicationFactor, zone);
-      scan.owners = local?.owners ?? ring.readers(wanted.partition, replicationFactor);
+      const partition = wanted.partitions[0]!;
+      const local = ring.localReaders(partition, replicationFactor, zone);
+      scan.owners = local?.owners ?? ring.readers(partition, replicationFactor);
       scan.voterCount = (local?.voters ?? scan.owners).length;
       scan.view = ring.current;
       scan.awaitsRing = false;
-      this.restart(context, scan, readQuorumOf(ring, wanted.partition, scan.message));
+      this.restart(context, scan, readQuorumOf(ring, partition, scan.message));
     }
   }
 
@@ -404,7 +432,6 @@ export class ScanCoordinator {
     scan.id = this.shared.ids.take();
     scan.tally = createScanTally(scan.owners.length, needed, scan.voterCount);
     scan.pages = [];
-    scan.expected = null;
     scan.behind = [];
     scan.losses = [];
     scan.overloadedCount = 0;
@@ -439,16 +466,16 @@ export class ScanCoordinator {
 
   private send(context: Context, scan: ScanRequest, node: ActorAddress): void {
     const { load, peers, ring, zones } = this.shared;
-    const { id: requestId, wanted, epoch, passesDeleted, expected } = scan;
+    const { id: requestId, epochs, passesDeleted } = scan;
+    const wanted: PageRequest = scan.usesDigests
+      ? { ...scan.wanted, content: 'inline-values' }
+      : scan.wanted;
     const ringEpoch = ring.ring.epoch;
     const roundTripMs = zones.roundTripTo(node);
     if (roundTripMs > 0) scan.nextHedgeMs = context.nowMs + roundTripMs + scan.hedgeDelayMs;
     load.onSent(node);
     peers.onSent(node, context.nowMs);
-    context.send(
-      node,
-      replicaScan({ requestId, wanted, epoch, ringEpoch, passesDeleted, expected }),
-    );
+    context.send(node, replicaScan({ requestId, wanted, epochs, ringEpoch, passesDeleted }));
   }
 
   /** Sends hedged requests for slow scans, and times out those whose deadline has passed. */
@@ -508,34 +535,56 @@ export class ScanCoordinator {
     status: ScanStatus,
     unreliable: readonly Gap[] = [],
   ): void {
-    const { ownLoad } = this.shared;
-    const { id, client, message, tally, pages } = scan;
+    const { message, tally, pages } = scan;
     const isRead = status === 'read';
-    const read = pages.map(({ page }) => page);
-    let page = isRead ? withoutDeleted(mergePages(read, message.wanted.order)) : emptyPage;
+    const digest = isRead ? pages[0]!.digest : null;
+    let page: RecordPage = isRead ? mergeReplicas(pages, message.wanted.order) : emptyPage;
+    if (digest !== null) page = { ...page, through: digest.through ?? scan.countedThrough };
     if (unreliable.length > 0) {
       const checked = withoutUnreliable(page, unreliable, message.wanted);
       page = checked.page;
       if (checked.isBlocked)
         status = tally.succeeded === tally.primaryCount ? 'corrupt' : 'quorum-unmet';
     }
+    this.respond(context, scan, {
+      status,
+      isWhole: isRead && isReliableQuorum(tally, scan.behind.length),
+      page,
+      count: digest?.count ?? 0,
+    });
+  }
+
+  private split(context: Context, scan: ScanRequest): void {
+    context.probe.sometimes('coordinator: a scan is split by partition', true);
+    this.respond(context, scan, { mustSplit: true });
+  }
+
+  private respond(
+    context: Context,
+    { id, client, message, tally }: ScanRequest,
+    result: Partial<ClientScanReply>,
+  ): void {
+    const { ownLoad } = this.shared;
     this.scans.delete(id);
     ownLoad.waitingCount--;
     context.send(
       client,
       clientScanReply({
         requestId: message.requestId,
-        status,
         needed: tally.needed,
         received: receivedCount(tally),
-        isWhole: isRead && isReliableQuorum(tally, scan.behind.length),
-        page,
-        pages: [],
-        count: isRead && message.wanted.content === 'count' ? (scan.expected?.count ?? 0) : 0,
         load: ownLoad.report(context.nowMs),
+        ...EMPTY_REPLY,
+        ...result,
       }),
     );
   }
+}
+
+function addResult(scan: ScanRequest, slot: number, result: ReplicaScanResult): void {
+  scan.pages.push(result);
+  if (result.isBehind) scan.behind.push(slot);
+  if (result.loss !== null) scan.losses[slot] = result.loss;
 }
 
 /** A scan uses no fallback nodes, so all the replies that it needs must come from voters. */

@@ -1,9 +1,11 @@
 /**
  * Decides what a scan may return if some of its replica nodes have gaps in the scanned interval. It
- * applies the rule for gets (`gapVerdict` in `reads/get-core.ts`) to ranges of keys.
+ * applies the rule for gets (`gapVerdict` in `reads/get-core.ts`) to ranges of keys. Such a scan always
+ * has a single partition.
  */
 import type { LossReport, PageRequest, RecordPage } from '../../lib/core/protocol/messages.ts';
 import { ReplyState, type Tally } from '../../lib/core/protocol/quorum.ts';
+import { filterPage, mergePages } from '../../lib/core/scan/merge-pages.ts';
 import {
   decodeGap,
   entirePartitionGap,
@@ -12,17 +14,17 @@ import {
   isSingleKey,
   lostGaps,
 } from '../../lib/core/store/gaps.ts';
-import { mergePages } from '../replica/page-reader.ts';
 
 /** The loss reports of the nodes that replied, by their index in the quorum tally. */
 export type ScanLosses = (LossReport | null | undefined)[];
 
 /** Returns the keys of the nodes' gaps for which the replies may lack the latest write. */
 export function unreliableKeys(
-  { partition }: PageRequest,
+  { partitions }: PageRequest,
   tally: Tally,
   losses: ScanLosses,
 ): Gap[] {
+  const partition = partitions[0]!;
   const reported = tally.states.map((_, slot) =>
     (losses[slot]?.gaps ?? []).map((gap) => decodeGap(partition, gap)),
   );
@@ -45,20 +47,25 @@ export function unreliableKeys(
 export function withoutUnreliable(
   merged: RecordPage,
   unreliable: readonly Gap[],
-  { order }: PageRequest,
+  { partitions, order }: PageRequest,
 ): { page: RecordPage; isBlocked: boolean } {
   const isAscending = order === 'ascending';
   const keys = [...new Set(unreliable.filter(isSingleKey).map(({ from }) => from))].sort();
   if (!isAscending) keys.reverse();
-  const page = mergePages([merged, { through: null, keys, records: keys.map(() => null) }], order);
+  const lost = {
+    through: null,
+    keys,
+    partitions: keys.map(() => partitions[0]!),
+    records: keys.map(() => null),
+  };
+  const page = mergePages([merged, lost], order);
   const ranges = unreliable.filter((gap) => !isSingleKey(gap));
   const isSafe = (key: string | null): boolean =>
     ranges.every(
       ({ from, to }) => key !== null && (isAscending ? key < from : to !== null && key >= to),
     );
   if (isSafe(page.through)) return { page, isBlocked: false };
-  const safe = page.keys.filter(isSafe);
-  if (safe.length === 0) return { page, isBlocked: true };
-  const records = page.records.slice(0, safe.length);
-  return { page: { through: safe.at(-1)!, keys: safe, records }, isBlocked: false };
+  const safe = filterPage(page, (index) => isSafe(page.keys[index]!));
+  if (safe.keys.length === 0) return { page, isBlocked: true };
+  return { page: { ...safe, through: safe.keys.at(-1)! }, isBlocked: false };
 }

@@ -57,7 +57,14 @@ test('listings read each returned value at most once, and no other value', async
   t.is((await cluster.settle(listOf(map.keys()))).length, 600);
   t.is(takeReadCount(), 0);
   t.deepEqual(await cluster.settle(listOf(map.entries())), entries);
-  t.is(takeReadCount(), 600);
+  // Records that are stored with their keys need no separate read.
+  t.true(takeReadCount() <= 600);
+  t.false(
+    fixture.sent.some(
+      ({ message }) =>
+        message.kind === MessageKind.ReplicaScan && message.wanted.content === 'values',
+    ),
+  );
   t.deepEqual(
     await cluster.settle(listOf(map.entries({ gte: keyOf(70), limit: 10 }))),
     entries.slice(70, 80),
@@ -168,18 +175,14 @@ async function openOverwritten(length = VALUE_LENGTH, readsDirectly = false) {
 test('a range scan fetches its values with one request per node', async (t) => {
   const { fixture, values, range } = await openOverwritten();
   t.deepEqual(await range(), values);
-  const targets = fixture.sent
-    .filter(
-      ({ message }) => message.kind === MessageKind.ClientScan && message.wanted.listed.length > 0,
-    )
-    .map(({ target }) => target);
+  const targets = fixture.sentOf('BatchGet').map(({ target }) => target);
   t.true(targets.length > 0);
   t.is(new Set(targets).size, targets.length);
   t.is(fixture.sentOf('ClientGet').length, 0);
 });
 
-test('a bucket range scan uses strict quorum reads for values that do not fit in one response', async (t) => {
-  const { fixture, values, range } = await openOverwritten(40_000);
+test('a bucket range scan uses strict quorum reads for values that do not fit in a page', async (t) => {
+  const { fixture, values, range } = await openOverwritten(70_000);
   t.deepEqual(await range(), values);
   const gets = fixture.sentOf('ClientGet');
   t.true(gets.length > 0);
@@ -203,14 +206,15 @@ for (const fault of ['reverts', 'crashes', 'pauses'] as const) {
     const { fixture, values, revert, range } = await openOverwritten();
     const { cluster, world, nodes } = fixture;
     const client = world.clients[0]!;
-    const startScan = client.startScan.bind(client);
+    const startGetBatch = client.startGetBatch.bind(client);
     let isInjected = false;
-    client.startScan = (wanted, settings, ...callbacks) => {
-      startScan(wanted, settings, ...callbacks);
-      if (wanted.listed.length === 0 || isInjected) return;
+    client.startGetBatch = (listed, ...rest) => {
+      startGetBatch(listed, ...rest);
+      if (isInjected) return;
       isInjected = true;
-      const node = cluster.node('abc'[nodes.indexOf(settings.reader!)]!);
-      if (fault === 'reverts') revert(settings.reader!);
+      const { holder } = listed[0]!;
+      const node = cluster.node('abc'[nodes.indexOf(holder)]!);
+      if (fault === 'reverts') revert(holder);
       else if (fault === 'crashes') node.crash();
       else node.pause();
     };
@@ -225,16 +229,18 @@ test('a range scan in a healthy cluster reads its first pages with one request p
     fixture.forget();
     const found = await cluster.settle(listOf(map.entries({ gte: keyOf(7), limit: 4, reverse })));
     t.deepEqual(found, reverse ? entries.slice(-4).reverse() : entries.slice(7, 11));
-    t.true(fixture.sentOf('ClientScan').length <= 2 * fixture.nodes.length);
+    t.true(fixture.sentOf('ClientScan').length <= fixture.nodes.length);
     t.is(fixture.sentOf('ReplicaScan').length, 0);
   }
 });
 
 for (const length of [20, VALUE_LENGTH]) {
-  test(`a direct range scan falls back to a coordinator if the replicas differ (${length} bytes)`, async (t) => {
-    const { fixture, values, revert, range } = await openOverwritten(length, true);
-    revert(fixture.nodes[0]!);
-    t.deepEqual(await range(), values);
+  test(`a direct range scan returns the newer value if the replicas differ (${length} bytes)`, async (t) => {
+    for (const index of [0, 1, 2]) {
+      const { fixture, values, revert, range } = await openOverwritten(length, true);
+      revert(fixture.nodes[index]!);
+      t.deepEqual(await range(), values);
+    }
   });
 }
 
@@ -282,7 +288,7 @@ test('nodes reject direct range scans from a client with an outdated ring', asyn
   t.deepEqual(await cluster.settle(listOf(map.entries({ limit: 4 }))), entries.slice(0, 4));
   t.false(
     fixture.sent.some(
-      ({ message }) => message.kind === MessageKind.ClientScanReply && message.pages.length > 0,
+      ({ message }) => message.kind === MessageKind.ClientScanReply && message.direct !== null,
     ),
   );
 });
@@ -294,7 +300,7 @@ test('with two disks, a range scan bypasses the coordinator only if it reads rep
     fixture.forget();
     const [entry] = await fixture.settle(listOf(bucket.entries({ limit: 1, r })));
     const isDirect = fixture.sent.some(
-      ({ message }) => message.kind === MessageKind.ClientScanReply && message.pages.length > 0,
+      ({ message }) => message.kind === MessageKind.ClientScanReply && message.direct !== null,
     );
     return [entry?.[1].value, isDirect];
   };
@@ -310,16 +316,19 @@ test('with two disks, a range scan bypasses the coordinator only if it reads rep
   t.is((await range(2))[0], 'new');
 });
 
-for (const content of ['inline-values', 'values'] as const) {
+for (const content of ['keys', 'values'] as const) {
   test(`a batched scan request for ${content} shares one timeout with its fallback`, async (t) => {
     const { fixture } = await openOverwritten(VALUE_LENGTH, true);
     const { world, bucket, nodes } = fixture;
     const client = world.clients[0]!;
-    const startScan = client.startScan.bind(client);
-    client.startScan = (wanted, ...rest) => {
-      startScan(wanted, ...rest);
-      if (wanted.content === content) for (const node of nodes) world.pause(node);
-    };
+    const thenPause =
+      <Args extends unknown[]>(start: (...args: Args) => void) =>
+      (...args: Args) => {
+        start.apply(client, args);
+        for (const node of nodes) world.pause(node);
+      };
+    if (content === 'keys') client.startScan = thenPause(client.startScan);
+    else client.startGetBatch = thenPause(client.startGetBatch);
     const beganMs = world.nowMs;
     const error = await fixture.errorOf(listOf(bucket.entries({ limit: 4, timeoutMs: 1000 })));
     t.is(error.code, 'RINGLET_TIMEOUT');

@@ -1,10 +1,7 @@
 /**
  * Ordered scans of a bucket. A bucket's keys are spread over all partitions, and are sorted within
- * each one. A scan therefore merges pages from every partition, and yields the keys that sort
- * before all unread ranges. It fetches a partition's next page when few of its keys are left.
- *
- * A scan with a small limit needs only a few of the keys on its first pages. Those pages therefore
- * defer the values that are stored apart from their keys, and the scan fetches the ones it yields.
+ * each one. A scan therefore merges pages from every partition (`scan-reader.ts`), and then fetches
+ * the records that those pages have omitted.
  *
  * Invariants:
  * 1. A key that exists throughout the scan is yielded exactly once, in order. A key that is written
@@ -15,7 +12,6 @@
 import {
   type ActorAddress,
   INTENT_PREFIX,
-  isBefore,
   type KeyOrder,
   keyAfter,
   MAP_START,
@@ -37,13 +33,19 @@ import { checkTimeout } from '../../core/config/durations.ts';
 import type { Given } from '../../core/config/option-group.ts';
 import { type Replication, resolveReplication } from '../../core/config/replication.ts';
 import { checkAborted, isRingletError } from '../../core/errors.ts';
-import type { PageContent, PageRequest } from '../../core/protocol/messages.ts';
+import type { PageRequest } from '../../core/protocol/messages.ts';
 import { partitionOf, type Ring } from '../../core/ring/ring.ts';
-import { isDeferred } from '../../core/store/deferred-records.ts';
+import { partitionGroups } from '../../core/scan/partition-groups.ts';
+import { isDeferred, isDeferredWithDigest } from '../../core/store/deferred-records.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
 import { quorumsAfterLoss } from '../client/reread.ts';
-import { type FetchedPage, type PageClient, readDirectPages } from './direct-pages.ts';
-import { type FoundRecord, fetchDeferred } from './fetch-deferred.ts';
+import {
+  type FoundRecord,
+  PAGE_BYTES_MAX,
+  PAGES_BYTES,
+  type PageClient,
+  ScanReader,
+} from './scan-reader.ts';
 import { TimeoutBudget } from './timeout-budget.ts';
 
 /**
@@ -127,7 +129,7 @@ export interface ScannedRecord {
 }
 
 export interface ScanEnvironment {
-  readonly client: Pick<Client, 'get' | 'ring'> & PageClient;
+  readonly client: Pick<Client, 'get' | 'ring'> & Partial<Pick<Client, 'getBatch'>> & PageClient;
   readonly ring: Ring;
   readonly time: Pick<HostTime, 'nowMs' | 'wallMs'>;
 }
@@ -170,35 +172,6 @@ export const scanOptionNames: Record<keyof ScanOptions, true> = {
   timeoutMs: true,
   signal: true,
 };
-
-/** The maximum number of partitions that a scan reads concurrently. */
-const PARALLEL_COUNT = 64;
-
-/**
- * The bounds for the number of keys in a page. A scan without a limit starts with small pages, in
- * case the caller stops early, and doubles their size each time.
- */
-const PAGE_COUNT_MIN = 4;
-const PAGE_COUNT_MAX = 64;
-
-/** The bounds for the number of keys in a page if the scan covers only one partition. */
-const HOME_PAGE_COUNT_MIN = 128;
-const HOME_PAGE_COUNT_MAX = 256;
-
-/**
- * The total size in bytes of one page from every scanned partition. The partitions share this
- * budget equally. Each page still gets at least {@link PAGE_BYTES_MIN}, because a smaller page is
- * not worth a message.
- */
-const PAGES_BYTES = 8 * 1024 * 1024;
-const PAGE_BYTES_MIN = 1024;
-const PAGE_BYTES_MAX = 64 * 1024;
-
-/**
- * Values are deferred if the first pages have more than this many keys for each result. With fewer, the
- * second round trip would cost more than the values that it avoids.
- */
-const OVERFETCH_MAX = 2;
 
 /**
  * Validates scan options, and splits them into the key range and the request options.
@@ -260,20 +233,6 @@ export function keyAfterPrefix(start: string): string {
   return kept.slice(0, -1) + String.fromCharCode(kept.charCodeAt(kept.length - 1) + 1);
 }
 
-/** The state of a scan in one partition. */
-interface Cursor {
-  readonly partition: PartitionId;
-  /**
-   * The part of the key range that has not been fetched yet starts at `from` (inclusive) and ends
-   * at `to` (exclusive).
-   */
-  from: RecordKey;
-  to: RecordKey;
-  isComplete: boolean;
-  /** The records that have been fetched but not yet yielded, in scan order. */
-  found: FoundRecord[];
-}
-
 /**
  * Yields the live keys of a range in order. The signal and each key's expiry are checked when the
  * consumer reaches the key, which may be long after its page was fetched.
@@ -287,7 +246,10 @@ export async function* scanRecordBatches(
   settings: RequestSettings,
 ): Batches<ScannedRecord> {
   if (scan.from >= scan.to || scan.limit === 0) return;
-  const reader = new ScanReader(environment, scan, settings);
+  const groups = scan.isHomeOnly
+    ? [[scan.home ?? partitionOf(environment.ring, scan.from)]]
+    : partitionGroups(environment.client.ring, settings.replication);
+  const reader = new ScanReader(environment, groups, scan, settings);
   const progress = { leftCount: scan.limit };
   const time = scan.includesExpired ? { wallMs: 0 } : environment.time;
   while (!reader.isComplete) {
@@ -296,7 +258,7 @@ export async function* scanRecordBatches(
       const batch = nextBatch(found, start, progress.leftCount);
       start += batch.length;
       checkAborted('Scan', settings.signal);
-      if (batch.some(isOmitted)) await reader.fetchOmitted(batch, scan.onLost);
+      if (batch.some(isOmitted)) await fetchOmitted(environment, batch, scan, settings);
       yield liveRecords(batch, progress, time, settings.signal);
       if (progress.leftCount === 0) return;
     }
@@ -373,22 +335,6 @@ function* liveRecords(
 }
 
 /**
- * Returns the number of keys for the first page of each partition. With a limit, one page is
- * usually enough: keys are distributed randomly, so a partition rarely has more than the mean plus
- * three standard deviations of them.
- */
-function firstPageCount(limit: number, partitionCount: number, countMax: number): number {
-  if (limit === Number.POSITIVE_INFINITY) {
-    return partitionCount === 1 ? HOME_PAGE_COUNT_MIN : PAGE_COUNT_MIN;
-  }
-  const mean = limit / partitionCount;
-  // A single partition has no variance, but its page may contain tombstones.
-  const margin = partitionCount === 1 ? 4 * Math.sqrt(mean) + 1 : 3 * Math.sqrt(mean);
-  const enough = Math.ceil(mean + margin);
-  return Math.max(PAGE_COUNT_MIN, Math.min(countMax, enough));
-}
-
-/**
  * Returns the partitions of a scan, each with its lower bound. Only one partition (`home`) can
  * contain the key `from`. The others start at the next key, which is less work for their stores.
  */
@@ -406,11 +352,16 @@ export function partitionStarts(
 
 /** Returns the request that counts a slice of a map's items, without those expired at `wallMs`. */
 export function countRequest(
-  { partition, from, to, countMax }: Pick<PageRequest, 'partition' | 'from' | 'to' | 'countMax'>,
+  {
+    partition,
+    from,
+    to,
+    countMax,
+  }: Pick<PageRequest, 'from' | 'to' | 'countMax'> & { readonly partition: PartitionId },
   wallMs: number,
 ): PageRequest {
   return {
-    partition,
+    partitions: [partition],
     from,
     to,
     order: 'ascending',
@@ -418,143 +369,35 @@ export function countRequest(
     bytesMax: PAGE_BYTES_MAX,
     content: 'count',
     wallMs: Math.max(0, Math.floor(wallMs)),
-    listed: [],
   };
 }
 
-/** Fetches pages from all partitions concurrently, and merges them in key order. */
-class ScanReader {
-  private readonly client: ScanEnvironment['client'];
-  private readonly time: ScanEnvironment['time'];
-  private readonly order: KeyOrder;
-  private content: PageContent;
-  private readonly settings: RequestSettings;
-  /** The partitions that still have keys to fetch or to yield. */
-  private cursors: readonly Cursor[];
-  private countMax: number;
-  private roundCount = 0;
-  private readonly pageCountMax: number;
-  private readonly bytesMax: number;
-
-  constructor({ client, ring, time }: ScanEnvironment, scan: Scan, settings: RequestSettings) {
-    const { to, order, limit, keysOnly, isHomeOnly = false } = scan;
-    this.client = client;
-    this.time = time;
-    this.order = order;
-    this.settings = settings;
-    const partitions = partitionStarts(ring, scan);
-    this.cursors = partitions.map(({ partition, from }) => ({
+/**
+ * Reads the records that pages have omitted because they are deferred, large or corrupt. The record of
+ * a key that turns out to be deleted becomes `null`.
+ */
+async function fetchOmitted(
+  { client, time }: ScanEnvironment,
+  batch: readonly FoundRecord[],
+  { onLost }: Scan,
+  settings: RequestSettings,
+): Promise<void> {
+  const budget = new TimeoutBudget(time, settings);
+  const deferred = batch.filter(({ record }) => isDeferredWithDigest(record));
+  if (deferred.length > 0 && client.getBatch !== undefined) {
+    const keys = deferred.map(({ partition, key, record, coordinator }) => ({
       partition,
-      from,
-      to,
-      isComplete: false,
-      found: [],
+      key,
+      expected: record!,
+      holder: coordinator,
     }));
-    this.pageCountMax = isHomeOnly ? HOME_PAGE_COUNT_MAX : PAGE_COUNT_MAX;
-    this.countMax = firstPageCount(limit, partitions.length, this.pageCountMax);
-    const defersValues = !isHomeOnly && this.countMax * partitions.length > OVERFETCH_MAX * limit;
-    this.content = keysOnly ? 'keys' : defersValues ? 'inline-values' : 'values';
-    const share = Math.floor(PAGES_BYTES / partitions.length);
-    this.bytesMax = Math.max(PAGE_BYTES_MIN, Math.min(PAGE_BYTES_MAX, share));
+    const records = await client.getBatch(keys, budget.first);
+    for (const [index, found] of deferred.entries()) found.record = records[index] ?? found.record;
   }
-
-  get isComplete(): boolean {
-    return this.cursors.length === 0;
-  }
-
-  /**
-   * Fetches the next page of each partition that has few buffered records left.
-   *
-   * @param neededCount The number of results that are missing to reach the scan's limit.
-   * @returns the next records in order, up to the first key that might not have been fetched
-   */
-  async read(neededCount: number): Promise<FoundRecord[]> {
-    // If the first pages fell just short of the limit, only the exhausted partitions need another.
-    const bufferedCount = this.cursors.reduce((sum, { found }) => sum + found.length, 0);
-    const isNearLimit = this.roundCount++ === 1 && bufferedCount >= neededCount;
-    const lowCount = isNearLimit ? 0 : this.countMax / 2;
-    // A scan that needs many more pages may be passing expired values, each of which would be fetched.
-    if (this.content === 'inline-values' && this.roundCount > 1 && !isNearLimit)
-      this.content = 'values';
-    const isLow = ({ isComplete, found }: Cursor) => !isComplete && found.length <= lowCount;
-    const isDirect = this.content === 'inline-values' && this.roundCount === 1;
-    const budget = new TimeoutBudget(this.time, this.settings);
-    const low = isDirect ? await this.fillDirectly(budget.first) : this.cursors.filter(isLow);
-    const settings = isDirect ? budget.rest() : this.settings;
-    await inParallel(low, PARALLEL_COUNT, (cursor) => this.fill(cursor, settings));
-    this.countMax = Math.min(this.pageCountMax, 2 * this.countMax);
-    const isSorted = this.cursors.length === 1;
-    const taken = this.take();
-    this.cursors = this.cursors.filter(({ isComplete, found }) => !isComplete || found.length > 0);
-    return isSorted ? taken : taken.sort((a, b) => (isBefore(a.key, b.key, this.order) ? -1 : 1));
-  }
-
-  /** Reads the first pages without coordinators, and returns the cursors that still need one. */
-  private async fillDirectly(settings: RequestSettings): Promise<Cursor[]> {
-    const { client, cursors } = this;
-    const listed = cursors.map(({ partition, from }) => ({ partition, key: from }));
-    const pages = await readDirectPages(client, this.requestOf(cursors[0]!, listed), settings);
-    pages.forEach((page, index) => {
-      if (page !== null) this.add(cursors[index]!, page);
-    });
-    return cursors.filter((_, index) => pages[index] === null);
-  }
-
-  private async fill(cursor: Cursor, settings: RequestSettings): Promise<void> {
-    const wanted = this.requestOf(cursor, []);
-    this.add(cursor, await this.client.scan(wanted, settings));
-  }
-
-  private requestOf({ partition, from, to }: Cursor, listed: PageRequest['listed']): PageRequest {
-    const { order, countMax, bytesMax, content } = this;
-    return { partition, from, to, order, countMax, bytesMax, content, wallMs: 0, listed };
-  }
-
-  private add(cursor: Cursor, { page, coordinator }: FetchedPage): void {
-    const { partition, found } = cursor;
-    const { through, keys, records } = page;
-    for (let index = 0; index < keys.length; index++) {
-      found.push({ key: keys[index]!, partition, record: records[index]!, coordinator });
-    }
-    if (through === null) cursor.isComplete = true;
-    else if (this.order === 'ascending') cursor.from = keyAfter(through);
-    else cursor.to = through;
-  }
-
-  private take(): FoundRecord[] {
-    const unread = this.cursors.filter(({ isComplete }) => !isComplete);
-    if (this.order === 'ascending') {
-      const from = unread.map((cursor) => cursor.from).sort()[0];
-      return this.takeWhile((key) => from === undefined || key < from);
-    }
-    const to = unread
-      .map((cursor) => cursor.to)
-      .sort()
-      .at(-1);
-    return this.takeWhile((key) => to === undefined || key >= to);
-  }
-
-  private takeWhile(isNext: (key: RecordKey) => boolean): FoundRecord[] {
-    const taken: FoundRecord[] = [];
-    for (const { found } of this.cursors) {
-      const end = found.findIndex(({ key }) => !isNext(key));
-      taken.push(...found.splice(0, end < 0 ? found.length : end));
-    }
-    return taken;
-  }
-
-  /**
-   * Reads the records that pages have omitted because they are deferred, large or corrupt. The
-   * record of a key that turns out to be deleted becomes `null`.
-   */
-  async fetchOmitted(batch: readonly FoundRecord[], onLost: Scan['onLost']): Promise<void> {
-    const budget = new TimeoutBudget(this.time, this.settings);
-    await fetchDeferred(this.client, batch, budget.first);
-    const settings = budget.rest();
-    await inParallel(batch.filter(isOmitted), batch.length, async (found) => {
-      found.record = await readListedRecord(this.client, found, settings).catch((error: unknown) =>
-        skipLost(error, found.key, onLost),
-      );
-    });
-  }
+  const rest = budget.rest();
+  await inParallel(batch.filter(isOmitted), batch.length, async (found) => {
+    found.record = await readListedRecord(client, found, rest).catch((error: unknown) =>
+      skipLost(error, found.key, onLost),
+    );
+  });
 }

@@ -421,7 +421,7 @@ export class Client {
   }
 
   /**
-   * Reads one page of a partition from R replicas.
+   * Reads one page from R replicas. Its partitions must have the same replica nodes.
    *
    * @throws {RingletError} the errors of {@link get} except RINGLET_SESSION_BEHIND
    */

@@ -157,7 +157,8 @@ export class Failover {
     const { health, lists } = this.options.nodes;
     if (health.lastReturnMs >= request.lastSentMs) return true;
     if (!this.options.router.mayAwaitNodes(request)) return false;
-    const { partition } = request.kind === MessageKind.ClientScan ? request.wanted : request;
+    const partition =
+      request.kind === MessageKind.ClientScan ? request.wanted.partitions[0]! : request.partition;
     return lists.of(partition, request.replicationFactor).some((node) => health.isReturning(node));
   }
 
@@ -201,7 +202,8 @@ function isMovable(request: ClientRequest): request is MovableRequest {
 /** Returns true if some replica node has working links to enough running ones for the quorum. */
 function isQuorumConnected(request: MovableRequest, nodes: NodeSelector): boolean {
   const { health, lists, locations } = nodes;
-  const { partition } = request.kind === MessageKind.ClientScan ? request.wanted : request;
+  const partition =
+    request.kind === MessageKind.ClientScan ? request.wanted.partitions[0]! : request.partition;
   const needed = request.kind === MessageKind.ClientPut ? request.writeQuorum : request.readQuorum;
   const running = health
     .upOf(lists.of(partition, request.replicationFactor))

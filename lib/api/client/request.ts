@@ -23,6 +23,7 @@ import {
   type ClientGet,
   type ClientPut,
   type ClientScan,
+  type DirectPage,
   MessageKind,
   type PageRequest,
   type ProposedChange,
@@ -258,6 +259,8 @@ export interface RequestSettings extends RequestTiming {
   readonly isBatched?: boolean | undefined;
   /** True if a scan returns the surviving records of a lost range instead of failing. @default false */
   readonly skipsLostKeys?: boolean;
+  /** True if a scan returns the unmerged page of `reader`. @default false */
+  readonly readsOwnPage?: boolean;
 }
 
 /** A request calls exactly one of these two callbacks, exactly once. */
@@ -417,8 +420,10 @@ export class GetRequest extends ReadRequest implements ClientGet {
 
 export interface ScanResult {
   readonly page: RecordPage;
-  /** One node's own pages, if the request listed partitions. */
-  readonly pages: readonly (RecordPage | null)[];
+  /** One node's own page, if the request had `readsOwnPage`. */
+  readonly direct: DirectPage | null;
+  /** True if nothing was read, because each of the partitions needs its own request. */
+  readonly mustSplit: boolean;
   /** The number of items that the page covers without listing them. Only a count has any. */
   readonly count: number;
   /** False if so many of the responding nodes have lost data that the page may be incomplete. */
@@ -429,6 +434,7 @@ export interface ScanResult {
 export class ScanRequest extends ReadRequest implements ClientScan {
   readonly kind = MessageKind.ClientScan;
   readonly wanted: PageRequest;
+  readonly readsOwnPage: boolean;
   private readonly onDone: OnDone<ScanResult>;
   private readonly skipsLostKeys: boolean;
 
@@ -438,8 +444,9 @@ export class ScanRequest extends ReadRequest implements ClientScan {
     onDone: OnDone<ScanResult>,
     onFailed: OnFailed,
   ) {
-    super('scan', wanted.partition, settings, onFailed);
+    super('scan', wanted.partitions[0]!, settings, onFailed);
     this.wanted = wanted;
+    this.readsOwnPage = settings.readsOwnPage === true;
     this.skipsLostKeys = settings.skipsLostKeys === true;
     this.onDone = onDone;
   }
@@ -451,8 +458,8 @@ export class ScanRequest extends ReadRequest implements ClientScan {
   settle(reply: Reply): void {
     assert(reply.kind === MessageKind.ClientScanReply, 'a scan is answered by its reply');
     if (reply.status === 'read' || (reply.status === 'corrupt' && this.skipsLostKeys)) {
-      const { page, pages, count, isWhole } = reply;
-      this.onDone({ page, pages, count, isWhole, coordinator: this.coordinator });
+      const { page, direct, mustSplit, count, isWhole } = reply;
+      this.onDone({ page, direct, mustSplit, count, isWhole, coordinator: this.coordinator });
     } else {
       this.reject(readError(this, reply.status, reply));
     }

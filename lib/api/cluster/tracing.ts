@@ -226,7 +226,7 @@ export class Tracing implements ClientTracer {
     const traceId = traceIdOfRequest(requestId);
     request.isSent = true;
     const isScan = message.kind === MessageKind.ClientScan;
-    const about = isScan ? `partition ${message.wanted.partition}` : describeKey(message.key);
+    const about = isScan ? describePartitions(message.wanted.partitions) : describeKey(message.key);
     const operation = isScan ? 'scan' : message.kind === MessageKind.ClientGet ? 'get' : 'put';
     const { nowMs: timeMs } = this.options.time;
     recorder.add({ type: 'sent', timeMs, requestId, operation, target, about });
@@ -292,4 +292,8 @@ function describeEnd(end: Reply | RingletError | null): string {
   if (end instanceof RingletError) return end.code;
   if (!('status' in end)) return 'done';
   return 'needed' in end ? `${end.status}, ${end.received} of ${end.needed}` : end.status;
+}
+
+function describePartitions(partitions: readonly number[]): string {
+  return `${partitions.length === 1 ? 'partition' : 'partitions'} ${partitions.join(', ')}`;
 }

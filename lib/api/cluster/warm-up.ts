@@ -28,7 +28,7 @@ const KEYS_PER_PAGE = 32;
 const READS_IN_FLIGHT = 8;
 
 /** The first keys of a partition that belong to a bucket or a map. */
-const SAMPLE_PAGE: Omit<PageRequest, 'partition'> = {
+const SAMPLE_PAGE: Omit<PageRequest, 'partitions'> = {
   from: '\x01' as RecordKey,
   to: INTENT_PREFIX as RecordKey,
   order: 'ascending',
@@ -36,7 +36,6 @@ const SAMPLE_PAGE: Omit<PageRequest, 'partition'> = {
   bytesMax: 64 * 1024,
   content: 'keys',
   wallMs: 0,
-  listed: [],
 };
 
 interface WarmUpEnvironment {
@@ -79,7 +78,7 @@ async function readSample(environment: WarmUpEnvironment, endMs: number): Promis
   try {
     for (let index = 0; index < PAGE_COUNT && time.nowMs < endMs; index++) {
       const partition = Math.floor((index * ring.partitionCount) / PAGE_COUNT) as PartitionId;
-      const { page } = await client.scan({ ...SAMPLE_PAGE, partition }, settings);
+      const { page } = await client.scan({ ...SAMPLE_PAGE, partitions: [partition] }, settings);
       const keys = page.keys.filter((_, row) => hasClusterFactor(page.records[row] ?? null));
       for (let start = 0; start < keys.length && time.nowMs < endMs; start += READS_IN_FLIGHT) {
         const batch = keys.slice(start, start + READS_IN_FLIGHT);

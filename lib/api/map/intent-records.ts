@@ -15,6 +15,7 @@ import {
 } from '../../core/base/address.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
 import type { PageRequest } from '../../core/protocol/messages.ts';
+import { isDeferred } from '../../core/store/deferred-records.ts';
 import { keyAfterPrefix } from '../bucket/scan.ts';
 import type { Client, ScanResult } from '../client/client.ts';
 import { findItem } from './item.ts';
@@ -66,7 +67,7 @@ export class IntentRecords {
     const to = keyAfterPrefix(INDEXED_PREFIX) as RecordKey;
     for (let from: RecordKey | null = INTENT_PREFIX as RecordKey; from !== null; ) {
       const wanted: PageRequest = {
-        partition: this.partition,
+        partitions: [this.partition],
         from,
         to,
         order: 'ascending',
@@ -74,7 +75,6 @@ export class IntentRecords {
         bytesMax: BYTES_MAX,
         content: 'values',
         wallMs: 0,
-        listed: [],
       };
       // Lost intents and definitions must not make all items unavailable.
       const own = { ...this.requests.remaining(settings), skipsLostKeys: true };
@@ -83,7 +83,8 @@ export class IntentRecords {
       );
       for (const [index, key] of page.keys.entries()) {
         const record = page.records[index]!;
-        const isLeft = record === null || findItem(record, false).value !== null;
+        const isLeft =
+          record === null || isDeferred(record) || findItem(record, false).value !== null;
         if (!isLeft || key === SEQUENCE_KEY) continue;
         (key.startsWith(INDEXED_PREFIX) ? indexed : intents).push(this.locationOf(key));
       }

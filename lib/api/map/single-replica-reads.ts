@@ -7,7 +7,7 @@ import { copyBytes } from '../../core/base/bytes.ts';
 import { checkOneOf } from '../../core/base/check.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import { type Replication, resolveReplication } from '../../core/config/replication.ts';
-import type { PageRequest } from '../../core/protocol/messages.ts';
+import { emptyPage, type PageRequest } from '../../core/protocol/messages.ts';
 import { PreferenceLists } from '../../core/ring/preference-lists.ts';
 import type { Client, GetResult, RequestSettings, ScanResult } from '../client/client.ts';
 import { findItem } from './item.ts';
@@ -80,8 +80,20 @@ export class SingleReplicaReads {
     const ask = (reader: ActorAddress) =>
       client.scan(withValues, { ...settings, replication, reader });
     if (isNearest(choice, settings)) return client.scan(withValues, { ...settings, replication });
-    const owners = this.owners(wanted.partition);
+    const owners = this.owners(wanted.partitions[0]!);
     if (choice === 'any') return ask(this.random.pick(owners));
+    if (wanted.partitions.length > 1) {
+      // The oldest replica can be on a different node for each partition.
+      const coordinator = owners[0]!;
+      return {
+        page: emptyPage,
+        direct: null,
+        mustSplit: true,
+        count: 0,
+        isWhole: true,
+        coordinator,
+      };
+    }
     return oldestOf(owners.map(ask), ({ page }) =>
       page.records.reduce((sum, record) => sum + findItem(record, false).sequenceNumber, 0),
     );

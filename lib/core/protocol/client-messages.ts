@@ -17,6 +17,7 @@ import {
   oneOf,
   optional,
   optionalBytes,
+  optionalKey,
   pageRequest,
   partitionId,
   recordKeys,
@@ -407,14 +408,16 @@ export const clientPutReply = fastMessage('coordinator', 'client', 'data', {
 });
 
 /**
- * A client's request to a coordinator for one page of a partition's records. The reply is
- * {@link ClientScanReply}.
+ * A client's request to a coordinator for one page of partitions with the same replica nodes. The
+ * reply is {@link ClientScanReply}.
  */
 export type ClientScan = MessageOf<typeof clientScan>;
 export const clientScan = message('client', 'coordinator', 'data', (from) => ({
   kind: MessageKind.ClientScan,
   requestId: from.read(idOfRequest),
   wanted: from.read(pageRequest),
+  /** True if the node returns its own page of any partitions, and the client merges the replicas. */
+  readsOwnPage: from.read(flag),
   replicationFactor: from.read(uint8),
   /** The number of replica nodes that must reply. Scans never use fallback nodes. */
   readQuorum: from.read(uint8),
@@ -442,7 +445,18 @@ const scanStatus = oneOf(
   'corrupt',
 );
 
-const localPages = listOf(optional(recordPage), 1, 8);
+const directEpochs = listOf(optional(collectionEpoch), 1, 9);
+
+/** One node's own page, including tombstones. */
+export type DirectPage = TypeOf<typeof directPage>;
+const directPage = structOf((from) => ({
+  /** The key at which the page starts if leading tombstones were skipped, or `null` if none were. */
+  begin: from.read(optionalKey),
+  page: from.read(recordPage),
+  /** The GC epoch of each requested partition, or `null` if the node cannot count toward its quorum. */
+  epochs: from.read(directEpochs),
+}));
+const optionalDirectPage = optional(directPage);
 
 /**
  * The reply to {@link ClientScan}, with the merged records of R replica nodes and without deleted
@@ -459,8 +473,13 @@ export const clientScanReply = message('coordinator', 'client', 'data', (from) =
   isWhole: from.read(flag),
   /** The page of records, which is empty unless the status is `read`. */
   page: from.read(recordPage),
-  /** The node's own pages for `listed`. A page that it cannot serve is `null` or missing at the end. */
-  pages: from.read(localPages),
+  /** The result of `readsOwnPage`, or `null` if the node uses another ring. */
+  direct: from.read(optionalDirectPage),
+  /**
+   * True if nothing was read, because the partitions need separate quorums after a data loss or a ring
+   * change. The client must request each of them separately.
+   */
+  mustSplit: from.read(flag),
   /** The number of items that the page covers without listing them. Only a count has any. */
   count: from.read(varint),
   load: from.read(nodeLoad),

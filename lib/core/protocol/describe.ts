@@ -205,14 +205,16 @@ function contentOf(message: Message): string {
       return `${idOf(requestId)} ${describePageRequest(wanted)} ${quorum} ${describeMs(timeoutMs)}`;
     }
     case MessageKind.ClientScanReply: {
-      const { requestId, status, received, needed, page, pages, count } = message;
-      if (pages.length > 0) return `${idOf(requestId)} ${status} ${pages.length} local pages`;
+      const { requestId, status, received, needed, page, direct, count } = message;
+      if (direct !== null) return `${idOf(requestId)} ${status} ${describePage(direct.page)}`;
+      if (message.mustSplit) return `${idOf(requestId)} split by partition`;
       return `${idOf(requestId)} ${status} ${received}/${needed} ${describePage(page, count)}`;
     }
     case MessageKind.ReplicaScan:
       return `${idOf(message.requestId)} ${describePageRequest(message.wanted)}`;
     case MessageKind.ReplicaScanReply:
-      if (message.status === 'confirmed') return `${idOf(message.requestId)} confirmed`;
+      if (message.digest !== null)
+        return `${idOf(message.requestId)} counted ${message.digest.count} keys`;
       return `${idOf(message.requestId)} ${message.status} ${describePage(message.page)}`;
     case MessageKind.TracedRequest:
       return describe(message.request);
@@ -268,11 +270,10 @@ const contentSuffixes: Readonly<Record<PageRequest['content'], string>> = {
 };
 
 function describePageRequest(wanted: PageRequest): string {
-  const { partition, from, to, order, countMax, content, listed } = wanted;
-  if (listed.length > 0) return `${listed.length} listed keys from ${describeKey(from)}`;
+  const { partitions, from, to, order, countMax, content } = wanted;
   const range = `from ${describeKey(from)} to ${describeKey(to)}`;
   const how = `${order === 'descending' ? ' downwards' : ''}${contentSuffixes[content]}`;
-  return `p${partition} ${countMax} keys ${range}${how}`;
+  return `p${partitions.join()} ${countMax} keys ${range}${how}`;
 }
 
 function describePage({ keys, through }: RecordPage, count = 0): string {

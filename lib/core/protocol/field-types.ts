@@ -293,13 +293,33 @@ export interface PageOf<R> {
  * A page of a scan. A `null` record is corrupt or too large for the page, so its key must be read
  * separately.
  */
-export type RecordPage = PageOf<Uint8Array | null>;
+export interface RecordPage extends PageOf<Uint8Array | null> {
+  /** The partition of each key. */
+  readonly partitions: readonly PartitionId[];
+}
 
 /** An empty page that ends a scan. */
-export const emptyPage: PageOf<never> = Object.freeze({ through: null, keys: [], records: [] });
+export const emptyPage: PageOf<never> & RecordPage = Object.freeze({
+  through: null,
+  keys: [],
+  partitions: [],
+  records: [],
+});
 
-/** The field type of a scan page. Each record's estimated size includes its length prefix. */
-export const recordPage = pageOf(optionalBytes, 2);
+const keysAndRecords = pageOf(optionalBytes, 5);
+
+/** The field type of a scan page. Each record's estimated size includes its length and partition. */
+export const recordPage: FieldType<RecordPage> = {
+  read: (reader) => {
+    const { through, keys, records } = keysAndRecords.read(reader);
+    return { through, keys, partitions: keys.map(() => partitionId.read(reader)), records };
+  },
+  write: (writer, page) => {
+    keysAndRecords.write(writer, page);
+    for (const partition of page.partitions) partitionId.write(writer, partition);
+  },
+  size: keysAndRecords.size!,
+};
 
 /**
  * The field type of a page that has only intact records, which the receiver merges into its store.
@@ -331,11 +351,12 @@ const keyOrder: FieldType<KeyOrder> = oneOf(...keyOrders);
 
 /**
  * What a scan returns:
- * - `values`: complete records.
+ * - `values`: complete records. A record may be deferred if its replicas differ.
  * - `keys`: records without their values (`withoutValues` in `lib/core/clock/version-set.ts`).
  * - `inline-values`: the records that are stored with their keys. The others are deferred
  *   (`lib/core/store/deferred-records.ts`).
  * - `count`: the number of a map's items if the replicas agree, and otherwise the same as `keys`.
+ *   A count covers only one partition.
  */
 export type PageContent = TypeOf<typeof pageContent>;
 const pageContent = oneOf('values', 'keys', 'inline-values', 'count');
@@ -344,16 +365,13 @@ const pageContent = oneOf('values', 'keys', 'inline-values', 'count');
 const unixTime: FieldType<number> = { ...varint, size: (value) => (value === 0 ? 0 : 8) };
 const digestHalf: FieldType<number> = { ...uint32, size: () => 8 };
 
-const recordLocations = listOf(
-  structOf((from) => ({ partition: from.read(partitionId), key: from.read(recordKey) })),
-  3,
-  4,
-);
+const scannedPartitions = listOf(partitionId, 1, 3);
 
-/** The key range, order and size limits of one page of a partition scan. */
+/** The key range, order and size limits of one page of a scan. */
 export type PageRequest = TypeOf<typeof pageRequest>;
 export const pageRequest = structOf((from) => ({
-  partition: from.read(partitionId),
+  /** The partitions whose keys the page merges. The first one determines the coordinator. */
+  partitions: from.read(scannedPartitions),
   /** The inclusive lower bound of the key range. */
   from: from.read(recordKey),
   /** The exclusive upper bound of the key range. */
@@ -368,15 +386,9 @@ export const pageRequest = structOf((from) => ({
   content: from.read(pageContent),
   /** The client's Unix time, which decides what has expired in a count. Other scans pass 0. */
   wallMs: from.read(unixTime),
-  /**
-   * If this is not empty, the receiver reads only its own store, and the client verifies the result.
-   * For `values`, it returns the records of these keys. Otherwise, it returns a page of each
-   * partition, with the key in place of `from`.
-   */
-  listed: from.read(recordLocations),
 }));
 
-/** Describes the entries of a page that are not deleted (see `actors/replica/page-digests.ts`). */
+/** The number and the combined digest of the keys that a node has counted. */
 export type PageDigest = TypeOf<typeof pageDigest>;
 export const pageDigest = structOf((from) => ({
   /** The last key that the page covers, or `null` if it reaches the end of the requested range. */

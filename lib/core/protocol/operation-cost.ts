@@ -40,11 +40,8 @@ export function costOfReceiving(message: Message): number {
 /** Returns the cost of reading the pages in a reply, whose size the request did not determine. */
 export function costOfSending(message: Message): number {
   switch (message.kind) {
-    case MessageKind.ClientScanReply: {
-      let count = message.page.keys.length;
-      for (const page of message.pages) count += page?.keys.length ?? 0;
-      return count / SCAN_COUNT;
-    }
+    case MessageKind.ClientScanReply:
+      return (message.direct ?? message).page.keys.length / SCAN_COUNT;
     case MessageKind.ReplicaScanReply:
       return message.page.keys.length / SCAN_COUNT;
     case MessageKind.TransferReadReply:

@@ -21,6 +21,7 @@ import {
   type PutStatus,
   type ReplicaPut,
   type ReplicaPutReply,
+  type ReplicaScanReply,
   rejectionOfDirectPut,
   rejectionOfReads,
   repairRangeReply,
@@ -51,19 +52,8 @@ export function rejectionOf(message: Message, node: ActorAddress): Message | nul
       return rejectionOfDirectPut(message, status);
     case MessageKind.ReplicaGet:
       return rejectionOfReads(message.requestId, status);
-    case MessageKind.ReplicaScan: {
-      const { requestId } = message;
-      return replicaScanReply({
-        requestId,
-        status,
-        begin: null,
-        page: emptyPage,
-        load: 0,
-        epoch: 0,
-        isBehind: false,
-        loss: null,
-      });
-    }
+    case MessageKind.ReplicaScan:
+      return rejectionOfScan(message.requestId, status);
     case MessageKind.RepairRange:
       return repairRangeReply({
         requestId: message.requestId,
@@ -94,7 +84,7 @@ export function withoutRecords(message: Message): Message | null {
         ? message
         : clientGetReply({ ...message, status, record: null });
     case MessageKind.ClientScanReply:
-      return clientScanReply({ ...message, status, page: emptyPage, pages: [] });
+      return clientScanReply({ ...message, status, page: emptyPage, direct: null });
     case MessageKind.ReplicaGetReply:
       return rejectionOfReads(message.requestId, status);
     case MessageKind.ReplicaScanReply:
@@ -159,7 +149,8 @@ export function rejectionOfRequest(
         received: 0,
         isWhole: false,
         page: emptyPage,
-        pages: [],
+        direct: null,
+        mustSplit: false,
         count: 0,
         load,
       });
@@ -224,4 +215,21 @@ export function queueTimeoutMs(message: Message): number {
     default:
       return Number.POSITIVE_INFINITY;
   }
+}
+
+export function rejectionOfScan(
+  requestId: ReplicaScanReply['requestId'],
+  status: 'overloaded' | 'moved',
+): ReplicaScanReply {
+  return replicaScanReply({
+    requestId,
+    status,
+    begin: null,
+    page: emptyPage,
+    digest: null,
+    load: 0,
+    epochs: [],
+    isBehind: false,
+    loss: null,
+  });
 }

@@ -413,6 +413,7 @@ export function statusOfWrite(
   return { status, epoch: 0 };
 }
 
+const scanEpochs = listOf(collectionEpoch, 1, 8);
 const optionalPageDigest = optional(pageDigest);
 
 /** A request to a replica node for a page of its records. The reply is {@link ReplicaScanReply}. */
@@ -422,10 +423,10 @@ export const replicaScan = message('coordinator', 'replica', 'data', (from) => (
   requestId: from.read(idOfRequest),
   wanted: from.read(pageRequest),
   /**
-   * The partition's tombstone GC epoch at the requester. The page must be from this epoch or a
+   * Each partition's tombstone GC epoch at the requester. The page must be from this epoch or a
    * later one.
    */
-  epoch: from.read(collectionEpoch),
+  epochs: from.read(scanEpochs),
   /** The epoch of the ring that the coordinator reads from, or 0 to skip the epoch check. */
   ringEpoch: from.read(varint),
   /**
@@ -433,14 +434,9 @@ export const replicaScan = message('coordinator', 'replica', 'data', (from) => (
    * {@link ReplicaScanReply}.
    */
   passesDeleted: from.read(flag),
-  /**
-   * The digest of the coordinator's own page, if it has one. A node with the same entries replies
-   * `confirmed` without a page. Any other node sends its page, which is empty for a count.
-   */
-  expected: from.read(optionalPageDigest),
 }));
 
-const scanStatus = oneOf('read', 'overloaded', 'moved', 'confirmed');
+const scanStatus = oneOf('read', 'overloaded', 'moved');
 
 /** The reply to {@link ReplicaScan}, with one replica node's records, including tombstones. */
 export type ReplicaScanReply = MessageOf<typeof replicaScanReply>;
@@ -455,11 +451,13 @@ export const replicaScanReply = message('replica', 'coordinator', 'data', (from)
    */
   begin: from.read(optionalKey),
   page: from.read(recordPage),
+  /** The result of a count, or `null` if only a merge of the keys can count them. */
+  digest: from.read(optionalPageDigest),
   load: from.read(nodeLoad),
-  /** The partition's tombstone GC epoch at the replica node at the time of the read. */
-  epoch: from.read(collectionEpoch),
-  /** True if the node may have lost records of this partition. */
+  /** Each partition's tombstone GC epoch at the replica node at the time of the read. */
+  epochs: from.read(scanEpochs),
+  /** True if the node may have lost records of any of the partitions. */
   isBehind: from.read(flag),
-  /** The node's data loss in the requested interval. */
+  /** The node's data loss in the requested interval of the first such partition. */
   loss: from.read(optionalLossReport),
 }));

@@ -173,7 +173,7 @@ function settingsOf({ bucket }: LocatedKey, quorum: number, local = false): Requ
 /** Returns the request for a page that covers one key. */
 export function pageOf({ partition, key }: Pick<LocatedKey, 'partition' | 'key'>): PageRequest {
   return {
-    partition,
+    partitions: [partition],
     from: key,
     to: keyAfter(key),
     order: 'ascending',
@@ -181,6 +181,5 @@ export function pageOf({ partition, key }: Pick<LocatedKey, 'partition' | 'key'>
     bytesMax: 1024,
     content: 'values',
     wallMs: 0,
-    listed: [],
   };
 }

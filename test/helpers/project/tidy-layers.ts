@@ -29,7 +29,10 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
     ['lib/core/network/', 'Simulated links between nodes, with fault injection'],
     ['lib/core/store/', 'The storage interface, and Merkle trees for anti-entropy'],
   ],
-  [['lib/core/runtime/', 'The turn loop, mailboxes and the shared-memory read cache']],
+  [
+    ['lib/core/runtime/', 'The turn loop, mailboxes and the shared-memory read cache'],
+    ['lib/core/scan/', 'Planning and merging the pages of a scan'],
+  ],
   [
     ['actors/replica/', "A node's replicas, hints, Merkle trees and failure detector"],
     ['lib/api/client/', 'Request routing, timeouts, retries and backpressure'],

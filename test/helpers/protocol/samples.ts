@@ -76,8 +76,9 @@ const write = {
 };
 const progress = { incarnation: 1, commitNumber: 2 };
 const page = { through: key, keys: [key], records: [sampleRecord] };
+const scanPage = { ...page, partitions: [partition] };
 const wanted: messages.PageRequest = {
-  partition,
+  partitions: [partition],
   from: key,
   to: recordKey(bucketPrefix('carts'), 'k18'),
   order: 'ascending',
@@ -85,7 +86,6 @@ const wanted: messages.PageRequest = {
   bytesMax: 99,
   content: 'values',
   wallMs: 0,
-  listed: [],
 };
 
 const clientPut = messages.clientPut({
@@ -279,6 +279,7 @@ export const samples = {
     zone: null,
     requestId,
     wanted,
+    readsOwnPage: false,
     replicationFactor: 3,
     readQuorum: 2,
     quorumRule: 0,
@@ -289,25 +290,26 @@ export const samples = {
     ...answered,
     isWhole: true,
     status: 'read',
-    page,
-    pages: [],
+    page: scanPage,
+    direct: null,
+    mustSplit: false,
     count: 0,
   }),
   ReplicaScan: messages.replicaScan({
     requestId,
     wanted,
-    epoch: 4,
+    epochs: [4],
     ringEpoch: 0,
     passesDeleted: true,
-    expected: null,
   }),
   ReplicaScanReply: messages.replicaScanReply({
     requestId,
     status: 'read',
     begin: null,
-    page,
+    page: scanPage,
+    digest: null,
     load: 0,
-    epoch: 4,
+    epochs: [4],
     isBehind: false,
     loss: null,
   }),

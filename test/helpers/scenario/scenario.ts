@@ -292,13 +292,12 @@ export class Scenario {
     const { partition } = this.locate(key);
     const range = { from: scenarioKey(''), to: scenarioKey('\xff'), order: 'ascending' } as const;
     const wanted = {
-      partition,
+      partitions: [partition],
       ...range,
       countMax,
       bytesMax: 1000,
       content: keysOnly ? 'keys' : 'values',
       wallMs: 0,
-      listed: [],
     } as const;
     return this.request(`scan ${key}`, words, [], (settings, onEnd) => {
       const onDone = ({ page: { keys, records, through } }: ScanResult) => {

@@ -65,13 +65,13 @@ export const listingMutants: readonly Mutant[] = [
   },
   {
     id: 'scan-confirms-any-digest',
-    bug: 'a node confirms a page or count that differs from its own, so a stale coordinator decides alone',
+    bug: 'a coordinator accepts its own count although another replica differs',
     checkers: ['I19', 'I8'],
     changes: [
       {
-        file: 'actors/replica/page-digests.ts',
-        replace: 'return own.count === expected.count && isEqualDigest(own, expected);',
-        by: 'return true;',
+        file: 'actors/request/scan-coordinator.ts',
+        replace: 'if (isSameRange && isAgreed) return false;',
+        by: 'return false;',
       },
     ],
     plan: {
@@ -84,17 +84,76 @@ export const listingMutants: readonly Mutant[] = [
     seedCountMax: 100,
   },
   {
-    id: 'scan-merges-without-confirming-node',
-    bug: 'a scan merges a stale page without the tombstones of a node that only confirmed a digest',
+    id: 'merged-page-loses-its-end',
+    bug: 'a page that was filtered by partition claims to reach the end of the range',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/core/scan/direct-scan.ts',
+        replace: 'pages.push({ begin: reply.begin, page });',
+        by: 'pages.push({ begin: reply.begin, page: { ...page, through: null } });',
+      },
+    ],
+    test: { file: 'test/sim/merged-pages.test.ts', title: 'a client lists every key' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'merged-page-skips-live-partition',
+    bug: 'a node skips a range that is deleted in only one of the requested partitions',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/replica/deleted-ranges.ts',
+        replace: 'if (end === position) return position;',
+        by: 'if (end === position) continue;',
+      },
+    ],
+    test: {
+      file: 'test/unit/replica/deleted-ranges.test.ts',
+      title: 'writes and GC (partitions: 3)',
+    },
+    seedCountMax: 0,
+  },
+  {
+    id: 'merged-page-of-other-replicas',
+    bug: 'a coordinator reads all partitions from the replica nodes of the first one after a ring change',
     checkers: ['test'],
     changes: [
       {
         file: 'actors/request/scan-coordinator.ts',
-        replace: ' && pages.length === tally.succeeded',
-        by: '',
+        replace: '!this.hasSameReaders(scan)',
+        by: 'false',
       },
     ],
-    test: { file: 'test/sim/listing-digests.test.ts', title: 'a scan honors a tombstone' },
+    test: { file: 'test/sim/merged-pages.test.ts', title: 'a ring change has separated' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'direct-pages-miss-skipped-tombstone',
+    bug: 'a client lists a stale value whose tombstone another replica has skipped',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/core/scan/direct-scan.ts',
+        replace: 'firstSkippedValue(pages, order) !== null',
+        by: 'false',
+      },
+    ],
+    test: { file: 'test/sim/merged-pages.test.ts', title: 'a client does not list a stale value' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'direct-pages-of-different-epochs',
+    bug: 'a client merges a page from before a garbage collection with a later one',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/core/scan/direct-scan.ts',
+        replace: ' || epoch !== epochs[index]',
+        by: ' || epochs[index] === null',
+      },
+    ],
+    test: { file: 'test/sim/merged-pages.test.ts', title: 'different GC epochs' },
     seedCountMax: 0,
   },
   {
@@ -103,9 +162,9 @@ export const listingMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/bucket/fetch-deferred.ts',
-        replace: ' && matchesDeferred(found.key, found.record!, record)',
-        by: '',
+        file: 'lib/api/client/direct-gets.ts',
+        replace: 'agreed !== null && !isSameRecord(key, agreed, result)',
+        by: 'false',
       },
     ],
     test: {
@@ -134,9 +193,9 @@ export const listingMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/bucket/direct-pages.ts',
-        replace: '!isSamePage(pages[0]!, pages[index]!)',
-        by: 'false',
+        file: 'lib/core/scan/direct-scan.ts',
+        replace: 'mergeReplicas(pages, order)',
+        by: 'mergeReplicas(pages.slice(0, 1), order)',
       },
     ],
     test: { file: 'test/sim/listing-digests.test.ts', title: 'if the replicas differ' },
@@ -147,7 +206,7 @@ export const listingMutants: readonly Mutant[] = [
     bug: 'a node returns direct pages to a client that uses another ring',
     checkers: ['test'],
     changes: [
-      { file: 'actors/request/local-scans.ts', replace: 'if (!isSameRing) return [];', by: '' },
+      { file: 'actors/request/replica-scans.ts', replace: 'if (!isSameRing) return null;', by: '' },
     ],
     test: { file: 'test/sim/listing-digests.test.ts', title: 'an outdated ring' },
     seedCountMax: 0,
@@ -158,8 +217,8 @@ export const listingMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'actors/request/local-scans.ts',
-        replace: ' || metadata.isBehindIn({ partition, from, to: wanted.to })',
+        file: 'actors/request/replica-scans.ts',
+        replace: ' || metadata.isBehindIn({ partition, from, to })',
         by: '',
       },
     ],

@@ -125,7 +125,7 @@ export const ringMutants: readonly Mutant[] = [
     checkers: ['scenario'],
     changes: [
       {
-        file: pageReader,
+        file: 'lib/core/scan/merge-pages.ts',
         replace: 'if (nearest === null || isBefore(through, nearest, order)) nearest = through;',
         by: 'if (nearest === null || isBefore(nearest, through, order)) nearest = through;',
       },

@@ -103,7 +103,7 @@ const change: fc.Arbitrary<messages.ProposedChange> = fc.record({
 });
 const keys = fc.array(key, { maxLength: 5 });
 const pageRequest: fc.Arbitrary<messages.PageRequest> = fc.record({
-  partition,
+  partitions: fc.array(partition, { maxLength: 40 }),
   from: key,
   to: key,
   order: fc.constantFrom(...keyOrders),
@@ -111,7 +111,6 @@ const pageRequest: fc.Arbitrary<messages.PageRequest> = fc.record({
   bytesMax: fc.nat(2 ** 20),
   content: fc.constantFrom('values', 'keys', 'inline-values', 'count'),
   wallMs: fc.maxSafeNat(),
-  listed: fc.array(fc.record({ partition, key }), { maxLength: 3 }),
 });
 const pageOf = <T>(record: fc.Arbitrary<T>): fc.Arbitrary<messages.PageOf<T>> =>
   fc
@@ -121,6 +120,9 @@ const pageOf = <T>(record: fc.Arbitrary<T>): fc.Arbitrary<messages.PageOf<T>> =>
       keys: entries.map(([name]) => name),
       records: entries.map(([, entry]) => entry),
     }));
+const scanPage = pageOf(optionalBlob).chain((page) =>
+  fc.tuple(...page.keys.map(() => partition)).map((partitions) => ({ ...page, partitions })),
+);
 /** Keys and as many digests of 8 bytes. */
 const digested = keys.chain((list) =>
   fc.record({
@@ -428,6 +430,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
     .record({
       requestId,
       wanted: pageRequest,
+      readsOwnPage: fc.boolean(),
       replicationFactor: count,
       readQuorum: count,
       quorumRule: fc.nat(255),
@@ -450,8 +453,14 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       needed: count,
       received: count,
       isWhole: fc.boolean(),
-      page: pageOf(optionalBlob),
-      pages: fc.array(fc.option(pageOf(optionalBlob)), { maxLength: 3 }),
+      page: scanPage,
+      direct: fc.option(
+        fc.record(
+          { begin: fc.option(key), page: scanPage, epochs: fc.array(fc.option(epoch)) },
+          { noNullPrototype: true },
+        ),
+      ),
+      mustSplit: fc.boolean(),
       count,
       load: depth,
     })
@@ -460,25 +469,25 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
     .record({
       requestId,
       wanted: pageRequest,
-      epoch,
+      epochs: fc.array(epoch),
       ringEpoch: epoch,
       passesDeleted: fc.boolean(),
-      expected: fc.option(
-        fc.record(
-          { through: fc.option(key), count, high: fc.nat(), low: fc.nat() },
-          { noNullPrototype: true },
-        ),
-      ),
     })
     .map(messages.replicaScan),
   ReplicaScanReply: fc
     .record({
       requestId,
-      status: fc.constantFrom('read', 'overloaded', 'moved', 'confirmed'),
+      status: fc.constantFrom('read', 'overloaded', 'moved'),
       begin: fc.option(key),
-      page: pageOf(optionalBlob),
+      page: scanPage,
+      digest: fc.option(
+        fc.record(
+          { through: fc.option(key), count, high: fc.nat(), low: fc.nat() },
+          { noNullPrototype: true },
+        ),
+      ),
       load: depth,
-      epoch,
+      epochs: fc.array(epoch),
       isBehind: fc.boolean(),
       loss,
     })

@@ -99,9 +99,10 @@ class Fixture {
     const startScan: Fake['startScan'] = (...[, settings, onDone]) =>
       this.answer(settings, () =>
         onDone({
-          page: { keys: [], records: [], through: null },
+          page: { keys: [], partitions: [], records: [], through: null },
           isWhole: true,
-          pages: [],
+          direct: null,
+          mustSplit: false,
           count: 0,
           coordinator: node,
         }),

@@ -25,9 +25,10 @@ test('single-replica reads go to the replica nodes of the current ring', async (
     scan: async (_wanted: unknown, settings: RequestSettings) => {
       note(settings);
       return {
-        page: { keys: [], records: [], through: null },
+        page: { keys: [], partitions: [], records: [], through: null },
         isWhole: true,
-        pages: [],
+        direct: null,
+        mustSplit: false,
         count: 0,
         coordinator: members[0]!.address,
       };
@@ -49,9 +50,8 @@ test('single-replica reads go to the replica nodes of the current ring', async (
         order: 'ascending',
         content: 'values',
         wallMs: 0,
-        listed: [],
       } as const;
-      await scan({ partition, ...range, countMax: 1, bytesMax: 1 }, settings);
+      await scan({ partitions: [partition], ...range, countMax: 1, bytesMax: 1 }, settings);
     }
     return [...asked].sort();
   };

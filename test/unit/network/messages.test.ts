@@ -80,7 +80,7 @@ test('backpressure: a full mailbox rejects each request with a matching "overloa
     ClientScan: { ...samples.ClientScanReply, ...nothing, isWhole: false, page: emptyPage },
     ReplicaGet: { ...samples.ReplicaGetReply, status, answers: [] },
     ReplicaPut: { ...samples.ReplicaPutReply, status },
-    ReplicaScan: { ...samples.ReplicaScanReply, status, page: emptyPage, epoch: 0 },
+    ReplicaScan: { ...samples.ReplicaScanReply, status, page: emptyPage, epochs: [] },
   };
   for (const [name, reply] of Object.entries(replies))
     t.deepEqual(rejectionOf(samples[name as SentKindName], node), reply, name);

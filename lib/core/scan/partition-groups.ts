@@ -1,0 +1,42 @@
+/**
+ * Divides a ring into groups of partitions that have the same replica nodes. The partitions of a group
+ * share their coordinators and quorums, so a scan reads them with one request.
+ */
+import type { ActorAddress, PartitionId } from '../base/address.ts';
+import type { Replication } from '../config/replication.ts';
+import { PreferenceLists } from '../ring/preference-lists.ts';
+import type { Ring } from '../ring/ring.ts';
+
+export type PartitionGroup = readonly PartitionId[];
+
+/** The maximum number of partitions in one scan request. */
+export const SCAN_PARTITION_COUNT_MAX = 256;
+
+const cache = new WeakMap<Ring, Map<string, readonly PartitionGroup[]>>();
+
+export function partitionGroups(
+  ring: Ring,
+  { n, local = false }: Pick<Replication, 'n' | 'local'>,
+): readonly PartitionGroup[] {
+  if (!cache.has(ring)) cache.set(ring, new Map());
+  const known = cache.get(ring)!;
+  const name = `${n} ${local}`;
+  if (!known.has(name)) known.set(name, findGroups(ring, n, local));
+  return known.get(name)!;
+}
+
+function findGroups(ring: Ring, n: number, isLocal: boolean): PartitionGroup[] {
+  const lists = new PreferenceLists(ring);
+  const partitions = Array.from({ length: ring.partitionCount }, (_, id) => id as PartitionId);
+  const groups = Map.groupBy(partitions, (partition) => {
+    const nodes = lists.of(partition, n);
+    const block = Math.floor(partition / SCAN_PARTITION_COUNT_MAX);
+    // The order of the nodes decides which zone serves a local quorum.
+    return `${block} ${isLocal ? nodes : nodes.toSorted()}`;
+  });
+  return [...groups.values()];
+}
+
+export function areSameNodes(a: readonly ActorAddress[], b: readonly ActorAddress[]): boolean {
+  return a.length === b.length && a.every((node) => b.includes(node));
+}
