@@ -15,7 +15,7 @@ import type { ClientRequest } from './request.ts';
  * A queued request fails if no node has responded to anything for this many times its timeout. With
  * a factor of 1, one slow request that fills the window would fail all requests behind it.
  */
-const QUEUED_TIMEOUTS_MAX = 3;
+export const QUEUED_TIMEOUTS_MAX = 3;
 
 type QueueLimits = Pick<Limits, 'clientHeldCountMax' | 'clientHeldBytesMax'>;
 

@@ -83,7 +83,7 @@ export function openItems(environment: AccessEnvironment): OwnItems {
   const admission = hasSmallBudget(limits) ? new WriteAdmission(items, environment) : null;
   return {
     ...items,
-    ...admission?.writes,
+    ...admission?.methods,
     unfinishedKeys: sequencer.unfinished.counters,
     cacheSupport: () => sequencer.cacheSupport(),
     get isSettled() {

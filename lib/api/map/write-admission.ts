@@ -4,7 +4,8 @@
  * the send window, further calls therefore wait here, where they hold little more than their arguments.
  *
  * Invariants:
- * 1. Calls start in the order in which they were made.
+ * 1. Writes start in the order in which they were made. A read starts after the earlier writes of its
+ *    key, and a scan after all earlier writes, as they do without admission control.
  * 2. Only unconditional writes occupy the window, and each key counts once. A change that waits for
  *    its caller, or a key with many waiters, therefore does not block other keys.
  */
@@ -16,10 +17,12 @@ import { abortError, isRingletError, type RingletError } from '../../core/errors
 import { type Linked, RequestList } from '../../core/runtime/request-list.ts';
 import type { RequestSettings } from '../client/client.ts';
 import { queueFullError, queueTimeoutError } from '../client/request-errors.ts';
+import { QUEUED_TIMEOUTS_MAX } from '../client/request-queue.ts';
 import type { ItemAccess } from './item-access.ts';
+import type { ItemLocation } from './item-requests.ts';
 import { resumeIn, type Scope } from './steps.ts';
 
-type ItemWrites = Pick<ItemAccess, 'set' | 'setMany' | 'change'>;
+type OrderedMethods = Pick<ItemAccess, 'set' | 'setMany' | 'change' | 'read' | 'ready'>;
 
 interface AdmissionOptions {
   readonly limits: Limits;
@@ -36,9 +39,11 @@ interface WaitingCall extends Linked<WaitingCall> {
 }
 
 export class WriteAdmission {
-  private readonly items: ItemWrites;
+  private readonly items: OrderedMethods;
   private readonly options: AdmissionOptions;
   private readonly waiting = new RequestList<WaitingCall>();
+  /** The number of waiting writes for each key. */
+  private readonly waitingKeys = new Map<RecordKey, number>();
   /** The number of running writes, and their number for each key that is tracked. */
   private runningCount = 0;
   private readonly trackedKeys = new Map<RecordKey, number>();
@@ -48,13 +53,13 @@ export class WriteAdmission {
   /** The rejected calls of one burst share an error, because each error takes several KiB too. */
   private overload: { readonly caller: string; readonly result: Promise<never> } | null = null;
 
-  constructor(items: ItemWrites, options: AdmissionOptions) {
+  constructor(items: OrderedMethods, options: AdmissionOptions) {
     this.items = items;
     this.options = options;
   }
 
-  /** The write methods of the items, with admission control. */
-  readonly writes: ItemWrites = {
+  /** The methods of the items, with admission control. */
+  readonly methods: OrderedMethods = {
     set: (caller, location, next, settings) => {
       const { clientHeldBytesMax, linkCreditBytes } = this.options.limits;
       const bytes = next.value?.length ?? 0;
@@ -62,17 +67,34 @@ export class WriteAdmission {
         return this.reject(caller);
       const start = () =>
         this.track(location.recordKey, bytes, this.items.set(caller, location, next, settings));
-      return this.admit(caller, settings, bytes, start);
+      return this.admit(caller, settings, start, [location], bytes);
     },
-    setMany: (writes, settings, firstIndex) =>
-      this.admit('setMany', settings, 0, () => this.items.setMany(writes, settings, firstIndex)),
-    change: (caller, locations, decide, settings) =>
-      this.admit(caller, settings, 0, () => this.items.change(caller, locations, decide, settings)),
+    setMany: (writes, settings, firstIndex) => {
+      // This call cannot wait, because the application may reuse its entries once it returns.
+      this.flush();
+      return this.items.setMany(writes, settings, firstIndex);
+    },
+    change: (caller, locations, decide, settings) => {
+      const start = () => this.items.change(caller, locations, decide, settings);
+      return this.admit(caller, settings, start, locations);
+    },
+    read: (location, settings) =>
+      this.hasWaitingWrite(location)
+        ? this.admit('get', settings, () => this.items.read(location, settings))
+        : this.items.read(location, settings),
+    ready: (settings) =>
+      this.waiting.count > 0
+        ? this.admit('scan', settings, () => this.items.ready(settings))
+        : this.items.ready(settings),
   };
 
   /** Starts all waiting calls, regardless of the window. */
   flush(): void {
     while (this.waiting.first !== null) this.waiting.first.end(null);
+  }
+
+  private hasWaitingWrite({ recordKey }: ItemLocation): boolean {
+    return this.waiting.count > 0 && this.waitingKeys.has(recordKey);
   }
 
   private get hasRoom(): boolean {
@@ -82,8 +104,9 @@ export class WriteAdmission {
   private admit<Result>(
     caller: string,
     { signal, timeoutMs }: RequestSettings,
-    bytes: number,
     start: () => Promise<Result>,
+    written: readonly ItemLocation[] = [],
+    bytes = 0,
   ): Promise<Result> {
     if ((this.waiting.count === 0 && this.hasRoom) || signal?.aborted === true) return start();
     const { limits, time, traceScope } = this.options;
@@ -94,6 +117,7 @@ export class WriteAdmission {
     const onAbort = signal && (() => end(abortError(callName(caller), signal, true)));
     const end = (error: RingletError | null): void => {
       this.waiting.remove(call);
+      for (const { recordKey } of written) addCount(this.waitingKeys, recordKey, -1);
       this.bytes -= bytes;
       signal?.removeEventListener('abort', onAbort!);
       if (error !== null) resolve(Promise.reject(error));
@@ -102,6 +126,7 @@ export class WriteAdmission {
     };
     const call = { caller, sinceMs: time.nowMs, timeoutMs, end, previous: null, next: null };
     this.waiting.add(call);
+    for (const { recordKey } of written) addCount(this.waitingKeys, recordKey, 1);
     this.bytes += bytes;
     signal?.addEventListener('abort', onAbort!);
     return promise;
@@ -119,7 +144,7 @@ export class WriteAdmission {
     const { trackedKeys, options } = this;
     // Keys are tracked only beyond the send window, so ordinary loads do not pay for the map.
     const isTracked = ++this.runningCount > options.limits.clientSentCountMax;
-    if (isTracked) trackedKeys.set(key, (trackedKeys.get(key) ?? 0) + 1);
+    if (isTracked) addCount(trackedKeys, key, 1);
     this.bytes += bytes;
     try {
       const sequenceNumber = await write;
@@ -137,9 +162,7 @@ export class WriteAdmission {
   }
 
   private untrack(key: RecordKey): void {
-    const count = this.trackedKeys.get(key)! - 1;
-    if (count > 0) this.trackedKeys.set(key, count);
-    else this.trackedKeys.delete(key);
+    addCount(this.trackedKeys, key, -1);
     while (this.waiting.first !== null && this.hasRoom) this.waiting.first.end(null);
   }
 
@@ -147,8 +170,15 @@ export class WriteAdmission {
   private rejectStalled(): void {
     const { nowMs } = this.options.time;
     for (let call = this.waiting.first; call !== null; call = this.waiting.first) {
-      if (nowMs < Math.max(call.sinceMs, this.storedMs) + call.timeoutMs) return;
+      const stalledMs = nowMs - Math.max(call.sinceMs, this.storedMs);
+      if (stalledMs < QUEUED_TIMEOUTS_MAX * call.timeoutMs) return;
       call.end(queueTimeoutError(call));
     }
   }
+}
+
+function addCount(counts: Map<RecordKey, number>, key: RecordKey, change: number): void {
+  const count = (counts.get(key) ?? 0) + change;
+  if (count > 0) counts.set(key, count);
+  else counts.delete(key);
 }

@@ -1,7 +1,10 @@
 /** Bursts of map writes that exceed the send window of a cluster with a small memory budget. */
 import test, { type ExecutionContext } from 'ava';
-import type { Limits } from '../../../lib/core/config/limits.ts';
+import { defaultLimits, type Limits } from '../../../lib/core/config/limits.ts';
 import { Cluster } from '../../../lib/index.ts';
+import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
+
+const smallLimits = { memoryBytesMax: 128 * 2 ** 20, clientSentCountMax: 2 };
 
 async function open(t: ExecutionContext, limits: Partial<Limits> = {}) {
   const cluster = await Cluster.open({
@@ -9,7 +12,7 @@ async function open(t: ExecutionContext, limits: Partial<Limits> = {}) {
     threads: 0,
     durability: 'memory',
     requestTimeoutMs: 60_000,
-    limits: { memoryBytesMax: 128 * 2 ** 20, clientSentCountMax: 2, ...limits },
+    limits: { ...smallLimits, ...limits },
   });
   t.teardown(() => cluster.close());
   const map = cluster.map<string>('items');
@@ -59,4 +62,45 @@ test('closing the cluster settles the waiting calls', async (t) => {
   const outcomes = Promise.allSettled(burst(30));
   await cluster.close();
   t.is((await outcomes).length, 30);
+});
+
+for (const [title, limits] of Object.entries({
+  'a small budget': {},
+  'the default budget': { memoryBytesMax: defaultLimits.memoryBytesMax },
+})) {
+  test(`reads and clear() do not overtake a burst with ${title}`, async (t) => {
+    const { map, burst } = await open(t, limits);
+    await map.set('k99', 'old');
+    const writes = burst(100, 'new');
+    const reads = [map.get('k99'), map.getMany(['k98', 'k99']), map.count()];
+    t.deepEqual(await Promise.all(reads), ['new', ['new', 'new'], 100]);
+    await Promise.all([...writes, ...burst(200), map.clear()]);
+    t.is(await map.count(), 0);
+  });
+
+  test(`setMany() takes its entries during the call with ${title}`, async (t) => {
+    const { map, burst } = await open(t, limits);
+    const entries = new Map([['key', 'a']]);
+    const writes = [...burst(20), map.setMany(entries)];
+    entries.clear();
+    await Promise.all(writes);
+    t.is(await map.get('key'), 'a');
+  });
+}
+
+test('waiting calls survive a short stall, and fail together in a long one', async (t) => {
+  const fixture = new VirtualFixture({ seed: 1, nodes: 3, limits: smallLimits });
+  const { cluster, world, nodes } = fixture;
+  const map = cluster.map<string>('items');
+  await fixture.settle(map.set('key', ''));
+  for (const node of nodes) world.pause(node);
+  const errors = new Map<number, unknown>();
+  for (let index = 0; index < 100; index++)
+    map.set(`k${index}`, '', { timeoutMs: 100 }).catch((error) => errors.set(index, error));
+  await cluster.run(290);
+  t.true(errors.has(0));
+  t.false(errors.has(99));
+  await cluster.run(700);
+  t.is(errors.size, 100);
+  t.like(errors.get(99), { code: 'RINGLET_TIMEOUT', definite: true });
 });
