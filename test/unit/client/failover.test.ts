@@ -137,3 +137,19 @@ test('a large write waits longer for a silent coordinator, but still fails over'
   t.is(fixture.sentOf('WithdrawRequest').length, 0);
   await t.notThrowsAsync(fixture.settle(write));
 });
+
+test('a coordinator waits longer before it resends a large write to silent replicas', async (t) => {
+  const fixture = new VirtualFixture({ seed: 1, nodes: 3, threads: 3 });
+  const options = { timeoutMs: 30_000 };
+  const write = fixture.bucket.put('large', 'x'.repeat(6 * 2 ** 20), options);
+  const coordinator = fixture.lastCoordinator('ClientPut');
+  for (const node of fixture.nodes) if (node !== coordinator) fixture.world.pause(node);
+  await fixture.cluster.run(100);
+  fixture.forget();
+  await fixture.cluster.run(1300);
+  t.is(fixture.sentOf('ReplicaPut').length, 0);
+  await fixture.cluster.run(400);
+  t.is(fixture.sentOf('ReplicaPut').length, 2);
+  fixture.cluster.heal();
+  await t.notThrowsAsync(fixture.settle(write));
+});
