@@ -48,11 +48,12 @@ import {
 import { openTemporaryDirectory } from '../directory/held-directory.ts';
 import { locateNode } from '../directory/node-location.ts';
 import { beginsEmpty, canOpenWith } from '../host/first-start.ts';
+import { withSavedLoss } from '../store/loss-report.ts';
 import { withSalvageReport } from '../store/salvage/salvage-report.ts';
 import type { StoreCopy } from '../store/store-copy.ts';
 import { CorruptFileError, isCorruption, reportsReadError } from '../store/store-errors.ts';
 import { checkHeader, hasCompanion, openStoreFile } from '../store/store-file.ts';
-import { formatOf, SALVAGED_FORMAT_VERSION } from '../store/store-format.ts';
+import { formatOf, SALVAGED_FORMAT_VERSION, STORE_FORMAT_VERSION } from '../store/store-format.ts';
 import type { StoreMeta } from '../store/store-meta.ts';
 import { RecordTables } from '../store/tables/record-tables.ts';
 import { readBootId } from '../system/boot-id.ts';
@@ -115,6 +116,8 @@ export interface Opening {
   readonly status: OpenReport['status'] | 'refused';
   /** A description of the problem, or an empty string if there is none. */
   readonly detail: string;
+  /** Present if an earlier start accepted the loss, but ended before the node recorded it. */
+  readonly isAccepted?: true;
 }
 
 export interface NodeReport extends SurveyedNode {
@@ -304,7 +307,13 @@ async function inspectStore(
       let report = classifyFoundStore(found);
       if (formatOf(database) >= SALVAGED_FORMAT_VERSION)
         report = withSalvageReport(report, new RecordTables(database), content.journal.lastSeq);
-      const opening = foreign ?? predictOpening(report, evidenceOf(found), survey);
+      let opening = foreign ?? predictOpening(report, evidenceOf(found), survey);
+      const saved =
+        formatOf(database) >= STORE_FORMAT_VERSION
+          ? withSavedLoss(report, new RecordTables(database), content.journal.lastSeq)
+          : report;
+      if (saved !== report && opening.status !== 'refused')
+        opening = { status: saved.status, detail: saved.detail, isAccepted: true };
       return { opening, fileCheck: 'ok', session, content };
     } finally {
       database.close();
@@ -491,6 +500,7 @@ function hasLoss(
   cluster: ClusterFile,
 ): boolean {
   if (mark === null) return fileBytes === null && progressEntryOf(cluster, id) !== null;
+  if (opening.isAccepted === true) return false;
   if (opening.status === 'quarantined') return true;
   const isGranted =
     session !== null && !session.isClean && !session.isSameBoot && session.durability !== 'full';

@@ -38,7 +38,7 @@ export function openOffline(
   cluster: ClusterFile,
   nodeId: string,
   { storePath, markPath }: StoreFiles,
-  options: Pick<NodeStoreOptions, 'verifies' | 'hasPeers'>,
+  options: Pick<NodeStoreOptions, 'verifies' | 'hasPeers' | 'retainsReport'>,
 ): NodeStore {
   return openNodeStore({
     path: storePath,

@@ -10,7 +10,9 @@
 import fs from 'node:fs';
 import { equalBytes } from '../../lib/core/base/bytes.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
+import { RingletError } from '../../lib/core/errors.ts';
 import { removeGap } from '../../lib/core/store/gaps.ts';
+import type { OpenReport } from '../../lib/core/store/opening.ts';
 import { type ClusterFile, ringOf } from '../directory/cluster-file.ts';
 import { type DataDirectory, openDataDirectory } from '../directory/data-directory.ts';
 import { attempt } from '../directory/directory-error.ts';
@@ -79,8 +81,13 @@ export async function acceptLostRecords(
     const { cluster } = directory.directories;
     for (const { id } of cluster.members) {
       const files = directory.filesOf(id);
-      if (fs.existsSync(files.storePath))
-        stores.set(id, openOffline(cluster, id, files, { hasPeers: false }));
+      if (!fs.existsSync(files.storePath)) continue;
+      const store = openOffline(cluster, id, files, {
+        hasPeers: false,
+        retainsReport: hasLostCommits,
+      });
+      stores.set(id, store);
+      checkLossIsRecorded(id, store.openReport);
     }
     const damage = await findDamage(stores, signal);
     const found = describeLostRanges(cluster, findLostRanges(cluster, damage, []), stores, queueOf);
@@ -100,6 +107,18 @@ export async function acceptLostRecords(
     for (const store of stores.values()) store.discard();
     directory.close();
   }
+}
+
+function hasLostCommits({ status }: OpenReport): boolean {
+  return status === 'rolled-back' || status === 'quarantined';
+}
+
+/** Throws if a node has yet to record a loss, because a commit to its store would hide that loss. */
+function checkLossIsRecorded(id: string, report: OpenReport): void {
+  if (!hasLostCommits(report)) return;
+  const problem = `Node ${id} has not recorded its data loss yet: ${report.detail}`;
+  const advice = 'Check that its disk has free space, and run `ringlet recover` again.';
+  throw new RingletError('RINGLET_STORE_ROLLED_BACK', problem, { advice });
 }
 
 /** Returns a predicate for the maps whose indexes may no longer match their items. */

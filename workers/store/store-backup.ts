@@ -13,6 +13,12 @@
 import fs from 'node:fs';
 import Database from 'better-sqlite3';
 import { messageOf, quote, RingletError } from '../../lib/core/errors.ts';
+import {
+  mayLackLastCommits,
+  type SessionDurability,
+  type SessionMeta,
+} from '../../lib/core/store/opening.ts';
+import { readBootId } from '../system/boot-id.ts';
 import { inheritOwner } from '../system/file-owner.ts';
 import type { BackupProgress, StoreFiles } from '../transport/thread-messages.ts';
 import { blocksSuffix, logSuffixes } from '../wal/file-names.ts';
@@ -168,7 +174,12 @@ export async function copyClosedStore(source: StoreFiles, target: StoreFiles): P
     removeTruncatedWal(target.storePath, walCheckpoint);
     // The copied high-water mark file is removed, because the backup gets a new one.
     fs.rmSync(target.markPath, { force: true });
-    if (fileBytes !== null) await finalizeCopy(target, mark?.commitNumber ?? 0);
+    if (fileBytes === null) return;
+    // A loss that the node has not detected yet must also be detected in the backup.
+    await finalizeCopy(target, mark?.commitNumber ?? 0, (meta) => {
+      if (mark === null) return 'normal';
+      return mayLackLastCommits(meta, readBootId()) ? meta.durability : 'full';
+    });
   } catch (error) {
     throw copyError(error, target.storePath);
   }
@@ -178,18 +189,20 @@ export async function copyClosedStore(source: StoreFiles, target: StoreFiles): P
  * Turns copied files into a store that opens with a new incarnation, and fsyncs them.
  *
  * @param lastNumber The last commit that the copy must contain.
+ * @param durabilityOf Returns a level other than `full` if the copy must open as rolled back.
  * @returns the incarnation that is stored in the copy
  */
 export async function finalizeCopy(
   { storePath, markPath }: StoreFiles,
   lastNumber: number,
+  durabilityOf: (meta: SessionMeta) => SessionDurability = () => 'full',
 ): Promise<number> {
   const copy = openCopy(storePath);
   let incarnation: number;
   try {
     const meta = readMeta(copy);
     incarnation = meta.incarnation;
-    const sealed = { ...meta, durability: 'full', isClean: false, bootId: NO_BOOT } as const;
+    const sealed = { ...meta, durability: durabilityOf(meta), isClean: false, bootId: NO_BOOT };
     new MetaWriter(copy).write(sealed);
     const mark = new HighWaterMarkFile(markPath);
     try {
