@@ -38,7 +38,6 @@ import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 import { partitionGroups } from '../../core/scan/partition-groups.ts';
 import { isDeferred, isDeferredWithDigest } from '../../core/store/deferred-records.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
-import { quorumsAfterLoss } from '../client/reread.ts';
 import {
   type FoundRecord,
   PAGE_BYTES_MAX,
@@ -284,14 +283,7 @@ export async function readListedRecord(
   const settings = given.replication.strict
     ? given
     : { ...given, replication: { ...given.replication, strict: true } };
-  const first = await client.get(partition, key, 'quorum', settings);
-  const replication = first.isWhole
-    ? null
-    : quorumsAfterLoss(key, settings.replication, client.ring);
-  const { record } =
-    replication === null
-      ? first
-      : await client.get(partition, key, 'quorum', { ...settings, replication });
+  const { record } = await client.get(partition, key, 'quorum', settings);
   return record === null || hasNoValue(key, record, 0) ? null : record;
 }
 

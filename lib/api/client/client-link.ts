@@ -65,8 +65,12 @@ export type EndListener = (
 
 /** Receives the events of a client's requests for tracing. */
 export interface ClientTracer {
-  /** Called when a request is created, which can be before it is sent. */
-  onAsked(requestId: RequestId, operation: ClientOperation): void;
+  /**
+   * Called when a request is created, which can be before it is sent.
+   *
+   * @param repeatedId The finished request that this one repeats, and whose trace it joins.
+   */
+  onAsked(requestId: RequestId, operation: ClientOperation, repeatedId?: RequestId): void;
   /** Called before a message is sent. Returns the message to send in its place. */
   onSend(target: ActorAddress, message: Message): Message;
   /** Called when a write starts that goes to its replica nodes without a coordinator. */

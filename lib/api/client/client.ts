@@ -58,7 +58,6 @@ import {
 } from './request.ts';
 import type { RequestSender } from './request-sender.ts';
 import { type ClientLimits, ClientRequests } from './requests.ts';
-import { quorumsAfterLoss } from './reread.ts';
 
 export type { ClientLink, ClientTracer, EndListener } from './client-link.ts';
 export type {
@@ -435,21 +434,7 @@ export class Client {
     onDone: (result: ScanResult) => void,
     onFailed: (error: RingletError) => void,
   ): void {
-    const { link } = this.options;
-    const onPage = (result: ScanResult): void => {
-      const replication = result.isWhole
-        ? null
-        : quorumsAfterLoss(wanted.from, settings.replication, this.ring);
-      if (replication === null) onDone(result);
-      else {
-        const timeoutMs = Math.max(1, request.deadlineMs - link.nowMs());
-        this.requests.open(
-          new ScanRequest(wanted, { ...settings, replication, timeoutMs }, onDone, onFailed),
-        );
-      }
-    };
-    const request = new ScanRequest(wanted, settings, onPage, onFailed);
-    this.requests.open(request);
+    this.requests.open(new ScanRequest(wanted, settings, onDone, onFailed));
   }
 
   /**

@@ -300,6 +300,7 @@ export interface GetResult {
 
 /** The base class of gets and scans. */
 abstract class ReadRequest extends Request {
+  declare readonly settings: RequestSettings;
   readonly replicationFactor: number;
   readQuorum = 0;
   /** The number of responses that must come from replica nodes. Only gets use it. */
@@ -344,6 +345,12 @@ abstract class ReadRequest extends Request {
     const replication = this.quorumsBy(nodes);
     return { location, operation: 'get', partition, replication, preferred: null, mayRelocate };
   }
+
+  /** Returns true if a reply completes the read with a result instead of an error. */
+  abstract hasResult(reply: Reply): boolean;
+
+  /** Returns a new request for the same read and caller. */
+  abstract copyWith(settings: RequestSettings): ClientRequest;
 
   private quorumsBy(nodes: NodeSelector): Replication {
     return this.countsExcused
@@ -407,6 +414,14 @@ export class GetRequest extends ReadRequest implements ClientGet {
     return this.key;
   }
 
+  hasResult({ status }: Reply): boolean {
+    return status === 'found' || status === 'missing';
+  }
+
+  copyWith(settings: RequestSettings): GetRequest {
+    return new GetRequest(this.partition, this.key, 'quorum', settings, this.onDone, this.reject);
+  }
+
   settle(reply: Reply): void {
     assert(reply.kind === MessageKind.ClientGetReply, 'a get is answered by its reply');
     if (reply.status === 'found' || reply.status === 'missing') {
@@ -453,6 +468,14 @@ export class ScanRequest extends ReadRequest implements ClientScan {
 
   override get subject(): RecordKey {
     return this.wanted.from;
+  }
+
+  hasResult({ status }: Reply): boolean {
+    return status === 'read' || (status === 'corrupt' && this.skipsLostKeys);
+  }
+
+  copyWith(settings: RequestSettings): ScanRequest {
+    return new ScanRequest(this.wanted, settings, this.onDone, this.reject);
   }
 
   settle(reply: Reply): void {

@@ -38,6 +38,7 @@ import {
 import { RequestQueue } from './request-queue.ts';
 import { RequestRouter, type Route } from './request-router.ts';
 import { RequestSender } from './request-sender.ts';
+import { rereadAfterLoss } from './reread.ts';
 import { SendWindow } from './send-window.ts';
 
 export type ClientLimits = Pick<
@@ -125,9 +126,10 @@ export class ClientRequests {
   /**
    * Sends a request, or queues it until the send window has room.
    *
+   * @param repeatedId The finished request that this one repeats.
    * @returns the request's ID, or {@link NOT_SENT} if the client rejected it
    */
-  open(request: ClientRequest): RequestId {
+  open(request: ClientRequest, repeatedId?: RequestId): RequestId {
     const rejection = this.refusalOf(request);
     if (rejection !== null) return this.refuse(request, rejection);
 
@@ -141,7 +143,7 @@ export class ClientRequests {
     this.table.add(request);
     request.openedMs = nowMs;
     this.options.link.keepSweeping();
-    this.sender.tracer?.onAsked(request.requestId, request.operation);
+    this.sender.tracer?.onAsked(request.requestId, request.operation, repeatedId);
 
     // The request is sent only if the window has room and no earlier request is queued.
     const { bytes, isThrottled, settings } = request;
@@ -280,7 +282,11 @@ export class ClientRequests {
     // If the request went to several nodes, the winning response may come from an earlier one.
     request.coordinator = source;
     if (reply.status === 'stored' && this.delayIfForwarded(request, reply, nowMs)) return;
-    if (this.end(request, nowMs, hasFailed, reply)) request.settle(reply);
+    if (this.end(request, nowMs, hasFailed, reply)) {
+      const reread = rereadAfterLoss(request, reply, nodes.lists.ring, nowMs);
+      if (reread === null) request.settle(reply);
+      else this.open(reread, request.requestId);
+    }
     this.sendQueued();
   }
 

@@ -206,9 +206,10 @@ export class Tracing implements ClientTracer {
     return recorder !== undefined && this.recorders.has(recorder) ? recorder : undefined;
   }
 
-  onAsked(requestId: RequestId, operation: ClientOperation): void {
+  onAsked(requestId: RequestId, operation: ClientOperation, repeatedId?: RequestId): void {
     if (operation === 'repair' || operation === 'change') return;
-    const recorder = this.currentRecorder;
+    const recorder =
+      repeatedId === undefined ? this.currentRecorder : this.requestOf(repeatedId)?.recorder;
     if (recorder === undefined) return;
     this.requests.set(traceIdOfRequest(requestId), { requestId, recorder, isSent: false });
   }

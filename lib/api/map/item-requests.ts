@@ -69,14 +69,10 @@ export class ItemRequests {
     return isRingletError(error, 'RINGLET_DISK_FULL') || (this.isDiskFull && isTransient(error));
   }
 
-  /**
-   * Reads an item from R replicas. If one of those nodes has lost records, the item is read from
-   * all replicas instead. The latest write may then survive on only a single node.
-   */
+  /** Reads an item from R replicas. */
   *read(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
     const found = yield* this.get(location, settings);
-    if (found.isWhole) return findItem(found.record, found.isAgreed);
-    return yield* this.readAllReplicas(location, settings);
+    return findItem(found.record, found.isAgreed);
   }
 
   /**

@@ -20,7 +20,7 @@ import type { Client, GetResult, RequestSettings } from '../client/client.ts';
 import { decided, readEverywhere, undecidedError } from './full-disk-reads.ts';
 import type { InDoubtReadQueue } from './in-doubt-read-queue.ts';
 import type { InDoubtWrites } from './in-doubt-writes.ts';
-import { currentItem, type FoundItem, type Item, itemAt } from './item.ts';
+import { currentItem, type Item, itemAt } from './item.ts';
 import type { Decide } from './item-change.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
 import type { LatestWrites } from './latest-writes.ts';
@@ -105,11 +105,10 @@ export class LinearizableReads {
       continueWith(this.readUnsettled(location, timed), caller);
       return;
     }
-    const onResult = ({ record, isWhole, isAgreed, isCached }: GetResult) => {
+    const onResult = ({ record, isAgreed, isCached }: GetResult) => {
       client.readCounts?.add(isCached);
-      if (!isWhole) continueWith(this.readAfterLoss(location, timed), caller);
-      else if (!isAgreed) continueWith(this.readLocked(location, timed, true), caller);
-      else this.deliver(record, caller);
+      if (isAgreed) this.deliver(record, caller);
+      else continueWith(this.readLocked(location, timed, true), caller);
     };
     // Only this first attempt is batched, because the later ones need a coordinator's merge.
     const first = settings.isBatched === true ? { ...timed, isBatched: true } : timed;
@@ -150,26 +149,8 @@ export class LinearizableReads {
     const found = inDoubtWrites.mayBeIn(location.partition)
       ? yield* inDoubtWrites.readAllReplicas(location, timed)
       : yield* requests.read(location, timed);
-    return yield* this.confirm(location, found, timed);
-  }
-
-  /**
-   * Reads all replicas, because a node of the majority has lost records. The latest write may then
-   * survive on only a single node.
-   */
-  private *readAfterLoss(location: ItemLocation, settings: TimedSettings): Steps<Item> {
-    const found = yield* this.options.requests.readAllReplicas(location, settings);
-    return yield* this.confirm(location, found, settings);
-  }
-
-  /** Returns the item that was found if a majority holds it, and otherwise reads it under its lock. */
-  private *confirm(
-    location: ItemLocation,
-    found: FoundItem | null,
-    settings: TimedSettings,
-  ): Steps<Item> {
     if (found?.isOnMajority === true) return itemAt(found, this.options.time.wallMs);
-    return yield* this.readLocked(location, settings);
+    return yield* this.readLocked(location, timed);
   }
 
   /**

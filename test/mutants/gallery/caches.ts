@@ -1,4 +1,4 @@
-/** Mutants of the rules that decide when a read may use a cache or bypass its coordinator. */
+/** Mutants of the rules that decide which caches and replicas a read may trust. */
 import type { Mutant } from '../mutant.ts';
 
 const shortcuts = 'lib/api/client/read-shortcuts.ts';
@@ -64,6 +64,20 @@ export const cacheMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [{ file: outages, replace: 'return everyPartition;', by: '' }],
     test: { file, title: 'lost with a removed node' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'get-trusts-wiped-nodes',
+    bug: 'a get of a map item accepts a majority that has lost its records',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/client/reread.ts',
+        replace: 'isBucketKey(subject) || !isPartialMajority',
+        by: 'true',
+      },
+    ],
+    test: { file: 'test/unit/client/reread.test.ts', title: 'only wiped replicas respond' },
     seedCountMax: 0,
   },
 ];

@@ -17,7 +17,6 @@ const normal = {
   isRecovered: true,
   isUnfinished: false,
   mayBeInDoubt: false,
-  isWhole: true,
   isAgreed: true,
   record: null as Uint8Array | null,
 };
@@ -78,11 +77,6 @@ test('a linearizable read uses the cache only while the nodes are responsive', (
 
 test('a linearizable read locks the item if its newest write is not on a majority', (t) => {
   t.deepEqual(read({ isAgreed: false }), ['majority', 'lock', 'done']);
-});
-
-test('a linearizable read queries all replicas if a node has lost records', (t) => {
-  t.deepEqual(read({ isWhole: false }), ['majority', 'all', 'done']);
-  t.deepEqual(read({ isWhole: false, isAgreed: false }), ['majority', 'all', 'lock', 'done']);
 });
 
 test('a linearizable read queries all replicas if an earlier process may have left an in-doubt write', (t) => {
