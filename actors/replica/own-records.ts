@@ -1,7 +1,7 @@
 /**
  * The single write path for a node's own records, as opposed to hints. It keeps all derived state
- * up to date: the read cache, the pending writes, the Merkle trees, the record count, the deleted
- * ranges for scans, and the candidates for tombstone garbage collection.
+ * up to date: the read cache, the pending writes, the Merkle trees, the record count, the summaries
+ * for counts, the deleted ranges for scans, and the candidates for tombstone garbage collection.
  *
  * Invariant: the node's own records change only here, so all derived state matches the store at the
  * end of each turn.
@@ -13,6 +13,7 @@ import type {
   RecordSummary,
   StoredRecord,
 } from '../../lib/core/store/partition-store.ts';
+import type { CountIndex } from './count-index.ts';
 import type { DeletedRanges } from './deleted-ranges.ts';
 import type { PendingWrites } from './pending-writes.ts';
 import type { RangeTrees } from './range-trees.ts';
@@ -26,6 +27,7 @@ interface OwnRecordsOptions {
   readonly pending: Pick<PendingWrites, 'onChange'>;
   readonly trees: Pick<RangeTrees, 'onChange'>;
   readonly count: Pick<RecordCount, 'onChange'>;
+  readonly countIndex: Pick<CountIndex, 'onChange'>;
   readonly search: Pick<TombstoneSearch, 'onChange'>;
   readonly deletedRanges: Pick<DeletedRanges, 'onChange'>;
 }
@@ -51,7 +53,8 @@ export class OwnRecords {
     after: Uint8Array | null,
     complete?: RecordSummary,
   ): boolean {
-    const { store, copies, pending, trees, count, search, deletedRanges } = this.options;
+    const { store, copies, pending, trees, count, countIndex, search, deletedRanges } =
+      this.options;
     const isDone = after === null ? store.remove(partition, key) : store.put(partition, key, after);
     if (!isDone) return false;
     // The cached record is invalidated now, so that no client reads it after the write is
@@ -60,6 +63,7 @@ export class OwnRecords {
     pending.onChange(key);
     trees.onChange(partition, key, before, after, complete);
     count.onChange(before, after, complete);
+    countIndex.onChange(partition, key, before, after);
     if (after === null) return true;
     deletedRanges.onChange(partition, key, after);
     search.onChange(partition, after);

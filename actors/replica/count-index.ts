@@ -1,0 +1,205 @@
+/**
+ * Counts a node's map items. A count leaves summaries of the key segments that it has read, and
+ * writes keep them up to date, so later counts read only the segments that they cover in part or in
+ * which an item has expired. The summaries exist only in memory.
+ *
+ * Invariants:
+ * 1. The segments of a partition are sorted, do not overlap, and match the store.
+ * 2. The segments stay within a size limit. At the limit, adjacent segments are merged, and if that
+ *    frees too little, all are discarded.
+ * 3. Each call reads a bounded number of outlines, and does not depend on the node's clock.
+ */
+import { keyAfter, type PartitionId, type RecordKey } from '../../lib/core/base/address.ts';
+import { firstIndexOf } from '../../lib/core/base/search.ts';
+import type { PartitionStore, StoredRecord } from '../../lib/core/store/partition-store.ts';
+import { CountSegment } from './count-segment.ts';
+
+export interface CountDigest {
+  readonly through: RecordKey | null;
+  readonly middle: RecordKey | null;
+  readonly count: number;
+  readonly high: number;
+  readonly low: number;
+}
+
+export interface CountedRange {
+  readonly partition: PartitionId;
+  readonly from: RecordKey;
+  readonly to: RecordKey;
+  /** The number of outlines to read. A count may need one more to find a key at which to stop. */
+  readonly countMax: number;
+  /** The reader's time, which decides which items have expired. */
+  readonly wallMs: number;
+}
+
+interface CountIndexLimits {
+  /** The number of records in a new segment. */
+  readonly segmentLength: number;
+  /** A range with fewer records gets no segment of its own. */
+  readonly segmentLengthMin: number;
+  readonly bytesMax: number;
+}
+
+/** The size limit is part of each node's fixed share of the memory budget. */
+const defaultLimits: CountIndexLimits = {
+  segmentLength: 256,
+  segmentLengthMin: 4,
+  bytesMax: 256 * 1024,
+};
+
+/** The approximate memory of a segment without the characters of its keys. */
+const SEGMENT_BYTES = 200;
+
+export class CountIndex {
+  private readonly store: Pick<PartitionStore, 'scanOutlines'>;
+  private readonly limits: CountIndexLimits;
+  private readonly partitions = new Map<PartitionId, CountSegment[]>();
+  private usedBytes = 0;
+
+  constructor(store: Pick<PartitionStore, 'scanOutlines'>, limits = defaultLimits) {
+    this.store = store;
+    this.limits = limits;
+  }
+
+  get bytes(): number {
+    return this.usedBytes;
+  }
+
+  onChange(
+    partition: PartitionId,
+    key: RecordKey,
+    before: StoredRecord,
+    after: StoredRecord,
+  ): void {
+    const segments = this.partitions.get(partition);
+    if (segments === undefined) return;
+    const index = indexAt(segments, key);
+    const segment = segments[index];
+    if (segment === undefined || key < segment.from) return;
+    if (!segment.change(key, before, after)) this.remove(segments, index);
+  }
+
+  /**
+   * Counts as much of a range as its limit allows. It stops before a segment with a record that is
+   * corrupt or has siblings.
+   * @returns `null` if such a record leaves nothing to report
+   */
+  read(range: CountedRange): CountDigest | null {
+    const total = new CountSegment(range.from, range.from);
+    const stops: RecordKey[] = [];
+    let through: RecordKey | null = null;
+    let leftCount = range.countMax;
+    while (total.to < range.to && (leftCount > 0 || through === null)) {
+      const known = this.find(range, total.to);
+      const part = known ?? this.readPart(range, total.to, Math.max(1, leftCount));
+      if (part === null) break;
+      if (known === null) leftCount -= part.recordCount;
+      total.append(part);
+      // A count can stop only at a bound that directly follows some key.
+      const canStop = part.to < range.to && part.to.endsWith('\0');
+      through = canStop ? (part.to.slice(0, -1) as RecordKey) : null;
+      if (through !== null) stops.push(through);
+    }
+    if (this.usedBytes > this.limits.bytesMax) this.shrink();
+    if (through === null && total.to < range.to) return null;
+    if (through !== null) stops.pop();
+    const middle = this.isLong(total) ? (stops[stops.length >> 1] ?? null) : null;
+    return { through, middle, count: total.count, high: total.high, low: total.low };
+  }
+
+  /**
+   * Returns the segment with which a count can continue at `start`, if there is one. It discards a
+   * segment that the count should replace.
+   */
+  private find(range: CountedRange, start: RecordKey): CountSegment | null {
+    const segments = this.partitions.get(range.partition) ?? [];
+    const index = indexAt(segments, start);
+    const segment = segments[index];
+    if (segment === undefined || start < segment.from) return null;
+    const isCovered = segment.from === start && segment.to <= range.to;
+    if (isCovered && segment.isValidAt(range.wallMs)) return segment;
+    // Shorter segments would serve the next count of this range, unless it has only one key.
+    const isTooLong = this.isLong(segment) && range.to !== keyAfter(range.from);
+    if (isCovered || isTooLong) this.remove(segments, index);
+    return null;
+  }
+
+  /** Reads from `start` to the next bound of a segment at most, and keeps the result if it is new. */
+  private readPart(range: CountedRange, start: RecordKey, countMax: number): CountSegment | null {
+    const segments = this.partitions.get(range.partition) ?? [];
+    const index = indexAt(segments, start);
+    const next = segments[index];
+    const isInside = next !== undefined && next.from <= start;
+    const bound = (isInside ? next.to : next?.from) ?? range.to;
+    const to = bound < range.to ? bound : range.to;
+    const part = this.summarize({ ...range, from: start, to, countMax });
+    if (part === null || isInside) return part;
+    const isEntireRange = start === range.from && part.to === range.to;
+    if (isEntireRange && part.recordCount < this.limits.segmentLengthMin) return part;
+    segments.splice(index, 0, part);
+    this.partitions.set(range.partition, segments);
+    this.usedBytes += bytesOf(part);
+    return part;
+  }
+
+  private isLong({ recordCount }: CountSegment): boolean {
+    return recordCount > 4 * this.limits.segmentLength;
+  }
+
+  /** Reads the first segment of a range. Returns `null` if a record is corrupt or has siblings. */
+  private summarize(range: CountedRange): CountSegment | null {
+    const { partition, from, to, wallMs } = range;
+    const countMax = Math.min(range.countMax, this.limits.segmentLength);
+    const entries = this.store.scanOutlines({
+      partitions: [partition],
+      from,
+      to,
+      order: 'ascending',
+      countMax,
+    });
+    const segment = new CountSegment(
+      from,
+      entries.length < countMax ? to : keyAfter(entries.at(-1)!.key),
+    );
+    return entries.every(({ key, record }) => segment.change(key, null, record, wallMs))
+      ? segment
+      : null;
+  }
+
+  private remove(segments: CountSegment[], index: number): void {
+    this.usedBytes -= bytesOf(segments.splice(index, 1)[0]!);
+  }
+
+  /** Merges short segments with their neighbors, until a quarter of the size limit is free. */
+  private shrink(): void {
+    const all = [...this.partitions.values()];
+    const recordCount = all.flat().reduce((sum, segment) => sum + segment.recordCount, 0);
+    for (let lengthMax = this.limits.segmentLength; ; lengthMax *= 2) {
+      for (const segments of all) this.merge(segments, lengthMax);
+      if (this.usedBytes <= 0.75 * this.limits.bytesMax) return;
+      if (lengthMax >= recordCount) break;
+    }
+    this.partitions.clear();
+    this.usedBytes = 0;
+  }
+
+  private merge(segments: CountSegment[], lengthMax: number): void {
+    for (let index = segments.length - 1; index > 0; index--) {
+      const first = segments[index - 1]!;
+      const second = segments[index]!;
+      if (first.recordCount + second.recordCount > lengthMax || !first.canAppend(second)) continue;
+      this.usedBytes += second.to.length - first.to.length;
+      first.append(second);
+      this.remove(segments, index);
+    }
+  }
+}
+
+/** Returns the index of the segment that contains `key`, or else of the first segment after it. */
+function indexAt(segments: readonly CountSegment[], key: RecordKey): number {
+  return firstIndexOf(segments, ({ to }) => to > key);
+}
+
+function bytesOf({ from, to }: CountSegment): number {
+  return SEGMENT_BYTES + from.length + to.length;
+}
