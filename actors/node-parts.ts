@@ -25,6 +25,7 @@ import { RejoinCheck } from './maintenance/rejoin-check.ts';
 import { Scrub } from './maintenance/scrub.ts';
 import { Admission } from './replica/admission.ts';
 import { CollectedRecords } from './replica/collected-records.ts';
+import { CountIndex } from './replica/count-index.ts';
 import { DeletedRanges } from './replica/deleted-ranges.ts';
 import { DotFloor } from './replica/dot-floor.ts';
 import { FailureDetector } from './replica/failure-detector.ts';
@@ -183,7 +184,7 @@ export class NodeParts {
     this.snapshot.restore();
 
     // Build the components that coordinate client requests.
-    const pages = new PageReader({ store, hints, deletedRanges });
+    const pages = new PageReader({ store, hints, deletedRanges, countIndex: parts.countIndex });
     this.readRepair = new ReadRepair(replica);
     this.coordinator = new Coordinator({
       self,
@@ -394,12 +395,14 @@ export function createReplicaParts(
   });
   const { siblingCountMax } = limits;
   const deletedRanges = new DeletedRanges(store);
+  const countIndex = new CountIndex(store);
   const records = new OwnRecords({
     pending,
     store,
     copies,
     trees,
     count,
+    countIndex,
     search,
     deletedRanges,
   });
@@ -425,6 +428,7 @@ export function createReplicaParts(
     hints,
     trees,
     count,
+    countIndex,
     search,
     deletedRanges,
     records,

@@ -11,18 +11,11 @@
  */
 import { keyAfter, type PartitionId, type RecordKey } from '../../lib/core/base/address.ts';
 import { firstIndexOf } from '../../lib/core/base/search.ts';
+import type { CountDigest } from '../../lib/core/protocol/messages.ts';
 import type { PartitionStore, StoredRecord } from '../../lib/core/store/partition-store.ts';
 import { CountSegment } from './count-segment.ts';
 
-export interface CountDigest {
-  readonly through: RecordKey | null;
-  readonly middle: RecordKey | null;
-  readonly count: number;
-  readonly high: number;
-  readonly low: number;
-}
-
-export interface CountedRange {
+interface CountedRange {
   readonly partition: PartitionId;
   readonly from: RecordKey;
   readonly to: RecordKey;

@@ -16,7 +16,7 @@
 import { keyAfter, type RecordKey } from '../../lib/core/base/address.ts';
 import { hasNoValue } from '../../lib/core/clock/item-tag.ts';
 import { withoutValues } from '../../lib/core/clock/version-set.ts';
-import type { PageDigest, PageRequest, RecordPage } from '../../lib/core/protocol/messages.ts';
+import type { CountDigest, PageRequest, RecordPage } from '../../lib/core/protocol/messages.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import {
   countLeadingDeleted,
@@ -36,6 +36,7 @@ import {
   type PartitionEntry,
   type StoredRecord,
 } from '../../lib/core/store/partition-store.ts';
+import type { CountIndex } from './count-index.ts';
 import {
   beginningAt,
   type DeletedRanges,
@@ -44,7 +45,6 @@ import {
   startOf,
 } from './deleted-ranges.ts';
 import type { HintTable } from './hint-table.ts';
-import { PageDigests } from './page-digests.ts';
 
 /** Hints are read with their values, so a page includes only a few of them. */
 const HINT_COUNT_MAX = 8;
@@ -55,18 +55,17 @@ interface PageReaderOptions {
   readonly store: PageSource;
   readonly hints: HintTable;
   readonly deletedRanges: DeletedRanges;
+  readonly countIndex: CountIndex;
 }
 
 /** Reads pages of everything that a node stores, including its hints. */
 export class PageReader {
-  private readonly digests: PageDigests;
   private readonly options: PageReaderOptions;
   private readonly hinted: PageSource;
 
   constructor(options: PageReaderOptions) {
     const { hints } = options;
     this.options = options;
-    this.digests = new PageDigests(options);
     const source: OutlineSource = {
       get: (partition, key) => entryOf(key, hints.read(partition, key)),
       entries: (partition, after, countMax, order) =>
@@ -86,8 +85,11 @@ export class PageReader {
   }
 
   /** Counts the items of one partition. Returns `null` if only a merge of the keys can count them. */
-  count({ partitions, from, to, countMax, wallMs }: PageRequest): PageDigest | null {
-    return this.digests.read({ partition: partitions[0]!, from, to, countMax, wallMs });
+  count({ partitions, from, to, countMax, wallMs }: PageRequest): CountDigest | null {
+    const { hints, countIndex } = this.options;
+    const partition = partitions[0]!;
+    if (hints.hasAny(partition)) return null;
+    return countIndex.read({ partition, from, to, countMax, wallMs });
   }
 
   /**

@@ -63,9 +63,9 @@ import {
 import { rejectionOfRequest } from '../../lib/core/protocol/rejections.ts';
 import type { MembershipView } from '../../lib/core/ring/membership.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
-import { firstSkippedValue, mergeReplicas, nearestEnd } from '../../lib/core/scan/merge-pages.ts';
+import { compareCounts } from '../../lib/core/scan/compare-counts.ts';
+import { firstSkippedValue, mergeReplicas } from '../../lib/core/scan/merge-pages.ts';
 import { areSameNodes } from '../../lib/core/scan/partition-groups.ts';
-import { isEqualDigest } from '../../lib/core/store/digest.ts';
 import type { Gap } from '../../lib/core/store/gaps.ts';
 import { mayMissSoleReplicas } from './excluded-disk-reads.ts';
 import { unqueriedOwners } from './node-selection.ts';
@@ -88,8 +88,8 @@ interface ScanRequest {
   passesDeleted: boolean;
   /** True if the other nodes send digests in place of large values. */
   usesDigests: boolean;
-  /** The last key of a count that was shortened to the range that all nodes can cover. */
-  countedThrough: RecordKey | null;
+  /** The last key of each shorter range with which a count was retried. */
+  readonly countEnds: RecordKey[];
   readonly client: ActorAddress;
   readonly message: ClientScan;
   readonly startedMs: number;
@@ -134,6 +134,9 @@ const EMPTY_REPLY = {
   mustSplit: false,
   count: 0,
 } as const;
+
+/** Each retry of a count takes a round trip, and all of them share one deadline. */
+const COUNT_RETRIES_MAX = 3;
 
 export class ScanCoordinator {
   private readonly shared: RequestServices;
@@ -180,7 +183,7 @@ export class ScanCoordinator {
       wanted,
       passesDeleted: true,
       usesDigests: wanted.content === 'values',
-      countedThrough: null,
+      countEnds: [],
       client,
       message,
       startedMs: context.nowMs,
@@ -342,29 +345,21 @@ export class ScanCoordinator {
   }
 
   /**
-   * Restarts a count unless all nodes have counted the same keys. If they have stopped at different keys,
-   * they count again up to the nearest one. If they still differ, they send their keys.
+   * Restarts a count unless all nodes have counted the same keys. They count a shorter range if
+   * that may help, and otherwise send their keys.
    * @returns `false` if the scan was not restarted
    */
   private restartForCount(context: Context, scan: ScanRequest): boolean {
-    const { pages, wanted, countedThrough } = scan;
+    const { pages, wanted } = scan;
     if (wanted.content !== 'count') return false;
-    const digests = pages.flatMap(({ digest }) => digest ?? []);
-    if (digests.length === pages.length) {
-      const first = digests[0]!;
-      const end = nearestEnd(digests, 'ascending') ?? countedThrough;
-      const isSameRange = digests.every(({ through }) => (through ?? countedThrough) === end);
-      const isAgreed = digests.every(
-        (other) => other.count === first.count && isEqualDigest(other, first),
-      );
-      context.probe.sometimes('coordinator: the replicas agree on a count', isAgreed);
-      if (isSameRange && isAgreed) return false;
-      if (!isSameRange && countedThrough === null) {
-        scan.countedThrough = end;
-        scan.wanted = { ...wanted, to: keyAfter(end!) };
-        this.restart(context, scan);
-        return true;
-      }
+    const { isAgreed, retryThrough } = compareCounts(pages.map(({ digest }) => digest));
+    context.probe.sometimes('coordinator: the replicas agree on a count', isAgreed);
+    if (isAgreed) return false;
+    if (retryThrough !== null && scan.countEnds.length < COUNT_RETRIES_MAX) {
+      scan.countEnds.push(retryThrough);
+      scan.wanted = { ...wanted, to: keyAfter(retryThrough) };
+      this.restart(context, scan);
+      return true;
     }
     context.probe.sometimes('coordinator: a count merges the keys', true);
     this.restartWithoutDigests(context, scan);
@@ -539,7 +534,8 @@ export class ScanCoordinator {
     const isRead = status === 'read';
     const digest = isRead ? pages[0]!.digest : null;
     let page: RecordPage = isRead ? mergeReplicas(pages, message.wanted.order) : emptyPage;
-    if (digest !== null) page = { ...page, through: digest.through ?? scan.countedThrough };
+    if (digest !== null)
+      page = { ...page, through: digest.through ?? scan.countEnds.at(-1) ?? null };
     if (unreliable.length > 0) {
       const checked = withoutUnreliable(page, unreliable, message.wanted);
       page = checked.page;

@@ -326,22 +326,6 @@ function* liveRecords(
   }
 }
 
-/**
- * Returns the partitions of a scan, each with its lower bound. Only one partition (`home`) can
- * contain the key `from`. The others start at the next key, which is less work for their stores.
- */
-export function partitionStarts(
-  ring: Ring,
-  { from, home = partitionOf(ring, from), isHomeOnly = false }: Omit<Scan, 'keysOnly'>,
-): { partition: PartitionId; from: RecordKey }[] {
-  if (isHomeOnly) return [{ partition: home, from }];
-  const afterFirst = keyAfter(from);
-  return Array.from({ length: ring.partitionCount }, (_, index) => ({
-    partition: index as PartitionId,
-    from: index === home ? from : afterFirst,
-  }));
-}
-
 /** Returns the request that counts a slice of a map's items, without those expired at `wallMs`. */
 export function countRequest(
   {

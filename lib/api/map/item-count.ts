@@ -7,7 +7,8 @@
 import { keyAfter, type PartitionId, type RecordKey } from '../../core/base/address.ts';
 import { inParallel } from '../../core/base/parallel.ts';
 import { expiryOfRecord, SiblingCursor } from '../../core/clock/sibling-cursor.ts';
-import { countRequest, partitionStarts } from '../bucket/scan.ts';
+import { partitionOf } from '../../core/ring/ring.ts';
+import { countRequest } from '../bucket/scan.ts';
 import type { RequestSettings } from '../client/client.ts';
 import { currentItem } from './item.ts';
 import type { ItemScan } from './item-reads.ts';
@@ -15,7 +16,8 @@ import { type ItemScanEnvironment, readListedItem, scanItemBatches } from './ite
 
 /**
  * The first slices are small and concurrent, so a small map takes one round trip. Few of the larger
- * slices are in flight at a time, because other requests wait behind them.
+ * slices are in flight at a time, because other requests wait behind them. `countMax` limits the keys
+ * that a node reads, so a slice that the nodes have summarized can be much longer.
  */
 const FIRST_SLICES = { countMax: 64, parallelCount: 64 };
 const LATER_SLICES = { countMax: 1024, parallelCount: 4 };
@@ -58,7 +60,10 @@ export async function countItems(
     cursor.from = page.through === null ? null : keyAfter(page.through);
   }
 
-  const cursors: Cursor[] = partitionStarts(ring, scan);
+  const partitions = scan.isHomeOnly
+    ? [scan.home ?? partitionOf(ring, scan.from)]
+    : Array.from({ length: ring.partitionCount }, (_, index) => index as PartitionId);
+  const cursors: Cursor[] = partitions.map((partition) => ({ partition, from: scan.from }));
   if (cursors.length > 1) {
     await inParallel(cursors, FIRST_SLICES.parallelCount, (cursor) =>
       countSlice(cursor, FIRST_SLICES.countMax),

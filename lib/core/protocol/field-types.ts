@@ -389,10 +389,12 @@ export const pageRequest = structOf((from) => ({
 }));
 
 /** The number and the combined digest of the keys that a node has counted. */
-export type PageDigest = TypeOf<typeof pageDigest>;
-export const pageDigest = structOf((from) => ({
-  /** The last key that the page covers, or `null` if it reaches the end of the requested range. */
+export type CountDigest = TypeOf<typeof countDigest>;
+export const countDigest = structOf((from) => ({
+  /** The last key that the count covers, or `null` if it reaches the end of the requested range. */
   through: from.read(optionalKey),
+  /** A key that divides the counted range, or `null` if the range is short enough to be listed. */
+  middle: from.read(optionalKey),
   count: from.read(varint),
   high: from.read(digestHalf),
   low: from.read(digestHalf),

@@ -27,10 +27,10 @@ export * from './client-messages.ts';
 export * from './direct-messages.ts';
 export {
   type CollectionEpoch,
+  type CountDigest,
   emptyPage,
   type LossReport,
   type PageContent,
-  type PageDigest,
   type PageOf,
   type PageRequest,
   type RecordPage,

@@ -5,6 +5,7 @@ import type { KeyHash } from '../base/hash.ts';
 import {
   type CollectionEpoch,
   collectionEpoch,
+  countDigest,
   flag,
   idOfReplicaPut,
   idOfRequest,
@@ -16,7 +17,6 @@ import {
   optionalKey,
   optionalLossReport,
   optionalProgress,
-  pageDigest,
   pageRequest,
   recordPage,
   varint,
@@ -414,7 +414,7 @@ export function statusOfWrite(
 }
 
 const scanEpochs = listOf(collectionEpoch, 1, 8);
-const optionalPageDigest = optional(pageDigest);
+const optionalCountDigest = optional(countDigest);
 
 /** A request to a replica node for a page of its records. The reply is {@link ReplicaScanReply}. */
 export type ReplicaScan = MessageOf<typeof replicaScan>;
@@ -452,7 +452,7 @@ export const replicaScanReply = message('replica', 'coordinator', 'data', (from)
   begin: from.read(optionalKey),
   page: from.read(recordPage),
   /** The result of a count, or `null` if only a merge of the keys can count them. */
-  digest: from.read(optionalPageDigest),
+  digest: from.read(optionalCountDigest),
   load: from.read(nodeLoad),
   /** Each partition's tombstone GC epoch at the replica node at the time of the read. */
   epochs: from.read(scanEpochs),

@@ -64,13 +64,41 @@ export const listingMutants: readonly Mutant[] = [
     seedCountMax: 400,
   },
   {
+    id: 'count-summary-misses-a-write',
+    bug: 'a write does not update the summary of its segment, so a repeated count is stale',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/replica/own-records.ts',
+        replace: '    countIndex.onChange(partition, key, before, after);\n',
+        by: '',
+      },
+    ],
+    test: { file: 'test/sim/repeated-counts.test.ts', title: 'a repeated count reads no keys' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'count-summary-ignores-clock-steps',
+    bug: 'a summary omits its expired items even after the clock has been set back',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/replica/count-segment.ts',
+        replace: 'this.validFromMs <= wallMs && ',
+        by: '',
+      },
+    ],
+    test: { file: 'test/unit/replica/count-index.test.ts', title: 'counts match a model' },
+    seedCountMax: 0,
+  },
+  {
     id: 'scan-confirms-any-digest',
     bug: 'a coordinator accepts its own count although another replica differs',
     checkers: ['I19', 'I8'],
     changes: [
       {
         file: 'actors/request/scan-coordinator.ts',
-        replace: 'if (isSameRange && isAgreed) return false;',
+        replace: 'if (isAgreed) return false;',
         by: 'return false;',
       },
     ],

@@ -482,7 +482,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       page: scanPage,
       digest: fc.option(
         fc.record(
-          { through: fc.option(key), count, high: fc.nat(), low: fc.nat() },
+          { through: fc.option(key), middle: fc.option(key), count, high: fc.nat(), low: fc.nat() },
           { noNullPrototype: true },
         ),
       ),

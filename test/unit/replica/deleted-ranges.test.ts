@@ -1,5 +1,6 @@
 /** Tests scans that skip ranges of tombstones, compared with the full contents of the store. */
 import test from 'ava';
+import { CountIndex } from '../../../actors/replica/count-index.ts';
 import { DeletedRanges } from '../../../actors/replica/deleted-ranges.ts';
 import type { HintTable } from '../../../actors/replica/hint-table.ts';
 import { PageReader } from '../../../actors/replica/page-reader.ts';
@@ -47,6 +48,7 @@ class Machine {
       },
       hints: { hasAny: () => false } as unknown as HintTable,
       deletedRanges,
+      countIndex: new CountIndex(store),
     });
   }
 
