@@ -554,7 +554,7 @@ export class ClusterMap<T> {
   async count(options: ClearOptions | IndexQuery = noOptions): Promise<number> {
     if (!isQuery(options)) return await this.reads.count(options);
     let count = 0;
-    for await (const _ of this.keys(options)) count++;
+    for await (const batch of this.queried(options)) for (const _ of batch) count++;
     return count;
   }
 

@@ -30,15 +30,19 @@ function* mapValues<Value, Result>(
   for (const value of values) yield convert(value);
 }
 
-/** Regroups a stream into arrays of `count` values. The last array may be shorter. */
+/**
+ * Regroups a stream into arrays of `count` values. The last array may be shorter.
+ *
+ * @param count A number, or a function that returns the size of the next array.
+ */
 export async function* regroup<Value>(
   batches: Batches<Value>,
-  count: number,
+  count: number | (() => number),
 ): AsyncGenerator<Value[], void, void> {
   let group: Value[] = [];
   for await (const batch of batches) {
     for (const value of batch) {
-      if (group.push(value) < count) continue;
+      if (group.push(value) < (typeof count === 'number' ? count : count())) continue;
       yield group;
       group = [];
     }

@@ -76,6 +76,10 @@ interface Entry {
 /** The number of items that are read or written concurrently. */
 const PARALLEL_COUNT = 64;
 
+/** A query reads more items at a time if the previous ones were small, which saves round trips. */
+const SMALL_ITEM_COUNT = 256;
+const SMALL_ITEM_BYTES = 4096;
+
 /** The backfills in progress, by map name. All map objects of a cluster or client share them. */
 const backfills = new WeakMap<IndexAccess, Map<string, Promise<void>>>();
 
@@ -338,18 +342,24 @@ export async function* scanIndex(
     return false;
   };
   let { from, to, limit } = scan;
+  let readCount = PARALLEL_COUNT;
   while (limit > 0) {
     let [foundCount, entryCount] = [0, 0];
     // `home` is the only partition in which the scan looks for its first key, `from`. That key
     // changes with each iteration, so `home` is recomputed.
     const home = map.partitionOfEntry(index, from);
     const found = reader.keys({ ...scan, from, to, limit, home });
-    for await (const part of regroup(found, PARALLEL_COUNT)) {
+    for await (const part of regroup(found, () => readCount)) {
       const entries = part.map(entryOf);
       const locations = entries.map(({ location }) => location);
       const items = await reader.readMany(locations, null);
+      const areSmall = items.every(
+        ({ value }) => value !== null && value.length <= SMALL_ITEM_BYTES,
+      );
+      readCount = areSmall ? SMALL_ITEM_COUNT : PARALLEL_COUNT;
       const batch: IndexedRecord[] = [];
-      for (const [at, entry] of entries.entries()) {
+      for (let at = 0; at < entries.length; at++) {
+        const entry = entries[at]!;
         const item = items[at]!;
         if (!isRight(entry, item)) continue;
         batch.push({

@@ -23,6 +23,7 @@ import { typeName } from '../../../core/errors.ts';
 export type IndexedValue = null | boolean | number | bigint | Date | string | Uint8Array;
 
 const view = new DataView(new ArrayBuffer(8));
+const viewBytes = new Uint8Array(view.buffer);
 
 /**
  * The length byte of a bigint is this value plus its length, or minus its length if it is negative.
@@ -59,7 +60,7 @@ function numberBytes(value: number): string {
     view.setUint32(0, ~high);
     view.setUint32(4, ~view.getUint32(4));
   } else view.setUint32(0, high ^ 0x8000_0000);
-  return binaryStringOf(new Uint8Array(view.buffer));
+  return binaryStringOf(viewBytes);
 }
 
 function orderedBigint(value: bigint): string | null {
