@@ -92,18 +92,6 @@ interface ClientOptions {
   readonly forcesDirectWrite?: () => boolean;
 }
 
-/**
- * The client yields to the event loop after this many reads from the shared-memory cache, which
- * together take 1 to 2 ms.
- */
-const DIRECT_COUNT_MAX = 256;
-
-/** Further gets go to coordinators, where the send window limits them. */
-const BATCHED_COUNT_MAX = 4096;
-
-/** A shorter timeout leaves no time to notice a silent node and then ask a coordinator. */
-const BATCHED_TIMEOUT_MS_MIN = 100;
-
 /** The internal client that routes requests to coordinator nodes and tracks their responses. */
 export class Client {
   /** Buckets and maps add to these counts, because one of their reads can take several requests. */
@@ -115,19 +103,13 @@ export class Client {
   private readonly sender: RequestSender;
   private readonly gets: DirectGets;
   private isClosed = false;
-  /** The reader of the shared-memory cache, or `null` if the host has no such cache. */
-  private direct: DirectReads | null;
-  /** The number of reads from the shared-memory cache in this iteration of the event loop. */
-  private directCount = 0;
   /** The encoded membership state that the client last received from a node. */
   private heardState: Uint8Array | null = null;
 
   constructor(options: ClientOptions) {
     this.options = options;
-    this.direct = options.direct ?? null;
     const { address, ring, random, link, limits, onEnded = ignoreEnd } = options;
     this.nodes = new NodeSelector({ ring, random, link });
-    this.nodes.health.gate = this.direct?.gate ?? null;
     this.shortcuts = new ReadShortcuts(this.nodes);
     const firstId = 1 + random.int(2 ** 20) * 2 ** 32;
     const { nodes } = this;
@@ -144,7 +126,19 @@ export class Client {
       forcesDirectWrite: options.forcesDirectWrite,
     });
     this.sender = this.requests.sender;
-    this.gets = new DirectGets({ link, nodes, sender: this.sender, firstId, probe, onEnded });
+    const { requests, sender, shortcuts } = this;
+    this.gets = new DirectGets({
+      link,
+      nodes,
+      requests,
+      sender,
+      shortcuts,
+      limits,
+      firstId,
+      probe,
+      onEnded,
+    });
+    this.useMemory(options.direct ?? null);
   }
 
   /**
@@ -190,7 +184,11 @@ export class Client {
   /** Completes a failover by switching to the new host, which runs the same nodes. */
   moveTo(address: ActorAddress, direct: DirectReads | null): void {
     this.sender.address = address;
-    this.direct = direct;
+    this.useMemory(direct);
+  }
+
+  private useMemory(direct: DirectReads | null): void {
+    this.gets.caches = direct;
     this.nodes.health.gate = direct?.gate ?? null;
   }
 
@@ -203,12 +201,12 @@ export class Client {
    * client shares no memory with the nodes.
    */
   get collectedExpiryMs(): number {
-    return this.direct?.collectedExpiryMs ?? 0;
+    return this.gets.caches?.collectedExpiryMs ?? 0;
   }
 
   /** Like {@link collectedExpiryMs}, for the values that were collected since the previous call. */
   takeCollectedExpiryMs(): number {
-    return this.direct?.takeCollectedExpiryMs() ?? 0;
+    return this.gets.caches?.takeCollectedExpiryMs() ?? 0;
   }
 
   /** The number of times that any node has gone down. */
@@ -262,22 +260,8 @@ export class Client {
     onDone: (result: GetResult) => void,
     onFailed: (error: RingletError) => void,
   ): void {
-    const found = fanout === 'quorum' ? this.readDirectly(partition, key, settings) : null;
-    if (found !== null) return this.endDirectly(found, onDone);
-    const coordinate = (left: RequestSettings): void => {
-      this.requests.open(new GetRequest(partition, key, fanout, left, onDone, onFailed));
-    };
-    const mayBatch = fanout === 'quorum' && this.mayBatch(settings);
-    const readers = mayBatch ? this.directReaders(partition, settings) : null;
-    if (readers === null) coordinate(settings);
-    else this.gets.readQuorum(partition, key, readers, settings, onDone, coordinate);
-  }
-
-  private mayBatch({ isBatched, timeoutMs }: RequestSettings): boolean {
-    if (isBatched !== true || timeoutMs < BATCHED_TIMEOUT_MS_MIN) return false;
-    // Only coordinators balance the load of nodes with a modeled capacity.
-    if (this.sender.directWrites.isMetered) return false;
-    return this.pendingCount < Math.min(BATCHED_COUNT_MAX, this.options.limits.clientCountMax);
+    if (fanout === 'all' || !this.gets.start(partition, key, settings, onDone, onFailed))
+      this.requests.open(new GetRequest(partition, key, fanout, settings, onDone, onFailed));
   }
 
   /**
@@ -296,8 +280,7 @@ export class Client {
     settings: RequestSettings,
     onDone: (records: (Uint8Array | undefined)[]) => void,
   ): void {
-    if (this.isClosed || settings.signal?.aborted === true) onDone(values.map(() => undefined));
-    else this.gets.readListed(values, settings, onDone);
+    this.gets.readListed(values, settings, onDone);
   }
 
   /**
@@ -315,7 +298,7 @@ export class Client {
     if (this.mayRecall(partition, settings)) {
       this.options.onEnded?.('get', 0, false, NOT_SENT, null);
       this.sender.tracer?.onCachedRead(recordKey);
-      this.endDirectly(true, onDone);
+      this.gets.deliverCached(true, onDone);
     } else onDone(false);
   }
 
@@ -326,56 +309,9 @@ export class Client {
 
   /** Returns R replica nodes that a read may query itself, or `null` if it needs a coordinator. */
   directReaders(partition: PartitionId, settings: RequestSettings): readonly ActorAddress[] | null {
-    if (!this.mayReadReplicas || settings.reader !== undefined) return null;
+    if (!this.gets.mayReadReplicas || settings.reader !== undefined) return null;
     return this.shortcuts.selectReaders(partition, settings, this.options.link.nowMs());
   }
-
-  /** False while a trace or an observer of the links must see the messages of each quorum read. */
-  private get mayReadReplicas(): boolean {
-    return !this.isClosed && this.direct?.isObserved === false && this.sender.tracer === null;
-  }
-
-  /** Reads from the shared-memory cache. Returns `null` if the read must go to a coordinator. */
-  private readDirectly(
-    partition: PartitionId,
-    key: RecordKey,
-    settings: RequestSettings,
-  ): GetResult | null {
-    const owners = this.mayReadReplicas ? this.shortcuts.replicasOf(partition, settings) : null;
-    if (owners === null) return null;
-    const { replication, reader } = settings;
-    // A single replica may still cache the predecessor of a deferred write. A message to it arrives
-    // after that write.
-    if (reader !== undefined && this.sender.directWrites.pendingCount > 0) return null;
-    const { link, onEnded } = this.options;
-    const beganMs = link.nowMs();
-    const disks = replication.strict ? this.nodes.disks : null;
-    const r = this.shortcuts.quorumOf(partition, settings);
-    const found = this.direct!.read(partition, key, owners, r, disks);
-    if (found === null) return null;
-    onEnded?.('get', link.nowMs() - beganMs, false, NOT_SENT, null);
-    return {
-      record: found.record,
-      preferred: found.owner,
-      isWhole: true,
-      isAgreed: true,
-      isCached: true,
-    };
-  }
-
-  /**
-   * Delivers the result of a read that needed no message. After {@link DIRECT_COUNT_MAX} such
-   * reads, it yields to the event loop first, so that a loop of reads cannot starve other work.
-   */
-  private endDirectly<Result>(found: Result, onDone: (result: Result) => void): void {
-    if (this.directCount++ === 0) this.options.link.inNextRound(this.resetDirectCount);
-    if (this.directCount <= DIRECT_COUNT_MAX) onDone(found);
-    else this.options.link.inNextRound(() => onDone(found));
-  }
-
-  private readonly resetDirectCount = (): void => {
-    this.directCount = 0;
-  };
 
   /**
    * Writes a value to W nodes. A `null` value writes a tombstone.
@@ -588,8 +524,7 @@ export class Client {
 
   close(): void {
     this.isClosed = true;
-    // The abandoned gets become ordinary requests, which then fail as interrupted.
-    this.gets.batches.abandonAll();
+    this.gets.close();
     this.requests.close();
   }
 }

@@ -1,10 +1,9 @@
 /**
- * Direct reads: the caller's thread reads records from the nodes' shared-memory read caches,
+ * Reads records for direct gets (`direct-gets.ts`) from the nodes' shared-memory read caches,
  * without sending a message.
  *
  * A direct read succeeds only if R replica nodes have cached the same digest for the key, and one
- * of them has also cached the record. It therefore never needs a merge or read repair. Otherwise,
- * the client sends the read to a coordinator.
+ * of them has also cached the record. It therefore never needs a merge or read repair.
  *
  * The result is as fresh as a quorum read, because a node evicts a cached record before it stores a
  * new version, and an acknowledged write is on W replicas. `read-shortcuts.ts` decides when that
@@ -58,7 +57,7 @@ export class DirectReads {
   }
 
   /**
-   * Reads a record from the caches. Returns `null` if the read must go to a coordinator.
+   * Reads a record from the caches. Returns `null` if the read needs messages.
    *
    * @param needed The number of replica nodes that must have cached the same digest (R).
    * @param disks If given, a quorum of several replicas must span more than one disk.
