@@ -107,6 +107,8 @@ export class DirectGets {
     const { requests, sender, limits } = this.options;
     // A single get prefers a coordinator, which hedges sooner and samples reads for read repair.
     if (isBatched !== true || reader !== undefined) return false;
+    // A batch bypasses the send window, so it would overtake queued writes.
+    if (requests.queue.next !== null) return false;
     // Only coordinators balance the load of nodes with a modeled capacity.
     if (sender.directWrites.isMetered || timeoutMs < BATCHED_TIMEOUT_MS_MIN) return false;
     const countMax = Math.min(BATCHED_COUNT_MAX, limits.clientCountMax);
