@@ -42,6 +42,12 @@ const PAGE_COUNT_MAX = 256;
 const KEY_COUNT_MAX = 16_384;
 
 /**
+ * From this many keys for each partition, a scan reads the partitions separately. Each one then fills a
+ * page by itself, and the nodes need not read ahead in order to merge them.
+ */
+const SEPARATE_COUNT_MIN = 64;
+
+/**
  * The total size in bytes of one page from every cursor. The partitions share this budget equally. Each
  * page still gets at least {@link PAGE_BYTES_MIN}, because a smaller page is not worth a message.
  */
@@ -125,13 +131,15 @@ export class ScanReader {
     const isNearLimit = round === 1 && bufferedCount >= neededCount;
     // A scan that needs many more pages may be passing expired values, each of which would be fetched.
     if (this.content === 'inline-values' && round > 0 && !isNearLimit) this.content = 'values';
+    const isBulk = this.keyCount >= SEPARATE_COUNT_MIN * this.partitionCount;
+    if (isBulk && round > 0 && !isNearLimit) this.split(this.cursors);
     const isLow = ({ isComplete, found, partitions }: Cursor) =>
       !isComplete && found.length <= (isNearLimit ? 0 : this.countMaxOf(partitions) / 2);
     const isDirect = round === 0 && this.mayReadDirectly;
     const budget = new TimeoutBudget(this.time, this.settings);
     const low = isDirect ? await this.fillDirectly(budget.first) : this.cursors.filter(isLow);
-    const split = await this.fill(low, isDirect ? budget.rest() : this.settings);
-    if (split.length > 0) await this.fill(split, budget.rest());
+    const rejected = await this.fill(low, isDirect ? budget.rest() : this.settings);
+    if (rejected.length > 0) await this.fill(this.split(rejected), budget.rest());
     this.keyCount = Math.min(KEY_COUNT_MAX, 2 * Math.max(this.keyCount, PAGE_COUNT_MIN));
     const isSorted = this.cursors.length === 1;
     const taken = this.take();
@@ -172,18 +180,28 @@ export class ScanReader {
     return unread;
   }
 
-  /** Reads pages through coordinators, and returns the new cursors of the groups that were split. */
+  /** Reads pages through coordinators, and returns the cursors that must be split first. */
   private async fill(cursors: readonly Cursor[], settings: RequestSettings): Promise<Cursor[]> {
-    const split: Cursor[] = [];
+    const rejected: Cursor[] = [];
     await inParallel(cursors, PARALLEL_COUNT, async (cursor) => {
-      const { partitions, from, to } = cursor;
-      const result = await this.client.scan(this.requestOf(partitions, cursor), settings);
-      if (!result.mustSplit) return this.add(cursor, result);
-      cursor.isComplete = true;
-      for (const partition of partitions) split.push(createCursor([partition], from, to));
+      const result = await this.client.scan(this.requestOf(cursor.partitions, cursor), settings);
+      if (result.mustSplit) rejected.push(cursor);
+      else this.add(cursor, result);
     });
-    this.cursors = this.cursors.concat(split);
-    return split;
+    return rejected;
+  }
+
+  /** Moves the unread ranges of groups to a new cursor for each partition, and returns those cursors. */
+  private split(cursors: readonly Cursor[]): Cursor[] {
+    const added: Cursor[] = [];
+    for (const cursor of cursors) {
+      const { partitions, from, to, isComplete } = cursor;
+      if (isComplete || partitions.length === 1) continue;
+      cursor.isComplete = true;
+      for (const partition of partitions) added.push(createCursor([partition], from, to));
+    }
+    this.cursors = this.cursors.concat(added);
+    return added;
   }
 
   private requestOf(partitions: PartitionGroup, { from, to }: Cursor): PageRequest {
