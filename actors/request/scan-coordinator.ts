@@ -8,6 +8,7 @@
  *        ├─ a node knows a later GC epoch: queries the nodes again
  *        ├─ a node has a value where another skipped tombstones: rescans from there in full
  *        ├─ the nodes' counts differ: counts a shorter range, or merges the keys
+ *        ├─ a digest differs from the coordinator's record: rescans with all values
  *        ├─ a data loss or ring change separates the partitions: tells the client to split them
  *        └─ the deadline passes ──> fails
  *
@@ -66,6 +67,7 @@ import type { Context } from '../../lib/core/runtime/actor.ts';
 import { compareCounts } from '../../lib/core/scan/compare-counts.ts';
 import { firstSkippedValue, mergeReplicas } from '../../lib/core/scan/merge-pages.ts';
 import { areSameNodes } from '../../lib/core/scan/partition-groups.ts';
+import { isDeferred } from '../../lib/core/store/deferred-records.ts';
 import type { Gap } from '../../lib/core/store/gaps.ts';
 import { mayMissSoleReplicas } from './excluded-disk-reads.ts';
 import { unqueriedOwners } from './node-selection.ts';
@@ -296,9 +298,8 @@ export class ScanCoordinator {
     if (unreliable.length > 0) {
       this.queryRemaining(context, scan);
       if (scan.tally.outstanding > 0) return;
-      // A count does not list its keys, and a get may be unable to resolve a digest in a gap.
-      if (scan.wanted.content === 'count' || scan.usesDigests)
-        return this.restartWithoutDigests(context, scan);
+      // A count does not list its keys.
+      if (scan.wanted.content === 'count') return this.restartWithoutDigests(context, scan);
     }
     this.finish(context, scan, 'read', unreliable);
   }
@@ -536,6 +537,10 @@ export class ScanCoordinator {
     let page: RecordPage = isRead ? mergeReplicas(pages, message.wanted.order) : emptyPage;
     if (digest !== null)
       page = { ...page, through: digest.through ?? scan.countEnds.at(-1) ?? null };
+    if (scan.usesDigests && page.records.some(isDeferred)) {
+      context.probe.sometimes('coordinator: the digests of a page differ', true);
+      return this.restartWithoutDigests(context, scan);
+    }
     if (unreliable.length > 0) {
       const checked = withoutUnreliable(page, unreliable, message.wanted);
       page = checked.page;

@@ -15,7 +15,6 @@ import {
 } from '../../core/base/address.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
 import type { PageRequest } from '../../core/protocol/messages.ts';
-import { isDeferred } from '../../core/store/deferred-records.ts';
 import { keyAfterPrefix } from '../bucket/scan.ts';
 import type { Client, ScanResult } from '../client/client.ts';
 import { findItem } from './item.ts';
@@ -83,8 +82,7 @@ export class IntentRecords {
       );
       for (const [index, key] of page.keys.entries()) {
         const record = page.records[index]!;
-        const isLeft =
-          record === null || isDeferred(record) || findItem(record, false).value !== null;
+        const isLeft = record === null || findItem(record, false).value !== null;
         if (!isLeft || key === SEQUENCE_KEY) continue;
         (key.startsWith(INDEXED_PREFIX) ? indexed : intents).push(this.locationOf(key));
       }

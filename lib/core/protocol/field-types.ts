@@ -351,7 +351,7 @@ const keyOrder: FieldType<KeyOrder> = oneOf(...keyOrders);
 
 /**
  * What a scan returns:
- * - `values`: complete records. A record may be deferred if its replicas differ.
+ * - `values`: complete records.
  * - `keys`: records without their values (`withoutValues` in `lib/core/clock/version-set.ts`).
  * - `inline-values`: the records that are stored with their keys. The others are deferred
  *   (`lib/core/store/deferred-records.ts`).
