@@ -8,7 +8,7 @@ import { listOf } from '../helpers/runner/list-of.ts';
 import { seed } from '../helpers/runner/seed.ts';
 
 const NEVER_MS = 1_000_000;
-const keys = Array.from({ length: 200 }, (_, index) => `k${1000 + index}`);
+const keys = Array.from({ length: 320 }, (_, index) => `k${1000 + index}`);
 
 async function open(nodes: number, readsDirectly: boolean) {
   const background = { collectMs: NEVER_MS, antiEntropyMs: NEVER_MS };
