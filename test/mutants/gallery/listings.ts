@@ -190,7 +190,7 @@ export const listingMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/api/client/direct-gets.ts',
+        file: 'lib/api/client/replica-comparison.ts',
         replace: 'agreed !== null && !isSameRecord(key, agreed, result)',
         by: 'false',
       },
