@@ -6,7 +6,7 @@
  * Invariants:
  * 1. The segments of a partition are sorted, do not overlap, and match the store.
  * 2. The segments stay within a size limit. At the limit, adjacent segments are merged, and if that
- *    frees too little, all are discarded.
+ *    frees too little, the shortest are discarded.
  * 3. Each call reads a bounded number of outlines, and does not depend on the node's clock.
  */
 import { keyAfter, type PartitionId, type RecordKey } from '../../lib/core/base/address.ts';
@@ -28,15 +28,12 @@ interface CountedRange {
 interface CountIndexLimits {
   /** The number of records in a new segment. */
   readonly segmentLength: number;
-  /** A range with fewer records gets no segment of its own. */
-  readonly segmentLengthMin: number;
   readonly bytesMax: number;
 }
 
 /** The size limit is part of each node's fixed share of the memory budget. */
 const defaultLimits: CountIndexLimits = {
   segmentLength: 256,
-  segmentLengthMin: 4,
   bytesMax: 256 * 1024,
 };
 
@@ -111,8 +108,8 @@ export class CountIndex {
     if (segment === undefined || start < segment.from) return null;
     const isCovered = segment.from === start && segment.to <= range.to;
     if (isCovered && segment.isValidAt(range.wallMs)) return segment;
-    // Shorter segments would serve the next count of this range, unless it has only one key.
-    const isTooLong = this.isLong(segment) && range.to !== keyAfter(range.from);
+    // Shorter segments would serve the next count of this range.
+    const isTooLong = this.isLong(segment) && !isLookup(range);
     if (isCovered || isTooLong) this.remove(segments, index);
     return null;
   }
@@ -126,9 +123,7 @@ export class CountIndex {
     const bound = (isInside ? next.to : next?.from) ?? range.to;
     const to = bound < range.to ? bound : range.to;
     const part = this.summarize({ ...range, from: start, to, countMax });
-    if (part === null || isInside) return part;
-    const isEntireRange = start === range.from && part.to === range.to;
-    if (isEntireRange && part.recordCount < this.limits.segmentLengthMin) return part;
+    if (part === null || isInside || isLookup(range)) return part;
     segments.splice(index, 0, part);
     this.partitions.set(range.partition, segments);
     this.usedBytes += bytesOf(part);
@@ -163,17 +158,17 @@ export class CountIndex {
     this.usedBytes -= bytesOf(segments.splice(index, 1)[0]!);
   }
 
-  /** Merges short segments with their neighbors, until a quarter of the size limit is free. */
+  /** Merges and discards ever longer segments, until a quarter of the size limit is free. */
   private shrink(): void {
-    const all = [...this.partitions.values()];
-    const recordCount = all.flat().reduce((sum, segment) => sum + segment.recordCount, 0);
-    for (let lengthMax = this.limits.segmentLength; ; lengthMax *= 2) {
-      for (const segments of all) this.merge(segments, lengthMax);
-      if (this.usedBytes <= 0.75 * this.limits.bytesMax) return;
-      if (lengthMax >= recordCount) break;
+    const isFull = () => this.usedBytes > 0.75 * this.limits.bytesMax;
+    for (let lengthMax = this.limits.segmentLength; isFull(); lengthMax *= 2) {
+      for (const [partition, segments] of this.partitions) {
+        this.merge(segments, lengthMax);
+        for (let index = segments.length - 1; index >= 0 && isFull(); index--)
+          if (segments[index]!.recordCount < lengthMax / 16) this.remove(segments, index);
+        if (segments.length === 0) this.partitions.delete(partition);
+      }
     }
-    this.partitions.clear();
-    this.usedBytes = 0;
   }
 
   private merge(segments: CountSegment[], lengthMax: number): void {
@@ -186,6 +181,11 @@ export class CountIndex {
       this.remove(segments, index);
     }
   }
+}
+
+/** True for the check whether one item exists, which `clear()` does once for each key. */
+function isLookup({ countMax }: CountedRange): boolean {
+  return countMax === 1;
 }
 
 /** Returns the index of the segment that contains `key`, or else of the first segment after it. */

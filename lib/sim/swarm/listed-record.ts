@@ -119,8 +119,9 @@ export function* countedRecord(
   { partition, recordKey }: ItemLocation,
   settings: RequestSettings,
 ): Steps<null | 'omitted'> {
+  // With a limit above 1, the nodes keep a summary of the range, so later counts check that too.
   const wanted = countRequest(
-    { partition, from: recordKey, to: keyAfter(recordKey), countMax: 1 },
+    { partition, from: recordKey, to: keyAfter(recordKey), countMax: 2 },
     0,
   );
   const { page, count } = yield* wait<ScanResult>((onDone, onFailed) =>

@@ -66,7 +66,7 @@ export const listingMutants: readonly Mutant[] = [
   {
     id: 'count-summary-misses-a-write',
     bug: 'a write does not update the summary of its segment, so a repeated count is stale',
-    checkers: ['test'],
+    checkers: ['I19'],
     changes: [
       {
         file: 'actors/replica/own-records.ts',
@@ -74,8 +74,8 @@ export const listingMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    test: { file: 'test/sim/repeated-counts.test.ts', title: 'a repeated count reads no keys' },
-    seedCountMax: 0,
+    plan: { ...scans, faults: ['loss'] },
+    seedCountMax: 100,
   },
   {
     id: 'count-summary-ignores-clock-steps',

@@ -31,10 +31,7 @@ function open(itemCount: number, bytesMax = 100_000) {
     readCount += entries.length;
     return entries;
   };
-  const index = new CountIndex(
-    { scanOutlines },
-    { segmentLength: 4, segmentLengthMin: 2, bytesMax },
-  );
+  const index = new CountIndex({ scanOutlines }, { segmentLength: 4, bytesMax });
   const write = (key: RecordKey, record: Uint8Array | null) => {
     index.onChange(partition, key, store.get(partition, key), record);
     if (record === null) store.remove(partition, key);
@@ -108,6 +105,14 @@ test('summaries that exceed their size limit are merged, and split again for a s
   t.like(count(), { count: 1000, readCount: 0 });
   t.like(count({ from: keyOf(1), to: keyOf(9) }), { count: 8, readCount: 8 });
   t.like(count({ from: keyOf(1), to: keyOf(9) }), { count: 8, readCount: 0 });
+});
+
+test('counts of many short ranges do not evict the summaries of a long range', (t) => {
+  const { count } = open(1000, 3000);
+  const long = { to: keyOf(800) };
+  count(long);
+  for (let item = 801; item < 1000; item += 2) count({ from: keyOf(item), to: keyOf(item + 1) });
+  t.like(count(long), { count: 800, readCount: 0 });
 });
 
 test('a count stops before a record with siblings, and rereads a replaced corrupt record', (t) => {
