@@ -64,7 +64,7 @@ import {
 import { rejectionOfRequest } from '../../lib/core/protocol/rejections.ts';
 import type { MembershipView } from '../../lib/core/ring/membership.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
-import { compareCounts } from '../../lib/core/scan/compare-counts.ts';
+import { compareCounts, prefersFirstReplicas } from '../../lib/core/scan/compare-counts.ts';
 import { firstSkippedValue, mergeReplicas } from '../../lib/core/scan/merge-pages.ts';
 import { areSameNodes } from '../../lib/core/scan/partition-groups.ts';
 import { isDeferred } from '../../lib/core/store/deferred-records.ts';
@@ -444,7 +444,9 @@ export class ScanCoordinator {
     const eligible = preferSecondDisk(this.shared, scan.owners, scan.tally, unqueried);
     const candidates = delays.withoutSlow(eligible, context.nowMs);
     if (candidates.length === 0) return false;
-    const node = load.choose(candidates, context.random, needsOtherThread);
+    const node = prefersFirstReplicas(scan.wanted)
+      ? candidates[0]!
+      : load.choose(candidates, context.random, needsOtherThread);
     markSent(scan.tally, scan.owners.indexOf(node));
     this.send(context, scan, node);
     return true;

@@ -6,8 +6,8 @@ const NEVER_MS = 1_000_000;
 const group = 'g';
 const keyOf = (index: number) => [group, `k${10_000 + index}`] as const;
 
-/** Opens a map whose items are in one partition, and counts them on the nodes a and b. */
-async function open(itemCount: number) {
+/** Opens a map whose items are in one partition, and counts them once. */
+async function open(itemCount: number, downNode?: string) {
   const background = { collectMs: NEVER_MS, antiEntropyMs: NEVER_MS };
   const { cluster, world, nodes } = new VirtualFixture({
     seed: 1,
@@ -21,18 +21,20 @@ async function open(itemCount: number) {
     map.setMany(Array.from({ length: itemCount }, (_, index) => [keyOf(index), index] as const)),
   );
   await cluster.run(1000);
-  cluster.node('c').crash();
+  if (downNode !== undefined) cluster.node(downNode).crash();
   await cluster.settle(map.count({ group }));
 
   let readCount = 0;
-  const store = world.store(nodes[0]!);
-  const scanOutlines = store.scanOutlines.bind(store);
-  store.scanOutlines = (scan) => {
-    const entries = scanOutlines(scan);
-    readCount += entries.length;
-    return entries;
-  };
-  /** Returns the number of items, and how many keys node a has read to count them. */
+  for (const node of downNode === undefined ? nodes : nodes.slice(0, 1)) {
+    const store = world.store(node);
+    const scanOutlines = store.scanOutlines.bind(store);
+    store.scanOutlines = (scan) => {
+      const entries = scanOutlines(scan);
+      readCount += entries.length;
+      return entries;
+    };
+  }
+  /** Returns the number of items, and how many keys were read. With a node down, only node a is observed. */
   const count = async () => {
     readCount = 0;
     return { items: await cluster.settle(map.count({ group })), readCount };
@@ -46,13 +48,14 @@ test('a repeated count reads no keys until an item expires', async (t) => {
   await cluster.settle(map.set(keyOf(51), 0));
   await cluster.settle(map.set(keyOf(1), 0, { ttlMs: 5000 }));
   await cluster.settle(map.delete(keyOf(2)));
-  t.deepEqual(await count(), { items: 51, readCount: 0 });
+  await cluster.run(1000);
+  for (let round = 0; round < 5; round++) t.deepEqual(await count(), { items: 51, readCount: 0 });
   await cluster.run(5000);
   t.like(await count(), { items: 50 });
 });
 
 test('a count merges only the keys near those that a replica has missed [slow]', async (t) => {
-  const { cluster, map, count } = await open(2500);
+  const { cluster, map, count } = await open(2500, 'c');
   await cluster.settle(map.delete(keyOf(2490)));
   cluster.node('b').crash();
   cluster.node('c').restart();

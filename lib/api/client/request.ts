@@ -5,6 +5,7 @@
  * To avoid an allocation, the request object is itself the message to the coordinator, and it also
  * holds the request's state. `lib/api/client/requests.ts` manages the lifecycle of requests.
  */
+
 import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import { NO_BYTES } from '../../core/base/bytes.ts';
@@ -33,6 +34,7 @@ import {
   type VersionedWrite,
 } from '../../core/protocol/messages.ts';
 import type { Linked, RequestList } from '../../core/runtime/request-list.ts';
+import { prefersFirstReplicas } from '../../core/scan/compare-counts.ts';
 import type { ClientOperation, Reply } from './client-link.ts';
 import type { LocatedRoute } from './location-router.ts';
 import type { NodeSelector } from './node-selector.ts';
@@ -335,7 +337,19 @@ abstract class ReadRequest extends Request {
       return reader;
     const route = this.locatedRoute(nodes);
     if (route !== null) return nodes.locations.coordinator(route, avoided, nowMs);
-    return nodes.coordinator('get', routingPartition, this.quorumsBy(nodes), null, avoided, nowMs);
+    const preferred = this.prefersFirstNode && this.rejection === null ? 'first' : null;
+    return nodes.coordinator(
+      'get',
+      routingPartition,
+      this.quorumsBy(nodes),
+      preferred,
+      avoided,
+      nowMs,
+    );
+  }
+
+  protected get prefersFirstNode(): boolean {
+    return false;
   }
 
   override locatedRoute(nodes: NodeSelector): LocatedRoute | null {
@@ -468,6 +482,10 @@ export class ScanRequest extends ReadRequest implements ClientScan {
 
   override get subject(): RecordKey {
     return this.wanted.from;
+  }
+
+  protected override get prefersFirstNode(): boolean {
+    return prefersFirstReplicas(this.wanted);
   }
 
   hasResult({ status }: Reply): boolean {

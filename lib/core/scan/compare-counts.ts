@@ -2,8 +2,8 @@
  * Compares the counts of a range's replicas. A digest covers only the counted keys. An item that exists
  * on all nodes of a quorum exists whichever version is the newest, so updates cause no mismatch.
  */
-import type { RecordKey } from '../base/address.ts';
-import type { CountDigest } from '../protocol/messages.ts';
+import { keyAfter, type RecordKey } from '../base/address.ts';
+import type { CountDigest, PageRequest } from '../protocol/messages.ts';
 import { isEqualDigest } from '../store/digest.ts';
 import { nearestEnd } from './merge-pages.ts';
 
@@ -11,6 +11,14 @@ interface CountComparison {
   readonly isAgreed: boolean;
   /** The last key of a shorter range on which the replicas may agree, if one is worth counting. */
   readonly retryThrough: RecordKey | null;
+}
+
+/**
+ * True for a count of more than one key. It prefers a partition's first healthy replica nodes to the
+ * least busy ones, so that it finds the summaries of earlier counts.
+ */
+export function prefersFirstReplicas({ content, from, to }: PageRequest): boolean {
+  return content === 'count' && to !== keyAfter(from);
 }
 
 /** @param replies The digest of each replica, or `null` for one that could not count the range. */
