@@ -225,5 +225,5 @@ function agreedResult(
   preferred: ActorAddress,
   isCached: boolean,
 ): GetResult {
-  return { record, preferred, isWhole: true, isAgreed: true, isCached };
+  return { record, preferred, isAgreed: true, isCached };
 }

@@ -291,8 +291,6 @@ export interface GetResult {
    * that responded first, or whose cache was read.
    */
   readonly preferred: ActorAddress;
-  /** False if so many of the responding nodes have lost data that the result may be incomplete. */
-  readonly isWhole: boolean;
   /**
    * True if R replicas or a majority hold exactly this record, so no later read with the same quorum
    * can return an older one.
@@ -439,8 +437,8 @@ export class GetRequest extends ReadRequest implements ClientGet {
   settle(reply: Reply): void {
     assert(reply.kind === MessageKind.ClientGetReply, 'a get is answered by its reply');
     if (reply.status === 'found' || reply.status === 'missing') {
-      const { record, fastest: preferred, isWhole, isAgreed } = reply;
-      this.onDone({ record, preferred, isWhole, isAgreed });
+      const { record, fastest: preferred, isAgreed } = reply;
+      this.onDone({ record, preferred, isAgreed });
     } else {
       this.reject(readError(this, reply.status, reply));
     }
@@ -455,8 +453,6 @@ export interface ScanResult {
   readonly mustSplit: boolean;
   /** The number of items that the page covers without listing them. Only a count has any. */
   readonly count: number;
-  /** False if so many of the responding nodes have lost data that the page may be incomplete. */
-  readonly isWhole: boolean;
   readonly coordinator: ActorAddress;
 }
 
@@ -499,8 +495,8 @@ export class ScanRequest extends ReadRequest implements ClientScan {
   settle(reply: Reply): void {
     assert(reply.kind === MessageKind.ClientScanReply, 'a scan is answered by its reply');
     if (reply.status === 'read' || (reply.status === 'corrupt' && this.skipsLostKeys)) {
-      const { page, direct, mustSplit, count, isWhole } = reply;
-      this.onDone({ page, direct, mustSplit, count, isWhole, coordinator: this.coordinator });
+      const { page, direct, mustSplit, count } = reply;
+      this.onDone({ page, direct, mustSplit, count, coordinator: this.coordinator });
     } else {
       this.reject(readError(this, reply.status, reply));
     }

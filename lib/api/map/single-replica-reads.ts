@@ -90,7 +90,6 @@ export class SingleReplicaReads {
         direct: null,
         mustSplit: true,
         count: 0,
-        isWhole: true,
         coordinator,
       };
     }

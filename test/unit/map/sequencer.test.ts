@@ -94,13 +94,12 @@ class Fixture {
       this.answer(settings, () => {
         const { record, isAgreed } = this;
         const found = key === itemKey ? { record, isAgreed } : { record: null, isAgreed: true };
-        onDone({ ...found, preferred: node, isWhole: true });
+        onDone({ ...found, preferred: node });
       });
     const startScan: Fake['startScan'] = (...[, settings, onDone]) =>
       this.answer(settings, () =>
         onDone({
           page: { keys: [], partitions: [], records: [], through: null },
-          isWhole: true,
           direct: null,
           mustSplit: false,
           count: 0,

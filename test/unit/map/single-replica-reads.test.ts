@@ -20,13 +20,12 @@ test('single-replica reads go to the replica nodes of the current ring', async (
     ring: first,
     get: async (_partition: unknown, _key: unknown, _mode: unknown, settings: RequestSettings) => {
       note(settings);
-      return { record: null, preferred: members[0]!.address, isWhole: true, isAgreed: true };
+      return { record: null, preferred: members[0]!.address, isAgreed: true };
     },
     scan: async (_wanted: unknown, settings: RequestSettings) => {
       note(settings);
       return {
         page: { keys: [], partitions: [], records: [], through: null },
-        isWhole: true,
         direct: null,
         mustSplit: false,
         count: 0,

@@ -40,9 +40,7 @@ test('two concurrent callers complete an unfinished transaction only once', (t) 
     ring,
     outageCount: 0,
     startGet: (...[, , , , onDone]: Parameters<SequencerEnvironment['client']['startGet']>) =>
-      tasks.push(() =>
-        onDone({ record: null, preferred: 0 as never, isWhole: true, isAgreed: true }),
-      ),
+      tasks.push(() => onDone({ record: null, preferred: 0 as never, isAgreed: true })),
     startScan: (...[, , onDone]: Parameters<SequencerEnvironment['client']['startScan']>) =>
       tasks.push(() => onDone({ page: { keys: [], records: [], through: null } } as never)),
     startPut: (...given: Parameters<SequencerEnvironment['client']['startPut']>) => {
