@@ -18,6 +18,8 @@ async function open(t: ExecutionContext, options: ClusterOptions = {}) {
     if (message.kind === MessageKind.ClientGet && message.key.includes(KEY)) {
       received.gets.add(message.requestId);
     }
+    // Batches have their own sequence of IDs, which overlaps that of single gets.
+    if (message.kind === MessageKind.BatchGet) received.gets.add(-message.requestId);
     if (message.kind === MessageKind.DirectPut) received.directPuts++;
     receive.call(this, context, source, message);
   };
