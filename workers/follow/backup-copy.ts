@@ -10,6 +10,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
+import type { SessionDurability } from '../../lib/core/store/opening.ts';
 import { asCopy, type ClusterFile, writeCluster } from '../directory/cluster-file.ts';
 import { type Lock, lockDirectory, tryLock } from '../directory/directory-lock.ts';
 import {
@@ -169,6 +170,15 @@ export class BackupCopy {
     return true;
   }
 
+  /** Sets or clears a node's {@link CopiedNode.powerLoss}, and seals its store accordingly. */
+  async setPowerLoss(id: string, powerLoss: SessionDurability | undefined): Promise<void> {
+    const node = this.nodes.find((one) => one.id === id)!;
+    if (node.powerLoss === powerLoss) return;
+    this.forget(id);
+    await this.storeOf(id).seal(node, powerLoss);
+    this.add({ ...node, powerLoss });
+  }
+
   /** Verifies nodes together with their logs, and records which of them have no loss. */
   async recheckLoss(ids: readonly string[]): Promise<void> {
     const verdicts = await verifyCopies(ids.map((id) => this.storeOf(id).files));
@@ -181,20 +191,23 @@ export class BackupCopy {
   }
 
   /**
-   * Checkpoints the longest WAL in this copy if it has reached `CHECKPOINT_BYTES`. The other logs
+   * Checkpoints the longest WAL in this copy if it has reached `thresholdBytes`. The other logs
    * wait for a later call, unless they have reached twice that size.
    */
-  async checkpointLogs(): Promise<void> {
+  async checkpointLogs(thresholdBytes: number = CHECKPOINT_BYTES): Promise<void> {
     const sorted = this.nodes.toSorted((one, other) => other.logBytes - one.logBytes);
     for (const [index, node] of sorted.entries()) {
-      if (node.logBytes < (index === 0 ? CHECKPOINT_BYTES : 2 * CHECKPOINT_BYTES)) return;
+      if (node.logBytes < (index === 0 ? thresholdBytes : 2 * thresholdBytes)) return;
       const store = this.storeOf(node.id);
       this.forget(node.id);
       store.writeMark(node, false);
+      // A checkpoint rejects a store that opens as rolled back.
+      if (node.powerLoss !== undefined) await store.seal(node, 'full');
       const commitNumber = await store.checkpoint(node.incarnation);
       // A different commit number means that the store or its WAL was corrupt. The node stays out
       // of the manifest and is copied again.
       if (commitNumber !== node.position.commitNumber) continue;
+      if (node.powerLoss !== undefined) await store.seal(node, node.powerLoss);
       this.add({ ...node, fileBytes: store.fileBytes, blockBytes: 0, logBytes: 0 });
     }
   }

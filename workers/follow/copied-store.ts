@@ -12,6 +12,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { RingletError } from '../../lib/core/errors.ts';
+import type { SessionDurability } from '../../lib/core/store/opening.ts';
 import { storeFiles, storeFilesIn } from '../directory/directory-names.ts';
 import { hasUnrepairedLoss, verifyCopies } from '../host/backup-verifier.ts';
 import { HighWaterMarkFile } from '../store/high-water-mark.ts';
@@ -133,6 +134,11 @@ export class CopiedStore {
     if (fs.existsSync(this.logPath)) throw diskFullError(storePath);
     await finalizeCopy(this.files, commitNumber);
     return commitNumber;
+  }
+
+  /** Seals the store again. With a level other than `full`, it opens as rolled back. */
+  async seal({ position }: CopiedNode, durability: SessionDurability = 'full'): Promise<void> {
+    await finalizeCopy(this.files, position.commitNumber, () => durability);
   }
 
   /**

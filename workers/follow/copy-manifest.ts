@@ -8,14 +8,15 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
+import type { SessionDurability } from '../../lib/core/store/opening.ts';
 import { createPrivateFile, publishFile } from '../system/sync-files.ts';
 import type { TailPosition } from './log-tail.ts';
 
 const MANIFEST_FILE = 'follow.json';
 
 /**
- * The version of the manifest's format. Format 1 lacks `isSalvaged` and `mayHaveLoss`. A manifest with
- * an unknown version is ignored, and its copy is rebuilt.
+ * The version of the manifest's format. Format 1 lacks `isSalvaged`, `mayHaveLoss` and `powerLoss`.
+ * A manifest with an unknown version is ignored, and its copy is rebuilt.
  */
 const MANIFEST_FORMAT = 2;
 
@@ -40,6 +41,11 @@ export interface CopiedNode {
   readonly isSalvaged?: boolean;
   /** True unless the store is known to have no corrupt records and no gaps. @default false */
   readonly mayHaveLoss?: boolean;
+  /**
+   * The durability level at which the source store lost power, until its node has recorded that loss.
+   * The copy is sealed with this level instead of `full`, so it opens as rolled back.
+   */
+  readonly powerLoss?: SessionDurability | undefined;
 }
 
 export interface CopyManifest {
@@ -84,8 +90,8 @@ export function writeManifest(directory: string, manifest: CopyManifest): void {
 /** Returns a string that is equal for two copies if they have the same content. */
 export function describeContent({ clusterId, members, nodes, absentIds }: CopyManifest): string {
   const present = nodes.filter(({ id }) => !absentIds.includes(id));
-  const commits = present.map(
-    ({ id, position }) => `${id} ${position.incarnation} ${position.commitNumber}`,
+  const commits = present.map(({ id, position, powerLoss = [] }) =>
+    [id, position.incarnation, position.commitNumber].concat(powerLoss).join(' '),
   );
   return JSON.stringify([clusterId, members, commits.sort(), absentIds]);
 }

@@ -19,7 +19,7 @@
  * | `follow-target.ts` | The current and staging copies |
  * | `latest-link.ts` | Switching the link, on Unix and on Windows |
  * | `backup-copy.ts`, `copied-store.ts` | Updating and checkpointing one copy |
- * | `source-loss.ts` | Detecting that the source has lost data |
+ * | `source-loss.ts`, `power-loss.ts` | Detecting that the source has lost data |
  * | `copy-snapshot.ts` | Saving a copy as a separate backup |
  *
  * Invariants:
@@ -43,6 +43,7 @@ import { copySnapshot, verifySnapshot } from './copy-snapshot.ts';
 import { explainUnlessFatal, FatalBackupError } from './fatal-backup-error.ts';
 import { FollowTarget, resolveTarget } from './follow-target.ts';
 import { FollowedSource } from './followed-source.ts';
+import { PowerLossDetector } from './power-loss.ts';
 import {
   canTolerateLossOf,
   hasNewCommits,
@@ -106,6 +107,7 @@ export class Follower {
   private readonly target: FollowTarget;
   private readonly onEvent: (event: FollowerEvent) => void;
   private readonly absent = new AbsentNodes();
+  private readonly powerLosses = new PowerLossDetector();
   private hasSlot = true;
   /** The time until which the backup waits for the source to repair a loss, if it is waiting. */
   private repairDeadlineMs: number | null = null;
@@ -319,6 +321,7 @@ export class Follower {
           left.add(id);
       }
       const present = members.filter((id) => !left.has(id));
+      await this.copyPowerLosses(copy, present);
       const outcome = copy.appendNewCommits(source, present);
       this.writeSlot(null);
       if (outcome.status === 'found') {
@@ -336,6 +339,21 @@ export class Follower {
       status: 'waiting',
       reason: `${quote(source.path)} is changing faster than it can be read`,
     };
+  }
+
+  /**
+   * Marks the nodes that have an unrecorded power loss. Call this before reading the logs, so that the
+   * copy has either that mark or the commit that records the loss.
+   */
+  private async copyPowerLosses(copy: BackupCopy, ids: readonly string[]): Promise<void> {
+    const nodes = this.target.copies.flatMap((one) => one.nodes);
+    // A single node has no replica to catch up from, and would reject a marked store.
+    const hasPeers = this.source.cluster.members.length > 1;
+    for (const id of ids) {
+      const known = nodes.filter((node) => node.id === id);
+      const loss = hasPeers ? this.powerLosses.detect(this.source.filesOf(id), known) : undefined;
+      await copy.setPowerLoss(id, loss);
+    }
   }
 
   /**
