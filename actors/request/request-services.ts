@@ -45,7 +45,10 @@ export interface CoordinatorOptions {
 
 /** A node's counters for the client requests that it coordinates. */
 export interface CoordinatorCounters {
-  /** The number of reads that this node received as coordinator. */
+  /**
+   * The number of reads that this node received as coordinator. A batched read that needs no
+   * coordinator counts on the node that supplies its value.
+   */
   getCount: number;
   /**
    * The number of writes that this node received as coordinator. A map write that needs no

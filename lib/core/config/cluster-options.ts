@@ -187,7 +187,8 @@ export interface ClusterOptions {
   readonly readCache?: boolean | undefined;
   /**
    * The fraction of reads, from 0 to 1, that query all N replicas instead of R, so that read repair
-   * finds stale replicas. Reads that are served from the shared-memory cache query no replicas.
+   * finds stale replicas. It does not apply to cached reads, or to the batched reads of `getMany()` and
+   * index queries.
    *
    * @default 0.01
    */
@@ -195,7 +196,8 @@ export interface ClusterOptions {
   /**
    * The delay in milliseconds after which a slow read is also sent to another replica (a hedged
    * request), from 0.1 to one hour. `'auto'` uses the recent p95 response time. A read that waits for
-   * another zone also gets the round trip to that zone.
+   * another zone also gets the round trip to that zone. The batched reads of `getMany()` and index
+   * queries wait up to 100 ms for a node before they are retried individually.
    *
    * @default 'auto'
    */
