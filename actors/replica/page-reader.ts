@@ -74,8 +74,7 @@ export class PageReader {
           .map(({ key, hint }) => ({ key, record: hint === CORRUPT ? hint : hint.record })),
     };
     this.hinted = {
-      scanOutlines: (scan) =>
-        scanEachPartition(source, scan).filter(({ key }) => key >= scan.from && key < scan.to),
+      scanOutlines: (scan) => scanEachPartition(source, scan),
       readRecords: (entries) => entries.map(({ record }) => record),
     };
   }
