@@ -89,3 +89,21 @@ test('a listing is complete if a ring change has separated the partitions of a r
     ),
   );
 });
+
+test('a group of partitions that is split late keeps the deadline of its page', async (t) => {
+  const background = { antiEntropyMs: NEVER_MS };
+  const fixture = new VirtualFixture({ seed, nodes: 3, partitions: 8, background });
+  const { cluster, world, bucket } = fixture;
+  await cluster.run(5000);
+  for (const node of fixture.nodes) world.node(node).metadata.isBehindIn = () => true;
+  for (const id of cluster.nodeIds) cluster.node(id).pause();
+  world.applyNetwork({ type: 'set-default', settings: { latencyMs: 350 } });
+  fixture.forget();
+  const beganMs = cluster.nowMs;
+  const failed = t.throwsAsync(listOf(bucket.keys({ timeoutMs: 1000 })));
+  await cluster.run(750);
+  for (const id of cluster.nodeIds) cluster.node(id).resume();
+  await fixture.settle(failed);
+  t.true(fixture.sentOf('ClientScan').length > 8);
+  t.true(cluster.nowMs - beganMs <= 1020, `seed ${seed}: ${cluster.nowMs - beganMs} ms`);
+});

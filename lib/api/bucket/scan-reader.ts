@@ -138,8 +138,8 @@ export class ScanReader {
     const isDirect = round === 0 && this.mayReadDirectly;
     const budget = new TimeoutBudget(this.time, this.settings);
     const low = isDirect ? await this.fillDirectly(budget.first) : this.cursors.filter(isLow);
-    const rejected = await this.fill(low, isDirect ? budget.rest() : this.settings);
-    if (rejected.length > 0) await this.fill(this.split(rejected), budget.rest());
+    const rejected = await this.fill(low, isDirect ? budget.rest() : this.settings, budget);
+    if (rejected.length > 0) await this.fill(this.split(rejected), budget.rest(), budget);
     this.keyCount = Math.min(KEY_COUNT_MAX, 2 * Math.max(this.keyCount, PAGE_COUNT_MIN));
     const isSorted = this.cursors.length === 1;
     const taken = this.take();
@@ -181,10 +181,15 @@ export class ScanReader {
   }
 
   /** Reads pages through coordinators, and returns the cursors that must be split first. */
-  private async fill(cursors: readonly Cursor[], settings: RequestSettings): Promise<Cursor[]> {
+  private async fill(
+    cursors: readonly Cursor[],
+    settings: RequestSettings,
+    budget: TimeoutBudget,
+  ): Promise<Cursor[]> {
     const rejected: Cursor[] = [];
     await inParallel(cursors, PARALLEL_COUNT, async (cursor) => {
       const result = await this.client.scan(this.requestOf(cursor.partitions, cursor), settings);
+      budget.onResponse(result);
       if (result.mustSplit) rejected.push(cursor);
       else this.add(cursor, result);
     });

@@ -454,6 +454,8 @@ export interface ScanResult {
   /** The number of items that the page covers without listing them. Only a count has any. */
   readonly count: number;
   readonly coordinator: ActorAddress;
+  /** The time at which the request would have timed out. It is absent if no request was sent. */
+  readonly deadlineMs?: number;
 }
 
 export class ScanRequest extends ReadRequest implements ClientScan {
@@ -496,7 +498,8 @@ export class ScanRequest extends ReadRequest implements ClientScan {
     assert(reply.kind === MessageKind.ClientScanReply, 'a scan is answered by its reply');
     if (reply.status === 'read' || (reply.status === 'corrupt' && this.skipsLostKeys)) {
       const { page, direct, mustSplit, count } = reply;
-      this.onDone({ page, direct, mustSplit, count, coordinator: this.coordinator });
+      const { coordinator, deadlineMs } = this;
+      this.onDone({ page, direct, mustSplit, count, coordinator, deadlineMs });
     } else {
       this.reject(readError(this, reply.status, reply));
     }
