@@ -6,7 +6,8 @@ import { crc32 } from 'node:zlib';
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { KeyspaceId, SpaceName } from '../../lib/core/store/keyspace-id.ts';
 import type { Layer } from '../../lib/core/store/layers.ts';
-import type { StoreEntry } from '../../lib/core/store/partition-store.ts';
+import { OWN_OUTLINE_BYTES_MAX, outlineEntryOf } from '../../lib/core/store/outline.ts';
+import type { OutlineEntry, StoreEntry } from '../../lib/core/store/partition-store.ts';
 import { changedLogError, type RowSource, readAgain } from './logged-rows.ts';
 import { WriteBuffer } from './write-buffer.ts';
 
@@ -70,9 +71,10 @@ export class LogIndex implements Layer {
     return entry === null ? null : this.recordOf(entry);
   }
 
-  getOutline(keyspaceId: KeyspaceId, key: RecordKey): StoreEntry | null {
+  getOutline(keyspaceId: KeyspaceId, key: RecordKey): OutlineEntry | null {
     const record = this.get(keyspaceId, key);
-    return record && { key, record };
+    if (record === null) return null;
+    return record.length <= OWN_OUTLINE_BYTES_MAX ? { key, record } : outlineEntryOf(key, record);
   }
 
   keyspaceIds(): KeyspaceId[] {

@@ -19,14 +19,13 @@ import { assert } from '../../lib/core/base/assert.ts';
 import { allocateBytes, readBinaryString, writeBinaryString } from '../../lib/core/base/bytes.ts';
 import { LARGE_VALUE_BYTES } from '../../lib/core/base/padded-bytes.ts';
 import { upperBound } from '../../lib/core/base/search.ts';
-import { recordDigest } from '../../lib/core/store/digest.ts';
 import {
   type KeyspaceId,
   nextPartitionOf,
   type SpaceName,
 } from '../../lib/core/store/keyspace-id.ts';
 import type { Layer } from '../../lib/core/store/layers.ts';
-import { outlineOf } from '../../lib/core/store/outline.ts';
+import { OWN_OUTLINE_BYTES_MAX, outlineEntryOf } from '../../lib/core/store/outline.ts';
 import type { OutlineEntry, StoreEntry } from '../../lib/core/store/partition-store.ts';
 import { pageOfSorted } from '../../lib/core/store/sorted-records.ts';
 import { RECORD_HEAD_BYTES_MAX, ROW_HEAD_BYTES } from './log-file.ts';
@@ -34,9 +33,6 @@ import { allocateBlock, freeBlock } from './memory-blocks.ts';
 
 /** The approximate size of the index for each key, including its spare capacity. */
 export const INDEX_BYTES_PER_KEY = 64;
-
-/** A record up to this size serves as its own outline, because copying it is cheap. */
-const OWN_OUTLINE_BYTES_MAX = 4096;
 
 /**
  * The bounds of the memory block size. Blocks start small, because most buffers of an idle cluster
@@ -227,8 +223,7 @@ export class WriteBuffer implements Layer {
     let outline = this.outlines.get(entry);
     if (outline === undefined) {
       const record = this.recordAt(entry);
-      const complete = { size, ...recordDigest(key, record) };
-      outline = { key, record: new Uint8Array(outlineOf(record)), complete };
+      outline = outlineEntryOf(key, record);
       this.outlines.set(entry, outline);
       if (size >= LARGE_VALUE_BYTES) freeBlock(record);
     }

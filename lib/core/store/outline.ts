@@ -7,6 +7,7 @@
  *
  * Invariant: an outline is never stored, merged into a stored record or returned as a value.
  */
+import type { RecordKey } from '../base/address.ts';
 import { ByteReader, ByteWriter, MalformedError } from '../base/bytes.ts';
 import { EXPIRING, FORMAT } from '../clock/version-set.ts';
 import { type Digest, isEqualDigest, readDigest, recordDigest } from './digest.ts';
@@ -14,6 +15,9 @@ import type { OutlineEntry } from './partition-store.ts';
 
 /** A map item's tag takes one byte, and its sequence number at most eight. */
 export const OUTLINE_VALUE_BYTES = 9;
+
+/** An unflushed record up to this size serves as its own outline, because copying it is cheap. */
+export const OWN_OUTLINE_BYTES_MAX = 4096;
 
 const writer = new ByteWriter();
 
@@ -28,6 +32,12 @@ export function outlineOf(record: Uint8Array): Uint8Array {
     if (error instanceof MalformedError) return record.subarray(0, 1);
     throw error;
   }
+}
+
+/** Returns the outline, size and digest of a record, without any reference to its bytes. */
+export function outlineEntryOf(key: RecordKey, record: Uint8Array): OutlineEntry {
+  const complete = { size: record.length, ...recordDigest(key, record) };
+  return { key, record: new Uint8Array(outlineOf(record)), complete };
 }
 
 function truncateValues(record: Uint8Array): Uint8Array {

@@ -227,3 +227,13 @@ test('a record that is corrupted in the log after the store has opened is never 
   t.throws(() => store.get(partition, keyOf('key600')), { code: 'RINGLET_STORE_FAILED' });
   store.discard();
 });
+
+test('a page of outlines does not hold the large values of a log that awaits its replay', async (t) => {
+  const { file, records } = await crashedStore(t, {}, 4200);
+  const store = openNodeStore(storeOptions(file, { memory, diskPagesMax: () => 1 }));
+  const range = { from: keyOf(''), to: keyOf('z'), order: 'ascending' } as const;
+  const page = store.scanOutlines({ ...range, partitions: [partition], countMax: 256 });
+  t.true(page.every(({ complete }) => complete?.size === 4200));
+  assertRecords(t, store, records);
+  store.discard();
+});
