@@ -67,6 +67,20 @@ export const cacheMutants: readonly Mutant[] = [
     seedCountMax: 0,
   },
   {
+    id: 'cache-outlives-a-rollback',
+    bug: 'a node keeps its cached records after it discovers that its store was rolled back',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/replica/read-cache-publisher.ts',
+        replace: 'if (this.isOpen) copies.clear();',
+        by: '',
+      },
+    ],
+    test: { file, title: 'withdraws its cached records' },
+    seedCountMax: 0,
+  },
+  {
     id: 'get-trusts-wiped-nodes',
     bug: 'a get of a map item accepts a majority that has lost its records',
     checkers: ['test'],

@@ -193,3 +193,20 @@ test('the item cache does not return the items that were lost with a removed nod
   t.true(found.length < keys.length);
   t.is(found.length, await fixture.settle(map.count()));
 });
+
+test('a node that discovers a rollback withdraws its cached records', async (t) => {
+  const { fixture, cluster, world, readersOf } = await open(3);
+  const isCached = async () => {
+    fixture.forget();
+    await fixture.settle(fixture.bucket.get('k0', { r: 3 }));
+    return fixture.sentOf('ClientGet').length === 0;
+  };
+  await fixture.putEverywhere('k0', 'v');
+  t.deepEqual([await isCached(), await isCached()], [false, true]);
+  const node = readersOf('k0')![0]!;
+  world.node(node).replica.onAmnesia(world.cell(node));
+  t.false(readersOf('k0')!.includes(node));
+  await cluster.run(5000);
+  t.true(readersOf('k0')!.includes(node));
+  t.false(await isCached());
+});
