@@ -1,5 +1,6 @@
 /** Tests the traces and events of a cluster on threads, and their export to OpenTelemetry. */
 import { AsyncResource } from 'node:async_hooks';
+import { mock } from 'node:test';
 import { inspect } from 'node:util';
 import {
   AggregationTemporality,
@@ -15,6 +16,7 @@ import {
 import test from 'ava';
 import { observeCluster, recordTrace } from '../../../lib/adapters/opentelemetry.ts';
 import { Cluster, connect, string, type Trace } from '../../../lib/index.ts';
+import { hostTime } from '../../../workers/system/host-time.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 test('traces show replica requests and hinted handoff, and traces and metrics are exported to OpenTelemetry', async (t) => {
@@ -128,9 +130,13 @@ test('traces show replica requests and hinted handoff, and traces and metrics ar
   const root = finished.find(({ name }) => name === 'ringlet put')!;
   t.is(root.attributes['ringlet.about'], 'b/k');
   t.is(finished.length, write.spans.length);
-  for (const { name, parentSpanContext, duration } of finished) {
-    if (name === 'ringlet copy') t.is(parentSpanContext?.spanId, root.spanContext().spanId);
-    t.true(duration[0] > 0 || duration[1] > 0);
+  // A busy machine adds hedged requests, which have their own children and may get no response.
+  for (const { id, parent, startMs, endMs } of write.spans) {
+    const { parentSpanContext, duration } = finished[id]!;
+    const parentSpan = parent === null ? undefined : finished[parent];
+    t.is(parentSpanContext?.spanId, parentSpan?.spanContext().spanId);
+    const durationMs = duration[0] * 1e3 + duration[1] / 1e6;
+    t.true(Math.abs(durationMs - ((endMs ?? startMs) - startMs)) < 0.01);
   }
 
   const exporter = new InMemoryMetricExporter(AggregationTemporality.CUMULATIVE);
@@ -181,13 +187,22 @@ test('the requests of a map update appear only in the trace of its caller', asyn
   t.is(await counts.get('k'), 24);
 });
 
-test('a coalesced write appears only in the traces of the updates that it contains', async (t) => {
-  await using cluster = await Cluster.open({ nodes: 3, threads: 1, durability: 'memory' });
+test.serial('a coalesced write appears only in the traces of its own updates', async (t) => {
+  await using cluster = await Cluster.open({
+    nodes: 3,
+    threads: 1,
+    durability: 'memory',
+    requestTimeoutMs: 30_000,
+  });
   const counts = cluster.map<number>('counts');
   const add = () => counts.update('k', (count = 0) => count + 1);
   const untraced = AsyncResource.bind(add);
   const countWrites = async (calls: readonly (typeof add)[]) => {
-    const { spans } = await cluster.trace(() => Promise.all(calls.map((call) => call())));
+    // A batch ends after a time slice, so a running clock could split it on a busy machine.
+    const { nowMs } = hostTime;
+    mock.getter(hostTime, 'nowMs', () => nowMs);
+    const work = () => Promise.all(calls.map((call) => call()));
+    const { spans } = await cluster.trace(work, { waitMs: 0 }).finally(() => mock.reset());
     return spans.filter(({ parent, type }) => parent === null && type === 'put').length;
   };
   await add();
