@@ -56,8 +56,8 @@ export interface CoordinatorCounters {
    */
   putCount: number;
   /**
-   * The number of pages of scan results that this node assembled for clients. Each page covers one
-   * partition.
+   * The number of pages of scan results that this node assembled for clients. A page can cover
+   * several partitions.
    */
   scanCount: number;
   /**

@@ -544,9 +544,10 @@ export class ClusterMap<T> {
   }
 
   /**
-   * Counts the items in the map, or in a group, key range or index query. It scans the matching
-   * keys, so its cost grows with their number. A query of an index on an array field counts an item
-   * once for each matching element.
+   * Counts the items in the map, or in a group, key range or index query. The first count of a
+   * range reads all of its keys, and later counts reuse subtotals that the nodes keep up to date. An
+   * index query always reads the matching items. On an array field, it counts an item once for each
+   * matching element.
    *
    * @throws {RingletError} The same errors as {@link entries}.
    * @example const waiting = await jobs.count({ group: 'open' });
