@@ -156,11 +156,15 @@ function checkLinks(directory: string, names: readonly string[]): void {
 }
 
 /** Returns true if a file's only links are the two that SQLite's WAL has during a checkpoint. */
-function isPinnedWal(file: string, { nlink, ino }: fs.Stats): boolean {
+function isPinnedWal(file: string, { nlink, ino, ctimeMs }: fs.Stats): boolean {
   const storePath = file.slice(0, file.lastIndexOf('-wal'));
-  const inodeOf = (suffix: string) =>
-    fs.lstatSync(storePath + suffix, { throwIfNoEntry: false })?.ino;
-  return nlink === 2 && inodeOf('-wal') === ino && inodeOf(pinnedWalSuffix) === ino;
+  const names = [`${storePath}-wal`, storePath + pinnedWalSuffix];
+  if (nlink !== 2 || !names.includes(file)) return false;
+  const statusOf = (name: string) => fs.lstatSync(name, { throwIfNoEntry: false });
+  if (names.every((name) => statusOf(name)?.ino === ino)) return true;
+  // A running cluster may have ended its checkpoint, or started the next, since the links were counted.
+  const latest = statusOf(file);
+  return latest?.nlink !== nlink || latest.ctimeMs !== ctimeMs;
 }
 
 /** Returns the names of all files that a node may have, relative to its directory. */

@@ -56,7 +56,10 @@ export const suite: Suite<BudgetOptions & { ageMsMax?: number }> = {
       const isProgress = (event: PrintedEvent) =>
         event.type === type || (event.type === 'copying' && !copied.has(event.node));
       for (;;) {
-        const next = followers.at(-1)!.events.next(isProgress);
+        const follower = followers.at(-1)!;
+        const next = follower.events.next(isProgress).catch((cause: Error) => {
+          throw new Error(`${cause.message}; stderr: ${follower.stderr}`, { cause });
+        });
         const event = await run.wait(next, `the follower to report "${type}"`);
         if (event.type === type) return;
         copied.add(event.node);

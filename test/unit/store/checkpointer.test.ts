@@ -111,6 +111,24 @@ posixTest('the pinned WAL is the only hard link that a data directory accepts', 
   t.throws(() => checkNodeLinks(path.dirname(file), ['a']), { code: 'RINGLET_DATADIR_LINK' });
 });
 
+for (const suffix of ['-wal', '-wal-pinned']) {
+  posixTest(`a checkpoint may end while the links of a.db${suffix} are checked`, (t) => {
+    const file = path.join(temporaryFolder(t), 'a.db');
+    fs.writeFileSync(`${file}-wal`, '');
+    fs.linkSync(`${file}-wal`, `${file}-wal-pinned`);
+    const pinnedStatus = [fs.lstatSync(file + suffix)];
+    fs.rmSync(`${file}-wal-pinned`);
+    const { lstatSync } = fs;
+    t.teardown(() => void Object.assign(fs, { lstatSync }));
+    Object.assign(fs, {
+      lstatSync: (name: string, options: fs.StatSyncOptions) =>
+        (name === file + suffix && pinnedStatus.pop()) || lstatSync(name, options),
+    });
+    t.notThrows(() => checkNodeLinks(path.dirname(file), ['a']));
+    t.is(pinnedStatus.length, 0);
+  });
+}
+
 posixTest('renewIncarnation() and close() complete a running checkpoint first', async (t) => {
   const { file, store, open } = openWatched(t);
   let count = 0;
