@@ -370,6 +370,7 @@ async function fetchOmitted(
     const records = await client.getBatch(keys, budget.first);
     for (const [index, found] of deferred.entries()) found.record = records[index] ?? found.record;
   }
+  if (!batch.some(isOmitted)) return;
   const rest = budget.rest();
   await inParallel(batch.filter(isOmitted), batch.length, async (found) => {
     found.record = await readListedRecord(client, found, rest).catch((error: unknown) =>

@@ -107,11 +107,14 @@ export interface BufferLayer {
   getOutline(partition: PartitionId, key: RecordKey): OutlineEntry | null;
 }
 
-/** Opens a cursor on each partition of each layer, in the order of the layers. */
+/** Opens a cursor on each partition that has keys in a layer, in the order of the layers. */
 export function bufferCursors(layers: readonly BufferLayer[], scan: StoreScan): ScanCursor[] {
   const cursors: ScanCursor[] = [];
   for (const layer of layers) {
-    for (const partition of scan.partitions) cursors.push(new BufferCursor(layer, partition, scan));
+    for (const partition of scan.partitions) {
+      if (layer.sortedKeys(partition).length > 0)
+        cursors.push(new BufferCursor(layer, partition, scan));
+    }
   }
   return cursors;
 }

@@ -94,12 +94,24 @@ export class Segments {
     if (keys.length === 0) return this.isEmpty;
     const first = this.indexOf(keys[0]!.key);
     const last = this.indexOf(keys.at(-1)!.key);
-    const listed = this.fingerprints.slice(first, last + 1).join('');
-    const found = fingerprintsOf(keys);
-    if (isFirst && !(first === 0 && listed.startsWith(found))) return false;
-    if (isLast && !(last === this.firstKeys.length - 1 && listed.endsWith(found))) return false;
-    return isFirst && isLast ? listed === found : listed.includes(found);
+    if ((isFirst && first > 0) || (isLast && last < this.firstKeys.length - 1)) return false;
+    let listed = this.fingerprints[first]!;
+    for (let index = first + 1; index <= last; index++) listed += this.fingerprints[index]!;
+    const spareCount = listed.length - keys.length;
+    if (spareCount < 0) return false;
+    const startMax = isFirst ? 0 : spareCount;
+    for (let start = isLast ? spareCount : 0; start <= startMax; start++) {
+      if (matchesAt(listed, start, keys)) return true;
+    }
+    return false;
   }
+}
+
+function matchesAt(fingerprints: string, start: number, keys: readonly HashedKey[]): boolean {
+  for (let index = 0; index < keys.length; index++) {
+    if (fingerprints.charCodeAt(start + index) !== (keys[index]!.keyHash & 0xffff)) return false;
+  }
+  return true;
 }
 
 /** The table `manifest` of an open store file. */
