@@ -310,7 +310,9 @@ export class Client {
   /** Returns R replica nodes that a read may query itself, or `null` if it needs a coordinator. */
   directReaders(partition: PartitionId, settings: RequestSettings): readonly ActorAddress[] | null {
     if (!this.gets.mayReadReplicas || settings.reader !== undefined) return null;
-    return this.shortcuts.selectReaders(partition, settings, this.options.link.nowMs());
+    // A lone scan is cheapest on few nodes, whereas concurrent scans should spread their load.
+    const isIdle = this.pendingCount === 0;
+    return this.shortcuts.selectReaders(partition, settings, this.options.link.nowMs(), isIdle);
   }
 
   /**

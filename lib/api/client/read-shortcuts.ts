@@ -60,18 +60,24 @@ export class ReadShortcuts {
   /**
    * Selects R nodes of {@link replicasOf} for direct requests. They are responsive, not slow, and on
    * more than one disk if the cluster has several. Returns `null` if there are no such nodes.
+   *
+   * @param prefersFewNodes True to prefer the same nodes for all partitions. That saves requests,
+   * but loads the nodes unevenly. It is ignored with several disks, which the ring's order spans.
    */
   selectReaders(
     partition: PartitionId,
     settings: RequestSettings,
     nowMs: number,
+    prefersFewNodes = false,
   ): readonly ActorAddress[] | null {
     const replicas = this.replicasOf(partition, settings);
     if (replicas === null) return null;
     const { health, delays, disks } = this.nodes;
     const needed = this.quorumOf(partition, settings);
+    const ranked =
+      prefersFewNodes && disks === null ? replicas.toSorted((a, b) => a - b) : replicas;
     const readers = delays
-      .withoutSlow(replicas, nowMs)
+      .withoutSlow(ranked, nowMs)
       .filter((node) => health.isResponsive(node, nowMs))
       .slice(0, needed);
     if (readers.length < needed) return null;

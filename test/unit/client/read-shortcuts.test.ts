@@ -93,6 +93,16 @@ for (const action of ['kill', 'pause'] as const) {
   });
 }
 
+test('an idle client scans few nodes, and a busy client spreads its scans', async (t) => {
+  const { fixture, client, readersOf } = await open(3);
+  const countNodes = () => new Set(keys.flatMap((key) => readersOf(key)!)).size;
+  t.is(countNodes(), 2);
+  const write = fixture.bucket.put('k0', 'v');
+  t.is(client.pendingCount, 1);
+  t.is(countNodes(), 3);
+  await fixture.settle(write);
+});
+
 test('a starting node is skipped until it has finished its rejoin check', async (t) => {
   const { readersOf, blocked, control, keysOn } = await open();
   await control('a', 'wipe');
