@@ -46,7 +46,7 @@ import {
   type ValueWithExpiry,
 } from './expiry.ts';
 import { checkIndexes, type WantedIndex } from './index/map-index.ts';
-import { type IndexListing, MapIndexes } from './index/map-indexes.ts';
+import { MapIndexes, type PreparedQuery } from './index/map-indexes.ts';
 import { hasFields, indexerOf, type LocalIndexer } from './index/value-indexer.ts';
 import type { Item } from './item.ts';
 import type { ItemAccess } from './item-access.ts';
@@ -489,7 +489,7 @@ export class ClusterMap<T> {
   private async recordPage(options: MapPageOptions): Promise<Page<ListedRecord>> {
     if (isQuery(options)) {
       const { cursor, limit, ...query } = readOptions('page option', options, queryPageOptionNames);
-      return readPage(await this.queryListing(query), { cursor, limit });
+      return readPage((await this.prepareQuery(query)).listing(), { cursor, limit });
     }
     const { cursor, limit, ...scan } = readOptions('page option', options, listPageOptionNames);
     return readPage(this.reads.listing(scan), { cursor, limit });
@@ -691,21 +691,21 @@ export class ClusterMap<T> {
 
   private async *queried(options: IndexQuery): Batches<ListedRecord> {
     const given = readOptions('query option', options, queryOptionNames);
-    const { limit = Number.POSITIVE_INFINITY, ...query } = given;
+    const { limit = Number.POSITIVE_INFINITY } = given;
     if (limit !== Number.POSITIVE_INFINITY)
       checkInteger('limit', limit, 0, Number.MAX_SAFE_INTEGER);
     try {
-      yield* (await this.queryListing(query)).batches(null, limit);
+      yield* (await this.prepareQuery(given)).batches(null, limit);
     } catch (error) {
       throw withCaller(error);
     }
   }
 
-  private queryListing(options: Omit<IndexQuery, 'limit'>): Promise<IndexListing> {
-    const { timeoutMs, signal, copy, ...query } = options;
+  private prepareQuery(query: Omit<IndexQuery, 'limit'>): Promise<PreparedQuery> {
+    const { timeoutMs, signal, copy } = query;
     const settings = this.reads.settingsOf({ timeoutMs, signal });
     const waitMs = timeoutMs ?? Number.POSITIVE_INFINITY;
-    return this.indexes.listing(query, waitMs, this.reads.readerOf(copy, settings), settings);
+    return this.indexes.prepare(query, waitMs, this.reads.readerOf(copy, settings), settings);
   }
 
   private get indexes(): MapIndexes {

@@ -22,6 +22,7 @@ import { isBytes } from '../../../core/base/bytes.ts';
 import { invalidOption, show } from '../../../core/base/check.ts';
 import type { Codec } from '../../../core/base/codec.ts';
 import { GROUP_SEPARATOR } from '../../../core/base/key.ts';
+import { mapList } from '../../../core/base/map-list.ts';
 import { isRingletError, problemOf, RingletError, typeName } from '../../../core/errors.ts';
 import { partitionOf, type Ring } from '../../../core/ring/ring.ts';
 import { keyAfterPrefix } from '../../bucket/scan.ts';
@@ -53,7 +54,7 @@ export function entriesOf<T>(
     const what = () => `field ${show(path)} for index ${show(name)}`;
     if (!Array.isArray(field)) {
       const part = encoded(field, what, bytesMax);
-      found = found.map((start) => start + part);
+      found = mapList(found, (start) => start + part);
       continue;
     }
     const parts = new Set(field.map((part) => encoded(part, what, bytesMax)));
@@ -69,13 +70,11 @@ export function entriesOf<T>(
 }
 
 function ownFieldAt(value: unknown, path: string): unknown {
-  let field = value;
-  for (const name of path.split('.')) {
-    if (typeof field !== 'object' || field === null || !Object.hasOwn(field, name))
-      return undefined;
-    field = (field as Record<string, unknown>)[name];
-  }
-  return field;
+  if (typeof value !== 'object' || value === null) return undefined;
+  const dot = path.indexOf('.');
+  const name = dot < 0 ? path : path.slice(0, dot);
+  const field = Object.hasOwn(value, name) ? (value as Record<string, unknown>)[name] : undefined;
+  return dot < 0 ? field : ownFieldAt(field, path.slice(dot + 1));
 }
 
 /**
@@ -113,7 +112,7 @@ function encodedStart(value: unknown, what: () => string, bytesMax: number): str
         'Use a string, a number other than NaN, a boolean, a bigint, a valid Date, a Uint8Array or null.',
     });
   }
-  return ordered.replaceAll('\0', '\0\xff');
+  return ordered.includes('\0') ? ordered.replaceAll('\0', '\0\xff') : ordered;
 }
 
 /**

@@ -75,29 +75,7 @@ export function openIndexes(
 ): IndexAccess {
   const { indexes } = sequencer;
   return {
-    define: (map, wanted, settings) =>
-      promised(
-        (function* () {
-          // The index definitions may come from memory without any request to the nodes, so an
-          // abort or a shutdown must be detected here.
-          checkAborted('Map request', settings.signal);
-          if (sequencer.isClosed) throw closedError('map');
-          yield* sequencer.readyToRead(settings);
-          if (!sequencer.isRecovered) {
-            if (indexes.isCurrent(map, wanted)) return indexes.indexesOf(map);
-            yield* sequencer.ready(settings);
-          }
-          // Every index query calls `define` without new indexes, and must not have to wait for the
-          // lock on the index definitions.
-          if (wanted.length > 0) {
-            yield* indexes.define(map, wanted, sequencer.withDeadline('map', settings));
-          }
-          yield* indexes.invalidateIfCollectedEarly(map, () =>
-            sequencer.withDeadline('map', settings),
-          );
-          return indexes.indexesOf(map);
-        })(),
-      ),
+    define: (map, wanted, settings) => promised(define(sequencer, map, wanted, settings)),
     drop: (map, name, settings) =>
       promised(
         (function* () {
@@ -130,4 +108,30 @@ export function openIndexes(
         ),
       ),
   };
+}
+
+/** Every query runs this coroutine. As a closure, it would need a new prototype for each call. */
+function* define(
+  sequencer: Sequencer,
+  map: string,
+  wanted: readonly WantedIndex[],
+  settings: RequestSettings,
+): Steps<readonly MapIndex[]> {
+  const { indexes } = sequencer;
+  // The index definitions may come from memory without any request to the nodes, so an
+  // abort or a shutdown must be detected here.
+  checkAborted('Map request', settings.signal);
+  if (sequencer.isClosed) throw closedError('map');
+  yield* sequencer.readyToRead(settings);
+  if (!sequencer.isRecovered) {
+    if (indexes.isCurrent(map, wanted)) return indexes.indexesOf(map);
+    yield* sequencer.ready(settings);
+  }
+  // Every index query calls `define` without new indexes, and must not have to wait for the
+  // lock on the index definitions.
+  if (wanted.length > 0) {
+    yield* indexes.define(map, wanted, sequencer.withDeadline('map', settings));
+  }
+  yield* indexes.invalidateIfCollectedEarly(map, () => sequencer.withDeadline('map', settings));
+  return indexes.indexesOf(map);
 }

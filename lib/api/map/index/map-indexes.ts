@@ -22,6 +22,7 @@ import { checkBoolean, noOptions, show } from '../../../core/base/check.ts';
 import type { Codec } from '../../../core/base/codec.ts';
 import type { CursorScope } from '../../../core/base/cursor.ts';
 import { binaryKey } from '../../../core/base/key.ts';
+import { mapList } from '../../../core/base/map-list.ts';
 import { inParallel } from '../../../core/base/parallel.ts';
 import { suggestion } from '../../../core/base/suggestion.ts';
 import { untilAborted } from '../../../core/base/until-aborted.ts';
@@ -60,10 +61,12 @@ export interface IndexedRecord extends ListedRecord {
   readonly entryKey: RecordKey;
 }
 
-/** A prepared query. */
-export interface IndexListing extends Listing<IndexedRecord> {
-  /** Works like `list`, but yields the items in batches. */
+/** A validated query on a complete index. */
+export interface PreparedQuery {
+  /** Yields up to `limit` items that follow the position `after`. */
   batches(after: string | null, limit: number): Batches<IndexedRecord>;
+  /** Adapts the query for pagination. */
+  listing(): Listing<IndexedRecord>;
 }
 
 /** An index entry and the location of the item that it points to. */
@@ -198,30 +201,27 @@ export class MapIndexes {
    *
    * @param waitMs How long to wait for the backfill of the index.
    */
-  async listing(
+  async prepare(
     query: Omit<IndexQuery, 'limit'>,
     waitMs: number,
     reader: ItemReader,
     settings: RequestSettings,
-  ): Promise<IndexListing> {
-    const { index: name, reverse = false, ...bounds } = query;
+  ): Promise<PreparedQuery> {
+    const { index: name, reverse = false } = query;
     const { keyBytesMax } = this.environment.limits;
     const order = checkBoolean('reverse', reverse) ? 'descending' : 'ascending';
     const index = await this.awaitComplete(name, waitMs, settings);
-    const { start, ...range } = entryRange(this.map.name, index, bounds, keyBytesMax);
-    const scopeOf = () => this.scopeOf(index, start, order);
-    const batches: IndexListing['batches'] = (after, limit) =>
-      this.scan(index, rangeAfter({ ...range, order, limit }, start, after), reader, settings);
-    return {
-      // The scope ties a page cursor to this query. Only pagination needs it, so it is computed
-      // lazily.
-      get scope() {
-        return scopeOf();
-      },
-      batches,
+    const { start, from, to, isHomeOnly } = entryRange(this.map.name, index, query, keyBytesMax);
+    const batches: PreparedQuery['batches'] = (after, limit) => {
+      const scan: ItemScan = { from, to, order, limit, isHomeOnly };
+      return this.scan(index, rangeAfter(scan, start, after), reader, settings);
+    };
+    const listing = (): Listing<IndexedRecord> => ({
+      scope: this.scopeOf(index, start, order),
       list: (after, limit) => flatten(batches(after, limit)),
       positionOf: ({ entryKey }) => entryKey.slice(start.length),
-    };
+    });
+    return { batches, listing };
   }
 
   private scopeOf(index: MapIndex, start: string, order: KeyOrder): CursorScope {
@@ -325,9 +325,10 @@ export async function* scanIndex(
   reader: ItemReader,
   settings: RequestSettings,
 ): AsyncGenerator<IndexedRecord[], boolean, void> {
+  const itemPrefix = mapPrefix(map.name);
   const entryOf = ({ key: entryKey, partition }: ListedKey): Entry => {
     const { values, itemKey } = splitEntry(map.name, index, entryKey);
-    const key = recordKey(mapPrefix(map.name), itemKey);
+    const key = recordKey(itemPrefix, itemKey);
     const location = { partition: map.partitionOf(key), recordKey: key };
     return { entryLocation: { partition, recordKey: entryKey }, values, location };
   };
@@ -341,6 +342,7 @@ export async function* scanIndex(
       indexes.check(location, entryLocation, bindContext(map.indexer), settings).catch(() => {});
     return false;
   };
+  const { order, isHomeOnly = false } = scan;
   let { from, to, limit } = scan;
   let readCount = PARALLEL_COUNT;
   while (limit > 0) {
@@ -348,10 +350,10 @@ export async function* scanIndex(
     // `home` is the only partition in which the scan looks for its first key, `from`. That key
     // changes with each iteration, so `home` is recomputed.
     const home = map.partitionOfEntry(index, from);
-    const found = reader.keys({ ...scan, from, to, limit, home });
+    const found = reader.keys({ from, to, order, limit, home, isHomeOnly });
     for await (const part of regroup(found, () => readCount)) {
-      const entries = part.map(entryOf);
-      const locations = entries.map(({ location }) => location);
+      const entries = mapList(part, entryOf);
+      const locations = mapList(entries, ({ location }) => location);
       const items = await reader.readMany(locations, null);
       const areSmall = items.every(
         ({ value }) => value !== null && value.length <= SMALL_ITEM_BYTES,
@@ -372,7 +374,7 @@ export async function* scanIndex(
       yield batch;
       entryCount += part.length;
       const last = part.at(-1)!.key;
-      if (scan.order === 'ascending') from = keyAfter(last);
+      if (order === 'ascending') from = keyAfter(last);
       else to = last;
     }
     if (entryCount < limit) return true;

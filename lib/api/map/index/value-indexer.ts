@@ -4,6 +4,7 @@ import { show } from '../../../core/base/check.ts';
 import { boundedEncodeOf, type Codec, decodeShared } from '../../../core/base/codec.ts';
 import { bytes, string } from '../../../core/base/codecs.ts';
 import { json } from '../../../core/base/json.ts';
+import { mapList } from '../../../core/base/map-list.ts';
 import { RingletError } from '../../../core/errors.ts';
 import { entriesOf } from './entry-keys.ts';
 import type { Indexer, ItemEntries } from './item-indexes.ts';
@@ -63,7 +64,7 @@ export function indexerOf<T>(codec: Codec<T>, keyBytesMax: number): LocalIndexer
         advice: 'Write the value in the format of that codec.',
       });
     }
-    return indexes.map((index) => entriesOf(index, decoded, keyBytesMax, reader.fieldAt));
+    return mapList(indexes, (index) => entriesOf(index, decoded, keyBytesMax, reader.fieldAt));
   };
   if (isJson && codec.decode === usual.decode && codec.fieldAt === undefined)
     defaultIndexers.add(indexer);
