@@ -8,6 +8,7 @@
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { NO_BYTES } from '../../lib/core/base/bytes.ts';
+import { mapList } from '../../lib/core/base/map-list.ts';
 import { type BatchGet, type BatchRead, batchGetReply } from '../../lib/core/protocol/messages.ts';
 import { costOfReceiving } from '../../lib/core/protocol/operation-cost.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
@@ -72,13 +73,14 @@ export class BatchGetServer {
       }
       if (read.content === 'record') counters.getCount++;
     }
-    const records = store.readRecords(valueIndexes.map((index) => entries[index]!));
-    valueIndexes.forEach((index, position) => {
+    const records = store.readRecords(mapList(valueIndexes, (index) => entries[index]!));
+    for (let position = 0; position < records.length; position++) {
+      const index = valueIndexes[position]!;
       const record = records[position]!;
-      if (record === CORRUPT) return;
+      if (record === CORRUPT) continue;
       results[index] = record;
       if (reads[index]!.content === 'record') this.cacheRecord(entries[index]!, record);
-    });
+    }
     context.send(client, batchGetReply({ requestId, results }), 0);
   }
 

@@ -709,6 +709,8 @@ export class Sequencer {
       coordinatorId,
       location,
       mayRelocate: true,
+      // Batched reads override this property in a copy, which is much cheaper than adding it.
+      isBatched: false,
       countsWaiting,
       caller,
       endMs,
