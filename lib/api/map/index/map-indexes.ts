@@ -344,12 +344,10 @@ export async function* scanIndex(
   };
   const { order, isHomeOnly = false } = scan;
   let { from, to, limit } = scan;
+  const home = map.partitionOfEntry(index, from);
   let readCount = PARALLEL_COUNT;
   while (limit > 0) {
     let [foundCount, entryCount] = [0, 0];
-    // `home` is the only partition in which the scan looks for its first key, `from`. That key
-    // changes with each iteration, so `home` is recomputed.
-    const home = map.partitionOfEntry(index, from);
     const found = reader.keys({ from, to, order, limit, home, isHomeOnly });
     for await (const part of regroup(found, () => readCount)) {
       const entries = mapList(part, entryOf);
