@@ -107,3 +107,14 @@ test('an abort or a close fails the batched gets in flight', async (t) => {
   world.clients[0]!.close();
   t.is((await fixture.errorOf(interrupted)).code, 'RINGLET_INTERRUPTED');
 });
+
+test('an aborted getMany does not wait for silent nodes', async (t) => {
+  const { fixture, cluster, bucket, keys } = await open(['value']);
+  const controller = new AbortController();
+  const beganMs = cluster.nowMs;
+  const aborted = bucket.getMany(keys, { signal: controller.signal });
+  for (const id of ['a', 'b', 'c']) cluster.node(id).pause();
+  controller.abort();
+  t.is((await fixture.errorOf(aborted)).code, 'RINGLET_ABORTED');
+  t.true(cluster.nowMs - beganMs < 50);
+});

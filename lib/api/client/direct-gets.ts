@@ -168,6 +168,7 @@ export class DirectGets {
         replicationFactor,
         content,
         ringEpoch,
+        signal,
         waiter,
       });
     }
@@ -207,6 +208,7 @@ export class DirectGets {
         replicationFactor,
         content: 'listed',
         ringEpoch,
+        signal,
         waiter,
       });
     });

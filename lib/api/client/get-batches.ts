@@ -3,7 +3,7 @@
  * It never retries. If a node stops or stays silent, its reads end without a result.
  *
  * Invariants:
- * 1. Every read ends exactly once, no later than the first sweep after its deadline.
+ * 1. Every read ends no later than the first sweep after its deadline or its abort.
  * 2. A node has at most one request in flight, which bounds the memory for replies.
  */
 import type { ActorAddress, RequestId } from '../../core/base/address.ts';
@@ -25,9 +25,13 @@ export interface QueuedRead extends BatchRead {
    * the replica nodes of two rings.
    */
   readonly ringEpoch: number;
+  readonly signal: AbortSignal | null;
   readonly waiter: {
     readonly deadlineMs: number;
-    /** Receives a result of {@link BatchGetReply}, which may be a view into a received frame. */
+    /**
+     * Receives a result of {@link BatchGetReply}, which may be a view into a received frame. It must
+     * ignore all calls after a `null`, because an aborted read stays in its batch.
+     */
     onResult(result: Uint8Array | null): void;
   };
 }
@@ -113,13 +117,14 @@ export class GetBatches {
       sent[index]!.waiter.onResult(results[index]!);
   }
 
-  /** Abandons the reads of the nodes that are too slow. */
+  /** Abandons the reads of the nodes that are too slow, and ends the aborted reads. */
   sweep(): void {
     const nowMs = this.options.link.nowMs();
     const isOverdue = ({ waiter }: QueuedRead) => nowMs >= waiter.deadlineMs;
     for (const [node, { sent, sentMs, waiting }] of this.queues) {
       const isSilent = sent.length > 0 && nowMs - sentMs >= SILENCE_MS_MAX;
       if (isSilent || sent.some(isOverdue) || waiting.some(isOverdue)) this.abandon(node);
+      else for (const read of [...sent, ...waiting]) endIfAborted(read);
     }
   }
 
@@ -134,6 +139,10 @@ export class GetBatches {
   abandonAll(): void {
     for (const node of [...this.queues.keys()]) this.abandon(node);
   }
+}
+
+function endIfAborted({ signal, waiter }: QueuedRead): void {
+  if (signal?.aborted === true) waiter.onResult(null);
 }
 
 /** Removes the reads for the next request from a queue. */
