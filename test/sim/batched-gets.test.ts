@@ -23,7 +23,7 @@ async function open(values: readonly string[] = []) {
 
 const numbers = Array.from({ length: 30 }, (_, index) => `${index}`);
 
-test('getMany and index queries send one request to each node', async (t) => {
+test('getMany and index queries send one request to each node of a quorum', async (t) => {
   const { fixture, cluster, keys, read } = await open(numbers);
   const map = cluster.map<{ rank: number }>('m', { indexes: { byRank: 'rank' } });
   const items = keys.map((_, rank) => ({ rank }));
@@ -36,9 +36,15 @@ test('getMany and index queries send one request to each node', async (t) => {
   ] as const) {
     fixture.forget();
     t.deepEqual(await request(), expected);
-    t.is(fixture.sentOf('BatchGet').length, 3);
+    t.is(fixture.sentOf('BatchGet').length, 2);
     t.is(fixture.sentOf('ClientGet').length, 0);
   }
+});
+
+test('a large getMany spreads its keys over all nodes', async (t) => {
+  const { fixture, read } = await open();
+  await read(Array.from({ length: 60 }, (_, index) => `k${index}`));
+  t.is(fixture.sentOf('BatchGet').length, 3);
 });
 
 test('replies are limited in size, and each value is sent once', async (t) => {
@@ -61,7 +67,7 @@ test('replies are limited in size, and each value is sent once', async (t) => {
 test('only the keys with a stale or missing replica need a coordinator', async (t) => {
   const { fixture, cluster, bucket, world, keys, read } = await open(numbers);
   for (const [index, name] of keys.slice(0, 4).entries()) {
-    const node = fixture.replicasOf(name)[index % 2]!;
+    const node = fixture.replicasOf(name).toSorted()[index % 2]!;
     const old = fixture.recordAt(node, name)!;
     await cluster.settle(bucket.set(name, 'new'));
     await cluster.run(200);
@@ -77,7 +83,7 @@ test('only the keys with a stale or missing replica need a coordinator', async (
 test('two nodes that have lost a key do not make it look absent', async (t) => {
   const { fixture, world, read } = await open(['lost']);
   const { partition, key } = fixture.locate('k0');
-  for (const node of fixture.replicasOf('k0').slice(0, 2)) {
+  for (const node of fixture.replicasOf('k0').toSorted().slice(0, 2)) {
     world.store(node).remove(partition, key);
     world.node(node).metadata.gaps.addKey(partition, key, null);
   }

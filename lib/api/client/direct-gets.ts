@@ -27,6 +27,9 @@ const CACHED_COUNT_MAX = 256;
 /** Further gets go to coordinators, where the send window limits them. */
 const BATCHED_COUNT_MAX = 4096;
 
+/** Up to this many gets in flight, saving requests matters more than loading the nodes evenly. */
+const LIGHT_COUNT_MAX = 32;
+
 /** A shorter timeout leaves no time to notice a silent node and then ask a coordinator. */
 const BATCHED_TIMEOUT_MS_MIN = 100;
 
@@ -98,7 +101,8 @@ export class DirectGets {
       return true;
     }
     if (!this.mayBatch(settings)) return false;
-    const readers = shortcuts.selectReaders(partition, settings, beganMs);
+    const isLight = this.pendingCount < LIGHT_COUNT_MAX && this.options.requests.table.count === 0;
+    const readers = shortcuts.selectReaders(partition, settings, beganMs, isLight);
     if (readers !== null) this.readQuorum(partition, key, readers, settings, onDone, onFailed);
     return readers !== null;
   }
