@@ -30,19 +30,15 @@ function* mapValues<Value, Result>(
   for (const value of values) yield convert(value);
 }
 
-/**
- * Regroups a stream into arrays of `count` values. The last array may be shorter.
- *
- * @param count A number, or a function that returns the size of the next array.
- */
+/** Regroups a stream into arrays of `count` values. The last array may be shorter. */
 export async function* regroup<Value>(
   batches: Batches<Value>,
-  count: number | (() => number),
+  count: number,
 ): AsyncGenerator<Value[], void, void> {
   let group: Value[] = [];
   for await (const batch of batches) {
     for (const value of batch) {
-      if (group.push(value) < (typeof count === 'number' ? count : count())) continue;
+      if (group.push(value) < count) continue;
       yield group;
       group = [];
     }

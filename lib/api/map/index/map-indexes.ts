@@ -79,10 +79,6 @@ interface Entry {
 /** The number of items that are read or written concurrently. */
 const PARALLEL_COUNT = 64;
 
-/** A query reads more items at a time if the previous ones were small, which saves round trips. */
-const SMALL_ITEM_COUNT = 256;
-const SMALL_ITEM_BYTES = 4096;
-
 /** The backfills in progress, by map name. All map objects of a cluster or client share them. */
 const backfills = new WeakMap<IndexAccess, Map<string, Promise<void>>>();
 
@@ -345,18 +341,13 @@ export async function* scanIndex(
   const { order, isHomeOnly = false } = scan;
   let { from, to, limit } = scan;
   const home = map.partitionOfEntry(index, from);
-  let readCount = PARALLEL_COUNT;
   while (limit > 0) {
     let [foundCount, entryCount] = [0, 0];
     const found = reader.keys({ from, to, order, limit, home, isHomeOnly });
-    for await (const part of regroup(found, () => readCount)) {
+    for await (const part of regroup(found, PARALLEL_COUNT)) {
       const entries = mapList(part, entryOf);
       const locations = mapList(entries, ({ location }) => location);
       const items = await reader.readMany(locations, null);
-      const areSmall = items.every(
-        ({ value }) => value !== null && value.length <= SMALL_ITEM_BYTES,
-      );
-      readCount = areSmall ? SMALL_ITEM_COUNT : PARALLEL_COUNT;
       const batch: IndexedRecord[] = [];
       for (let at = 0; at < entries.length; at++) {
         const entry = entries[at]!;
