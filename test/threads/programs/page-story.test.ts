@@ -30,18 +30,27 @@ test.after.always(() => browser?.close());
 const textOf = (selector: string) => `document.querySelector('${selector}').textContent`;
 const hasRun = `document.querySelector('#moment') && !document.querySelector('.busy')`;
 
-testWithBrowser(
-  'simulator UI: a link replays a seed, and the slider steps through its timeline',
-  async (t) => {
-    await using pages = await LocalHttpServer.open({ port: 0, files: staticFiles });
-    const plan = drawPlan(22, { durationMs: 2000 });
+/** Finds a moment at which replicas differ during several faults. Its seed depends on the protocol. */
+function findDivergence() {
+  for (let seed = 22; seed < 100; seed++) {
+    const plan = drawPlan(seed, { durationMs: 2000 });
     const recording = recordSeed(plan);
     const reader = new RecordingCursor(recording);
     const index = recording.moments.findIndex((_, at) => {
       reader.goTo(at);
       return reader.differingKeys.length > 0 && reader.faults.length > 1;
     });
-    t.not(index, -1);
+    if (index > 0) return { plan, recording, reader, index };
+  }
+  throw new Error('no seed has replicas that differ during several faults');
+}
+
+testWithBrowser(
+  'simulator UI: a link replays a seed, and the slider steps through its timeline',
+  async (t) => {
+    await using pages = await LocalHttpServer.open({ port: 0, files: staticFiles });
+    const { plan, recording, reader, index } = findDivergence();
+    t.log(`seed ${plan.seed}`);
 
     await browser!.goTo(`${pages.url}${storyAddress(plan, '0.0.0')}`);
     await browser!.until(hasRun);
