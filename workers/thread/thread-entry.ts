@@ -10,10 +10,8 @@ import { firstTask } from './first-task.ts';
 export { releaseName } from '../system/release.ts';
 
 assertNodeVersion();
-const { NodeThread } = await import('./node-thread.ts');
-const { IdleHeap } = await import('./idle-heap.ts');
+const { startTask } = await import('./start-task.ts');
 const task = (await firstTask) as ThreadTask | VerifierTask;
-if ('isVerifier' in task) (await import('./verifier-thread.ts')).serveVerifications(task);
-else new NodeThread(task, undefined, new IdleHeap(task.config.background.idleMs));
+startTask(task);
 // The thread exits explicitly, because a preloaded module may keep a timer or port open.
 task.controlPort.once('close', () => process.exit());
