@@ -199,7 +199,7 @@ export const storeMutants: readonly Mutant[] = [
   {
     id: 'restored-copy-is-kept',
     bug: 'a store that was restored from an old backup keeps records that have since been garbage collected',
-    checkers: ['I2', 'I5'],
+    checkers: ['I2', 'I5', 'I19'],
     changes: [
       {
         file: replica,
