@@ -16,7 +16,12 @@ import type { Indexer } from '../api/map/index/item-indexes.ts';
 import type { Item } from '../api/map/item.ts';
 import type { Decide, Decision, NewValue } from '../api/map/item-change.ts';
 import type { ItemLocation } from '../api/map/item-requests.ts';
-import { type ItemWriter, type PlannedWrite, writeMany } from '../api/map/many-writes.ts';
+import {
+  type BulkWindow,
+  type ItemWriter,
+  type PlannedWrite,
+  writeMany,
+} from '../api/map/many-writes.ts';
 import { type RecordKey, splitRecordKey } from '../core/base/address.ts';
 import { withOwnBuffer } from '../core/base/bytes.ts';
 import { KeyQueue } from '../core/base/key-queue.ts';
@@ -71,10 +76,10 @@ interface IndexedWrite extends RecordWrite {
 }
 
 /**
- * The maximum number of `setMany` writes in flight. BatchWriteItem is not used, because it does not
+ * The window of bulk writes to a table. BatchWriteItem is not used, because it does not
  * support conditions.
  */
-const MANY_COUNT_MAX = 64;
+export const TABLE_WINDOW: BulkWindow = { countMax: 64, bytesMax: 8 * 1024 * 1024 };
 
 /** The limits of the write cache: the number of items, and the size of the largest cached value. */
 const WRITTEN_COUNT_MAX = 10_000;
@@ -120,7 +125,7 @@ export class TableItems {
       const hints = { bytes: next.value?.length, guess: areNew ? NO_RECORD : undefined };
       this.change('setMany', [location], decide, settings, hints).then(onStored, onFailed);
     };
-    return writeMany({ countMax: MANY_COUNT_MAX, begin }, writes, 0);
+    return writeMany({ window: TABLE_WINDOW, begin }, writes, 0);
   }
 
   /**

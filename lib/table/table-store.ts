@@ -38,7 +38,7 @@ import { PolledWatches } from './polled-watches.ts';
 import type { StreamAccess } from './stream-reader.ts';
 import { createTableRing, VALUE_BYTES_MAX } from './table-format.ts';
 import { openTableIndexes } from './table-indexes.ts';
-import { TableItems } from './table-items.ts';
+import { TABLE_WINDOW, TableItems } from './table-items.ts';
 import { TableLists } from './table-lists.ts';
 import { openTableReads } from './table-reads.ts';
 import { RECORD_COUNT_MAX, TableRecords } from './table-records.ts';
@@ -298,6 +298,7 @@ export class TableStore extends MapAccess implements MapStore {
       items,
       reads,
       limits,
+      bulkWindow: TABLE_WINDOW,
       transactionItemCountMax,
       queues,
       random,

@@ -1,10 +1,8 @@
-/**
- * Implements `setMany` with bounded concurrency. It creates no promise per write, and applies
- * backpressure by taking the next entry from the iterator only when there is room for it.
- */
+/** The window of a store's bulk writes, and the part of `setMany` that runs in the store. */
 
-import { bindContext } from '../../core/base/async-context.ts';
 import { withIndex } from '../../core/base/lists.ts';
+import { startInWindow, type TaskSource } from '../../core/base/sliding-window.ts';
+import type { Limits } from '../../core/config/limits.ts';
 import { indefinite, isRingletError } from '../../core/errors.ts';
 import type { NewValue } from './item-change.ts';
 import type { ItemLocation } from './item-requests.ts';
@@ -17,14 +15,29 @@ export interface PlannedWrite {
 
 /** The store-specific part of {@link writeMany}, which performs single writes. */
 export interface ItemWriter {
-  /** The maximum number of writes in flight. */
-  readonly countMax: number;
+  readonly window: BulkWindow;
   /** Starts a write, and calls exactly one of the callbacks, possibly synchronously. */
   begin(write: PlannedWrite, onStored: () => void, onFailed: (error: unknown) => void): void;
 }
 
-/** The maximum total size of the values in flight. */
-const BYTES_MAX = 8 * 1024 * 1024;
+/** The maximum number and total size of the writes that one bulk call has in flight. */
+export interface BulkWindow {
+  readonly countMax: number;
+  readonly bytesMax: number;
+}
+
+const COUNT_MAX = 1024;
+
+/** Returns the window of a store. In a cluster, it follows the client's limits and the memory budget. */
+export function bulkWindowOf(store: {
+  readonly limits: Limits;
+  readonly bulkWindow?: BulkWindow;
+}): BulkWindow {
+  const { clientCountMax, linkCreditBytes } = store.limits;
+  // Half of the client's requests are left for the rest of the application.
+  const countMax = Math.min(COUNT_MAX, Math.ceil(clientCountMax / 2));
+  return store.bulkWindow ?? { countMax, bytesMax: linkCreditBytes };
+}
 
 /**
  * Writes many items. If an item appears more than once, its last write wins.
@@ -33,72 +46,26 @@ const BYTES_MAX = 8 * 1024 * 1024;
  * @throws The first error, with the index of its write, once all started writes have settled. It is
  * indefinite if any other write may have been stored.
  */
-export function writeMany(
+export async function writeMany(
   writer: ItemWriter,
-  writes: Iterable<PlannedWrite>,
+  writes: TaskSource<PlannedWrite>,
   firstIndex: number,
 ): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const rest = writes[Symbol.iterator]();
-    // The iterator runs the application's generator and codec, mostly when another write completes.
-    const takeNext = bindContext(() => rest.next());
-    const closeIterator = bindContext(() => rest.return?.());
-    let nextIndex = firstIndex;
-    let inFlightCount = 0;
-    let bytes = 0;
-    let isOver = false;
-    let failure: { readonly error: unknown } | null = null;
-    /** True if any write is stored or may be, which makes a failure indefinite. */
-    let mayHaveStored = firstIndex > 0;
-    let isBeginning = false;
-
-    const fail = (error: unknown) => {
-      isOver = true;
-      if (failure !== null) return;
-      failure = { error };
-      // Closing the iterator lets the application's generator run its cleanup code.
-      closeIterator();
-    };
-    const begin = (write: PlannedWrite) => {
+  let nextIndex = firstIndex;
+  let definiteFailureCount = 0;
+  try {
+    await startInWindow(writes, { ...writer.window, bytesOf }, (write, onStored, onFailed) => {
       const index = nextIndex++;
-      const size = write.next.value?.length ?? 0;
-      inFlightCount++;
-      bytes += size;
-      const end = () => {
-        inFlightCount--;
-        bytes -= size;
-        // If this write completed synchronously, the loop in `advance` is still running and will
-        // start the next write. Calling `advance` again would recurse.
-        if (!isBeginning) advance();
-      };
-      const onStored = () => {
-        mayHaveStored = true;
-        end();
-      };
-      const onFailed = (error: unknown) => {
-        if (!isRingletError(error) || !error.definite) mayHaveStored = true;
-        fail(withIndex(error, 'entries', index));
-        end();
-      };
-      writer.begin(write, onStored, onFailed);
-    };
-    const advance = () => {
-      isBeginning = true;
-      try {
-        while (!isOver && inFlightCount < writer.countMax && bytes < BYTES_MAX) {
-          const write = takeNext();
-          if (write.done === true) isOver = true;
-          else begin(write.value);
-        }
-      } catch (error) {
-        // Either a value is invalid, or the application's iterator has thrown.
-        fail(error);
-      }
-      isBeginning = false;
-      if (!isOver || inFlightCount > 0) return;
-      if (failure === null) resolve();
-      else reject(mayHaveStored ? indefinite(failure.error) : failure.error);
-    };
-    advance();
-  });
+      writer.begin(write, onStored, (error) => {
+        if (isRingletError(error) && error.definite) definiteFailureCount++;
+        onFailed(withIndex(error, 'entries', index));
+      });
+    });
+  } catch (error) {
+    throw nextIndex > definiteFailureCount ? indefinite(error) : error;
+  }
+}
+
+function bytesOf({ next }: PlannedWrite): number {
+  return next.value?.length ?? 0;
 }

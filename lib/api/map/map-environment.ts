@@ -8,6 +8,7 @@ import type { Ring } from '../../core/ring/ring.ts';
 import type { Client } from '../client/client.ts';
 import type { ItemAccess } from './item-access.ts';
 import type { ItemReads } from './item-reads.ts';
+import type { BulkWindow } from './many-writes.ts';
 import type { ChangeFeed } from './watch/change-feed.ts';
 
 /**
@@ -38,6 +39,8 @@ export interface MapServices {
   readonly limits: Limits;
   /** The recommended maximum number of items in one transaction. @default 256 */
   readonly transactionItemCountMax?: number;
+  /** The limits of a bulk write. @default derived from `limits` */
+  readonly bulkWindow?: BulkWindow;
   readonly queues?: QueueSupport;
   /** The sequencer's change feed. Only the maps of a service have it (see `services.ts`). */
   readonly changes?: Pick<ChangeFeed, 'add' | 'remove'>;

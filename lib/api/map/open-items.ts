@@ -11,7 +11,7 @@ import type { Client } from '../client/client.ts';
 import { openIndexes } from './index/index-access.ts';
 import type { ItemAccess, OwnItems } from './item-access.ts';
 import { REMOVAL } from './item-change.ts';
-import { type ItemWriter, writeMany } from './many-writes.ts';
+import { bulkWindowOf, type ItemWriter, writeMany } from './many-writes.ts';
 import type { MapEnvironment } from './map-environment.ts';
 import { Sequencer, type SequencerEnvironment } from './sequencer.ts';
 import { hostServices } from './services.ts';
@@ -28,9 +28,6 @@ interface AccessEnvironment
 }
 
 const EPHEMERAL_DELETE_TIMEOUT_MS = 5000;
-
-/** The maximum number of writes that one `setMany` call has in flight. */
-const MANY_COUNT_MAX = 1024;
 
 export function openItems(environment: AccessEnvironment): OwnItems {
   const { client, time, ring, limits, traceScope } = environment;
@@ -56,7 +53,7 @@ export function openItems(environment: AccessEnvironment): OwnItems {
       const resume = traceScope && resumeIn(traceScope);
       const begin: ItemWriter['begin'] = ({ location, next }, onStored, onFailed) =>
         run(sequencer.set('setMany', location, next, settings, false), onStored, onFailed, resume);
-      return writeMany({ countMax: MANY_COUNT_MAX, begin }, writes, firstIndex);
+      return writeMany({ window: bulkWindowOf(environment), begin }, writes, firstIndex);
     },
     change: (...request) => promised(sequencer.change(...request)),
     ready: (settings) => promised(sequencer.readyToRead(settings)),
