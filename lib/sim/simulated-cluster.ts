@@ -9,6 +9,7 @@
 
 import { Bucket } from '../api/bucket/bucket.ts';
 import { BucketFormat, type Located } from '../api/bucket/format.ts';
+import { type BucketsOptions, listNames } from '../api/bucket/names.ts';
 import type { BucketOptions } from '../api/bucket/options.ts';
 import { Session } from '../api/client/session.ts';
 import { WriteQueue } from '../api/client/write-queue.ts';
@@ -22,7 +23,8 @@ import { NodeNames } from '../api/cluster/node-names.ts';
 import { type ReplicaView, viewRecord } from '../api/cluster/replica-view.ts';
 import type { Trace as RequestTrace } from '../api/cluster/trace.ts';
 import type { TraceOptions } from '../api/cluster/tracing.ts';
-import { MapAccess } from '../api/map/map-access.ts';
+import type { OwnItems } from '../api/map/item-access.ts';
+import { MapAccess, type MapStore } from '../api/map/map-access.ts';
 import type { MapEnvironment } from '../api/map/map-environment.ts';
 import { openItems } from '../api/map/open-items.ts';
 import { type ActorAddress, nodeAddress } from '../core/base/address.ts';
@@ -142,7 +144,7 @@ const CLIENT_COUNT_MAX = 1024;
  * cluster.node('c').crash();
  * await cluster.settle(carts.put('cart:42', ['book']));
  */
-export class SimulatedCluster extends MapAccess {
+export class SimulatedCluster extends MapAccess implements MapStore {
   /** The cluster's options, with defaults filled in. */
   readonly config: ClusterConfig;
   /** The ids of all nodes, in the order in which they were configured. */
@@ -173,6 +175,7 @@ export class SimulatedCluster extends MapAccess {
    * requests that were in flight.
    */
   protected readonly mapEnvironment: MapEnvironment;
+  private readonly items: OwnItems;
   private readonly time: VirtualTime;
   private readonly onUnderReplicated = underReplicationListener(this.events, (node) =>
     this.names.idOf(node),
@@ -251,8 +254,8 @@ export class SimulatedCluster extends MapAccess {
     // random numbers that the original cluster may have stored.
     this.random = new Prng(seed).split(`callers from step ${this.step}`);
     const shared = this.environmentOf(this.createClient(0, false, null));
-    const items = openItems({ ...shared, readCache: this.config.readCache });
-    this.mapEnvironment = { ...shared, items, random: this.random.split('maps') };
+    this.items = openItems({ ...shared, readCache: this.config.readCache });
+    this.mapEnvironment = { ...shared, items: this.items, random: this.random.split('maps') };
   }
 
   /** Returns the parts of the cluster that both buckets and maps depend on. */
@@ -278,6 +281,27 @@ export class SimulatedCluster extends MapAccess {
    */
   bucket<T = Uint8Array>(name: string, options: BucketOptions<T> = {}): Bucket<T> {
     return this.client(0).bucket(name, options);
+  }
+
+  /**
+   * Returns the sorted names of all maps that contain at least one item, as `cluster.maps` does on
+   * a real cluster. Pass the promise to {@link settle}.
+   */
+  maps(options: BucketsOptions = {}): Promise<string[]> {
+    return listNames('maps', this.environmentOf(this.createClient(0, false, null)), options);
+  }
+
+  /**
+   * Closes the cluster's clients, so that you can test an application's shutdown. Watches and
+   * pending requests end, and later requests fail with RINGLET_CLOSED, also in later forks. Do not
+   * call it in a workload of `simulate`, whose checks need the clients.
+   */
+  async close(): Promise<void> {
+    // Recording a clean shutdown would need virtual time, so the result is not awaited.
+    void this.items.close();
+    this.recorded.act(({ world }) => {
+      for (const client of world.clients) client.close();
+    });
   }
 
   /**

@@ -2,6 +2,7 @@
  * Tests that the maps of a simulated cluster behave like those on real threads, in virtual time.
  */
 import test from 'ava';
+import type { MapStore } from '../../lib/index.ts';
 import { bytes, SimulatedCluster, simulate, withExpiry } from '../../lib/simulator.ts';
 
 test('a simulated cluster has maps and transactions, and forks keep their items', async (t) => {
@@ -19,6 +20,39 @@ test('a simulated cluster has maps and transactions, and forks keep their items'
   const fork = cluster.fork();
   t.true(await cluster.settle(accounts.delete('ann')));
   t.is(await fork.settle(fork.map('accounts').get('ann')), 9);
+});
+
+test('a simulated cluster lists the maps that have items, like any MapStore', async (t) => {
+  const cluster = SimulatedCluster.open({ nodes: 3 });
+  const store: MapStore = cluster;
+  await cluster.settle(store.map('users', { indexes: { byAge: 'age' } }).set('ann', { age: 30 }));
+  await cluster.settle(store.map('tokens').set('ann', 1, { ttlMs: 1000 }));
+  await cluster.settle(cluster.bucket('carts').put('ann', new Uint8Array(1)));
+  t.deepEqual(await cluster.settle(store.maps()), ['tokens', 'users']);
+  await cluster.run(1001);
+  t.deepEqual(await cluster.settle(store.maps()), ['users']);
+});
+
+test('closing a simulated cluster ends its watches and requests without virtual time', async (t) => {
+  const cluster = SimulatedCluster.open({ nodes: 3, links: { latencyMs: 2 } });
+  const users = cluster.map<number>('users');
+  await cluster.settle(users.set('ann', 1));
+  const earlierFork = cluster.fork();
+  const change = users.watch().next();
+  await cluster.run(100);
+  const closed = { code: 'RINGLET_CLOSED' };
+  const pending = [users.set('ann', 2), users.set('ann', 3), users.get('bob'), cluster.maps()];
+  const rejections = pending.map((request) => t.throwsAsync(request, { message: /closed/ }));
+  await cluster.close();
+  await cluster.close();
+  await Promise.all(rejections);
+  t.true((await change).done);
+  await t.throwsAsync(users.get('ann'), closed);
+  await t.throwsAsync(users.set('ann', 4), closed);
+  await t.throwsAsync(cluster.bucket('carts').get('ann'), closed);
+  await t.throwsAsync(cluster.fork().maps(), closed);
+  await cluster.runUntilQuiet();
+  t.is(await earlierFork.settle(earlierFork.map('users').get('ann')), 1);
 });
 
 test('while one of three nodes is paused, no read fails, and no write fails once that is detected', async (t) => {

@@ -19,8 +19,9 @@ import {
 } from './transact.ts';
 
 /**
- * The interface shared by everything that provides maps: a cluster, a client in another thread, and
- * a `ringlet/dynamodb` table. Code that is written against it runs on all of them.
+ * The interface shared by everything that provides maps: a cluster, a client in another thread, a
+ * simulated cluster and a `ringlet/dynamodb` table. Code that is written against it runs on all of
+ * them.
  */
 export interface MapStore extends Pick<MapAccess, 'map' | 'transaction'> {
   /** Returns the sorted names of all maps that contain at least one item. */

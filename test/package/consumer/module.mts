@@ -1,6 +1,13 @@
 /** An application that is an ES module: a small cluster with its adapters, a simulated one, and an error. Prints what it read. */
 import Keyv from 'keyv';
-import { type Bucket, Cluster, isRingletError, json, type ListOptions } from 'ringlet';
+import {
+  type Bucket,
+  Cluster,
+  isRingletError,
+  json,
+  type ListOptions,
+  type MapStore,
+} from 'ringlet';
 import { RingletStore } from 'ringlet/keyv';
 import { RingletLevel } from 'ringlet/level';
 import { SessionStore } from 'ringlet/session';
@@ -37,6 +44,8 @@ await cluster.close();
 const simulated = SimulatedCluster.open({ seed: 7 });
 const codec = json<number>();
 await simulated.settle(simulated.bucket('counts', { codec }).put('a', 1));
+const mapStore: MapStore = simulated;
+await mapStore.close();
 await carts.get('cart:42').catch((error: unknown) => {
   console.log(isRingletError(error) && error.code);
 });
