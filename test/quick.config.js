@@ -42,6 +42,7 @@ const featureFiles = filesOf([
   'threads/programs/session',
   'threads/programs/trace',
   'threads/requests/client',
+  'threads/requests/full-export',
   'threads/requests/maps',
   'threads/requests/requests',
   'threads/serve/dynamo-faults',

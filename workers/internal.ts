@@ -4,8 +4,9 @@
  * Nothing here is a stable API.
  */
 export { hostOf } from '../lib/api/cluster/cluster.ts';
-export { isBlank, problemOfLine } from '../lib/api/cluster/import.ts';
+export { beginsFullExport, isBlank, problemOfLine } from '../lib/api/cluster/import-line.ts';
 export { inspectKey, type KeyHolder, type KeyReport } from '../lib/api/cluster/key-inspection.ts';
+export { kindOfExportedLine } from '../lib/api/cluster/metadata-line.ts';
 export { isHandingOver } from '../lib/api/cluster/ring/ring-status.ts';
 export { resolveCommand } from '../lib/core/network/resolve-command.ts';
 export { spaceNames } from '../lib/core/store/keyspace-id.ts';

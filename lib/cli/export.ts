@@ -4,6 +4,7 @@
  * it is read-only, the command exports a temporary copy.
  */
 import { open, rm } from 'node:fs/promises';
+import { kindOfExportedLine } from '../../workers/internal.ts';
 import { codeOf } from '../core/errors.ts';
 import type { Replication } from '../index.ts';
 import { writeImportFiles } from '../move/import-files.ts';
@@ -28,6 +29,7 @@ import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 export interface ExportArguments {
   readonly bucket: readonly string[];
   readonly map?: readonly string[];
+  readonly full?: boolean;
   readonly replication?: Replication;
   /** The directory to which the tables of `ringlet serve` are exported. */
   readonly dynamodb?: string;
@@ -106,16 +108,20 @@ async function writeLines(
     }
     const lines = cluster.export({
       signal,
+      full: given.full,
       ...(bucket.length > 0 && { buckets: bucket }),
       ...(map.length > 0 && { maps: map }),
       ...(r !== undefined && { r }),
     });
     let count = 0;
     let chunk = '';
+    let endLine = '';
     using _progress = isShown ? null : showProgress('export', null, () => count);
     for await (const line of lines) {
-      count++;
-      chunk += `${line}\n`;
+      const kind = kindOfExportedLine(line);
+      if (kind === 'key') count++;
+      if (kind === 'end') endLine = `${line}\n`;
+      else chunk += `${line}\n`;
       if (chunk.length < CHUNK_LENGTH) continue;
       await write(chunk);
       chunk = '';
@@ -134,7 +140,10 @@ async function writeLines(
         `Warning: Keys of buckets may be missing from the export, because these nodes are down: ${down.join(', ')}. Export again when all nodes are up.`,
       );
     }
-    return hintCount === 0 && down.length === 0 ? ExitStatus.Ok : ExitStatus.Failed;
+    // An export that may be incomplete has no last line, so that its import fails too.
+    if (hintCount > 0 || down.length > 0) return ExitStatus.Failed;
+    if (endLine !== '') await write(endLine);
+    return ExitStatus.Ok;
   });
 }
 

@@ -342,12 +342,18 @@ The output looks like this:
   {"bucket":"carts","key":"cart:42","json":{"items":["book"]}}
   {"map":"users","key":"ann","json":{"name":"Ann"}}
 
-A value that is not JSON is exported as "text", or as "base64" if it is binary.
+Values of the JSON codec are exported as "json", and "types" lists their dates
+and Buffers. Other text, including JSON that JSON.stringify would format
+differently, is exported as "text", and binary data as "base64". The first line
+of a map also has its "indexes".
 Concurrent versions of a key are exported as an array named "siblings".
 
 Examples:
   ringlet export ./data all.jsonl
   ringlet export ./data --map users | gzip > users.jsonl.gz
+
+To copy a data directory into a new one with another replication factor:
+  ringlet export ./data --full | ringlet import ./new --replication 5,3,3
 
 To create the table "users" in AWS from a table of "ringlet serve":
   ringlet export ./tables --dynamodb out
@@ -367,11 +373,12 @@ export const importHelp: CommandHelp = {
   details: `
 Each line replaces the stored value of its key, and other keys are not changed.
 An import is idempotent, so you can run it again after an interruption. Keys
-that already have the imported value are not rewritten.
+that already have the imported value are not rewritten. Indexes are created
+after the last line. A truncated file of "ringlet export --full" is an error.
 
 A DynamoDB export must have the format DYNAMODB_JSON. It becomes a table that
 "ringlet serve --data <dir>" serves. The options --nodes, --threads,
---replication and --seed cannot be used with it.
+--replication, --partitions, --max-value-size and --seed cannot be used with it.
 
 Examples:
   ringlet import ./data all.jsonl
@@ -379,7 +386,7 @@ Examples:
   ringlet import ./tables data.json.gz --table orders --keys customer,day
 
 ${exitStatuses({
-  0: 'every line was imported',
+  0: 'every line and index was imported',
   1: 'the import failed, or --skip-bad skipped some lines',
 })}`,
 };

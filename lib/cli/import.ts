@@ -3,9 +3,13 @@
  * DynamoDB, into a data directory.
  */
 import fs from 'node:fs';
-import { isBlank, problemOfLine } from '../../workers/internal.ts';
+import { beginsFullExport, isBlank, problemOfLine } from '../../workers/internal.ts';
+import { indexesOf } from '../api/map/internal.ts';
 import { untilAborted } from '../core/base/until-aborted.ts';
+import { type Limits, limitRanges } from '../core/config/limits.ts';
 import { adviceOf, isRingletError, problemOf, RingletError } from '../core/errors.ts';
+import type { Cluster } from '../index.ts';
+import { itemCodec } from '../serve/dynamo/tables/item-codec.ts';
 import { contentOf } from '../table-import/exported-items.ts';
 import { importTables } from '../table-import/table-import.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
@@ -19,6 +23,9 @@ import { openText, type TextFormat, type TextInput } from '../text/text-input.ts
 /** The options of `ringlet import`, as parsed by Commander. */
 export interface ImportArguments extends ClusterArguments {
   readonly skipBad?: boolean;
+  readonly partitions?: number;
+  /** The size limit of a value in bytes. */
+  readonly maxValueSize?: number;
   /** The name of the table into which a DynamoDB export is imported. */
   readonly table?: string;
   /** The names of the table's partition key and optional sort key. */
@@ -71,16 +78,31 @@ export async function importDirectory(
       return await toTables();
     }
     const bad = new BadLines(terminal.output, given.skipBad ?? false);
+    const { partitions, maxValueSize } = given;
+    const isFull = first !== null && beginsFullExport(first);
+    const limits = {
+      // A data directory does not store its limits, and the source has already accepted these keys.
+      ...(isFull && { keyBytesMax: limitRanges.keyBytesMax![1] }),
+      ...(maxValueSize !== undefined && { valueBytesMax: maxValueSize }),
+    };
     // The cluster opens only after a valid line has been found, so that an input without valid
     // lines does not create a data directory.
-    const lines = await untilAborted(fromFirstUsable(all, bad, input), terminal.signal);
-    const options = { ...clusterOptionsOf(given), dataDir: directory, shared: true };
+    const lines = await untilAborted(fromFirstUsable(all, bad, input, limits), terminal.signal);
+    const usual = clusterOptionsOf(given);
+    const options = {
+      ...usual,
+      partitions,
+      limits: { ...usual.limits, ...limits },
+      dataDir: directory,
+      shared: true,
+    };
     return await withCluster(options, terminal, async (cluster) => {
       const { output, signal } = terminal;
       using _progress = showProgress('import', input.size, () => input.bytesRead);
       const onBadLine = (error: RingletError) => bad.add(withUnit(error, input));
       const options = { signal, ...(bad.areSkipped && { onBadLine }) };
       const { writtenCount, unchangedCount } = await cluster.import(lines, options);
+      if (isFull) await buildTableIndexes(cluster, signal);
       const left = bad.count === 0 ? '' : `, ${plural(bad.count, 'invalid line')} skipped`;
       const unchanged = `${formatCount(unchangedCount)} unchanged`;
       output.say(`${plural(writtenCount, 'key')} written, ${unchanged}${left}`);
@@ -91,6 +113,16 @@ export async function importDirectory(
     throw isRingletError(error) ? withUnit(error, input) : error;
   } finally {
     input.close();
+  }
+}
+
+/** Builds the global indexes of the tables of `ringlet serve`, whose codec `cluster.import` lacks. */
+async function buildTableIndexes(cluster: Cluster, signal: AbortSignal): Promise<void> {
+  for (const name of await cluster.maps({ signal })) {
+    const map = cluster.map(name, { codec: itemCodec });
+    for (const { name: index, codec } of await indexesOf(map)) {
+      if (codec === itemCodec.name) await map.page({ index, limit: 1, signal });
+    }
   }
 }
 
@@ -107,10 +139,18 @@ function withUnit(error: RingletError, { unit }: TextInput): RingletError {
 
 /** @throws {InputError} if a cluster option was given, because a DynamoDB import cannot use it */
 function rejectClusterOptions(given: ImportArguments): void {
-  for (const name of ['nodes', 'threads', 'replication', 'seed'] as const) {
+  for (const name of [
+    'nodes',
+    'threads',
+    'replication',
+    'partitions',
+    'maxValueSize',
+    'seed',
+  ] as const) {
     if (given[name] === undefined) continue;
+    const flag = name === 'maxValueSize' ? 'max-value-size' : name;
     throw new InputError(
-      `--${name} cannot be used with a DynamoDB export, because \`ringlet serve\` has a fixed cluster configuration. Remove the option.`,
+      `--${flag} cannot be used with a DynamoDB export, because \`ringlet serve\` has a fixed cluster configuration. Remove the option.`,
     );
   }
 }
@@ -142,6 +182,7 @@ async function fromFirstUsable(
   lines: AsyncGenerator<Uint8Array>,
   bad: BadLines,
   input: TextInput,
+  limits: Partial<Limits>,
 ): Promise<AsyncIterable<Uint8Array>> {
   for (let number = 1; ; number++) {
     const { value: line, done } = await lines.next();
@@ -153,7 +194,7 @@ async function fromFirstUsable(
       );
     }
     if (isBlank(line)) continue;
-    const problem = problemOfLine(line, number);
+    const problem = problemOfLine(line, number, limits);
     if (problem !== null) bad.add(withUnit(problem, input));
     else return continueWith(number - 1, line, lines);
   }

@@ -22,7 +22,7 @@ import {
 } from '../terminal/exit.ts';
 import { HELP_COLUMNS } from '../terminal/help-format.ts';
 import { checkPathArguments } from '../terminal/local-paths.ts';
-import { type MemoryArguments, memoryBudgetOption } from '../terminal/memory-option.ts';
+import { type MemoryArguments, memoryBudgetOption, parseSize } from '../terminal/memory-option.ts';
 import {
   addClusterOptions,
   addClusterOptionsWithoutData,
@@ -371,6 +371,10 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
       'data directory; if another process has locked it, a temporary copy is exported',
     )
     .argument('[file]', 'output file, which must not exist yet (default: stdout)')
+    .option(
+      '--full',
+      'add lines without a key, so that an import detects truncation and restores the indexes of empty maps',
+    )
     .option('--bucket <name>', 'export only this bucket; repeatable', addValue, [])
     .option('--map <name>', 'export only this map; repeatable', addValue, [])
     .option(
@@ -382,7 +386,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
       new Option(
         '--dynamodb <dir>',
         'export the tables of "ringlet serve" to this directory instead, in the format of DynamoDB\'s import from S3',
-      ).conflicts(['bucket', 'map', 'replication']),
+      ).conflicts(['full', 'bucket', 'map', 'replication']),
     )
     .addOption(memoryBudgetOption())
     .action(run(async () => (await import('./export.ts')).exportDirectory));
@@ -404,7 +408,17 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
       splitList,
     )
     .action(run(async () => (await import('./import.ts')).importDirectory));
-  addClusterOptionsWithoutData(importCommand);
+  addClusterOptionsWithoutData(importCommand)
+    .option(
+      '--partitions <count>',
+      'number of ring partitions in a new cluster, a power of two (default: 32, or more with over 8 nodes)',
+      integer(8, 65_536),
+    )
+    .option(
+      '--max-value-size <size>',
+      'size limit of a value, if the application has raised limits.valueBytesMax (default: 8MiB)',
+      parseSize,
+    );
 
   addCommand(program, 'move', help.moveHelp)
     .argument('[names...]', 'tables to migrate, or maps with --maps')

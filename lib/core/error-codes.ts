@@ -352,7 +352,8 @@ export const errorCodes = {
   },
   /**
    * An imported line is not in the export format, or its key or value exceeds a limit of this
-   * cluster. The lines before it were imported.
+   * cluster. The lines before it were imported. An import also fails with this code if a full export
+   * is truncated, or if an index cannot be restored.
    */
   RINGLET_LINE_INVALID: {
     definite: true,

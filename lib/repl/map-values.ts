@@ -4,11 +4,12 @@
  *
  * Invariant: an application that opens the map with the default codec can read every typed value,
  * because text that is not JSON is stored as a JSON string. A displayed text value can be typed
- * again and gives the same value.
+ * again and gives the same value, except that dates and Buffers become strings.
  */
 
 import { textOf } from '../core/base/json-form.ts';
 import { checkJsonLimits, findExceededLimit } from '../core/base/json-limits.ts';
+import { withoutTypeTags } from '../core/base/json-types.ts';
 
 const encoder = new TextEncoder();
 
@@ -24,7 +25,8 @@ export function bytesOfTyped(text: string, isPlain: boolean): Uint8Array {
 
 /** Formats bytes as text, or in hexadecimal if they are binary. */
 export function shownBytes(bytes: Uint8Array): string {
-  return textOf(bytes) ?? `${Buffer.from(bytes).toString('hex')} (hex)`;
+  const text = textOf(bytes);
+  return text === null ? `${Buffer.from(bytes).toString('hex')} (hex)` : withoutTypeTags(text);
 }
 
 /** Formats a stored value as plain text, as JSON, or in hexadecimal if it is binary. */

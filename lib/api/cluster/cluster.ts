@@ -237,7 +237,8 @@ export class RunningCluster<NodeStats> extends MapAccess {
    * A value is written as `json` if its bytes are exactly what `JSON.stringify` would produce, as
    * `text` if they are other text, and as `base64` otherwise. A key that is not text is also
    * written as `base64`. A key with siblings has a `siblings` array of such values. Map items have
-   * `map` instead of `bucket`, and a grouped key is a two-element array.
+   * `map` instead of `bucket`, and a grouped key is a two-element array. A JSON value with dates or
+   * Buffers is written as `json` and `types`. The first line of a map also has its `indexes`.
    *
    * The export is not a snapshot: as with `bucket.entries`, concurrent writes may or may not be
    * included. By default every replica must respond, so the export fails while a node is down. Pass
@@ -266,6 +267,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
    * Imports lines that {@link export} produced, from this cluster or another one. Each key is read
    * and then replaced, including its siblings, unless it already has the same value. An interrupted
    * import is therefore safe to run again. Keys that do not appear in the input are not changed.
+   * Indexes are created after the last line. The import fails if a `full` export is truncated.
    *
    * A concurrent write to the same key is kept as a sibling. In maps, and in buckets with
    * `lastWriterWins`, the later write wins.

@@ -3,9 +3,10 @@
  * and other programs can read.
  */
 
+import { INDEXED_PREFIX, type RecordKey } from '../../core/base/address.ts';
 import { flatten } from '../../core/base/batches.ts';
-import { readOptions } from '../../core/base/check.ts';
-import { publicNames } from '../../core/base/key.ts';
+import { checkBoolean, readOptions } from '../../core/base/check.ts';
+import { publicKey, publicNames } from '../../core/base/key.ts';
 import { checkEach } from '../../core/base/lists.ts';
 import { quorumSize } from '../../core/base/quorum-size.ts';
 import type { Timing } from '../../core/base/time.ts';
@@ -15,16 +16,25 @@ import { bucketKeyPrefix, mapKeyPrefix } from '../bucket/format.ts';
 import {
   type AllBucketsEnvironment,
   allKeys,
+  keyAfterPrefix,
   readAllBucketsSettings,
   readScanOptions,
   type Scan,
   scanRecords,
 } from '../bucket/scan.ts';
 import type { RequestSettings } from '../client/client.ts';
+import type { DeclaredIndexes, WantedIndex } from '../map/index/map-index.ts';
 import { findItem, itemAt } from '../map/item.ts';
 import type { OwnItems } from '../map/item-access.ts';
 import { scanItemByItem, scanItems } from '../map/item-scan.ts';
-import { formatRecord, type LineValue, valuesOf } from './record-line.ts';
+import { BEGIN_LINE, formatEndLine } from './metadata-line.ts';
+import {
+  formatIndexesLine,
+  formatRecord,
+  type LineRecord,
+  type LineValue,
+  valuesOf,
+} from './record-line.ts';
 
 /** Options for `cluster.export`. */
 export interface ExportOptions {
@@ -38,6 +48,13 @@ export interface ExportOptions {
    * @default all maps, or none if `buckets` is set
    */
   readonly maps?: readonly string[] | undefined;
+  /**
+   * Adds lines without a key: the index definitions of empty maps, and a first and a last line with
+   * which an import detects a truncated export. Use it to copy a cluster.
+   *
+   * @default false
+   */
+  readonly full?: boolean | undefined;
   /**
    * The number of replicas that must respond for each partition. With fewer than all, the export
    * can miss keys of buckets and maps that have a lower replication factor than the cluster. It can
@@ -58,6 +75,7 @@ export interface ExportOptions {
 const exportOptionNames = {
   buckets: true,
   maps: true,
+  full: true,
   r: true,
   timeoutMs: true,
   signal: true,
@@ -87,7 +105,8 @@ export async function* exportLines(
   options: ExportOptions,
 ): AsyncGenerator<string, void, void> {
   const given = readOptions('export option', options, exportOptionNames);
-  const { buckets, maps, ...wanted } = given;
+  const { buckets, maps, full = false, ...wanted } = given;
+  checkBoolean('full', full);
   const settings = readAllBucketsSettings(environment, wanted);
   const isAll = buckets === undefined && maps === undefined;
   const bucketScans = isAll ? [allKeys.buckets] : scansOf('buckets', buckets);
@@ -96,21 +115,73 @@ export async function* exportLines(
   const readsAll = quorumSize(settings.replication.r, replicaCount) >= replicaCount;
   const hintCount =
     readsAll && bucketScans.length > 0 ? await awaitHints(environment, settings) : 0;
-  for (const scan of bucketScans) yield* linesOf(environment, scan, settings);
+  if (full) yield BEGIN_LINE;
+  let lineCount = 0;
+  for await (const record of recordsOf(environment, bucketScans, settings, scanRecords)) {
+    lineCount++;
+    yield formatRecord(record);
+  }
   // Undelivered hints are reported only after the scan, because the scan's own error is more
   // helpful if nodes are down.
   if (hintCount > 0) throw incompleteError(hintCount);
-  if (mapScans.length === 0) return;
+  if (mapScans.length > 0) {
+    const scanner = await chooseItemScanner(environment, options, settings);
+    const definitions = await readIndexDefinitions(environment, maps, settings);
+    for await (const record of recordsOf(environment, mapScans, settings, scanner)) {
+      const indexes = definitions.get(record.name);
+      definitions.delete(record.name);
+      lineCount++;
+      yield formatRecord(indexes === undefined ? record : { ...record, indexes });
+    }
+    for (const [map, indexes] of full ? definitions : []) {
+      lineCount++;
+      yield formatIndexesLine(map, indexes);
+    }
+  }
+  if (full) yield formatEndLine(lineCount);
+}
+
+async function chooseItemScanner(
+  environment: ExportEnvironment,
+  options: ExportOptions,
+  settings: RequestSettings,
+): Promise<typeof scanItems> {
   // In-doubt writes of map items are resolved with majority reads only if `r` is not given. With a
   // lower `r`, a majority may be unreachable.
   const isWhole = options.r === undefined && (await hasAny(environment, allKeys.maps, settings));
-  let records = isWhole ? scanItems : scanRecords;
   if (await hasAny(environment, allKeys.transactions, settings)) {
     await environment.items.ready(settings);
     if ((await environment.items.unappliedWrites(settings)).length > 0)
-      records = (...request) => flatten(scanItemByItem(...request));
+      return (...request) => flatten(scanItemByItem(...request));
   }
-  for (const scan of mapScans) yield* linesOf(environment, scan, settings, records);
+  return isWhole ? scanItems : scanRecords;
+}
+
+/**
+ * Returns the indexes of the given maps, or of all maps, by map name. It scans the stored definitions,
+ * because the sequencer needs a majority of the nodes, which an export with a lower `r` may not have.
+ */
+async function readIndexDefinitions(
+  environment: ExportEnvironment,
+  maps: readonly string[] | undefined,
+  settings: RequestSettings,
+): Promise<Map<string, readonly WantedIndex[]>> {
+  const scan: Scan = {
+    ...allKeys.maps,
+    from: INDEXED_PREFIX as RecordKey,
+    to: keyAfterPrefix(INDEXED_PREFIX) as RecordKey,
+    // The cluster itself discards corrupt definitions, so they must not prevent the export of items.
+    onLost: () => {},
+  };
+  const definitions = new Map<string, readonly WantedIndex[]>();
+  for await (const { key, record } of scanRecords(environment, scan, settings)) {
+    const map = publicKey(key.slice(INDEXED_PREFIX.length)) as string;
+    const { value } = findItem(record, true);
+    if (value === null || maps?.includes(map) === false) continue;
+    const { indexes } = JSON.parse(new TextDecoder().decode(value)) as DeclaredIndexes;
+    if (indexes.length > 0) definitions.set(map, indexes);
+  }
+  return definitions;
 }
 
 /**
@@ -174,29 +245,31 @@ async function hasAny(
   return false;
 }
 
-async function* linesOf(
+async function* recordsOf(
   environment: ExportEnvironment,
-  scan: Scan,
+  scans: readonly Scan[],
   settings: RequestSettings,
-  records: typeof scanItems = scanRecords,
-): AsyncGenerator<string, void, void> {
+  scanner: typeof scanItems,
+): AsyncGenerator<LineRecord, void, void> {
   const { replication, time } = environment;
-  for await (const { key, record } of records(environment, scan, settings)) {
-    const names = publicNames(key);
-    if (names.kind !== 'bucket' && names.kind !== 'map') continue;
-    const set = decodeVersionSet(record);
-    const { lastWriterWins, replicationFactor } = set;
-    const values =
-      names.kind === 'map'
-        ? newestOf(record, time.wallMs)
-        : valuesOf(withoutExpired(set, time.wallMs));
-    // The key is skipped if its last value has expired since the scan found it to be live.
-    if (values.length === 0) continue;
-    // A line includes the replication factor `n` only if it differs from the cluster's. Maps always
-    // use the cluster's replication factor.
-    const isUsual = names.kind === 'map' || replicationFactor === replication.n;
-    const n = isUsual ? null : replicationFactor;
-    yield formatRecord({ ...names, n, lastWriterWins, values });
+  for (const scan of scans) {
+    for await (const { key, record } of scanner(environment, scan, settings)) {
+      const names = publicNames(key);
+      if (names.kind !== 'bucket' && names.kind !== 'map') continue;
+      const set = decodeVersionSet(record);
+      const { lastWriterWins, replicationFactor } = set;
+      const values =
+        names.kind === 'map'
+          ? newestOf(record, time.wallMs)
+          : valuesOf(withoutExpired(set, time.wallMs));
+      // The key is skipped if its last value has expired since the scan found it to be live.
+      if (values.length === 0) continue;
+      // A line includes the replication factor `n` only if it differs from the cluster's. Maps always
+      // use the cluster's replication factor.
+      const isUsual = names.kind === 'map' || replicationFactor === replication.n;
+      const n = isUsual ? null : replicationFactor;
+      yield { ...names, n, lastWriterWins, values };
+    }
   }
 }
 

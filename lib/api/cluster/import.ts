@@ -9,58 +9,36 @@
  * 2. Two lines for the same key are never in flight together, because they would become siblings.
  */
 import type { RecordKey } from '../../core/base/address.ts';
-import { equalBytes, isBytes } from '../../core/base/bytes.ts';
-import {
-  checkBoolean,
-  checkFunction,
-  checkSignal,
-  invalidOption,
-  readOptions,
-} from '../../core/base/check.ts';
-import { createHashSeed } from '../../core/base/hash.ts';
-import type { Key } from '../../core/base/key.ts';
-import { MAJORITY } from '../../core/base/quorum-size.ts';
-import { Semaphore } from '../../core/base/semaphore.ts';
+import { bindContext } from '../../core/base/async-context.ts';
+import { equalBytes } from '../../core/base/bytes.ts';
+import { checkFunction, checkSignal, invalidOption, readOptions } from '../../core/base/check.ts';
+import { startInWindow } from '../../core/base/sliding-window.ts';
 import { decodeVersionSet, NO_EXPIRY, vectorOf } from '../../core/clock/version-set.ts';
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
-import { defaultLimits } from '../../core/config/limits.ts';
-import {
-  defaultReplication,
-  type Replication,
-  resolveReplication,
-} from '../../core/config/replication.ts';
-import {
-  adviceOf,
-  checkAborted,
-  isRingletError,
-  problemOf,
-  RingletError,
-} from '../../core/errors.ts';
-import { createMembers, createRing, type Ring } from '../../core/ring/ring.ts';
+import type { Replication } from '../../core/config/replication.ts';
+import { isRingletError, type RingletError } from '../../core/errors.ts';
 import type { BucketEnvironment } from '../bucket/bucket.ts';
-import { BucketFormat } from '../bucket/format.ts';
 import { type IntactReplicas, readIntactReplicas } from '../bucket/intact-replicas.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
 import { retry } from '../client/retry.ts';
 import { hasSameValue, type Item, itemAt } from '../map/item.ts';
 import type { ItemAccess } from '../map/item-access.ts';
 import type { ItemLocation } from '../map/item-requests.ts';
-import { MapFormat } from '../map/map-format.ts';
+import { bulkWindowOf } from '../map/many-writes.ts';
+import type { MapEnvironment } from '../map/map-environment.ts';
 import { majorityOf } from '../map/quorum.ts';
-import {
-  type LineRecord,
-  type LineValue,
-  lineError,
-  parseRecord,
-  valuesOf,
-} from './record-line.ts';
+import { buildIndex, declareIndex, type ImportedIndex } from './import-indexes.ts';
+import { type ImportedWrite, isBlank, readLine, withLine } from './import-line.ts';
+import { type LineValue, valuesOf } from './record-line.ts';
+import { TruncationCheck } from './truncation-check.ts';
 
 /** Options for `cluster.import`. */
 export interface ImportOptions {
   /**
    * Called for each invalid line with its error and its line number, starting at 1. The line is
-   * then skipped. If the callback throws, the import fails with that error.
+   * then skipped. It is also called for each index that cannot be restored, but not for a truncated
+   * export, which always fails. If the callback throws, the import fails with that error.
    *
    * @default the import fails at the first invalid line
    */
@@ -82,29 +60,17 @@ export interface ImportResult {
   readonly writtenCount: number;
   /** The number of keys that were not written because they already had the same value. */
   readonly unchangedCount: number;
-  /** The number of invalid lines that were skipped. */
+  /** The number of invalid lines that were skipped, and of indexes that could not be restored. */
   readonly badCount: number;
 }
 
 const importOptionNames = { onBadLine: true, timeoutMs: true, signal: true } as const;
 
-/** The maximum number of keys that are written concurrently. */
+/** The maximum number of keys in flight. Each one reads a stored value of unknown size. */
 const KEY_COUNT_MAX = 256;
-
-/**
- * A line with more characters or bytes than this is written while no other line is in flight, which
- * bounds memory use.
- */
-const SHARED_LENGTH_MAX = 64 * 1024;
 
 /** The maximum number of retries for one key. The deadline usually comes first. */
 const RETRY_COUNT = 100;
-
-/**
- * A line may have this multiple of `siblingCountMax` siblings. An exported key can exceed that limit,
- * because each coordinator enforces it only on its own replica.
- */
-const SIBLING_FACTOR = 10;
 
 export async function importLines(
   environment: ImportEnvironment,
@@ -114,28 +80,13 @@ export async function importLines(
   const importer = new Importer(environment, options);
   if (!isIterable(lines))
     throw invalidOption('lines', lines, 'an array or another iterable of lines');
-  try {
-    for await (const line of lines) {
-      await importer.add(line);
-      if (importer.hasFailed) break;
-    }
-  } finally {
-    await importer.end();
-  }
-  return importer.result();
+  return importer.run(lines);
 }
 
 /** The parts of the cluster that an import uses. */
 interface ImportEnvironment extends BucketEnvironment {
-  readonly client: BucketEnvironment['client'] & Pick<Client, 'put'>;
-  readonly items: Pick<ItemAccess, 'change' | 'set'>;
-}
-
-/** A validated line that is ready to be written. */
-interface ImportedWrite extends Pick<LineRecord, 'kind' | 'lastWriterWins' | 'values'> {
-  readonly line: number;
-  readonly location: ItemLocation;
-  readonly replication: Replication;
+  readonly client: BucketEnvironment['client'] & MapEnvironment['client'] & Pick<Client, 'put'>;
+  readonly items: ItemAccess;
 }
 
 class Importer {
@@ -143,8 +94,10 @@ class Importer {
   private readonly onBadLine: ImportOptions['onBadLine'];
   private readonly timeoutMs: number;
   private readonly signal: AbortSignal | null;
-  private readonly slots = new Semaphore(KEY_COUNT_MAX);
-  private readonly inFlight = new Set<RecordKey>();
+  /** The last write of each key that is in flight. */
+  private readonly inFlight = new Map<RecordKey, Promise<void>>();
+  private readonly indexes = new Map<string, ImportedIndex>();
+  private readonly truncation = new TruncationCheck();
   private readonly counts = { writtenCount: 0, unchangedCount: 0, badCount: 0 };
   private lineCount = 0;
   private failure: { readonly error: unknown; readonly line: number } | null = null;
@@ -154,80 +107,117 @@ class Importer {
     const { onBadLine, signal, timeoutMs = environment.requestTimeoutMs } = given;
     if (onBadLine !== undefined) checkFunction('onBadLine', onBadLine);
     this.environment = environment;
-    this.onBadLine = onBadLine;
+    this.onBadLine = onBadLine && bindContext(onBadLine);
     this.timeoutMs = checkTimeout('timeoutMs', timeoutMs);
     this.signal = checkSignal(signal);
   }
 
-  get hasFailed(): boolean {
-    return this.failure !== null;
-  }
-
-  /**
-   * Starts to import a line. Resolves when the concurrency limit allows the next line to be added.
-   */
-  async add(text: string | Uint8Array): Promise<void> {
-    this.lineCount++;
-    checkAborted('import()', this.signal);
-    if (isBlank(text)) return;
-    const write = this.read(text);
-    if (write === null) return;
-    const { recordKey: key } = write.location;
-    const isShared = text.length <= SHARED_LENGTH_MAX && !this.inFlight.has(key);
-    if (!isShared) await this.slots.allReleased();
-    await this.slots.acquire();
-    this.inFlight.add(key);
-    const end = this.write(write).finally(() => {
-      this.inFlight.delete(key);
-      this.slots.release();
-    });
-    if (!isShared) await end;
-  }
-
-  /** Resolves when no write is in flight. */
-  end(): Promise<void> {
-    return this.slots.allReleased();
-  }
-
-  /** Returns the counts, or throws the error of the first line that was not stored. */
-  result(): ImportResult {
-    if (this.failure !== null) throw this.failure.error;
+  async run(
+    lines: AsyncIterable<string | Uint8Array> | Iterable<string | Uint8Array>,
+  ): Promise<ImportResult> {
+    const { countMax, bytesMax } = bulkWindowOf(this.environment);
+    const bounds = {
+      countMax: Math.min(countMax, KEY_COUNT_MAX),
+      bytesMax,
+      bytesOf: ({ length }: string | Uint8Array) => length,
+      abort: { operation: 'import()', signal: this.signal },
+    };
+    try {
+      await startInWindow(lines, bounds, (text, onDone, onFailed) => {
+        const write = this.read(text);
+        if (write === null) onDone();
+        else this.writeInOrder(write, this.lineCount).then(onDone, onFailed);
+      });
+    } catch (error) {
+      throw this.failure?.error ?? error;
+    }
+    const truncated = this.truncation.onEnd();
+    if (truncated !== null) throw withLine(truncated, this.lineCount);
+    await this.restoreIndexes();
     return { ...this.counts };
   }
 
-  /** Parses and validates a line. Returns `null` if it is invalid. */
+  /** Parses and validates the next line. Returns `null` if it has nothing to write. */
   private read(text: string | Uint8Array): ImportedWrite | null {
-    const line = this.lineCount;
+    const line = ++this.lineCount;
+    if (isBlank(text)) return null;
+    let parsed: ReturnType<typeof readLine>;
     try {
-      return { line, ...readWrite(text, this.environment) };
+      parsed = readLine(text, this.environment);
     } catch (error) {
-      if (this.onBadLine === undefined) {
-        this.fail(line, error);
-      } else {
-        this.counts.badCount++;
-        this.onBadLine(withLine(error as RingletError, line), line);
-      }
+      this.truncation.onLine();
+      this.reject(line, error as RingletError);
       return null;
     }
+    if (parsed.kind === 'begin' || parsed.kind === 'end') {
+      const truncated = this.truncation.onBoundary(parsed);
+      if (truncated !== null) throw withLine(truncated, line);
+      return null;
+    }
+    this.truncation.onLine();
+    const map = parsed.name;
+    for (const index of parsed.indexes ?? [])
+      this.indexes.set(JSON.stringify([map, index]), { map, index, line });
+    return parsed.kind === 'indexes' ? null : parsed;
   }
 
-  private async write(write: ImportedWrite): Promise<void> {
-    const { timeoutMs, signal } = this;
-    const settings = { retries: RETRY_COUNT, idempotent: true, timeoutMs, signal };
+  /** Reports an invalid line to `onBadLine`, or throws its error if there is no such callback. */
+  private reject(line: number, error: RingletError): void {
+    if (this.onBadLine === undefined) throw withLine(error, line);
+    this.counts.badCount++;
+    this.onBadLine(withLine(error, line), line);
+  }
+
+  /** Restores as many indexes as possible, and then reports the others. */
+  private async restoreIndexes(): Promise<void> {
+    const { environment } = this;
+    const problems = new Map<ImportedIndex, RingletError>();
+    // All indexes are declared first, so that one backfill builds all indexes of a map.
+    for (const step of [declareIndex, buildIndex]) {
+      for (const imported of this.indexes.values()) {
+        if (problems.has(imported)) continue;
+        const problem = await this.withRetries(majorityOf(environment.replication), (settings) =>
+          step(environment, imported, settings),
+        );
+        if (problem !== null) problems.set(imported, problem);
+      }
+    }
+    for (const [{ line }, problem] of problems) this.reject(line, problem);
+  }
+
+  /** Writes a line after the earlier lines of the same key. */
+  private writeInOrder(write: ImportedWrite, line: number): Promise<void> {
+    const { recordKey: key } = write.location;
+    const start = () => this.write(write, line);
+    const written = (this.inFlight.get(key)?.then(start) ?? start()).finally(() => {
+      if (this.inFlight.get(key) === written) this.inFlight.delete(key);
+    });
+    this.inFlight.set(key, written);
+    return written;
+  }
+
+  private async write(write: ImportedWrite, line: number): Promise<void> {
     try {
-      const isNew = await retry(this.environment, settings, (timeoutMs) =>
-        this.replace(write, {
-          replication: write.replication,
-          timeoutMs,
-          signal,
-          required: EMPTY_VECTOR,
-        }),
+      const isNew = await this.withRetries(write.replication, (settings) =>
+        this.replace(write, settings),
       );
       if (isNew) this.counts.writtenCount++;
       else this.counts.unchangedCount++;
     } catch (error) {
-      this.fail(write.line, error);
+      this.fail(line, error);
+      throw error;
     }
+  }
+
+  private withRetries<Result>(
+    replication: Replication,
+    attempt: (settings: RequestSettings) => Promise<Result>,
+  ): Promise<Result> {
+    const { timeoutMs, signal } = this;
+    const settings = { retries: RETRY_COUNT, idempotent: true, timeoutMs, signal };
+    return retry(this.environment, settings, (timeoutMs) =>
+      attempt({ replication, timeoutMs, signal, required: EMPTY_VECTOR }),
+    );
   }
 
   /** Replaces a key's values. Returns `false` if the key already has the same ones. */
@@ -282,87 +272,6 @@ class Importer {
   }
 }
 
-/** The cluster settings against which a line is validated. */
-type LineLimits = Pick<BucketEnvironment, 'limits' | 'replication' | 'ring'>;
-
-/**
- * Parses a line, and checks before anything is written that the cluster would accept it.
- *
- * @throws {RingletError} RINGLET_LINE_INVALID
- */
-function readWrite(text: string | Uint8Array, taker: LineLimits): Omit<ImportedWrite, 'line'> {
-  try {
-    return checkRecord(parseRecord(text, taker.limits.valueBytesMax), taker);
-  } catch (cause) {
-    throw isRingletError(cause, 'RINGLET_LINE_INVALID') ? cause : lineError(cause);
-  }
-}
-
-function checkRecord(record: LineRecord, taker: LineLimits): Omit<ImportedWrite, 'line'> {
-  const { kind, n, lastWriterWins, values } = record;
-  const { limits, replication } = taker;
-  const location = locationOf(record, taker);
-  checkBoolean('lastWriterWins', lastWriterWins);
-  const countMax = lastWriterWins ? 1 : SIBLING_FACTOR * limits.siblingCountMax;
-  if (values.length > countMax) {
-    throw new Error(`The key has ${values.length} siblings, but the limit is ${countMax}`);
-  }
-  for (const { bytes } of values) {
-    if (bytes.length <= limits.valueBytesMax) continue;
-    throw new Error(
-      `The value is ${bytes.length} bytes, but the limit (valueBytesMax) is ${limits.valueBytesMax}`,
-    );
-  }
-  const written = { kind, location, lastWriterWins, values };
-  if (kind === 'map' && n !== null) {
-    throw new Error(
-      "A map item cannot have `n`, because maps use the cluster's replication factor",
-    );
-  }
-  if (kind === 'map') return { ...written, replication: majorityOf(replication) };
-  if (n === null) return { ...written, replication };
-  const own = resolveReplication({ n, r: n, w: n, local: false }, replication);
-  return { ...written, replication: { ...own, r: MAJORITY, w: MAJORITY } };
-}
-
-function locationOf({ kind, name, key }: LineRecord, taker: LineLimits): ItemLocation {
-  if (kind === 'map') return new MapFormat(name, taker).locate(key);
-  return new BucketFormat(name, taker).locate(key as Key);
-}
-
-/**
- * Validates a line without a cluster, against the default limits.
- *
- * @param line The line number, starting at 1.
- * @returns the error, or `null` if the line is valid
- */
-export function problemOfLine(text: string | Uint8Array, line: number): RingletError | null {
-  const replication = defaultReplication(1);
-  try {
-    readWrite(text, { limits: defaultLimits, replication, ring: singleRing() });
-    return null;
-  } catch (error) {
-    return withLine(error as RingletError, line);
-  }
-}
-
-/** Returns a minimal ring, which is enough to locate any key during validation. */
-function singleRing(): Ring {
-  const members = createMembers([{ id: 'a', weight: 1, rack: null }]);
-  return createRing({
-    partitionCount: 2,
-    replicationFactor: 1,
-    hashSeed: createHashSeed(0),
-    members,
-  });
-}
-
-function withLine(error: RingletError, line: number): RingletError {
-  const { code, definite, cause } = error;
-  const problem = `Line ${line}: ${problemOf(error)}`;
-  return new RingletError(code, problem, { definite, cause, advice: adviceOf(error) });
-}
-
 /** Returns true if two lists contain the same siblings, in any order. */
 function areSame(found: readonly LineValue[], wanted: readonly LineValue[]): boolean {
   const left = [...found];
@@ -375,17 +284,6 @@ function areSame(found: readonly LineValue[], wanted: readonly LineValue[]): boo
   }
   return left.length === 0;
 }
-
-/** Returns true for a line with only whitespace, which an import skips. */
-export function isBlank(line: string | Uint8Array): boolean {
-  if (typeof line === 'string') return !/\S/.test(line);
-  if (!isBytes(line)) return false;
-  // A file's first line may contain nothing but a byte order mark.
-  const start = BYTE_ORDER_MARK.every((byte, index) => line[index] === byte) ? 3 : 0;
-  return line.subarray(start).every((byte) => byte <= 0x20);
-}
-
-const BYTE_ORDER_MARK = [0xef, 0xbb, 0xbf];
 
 /** Returns true for an iterable of lines. A single string or byte array does not qualify. */
 function isIterable(lines: unknown): boolean {

@@ -25,8 +25,17 @@ import { findJsonLoss } from '../../core/base/json-loss.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { NO_EXPIRY, siblingsOf, type VersionSet } from '../../core/clock/version-set.ts';
 import { adviceOf, messageOf, problemOf, RingletError, typeName } from '../../core/errors.ts';
+import type { WantedIndex } from '../map/index/map-index.ts';
+import {
+  type BoundaryLine,
+  formatIndexes,
+  type IndexesLine,
+  type IndexMembers,
+  parseBoundary,
+  parseIndexes,
+} from './metadata-line.ts';
 
-/** The parsed form of a line. */
+/** The parsed form of a line with a key. */
 export interface LineRecord {
   readonly kind: 'bucket' | 'map';
   /** The name of the bucket or the map. */
@@ -38,6 +47,8 @@ export interface LineRecord {
   readonly lastWriterWins: boolean;
   /** The key's value, or its siblings. A map item always has exactly one value. */
   readonly values: readonly LineValue[];
+  /** The indexes of the map. Only its first line has them. */
+  readonly indexes?: readonly WantedIndex[] | undefined;
 }
 
 export interface LineValue {
@@ -50,7 +61,7 @@ interface ValueMembers extends ContentMembers {
   readonly expiresMs?: number;
 }
 
-interface LineMembers extends ValueMembers {
+interface LineMembers extends ValueMembers, IndexMembers {
   readonly bucket?: string;
   readonly map?: string;
   readonly key?: unknown;
@@ -59,7 +70,7 @@ interface LineMembers extends ValueMembers {
   readonly siblings?: readonly ValueMembers[];
 }
 
-const valueNames = { json: true, text: true, base64: true, expiresMs: true } as const;
+const valueNames = { json: true, types: true, text: true, base64: true, expiresMs: true } as const;
 const lineNames = {
   ...valueNames,
   bucket: true,
@@ -68,6 +79,8 @@ const lineNames = {
   n: true,
   lastWriterWins: true,
   siblings: true,
+  indexes: true,
+  codec: true,
 } as const;
 
 /** A strict UTF-8 decoder, which also strips a leading byte order mark. */
@@ -82,8 +95,8 @@ export function valuesOf(set: VersionSet): LineValue[] {
 
 /** Formats a record as a line, without a line terminator. */
 export function formatRecord(record: LineRecord): string {
-  const { kind, name, key, n, lastWriterWins, values } = record;
-  const members = [
+  const { kind, name, key, n, lastWriterWins, values, indexes } = record;
+  return formatLine([
     `"${kind}":${JSON.stringify(name)}`,
     `"key":${formatItemKey(key)}`,
     ...(n === null ? [] : [`"n":${n}`]),
@@ -91,7 +104,16 @@ export function formatRecord(record: LineRecord): string {
     values.length === 1
       ? formatValue(values[0]!)
       : `"siblings":[${values.map((value) => `{${formatValue(value)}}`).join()}]`,
-  ];
+    ...(indexes === undefined ? [] : [formatIndexes(indexes)]),
+  ]);
+}
+
+/** Formats the line of a map that has indexes but no items. */
+export function formatIndexesLine(map: string, indexes: readonly WantedIndex[]): string {
+  return formatLine([`"map":${JSON.stringify(map)}`, formatIndexes(indexes)]);
+}
+
+function formatLine(members: readonly string[]): string {
   // JSON allows U+2028 and U+2029 in strings, but some tools treat them as line breaks.
   const escaped = (character: string) => `\\u${character.charCodeAt(0).toString(16)}`;
   return `{${members.join()}}`.replace(/[\u2028\u2029]/g, escaped);
@@ -103,7 +125,7 @@ function formatValue({ bytes, expiresMs }: LineValue): string {
 }
 
 /**
- * Parses a line that {@link formatRecord} wrote. It rejects a line that is far too large without
+ * Parses a line of an export. It rejects a line that is far too large without
  * parsing it, and leaves the exact limits of names, keys and values to the caller.
  *
  * @param line The line as a string or as UTF-8 bytes.
@@ -112,19 +134,27 @@ function formatValue({ bytes, expiresMs }: LineValue): string {
 export function parseRecord(
   line: string | Uint8Array,
   valueBytesMax: number = Number.POSITIVE_INFINITY,
-): LineRecord {
+): LineRecord | IndexesLine | BoundaryLine {
   try {
-    const members = readOptions<LineMembers>('field', parseJson(line, valueBytesMax), lineNames);
-    const { bucket, map, key, n = null, lastWriterWins = false, siblings, ...value } = members;
+    const parsed = parseJson(line, valueBytesMax);
+    if ('export' in parsed) return parseBoundary({ ...parsed });
+    const members = readOptions<LineMembers>('field', parsed, lineNames);
+    const { bucket, map, indexes: declared, codec, ...item } = members;
+    const { key, n = null, lastWriterWins = false, siblings, ...value } = item;
     const kind = map === undefined ? 'bucket' : 'map';
     const name = kind === 'map' ? map : bucket;
     if (typeof name !== 'string') {
       throw new Error(`Invalid ${kind}: got ${typeName(name)}, expected a string`);
     }
     if (kind === 'map') checkMapLine(members);
+    const indexes = parseIndexes({ indexes: declared, codec });
+    if (indexes !== null) {
+      if (kind === 'bucket') throw new Error('A bucket cannot have the field `indexes`');
+      if (Object.keys(item).length === 0) return { kind: 'indexes', name, indexes };
+    }
     const values = siblings === undefined ? [parseValue(value)] : parseSiblings(siblings, value);
     const itemKey = kind === 'map' ? parseItemKey(key) : parseKey(key);
-    return { kind, name, key: itemKey, n, lastWriterWins, values };
+    return { kind, name, key: itemKey, n, lastWriterWins, values, ...(indexes && { indexes }) };
   } catch (error) {
     throw lineError(error);
   }
@@ -150,15 +180,17 @@ const OTHER_FIELDS_BYTES_MAX = 2 ** 20;
 /** Rejects a line that should not be parsed because of its size or depth. */
 function checkLineLimits(line: string | Uint8Array, valueBytesMax: number): void {
   if (line.length <= LINE_DEPTH_MAX) return;
-  const start = line.slice(0, LINE_DEPTH_MAX);
-  const head = typeof start === 'string' ? start : new TextDecoder().decode(start);
+  const decode = (part: string | Uint8Array) =>
+    typeof part === 'string' ? part : new TextDecoder().decode(part);
+  const head = decode(line.slice(0, LINE_DEPTH_MAX));
   if (/^\s*\[/.test(head)) throw arrayLine();
   // Base64 is a third larger than its bytes, and may have line breaks. The size of a line with
-  // siblings is limited only by the heap.
+  // siblings or `types` is limited only by the heap.
   const singleBytesMax = 1.4 * valueBytesMax + OTHER_FIELDS_BYTES_MAX;
   const isSingle =
     /"(?:json|text)"\s*:|,\s*"base64"\s*:/.test(head) && !head.includes('"siblings"');
-  const bytesMax = isSingle ? singleBytesMax : Number.POSITIVE_INFINITY;
+  const hasTypes = /"(?:Date|Buffer)"\s*\}/.test(decode(line.slice(-LINE_DEPTH_MAX)));
+  const bytesMax = isSingle && !hasTypes ? singleBytesMax : Number.POSITIVE_INFINITY;
   checkJsonLimits('The line', line, { depthMax: LINE_DEPTH_MAX, bytesMax });
 }
 

@@ -7,12 +7,15 @@ import { typeName } from '../errors.ts';
 import { binaryStringOf, bytesOfBinaryString, isBytes } from './bytes.ts';
 import { readOptions } from './check.ts';
 import { findExceededLimit, type JsonLimits } from './json-limits.ts';
+import { applyTypes, splitTypes } from './json-types.ts';
 import type { ItemKey, Key } from './key.ts';
 
-/** The JSON representation of a value's bytes. Exactly one of the members is present. */
+/** The JSON representation of a value's bytes. It has exactly one of `json`, `text` and `base64`. */
 export interface ContentMembers {
   /** A JSON value whose `JSON.stringify` output is the stored bytes. */
   readonly json?: unknown;
+  /** The strings in `json` that are stored as dates or Buffers. */
+  readonly types?: unknown;
   /** A string whose UTF-8 encoding is the stored bytes. */
   readonly text?: string;
   readonly base64?: string;
@@ -31,7 +34,10 @@ export function formatItemKey(key: ItemKey): string {
 export function formatBytes(bytes: Uint8Array): string {
   const text = textOf(bytes);
   if (text === null) return formatBase64(bytes);
-  return isPlainJson(text) ? `"json":${text}` : `"text":${JSON.stringify(text)}`;
+  if (isPlainJson(text)) return `"json":${text}`;
+  const typed = splitTypes(text);
+  if (typed === null) return `"text":${JSON.stringify(text)}`;
+  return `"json":${typed.json},"types":${JSON.stringify(typed.types)}`;
 }
 
 function formatBase64(bytes: Uint8Array): string {
@@ -92,13 +98,15 @@ export function parseKey(key: unknown): Key {
  *
  * @throws unless exactly one of `json`, `text` and `base64` is present and valid
  */
-export function parseBytes(members: ContentMembers): Uint8Array {
+export function parseBytes({ types, ...members }: ContentMembers): Uint8Array {
   const [name, ...others] = Object.keys(members);
   if (name === undefined || others.length > 0) {
     throw new Error('A value needs exactly one of the fields `json`, `text` and `base64`');
   }
   const { json, text, base64 } = members;
-  if (name === 'json') return encoder.encode(formatParsed(json));
+  if (name === 'json')
+    return encoder.encode(formatParsed(types === undefined ? json : applyTypes(json, types)));
+  if (types !== undefined) throw new Error('The field `types` is only valid together with `json`');
   if (name === 'base64') return parseBase64(base64);
   if (typeof text !== 'string') {
     throw new Error(`Invalid \`text\` field: got ${typeName(text)}, expected a string`);

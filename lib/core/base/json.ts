@@ -67,15 +67,31 @@ export function json<T>(options: { readonly depthMax?: number } = {}): Codec<T> 
  * strings.
  */
 const { rawJSON } = JSON as { rawJSON?: (text: string) => unknown };
-type Reviver = (key: string, value: unknown) => unknown;
+export type Reviver = (key: string, value: unknown) => unknown;
 
 /**
  * The start of the escape sequence with which {@link mark} tags dates and Buffers. Escaped control
  * characters start the same way.
  */
-const MARK = '\\u00';
+export const MARK = '\\u00';
 const MARKED_DATE = /^"[-+\d]+-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}\\u005a"$/;
 const MARKED_BUFFER = /^"\\u0064ata:;base64,/;
+
+export type MarkedType = 'Date' | 'Buffer';
+
+/** Returns the type with which the source text of a JSON string is tagged, if any. */
+export function markedTypeOf(source: string): MarkedType | null {
+  if (MARKED_DATE.test(source)) return 'Date';
+  return MARKED_BUFFER.test(source) ? 'Buffer' : null;
+}
+
+/** Returns a value that `JSON.stringify` writes as the tagged form of an ISO date or a data URL. */
+export function markedString(text: string, type: MarkedType): unknown {
+  const source = JSON.stringify(text);
+  return rawJSON!(
+    type === 'Date' ? `${source.slice(0, -2)}\\u005a"` : `"\\u0064${source.slice(2)}`,
+  );
+}
 
 /**
  * The `JSON.stringify` replacer that tags dates and Buffers. It writes a date as an ISO string and

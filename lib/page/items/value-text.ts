@@ -5,6 +5,7 @@
  */
 
 import { binaryStringOf, isBytes } from '../../core/base/bytes.ts';
+import { MARK } from '../../core/base/json.ts';
 import {
   formatItemKey,
   isPlainJson,
@@ -14,6 +15,7 @@ import {
 } from '../../core/base/json-form.ts';
 import { type JsonLimits, jsonLimitError } from '../../core/base/json-limits.ts';
 import { findJsonLoss } from '../../core/base/json-loss.ts';
+import { withoutTypeTags } from '../../core/base/json-types.ts';
 import type { ItemKey, Key } from '../../core/base/key.ts';
 import { messageOf } from '../../core/errors.ts';
 import type { ItemKeyJson, ItemSummary, ValueText } from './item-view.ts';
@@ -67,9 +69,9 @@ function hexOf(bytes: Uint8Array): string {
 /** Returns the beginning of a value as text, or in hex if it is binary. */
 function previewOf(bytes: Uint8Array): string {
   const start = textOfStart(bytes, 2 * PREVIEW_LENGTH);
-  return start === null
-    ? `${bytes.length} bytes ${hexOf(bytes.subarray(0, 32))}`
-    : shortened(start);
+  if (start === null) return `${bytes.length} bytes ${hexOf(bytes.subarray(0, 32))}`;
+  const mayHaveTags = start.includes(MARK) && bytes.length <= SHOWN_BYTES_MAX;
+  return shortened(mayHaveTags ? withoutTypeTags(textOf(bytes) ?? start) : start);
 }
 
 export function shortened(text: string): string {

@@ -6,6 +6,7 @@ import {
   type LineRecord,
   parseRecord,
 } from '../../../lib/api/cluster/record-line.ts';
+import { json } from '../../../lib/core/base/json.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import { anyCharacter } from '../../helpers/runner/any-character.ts';
@@ -13,7 +14,20 @@ import '../../helpers/runner/same-cases.ts';
 
 const encode = (text: string) => new TextEncoder().encode(text);
 
+const { typedValue } = fc.letrec((tie) => ({
+  typedValue: fc.oneof(
+    { maxDepth: 3 },
+    fc.date({ noInvalidDate: true }),
+    fc.uint8Array().map((bytes) => Buffer.from(bytes)),
+    fc.constantFrom(null, 1, '茶\u0001', '1970-01-01T00:00:00.000Z', 'data:;base64,', '\\u005a'),
+    fc.array(tie('typedValue'), { maxLength: 3 }),
+    fc.dictionary(fc.constantFrom('a', '0', '', '__proto__', 'length', '茶'), tie('typedValue')),
+  ),
+}));
+
 const bytes = fc.oneof(
+  typedValue.map((value) => json().encode(value)),
+  fc.constantFrom('"2026-13-45T00:00:00.000\\u005a"', '"\\u0064ata:;base64,%"').map(encode),
   fc.uint8Array({ maxLength: 20 }),
   fc.string({ unit: anyCharacter }).map((text) => encode(text.toWellFormed())),
   fc.json().map(encode),
@@ -98,6 +112,33 @@ test('an export writes each value as JSON, text or base64, depending on its cont
   t.is(lineOf('1', 'a'), '{"bucket":"carts","key":"cart:42","siblings":[{"json":1},{"text":"a"}]}');
 });
 
+const itemOf = (value: unknown): LineRecord => ({
+  kind: 'map',
+  name: 'm',
+  key: 'k',
+  n: null,
+  lastWriterWins: false,
+  values: [{ bytes: json().encode(value), expiresMs: NO_EXPIRY }],
+});
+
+testProp('every value of the JSON codec is exported as `json`', [typedValue], (t, value) => {
+  const record = itemOf(value);
+  const line = JSON.parse(formatRecord(record));
+  t.deepEqual(line.json, JSON.parse(new TextDecoder().decode(record.values[0]!.bytes)));
+  t.deepEqual(parseRecord(JSON.stringify(line)), record);
+});
+
+test('a date can be changed, removed or set to null in an exported line', (t) => {
+  const line = JSON.parse(formatRecord(itemOf({ a: new Date(0), b: new Date(0), c: new Date(0) })));
+  const edited = { a: new Date(5), b: null };
+  t.deepEqual(parseRecord(JSON.stringify({ ...line, json: edited })), itemOf(edited));
+});
+
+test('the field `types` does not count toward the size limit of a value', (t) => {
+  const record = itemOf({ ['x'.repeat(2 ** 21)]: new Date(0) });
+  t.notThrows(() => parseRecord(formatRecord(record), record.values[0]!.bytes.length));
+});
+
 const refused: [line: string | Uint8Array, message: RegExp][] = [
   ['{"bucket":"b"', /^The line is not valid JSON/],
   [
@@ -110,6 +151,15 @@ const refused: [line: string | Uint8Array, message: RegExp][] = [
   ],
   [Uint8Array.of(0x22, 0xff, 0x22), /^The line is not valid UTF-8/],
   [{ bucket: 'b' } as unknown as string, /^Invalid line: got Object, expected a string/],
+  ['{"map":"m","key":"k","json":{"a":"May"},"types":{"a":"Date"}}', /`json.a` to be a Date/],
+  ['{"map":"m","key":"k","json":"data:;base64,%","types":"Buffer"}', /`json` to be a Buffer/],
+  ['{"map":"m","key":"k","json":1,"types":"Map"}', /^Invalid `types`/],
+  ['{"map":"m","key":"k","text":"","types":{}}', /only valid together with `json`/],
+  ['{"map":"m","indexes":{"a":[]}}', /^Invalid indexes.a/],
+  ['{"map":"m","json":1,"indexes":{"a":"a"}}', /^The field `key` is missing/],
+  ['{"bucket":"b","indexes":{"a":"a"}}', /^A bucket cannot have/],
+  ['{"export":"begin","format":2,"more":1}', /has format 2.*Upgrade/],
+  ['{"export":"end"}', /^Invalid lineCount/],
   ['[]', /a JSON array instead of an object/],
   ['{"bucket":1,"key":"k","json":1}', /^Invalid bucket: got number/],
   ['{"bucket":"b","json":1}', /^The field `key` is missing/],

@@ -1,0 +1,71 @@
+/**
+ * Creates the indexes that the lines of an import define.
+ *
+ * Invariant: indexes are created after all items are written. An item that cannot be indexed is
+ * therefore still imported, and only the index fails.
+ */
+
+import { show } from '../../core/base/check.ts';
+import { adviceOf, isRingletError, problemOf, RingletError } from '../../core/errors.ts';
+import type { RequestSettings } from '../client/client.ts';
+import { ClusterMap } from '../map/cluster-map.ts';
+import type { WantedIndex } from '../map/index/map-index.ts';
+import type { MapEnvironment } from '../map/map-environment.ts';
+import { MapFormat } from '../map/map-format.ts';
+import { JSON_CODEC } from './metadata-line.ts';
+
+export interface ImportedIndex {
+  readonly map: string;
+  readonly index: WantedIndex;
+  /** The number of the line that defines the index. */
+  readonly line: number;
+}
+
+/**
+ * Declares an index, and returns an error if it conflicts with the map's existing indexes.
+ *
+ * @throws {RingletError} if a request fails
+ */
+export function declareIndex(
+  environment: MapEnvironment,
+  imported: ImportedIndex,
+  settings: RequestSettings,
+): Promise<RingletError | null> {
+  const { name } = new MapFormat(imported.map, environment);
+  return problemOfIndex(
+    imported,
+    environment.items.indexes.define(name, [imported.index], settings),
+  );
+}
+
+/**
+ * Waits for the backfill of an index, and returns an error if an item cannot be indexed. Only the
+ * application has codecs other than JSON, so its first query builds their indexes.
+ *
+ * @throws {RingletError} if a request fails
+ */
+export async function buildIndex(
+  environment: MapEnvironment,
+  imported: ImportedIndex,
+  { signal }: RequestSettings,
+): Promise<RingletError | null> {
+  const { map, index } = imported;
+  if (index.codec !== JSON_CODEC) return null;
+  const query = { index: index.name, limit: 1, signal: signal ?? undefined };
+  return problemOfIndex(imported, new ClusterMap(map, {}, environment).page(query));
+}
+
+async function problemOfIndex(
+  { map, index }: ImportedIndex,
+  work: Promise<unknown>,
+): Promise<RingletError | null> {
+  try {
+    await work;
+    return null;
+  } catch (cause) {
+    if (!isRingletError(cause) || !/^RINGLET_(VALUE_|KEY_|OPTION_INVALID)/.test(cause.code))
+      throw cause;
+    const problem = `The items of the map ${show(map)} were imported, but its index ${show(index.name)} could not be restored. ${problemOf(cause)}`;
+    return new RingletError('RINGLET_LINE_INVALID', problem, { cause, advice: adviceOf(cause) });
+  }
+}

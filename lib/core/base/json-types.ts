@@ -1,0 +1,106 @@
+/**
+ * Converts between the stored JSON of a value with dates or Buffers, and plain JSON with a separate
+ * description of those types. The JSON codec tags such strings with an escape sequence, which
+ * confuses readers and does not survive a tool that parses the JSON and formats it again.
+ */
+
+import { typeName } from '../errors.ts';
+import { shorten, show } from './check.ts';
+import { MARK, type MarkedType, markedString, markedTypeOf, type Reviver } from './json.ts';
+import { findExceededLimit } from './json-limits.ts';
+
+/** The type of a value, or the types of its members by property name or array index. */
+export type JsonTypes = MarkedType | { readonly [name: string]: JsonTypes };
+
+class TypedString {
+  readonly type: MarkedType;
+
+  constructor(type: MarkedType) {
+    this.type = type;
+  }
+}
+
+/**
+ * Splits stored JSON into plain JSON and its types. Returns `null` if the text has no dates or
+ * Buffers, or if {@link applyTypes} would not restore it exactly.
+ */
+export function splitTypes(text: string): { json: string; types: JsonTypes } | null {
+  if (!text.includes(MARK) || findExceededLimit(text) !== null) return null;
+  try {
+    const types = typesOf(JSON.parse(text, reviveType as Reviver));
+    if (types === null) return null;
+    const value: unknown = JSON.parse(text);
+    const json = JSON.stringify(value);
+    return JSON.stringify(applyTypes(value, types)) === text ? { json, types } : null;
+  } catch {
+    return null;
+  }
+}
+
+/** Returns a stored text for display, with its dates and Buffers as plain JSON strings. */
+export function withoutTypeTags(text: string): string {
+  return splitTypes(text)?.json ?? text;
+}
+
+function reviveType(_name: string, value: unknown, { source = '' }: { source?: string }): unknown {
+  const type = markedTypeOf(source);
+  return type === null ? value : new TypedString(type);
+}
+
+function typesOf(value: unknown): JsonTypes | null {
+  if (value instanceof TypedString) return value.type;
+  if (typeof value !== 'object' || value === null) return null;
+  const members: [string, JsonTypes][] = [];
+  for (const [name, member] of Object.entries(value)) {
+    const types = typesOf(member);
+    if (types !== null) members.push([name, types]);
+  }
+  return members.length === 0 ? null : Object.fromEntries(members);
+}
+
+/**
+ * Tags the dates and Buffers of parsed JSON in place, and returns the value to pass to
+ * `JSON.stringify`. Members that an edit has removed or set to `null` are skipped.
+ *
+ * @throws if `types` is invalid, or if a member does not have its type
+ */
+export function applyTypes(value: unknown, types: unknown, path: string = ''): unknown {
+  const isLeaf = types === 'Date' || types === 'Buffer';
+  if (!isLeaf && typeName(types) !== 'Object') {
+    throw new Error(
+      `Invalid \`types${shorten(path)}\`: got ${show(types)}, expected "Date", "Buffer" or an object`,
+    );
+  }
+  if (value === null) return null;
+  if (isLeaf) {
+    if (typeof value === 'string' && hasType(value, types)) return markedString(value, types);
+    throw mismatch(path, `a ${types} in the form "${examples[types]}"`);
+  }
+  if (typeof value !== 'object') throw mismatch(path, 'an object or an array');
+  const members = value as Record<string, unknown>;
+  for (const [name, type] of Object.entries(types as object)) {
+    if (Object.hasOwn(members, name))
+      members[name] = applyTypes(members[name], type, `${path}.${name}`);
+  }
+  return members;
+}
+
+const examples = { Date: '2026-01-31T12:00:00.000Z', Buffer: 'data:;base64,AQID' } as const;
+
+const BUFFER_PREFIX = 'data:;base64,';
+
+const { Date: RealDate } = globalThis;
+
+function hasType(text: string, type: MarkedType): boolean {
+  if (type === 'Date') return new RealDate(text).toJSON() === text;
+  try {
+    atob(text.slice(BUFFER_PREFIX.length));
+    return text.startsWith(BUFFER_PREFIX);
+  } catch {
+    return false;
+  }
+}
+
+function mismatch(path: string, expected: string): Error {
+  return new Error(`The field \`types\` requires \`json${shorten(path)}\` to be ${expected}`);
+}
