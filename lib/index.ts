@@ -114,6 +114,8 @@ export type {
   RemoveOptions,
   StoreOptions,
   TransactionOptions,
+  UpdateManyItem,
+  UpdateManyOptions,
   WatchOptions,
 } from './api/map/options.ts';
 export type {
@@ -140,7 +142,12 @@ export type { MemoryPlan } from './core/config/memory-plan.ts';
 export type { NodeConfig, NodeOptions } from './core/config/node-options.ts';
 export type { Replication } from './core/config/replication.ts';
 export { errorCodes } from './core/error-codes.ts';
-export { type ErrorCode, isRingletError, RingletError } from './core/errors.ts';
+export {
+  type ErrorCode,
+  isRingletError,
+  RingletError,
+  type UpdateProgress,
+} from './core/errors.ts';
 export type { DropReason } from './core/network/link.ts';
 export type { Verdict } from './core/network/observers.ts';
 export type { LinkSettings, RuleVerdict } from './core/network/rules.ts';

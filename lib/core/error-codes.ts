@@ -83,6 +83,14 @@ export const errorCodes = {
     definite: true,
     advice: 'Pass the cursor unchanged and with the same query, or omit it to get the first page.',
   },
+  /**
+   * A callback of `updateMany()` or the async iterable of `setMany()` threw an error, which is in
+   * `cause`. The message says how far the call got.
+   */
+  RINGLET_CALLBACK_FAILED: {
+    definite: false,
+    advice: 'Fix the cause, and [continue where the call stopped](maps.md#update-many-items).',
+  },
 
   // Contexts, sessions and siblings
 

@@ -21,6 +21,21 @@ interface RingletErrorOptions {
   readonly advice?: string | undefined;
 }
 
+/** The progress of one call of `map.updateMany()`. */
+export interface UpdateProgress {
+  /** The number of items that received a new value. */
+  readonly updated: number;
+  /** The number of items that the callback deleted. */
+  readonly deleted: number;
+  /** The number of items that the callback skipped, or that were gone before they could be written. */
+  readonly skipped: number;
+  /**
+   * The `cursor` option with which another call continues, also in another process. It is `null`
+   * before the first item, and in the result of a call that has completed.
+   */
+  readonly cursor: string | null;
+}
+
 /** The parts that a message is composed of, kept so that another error can quote or reuse them. */
 export interface MessageParts {
   readonly problem: string;
@@ -45,6 +60,10 @@ export class RingletError extends Error {
    * outcome is unknown: the operation may have been applied, or may still be applied later.
    */
   readonly definite: boolean;
+  /** The progress that `map.updateMany()` had made when it failed. */
+  declare readonly progress?: UpdateProgress;
+  /** The key of the item on which `map.updateMany()` failed, if the error concerns one item. */
+  declare readonly key?: string | Uint8Array | readonly [string | Uint8Array, string | Uint8Array];
 
   /** @param message What failed and why. A final period is added if it is missing. */
   constructor(code: ErrorCode, message: string, options: RingletErrorOptions = {}) {

@@ -115,7 +115,11 @@ export class TableItems {
    * Writes many items. As long as items turn out to be new, it writes the next ones without reading
    * them first.
    */
-  setMany(writes: Iterable<PlannedWrite>, settings: RequestSettings): Promise<void> {
+  setMany(
+    writes: Iterable<PlannedWrite>,
+    settings: RequestSettings,
+    firstIndex = 0,
+  ): Promise<void> {
     let areNew = true;
     const begin: ItemWriter['begin'] = ({ location, next }, onStored, onFailed) => {
       const decide: Decide = ([item]) => {
@@ -125,7 +129,7 @@ export class TableItems {
       const hints = { bytes: next.value?.length, guess: areNew ? NO_RECORD : undefined };
       this.change('setMany', [location], decide, settings, hints).then(onStored, onFailed);
     };
-    return writeMany({ window: TABLE_WINDOW, begin }, writes, 0);
+    return writeMany({ window: TABLE_WINDOW, begin }, writes, firstIndex);
   }
 
   /**

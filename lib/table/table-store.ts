@@ -269,7 +269,7 @@ export class TableStore extends MapAccess implements MapStore {
     const items: ItemAccess = {
       read: (location, own) => fromCaller(reads.readerOf(undefined, own).read(location)),
       set: (...request) => fromCaller(changes.set(...request)),
-      setMany: (writes, own) => changes.setMany(writes, own),
+      setMany: (...request) => changes.setMany(...request),
       change: (...request) => changes.change(...request),
       ready: async () => true,
       unappliedWrites: async () => [],

@@ -101,3 +101,36 @@ test('a bulk operation fails with a definite error only if none of its writes ca
   for (const node of ['c', 'd', 'e']) cluster.node(node).crash();
   t.true(await certaintyOf(map.setMany([['a', 1]])));
 });
+
+test('updateMany() does not bring back an item that is deleted after its scan', async (t) => {
+  const { cluster, map } = open();
+  await cluster.settle(map.setMany(numbered(2)));
+  let deleted: Promise<boolean> | undefined;
+  const update = map.updateMany(() => {
+    deleted ??= map.delete('k1');
+    return 'new';
+  });
+  await cluster.settle(update);
+  t.true(await deleted);
+  t.deepEqual(await cluster.settle(map.getMany(['k0', 'k1'])), ['new', undefined]);
+});
+
+test('setMany() applies backpressure to a stream, and updateMany() reports each batch', async (t) => {
+  const cluster = SimulatedCluster.open({ seed: 3, nodes: 2, links: { latencyMs: 1 } });
+  const map = cluster.map<number>('m');
+  async function* stream(): AsyncGenerator<[string, number]> {
+    const startMs = cluster.nowMs;
+    yield* numbered(2100);
+    t.true(cluster.nowMs > startMs, 'the stream had to wait for a write');
+  }
+  await cluster.settle(map.setMany(stream()));
+  const counts: number[] = [];
+  const update = map.updateMany(
+    (value, item) => {
+      if (value % 100 === 0) item.delete();
+    },
+    { onProgress: ({ deleted, skipped }) => counts.push(deleted + skipped) },
+  );
+  t.like(await cluster.settle(update), { updated: 0, deleted: 21 });
+  t.deepEqual(counts, [1000, 2000, 2100]);
+});

@@ -121,8 +121,8 @@ export function decideChain(
 
 /**
  * An item of which only the value is known, because the sequencer assigns the rest. Changes with
- * `ifVersion` or `withEntry` read the rest before any code of the application runs, which ends the
- * chain.
+ * `ifVersion`, `withEntry` or `keepExpiry` read the rest before any code of the application runs,
+ * which ends the chain.
  */
 class PredictedItem implements Item {
   readonly value: Uint8Array | null;

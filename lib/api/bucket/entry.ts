@@ -122,7 +122,10 @@ function resolveSiblings<T>(
  * @param name The method that took the callback, or `resolve` for a bucket's resolver.
  * @throws {RingletError} RINGLET_VALUE_TYPE, or RINGLET_OPTION_INVALID for a resolver
  */
-export function rejectPromise<T>(name: 'update' | 'transaction' | 'resolve', value: T): T {
+export function rejectPromise<T>(
+  name: 'update' | 'updateMany' | 'transaction' | 'resolve',
+  value: T,
+): T {
   if (typeof value !== 'object' || value === null || !('then' in value)) return value;
   if (typeof value.then !== 'function') return value;
   // Nothing awaits this promise, so an unhandled rejection would crash the process.

@@ -76,13 +76,17 @@ export class ValueFormat<T> {
     try {
       return decodeShared(this.codec, value);
     } catch (cause) {
-      const named = Array.isArray(key) ? `[${key.map(show).join(', ')}]` : show(key);
       const owner = `${this.kind} ${show(this.name)}`;
-      const problem = `The codec ${show(this.codec.name)} cannot decode the value of key ${named} in ${owner}`;
+      const problem = `The codec ${show(this.codec.name)} cannot decode the value of key ${showKey(key)} in ${owner}`;
       throw new RingletError('RINGLET_VALUE_UNREADABLE', problem, {
         cause,
         advice: `Open the ${this.kind} with the codec that wrote the value, or with \`codec: bytes\` to inspect it.`,
       });
     }
   }
+}
+
+/** Formats a key for an error message. */
+export function showKey(key: ItemKey): string {
+  return Array.isArray(key) ? `[${key.map(show).join(', ')}]` : show(key);
 }

@@ -9,13 +9,12 @@
 
 import { keyAfter } from '../../core/base/address.ts';
 import { bindContext } from '../../core/base/async-context.ts';
-import { type Batches, regroup } from '../../core/base/batches.ts';
+import type { Batches } from '../../core/base/batches.ts';
 import {
   checkBoolean,
   checkFunction,
   checkInteger,
   conflictingOptions,
-  invalidOption,
   noOptions,
   readOptions,
 } from '../../core/base/check.ts';
@@ -23,21 +22,24 @@ import { type Codec, hasCustomDecode } from '../../core/base/codec.ts';
 import { inspect } from '../../core/base/console.ts';
 import { json } from '../../core/base/json.ts';
 import type { GroupedKey, ItemKey } from '../../core/base/key.ts';
-import { checkEach, withIndex } from '../../core/base/lists.ts';
-import { inParallel } from '../../core/base/parallel.ts';
+import { checkEach } from '../../core/base/lists.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { checkTtl } from '../../core/config/durations.ts';
 import {
-  indefinite,
   isRingletError,
   RingletError,
   renameGet,
+  type UpdateProgress,
   withCaller,
 } from '../../core/errors.ts';
 import { nothingReturned, rejectPromise } from '../bucket/entry.ts';
 import { type Page, readPage } from '../bucket/page.ts';
 import { ValueFormat } from '../bucket/value-format.ts';
 import type { RequestSettings } from '../client/client.ts';
+import type { BulkTarget } from './bulk/bulk-target.ts';
+import { clear } from './bulk/clear.ts';
+import { setMany } from './bulk/set-many.ts';
+import { BulkUpdate } from './bulk/update-many.ts';
 import {
   checkExpiry,
   type Expiry,
@@ -50,11 +52,10 @@ import { MapIndexes, type PreparedQuery } from './index/map-indexes.ts';
 import { hasFields, indexerOf, type LocalIndexer } from './index/value-indexer.ts';
 import type { Item } from './item.ts';
 import type { ItemAccess } from './item-access.ts';
-import { type NewValue, REMOVAL } from './item-change.ts';
+import { expiringAt, type NewValue, REMOVAL } from './item-change.ts';
 import type { ItemReader, ItemScan, ListedRecord } from './item-reads.ts';
 import type { ItemLocation } from './item-requests.ts';
 import { checkVersion, versionOf } from './item-version.ts';
-import type { PlannedWrite } from './many-writes.ts';
 import type { MapServices, StoreEnvironment } from './map-environment.ts';
 import { MapFormat } from './map-format.ts';
 import { MapReads } from './map-reads.ts';
@@ -62,7 +63,6 @@ import {
   type ChangeOptions,
   type ClearOptions,
   changeOptionNames,
-  clearOptionNames,
   type EntryUpdateOptions,
   type GroupOptions,
   type IndexQuery,
@@ -82,6 +82,8 @@ import {
   removeOptionNames,
   type StoreOptions,
   storeOptionNames,
+  type UpdateManyItem,
+  type UpdateManyOptions,
   updateOptionNames,
   type WatchOptions,
   watchOptionNames,
@@ -105,9 +107,6 @@ export interface ItemHandle<T> {
   /** Encodes a new value. `undefined` deletes the item. */
   encode(value: T | undefined, expiry: ExpiryOptions): NewValue;
 }
-
-/** The number of items that {@link ClusterMap.clear} deletes concurrently. */
-const CLEARED_COUNT = 64;
 
 /** These accessors give transactions and `internal.ts` access to private members of a map. */
 export let handleOf: <T>(map: ClusterMap<T>, key: ItemKey) => ItemHandle<T>;
@@ -269,40 +268,18 @@ export class ClusterMap<T> {
    * atomic: after an error, some items may have been written. If a key appears more than once, its
    * last entry wins.
    *
-   * @param entries An iterable of `[key, value]` pairs, such as an array, a `Map` or a generator.
-   * It is consumed lazily, with backpressure.
+   * @param entries An iterable or async iterable of `[key, value]` pairs, such as an array, a `Map`,
+   * a generator or a stream. It is consumed lazily, with backpressure.
    * @throws {RingletError} The same errors as {@link set}. The message gives the index of the entry
-   * that failed. The error is definite only if no entry can have been written.
+   * that failed. The error is definite only if no entry can have been written. If an async iterable
+   * throws, the code is RINGLET_CALLBACK_FAILED, and the message says how many entries were written.
    * @example await users.setMany([['ann', { name: 'Ann' }], ['bob', { name: 'Bob' }]]);
    */
   async setMany(
-    entries: Iterable<readonly [ItemKey, T]>,
+    entries: Iterable<readonly [ItemKey, T]> | AsyncIterable<readonly [ItemKey, T]>,
     options: ChangeOptions = noOptions,
   ): Promise<void> {
-    const given = readOptions('setMany option', options, changeOptionNames);
-    const settings = this.reads.settingsOf(given);
-    if (this.ownIndexes?.isMissing) await this.ownIndexes.ensureDefined(settings);
-    await this.environment.items.setMany(this.plannedWrites(entries, given), settings);
-  }
-
-  private *plannedWrites(
-    entries: Iterable<readonly [ItemKey, T]>,
-    expiry: ExpiryOptions,
-  ): Generator<PlannedWrite, void, void> {
-    const indexer = this.boundIndexer();
-    let index = 0;
-    try {
-      for (const entry of entries) {
-        // A string can be destructured too: 'ab' would become the key `a` with the value `b`.
-        if (!Array.isArray(entry)) throw invalidOption('entry', entry, 'a [key, value] pair');
-        const [key, value] = entry as readonly [ItemKey, T];
-        yield { location: this.format.locate(key), next: this.newValue(value, expiry, indexer) };
-        index++;
-      }
-    } catch (error) {
-      // Earlier entries are already written or in flight, so the error is not definite.
-      throw withIndex(index > 0 ? indefinite(error) : error, 'entries', index);
-    }
+    await setMany(this.bulkTarget(), entries, options);
   }
 
   /**
@@ -360,11 +337,14 @@ export class ClusterMap<T> {
     options: ItemUpdateOptions | EntryUpdateOptions = noOptions,
   ): Promise<T> {
     const given = readOptions('update option', options, updateOptionNames);
-    const { withEntry = false } = given;
+    const { withEntry = false, keepExpiry = false } = given;
+    checkBoolean('keepExpiry', keepExpiry);
     checkBoolean('withEntry', withEntry);
     checkFunction('change', change);
     let changed!: T;
     const decide = bindContext(([item]: readonly Item[]) => {
+      // The expiry is read before the callback runs, because that ends a chain of remote updates.
+      const keptMs = keepExpiry && item!.value !== null ? item!.expiresMs : null;
       const entry = withEntry ? this.entryOf(key, item!) : null;
       // Without `withEntry`, no second argument is passed, so a default parameter of the callback
       // applies.
@@ -373,12 +353,34 @@ export class ClusterMap<T> {
       const { value, expiry } = splitExpiry(decided, given);
       if (value === undefined) throw nothingReturned();
       changed = value;
-      return [this.newValue(value, expiry)];
+      const next = this.newValue(value, expiry);
+      return [keptMs !== null && expiry === given ? expiringAt(next, keptMs) : next];
     });
     const settings = this.reads.settingsOf(given);
     if (this.ownIndexes?.isMissing) await this.ownIndexes.ensureDefined(settings);
     await this.environment.items.change('update', [this.format.locate(key)], decide, settings);
     return changed;
+  }
+
+  /**
+   * Updates all items in the map, or in a group or key range, while other writes continue. Each item
+   * changes atomically, but the call as a whole is not atomic. An item that is deleted concurrently
+   * stays deleted, and one that is added concurrently may or may not be visited.
+   *
+   * @param change A synchronous callback that returns the item's new value, returns `undefined` to
+   * skip the item, or calls `item.delete()`. The item keeps its expiry unless you wrap the value in
+   * `withExpiry()`. The callback may be retried, so keep it free of side effects.
+   * @param options A group or bound that is present but `undefined` is rejected, as in {@link clear}.
+   * @returns The numbers of updated, deleted and skipped items.
+   * @throws {RingletError} RINGLET_CALLBACK_FAILED if a callback throws, and the same errors as
+   * {@link page} and {@link set}. To continue, pass the error's `progress.cursor` as `cursor`.
+   * @example await users.updateMany((user) => ({ ...user, name: user.name.trim() }));
+   */
+  async updateMany(
+    change: (value: T, item: UpdateManyItem) => T | ValueWithExpiry<T> | undefined,
+    options: UpdateManyOptions = noOptions,
+  ): Promise<UpdateProgress> {
+    return await new BulkUpdate(this.bulkTarget(), change, options).run();
   }
 
   /**
@@ -603,33 +605,7 @@ export class ClusterMap<T> {
    * @example await orders.clear({ group: 'ann' });
    */
   async clear(options: ClearOptions = noOptions): Promise<number> {
-    const given = readOptions('clear option', options, clearOptionNames);
-    const { timeoutMs, signal, ...bounds } = given;
-    for (const [name, value] of Object.entries(bounds)) {
-      // Other methods treat `undefined` as an omitted option. Here, an unset variable would then
-      // delete everything.
-      if (value !== undefined) continue;
-      throw new RingletError('RINGLET_OPTION_INVALID', `clear(): \`${name}\` is undefined`, {
-        advice: `Pass a value, or omit \`${name}\` to clear items without that restriction.`,
-      });
-    }
-    const settings = this.reads.settingsOf({ timeoutMs, signal });
-    const removal = { ...this.removal, ifConfirmed: true };
-    let count = 0;
-    let begunCount = 0;
-    try {
-      for await (const found of regroup(this.reads.scan(given, listKeys), CLEARED_COUNT)) {
-        begunCount += found.length;
-        await inParallel(found, found.length, async ({ key: recordKey, partition }) => {
-          const location = { recordKey, partition };
-          const version = await this.environment.items.set('delete', location, removal, settings);
-          if (version !== 0 || (await this.remove(location, settings))) count++;
-        });
-      }
-    } catch (error) {
-      throw count > 0 || begunCount > 1 ? indefinite(error) : error;
-    }
-    return count;
+    return await clear(this.bulkTarget(), options);
   }
 
   /**
@@ -713,6 +689,22 @@ export class ClusterMap<T> {
     const codec = this.valueFormat.codec as Codec<never>;
     this.ownIndexes ??= new MapIndexes(environment, format, codec, indexer, wantedIndexes, reads);
     return this.ownIndexes;
+  }
+
+  private bulkTarget(): BulkTarget<T> {
+    const { environment, format, valueFormat, reads, removal } = this;
+    const indexer = this.boundIndexer();
+    return {
+      environment,
+      format,
+      valueFormat,
+      reads,
+      removal,
+      encode: (value, expiry) => this.newValue(value, expiry, indexer),
+      remove: (location, settings) => this.remove(location, settings),
+      ensureIndexes: (settings) =>
+        this.ownIndexes?.isMissing ? this.ownIndexes.ensureDefined(settings) : null,
+    };
   }
 
   /** The write that deletes an item together with its index entries. */

@@ -81,11 +81,7 @@ export class ValueWithExpiry<T> {
  *
  * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN
  * @example
- * await visits.update(
- *   'ann',
- *   (count = 0, { expiresMs }) => withExpiry(count + 1, { expiresMs }),
- *   { withEntry: true },
- * );
+ * await failures.update('ann', (count = 0) => withExpiry(count + 1, { ttlMs: 1000 * 2 ** count }));
  */
 export function withExpiry<T>(value: T, expiry: ExpiryOptions): ValueWithExpiry<T> {
   const given = readOptions('expiry option', expiry, expiryOptionNames);

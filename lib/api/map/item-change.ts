@@ -28,6 +28,14 @@ export interface NewValue extends Expiry {
 /** The new value that deletes an item. */
 export const REMOVAL: NewValue = Object.freeze({ value: null, ttlMs: 0, expiresMs: NO_EXPIRY });
 
+/** Returns a new value with an exact expiry time, which can be `NO_EXPIRY`. */
+export function expiringAt(next: NewValue, expiresMs: number): NewValue {
+  return { ...next, ttlMs: NO_EXPIRY, expiresMs };
+}
+
+/** The operation of a bulk update. The sequencer batches its reads, and does not cache its writes. */
+export const BULK_UPDATE = 'updateMany';
+
 /** The new value for each item of a change, or `null` to leave that item unchanged. */
 export type Decision = readonly (NewValue | null)[];
 

@@ -1,7 +1,7 @@
 /** The window of a store's bulk writes, and the part of `setMany` that runs in the store. */
 
 import { withIndex } from '../../core/base/lists.ts';
-import { startInWindow, type TaskSource } from '../../core/base/sliding-window.ts';
+import { startInWindow } from '../../core/base/sliding-window.ts';
 import type { Limits } from '../../core/config/limits.ts';
 import { indefinite, isRingletError } from '../../core/errors.ts';
 import type { NewValue } from './item-change.ts';
@@ -48,7 +48,7 @@ export function bulkWindowOf(store: {
  */
 export async function writeMany(
   writer: ItemWriter,
-  writes: TaskSource<PlannedWrite>,
+  writes: Iterable<PlannedWrite>,
   firstIndex: number,
 ): Promise<void> {
   let nextIndex = firstIndex;

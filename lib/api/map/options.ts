@@ -5,6 +5,7 @@
 
 import type { Codec } from '../../core/base/codec.ts';
 import type { ItemKey, Key } from '../../core/base/key.ts';
+import type { UpdateProgress } from '../../core/errors.ts';
 import type { RequestOptions } from '../bucket/options.ts';
 import { type PageOptions, pageOptionNames } from '../bucket/page.ts';
 import type { ScanOptions } from '../bucket/scan.ts';
@@ -109,10 +110,17 @@ export interface ItemUpdateOptions extends ChangeOptions {
    * @default false
    */
   readonly withEntry?: false | undefined;
+  /**
+   * Whether an existing item keeps its expiry time, or its lack of one. `ttlMs`, `expiresMs` and the
+   * map's TTL then apply only to a new item. `withExpiry()` overrides this option.
+   *
+   * @default false
+   */
+  readonly keepExpiry?: boolean | undefined;
 }
 
 /** The options of `map.update()` for a callback that also receives the item's entry. */
-export interface EntryUpdateOptions extends ChangeOptions {
+export interface EntryUpdateOptions extends Omit<ItemUpdateOptions, 'withEntry'> {
   /** Passes the item's value, version and expiry time to the callback as a second argument. */
   readonly withEntry: true;
 }
@@ -240,6 +248,29 @@ export type GroupOptions = ItemListOptions & { readonly group: Key };
  */
 export type ClearOptions = Omit<ItemListOptions, 'copy' | 'limit' | 'reverse'>;
 
+/** The options of `map.updateMany()`. */
+export interface UpdateManyOptions extends ClearOptions {
+  /**
+   * The cursor from the progress of an interrupted call with the same group or range.
+   *
+   * @default the start of the range
+   */
+  readonly cursor?: string | null | undefined;
+  /**
+   * Receives the progress after each batch of up to 1,000 items. If it returns a promise, the next
+   * batch waits for it.
+   *
+   * @default no reports
+   */
+  readonly onProgress?: ((progress: UpdateProgress) => unknown) | undefined;
+}
+
+/** The item whose value the callback of `map.updateMany()` receives. */
+export interface UpdateManyItem extends Omit<ListedItem<unknown>, 'value'> {
+  /** Marks the item for deletion. The callback's return value is then ignored. */
+  delete(): undefined;
+}
+
 /** The options of `map.watch()`. */
 export interface WatchOptions {
   /**
@@ -326,7 +357,11 @@ export const readOptionNames = { ...itemOptionNames, copy: true } as const;
 export const removeOptionNames = { ...itemOptionNames, ifVersion: true } as const;
 export const storeOptionNames = { ...removeOptionNames, ...expiryOptionNames } as const;
 export const changeOptionNames = { ...itemOptionNames, ...expiryOptionNames } as const;
-export const updateOptionNames = { ...changeOptionNames, withEntry: true } as const;
+export const updateOptionNames = {
+  ...changeOptionNames,
+  withEntry: true,
+  keepExpiry: true,
+} as const;
 export const transactionOptionNames = { ...itemOptionNames, withEntries: true } as const;
 export const watchOptionNames = {
   key: true,
@@ -345,6 +380,11 @@ export const clearOptionNames = {
   lt: true,
   lte: true,
   prefix: true,
+} as const;
+export const updateManyOptionNames = {
+  ...clearOptionNames,
+  cursor: true,
+  onProgress: true,
 } as const;
 export const listOptionNames = {
   ...clearOptionNames,

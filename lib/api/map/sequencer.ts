@@ -60,7 +60,7 @@ import { type Indexer, ItemIndexes } from './index/item-indexes.ts';
 import { indexerOf } from './index/value-indexer.ts';
 import { IntentRecords } from './intent-records.ts';
 import { type FoundItem, type Item, itemAt, NO_ITEM, removalWith, writeAsItem } from './item.ts';
-import { type Decide, type Decision, type NewValue, writeOf } from './item-change.ts';
+import { BULK_UPDATE, type Decide, type Decision, type NewValue, writeOf } from './item-change.ts';
 import { type ItemLocation, ItemRequests, type TimedSettings } from './item-requests.ts';
 import { LatestWrites } from './latest-writes.ts';
 import { LinearizableReads } from './linearizable-reads.ts';
@@ -433,7 +433,7 @@ export class Sequencer {
           above = yield* this.writer.store(first, timed);
           // A replica that the read did not ask can have a higher number, as in `set`.
           if (above > sequenceNumber) continue;
-          this.latest.put(first.location, first.write);
+          if (timed.caller !== BULK_UPDATE) this.latest.put(first.location, first.write);
         }
         for (const remove of cleanups) remove();
         return mapList(items, (item, index) =>
@@ -710,7 +710,7 @@ export class Sequencer {
       location,
       mayRelocate: true,
       // Batched reads override this property in a copy, which is much cheaper than adding it.
-      isBatched: false,
+      isBatched: caller === BULK_UPDATE,
       countsWaiting,
       caller,
       endMs,

@@ -321,6 +321,23 @@ export const mapMutants: readonly Mutant[] = [
     seedCountMax: 0,
   },
   {
+    id: 'bulk-update-resurrects-item',
+    bug: 'updateMany() writes an item that was deleted after its scan',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/map/bulk/update-many.ts',
+        replace: '=== null) next = null;',
+        by: '=== null) next = proposed;',
+      },
+    ],
+    test: {
+      file: 'test/sim/many-items.test.ts',
+      title: 'does not bring back an item that is deleted after its scan',
+    },
+    seedCountMax: 0,
+  },
+  {
     id: 'warm-up-changes-versions',
     bug: 'the short timeouts of a warm-up make crash recovery rewrite items',
     checkers: ['test'],

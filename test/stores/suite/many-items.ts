@@ -1,4 +1,5 @@
 /** Tests `setMany` and `getMany`. */
+import { Readable } from 'node:stream';
 import type { ItemKey } from '../../../lib/index.ts';
 import { HOUR_MS, invalid, keyAt, numbered, type Suite, upTo } from './fixture.ts';
 
@@ -72,6 +73,54 @@ export function testManyItems(test: Suite): void {
     const tooLarge = { code: 'RINGLET_KEY_TOO_LARGE', message: /^(entries|keys)\[1\]: / };
     await t.throwsAsync(map.setMany(['a', long].map((key) => [key, 1] as const)), tooLarge);
     await t.throwsAsync(map.getMany(['a', long]), tooLarge);
+  });
+
+  test('`setMany` writes a stream in order, and says how far it got if the stream fails', async (t, {
+    both,
+  }) => {
+    const [map] = both<unknown>();
+    async function* stream(count: number, end: () => [string, unknown]) {
+      for (const index of upTo(count)) yield [keyAt(index % 5), index] as const;
+      yield end();
+    }
+    await map.setMany(stream(10, () => ['last', 1]));
+    t.deepEqual(await map.getMany([keyAt(0), keyAt(4), 'last']), [5, 9, 1]);
+    const cause = new Error('connection lost');
+    const broken = stream(3, () => {
+      throw cause;
+    });
+    const message = /connection lost\. The call stopped after writing the first 3 entries/;
+    const error = await t.throwsAsync(map.setMany(broken), { message });
+    t.like(error, { code: 'RINGLET_CALLBACK_FAILED', cause, definite: false });
+    t.deepEqual(await map.getMany(upTo(4).map(keyAt)), [0, 1, 2, 8]);
+    const empty = await t.throwsAsync(map.setMany(stream(0, () => ['', 1])));
+    t.like(empty, { code: 'RINGLET_KEY_EMPTY', definite: true });
+  });
+
+  test('`setMany` reports the index of a streamed entry that is invalid or rejected', async (t, {
+    both,
+  }) => {
+    const [map] = both<unknown>({ indexes: { a: 'a' } });
+    for (const bad of [undefined, { a: {} }]) {
+      const stream = Readable.from(Object.entries({ a: { a: 1 }, b: { a: 2 }, c: bad }));
+      const expected = { code: 'RINGLET_VALUE_TYPE', message: /^entries\[2\]: / };
+      t.like(await t.throwsAsync(map.setMany(stream), expected), { definite: false });
+    }
+  });
+
+  test('`setMany` writes an entry while its stream is idle, and can then be aborted', async (t, {
+    both,
+  }) => {
+    const [map] = both<number>();
+    const controller = new AbortController();
+    async function* stream() {
+      yield ['a', 1] as const;
+      while (!(await map.has('a')));
+      controller.abort();
+      await new Promise(() => {});
+    }
+    const error = await t.throwsAsync(map.setMany(stream(), { signal: controller.signal }));
+    t.like(error, { code: 'RINGLET_ABORTED', definite: false });
   });
 
   test('`setMany` closes a generator that it does not exhaust', async (t, { both }) => {

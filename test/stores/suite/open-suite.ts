@@ -4,6 +4,7 @@
  */
 import test from 'ava';
 import type { Ability } from '../exceptions.ts';
+import { testBulkUpdates } from './bulk-updates.ts';
 import { testExpiry } from './expiry.ts';
 import type { Declare, Fixture, Stores } from './fixture.ts';
 import { testIndexChanges } from './index-changes.ts';
@@ -29,6 +30,7 @@ const topics = [
   testExpiry,
   testLists,
   testManyItems,
+  testBulkUpdates,
   testIndexes,
   testIndexChanges,
   testPages,

@@ -1,0 +1,39 @@
+/** The parts of a map that its bulk methods use, and the checks that these methods share. */
+import { RingletError } from '../../../core/errors.ts';
+import type { ValueFormat } from '../../bucket/value-format.ts';
+import type { RequestSettings } from '../../client/client.ts';
+import type { ExpiryOptions } from '../expiry.ts';
+import type { NewValue } from '../item-change.ts';
+import type { ItemLocation } from '../item-requests.ts';
+import type { MapServices } from '../map-environment.ts';
+import type { MapFormat } from '../map-format.ts';
+import type { MapReads } from '../map-reads.ts';
+
+/** A map as one bulk call sees it. Its indexer is bound to the async context of that call. */
+export interface BulkTarget<T> {
+  readonly environment: MapServices;
+  readonly format: MapFormat;
+  readonly valueFormat: ValueFormat<T>;
+  readonly reads: MapReads;
+  /** The write that deletes an item together with its index entries. */
+  readonly removal: NewValue;
+  encode(value: T, expiry: ExpiryOptions): NewValue;
+  /** Deletes an item, and returns whether it existed. */
+  remove(location: ItemLocation, settings: RequestSettings): Promise<boolean>;
+  /** Declares the indexes that the map was opened with. Returns `null` if they already exist. */
+  ensureIndexes(settings: RequestSettings): Promise<void> | null;
+}
+
+/**
+ * Rejects a group or bound that is present but `undefined`. Other methods treat it as omitted, but
+ * here an unset variable would then change the whole map.
+ */
+export function checkBoundsDefined(method: 'clear' | 'updateMany', bounds: object): void {
+  for (const [name, value] of Object.entries(bounds)) {
+    if (value !== undefined) continue;
+    const verb = method === 'clear' ? 'clear' : 'update';
+    throw new RingletError('RINGLET_OPTION_INVALID', `${method}(): \`${name}\` is undefined`, {
+      advice: `Pass a value, or omit \`${name}\` to ${verb} items without that restriction.`,
+    });
+  }
+}

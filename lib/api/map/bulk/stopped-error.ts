@@ -1,0 +1,33 @@
+/** The error of a bulk call that stopped early, which says how far the call got. */
+import {
+  adviceOf,
+  asSentence,
+  isRingletError,
+  problemOf,
+  RingletError,
+} from '../../../core/errors.ts';
+
+interface Stop {
+  /** The subject of the message if the application's own code has thrown the error. */
+  readonly thrower: string;
+  /** The end of the sentence "The call stopped …". */
+  readonly position: string;
+  readonly definite: boolean;
+  readonly advice?: string;
+}
+
+/** Wraps the error that stopped a call. An error of Ringlet keeps its code and its cause. */
+export function stoppedError(error: unknown, stop: Stop): RingletError {
+  const { thrower, position, definite } = stop;
+  const problem = `${asSentence(problemOf(error))} The call stopped ${position}`;
+  const advice = [adviceOf(error) ?? [], stop.advice ?? []].flat().map(asSentence).join(' ');
+  if (isRingletError(error)) {
+    return new RingletError(error.code, problem, { definite, cause: error.cause, advice });
+  }
+  const options = { definite, cause: error, advice };
+  return new RingletError(
+    'RINGLET_CALLBACK_FAILED',
+    `${thrower} threw an error: ${problem}`,
+    options,
+  );
+}

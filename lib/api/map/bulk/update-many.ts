@@ -1,0 +1,189 @@
+/**
+ * Implements `map.updateMany()` with optimistic concurrency control. The callback runs on the values
+ * of a scan, in key order. Each result is then written with an atomic change, which runs the callback
+ * again if the item has been written since the scan.
+ *
+ * Invariants:
+ * 1. An item that was deleted or has expired since the scan is not written.
+ * 2. Progress is reported only while no write is in flight, so its counts match its cursor.
+ */
+import type { RecordKey } from '../../../core/base/address.ts';
+import { bindContext } from '../../../core/base/async-context.ts';
+import { checkFunction, noOptions, readOptions } from '../../../core/base/check.ts';
+import { startInWindow } from '../../../core/base/sliding-window.ts';
+import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
+import { isRingletError, type RingletError, type UpdateProgress } from '../../../core/errors.ts';
+import { rejectPromise } from '../../bucket/entry.ts';
+import { showKey } from '../../bucket/value-format.ts';
+import type { RequestSettings } from '../../client/client.ts';
+import { splitExpiry, type ValueWithExpiry } from '../expiry.ts';
+import type { Item } from '../item.ts';
+import { BULK_UPDATE, type Decide, expiringAt, type NewValue } from '../item-change.ts';
+import type { ListedRecord } from '../item-reads.ts';
+import { versionOf } from '../item-version.ts';
+import { bulkWindowOf } from '../many-writes.ts';
+import { type UpdateManyItem, type UpdateManyOptions, updateManyOptionNames } from '../options.ts';
+import { type BulkTarget, checkBoundsDefined } from './bulk-target.ts';
+import { stoppedError } from './stopped-error.ts';
+import { UpdateCursor } from './update-cursor.ts';
+
+type Change<T> = (value: T, item: UpdateManyItem) => T | ValueWithExpiry<T> | undefined;
+
+/** The maximum number of items between two progress reports. */
+const BATCH_COUNT_MAX = 1000;
+
+/** A batch ends after this fraction of the timeout, so that a slow callback cannot time out its writes. */
+const BATCH_TIMEOUT_FRACTION = 0.25;
+
+export class BulkUpdate<T> {
+  private readonly target: BulkTarget<T>;
+  private readonly change: Change<T>;
+  private readonly onProgress: UpdateManyOptions['onProgress'];
+  private readonly settings: RequestSettings;
+  /** Writes get no signal, because the outcome of an aborted write is unknown. */
+  private readonly writeSettings: RequestSettings;
+  private readonly cursor: UpdateCursor;
+  private readonly counts = { updated: 0, deleted: 0, skipped: 0 };
+  private firstFailure: { readonly key: RecordKey; readonly error: unknown } | null = null;
+  private isInDoubt = false;
+
+  /** @throws {RingletError} if an argument is invalid. */
+  constructor(target: BulkTarget<T>, change: Change<T>, options: UpdateManyOptions) {
+    const given = readOptions('updateMany option', options, updateManyOptionNames);
+    const { cursor = null, onProgress, timeoutMs, signal, ...bounds } = given;
+    checkFunction('change', change);
+    if (onProgress !== undefined) checkFunction('onProgress', onProgress);
+    checkBoundsDefined('updateMany', bounds);
+    this.target = target;
+    this.change = change;
+    this.onProgress = onProgress;
+    this.settings = target.reads.settingsOf({ timeoutMs, signal });
+    this.writeSettings = target.reads.settingsOf({ timeoutMs });
+    this.cursor = new UpdateCursor(target, { ...bounds, timeoutMs, signal }, cursor);
+  }
+
+  async run(): Promise<UpdateProgress> {
+    const { onProgress } = this;
+    const records = this.cursor.remaining();
+    try {
+      await this.target.ensureIndexes(this.settings);
+      while ((await this.updateBatch(records)) > 0) await onProgress?.(this.progress);
+      return { ...this.counts, cursor: null };
+    } catch (error) {
+      records.return().catch(() => {});
+      throw this.errorOf(error);
+    }
+  }
+
+  private get progress(): UpdateProgress {
+    return { ...this.counts, cursor: this.cursor.encode() };
+  }
+
+  /** Updates the next items, and returns their number. */
+  private async updateBatch(records: AsyncIterator<ListedRecord>): Promise<number> {
+    const { environment } = this.target;
+    const { time } = environment;
+    const { signal, timeoutMs } = this.settings;
+    let count = 0;
+    let endMs = Number.POSITIVE_INFINITY;
+    let newBytes = 0;
+    const next = (): Promise<IteratorResult<ListedRecord>> =>
+      count < BATCH_COUNT_MAX && time.nowMs < endMs
+        ? records.next()
+        : Promise.resolve({ done: true, value: undefined });
+    const window = {
+      ...bulkWindowOf(environment),
+      bytesOf: ({ item }: ListedRecord) => item.value!.length + newBytes,
+      abort: { operation: 'updateMany()', signal },
+    };
+    const batch = { [Symbol.asyncIterator]: () => ({ next }) };
+    await startInWindow(batch, window, (found, onDone, onFailed) => {
+      if (count++ === 0) endMs = time.nowMs + BATCH_TIMEOUT_FRACTION * timeoutMs;
+      newBytes = this.startUpdate(found, onDone, onFailed);
+    });
+    return count;
+  }
+
+  /** Starts the update of a scanned item, and returns the size of its new value. */
+  private startUpdate(
+    { key, item: scanned }: ListedRecord,
+    onDone: () => void,
+    onFailed: (error: unknown) => void,
+  ): number {
+    const { environment, format } = this.target;
+    const proposed = this.propose(key, scanned);
+    let next = proposed;
+    const finish = (): void => {
+      if (next === null) this.counts.skipped++;
+      else if (next.value === null) this.counts.deleted++;
+      else this.counts.updated++;
+      this.cursor.record(key, true);
+      onDone();
+    };
+    if (proposed === null) {
+      finish();
+      return 0;
+    }
+    const fail = (error: unknown): void => {
+      this.firstFailure ??= { key, error };
+      this.isInDoubt ||= isRingletError(error) && !error.definite;
+      this.cursor.record(key, false);
+      onFailed(error);
+    };
+    const confirm: Decide = ([current]) => {
+      if (current!.value === null) next = null;
+      else next = current!.ticket === scanned.ticket ? proposed : this.decide(key, current!);
+      return [next];
+    };
+    const location = { recordKey: key, partition: format.partitionOf(key) };
+    environment.items
+      .change(BULK_UPDATE, [location], confirm, this.writeSettings)
+      .then(finish, fail);
+    return proposed.value?.length ?? 0;
+  }
+
+  private propose(key: RecordKey, scanned: Item): NewValue | null {
+    try {
+      return this.decide(key, scanned);
+    } catch (error) {
+      this.firstFailure ??= { key, error };
+      throw error;
+    }
+  }
+
+  /** Runs the callback on an existing item, and returns its write, or `null` to skip the item. */
+  private readonly decide = bindContext((recordKey: RecordKey, item: Item): NewValue | null => {
+    const { target, change } = this;
+    const key = target.format.keyOf(recordKey);
+    let isDeleted = false;
+    const result = change(target.valueFormat.decode(item.value!, key), {
+      key,
+      version: versionOf(item.ticket),
+      expiresMs: item.expiresMs === NO_EXPIRY ? null : item.expiresMs,
+      delete: () => {
+        isDeleted = true;
+      },
+    });
+    rejectPromise('updateMany', result);
+    if (isDeleted) return target.removal;
+    if (result === undefined) return null;
+    const { value, expiry } = splitExpiry<T>(result, noOptions);
+    const next = target.encode(value, expiry);
+    return expiry === noOptions ? expiringAt(next, item.expiresMs) : next;
+  });
+
+  private errorOf(error: unknown): RingletError {
+    const { progress, firstFailure } = this;
+    const { updated, deleted, skipped } = progress;
+    const isOfItem = firstFailure !== null && firstFailure.error === error;
+    const key = isOfItem ? this.target.format.keyOf(firstFailure.key) : undefined;
+    const place = key === undefined ? '' : `at key ${showKey(key)} `;
+    const stopped = stoppedError(error, {
+      thrower: `updateMany(): ${isOfItem ? 'the callback' : '`onProgress`'}`,
+      position: `${place}with ${updated} updated, ${deleted} deleted and ${skipped} skipped`,
+      definite: updated + deleted === 0 && !this.isInDoubt,
+      advice: 'To continue, repeat the call with `cursor: error.progress.cursor`.',
+    });
+    return Object.assign(stopped, { progress }, isOfItem && { key });
+  }
+}
