@@ -124,6 +124,11 @@ const ofUpdate: Record<keyof typeof updateOptionNames, Effect> = {
       on,
       on.map.update('a', () => 2, { coordinator }),
     ),
+  keepExpiry: async (on) => {
+    await on.cluster.settle(on.map.set('a', 1, { ttlMs }));
+    await on.cluster.settle(on.map.update('a', () => 2, { keepExpiry: true }));
+    return expires(on, 'a');
+  },
   withEntry: async ({ cluster, map }) => {
     const change = (_: unknown, { expiresMs }: { expiresMs?: unknown }) =>
       Number(expiresMs === null);

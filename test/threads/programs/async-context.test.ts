@@ -130,6 +130,23 @@ const mapCases: Cases<Pick<MapStore, 'map' | 'transaction'>> = {
       await keyv.get('k');
     },
   },
+  'a stream, and a bulk update whose callback is retried': {
+    covers: ['ClusterMap.updateMany', 'UpdateManyOptions.onProgress'],
+    async run(store, { name, see }) {
+      const map = store.map<number>('bulk');
+      async function* entries(): AsyncGenerator<[[string, string], number]> {
+        for (const key of 'ab') yield see([[name, key], 0]);
+      }
+      await map.setMany(entries());
+      let concurrent: Promise<string> | undefined;
+      const change = (n: number) => {
+        concurrent ??= map.set([name, 'b'], 1);
+        return see(n + 1);
+      };
+      await map.updateMany(change, { group: name, onProgress: see });
+      await concurrent;
+    },
+  },
   'an iterable with more entries than can be in flight': {
     covers: ['ClusterMap.setMany'],
     isExclusive: true,
