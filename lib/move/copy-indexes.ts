@@ -22,7 +22,12 @@ export async function copyIndexes(stores: Sides<MapStore>, map: string): Promise
   const present = await indexesOf(stores.to.map(map));
   const added: [string, readonly string[]][] = [];
   const missing: string[] = [];
-  for (const { name, fields, codec } of wanted) {
+  for (const { name, fields, codec, failure } of wanted) {
+    if (failure !== undefined) {
+      // On the empty target, this index would reject the items that made it fail.
+      missing.push(`the index ${name}, which has failed: query it in the source to see why`);
+      continue;
+    }
     const other = present.find((one) => one.name === name || one.codec !== codec);
     if (other === undefined && codec === KNOWN_CODEC) added.push([name, fields]);
     else if (other === undefined) {

@@ -39,6 +39,8 @@ export interface Entries {
   prepareWrites?(): Promise<unknown>;
   /** Lists keys by a secondary index. Only maps have this method. */
   find?(index: string, value: string | undefined, limit: number): AsyncIterable<Key>;
+  /** Deletes all items and indexes, and returns their counts. Only maps have this method. */
+  drop?(): Promise<{ readonly items: number; readonly indexes: number }>;
   /** Yields each later change to the keys with a prefix. Only maps have this method. */
   watch?(prefix: string): AsyncGenerator<WatchedChange, void, void>;
 }

@@ -25,8 +25,8 @@ const KEY_COUNT_MAX = 1000;
 const CHANGE_COUNT = 10;
 
 /**
- * Creates the commands `set`, `get`, `put`, `delete`, `keys`, `find`, `watch`, `use`, `buckets` and
- * `maps`.
+ * Creates the commands `set`, `get`, `put`, `delete`, `keys`, `find`, `watch`, `use`, `drop`,
+ * `buckets` and `maps`.
  */
 export function entryCommands(
   target: ReplTarget,
@@ -125,6 +125,22 @@ export function entryCommands(
         selection.use(collection);
         const text = `${collection.kind} ${collection.name}${note === null ? '' : ` (${note})`}`;
         return { text: [text], result: collection };
+      },
+    },
+    drop: {
+      usage: 'NAME',
+      about: 'permanently delete a map with all its items and indexes',
+      async run(name = '') {
+        const map: CollectionRef = { kind: 'map', name };
+        const result = await target.open(map, selection.settings).drop!();
+        const { collection } = selection;
+        if (collection.kind === 'map' && collection.name === name) selection.use(map);
+        const { items, indexes } = result;
+        if (items + indexes > 0)
+          return { text: [`dropped map ${name} (items: ${items}, indexes: ${indexes})`], result };
+        if ((await buckets()).includes(name))
+          throw new InputError(`\`${name}\` is a bucket, and only maps can be dropped.`);
+        return { text: [`nothing to drop: map ${name} has no items or indexes`], result };
       },
     },
     maps: listing('list the maps that are not empty', maps),

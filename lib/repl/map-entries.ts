@@ -59,6 +59,10 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
       const wanted = value === undefined ? {} : { equals: parseIndexValue(value) };
       for await (const key of map.keys({ index, ...wanted, limit })) yield nameOfItem(key);
     },
+    async drop() {
+      const indexes = (await map.indexNames()).length;
+      return { items: await map.drop(), indexes };
+    },
     async *watch(prefix) {
       for await (const { key, value } of map.watch({ prefix, latestOnly: true })) {
         yield { key: nameOfItem(key), value: value === undefined ? null : shownValue(value) };

@@ -16,15 +16,21 @@
  */
 import { hostTime } from '../../workers/system/host-time.ts';
 import { entryLocations } from '../api/map/index/entry-keys.ts';
+import { failuresOfWrite, findFailures, type IndexProbe } from '../api/map/index/index-failure.ts';
 import type { Indexer } from '../api/map/index/item-indexes.ts';
-import type { MapIndex } from '../api/map/index/map-index.ts';
+import {
+  type FailedIndex,
+  indexesExcept,
+  type MapIndex,
+  withFailures,
+} from '../api/map/index/map-index.ts';
 import type { ItemLocation } from '../api/map/item-requests.ts';
 import { type RecordKey, splitRecordKey } from '../core/base/address.ts';
 import { NO_BYTES } from '../core/base/bytes.ts';
 import { show } from '../core/base/check.ts';
-import { publicItemKey } from '../core/base/key.ts';
-import { asDefinite, problemOf, RingletError } from '../core/errors.ts';
+import { asDefinite, RingletError } from '../core/errors.ts';
 import type { Ring } from '../core/ring/ring.ts';
+import type { MapCatalog } from './map-catalog.ts';
 import { checkFits, fits, REQUEST_MS_MAX, type TableRecord } from './table-format.ts';
 import type { FoundRecord, RecordWrite, TableRecords, Transaction } from './table-records.ts';
 import type { Call } from './table-requests.ts';
@@ -38,28 +44,41 @@ export const NO_ENTRIES: EntryChanges = Object.freeze({ added: [], removed: [] }
 
 export class IndexEntries {
   private readonly records: TableRecords;
+  private readonly catalog: MapCatalog;
   private readonly ring: Ring;
 
-  constructor(records: TableRecords, ring: Ring) {
+  constructor(records: TableRecords, catalog: MapCatalog, ring: Ring) {
+    this.catalog = catalog;
     this.records = records;
     this.ring = ring;
   }
 
   /**
-   * Computes the index entries that a write adds and removes.
+   * Computes the index entries that a write adds and removes. An index that cannot store the value
+   * either rejects the write or fails (see `index-failure.ts`).
    *
    * @param orphanedEntries Entries that failed attempts of this write have added outside of a
    * transaction.
    * @throws {RingletError} RINGLET_VALUE_TYPE, RINGLET_VALUE_UNREADABLE, RINGLET_KEY_TOO_LARGE
    */
   async changesOf(
-    { location, before, record }: RecordWrite,
+    write: RecordWrite,
     indexes: readonly MapIndex[],
     indexer: Indexer,
     orphanedEntries: readonly ItemLocation[],
+    call: Call,
   ): Promise<EntryChanges> {
-    const next = await this.entryLocationsOf(location, record.value, indexes, indexer);
-    for (const entryLocation of next.values()) checkFits(entryLocation);
+    const { location, before, record } = write;
+    let next: EntryLocations;
+    try {
+      next = await this.entryLocationsOf(location, record.value, indexes, indexer);
+      for (const entryLocation of next.values()) checkFits(entryLocation);
+    } catch (error) {
+      const failed = await this.failuresOf(write, indexes, indexer, call);
+      if (failed.length === 0) throw error;
+      await this.fail(location, failed, call);
+      return this.changesOf(write, indexesExcept(indexes, failed), indexer, orphanedEntries, call);
+    }
     const old = await this.oldEntryLocationsOf(location, before, indexes, indexer);
     const isLonger = record.expiresMs > before.expiresMs;
     const writtenMs = Math.ceil(hostTime.wallMs);
@@ -79,6 +98,48 @@ export class IndexEntries {
         (entryLocation) => !next.has(entryLocation.recordKey) && fits(entryLocation),
       ),
     };
+  }
+
+  private failuresOf(
+    { location, before, record }: RecordWrite,
+    indexes: readonly MapIndex[],
+    indexer: Indexer,
+    call: Call,
+  ): Promise<FailedIndex[]> {
+    const old = before.expiresMs > hostTime.wallMs ? before.value : null;
+    return failuresOfWrite({
+      item: location.recordKey,
+      indexes,
+      probe: this.probeOf(location, record.value!, indexer),
+      probeOld: old && this.probeOf(location, old, indexer),
+      isEnforced: async ({ id }) => {
+        // Another process may have completed, failed or removed the index since it was cached.
+        const { map } = await this.catalog.read(splitRecordKey(location.recordKey).name, call);
+        return map.indexes.some((index) => index.id === id && index.isWhole);
+      },
+    });
+  }
+
+  private probeOf({ recordKey }: ItemLocation, value: Uint8Array, indexer: Indexer): IndexProbe {
+    return async (index) => {
+      // A writer that lacks the codec cannot judge the value, so it must not fail the index.
+      const entries = (await indexer(value, [index])) ?? [[]];
+      for (const entry of entryLocations(this.ring, recordKey, [index], entries).values())
+        checkFits(entry);
+    };
+  }
+
+  private async fail(
+    { recordKey }: ItemLocation,
+    failed: readonly FailedIndex[],
+    call: Call,
+  ): Promise<void> {
+    const { name } = splitRecordKey(recordKey);
+    try {
+      await this.catalog.change(name, call, (map) => withFailures(map, failed));
+    } catch (error) {
+      throw asDefinite(error);
+    }
   }
 
   private async entryLocationsOf(
@@ -160,11 +221,7 @@ export class IndexEntries {
     }
   }
 
-  /**
-   * Backfills the entries of one item in the given indexes.
-   *
-   * @throws {RingletError} RINGLET_KEY_TOO_LARGE
-   */
+  /** Backfills the entries of one item in the given indexes, and fails those that cannot store it. */
   async fill(
     location: ItemLocation,
     indexes: readonly MapIndex[],
@@ -173,32 +230,16 @@ export class IndexEntries {
   ): Promise<void> {
     const record = await this.records.get(location, call);
     if (record.value === null) return;
-    // Entries are computed for each index separately, so that a value that one index cannot store
-    // is still added to the others.
-    const each = indexes.map((index) =>
-      this.oldEntryLocationsOf(location, record, [index], indexer),
-    );
+    const added: EntryChanges['added'][number][] = [];
+    const failed = await findFailures(location.recordKey, indexes, async (index) => {
+      const locations = await this.entryLocationsOf(location, record.value, [index], indexer);
+      for (const entry of locations.values()) checkFits(entry);
+      for (const entry of locations.values()) added.push({ location: entry, record });
+    });
     // An expired item gets its entries too, because this process's clock may be ahead. It must not
-    // fail the backfill, however, since the application can neither see nor delete it.
-    const isLive = record.expiresMs > hostTime.wallMs;
-    const locations = (await Promise.all(each))
-      .flatMap((own) => [...own.values()])
-      .filter((entryLocation) => isLive || fits(entryLocation));
-    const added = locations.map((entryLocation) => ({ location: entryLocation, record }));
-    try {
-      for (const entryLocation of locations) checkFits(entryLocation);
-    } catch (error) {
-      // The entry's key exceeds DynamoDB's size limit. A cluster would index this item, so the
-      // backfill fails instead of marking the index complete without it.
-      const key = show(publicItemKey(splitRecordKey(location.recordKey).key).toString());
-      const advice =
-        "Shorten that item's key or indexed values, or delete the item, then query the index again.";
-      throw new RingletError(
-        'RINGLET_KEY_TOO_LARGE',
-        `Item ${key} cannot be indexed. ${problemOf(error)}`,
-        { cause: error, advice },
-      );
-    }
+    // fail an index, however, since the application can neither see nor delete it.
+    if (failed.length > 0 && record.expiresMs > hostTime.wallMs)
+      await this.fail(location, failed, call);
     await this.addSeparately({ added, removed: [] }, call);
   }
 

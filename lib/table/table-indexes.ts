@@ -9,7 +9,16 @@
 
 import type { RequestSettings } from '../api/client/client.ts';
 import type { IndexAccess } from '../api/map/index/index-access.ts';
-import { withCompleteIndexes, withIndexes, withoutIndex } from '../api/map/index/map-index.ts';
+import {
+  indexesNamed,
+  listIndexes,
+  pendingIds,
+  replacedIds,
+  withCompleteIndexes,
+  withIndexes,
+  withoutIndex,
+  withRebuiltIndex,
+} from '../api/map/index/map-index.ts';
 import type { ItemLocation } from '../api/map/item-requests.ts';
 import { splitRecordKey } from '../core/base/address.ts';
 import { isTransient } from '../core/base/transient.ts';
@@ -50,13 +59,16 @@ export function openTableIndexes(
         const ids = next.indexes.map(({ id }) => id);
         return map === NO_MAP && next !== map ? withCompleteIndexes(next, ids) : next;
       });
-      return defined.indexes;
+      return listIndexes(defined);
     },
     async drop(name, index, settings) {
       const map = await change(name, settings, (found) => withoutIndex(found, index));
-      const dropped = map.dropped.filter((other) => other.name === index);
+      const dropped = indexesNamed(map.dropped, index);
       if (dropped.length > 0) await awaitWriters(settings);
       return dropped;
+    },
+    async rebuild(name, id, settings) {
+      await change(name, settings, (map) => withRebuiltIndex(map, id));
     },
     async forget(name, id, settings) {
       await change(name, settings, (map) => ({
@@ -65,15 +77,14 @@ export function openTableIndexes(
       }));
     },
     async beginFill(name, settings) {
-      const lacking = async () => {
-        const { map } = await catalog.read(name, callOf('map', settings));
-        return map.indexes.flatMap(({ id, isWhole }) => (isWhole ? [] : [id]));
-      };
-      const ids = await lacking();
+      const read = async () => (await catalog.read(name, callOf('map', settings))).map;
+      const map = await read();
+      const ids = pendingIds(map.indexes);
       if (ids.length === 0) return null;
       await awaitWriters(settings);
       // Another process may have completed the backfill during the wait.
-      return (await lacking()).length === 0 ? null : { ids, unknownCount: 0 };
+      if (pendingIds((await read()).indexes).length === 0) return null;
+      return { ids, replacedIds: replacedIds(map), unknownCount: 0 };
     },
     async fill(item, indexer, settings) {
       for (let count = 1; ; count++) {
@@ -81,7 +92,7 @@ export function openTableIndexes(
           const lacking = (await indexesOf(item, settings)).filter(({ isWhole }) => !isWhole);
           if (lacking.length > 0)
             await entries.fill(item, lacking, indexer, callOf('map', settings));
-          return;
+          return pendingIds(lacking);
         } catch (error) {
           if (!isTransient(error) || count === FILL_ATTEMPT_COUNT_MAX) throw error;
         }

@@ -338,10 +338,14 @@ export class TableItems {
     return this.options.catalog.prepare(splitRecordKey(location.recordKey).name, hasExpiry, call);
   }
 
-  private entriesOf({ orphanedEntries }: Change, write: IndexedWrite, known: CachedMap | null) {
+  private entriesOf(
+    { orphanedEntries, call }: Change,
+    write: IndexedWrite,
+    known: CachedMap | null,
+  ) {
     if (known === null || known.map.indexes.length === 0) return NO_ENTRIES;
     const own = orphanedEntries.get(write.location.recordKey) ?? [];
-    return this.options.entries.changesOf(write, known.map.indexes, write.indexer!, own);
+    return this.options.entries.changesOf(write, known.map.indexes, write.indexer!, own, call);
   }
 
   /**

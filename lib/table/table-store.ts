@@ -242,7 +242,7 @@ export class TableStore extends MapAccess implements MapStore {
     const lists = new TableLists(requests, kept.partitions, sweeper);
     const { jobPollMs: pollMs } = config;
     const polled = new PolledWatches({ requests, lists, pollMs, bytesMax: limits.watchBytesMax });
-    const entries = new IndexEntries(records, ring);
+    const entries = new IndexEntries(records, catalog, ring);
     let streams: StreamAccess | undefined;
     const watches = new TableWatches({
       requests,

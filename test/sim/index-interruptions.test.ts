@@ -19,6 +19,7 @@ interface Value {
 }
 
 const INVALID = { code: 'RINGLET_OPTION_INVALID' };
+const UNINDEXABLE = { v: {} } as Value;
 /** The key prefix of all index entries of the map. */
 const ENTRIES = indexPrefix('m', 0).slice(0, -2);
 const settings = settingsOf({ n: 3, r: 2, w: 2 });
@@ -94,6 +95,23 @@ test('an index removal that an outage interrupts is completed by the next remove
     if (leftCount > 0) t.true(wasThere, moment);
     t.is(await countEntries(), 0, moment);
     t.false(await cluster.settle(plain.removeIndex('v')), moment);
+  });
+  t.true(ends.size > 1);
+});
+
+test('a drop that an outage interrupts is completed by the next drop()', async (t) => {
+  const ends = await atEachMoment(async (interrupt, moment) => {
+    const { cluster, plain, countEntries } = await openIndexed();
+    await interrupt(cluster, plain.drop());
+    await cluster.settle(plain.drop());
+    t.is(await countEntries(), 0, moment);
+    replaceSequencer(cluster);
+    const later = cluster.map('m');
+    t.deepEqual(
+      await cluster.settle(Promise.all([later.count(), later.indexNames()])),
+      [0, []],
+      moment,
+    );
   });
   t.true(ends.size > 1);
 });
@@ -210,6 +228,63 @@ test('an index covers an item that is written as raw bytes at any point of the b
   });
 });
 
+// ------------------------------------------------------------------------------- failed indexes
+
+test('an unindexable write during a backfill either fails the index or is rejected', async (t) => {
+  const outcomes = new Set<string>();
+  await atEachMoment(async (interrupt, moment) => {
+    const { cluster, plain, declare, list, listed } = await open();
+    // Concurrent writes of one key are combined.
+    const write = () =>
+      Promise.all([{ v: 1 }, { v: 1 }, UNINDEXABLE].map((value) => plain.set('a', value)));
+    let outcome = 'not attempted';
+    await interrupt(cluster, list(declare()), async () => {
+      outcome = await cluster.settle(endOf(write()));
+    });
+    outcomes.add(outcome);
+    await cluster.run(50);
+    replaceSequencer(cluster);
+    const query = listed(cluster.map<Value>('m'));
+    if (outcome === 'ok') await t.throwsAsync(query, { message: /Item "a"/ }, moment);
+    else t.deepEqual(await query, ['a 1', 'b 2'], moment);
+  });
+  t.true(outcomes.has('ok'));
+});
+
+test('a mistyped index rejects no write at any point of its backfill, or after a restart', async (t) => {
+  await atEachMoment(async (interrupt, moment) => {
+    const { cluster, plain, declare, list } = await open();
+    await cluster.settle(plain.set('b', UNINDEXABLE));
+    const end = await interrupt(cluster, list(declare()), () =>
+      cluster.settle(plain.set('c', UNINDEXABLE)),
+    );
+    t.is(end, 'RINGLET_VALUE_TYPE', moment);
+    replaceSequencer(cluster);
+    await cluster.settle(cluster.map('m').set('d', UNINDEXABLE));
+  });
+});
+
+test('an item that an earlier release left out of an index stays writable, and fails the index', async (t) => {
+  const { cluster, plain, items, listed } = await open();
+  await cluster.settle(plain.set('b', UNINDEXABLE));
+  await cluster.settle(
+    items.indexes.define('m', [{ name: 'v', fields: ['v'], codec: 'json' }], settings),
+  );
+  const fill = await cluster.settle(items.indexes.beginFill('m', settings));
+  await cluster.settle(items.indexes.endFill('m', fill!, settings));
+  await cluster.settle(plain.set('b', UNINDEXABLE));
+  await t.throwsAsync(listed(), { message: /Item "b"/ });
+});
+
+test('a failed index recovers when its unindexable item expires', async (t) => {
+  const { cluster, plain, declare, listed, countEntries } = await open();
+  await cluster.settle(plain.set('c', UNINDEXABLE, { ttlMs: 500 }));
+  await t.throwsAsync(listed(declare()), { message: /Item "c"/ });
+  await cluster.run(500);
+  t.deepEqual(await listed(), ['a 1', 'b 2']);
+  t.is(await countEntries(), 2);
+});
+
 // ------------------------------------------------------------------------------- cleanup
 
 test('overwrites, deletes and expiry remove old index entries without waiting for a query', async (t) => {
@@ -290,11 +365,13 @@ test('a map is limited to 32 indexes, and removing one makes room for another', 
   t.notThrows(() => declare({ v: Array(8).fill('v') }));
 });
 
-test('an item with more than 100 index entries is rejected on write and skipped by a backfill', async (t) => {
+test('an item with more than 100 index entries is rejected on write and fails a backfill', async (t) => {
   const { cluster, plain, declare, listed, countEntries } = await open();
   const listOf = (length: number) => ({ v: Array.from({ length }, (_, index) => index) });
   await cluster.settle(plain.set('older', listOf(101)));
-  t.deepEqual(await listed(declare()), ['a 1', 'b 2']);
+  await t.throwsAsync(listed(declare()), { message: /Item "older" .* 101 entries/ });
+  await cluster.settle(plain.delete('older'));
+  t.deepEqual(await listed(), ['a 1', 'b 2']);
   t.is(await cluster.settle(endOf(plain.set('a', listOf(101)))), 'RINGLET_VALUE_TYPE');
   await cluster.settle(plain.set('older', listOf(100)));
   t.is(await countEntries(), 102);

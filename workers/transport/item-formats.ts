@@ -348,12 +348,14 @@ function watchStartSchema(partition: Schema): Schema {
 function indexCallSchema(partition: Schema): Schema {
   const location = struct({ partition, recordKey: isClientKey });
   const index = struct({ name: text, fields: listOf(text, 1), codec: text });
-  const fill = struct({ ids: listOf(integer()), unknownCount: integer() });
+  const ids = listOf(integer());
+  const fill = struct({ ids, replacedIds: ids, unknownCount: integer() });
   const none = oneOf(null);
   const calls: Readonly<Record<keyof IndexAccess, readonly [parameters: Schema, indexer: Schema]>> =
     {
       define: [tuple(text, listOf(index)), none],
-      drop: [tuple(text, text), none],
+      drop: [tuple(text, either(text, none)), none],
+      rebuild: [tuple(text, integer()), none],
       forget: [tuple(text, integer()), none],
       beginFill: [tuple(text), none],
       endFill: [tuple(text, fill), none],

@@ -267,6 +267,7 @@ export class RemoteItems implements ItemAccess {
   readonly indexes: IndexAccess = {
     define: (map, wanted, settings) => this.callIndexes('define', [map, wanted], settings),
     drop: (map, name, settings) => this.callIndexes('drop', [map, name], settings),
+    rebuild: (map, id, settings) => this.callIndexes('rebuild', [map, id], settings),
     forget: (map, id, settings) => this.callIndexes('forget', [map, id], settings),
     beginFill: (map, settings) => this.callIndexes('beginFill', [map], settings),
     endFill: (map, fill, settings) => this.callIndexes('endFill', [map, fill], settings),

@@ -563,7 +563,7 @@ export class ClusterMap<T> {
 
   /**
    * Returns the names of all the map's secondary indexes, including those declared by other code or
-   * processes.
+   * processes, and those that have failed.
    *
    * @throws {RingletError} The same errors as {@link get}.
    * @example const hasIndex = (await jobs.indexNames()).includes('state');
@@ -606,6 +606,26 @@ export class ClusterMap<T> {
    */
   async clear(options: ClearOptions = noOptions): Promise<number> {
     return await clear(this.bulkTarget(), options);
+  }
+
+  /**
+   * Deletes the map's secondary indexes, their definitions and all items. It is not atomic, so stop
+   * the map's writers first. Map objects that are already open then see an empty map without indexes.
+   *
+   * @returns The number of deleted items.
+   * @throws {RingletError} The same errors as {@link clear}. After an error or a crash, call it again
+   * to finish.
+   * @example await cluster.map('old-orders').drop();
+   */
+  async drop(options: Pick<ItemOptions, 'timeoutMs' | 'signal'> = noOptions): Promise<number> {
+    const given = readOptions('drop option', options, { timeoutMs: true, signal: true });
+    // The indexes are removed first, so that `maps()` still lists a map whose drop was interrupted.
+    const hadIndexes = await this.indexes.removeAll(this.reads.settingsOf(given));
+    try {
+      return await this.clear(given);
+    } catch (error) {
+      throw hadIndexes ? indefinite(error) : error;
+    }
   }
 
   /**

@@ -9,6 +9,7 @@ import { hasSmallBudget, type Limits } from '../../core/config/limits.ts';
 import { rejected } from '../bucket/requests.ts';
 import type { Client } from '../client/client.ts';
 import { openIndexes } from './index/index-access.ts';
+import { hasOlderItems } from './index/older-items.ts';
 import type { ItemAccess, OwnItems } from './item-access.ts';
 import { REMOVAL } from './item-change.ts';
 import { bulkWindowOf, type ItemWriter, writeMany } from './many-writes.ts';
@@ -31,7 +32,10 @@ const EPHEMERAL_DELETE_TIMEOUT_MS = 5000;
 
 export function openItems(environment: AccessEnvironment): OwnItems {
   const { client, time, ring, limits, traceScope } = environment;
-  const sequencer = new Sequencer(environment);
+  const sequencer = new Sequencer({
+    ...environment,
+    hasOlderItems: (...request) => hasOlderItems(environment, ...request),
+  });
   const promised = <Result>(steps: Steps<Result>): Promise<Result> => {
     const { promise, resolve } = Promise.withResolvers<Result>();
     run(steps, resolve, (error) => resolve(rejected(error)), traceScope && resumeIn(traceScope));

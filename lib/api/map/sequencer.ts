@@ -114,6 +114,12 @@ export interface SequencerEnvironment {
   readonly itemCache?: { readonly bytesMax: number; readonly idleMs: number };
   /** The async context that identifies the trace of the running code. */
   readonly traceScope?: Scope<unknown>;
+  /** Checks whether a map has items from before a sequence number. Without it, every map does. */
+  readonly hasOlderItems?: (
+    map: string,
+    sequenceNumber: number,
+    settings: RequestSettings,
+  ) => Promise<boolean>;
   /** Lets the simulator count the writes that store several changes. */
   readonly onCombinedWrite?: (itemCount: number) => void;
 }
@@ -214,6 +220,8 @@ export class Sequencer {
       onResolved: () => this.indexes.onInDoubtResolved(),
     });
     this.indexes = new ItemIndexes({
+      hasOlderItems: async (map, sequenceNumber, timed) =>
+        environment.hasOlderItems?.(map, sequenceNumber, requests.remaining(timed)) ?? true,
       collectedExpiryMs: () => this.environment.client.collectedExpiryMs ?? 0,
       takeCollectedExpiryMs: () => this.environment.client.takeCollectedExpiryMs?.() ?? 0,
       isSettled: () => this.isSettled,

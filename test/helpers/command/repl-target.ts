@@ -32,6 +32,7 @@ interface TargetOptions {
   /** Receives a line for each injected fault. */
   readonly log?: string[];
   readonly entries?: ReplTarget['entries'];
+  readonly open?: (collection: ReplTarget['collection']) => ReplTarget['entries'];
   /** A real cluster, for the job queue commands. */
   readonly queues?: QueueSource;
   readonly plan?: ReplTarget['plan'];
@@ -41,6 +42,7 @@ interface TargetOptions {
 export function createTarget({
   log = [],
   entries = openEntries(),
+  open = openEntries,
   queues = {} as QueueSource,
   plan = () => planFor(3),
   transition = () => null,
@@ -63,7 +65,7 @@ export function createTarget({
     entries,
     open({ kind, name }) {
       log.push(`open ${kind} ${name}`);
-      return openEntries();
+      return open({ kind, name });
     },
     buckets: async () => ['carts', 'entries'],
     maps: async () => ['users'],

@@ -204,6 +204,23 @@ export const mapMutants: readonly Mutant[] = [
     seedCountMax: 300,
   },
   {
+    id: 'unindexable-write-keeps-index',
+    bug: 'an index is completed without an unindexable item that was written during its backfill',
+    checkers: ['test'],
+    changes: [
+      {
+        file: indexes,
+        replace: 'if (failed !== undefined) yield* this.fail(map.name, failed, settings);',
+        by: '',
+      },
+    ],
+    test: {
+      file: 'test/sim/index-interruptions.test.ts',
+      title: 'an unindexable write during a backfill',
+    },
+    seedCountMax: 0,
+  },
+  {
     id: 'second-queue-for-a-key',
     bug: 'a key counts as unlocked once the last waiter in its queue has started, so two changes run concurrently',
     checkers: ['I19', 'I22', 'assertion'],

@@ -1,5 +1,6 @@
-/** Tests indexes that are declared on a map with existing items, and the removal of indexes. */
+/** Tests indexes that are declared on a map with existing items, failed indexes, and removals. */
 import { Prng } from '../../../lib/core/base/prng.ts';
+import { json } from '../../../lib/index.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { HOUR_MS, keyAt, type Suite, upTo } from './fixture.ts';
@@ -37,16 +38,70 @@ export function testIndexChanges(test: Suite): void {
     t.deepEqual(await listOf(plain.entries({ index: 'v' })), expected, `seed ${seed}`);
   });
 
-  test('an existing item is added to each new index that can store its value', async (t, stores) => {
+  test('an index fails on an item that it cannot store, and recovers once the item is fixed', async (t, stores) => {
     const { one, other, name } = stores;
-    const plain = other.map<object>(name);
+    const plain = one.map<object>(name);
     await plain.setMany(Object.entries({ x: { a: 1, b: 1 }, y: { a: 2, b: {} } }));
-    const map = one.map<object>(name, { indexes: { a: 'a', b: 'b' } });
-    t.is(await found(map, { index: 'b' }), 'x');
-    t.is(await found(map, { index: 'a' }), 'x y');
+    const map = other.map<object>(name, { indexes: { a: 'a', b: 'b' } });
+    const failure = { code: 'RINGLET_VALUE_TYPE', message: /Item "y" .* field "b"/ };
+    for (const each of [map, plain]) await t.throwsAsync(found(each, { index: 'b' }), failure);
+    await map.set(['g', 'z'], { a: 3, b: 'x'.repeat(2000) });
+    await plain.set('w', { a: 4, b: 4 });
+    t.is(await found(map, { index: 'a' }), 'x y g,z w');
+    t.deepEqual(await plain.indexNames(), ['a', 'b']);
     await plain.set('y', { a: 2, b: 0 });
-    t.is(await found(map, { index: 'b' }), 'y x');
-    t.is(await found(map, { index: 'a' }), 'x y');
+    const next = { code: 'RINGLET_KEY_TOO_LARGE', message: /Item \["g", "z"\] .* field "b"/ };
+    await t.throwsAsync(found(map, { index: 'b' }), next);
+    await plain.delete(['g', 'z']);
+    t.is(await found(map, { index: 'b' }), 'y x w');
+    await t.throwsAsync(plain.set('y', { b: {} }), { message: /call removeIndex\("b"\)/ });
+  });
+
+  test('a mistyped index rejects no write, and a corrected declaration replaces it', async (t, stores) => {
+    const { one, other, name } = stores;
+    await one.map(name).set('x', { owner: { id: 2 } });
+    const map = other.map(name, { indexes: { i: 'owner', unused: 'owner' } });
+    await map.set('y', { owner: { id: 1 } });
+    await t.throwsAsync(map.page({ index: 'i' }), { code: 'RINGLET_VALUE_TYPE' });
+    t.is(await found(one.map(name, { indexes: { i: 'owner.id' } }), { index: 'i' }), 'y x');
+    t.true(await map.removeIndex('unused'));
+    t.deepEqual(await map.indexNames(), ['i']);
+  });
+
+  test('an index fails if its codec throws on an existing item', async (t, { other, name }) => {
+    const fail = () => {
+      throw new Error('Unknown shape');
+    };
+    for (const method of ['decode', 'fieldAt']) {
+      const plain = other.map(name + method);
+      await plain.set('x', { a: 1 });
+      const map = other.map(name + method, {
+        codec: { ...json(), [method]: fail },
+        indexes: { a: 'a' },
+      });
+      await t.throwsAsync(map.count({ index: 'a' }), {
+        message: /on "a"\. Item "x" .*Unknown shape/,
+      });
+      t.is(await found(plain, { index: 'a' }), 'x');
+    }
+  });
+
+  test('drop() deletes the items and indexes of a map, whose name can then be reused', async (t, stores) => {
+    const { one, other, name } = stores;
+    const [map, neighbor] = [name, `${name}2`].map((each) =>
+      one.map(each, { indexes: { i: 'a' } }),
+    );
+    for (const each of [map!, neighbor!]) await each.set('x', { a: 1, b: {} });
+    await t.throwsAsync(map!.drop({ prefix: 'x' } as object), { code: 'RINGLET_OPTION_UNKNOWN' });
+    await t.throwsAsync(map!.drop({ signal: AbortSignal.abort() }), { code: 'RINGLET_ABORTED' });
+    await t.throwsAsync(map!.removeIndex(null as never), { code: 'RINGLET_OPTION_INVALID' });
+    await t.throwsAsync(one.map(name, { indexes: { failed: 'b' } }).count({ index: 'failed' }));
+    t.is(await other.map(name, { indexes: { pending: 'a' } }).drop(), 1);
+    t.deepEqual([await map!.count(), await map!.indexNames(), await map!.drop()], [0, [], 0]);
+    await map!.set('y', { a: {}, b: 1 });
+    t.is(await found(other.map(name, { indexes: { i: 'b' } }), { index: 'i' }), 'y');
+    t.is(await found(neighbor!, { index: 'i' }), 'x');
+    t.is(await other.map(name, { indexes: { i: 'conflicting' } }).drop(), 1);
   });
 
   test('two stores can declare indexes concurrently', async (t, { one, other, name }) => {

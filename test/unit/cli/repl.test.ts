@@ -198,6 +198,20 @@ test('REPL: values round-trip between the REPL and applications that use the JSO
   t.is(await cluster.settle(notes.get('second')), 'more text');
 });
 
+test('REPL: `drop` deletes the named map, can be repeated, and rejects a bucket', async (t) => {
+  const cluster = SimulatedCluster.open({ seed: 3, nodes: 1 });
+  await cluster.settle(cluster.map('old', { indexes: { a: 'a' } }).set('k', { a: 1 }));
+  const run = openRepl({
+    open: ({ name }) => mapEntries(cluster.map(name, { codec: bytes })),
+  });
+  await t.throwsAsync(run('drop'), { message: /drop NAME/ });
+  t.deepEqual(await cluster.settle(run('drop old')), ['dropped map old (items: 1, indexes: 1)']);
+  t.deepEqual(await cluster.settle(run('drop old')), [
+    'nothing to drop: map old has no items or indexes',
+  ]);
+  await t.throwsAsync(cluster.settle(run('drop carts')), { message: /only maps can be dropped/ });
+});
+
 test('REPL: `find` queries a secondary index, and `watch` prints changes', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 3, nodes: 1 });
   const jobs = cluster.map<{ state: string | number }>('jobs', { indexes: { state: 'state' } });

@@ -75,9 +75,11 @@ export class BatchItems {
         const write = writeOf(next, sequenceNumber, time.wallMs);
         // Every value is indexed, even if it is never stored, so that an invalid one fails its call.
         const map = indexes.of(keys[index]!);
+        const location = locations[index]!;
+        const indexer = next.indexer ?? bytesIndexer;
         const entryChange =
-          map && (yield* indexes.compare(map, before, write, next.indexer ?? bytesIndexer));
-        writes.push({ location: locations[index]!, write, before, seenMs, entryChange });
+          map && (yield* indexes.compare(map, location, before, write, indexer, settings));
+        writes.push({ location, write, before, seenMs, entryChange });
       }
       return { change, writes, sequenceNumbers, error: null };
     } catch (error) {

@@ -226,10 +226,10 @@ export class CombinedWrite {
     const added: Steps<() => void>[] = [];
     for (const { first, last } of this.items.values()) {
       if (last.entryChange === null) continue;
-      const { map, entries } = last.entryChange;
+      const { map, entries, failed } = last.entryChange;
       // Entries that were computed for other index definitions count as unknown.
       const oldEntries = first.entryChange?.map === map ? first.entryChange.oldEntries : null;
-      const change = { map, entries, oldEntries };
+      const change = { map, entries, oldEntries, failed };
       added.push(
         this.options.indexes.store(change, last.location, first.before, last.write, settings),
       );

@@ -4,7 +4,7 @@
  * change. A *fill* is a backfill.
  */
 
-import { checkAborted } from '../../../core/errors.ts';
+import { checkAborted, indefinite } from '../../../core/errors.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import { closedError } from '../../client/request-errors.ts';
 import type { ItemLocation } from '../item-requests.ts';
@@ -22,7 +22,7 @@ export interface IndexAccess {
    *
    * @param asked The only index that the caller needs. If it is complete, the result may come from
    * a cache that is a few seconds old.
-   * @returns All indexes of the map.
+   * @returns All indexes of the map, including the failed ones.
    * @throws {RingletError} RINGLET_OPTION_INVALID if an index of the same name has other fields.
    */
   define(
@@ -32,10 +32,12 @@ export interface IndexAccess {
     asked?: string,
   ): Promise<readonly MapIndex[]>;
   /**
-   * Drops an index. Returns all dropped indexes with this name whose entries still have to be
-   * deleted.
+   * Drops an index, or all indexes if `name` is `null`. Returns the matching dropped indexes whose
+   * entries still have to be deleted.
    */
-  drop(map: string, name: string, settings: RequestSettings): Promise<readonly MapIndex[]>;
+  drop(map: string, name: string | null, settings: RequestSettings): Promise<readonly MapIndex[]>;
+  /** Declares a failed index again, unless it has already been rebuilt or removed. */
+  rebuild(map: string, id: number, settings: RequestSettings): Promise<void>;
   /** Removes the definition of a dropped index after all of its entries have been deleted. */
   forget(map: string, id: number, settings: RequestSettings): Promise<void>;
   /**
@@ -45,8 +47,12 @@ export interface IndexAccess {
    * complete.
    */
   beginFill(map: string, settings: RequestSettings): Promise<IndexBackfill | null>;
-  /** Backfills the missing index entries of one item. */
-  fill(item: ItemLocation, indexer: Indexer, settings: RequestSettings): Promise<void>;
+  /**
+   * Backfills the missing index entries of one item, and fails the indexes that cannot store it.
+   *
+   * @returns The IDs of the indexes that needed a backfill when the call started.
+   */
+  fill(item: ItemLocation, indexer: Indexer, settings: RequestSettings): Promise<readonly number[]>;
   /**
    * Marks the backfilled indexes as complete, unless an item was written without entries during the
    * backfill.
@@ -80,7 +86,22 @@ export function openIndexes(
       promised(
         (function* () {
           yield* sequencer.ready(settings);
-          return yield* indexes.drop(map, name, sequencer.withDeadline('map', settings));
+          const dropped = yield* indexes.drop(map, name, sequencer.withDeadline('map', settings));
+          if (name !== null || dropped.length === 0) return dropped;
+          try {
+            // Writes in flight can still add entries, which would outlive the map.
+            yield* sequencer.awaitChanges(settings);
+          } catch (error) {
+            throw indefinite(error);
+          }
+          return dropped;
+        })(),
+      ),
+    rebuild: (map, id, settings) =>
+      promised(
+        (function* () {
+          yield* sequencer.ready(settings);
+          yield* indexes.rebuild(map, id, sequencer.withDeadline('map', settings));
         })(),
       ),
     forget: (map, id, settings) =>

@@ -25,17 +25,26 @@ import { asDefinite, isRingletError } from '../../../core/errors.ts';
 import type { Ring } from '../../../core/ring/ring.ts';
 import { type FoundItem, type ItemWrite, removalWith } from '../item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from '../item-requests.ts';
-import { all, runInBackground, type Steps, wait } from '../steps.ts';
+import { all, awaited, runInBackground, type Steps } from '../steps.ts';
 import { type CollectionSource, EarlyCollections } from './early-collections.ts';
 import { entryLocations } from './entry-keys.ts';
+import { failuresOfWrite, findFailures, isValueError } from './index-failure.ts';
 import {
   type DeclaredIndexes,
+  type FailedIndex,
+  indexesExcept,
+  indexesNamed,
+  listIndexes,
   type MapIndex,
   nextId,
+  pendingIds,
+  replacedIds,
   type WantedIndex,
   withCompleteIndexes,
+  withFailures,
   withIndexes,
   withoutIndex,
+  withRebuiltIndex,
 } from './map-index.ts';
 
 /** The encoded index values of an item, with one array for each index. See `entriesOf`. */
@@ -62,6 +71,8 @@ interface IndexedMap extends DeclaredIndexes {
 /** A backfill in progress, with the IDs of the indexes that it builds. */
 export interface IndexBackfill {
   readonly ids: readonly number[];
+  /** The dropped predecessors of these indexes, whose entries the backfill deletes first. */
+  readonly replacedIds: readonly number[];
   /**
    * How often items may have appeared without index entries before the backfill started. If the
    * count has grown by the end, the backfill must be repeated.
@@ -74,6 +85,8 @@ export interface EntryChange {
   readonly map: IndexedMap;
   readonly entries: ItemEntries | null;
   readonly oldEntries: ItemEntries | null;
+  /** The indexes that cannot store the new value, and must fail before it is written. */
+  readonly failed?: readonly FailedIndex[] | undefined;
 }
 
 interface ItemIndexesOptions extends CollectionSource {
@@ -84,6 +97,12 @@ interface ItemIndexesOptions extends CollectionSource {
   readonly nextSequenceNumber: (above: number, settings: TimedSettings) => number;
   /** Returns true if no in-doubt writes can exist. */
   readonly isSettled: () => boolean;
+  /** Returns true if a map has items that were last written before a sequence number. */
+  readonly hasOlderItems: (
+    map: string,
+    sequenceNumber: number,
+    settings: TimedSettings,
+  ) => Promise<boolean>;
   /** Acquires the lock of a key. The caller must {@link unlock} it. */
   readonly lock: (key: RecordKey, settings: TimedSettings) => Steps<void>;
   readonly unlock: (key: RecordKey) => void;
@@ -97,6 +116,8 @@ export class ItemIndexes {
   private readonly maps = new Map<string, IndexedMap>();
   /** The IDs of the indexes that are provisionally complete, by map. */
   private readonly provisional = new Map<string, readonly number[]>();
+  /** The sequence numbers at which new indexes were declared, until their definitions change. */
+  private readonly declarations = new WeakMap<MapIndex, number>();
   /** The number of calls of {@link onInDoubtResolved}. */
   private resolutionCount = 0;
   private readonly earlyCollections: EarlyCollections;
@@ -122,7 +143,7 @@ export class ItemIndexes {
     const present = this.maps.get(map);
     if (present === undefined) return [];
     const ids = this.provisional.get(map);
-    return (ids === undefined ? present : withCompleteIndexes(present, ids)).indexes;
+    return listIndexes(ids === undefined ? present : withCompleteIndexes(present, ids));
   }
 
   /** Invalidates the backfills that are provisional or in progress, because items may have appeared. */
@@ -149,32 +170,70 @@ export class ItemIndexes {
     indexer: Indexer,
     settings: TimedSettings,
   ): Steps<() => void> {
-    const change = yield* this.compare(map, before, write, indexer);
+    const change = yield* this.compare(map, location, before, write, indexer, settings);
     return yield* this.store(change, location, before, write, settings);
   }
 
   /** The first step of {@link add}, which computes the entries and writes nothing. */
   *compare(
     map: IndexedMap,
+    location: ItemLocation,
     before: FoundItem | null,
     write: ItemWrite,
     indexer: Indexer,
+    settings: TimedSettings,
   ): Steps<EntryChange> {
-    const entries = yield* this.read(map, write.value, indexer);
+    let entries: ItemEntries | null;
+    try {
+      entries = yield* this.read(map, write.value, indexer);
+    } catch (error) {
+      if (!isValueError(error)) throw error;
+      const old = before && before.expiresMs > this.options.time.wallMs ? before.value : null;
+      const failed = yield* awaited(
+        failuresOfWrite({
+          item: location.recordKey,
+          indexes: map.indexes,
+          probe: (index) => indexer(write.value!, [index]),
+          probeOld: old && ((index) => indexer(old, [index])),
+          isEnforced: (index) => this.isEnforced(map.name, index, settings),
+        }),
+      );
+      if (failed.length === 0) throw error;
+      const rest = { ...map, indexes: indexesExcept(map.indexes, failed) };
+      entries = yield* this.read(rest, write.value, indexer);
+      return { map: rest, entries, oldEntries: yield* this.readOld(rest, before, indexer), failed };
+    }
     // If the item's old value cannot be decoded, its index entries remain until a query finds and
     // removes them.
     const oldEntries = yield* this.readOld(map, before, indexer);
     return { map, entries, oldEntries };
   }
 
+  /**
+   * True if an index rejects the values that it cannot store. An index on a new map does so from the
+   * start, so that the outcome of a write does not depend on a race with the empty backfill.
+   */
+  private async isEnforced(
+    map: string,
+    index: MapIndex,
+    settings: TimedSettings,
+  ): Promise<boolean> {
+    const current = this.indexesOf(map).find(({ id }) => id === index.id);
+    if (current === undefined) return false;
+    const declaration = this.declarations.get(current);
+    if (declaration === undefined) return current.isWhole;
+    return !(await this.options.hasOlderItems(map, declaration, settings));
+  }
+
   /** The second step of {@link add}, which stores the new entries. */
   *store(
-    { map, entries, oldEntries }: EntryChange,
+    { map, entries, oldEntries, failed }: EntryChange,
     location: ItemLocation,
     before: FoundItem | null,
     write: ItemWrite,
     settings: TimedSettings,
   ): Steps<() => void> {
+    if (failed !== undefined) yield* this.fail(map.name, failed, settings);
     if (entries === null) yield* this.markIncomplete(map.name, settings);
     const isLonger = before === null || write.expiresMs > before.expiresMs;
     const isUnindexed = entries?.every(({ length }) => length === 0) === true;
@@ -204,8 +263,7 @@ export class ItemIndexes {
   ): Steps<ItemEntries | null> {
     if (value === null || indexes.length === 0) return indexes.map(() => []);
     const read = indexer(value, indexes);
-    if (!(read instanceof Promise)) return read;
-    return yield* wait<ItemEntries | null>((onDone, onFailed) => read.then(onDone, onFailed));
+    return read instanceof Promise ? yield* awaited(read) : read;
   }
 
   /**
@@ -248,25 +306,37 @@ export class ItemIndexes {
   }
 
   /**
-   * Backfills the missing index entries of an item. The caller must hold the item's lock. An item
-   * that predates an index may have a value without a sort order, and then gets no entry in that
-   * index.
+   * Backfills the missing index entries of an item, and fails the indexes that cannot store it. The
+   * caller must hold the item's lock.
+   *
+   * @returns The IDs of the indexes that needed a backfill when the call started.
    */
   *fill(
     location: ItemLocation,
     found: FoundItem,
     indexer: Indexer,
     settings: TimedSettings,
-  ): Steps<void> {
-    const map = this.of(location.recordKey);
-    if (map === null || found.value === null) return;
-    const allEntries = yield* this.readOld(map, found, indexer);
-    const locations = [...this.entryLocationsOf(map, location, allEntries).values()];
-    for (const index of allEntries === null ? map.indexes : []) {
-      const single = { ...map, indexes: [index] };
-      const own = yield* this.readOld(single, found, indexer);
-      locations.push(...this.entryLocationsOf(single, location, own).values());
+  ): Steps<readonly number[]> {
+    const present = this.of(location.recordKey);
+    if (present === null) return [];
+    const ids = pendingIds(this.indexesOf(present.name));
+    let map: IndexedMap = {
+      ...present,
+      indexes: present.indexes.filter(({ id }) => ids.includes(id)),
+    };
+    let entries: ItemEntries | null;
+    try {
+      entries = yield* this.read(map, found.value, indexer);
+    } catch (error) {
+      if (!isValueError(error)) throw error;
+      const probe = (index: MapIndex) => indexer(found.value!, [index]);
+      const failed = yield* awaited(findFailures(location.recordKey, map.indexes, probe));
+      // An expired item must not fail an index, because the application can neither see nor fix it.
+      if (found.expiresMs > this.options.time.wallMs) yield* this.fail(map.name, failed, settings);
+      map = { ...map, indexes: indexesExcept(map.indexes, failed) };
+      entries = yield* this.read(map, found.value, indexer);
     }
+    const locations = [...this.entryLocationsOf(map, location, entries).values()];
     const entry = {
       sequenceNumber: found.sequenceNumber,
       value: NO_BYTES,
@@ -276,6 +346,7 @@ export class ItemIndexes {
     yield* all(
       locations.map((entryLocation) => requests.ensureStored(entryLocation, entry, settings)),
     );
+    return ids;
   }
 
   /**
@@ -293,6 +364,8 @@ export class ItemIndexes {
     if (map === null) return;
     const { time, requests, nextSequenceNumber } = this.options;
     const entries = yield* this.readOld(map, found, indexer);
+    // If the indexer has failed, the entry may still be valid.
+    if (entries === null) return;
     const isMatch = this.entryLocationsOf(map, location, entries).has(entry.recordKey);
     const { expiresMs } = found;
     if (isMatch && expiresMs > time.wallMs) return;
@@ -399,47 +472,75 @@ export class ItemIndexes {
       unknownCount: 0,
     };
     const next = withIndexes(present, wanted);
-    if (next !== present) yield* this.save(next, settings);
+    if (next === present) return;
+    const sequenceNumber = yield* this.save(next, settings);
+    for (const index of indexesExcept(next.indexes, present.indexes))
+      this.declarations.set(index, sequenceNumber);
   }
 
-  /** Drops an index. Returns all dropped indexes with this name that may still have entries. */
-  drop(map: string, name: string, settings: TimedSettings): Steps<readonly MapIndex[]> {
-    return this.withLock(map, settings, () => this.dropLocked(map, name, settings));
-  }
-
-  private *dropLocked(
+  /** Changes a map's definitions, if it has any. `change` returns its argument to write nothing. */
+  private *update(
     map: string,
-    name: string,
     settings: TimedSettings,
-  ): Steps<readonly MapIndex[]> {
+    change: (present: IndexedMap) => IndexedMap,
+  ): Steps<void> {
+    yield* this.withLock(map, settings, () => this.updateLocked(map, settings, change));
+  }
+
+  private *updateLocked(
+    map: string,
+    settings: TimedSettings,
+    change: (present: IndexedMap) => IndexedMap,
+  ): Steps<void> {
     const present = this.maps.get(map);
-    if (present === undefined) return [];
-    const next = withoutIndex(present, name);
+    if (present === undefined) return;
+    const next = change(present);
     if (next !== present) yield* this.save(next, settings);
-    return next.dropped.filter((index) => index.name === name);
+  }
+
+  /**
+   * Drops an index, or all indexes if `name` is `null`. Returns the matching dropped indexes that may
+   * still have entries.
+   */
+  *drop(map: string, name: string | null, settings: TimedSettings): Steps<readonly MapIndex[]> {
+    yield* this.update(map, settings, (present) => withoutIndex(present, name));
+    return indexesNamed(this.maps.get(map)?.dropped ?? [], name);
   }
 
   /**
    * Removes the definition of a dropped index. Call it after all of its entries have been deleted.
    */
   forget(map: string, id: number, settings: TimedSettings): Steps<void> {
-    return this.withLock(map, settings, () => this.forgetLocked(map, id, settings));
+    return this.update(map, settings, (present) => ({
+      ...present,
+      dropped: present.dropped.filter((index) => index.id !== id),
+    }));
   }
 
-  private *forgetLocked(map: string, id: number, settings: TimedSettings): Steps<void> {
-    const present = this.maps.get(map);
-    if (present === undefined) return;
-    const dropped = present.dropped.filter((index) => index.id !== id);
-    yield* this.save({ ...present, dropped }, settings);
+  private *fail(map: string, failed: readonly FailedIndex[], settings: TimedSettings): Steps<void> {
+    try {
+      yield* this.update(map, settings, (present) => withFailures(present, failed));
+    } catch (error) {
+      throw asDefinite(error);
+    }
+  }
+
+  /** Declares a failed index again, under a new ID. */
+  rebuild(map: string, id: number, settings: TimedSettings): Steps<void> {
+    return this.update(map, settings, (present) => withRebuiltIndex(present, id));
   }
 
   /** Starts a backfill, or returns `null` if all indexes of the map are complete. */
   beginFill(map: string): IndexBackfill | null {
     const present = this.maps.get(map);
-    const ids = this.indexesOf(map).flatMap(({ id, isWhole }) => (isWhole ? [] : [id]));
+    const ids = pendingIds(this.indexesOf(map));
     return present === undefined || ids.length === 0
       ? null
-      : { ids, unknownCount: present.unknownCount + this.resolutionCount };
+      : {
+          ids,
+          replacedIds: replacedIds(present),
+          unknownCount: present.unknownCount + this.resolutionCount,
+        };
   }
 
   /**
@@ -500,7 +601,8 @@ export class ItemIndexes {
     else yield* this.save({ ...present, unknownCount, indexes }, settings);
   }
 
-  private *save(map: IndexedMap, settings: TimedSettings): Steps<void> {
+  /** Stores a map's definitions, and returns the sequence number of that write. */
+  private *save(map: IndexedMap, settings: TimedSettings): Steps<number> {
     const { requests, nextSequenceNumber, time } = this.options;
     const location = this.definitionLocationOf(map.name);
     const { sequenceNumber } = yield* this.readDefinitions(location, settings);
@@ -508,12 +610,14 @@ export class ItemIndexes {
     if (map.indexes.length + map.dropped.length === 0) {
       yield* requests.store(location, removalWith(next, time.wallMs), settings);
       this.maps.delete(map.name);
-      return;
+      this.provisional.delete(map.name);
+      return next;
     }
     const value = encoder.encode(JSON.stringify(map));
     const write = { sequenceNumber: next, value, expiresMs: NO_EXPIRY };
     yield* requests.store(location, write, settings);
     this.maps.set(map.name, map);
+    return next;
   }
 
   private definitionLocationOf(map: string): ItemLocation {

@@ -1,9 +1,12 @@
 /**
  * The definitions of a map's secondary indexes: their stored form, the validation of the `indexes`
- * option, and pure functions that add, drop and complete indexes.
+ * option, and pure functions that add, drop, complete and fail indexes.
+ *
+ * A failed index is stored among the dropped ones, so that writers, including those of earlier
+ * releases, ignore it. It is rebuilt under a new ID, which no earlier backfill can complete.
  */
 import { invalidOption, show } from '../../../core/base/check.ts';
-import { RingletError } from '../../../core/errors.ts';
+import { type ErrorCode, RingletError } from '../../../core/errors.ts';
 
 /** The definition of an index. It is stored as JSON, so the property names must not change. */
 export interface MapIndex {
@@ -19,7 +22,19 @@ export interface MapIndex {
   readonly codec: string;
   /** True if the index is complete. It is false until existing items have been backfilled. */
   readonly isWhole: boolean;
+  /** The reason why the index has failed, if it has. */
+  readonly failure?: IndexFailure;
 }
+
+/** The item that an index could not store. It is part of the stored definition. */
+export interface IndexFailure {
+  /** The item's key as it is encoded in record keys. */
+  readonly key: string;
+  readonly code: ErrorCode;
+  readonly problem: string;
+}
+
+export type FailedIndex = Required<MapIndex>;
 
 const INDEX_COUNT_MAX = 32;
 /** The largest index ID. An ID takes two bytes in an entry's key (see `indexPrefix`). */
@@ -72,13 +87,13 @@ export interface DeclaredIndexes {
   /** The ID of the most recently added index. */
   readonly lastId: number;
   readonly indexes: readonly MapIndex[];
-  /** Indexes that were dropped, and may still have entries. */
+  /** Indexes that were dropped or have failed, and may still have entries. */
   readonly dropped: readonly MapIndex[];
 }
 
 /**
  * Returns the definitions with the wanted indexes added as incomplete, or `present` itself if it
- * has them all.
+ * has them all. A wanted index replaces a failed one that has its name but another definition.
  *
  * @throws {RingletError} RINGLET_OPTION_INVALID if an index of the same name has other fields.
  */
@@ -86,9 +101,11 @@ export function withIndexes<Declared extends DeclaredIndexes>(
   present: Declared,
   wanted: readonly WantedIndex[],
 ): Declared {
-  const added = wanted.filter(({ name, fields }) => {
-    const same = present.indexes.find((index) => index.name === name);
+  const listed = listIndexes(present);
+  const added = wanted.filter(({ name, fields, codec }) => {
+    const same = listed.find((index) => index.name === name);
     const [has, wants] = [same?.fields, fields].map((paths) => JSON.stringify(paths));
+    if (same?.failure !== undefined) return has !== wants || same.codec !== codec;
     if (same === undefined || has === wants) return same === undefined;
     const problem = `The index ${show(name)} already exists with the fields ${has}, but the map was opened with ${wants}`;
     throw new RingletError('RINGLET_OPTION_INVALID', problem, {
@@ -104,8 +121,10 @@ export function withIndexes<Declared extends DeclaredIndexes>(
     });
   }
   if (added.length === 0) return present;
-  if (present.indexes.length + added.length > INDEX_COUNT_MAX) {
-    const problem = `The map has ${present.indexes.length} indexes, and ${added.length} more would exceed the limit of ${INDEX_COUNT_MAX}`;
+  const isReplaced = ({ name }: MapIndex) => added.some((index) => index.name === name);
+  const keptCount = listed.filter((index) => !isReplaced(index)).length;
+  if (keptCount + added.length > INDEX_COUNT_MAX) {
+    const problem = `The map has ${keptCount} indexes, and ${added.length} more would exceed the limit of ${INDEX_COUNT_MAX}`;
     throw new RingletError('RINGLET_OPTION_INVALID', problem, {
       advice: 'Remove unused indexes with removeIndex().',
     });
@@ -115,21 +134,93 @@ export function withIndexes<Declared extends DeclaredIndexes>(
     lastId = nextId(lastId);
     return { ...index, id: lastId, isWhole: false };
   });
-  return { ...present, lastId, indexes: [...present.indexes, ...indexes] };
+  const dropped = present.dropped.map((index) =>
+    isReplaced(index) ? withoutFailure(index) : index,
+  );
+  return { ...present, lastId, indexes: [...present.indexes, ...indexes], dropped };
+}
+
+/** Returns the indexes that the application sees, which include the failed ones. */
+export function listIndexes({ indexes, dropped }: DeclaredIndexes): readonly MapIndex[] {
+  if (dropped.length === 0) return indexes;
+  // On a table, a process of an earlier release can declare a failed index again.
+  const failed = dropped.filter(
+    ({ name, failure }) => failure !== undefined && indexes.every((index) => index.name !== name),
+  );
+  return [...indexes, ...failed];
+}
+
+/** Selects the indexes with a name, or all of them if it is `null`. */
+export function indexesNamed(
+  indexes: readonly MapIndex[],
+  name: string | null,
+): readonly MapIndex[] {
+  return indexes.filter((index) => name === null || index.name === name);
+}
+
+/** Returns the indexes except those that have the ID of one in `excluded`. */
+export function indexesExcept(
+  indexes: readonly MapIndex[],
+  excluded: readonly MapIndex[],
+): readonly MapIndex[] {
+  return indexes.filter(({ id }) => excluded.every((index) => index.id !== id));
+}
+
+/** Returns the IDs of the indexes that need a backfill. */
+export function pendingIds(indexes: readonly MapIndex[]): number[] {
+  return indexes.flatMap(({ id, isWhole, failure }) => (isWhole || failure ? [] : [id]));
+}
+
+/** Returns the IDs of the dropped indexes whose name now belongs to another index. */
+export function replacedIds({ indexes, dropped }: DeclaredIndexes): number[] {
+  return dropped.flatMap(({ id, name }) => (indexesNamed(indexes, name).length > 0 ? [id] : []));
 }
 
 /**
  * Returns the definitions with an index moved to `dropped`, or `present` itself if there is no such
  * index.
+ *
+ * @param name The name of the index, or `null` for all indexes.
  */
 export function withoutIndex<Declared extends DeclaredIndexes>(
   present: Declared,
-  name: string,
+  name: string | null,
 ): Declared {
-  const gone = present.indexes.find((index) => index.name === name);
-  if (gone === undefined) return present;
-  const indexes = present.indexes.filter((index) => index !== gone);
-  return { ...present, indexes, dropped: [...present.dropped, gone] };
+  const gone = indexesNamed(listIndexes(present), name);
+  if (gone.length === 0) return present;
+  const dropped = [...indexesExcept(present.dropped, gone), ...gone.map(withoutFailure)];
+  return { ...present, indexes: indexesExcept(present.indexes, gone), dropped };
+}
+
+function withoutFailure({ failure: _, ...index }: MapIndex): MapIndex {
+  return index;
+}
+
+/** Returns the definitions with these failures, or `present` itself if none of them is new. */
+export function withFailures<Declared extends DeclaredIndexes>(
+  present: Declared,
+  failed: readonly FailedIndex[],
+): Declared {
+  const added = failed
+    .filter(({ id }) => present.indexes.some((index) => index.id === id))
+    .map((index) => ({ ...index, isWhole: false }));
+  if (added.length === 0) return present;
+  const indexes = indexesExcept(present.indexes, added);
+  return { ...present, indexes, dropped: [...present.dropped, ...added] };
+}
+
+/**
+ * Returns the definitions with a failed index declared again, or `present` itself if that index has
+ * already been rebuilt or removed.
+ */
+export function withRebuiltIndex<Declared extends DeclaredIndexes>(
+  present: Declared,
+  id: number,
+): Declared {
+  const failed = listIndexes(present).find((index) => index.id === id);
+  if (failed?.failure === undefined) return present;
+  const { name, fields, codec } = failed;
+  return withIndexes(withoutIndex(present, name), [{ name, fields, codec }]);
 }
 
 export function withCompleteIndexes<Declared extends DeclaredIndexes>(

@@ -18,31 +18,30 @@ import {
 import { bindContext } from '../../../core/base/async-context.ts';
 import { type Batches, flatten, regroup } from '../../../core/base/batches.ts';
 import { NO_BYTES } from '../../../core/base/bytes.ts';
-import { checkBoolean, noOptions, show } from '../../../core/base/check.ts';
+import { checkBoolean, invalidOption, noOptions, show } from '../../../core/base/check.ts';
 import type { Codec } from '../../../core/base/codec.ts';
 import type { CursorScope } from '../../../core/base/cursor.ts';
 import { binaryKey } from '../../../core/base/key.ts';
 import { mapList } from '../../../core/base/map-list.ts';
-import { inParallel } from '../../../core/base/parallel.ts';
 import { suggestion } from '../../../core/base/suggestion.ts';
 import { untilAborted } from '../../../core/base/until-aborted.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { checkAborted, indefinite, RingletError } from '../../../core/errors.ts';
 import { type Listing, rangeAfter } from '../../bucket/page.ts';
-import { keyAfterPrefix } from '../../bucket/scan.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import type { Item } from '../item.ts';
 import type { ItemAccess } from '../item-access.ts';
-import { REMOVAL } from '../item-change.ts';
 import type { ItemReader, ItemScan, ListedKey, ListedRecord } from '../item-reads.ts';
 import type { ItemLocation } from '../item-requests.ts';
 import type { MapServices } from '../map-environment.ts';
 import type { MapFormat } from '../map-format.ts';
 import type { MapReads } from '../map-reads.ts';
 import type { IndexQuery } from '../options.ts';
+import { type BulkTarget, backfillIndexes, purgeIndex } from './backfill.ts';
 import { entryBytesMax, entryPartition, entryRange, splitEntry } from './entry-keys.ts';
 import type { IndexAccess } from './index-access.ts';
-import type { MapIndex, WantedIndex } from './map-index.ts';
+import { failureError, failureOf } from './index-failure.ts';
+import { type IndexFailure, type MapIndex, pendingIds, type WantedIndex } from './map-index.ts';
 import { checkReadable, type LocalIndexer } from './value-indexer.ts';
 
 /** The properties of a map that index queries and backfills need. */
@@ -76,7 +75,7 @@ interface Entry {
   readonly location: ItemLocation;
 }
 
-/** The number of items that are read or written concurrently. */
+/** The number of items that a query reads concurrently. */
 const PARALLEL_COUNT = 64;
 
 /** The backfills in progress, by map name. All map objects of a cluster or client share them. */
@@ -131,7 +130,7 @@ export class MapIndexes {
         this.isMissing = false;
         // A failure of the backfill is ignored here, because the next query restarts it and reports
         // the error.
-        if (indexes.some(({ isWhole }) => !isWhole)) this.backfill().catch(() => {});
+        if (pendingIds(indexes).length > 0) this.backfill().catch(() => {});
       },
       (error: unknown) => {
         this.defining = null;
@@ -159,14 +158,18 @@ export class MapIndexes {
     // The backfill is shared, so it uses default settings instead of one caller's timeout and
     // signal.
     const settings = this.reads.settingsOf(noOptions);
-    const reader = this.reads.readerOf(undefined, settings);
     const filling =
       others.get(map.name) ??
-      backfillIndexes(environment.items, map, reader, settings).finally(() =>
+      backfillIndexes(this.bulkTarget(settings), map.indexer).finally(() =>
         others.delete(map.name),
       );
     others.set(map.name, filling);
     return filling;
+  }
+
+  private bulkTarget(settings: RequestSettings): BulkTarget {
+    const reader = this.reads.readerOf(undefined, settings);
+    return { environment: this.environment, map: this.map.name, reader, settings };
   }
 
   /** Waits for the backfill of the map's indexes, and throws RINGLET_TIMEOUT after `waitMs`. */
@@ -241,40 +244,69 @@ export class MapIndexes {
     settings: RequestSettings,
   ): Batches<IndexedRecord> {
     const isAll = yield* scanIndex(this.environment.items, this.map, index, scan, reader, settings);
-    // The index may have been dropped during the scan, together with entries that were not read
-    // yet.
-    if (isAll) find(await this.define(settings, index.name), index.name, index.id);
+    if (!isAll) return;
+    // The index may have been dropped or have failed during the scan, and then lacks entries.
+    const { failure } = find(await this.define(settings, index.name), index.name, index.id);
+    if (failure !== undefined) throw failureError(index, failure);
   }
 
   /**
-   * Waits until an index is completely backfilled, and returns its definition.
+   * Waits until an index is completely backfilled, and returns its definition. A failed index is
+   * rebuilt once if the item that made it fail has been fixed.
    *
-   * @throws {RingletError} RINGLET_OPTION_INVALID
+   * @throws {RingletError} RINGLET_OPTION_INVALID, or the reason why the index has failed.
    */
   private async awaitComplete(
     name: string,
     waitMs: number,
     settings: RequestSettings,
   ): Promise<MapIndex> {
-    for (;;) {
+    for (let isRebuilt = false; ; ) {
       const index = find(await this.define(settings, name), name);
       checkReadable(this.codec, index);
       if (index.isWhole) return index;
+      if (index.failure !== undefined) {
+        await this.checkFixed(index, index.failure, settings);
+        if (isRebuilt) throw failureError(index, index.failure);
+        await this.environment.items.indexes.rebuild(this.map.name, index.id, settings);
+        isRebuilt = true;
+      }
       await this.awaitBackfill(waitMs, settings.signal);
     }
   }
 
+  /** Throws if the item that made an index fail still cannot be indexed. */
+  private async checkFixed(
+    index: MapIndex,
+    failure: IndexFailure,
+    settings: RequestSettings,
+  ): Promise<void> {
+    const key = recordKey(mapPrefix(this.map.name), failure.key);
+    const location = { partition: this.map.partitionOf(key), recordKey: key };
+    const [item] = await this.reads.readerOf(undefined, settings).readMany([location], null);
+    entriesOfItem(this.map, [index], key, item!);
+  }
+
   /** Drops an index and deletes its entries. Returns `false` if there was no such index. */
   async remove(name: string, settings: RequestSettings): Promise<boolean> {
-    const { items } = this.environment;
-    const { indexes } = items;
-    const reader = this.reads.readerOf(undefined, settings);
-    const dropped = await indexes.drop(this.map.name, name, settings);
+    if (typeof name !== 'string') throw invalidOption('name', name, 'the name of an index');
+    return this.drop(name, settings);
+  }
+
+  /** Removes all indexes like {@link remove}. This object does not declare its own again. */
+  async removeAll(settings: RequestSettings): Promise<boolean> {
+    checkAborted('drop()', settings.signal);
+    // A declaration that is still in flight would otherwise outlive the removal.
+    await this.defining?.catch(() => {});
+    const hadIndexes = await this.drop(null, settings);
+    this.isMissing = false;
+    return hadIndexes;
+  }
+
+  private async drop(name: string | null, settings: RequestSettings): Promise<boolean> {
+    const dropped = await this.environment.items.indexes.drop(this.map.name, name, settings);
     try {
-      for (const index of dropped) {
-        await clearIndex(items, this.map.name, index, reader, settings);
-        await indexes.forget(this.map.name, index.id, settings);
-      }
+      for (const { id } of dropped) await purgeIndex(this.bulkTarget(settings), id);
     } catch (error) {
       // The index is already dropped and unusable for queries, so the error is not definite.
       throw indefinite(error);
@@ -306,6 +338,20 @@ function find(indexes: readonly MapIndex[], name: string, id?: number): MapIndex
   throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
 }
 
+/** Returns an item's entries in one index. If it cannot be indexed, the error names its key. */
+function entriesOfItem(
+  map: ScannedMap,
+  indexes: readonly [MapIndex],
+  key: RecordKey,
+  { value }: Item,
+): readonly string[] {
+  try {
+    return (value && map.indexer(value, indexes))?.[0] ?? [];
+  } catch (error) {
+    throw failureError(indexes[0], failureOf(key, error), error);
+  }
+}
+
 /**
  * Yields the items that a range of index entries points to, in batches. Stale entries are skipped and
  * removed.
@@ -328,9 +374,9 @@ export async function* scanIndex(
     const location = { partition: map.partitionOf(key), recordKey: key };
     return { entryLocation: { partition, recordKey: entryKey }, values, location };
   };
-  const indexList = [index];
-  const isRight = ({ entryLocation, values, location }: Entry, { value }: Item): boolean => {
-    const entries = (value && map.indexer(value, indexList))?.[0] ?? [];
+  const indexList = [index] as const;
+  const isRight = ({ entryLocation, values, location }: Entry, item: Item): boolean => {
+    const entries = entriesOfItem(map, indexList, location.recordKey, item);
     if (entries.includes(values)) return true;
     // The index entry looks stale, but its item may be in the middle of a write. The store
     // therefore verifies the entry again before it deletes it.
@@ -373,24 +419,6 @@ export async function* scanIndex(
   return false;
 }
 
-/** Backfills the entries of all items, repeating until every index of the map is complete. */
-async function backfillIndexes(
-  { indexes }: ItemAccess,
-  map: ScannedMap,
-  reader: ItemReader,
-  settings: RequestSettings,
-): Promise<void> {
-  const indexer = bindContext(map.indexer);
-  for (;;) {
-    const fill = await indexes.beginFill(map.name, settings);
-    if (fill === null) return;
-    await eachRecord(reader, mapPrefix(map.name), (location) =>
-      indexes.fill(location, indexer, settings),
-    );
-    await indexes.endFill(map.name, fill, settings);
-  }
-}
-
 /**
  * Overwrites a corrupt index entry with a live one. This is safe whatever the entry was, because a
  * query verifies each entry against its item and removes a stale one.
@@ -406,33 +434,4 @@ export function restoreIndexEntry(
     { value: NO_BYTES, ttlMs: NO_EXPIRY, expiresMs: NO_EXPIRY },
     settings,
   );
-}
-
-/** Deletes the entries of an index that was dropped. */
-function clearIndex(
-  items: ItemAccess,
-  map: string,
-  { id }: MapIndex,
-  reader: ItemReader,
-  settings: RequestSettings,
-): Promise<void> {
-  return eachRecord(reader, indexPrefix(map, id), async (location) => {
-    await items.set('removeIndex', location, REMOVAL, settings);
-  });
-}
-
-async function eachRecord(
-  reader: ItemReader,
-  prefix: string,
-  work: (location: ItemLocation) => Promise<void>,
-): Promise<void> {
-  const range = { from: prefix as RecordKey, to: keyAfterPrefix(prefix) as RecordKey };
-  const limit = Number.POSITIVE_INFINITY;
-  // An expired item becomes visible again if the clock is set back, and then needs its index entries.
-  const keys = reader.keys({ ...range, order: 'ascending', limit, includesExpired: true });
-  for await (const part of regroup(keys, PARALLEL_COUNT)) {
-    await inParallel(part, PARALLEL_COUNT, ({ key, partition }) =>
-      work({ partition, recordKey: key }),
-    );
-  }
 }
