@@ -49,6 +49,7 @@ const STEPS: readonly (readonly [commands: string, output: RegExp])[] = [
   ['assert missing tea', /ok/],
   ['buckets', /carts/],
   ['maps', /mails/],
+  ['use map old\nset a 1\ndrop old', /dropped map old \(items: 1,/],
   ['location zone-2\nquorum r=1 w=1\nset milk fresh', /stored/],
   ['jobs', /mails/],
   ['job mails one', /waiting/],

@@ -50,7 +50,7 @@ export function testIndexChanges(test: Suite): void {
     t.is(await found(map, { index: 'a' }), 'x y g,z w');
     t.deepEqual(await plain.indexNames(), ['a', 'b']);
     await plain.set('y', { a: 2, b: 0 });
-    const next = { code: 'RINGLET_KEY_TOO_LARGE', message: /Item \["g", "z"\] .* field "b"/ };
+    const next = { code: 'RINGLET_KEY_TOO_LARGE', message: /Item \["g","z"\] .* field "b"/ };
     await t.throwsAsync(found(map, { index: 'b' }), next);
     await plain.delete(['g', 'z']);
     t.is(await found(map, { index: 'b' }), 'y x w');

@@ -34,6 +34,7 @@ function callsOf(
     clear: () => map.clear(options),
     indexNames: () => map.indexNames(options),
     removeIndex: () => map.removeIndex('v', options),
+    drop: () => map.drop(options),
     transaction: () => store.transaction(itemsOf(map, ['k', 'new']), () => [{}, {}], options),
     maps: () => store.maps(options),
   };

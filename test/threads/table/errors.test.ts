@@ -273,7 +273,7 @@ test('a new index is rejected while an existing item is too long for it', async 
   const key = 'k'.repeat(600);
   await store.map('m').set(key, { name: 'n'.repeat(500) });
   const map = store.map('m', { indexes: { name: 'name' } });
-  await t.throwsAsync(map.count({ index: 'name' }), { message: /^Item "kkk.*limit .* is 1024/ });
+  await t.throwsAsync(map.count({ index: 'name' }), { message: /Item "k+" .*limit .* is 1024/ });
   await map.set(key, { name: 'n' });
   t.is(await map.count({ index: 'name' }), 1);
 });

@@ -8,6 +8,7 @@
  */
 import { type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { show } from '../../../core/base/check.ts';
+import { formatItemKey } from '../../../core/base/json-form.ts';
 import { publicItemKey } from '../../../core/base/key.ts';
 import { adviceOf, isRingletError, problemOf, RingletError } from '../../../core/errors.ts';
 import type { FailedIndex, IndexFailure, MapIndex } from './map-index.ts';
@@ -99,8 +100,7 @@ export function failureError(
   { key, code, problem }: IndexFailure,
   cause?: unknown,
 ): RingletError {
-  const item = publicItemKey(key);
-  const shown = Array.isArray(item) ? `[${item.map(show).join(', ')}]` : show(item);
+  const shown = formatItemKey(publicItemKey(key));
   const index = `the index ${show(name)} on ${fields.map(show).join(', ')}`;
   const advice =
     'Fix or delete that item and repeat the query, or correct the fields of the index, or remove it with removeIndex().';
