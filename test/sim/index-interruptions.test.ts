@@ -8,6 +8,7 @@ import { nextId } from '../../lib/api/map/index/map-index.ts';
 import { findItem } from '../../lib/api/map/item.ts';
 import { indexPrefix, type RecordKey } from '../../lib/core/base/address.ts';
 import { bytes, type ClusterMap, type IndexOptions } from '../../lib/index.ts';
+import { copyIndexes } from '../../lib/move/copy-indexes.ts';
 import { atEachMoment, endOf, openSmallCluster, outage } from '../helpers/cluster/interruptions.ts';
 import { siblingValueOf } from '../helpers/cluster/item-bytes.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
@@ -102,7 +103,7 @@ test('an index removal that an outage interrupts is completed by the next remove
 test('a drop that an outage interrupts is completed by the next drop()', async (t) => {
   const ends = await atEachMoment(async (interrupt, moment) => {
     const { cluster, plain, countEntries } = await openIndexed();
-    await interrupt(cluster, plain.drop());
+    t.regex(await interrupt(cluster, plain.drop()), /^(?:ok$|RINGLET_)/, moment);
     await cluster.settle(plain.drop());
     t.is(await countEntries(), 0, moment);
     replaceSequencer(cluster);
@@ -274,6 +275,14 @@ test('an item that an earlier release left out of an index stays writable, and f
   await cluster.settle(items.indexes.endFill('m', fill!, settings));
   await cluster.settle(plain.set('b', UNINDEXABLE));
   await t.throwsAsync(listed(), { message: /Item "b"/ });
+});
+
+test('a migration reports a failed index instead of creating it on the target', async (t) => {
+  const { cluster, plain, declare, listed } = await open();
+  await cluster.settle(plain.set('b', UNINDEXABLE));
+  await t.throwsAsync(listed(declare()));
+  const missing = await cluster.settle(copyIndexes({ from: cluster, to: cluster }, 'm'));
+  t.regex(missing.join(), /^the index v, which has failed/);
 });
 
 test('a failed index recovers when its unindexable item expires', async (t) => {

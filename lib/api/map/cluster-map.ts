@@ -26,6 +26,7 @@ import { checkEach } from '../../core/base/lists.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { checkTtl } from '../../core/config/durations.ts';
 import {
+  indefinite,
   isRingletError,
   RingletError,
   renameGet,
