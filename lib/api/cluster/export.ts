@@ -23,7 +23,7 @@ import {
   scanRecords,
 } from '../bucket/scan.ts';
 import type { RequestSettings } from '../client/client.ts';
-import type { DeclaredIndexes, WantedIndex } from '../map/index/map-index.ts';
+import { type DeclaredIndexes, listIndexes, type WantedIndex } from '../map/index/map-index.ts';
 import { findItem, itemAt } from '../map/item.ts';
 import type { OwnItems } from '../map/item-access.ts';
 import { scanItemByItem, scanItems } from '../map/item-scan.ts';
@@ -178,7 +178,9 @@ async function readIndexDefinitions(
     const map = publicKey(key.slice(INDEXED_PREFIX.length)) as string;
     const { value } = findItem(record, true);
     if (value === null || maps?.includes(map) === false) continue;
-    const { indexes } = JSON.parse(new TextDecoder().decode(value)) as DeclaredIndexes;
+    const listed = listIndexes(JSON.parse(new TextDecoder().decode(value)) as DeclaredIndexes);
+    // A failed index can have a codec that the map no longer uses, and can then never be rebuilt.
+    const indexes = listed.filter(({ codec }) => codec === listed[0]!.codec);
     if (indexes.length > 0) definitions.set(map, indexes);
   }
   return definitions;

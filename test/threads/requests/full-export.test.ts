@@ -81,6 +81,20 @@ test('an import reports a conflicting index, and restores everything else', asyn
   t.like(await cluster.import(lines, { onBadLine() {} }), { badCount: 1 });
 });
 
+test('an index that has failed in the source fails the import, but no item is lost', async (t) => {
+  const [source, target] = [await open(t), await open(t)];
+  await source.map('m').setMany(Object.entries({ ann: { age: {} }, bob: { age: 30 } }));
+  await t.throwsAsync(source.map('m', { indexes }).page({ index: 'age' }));
+  await t.throwsAsync(target.import(source.export()), {
+    code,
+    message: /could not be restored.*\bann\b/,
+  });
+  t.is(await target.map('m').count(), 2);
+  await source.map('m').set('ann', { age: 40 });
+  await target.import(source.export());
+  t.deepEqual(await listOf(target.map('m').keys({ index: 'age' })), ['bob', 'ann']);
+});
+
 test('a signal ends an import whose input is idle', async (t) => {
   const cluster = await open(t);
   const controller = new AbortController();
