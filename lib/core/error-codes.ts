@@ -78,7 +78,7 @@ export const errorCodes = {
     advice:
       'Open the map or bucket with the codec that wrote the value. The `bytes` codec returns the raw bytes.',
   },
-  /** The `cursor` of `page()` is truncated or modified, or belongs to another listing. */
+  /** The `cursor` of `page()` or `updateMany()` is truncated or modified, or belongs to another listing. */
   RINGLET_CURSOR_INVALID: {
     definite: true,
     advice: 'Pass the cursor unchanged and with the same query, or omit it to get the first page.',

@@ -27,6 +27,7 @@ function callsOf(
     setMany: () => map.setMany([['k', {}]], options),
     add: () => map.add('new', {}, options),
     update: () => map.update('k', () => ({}), options),
+    updateMany: () => map.updateMany(() => ({}), options),
     delete: () => map.delete('k', options),
     entries: () => listOf(map.entries(options)),
     query: () => listOf(map.keys({ ...options, index: 'v' })),

@@ -19,9 +19,9 @@ const NOTICE = 'The operation may have been applied, so check before you retry i
 const codes = Object.keys(errorCodes) as ErrorCode[];
 
 /**
- * Codes that are never definite, and codes that are definite only for reads. All others always are.
+ * Codes that default to indefinite, and codes that are definite only for reads. All others always are.
  */
-const uncertain: readonly ErrorCode[] = ['RINGLET_STORE_FAILED'];
+const uncertain: readonly ErrorCode[] = ['RINGLET_STORE_FAILED', 'RINGLET_CALLBACK_FAILED'];
 const uncertainForWrites: readonly ErrorCode[] = [
   'RINGLET_RECORD_CORRUPT',
   'RINGLET_QUORUM_UNMET',
