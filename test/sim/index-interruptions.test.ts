@@ -231,25 +231,20 @@ test('an index covers an item that is written as raw bytes at any point of the b
 
 // ------------------------------------------------------------------------------- failed indexes
 
-test('an unindexable write during a backfill either fails the index or is rejected', async (t) => {
-  const outcomes = new Set<string>();
-  await atEachMoment(async (interrupt, moment) => {
-    const { cluster, plain, declare, list, listed } = await open();
-    // Concurrent writes of one key are combined.
-    const write = () =>
-      Promise.all([{ v: 1 }, { v: 1 }, UNINDEXABLE].map((value) => plain.set('a', value)));
-    let outcome = 'not attempted';
-    await interrupt(cluster, list(declare()), async () => {
-      outcome = await cluster.settle(endOf(write()));
-    });
-    outcomes.add(outcome);
+test('an unindexable write during a backfill fails the index, although its item is already done', async (t) => {
+  // Concurrent writes of one key are combined, and take another path than a single write.
+  for (const values of [[UNINDEXABLE], [{ v: 1 }, { v: 1 }, { v: 1 }, UNINDEXABLE]]) {
+    const { cluster, plain, declare, delays, countEntries } = await open();
+    delays.request = (key) => (key.startsWith(ENTRIES) && key.endsWith('b') ? 300 : 0);
+    declare();
     await cluster.run(50);
+    t.is(await countEntries(), 1);
+    await cluster.settle(Promise.all(values.map((value) => plain.update('a', () => value))));
+    await cluster.run(1000);
     replaceSequencer(cluster);
-    const query = listed(cluster.map<Value>('m'));
-    if (outcome === 'ok') await t.throwsAsync(query, { message: /Item "a"/ }, moment);
-    else t.deepEqual(await query, ['a 1', 'b 2'], moment);
-  });
-  t.true(outcomes.has('ok'));
+    const query = cluster.map('m').count({ index: 'v', equals: 2 });
+    await t.throwsAsync(cluster.settle(query), { message: /Item "a"/ });
+  }
 });
 
 test('a mistyped index rejects no write at any point of its backfill, or after a restart', async (t) => {
