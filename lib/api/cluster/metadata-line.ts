@@ -54,7 +54,7 @@ export function parseBoundary(members: Readonly<Record<string, unknown>>): Bound
     return { kind, lineCount: checkInteger('lineCount', lineCount, 0, Number.MAX_SAFE_INTEGER) };
   }
   if (kind !== 'begin') throw invalidOption('export', kind, '"begin" or "end"');
-  if (format !== EXPORT_FORMAT) {
+  if (checkInteger('format', format, 1, Number.MAX_SAFE_INTEGER) > EXPORT_FORMAT) {
     const problem = `The export has format ${show(format)}, but this release reads format ${EXPORT_FORMAT}`;
     throw new RingletError('RINGLET_LINE_INVALID', problem, { advice: 'Upgrade Ringlet.' });
   }

@@ -73,7 +73,9 @@ export function applyTypes(value: unknown, types: unknown, path: string = ''): u
   }
   if (value === null) return null;
   if (isLeaf) {
-    if (typeof value === 'string' && hasType(value, types)) return markedString(value, types);
+    const read = types === 'Date' ? readDate : readDataUrl;
+    const text = typeof value === 'string' ? read(value) : null;
+    if (text !== null) return markedString(text, types);
     throw mismatch(path, `a ${types} in the form "${examples[types]}"`);
   }
   if (typeof value !== 'object') throw mismatch(path, 'an object or an array');
@@ -91,13 +93,25 @@ const BUFFER_PREFIX = 'data:;base64,';
 
 const { Date: RealDate } = globalThis;
 
-function hasType(text: string, type: MarkedType): boolean {
-  if (type === 'Date') return new RealDate(text).toJSON() === text;
+/** A timestamp with a UTC offset and at most millisecond precision. */
+const TIMESTAMP =
+  /^([-+]?\d{4,6}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d(?:\.\d{1,3}0*)?(?:Z|[-+]\d\d:?\d\d))$/;
+
+/** Converts a timestamp to the form of `toISOString`, or returns `null` if it is invalid. */
+function readDate(text: string): string | null {
+  const [, day, time] = TIMESTAMP.exec(text) ?? [];
+  // The `Date` constructor would move a day such as February 30 into the next month.
+  const midnight = `${day}T00:00:00.000Z`;
+  if (new RealDate(midnight).toJSON() !== midnight) return null;
+  return new RealDate(`${day}T${time}`).toJSON();
+}
+
+function readDataUrl(text: string): string | null {
   try {
     atob(text.slice(BUFFER_PREFIX.length));
-    return text.startsWith(BUFFER_PREFIX);
+    return text.startsWith(BUFFER_PREFIX) ? text : null;
   } catch {
-    return false;
+    return null;
   }
 }
 

@@ -132,6 +132,15 @@ test('a date can be changed, removed or set to null in an exported line', (t) =>
   const line = JSON.parse(formatRecord(itemOf({ a: new Date(0), b: new Date(0), c: new Date(0) })));
   const edited = { a: new Date(5), b: null };
   t.deepEqual(parseRecord(JSON.stringify({ ...line, json: edited })), itemOf(edited));
+  const withDate = (a: string) => parseRecord(JSON.stringify({ ...line, json: { a } }));
+  for (const text of [
+    '1970-01-01 00:00:00Z',
+    '1970-01-01T05:30:00.000000+05:30',
+    '1969-12-31T23:00:00-0100',
+  ])
+    t.deepEqual(withDate(text), itemOf({ a: new Date(0) }));
+  for (const text of ['1970-02-30T00:00:00Z', '1970-01-01T00:00:00', '1970-01-01T00:00:00.0001Z'])
+    t.throws(() => withDate(text), { message: /to be a Date/ });
 });
 
 test('the field `types` does not count toward the size limit of a value', (t) => {
