@@ -5,13 +5,12 @@
  * Invariant: slices are sorted by keyspace ID and key, so a flush touches each page of a table only
  * once.
  */
-import type { RecordKey } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
 import { LARGE_VALUE_BYTES } from '../../lib/core/base/padded-bytes.ts';
 import type { KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
 import type { LogRecord } from './log-file.ts';
 import { freeBlock } from './memory-blocks.ts';
-import type { WriteBuffer } from './write-buffer.ts';
+import type { BufferedKey, WriteBuffer } from './write-buffer.ts';
 
 /**
  * The maximum size of a batch of records that is flushed in one step, so that large records do not
@@ -95,10 +94,10 @@ export class FrozenBuffer {
     for (let index = this.keyspaceIndex; index < this.keyspaceIds.length; index++) {
       const keyspaceId = this.keyspaceIds[index]!;
       const keys = this.keysAt(index);
-      for (let key = keys.at(keyIndex); key !== undefined; key = keys.at(++keyIndex)) {
+      for (let next = keys.at(keyIndex); next !== undefined; next = keys.at(++keyIndex)) {
         if (slice.length >= countMax || bytes >= SLICE_BYTES_MAX) return slice;
-        const record = this.buffer.get(keyspaceId, key, allocate)!;
-        slice.push({ keyspaceId, key, record });
+        const record = this.buffer.recordAt(next.entry, allocate);
+        slice.push({ keyspaceId, key: next.key, record });
         bytes += record.length;
       }
       keyIndex = 0;
@@ -125,7 +124,7 @@ export class FrozenBuffer {
 }
 
 interface SortedPart {
-  readonly keys: readonly RecordKey[];
+  readonly keys: readonly BufferedKey[];
   /** The index of the first key of this part that has not been merged yet. */
   next: number;
 }
@@ -138,7 +137,7 @@ class KeyspaceKeys {
   private readonly buffer: WriteBuffer;
   private readonly partCount: number;
   private readonly parts: SortedPart[] = [];
-  private readonly merged: RecordKey[] = [];
+  private readonly merged: BufferedKey[] = [];
   /** The buffer's next index entry that is not in a sorted part yet, or -1 if there is none. */
   private nextEntry: number;
 
@@ -155,13 +154,13 @@ class KeyspaceKeys {
   sortNext(): boolean {
     if (this.nextEntry < 0) return false;
     const { keys, nextEntry } = this.buffer.keysFrom(this.nextEntry, this.partCount);
-    this.parts.push({ keys: keys.sort(), next: 0 });
+    this.parts.push({ keys: keys.sort((a, b) => (a.key < b.key ? -1 : 1)), next: 0 });
     this.nextEntry = nextEntry;
     return true;
   }
 
   /** Returns the key at this index in sorted order, or `undefined` after the last key. */
-  at(index: number): RecordKey | undefined {
+  at(index: number): BufferedKey | undefined {
     while (this.merged.length <= index) {
       while (this.sortNext());
       const first = this.firstPart();
@@ -176,7 +175,7 @@ class KeyspaceKeys {
     let first: SortedPart | null = null;
     for (const part of this.parts) {
       if (part.next === part.keys.length) continue;
-      if (first === null || part.keys[part.next]! < first.keys[first.next]!) first = part;
+      if (first === null || part.keys[part.next]!.key < first.keys[first.next]!.key) first = part;
     }
     return first;
   }

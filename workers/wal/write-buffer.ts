@@ -93,6 +93,15 @@ const RECORD_LENGTH = 7;
  */
 const UNSORTED_COUNT_MAX = 256;
 
+/** Up to this size, a loop copies a record faster than `set` with a new view of its block. */
+const LOOP_BYTES_MAX = 48;
+
+/** A key with the offset of its index entry. */
+export interface BufferedKey {
+  readonly key: RecordKey;
+  readonly entry: number;
+}
+
 /** The cached key order of a keyspace that has been scanned. */
 interface SortedKeyspace {
   readonly keys: RecordKey[];
@@ -184,24 +193,21 @@ export class WriteBuffer implements Layer {
 
   // ------------------------------------------------------------ Reading and writing records by key
 
-  /** Returns a copy of a key's record, in memory that `allocate` provides. */
-  get(
-    keyspaceId: KeyspaceId,
-    key: RecordKey,
-    allocate: (size: number) => Uint8Array = allocateBytes,
-  ): Uint8Array | null {
+  /** Returns a copy of a key's record. */
+  get(keyspaceId: KeyspaceId, key: RecordKey): Uint8Array | null {
     const entry = this.find(keyspaceId, key);
-    return entry < 0 ? null : this.recordAt(entry, allocate);
+    return entry < 0 ? null : this.recordAt(entry);
   }
 
-  private recordAt(
-    entry: number,
-    allocate: (size: number) => Uint8Array = allocateBytes,
-  ): Uint8Array {
+  /** Returns a copy of the record of an index entry, in memory that `allocate` provides. */
+  recordAt(entry: number, allocate: (size: number) => Uint8Array = allocateBytes): Uint8Array {
     const { table } = this;
     const start = table[entry + RECORD_START]!;
     const copy = allocate(table[entry + RECORD_LENGTH]!);
-    copy.set(this.blocks[table[entry + BLOCK]!]!.subarray(start, start + copy.length));
+    const block = this.blocks[table[entry + BLOCK]!]!;
+    const { length } = copy;
+    if (length > LOOP_BYTES_MAX) copy.set(block.subarray(start, start + length));
+    else for (let index = 0; index < length; index++) copy[index] = block[start + index]!;
     return copy;
   }
 
@@ -501,7 +507,7 @@ export class WriteBuffer implements Layer {
   private keysOf(keyspaceId: KeyspaceId): RecordKey[] {
     const { keys } = this.keysFrom(this.lastEntryOf(keyspaceId), Number.POSITIVE_INFINITY);
     // The default order compares UTF-16 code units, which are bytes in a binary string.
-    return keys.sort();
+    return keys.map(({ key }) => key).sort();
   }
 
   /** Returns the number of a keyspace's newest index entry, or -1 if it has none. */
@@ -514,16 +520,16 @@ export class WriteBuffer implements Layer {
    *
    * @param entry The number of the index entry to start from.
    */
-  keysFrom(entry: number, countMax: number): { keys: RecordKey[]; nextEntry: number } {
+  keysFrom(entry: number, countMax: number): { keys: BufferedKey[]; nextEntry: number } {
     const { table } = this;
-    const keys: RecordKey[] = [];
+    const keys: BufferedKey[] = [];
     let number = entry;
     while (number >= 0 && keys.length < countMax) {
       const offset = number * ENTRY_WORDS;
       const start = table[offset + KEY_START]!;
       const block = this.blocks[table[offset + BLOCK]!]!;
       const key = readBinaryString(block, start, start + table[offset + KEY_LENGTH]!);
-      keys.push(key as RecordKey);
+      keys.push({ key: key as RecordKey, entry: offset });
       number = table[offset + PREVIOUS]!;
     }
     return { keys, nextEntry: number };

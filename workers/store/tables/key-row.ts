@@ -19,7 +19,7 @@
  */
 import { crc32 } from 'node:zlib';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
-import { ByteWriter, copyBytes, equalBytes } from '../../../lib/core/base/bytes.ts';
+import { allocateBytes, copyBytes, equalBytes } from '../../../lib/core/base/bytes.ts';
 import { recordDigest } from '../../../lib/core/store/digest.ts';
 import { crcTable, hashOfKey } from '../../../lib/core/store/key-hash.ts';
 import { type KeyspaceId, spaceOf } from '../../../lib/core/store/keyspace-id.ts';
@@ -60,6 +60,13 @@ export interface KeyRow {
   readonly valueId: number;
 }
 
+/** A record whose key row is about to be written. */
+export interface NewRow extends Pick<KeyRow, 'key' | 'keyHash'> {
+  readonly record: Uint8Array;
+  /** The ID of the record once it is in the value table, and otherwise 0. */
+  valueId: number;
+}
+
 /** Describes a record in the value table. */
 export interface ValueReference extends RecordSummary {
   readonly id: number;
@@ -83,32 +90,32 @@ function checksumOf(bytes: Uint8Array, start: number, end: number, keyHash: numb
   return ~crc >>> 0;
 }
 
-const writer = new ByteWriter(4096);
-
-/** Encodes the column `sealed`. The returned bytes are valid until the next call. */
+/** Encodes the column `sealed`, in memory that `allocate` provides. */
 export function sealRow(
   keyspaceId: KeyspaceId,
   key: RecordKey,
   keyHash: number,
   record: Uint8Array,
+  allocate: (size: number) => Uint8Array = allocateBytes,
 ): Uint8Array {
-  writer.reset();
-  writer.skip(LAYOUT);
+  let sealed: Uint8Array;
   if (record.length <= INLINE_BYTES_MAX) {
-    writer.uint8(Layout.inline);
-    writer.raw(record);
+    sealed = allocate(INLINE_RECORD + record.length);
+    sealed[LAYOUT] = Layout.inline;
+    sealed.set(record, INLINE_RECORD);
   } else {
     const { high, low } = recordDigest(key, record);
-    writer.uint8(Layout.separate);
-    writer.uint32(record.length);
-    writer.uint32(crc32(record));
-    writer.uint32(high);
-    writer.uint32(low);
     // Hints and metadata have no outlines, but an empty one would look like a removal marker.
-    writer.raw(spaceOf(keyspaceId) === 'records' ? outlineOf(record) : record.subarray(0, 1));
+    const outline = spaceOf(keyspaceId) === 'records' ? outlineOf(record) : record.subarray(0, 1);
+    sealed = allocate(OUTLINE + outline.length);
+    sealed[LAYOUT] = Layout.separate;
+    setUint32(sealed, SIZE, record.length);
+    setUint32(sealed, VALUE_CHECKSUM, crc32(record));
+    setUint32(sealed, DIGEST, high);
+    setUint32(sealed, DIGEST + 4, low);
+    sealed.set(outline, OUTLINE);
   }
-  const sealed = writer.peek();
-  writer.patchUint32(0, checksumOf(sealed, LAYOUT, sealed.length, keyHash));
+  setUint32(sealed, 0, checksumOf(sealed, LAYOUT, sealed.length, keyHash));
   return sealed;
 }
 
@@ -182,6 +189,13 @@ export function verifyValue(
   record: Uint8Array,
 ): Uint8Array | typeof CORRUPT {
   return crc32(record) === checksum ? record : CORRUPT;
+}
+
+function setUint32(bytes: Uint8Array, at: number, value: number): void {
+  bytes[at] = value;
+  bytes[at + 1] = value >>> 8;
+  bytes[at + 2] = value >>> 16;
+  bytes[at + 3] = value >>> 24;
 }
 
 function uint32At(bytes: Uint8Array, at: number): number {

@@ -16,7 +16,7 @@ import {
   type PartitionId,
   type RecordKey,
 } from '../../../lib/core/base/address.ts';
-import { readBinaryString } from '../../../lib/core/base/bytes.ts';
+import { readBinaryString, writeBinaryString } from '../../../lib/core/base/bytes.ts';
 import type { KeyInterval } from '../../../lib/core/base/key-interval.ts';
 import {
   type KeyspaceId,
@@ -24,7 +24,9 @@ import {
   type SpaceName,
 } from '../../../lib/core/store/keyspace-id.ts';
 import { RowOrderError } from '../store-errors.ts';
-import { hashOfKey, type KeyRow } from './key-row.ts';
+import { hashOfKey, type KeyRow, type NewRow, sealRow } from './key-row.ts';
+import { nextInsertCount, prepareInserts } from './multi-row-insert.ts';
+import { ScratchViews } from './scratch-views.ts';
 import {
   blobOf,
   bytesOf,
@@ -55,6 +57,9 @@ type PackedPage = [rows: Buffer | null, sizes: string, valueIds: string];
 
 /** The size of a row is the length of `sealed` times this number, plus the length of its key. */
 const KEY_LENGTH_END = 2 ** 20;
+
+/** The memory for the keys and the columns `sealed` of one statement. */
+const blobs = new ScratchViews(64, 320);
 
 export class KeyTable {
   private readonly database: Database.Database;
@@ -140,7 +145,35 @@ export class KeyTable {
     return (this.statements.nextPartition().get(after) ?? null) as PartitionId | null;
   }
 
-  put(keyspaceId: KeyspaceId, key: RecordKey, valueId: number, sealed: Uint8Array): void {
+  /** Adds the rows of new keys. */
+  insert(keyspaceId: KeyspaceId, rows: readonly NewRow[]): void {
+    const shared = { partition: partitionOfKeyspace(keyspaceId) };
+    for (let start = 0, count = 0; start < rows.length; start += count) {
+      count = nextInsertCount(rows.length - start);
+      const batch = rows.slice(start, start + count);
+      if (count > 1) {
+        const { changes } = this.statements
+          .insert(count)
+          .run(shared, ...columnsOf(keyspaceId, batch));
+        // The insert skips a key if corruption has left a row that the manifest does not list.
+        if (changes === count) continue;
+      }
+      for (const row of batch) this.put(keyspaceId, row);
+    }
+  }
+
+  /** Adds or replaces the row of a key. */
+  put(keyspaceId: KeyspaceId, { key, keyHash, record, valueId }: NewRow): void {
+    blobs.reset();
+    this.putSealed(
+      keyspaceId,
+      key,
+      valueId,
+      sealRow(keyspaceId, key, keyHash, record, blobs.allocate),
+    );
+  }
+
+  putSealed(keyspaceId: KeyspaceId, key: RecordKey, valueId: number, sealed: Uint8Array): void {
     this.statements
       .put()
       .run(partitionOfKeyspace(keyspaceId), transientBlobOf(key), valueId, sealed);
@@ -149,6 +182,18 @@ export class KeyTable {
   remove(keyspaceId: KeyspaceId, key: RecordKey): void {
     this.statements.remove().run(partitionOfKeyspace(keyspaceId), transientBlobOf(key));
   }
+}
+
+/** Returns the parameters of a multi-row insert, which are valid until the next write. */
+function columnsOf(keyspaceId: KeyspaceId, rows: readonly NewRow[]): unknown[] {
+  const columns: unknown[] = [];
+  blobs.reset();
+  for (const { key, keyHash, record, valueId } of rows) {
+    const keyBlob = blobs.allocate(key.length);
+    writeBinaryString(keyBlob, 0, key);
+    columns.push(keyBlob, valueId, sealRow(keyspaceId, key, keyHash, record, blobs.allocate));
+  }
+  return columns;
 }
 
 function bytesOfRow(found: unknown): Uint8Array {
@@ -234,6 +279,11 @@ function statementsOf(database: Database.Database, table: string) {
       database,
       `SELECT partition FROM ${table} WHERE partition > +? ORDER BY partition LIMIT 1`,
       'pluck',
+    ),
+    insert: prepareInserts(
+      database,
+      `INSERT OR IGNORE INTO ${table} (partition, key, value_id, sealed)`,
+      '(@partition, ?, ?, ?)',
     ),
     put: prepareLazily(
       database,

@@ -61,9 +61,9 @@ import {
   hashOfKey,
   INLINE_BYTES_MAX,
   type KeyRow,
+  type NewRow,
   recordOf,
   remainsOfRow,
-  sealRow,
   type TableEntry,
   type ValueReference,
 } from './key-row.ts';
@@ -158,8 +158,10 @@ export class RecordTables implements Layer {
   }
 
   getOutline(keyspaceId: KeyspaceId, key: RecordKey): OutlineEntry | null {
+    const segments = this.loaded.get(keyspaceId);
+    if (segments?.isEmpty === true) return null;
     const keyHash = hashOfKey(keyspaceId, key);
-    if (this.loaded.get(keyspaceId)?.mayHave(key, keyHash) === false) return null;
+    if (segments?.mayHave(key, keyHash) === false) return null;
     const bytes = this.tableOf(keyspaceId).get(keyspaceId, key);
     if (bytes === null) return this.confirmAbsent(keyspaceId, key, keyHash);
     return this.outlineIn(keyspaceId, {
@@ -312,8 +314,17 @@ export class RecordTables implements Layer {
   }
 
   getOutlines(keys: readonly PartitionKey[]): (PartitionEntry | null)[] {
-    return this.batches.getRows(keys).map((row, index) => {
-      const { partition, key } = keys[index]!;
+    // The manifest rules out most absent keys, such as those that a bulk load is about to write.
+    const candidates = keys.filter(
+      ({ partition, key }) =>
+        this.loaded.get(partition)?.mayHave(key, hashOfKey(partition, key)) !== false,
+    );
+    const rows = this.batches.getRows(candidates);
+    let next = 0;
+    return keys.map((wanted) => {
+      if (wanted !== candidates[next]) return null;
+      const { partition, key } = wanted;
+      const row = rows[next++]!;
       if (row === null) return this.confirmAbsent(partition, key, hashOfKey(partition, key));
       return inPartition(partition, this.outlineIn(partition, row));
     });
@@ -360,6 +371,7 @@ export class RecordTables implements Layer {
     const endKey = segments.firstKeys[index + 1];
     const rows = this.readSegment(keyspaceId, segments, index);
     const keys: HashedKey[] = [];
+    const added: NewRow[] = [];
     let haveKeysChanged = false;
     let [next, nextRow] = [start, 0];
     for (; changes[next]?.keyspaceId === keyspaceId; next++) {
@@ -369,11 +381,17 @@ export class RecordTables implements Layer {
       while (nextRow < rows.length && rows[nextRow]!.key < key) keys.push(rows[nextRow++]!);
       const old = rows[nextRow]?.key === key ? rows[nextRow++]! : null;
       const isKept = record === CORRUPT || !isRemoval(record);
-      if (isKept) keys.push(this.putRow(change, old));
+      if (isKept && old === null && record !== CORRUPT) {
+        const row = { key, keyHash: hashOfKey(keyspaceId, key), record, valueId: 0 };
+        added.push(row);
+        keys.push(row);
+      } else if (isKept) keys.push(this.putRow(change, old));
       else if (old !== null) this.removeRow(keyspaceId, old);
       haveKeysChanged ||= isKept !== (old !== null);
       this.forgetCorrupt(keyspaceId, key);
     }
+    this.values.insert(added.filter(({ record }) => record.length > INLINE_BYTES_MAX));
+    this.tableOf(keyspaceId).insert(keyspaceId, added);
     if (haveKeysChanged)
       this.manifest.replace(keyspaceId, segments, index, keys.concat(rows.slice(nextRow)));
     return next;
@@ -385,16 +403,19 @@ export class RecordTables implements Layer {
   ): HashedKey {
     const keyHash = old?.keyHash ?? hashOfKey(keyspaceId, key);
     const hasOldValue = old !== null && old.valueId !== 0;
-    let valueId = 0;
-    if (record === CORRUPT || record.length <= INLINE_BYTES_MAX) {
-      if (hasOldValue) this.values.remove(old);
-    } else if (hasOldValue) {
+    const hasValue = record !== CORRUPT && record.length > INLINE_BYTES_MAX;
+    if (hasOldValue && !hasValue) this.values.remove(old);
+    if (record === CORRUPT) {
+      this.tableOf(keyspaceId).putSealed(keyspaceId, key, 0, remains);
+      return { key, keyHash };
+    }
+    const row = { key, keyHash, record, valueId: 0 };
+    if (hasValue && hasOldValue) {
       this.values.update(old, record);
-      valueId = old.valueId;
-    } else valueId = this.values.insert(keyHash, record);
-    const sealed = record === CORRUPT ? remains : sealRow(keyspaceId, key, keyHash, record);
-    this.tableOf(keyspaceId).put(keyspaceId, key, valueId, sealed);
-    return old ?? { key, keyHash };
+      row.valueId = old.valueId;
+    } else if (hasValue) this.values.insert([row]);
+    this.tableOf(keyspaceId).put(keyspaceId, row);
+    return row;
   }
 
   private removeRow(keyspaceId: KeyspaceId, row: KeyRow): void {

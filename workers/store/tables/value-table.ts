@@ -14,7 +14,8 @@
 import type Database from 'better-sqlite3';
 import type { StoreEntry } from '../../../lib/core/store/partition-store.ts';
 import { RowOrderError } from '../store-errors.ts';
-import { type KeyRow, type ValueReference, verifyValue } from './key-row.ts';
+import { type KeyRow, type NewRow, type ValueReference, verifyValue } from './key-row.ts';
+import { nextInsertCount, prepareInserts } from './multi-row-insert.ts';
 import { bytesOf, prepareLazily } from './statements.ts';
 
 export const createValueTableSql =
@@ -22,6 +23,9 @@ export const createValueTableSql =
 
 /** The maximum size of the records that one query concatenates. Larger records are read singly. */
 const BATCH_BYTES_MAX = 128 * 1024;
+
+/** Larger records are inserted singly, because SQLite copies all parameters of a statement. */
+const MULTI_ROW_BYTES_MAX = 16 * 1024;
 
 /** The format version that a file gets with its first split record. */
 const SPLIT_FORMAT_VERSION = 7;
@@ -98,11 +102,21 @@ export class ValueTable {
     return this.statements.has().get(valueId, keyHash) !== undefined;
   }
 
-  /** Appends a record and returns its ID. */
-  insert(keyHash: number, record: Uint8Array): number {
-    const id = this.statements.insert().run(keyHash, partOf(record, 0)).lastInsertRowid as number;
-    this.insertOtherParts(id, keyHash, record);
-    return id;
+  /** Appends the records of these rows, and sets their `valueId`. */
+  insert(rows: readonly NewRow[]): void {
+    const hasLarge = rows.some(({ record }) => record.length > MULTI_ROW_BYTES_MAX);
+    for (let start = 0, count = 0; start < rows.length; start += count) {
+      count = hasLarge ? 1 : nextInsertCount(rows.length - start);
+      const batch = rows.slice(start, start + count);
+      const columns: unknown[] = [];
+      for (const { keyHash, record } of batch) columns.push(keyHash, partOf(record, 0));
+      // SQLite gives each row the highest ID of the table plus one.
+      let id = (this.statements.insert(count).run(...columns).lastInsertRowid as number) - count;
+      for (const row of batch) {
+        row.valueId = ++id;
+        this.insertOtherParts(id, row.keyHash, row.record);
+      }
+    }
   }
 
   update({ valueId, keyHash }: KeyRow, record: Uint8Array): void {
@@ -152,7 +166,7 @@ function statementsOf(database: Database.Database) {
     one: prepareLazily(database, 'SELECT record FROM value WHERE id = ?', 'pluck'),
     has: prepareLazily(database, 'SELECT 1 FROM value WHERE id = ? AND key_hash = ?', 'pluck'),
     many: prepareLazily(database, many, 'pluck'),
-    insert: prepareLazily(database, 'INSERT INTO value (key_hash, record) VALUES (?, ?)'),
+    insert: prepareInserts(database, 'INSERT OR FAIL INTO value (key_hash, record)', '(?, ?)'),
     update: prepareLazily(database, 'UPDATE value SET record = ? WHERE id = ? AND key_hash = ?'),
     insertPart: prepareLazily(database, 'REPLACE INTO value VALUES (?, ?, ?)'),
     removeParts: prepareLazily(database, 'DELETE FROM value WHERE id > ? AND id < ?'),
