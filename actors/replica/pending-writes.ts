@@ -12,6 +12,11 @@ const GENERATION_COUNT = 256;
 
 export class PendingWrites {
   private readonly store: Commits;
+  /**
+   * The commits since the last read, oldest first. Their keys enter the maps only if a read arrives
+   * before they are durable, which saves a burst of writes from hashing them.
+   */
+  private readonly unindexed: { readonly commitNumber: number; readonly keys: RecordKey[] }[] = [];
   private newer = new Map<RecordKey, number>();
   private older = new Map<RecordKey, number>();
   /** No commit in the older generation is later than this one. */
@@ -28,6 +33,28 @@ export class PendingWrites {
   /** Records that the current turn has changed a key's record or hint. */
   onChange(key: RecordKey): void {
     const commitNumber = this.store.commitNumber + 1;
+    const last = this.unindexed.at(-1);
+    if (last?.commitNumber === commitNumber) last.keys.push(key);
+    else {
+      this.dropDurable();
+      this.unindexed.push({ commitNumber, keys: [key] });
+    }
+  }
+
+  private dropDurable(): void {
+    const { unindexed, store } = this;
+    while (unindexed.length > 0 && unindexed[0]!.commitNumber <= store.durableNumber)
+      unindexed.shift();
+  }
+
+  private indexAll(): void {
+    this.dropDurable();
+    for (const { commitNumber, keys } of this.unindexed.splice(0)) {
+      for (const key of keys) this.index(key, commitNumber);
+    }
+  }
+
+  private index(key: RecordKey, commitNumber: number): void {
     if (this.newer.size >= GENERATION_COUNT && this.olderNumber <= this.store.durableNumber) {
       this.older = this.newer;
       this.olderNumber = commitNumber;
@@ -43,6 +70,7 @@ export class PendingWrites {
 
   /** Returns the commit that a read of this key must wait for, or 0 if that commit is durable. */
   awaitedCommit(partition: PartitionId, key: RecordKey): number {
+    if (this.unindexed.length > 0) this.indexAll();
     const commitNumber = Math.max(
       this.newer.get(key) ?? this.older.get(key) ?? this.startNumber,
       this.epochNumbers.get(partition) ?? 0,
