@@ -24,8 +24,9 @@ import type {
   RequestSettings,
   ScanResult,
 } from '../client/client.ts';
+import type { SequencedWrite } from '../client/request.ts';
 import { type FoundItem, findItem, type ItemWrite } from './item.ts';
-import { type Steps, sleep, wait } from './steps.ts';
+import { type Begin, run, type Steps, sleep, wait } from './steps.ts';
 
 /** The partition and record key of an item. */
 export interface ItemLocation {
@@ -71,7 +72,7 @@ export class ItemRequests {
 
   /** Reads an item from R replicas. */
   *read(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
-    const found = yield* this.get(location, settings);
+    const found = (yield this.get(location, settings)) as GetResult;
     return findItem(found.record, found.isAgreed);
   }
 
@@ -86,7 +87,7 @@ export class ItemRequests {
   /** Reads an item from `count` replica nodes. */
   *readReplicas(location: ItemLocation, count: Quorum, settings: TimedSettings): Steps<FoundItem> {
     const replication = { ...settings.replication, r: count };
-    const { record, isAgreed } = yield* this.get(location, { ...settings, replication });
+    const { record, isAgreed } = yield* wait(this.get(location, { ...settings, replication }));
     return findItem(record, isAgreed);
   }
 
@@ -103,11 +104,10 @@ export class ItemRequests {
     return count === 1;
   }
 
-  private *get({ partition, recordKey }: ItemLocation, settings: TimedSettings): Steps<GetResult> {
+  private get({ partition, recordKey }: ItemLocation, settings: TimedSettings): Begin<GetResult> {
     const own = this.remaining(settings);
-    return yield* wait<GetResult>((onDone, onFailed) =>
-      this.client.startGet(partition, recordKey, 'quorum', own, onDone, onFailed),
-    );
+    return (onDone, onFailed) =>
+      this.client.startGet(partition, recordKey, 'quorum', own, onDone, onFailed);
   }
 
   /**
@@ -145,44 +145,90 @@ export class ItemRequests {
    *
    * @returns The write's sequence number, or a higher one if the nodes reported a newer write.
    */
-  *store(
-    { partition, recordKey }: ItemLocation,
+  *store(location: ItemLocation, write: ItemWrite, settings: TimedSettings): Steps<number> {
+    const sent = encodeWrite(write, settings);
+    try {
+      // Every write takes this path, so it yields directly instead of creating a `wait` coroutine.
+      return newestNumberOf(
+        sent,
+        (yield this.attempt(location, sent, settings)) as ClientPutResult,
+      );
+    } catch (error) {
+      return yield* this.retry(location, sent, settings, error);
+    }
+  }
+
+  /**
+   * Works like {@link store} for several keys that get the same write. It encodes their record once,
+   * and starts a coroutine only for a key that needs a retry.
+   *
+   * @throws The first error, once all writes have settled.
+   */
+  *storeAll(
+    locations: readonly ItemLocation[],
     write: ItemWrite,
     settings: TimedSettings,
+  ): Steps<void> {
+    if (locations.length === 0) return;
+    const sent = encodeWrite(write, settings);
+    const own = this.remaining(settings);
+    yield (onDone, onFailed) => {
+      let leftCount = locations.length;
+      let failure: { readonly error: unknown } | null = null;
+      const end = (): void => {
+        if (--leftCount > 0) return;
+        if (failure === null) onDone(undefined);
+        else onFailed(failure.error);
+      };
+      for (const location of locations) {
+        this.client.startPut(location.partition, location.recordKey, sent, own, end, (first) =>
+          run(this.retry(location, sent, settings, first), end, (error) => {
+            failure ??= { error };
+            end();
+          }),
+        );
+      }
+    };
+  }
+
+  private attempt(
+    { partition, recordKey }: ItemLocation,
+    sent: SequencedWrite,
+    settings: TimedSettings,
+  ): Begin<ClientPutResult> {
+    return (onDone, onFailed) =>
+      this.client.startPut(partition, recordKey, sent, this.remaining(settings), onDone, onFailed);
+  }
+
+  /** Continues a write whose first attempt has failed. */
+  private *retry(
+    location: ItemLocation,
+    sent: SequencedWrite,
+    settings: TimedSettings,
+    firstError: unknown,
   ): Steps<number> {
-    const { sequenceNumber } = write;
-    const sent = { record: encodeSequencedRecord(write, settings.replication.n), sequenceNumber };
     let reason: RingletError | null = null;
+    let error = firstError;
     for (let retryCount = 0; ; retryCount++) {
+      if (!isRingletError(error)) throw error;
+      // Once an attempt may have been stored, a later definite error must not replace its
+      // indefinite one.
+      reason ??= error;
+      const staysFull =
+        isRingletError(error.cause, 'RINGLET_DISK_FULL') &&
+        (this.isDiskFull || retryCount >= FULL_DISK_RETRY_COUNT);
+      if (error.code === 'RINGLET_DISK_FULL' || staysFull) {
+        this.diskFullMs = this.time.nowMs;
+        throw reason;
+      }
+      const delayMs = backoffMs(BACKOFF, retryCount);
+      const mayRetry = !reason.definite && isTransient(error) && !settings.signal?.aborted;
+      if (!mayRetry || this.time.nowMs + delayMs >= settings.endMs) throw reason;
+      yield* sleep(this.time, delayMs);
       try {
-        const own = this.remaining(settings);
-        // Every write takes this path, so it yields directly instead of creating a `wait` coroutine.
-        const { context } = (yield (onDone, onFailed) =>
-          this.client.startPut(
-            partition,
-            recordKey,
-            sent,
-            own,
-            onDone,
-            onFailed,
-          )) as ClientPutResult;
-        return Math.max(sequenceNumber, counterOf(context ?? EMPTY_VECTOR, SEQUENCER));
-      } catch (error) {
-        if (!isRingletError(error)) throw error;
-        // Once an attempt may have been stored, a later definite error must not replace its
-        // indefinite one.
-        reason ??= error;
-        const staysFull =
-          isRingletError(error.cause, 'RINGLET_DISK_FULL') &&
-          (this.isDiskFull || retryCount >= FULL_DISK_RETRY_COUNT);
-        if (error.code === 'RINGLET_DISK_FULL' || staysFull) {
-          this.diskFullMs = this.time.nowMs;
-          throw reason;
-        }
-        const delayMs = backoffMs(BACKOFF, retryCount);
-        const mayRetry = !reason.definite && isTransient(error) && !settings.signal?.aborted;
-        if (!mayRetry || this.time.nowMs + delayMs >= settings.endMs) throw reason;
-        yield* sleep(this.time, delayMs);
+        return newestNumberOf(sent, yield* wait(this.attempt(location, sent, settings)));
+      } catch (next) {
+        error = next;
       }
     }
   }
@@ -195,4 +241,13 @@ export class ItemRequests {
     if (leftMs > settings.timeoutMs - 1) return settings;
     return { ...settings, timeoutMs: Math.max(1, leftMs) };
   }
+}
+
+function encodeWrite(write: ItemWrite, { replication }: TimedSettings): SequencedWrite {
+  const { sequenceNumber } = write;
+  return { record: encodeSequencedRecord(write, replication.n), sequenceNumber };
+}
+
+function newestNumberOf({ sequenceNumber }: SequencedWrite, { context }: ClientPutResult): number {
+  return Math.max(sequenceNumber, counterOf(context ?? EMPTY_VECTOR, SEQUENCER));
 }

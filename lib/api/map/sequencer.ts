@@ -337,13 +337,20 @@ export class Sequencer {
         //    write.
         const write = writeOf(next, this.nextSequenceNumber(above, timed), seenMs);
         // 5. Store the write on a majority.
-        const cleanups =
-          indexed && (yield* this.addEntries([{ location, write, before: found, ...next }], timed));
+        const removeObsolete =
+          indexed &&
+          (yield* this.indexes.add(
+            location,
+            found,
+            write,
+            next.indexer ?? this.bytesIndexer,
+            timed,
+          ));
         above = yield* this.writer.store({ location, write, before: found, seenMs }, timed);
         // The item can have a higher number if the record of reserved numbers was lost.
         if (above > write.sequenceNumber) continue;
         if (shouldCache) this.latest.put(location, write);
-        for (const remove of cleanups ?? []) remove();
+        removeObsolete?.();
         return write.sequenceNumber;
       }
     } finally {
@@ -490,17 +497,15 @@ export class Sequencer {
    * Stores the new index entries of some writes. Returns the functions that remove their obsolete
    * entries.
    */
-  private *addEntries(
+  private addEntries(
     writes: readonly (Omit<WrittenItem, 'seenMs'> & Pick<NewValue, 'indexer'>)[],
     settings: TimedSettings,
   ): Steps<readonly (() => void)[]> {
-    const added = writes.flatMap(({ location, before, write, indexer = this.bytesIndexer }) => {
-      const indexed = this.indexes.of(location.recordKey);
-      return indexed === null
-        ? []
-        : [this.indexes.add(indexed, location, before, write, indexer, settings)];
-    });
-    return added.length === 0 ? [] : yield* all(added);
+    return all(
+      mapList(writes, ({ location, before, write, indexer = this.bytesIndexer }) =>
+        this.indexes.add(location, before, write, indexer, settings),
+      ),
+    );
   }
 
   /**
@@ -718,7 +723,7 @@ export class Sequencer {
       location,
       mayRelocate: true,
       // Batched reads override this property in a copy, which is much cheaper than adding it.
-      isBatched: caller === BULK_UPDATE,
+      isBatched: caller === BULK_UPDATE || caller === 'setMany',
       countsWaiting,
       caller,
       endMs,
@@ -733,7 +738,7 @@ export class Sequencer {
     const { recordKey } = location;
     const latest = this.latest.take(recordKey);
     if (latest !== null) return latest;
-    yield* this.unfinished.finishFirst(recordKey, settings);
+    if (this.unfinished.size > 0) yield* this.unfinished.finishFirst(recordKey, settings);
     if (!this.inDoubtWrites.mayBeIn(location.partition))
       return yield* this.requests.read(location, settings);
     try {

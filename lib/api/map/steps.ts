@@ -16,7 +16,10 @@ import type { StepTiming } from '../../core/base/time.ts';
  * Starts an asynchronous operation. It must call exactly one of the callbacks once, synchronously
  * or later.
  */
-type Begin<Result> = (onDone: (result: Result) => void, onFailed: (error: unknown) => void) => void;
+export type Begin<Result> = (
+  onDone: (result: Result) => void,
+  onFailed: (error: unknown) => void,
+) => void;
 
 /** A coroutine. Another coroutine calls it with `yield*`. */
 export type Steps<Result> = Generator<Begin<unknown>, Result, unknown>;

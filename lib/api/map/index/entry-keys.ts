@@ -15,14 +15,12 @@ import {
   indexPrefix,
   type PartitionId,
   type RecordKey,
-  recordKey,
   splitRecordKey,
 } from '../../../core/base/address.ts';
 import { isBytes } from '../../../core/base/bytes.ts';
 import { invalidOption, show } from '../../../core/base/check.ts';
 import type { Codec } from '../../../core/base/codec.ts';
 import { GROUP_SEPARATOR } from '../../../core/base/key.ts';
-import { mapList } from '../../../core/base/map-list.ts';
 import { isRingletError, problemOf, RingletError, typeName } from '../../../core/errors.ts';
 import { partitionOf, type Ring } from '../../../core/ring/ring.ts';
 import { keyAfterPrefix } from '../../bucket/scan.ts';
@@ -54,7 +52,7 @@ export function entriesOf<T>(
     const what = () => `field ${show(path)} for index ${show(name)}`;
     if (!Array.isArray(field)) {
       const part = encoded(field, what, bytesMax);
-      found = mapList(found, (start) => start + part);
+      for (let at = 0; at < found.length; at++) found[at] += part;
       continue;
     }
     const parts = new Set(field.map((part) => encoded(part, what, bytesMax)));
@@ -112,7 +110,19 @@ function encodedStart(value: unknown, what: () => string, bytesMax: number): str
         'Use a string, a number other than NaN, a boolean, a bigint, a valid Date, a Uint8Array or null.',
     });
   }
-  return ordered.includes('\0') ? ordered.replaceAll('\0', '\0\xff') : ordered;
+  return ordered.includes('\0') ? escapeZeros(ordered) : ordered;
+}
+
+/** Puts 255 after each 0 byte. Most numbers have several, for which a loop is faster than `replaceAll`. */
+function escapeZeros(ordered: string): string {
+  if (ordered.length > ORDERED_BYTES_MAX) return ordered.replaceAll('\0', '\0\xff');
+  const codes: number[] = [];
+  for (let index = 0; index < ordered.length; index++) {
+    const code = ordered.charCodeAt(index);
+    codes.push(code);
+    if (code === 0) codes.push(255);
+  }
+  return String.fromCharCode.apply(null, codes);
 }
 
 /**
@@ -126,13 +136,27 @@ export function entryLocations(
   indexes: readonly MapIndex[],
   entries: readonly (readonly EntryValues[])[],
 ): Map<RecordKey, ItemLocation> {
+  const locations = locateEntries(ring, item, indexes, entries, null);
+  return new Map(locations.map((location) => [location.recordKey, location]));
+}
+
+/** Lists the locations of an item's index entries, except for the `excluded` ones. */
+export function locateEntries(
+  ring: Ring,
+  item: RecordKey,
+  indexes: readonly MapIndex[],
+  entries: readonly (readonly EntryValues[])[],
+  excluded: readonly (readonly EntryValues[])[] | null,
+): ItemLocation[] {
   const { name, key: itemKey } = splitRecordKey(item);
-  const locations = new Map<RecordKey, ItemLocation>();
-  for (const [at, { id }] of indexes.entries()) {
-    const start = indexPrefix(name, id);
+  const locations: ItemLocation[] = [];
+  for (let at = 0; at < indexes.length; at++) {
+    const start = indexPrefix(name, indexes[at]!.id);
     for (const values of entries[at]!) {
-      const key = recordKey(start, values + itemKey);
-      locations.set(key, { partition: partitionOfValues(ring, start, values), recordKey: key });
+      if (excluded?.[at]?.includes(values) === true) continue;
+      const partition = partitionOfValues(ring, start, values);
+      // Unlike `+`, `join` creates a flat string, which Node.js copies into messages much faster.
+      locations.push({ partition, recordKey: [start, values, itemKey].join('') as RecordKey });
     }
   }
   return locations;

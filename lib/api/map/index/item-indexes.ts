@@ -27,7 +27,7 @@ import { type FoundItem, type ItemWrite, removalWith } from '../item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from '../item-requests.ts';
 import { all, awaited, runInBackground, type Steps } from '../steps.ts';
 import { type CollectionSource, EarlyCollections } from './early-collections.ts';
-import { entryLocations } from './entry-keys.ts';
+import { entryLocations, locateEntries } from './entry-keys.ts';
 import { failuresOfWrite, findFailures, isValueError } from './index-failure.ts';
 import {
   type DeclaredIndexes,
@@ -163,13 +163,14 @@ export class ItemIndexes {
    * error of {@link ItemRequests.store}.
    */
   *add(
-    map: IndexedMap,
     location: ItemLocation,
     before: FoundItem | null,
     write: ItemWrite,
     indexer: Indexer,
     settings: TimedSettings,
   ): Steps<() => void> {
+    const map = this.of(location.recordKey);
+    if (map === null) return removeNothing;
     const change = yield* this.compare(map, location, before, write, indexer, settings);
     return yield* this.store(change, location, before, write, settings);
   }
@@ -238,19 +239,18 @@ export class ItemIndexes {
     const isLonger = before === null || write.expiresMs > before.expiresMs;
     const isUnindexed = entries?.every(({ length }) => length === 0) === true;
     if ((!isLonger || isUnindexed) && areSame(entries, oldEntries)) return removeNothing;
-    const next = this.entryLocationsOf(map, location, entries);
-    const old = this.entryLocationsOf(map, location, oldEntries);
-    const added = [...next].filter(([key]) => isLonger || !old.has(key));
-    const entry = { ...write, value: NO_BYTES };
-    const { requests } = this.options;
+    const added = this.locateMissing(map, location, entries, isLonger ? null : oldEntries);
+    const { sequenceNumber, expiresMs } = write;
+    const entry = { sequenceNumber, value: NO_BYTES, expiresMs };
     try {
-      yield* all(added.map(([, entryLocation]) => requests.store(entryLocation, entry, settings)));
+      yield* this.options.requests.storeAll(added, entry, settings);
     } catch (error) {
       throw asDefinite(error);
     }
-    const left = [...old].filter(([key]) => !next.has(key));
+    const left = this.locateMissing(map, location, oldEntries, entries);
+    if (left.length === 0) return removeNothing;
     return () => {
-      for (const [, entryLocation] of left)
+      for (const entryLocation of left)
         runInBackground(this.remove(entryLocation, write.sequenceNumber, settings));
     };
   }
@@ -280,6 +280,17 @@ export class ItemIndexes {
     } catch {
       return null;
     }
+  }
+
+  /** Returns the locations of the `entries` that are not among the `others`. */
+  private locateMissing(
+    { indexes }: IndexedMap,
+    { recordKey }: ItemLocation,
+    entries: ItemEntries | null,
+    others: ItemEntries | null,
+  ): ItemLocation[] {
+    if (entries === null || entries.every(({ length }) => length === 0)) return [];
+    return locateEntries(this.options.ring, recordKey, indexes, entries, others);
   }
 
   private entryLocationsOf(
