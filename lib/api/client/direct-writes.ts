@@ -353,7 +353,7 @@ export class DirectWrites {
   }
 
   /** Stops deferring a write, because its quorum now needs the other replica nodes. */
-  private expedite({ owners }: DirectWrite): void {
+  private expedite({ owners }: Pick<DirectWrite, 'owners'>): void {
     for (const node of owners) this.expediteNode(node);
     this.scheduleRound();
   }
@@ -392,16 +392,26 @@ export class DirectWrites {
       } else if (health.isUnresponsive(node, nowMs)) {
         for (const write of writes) if (write.request.isDirect) this.handBack(write, nowMs);
       } else if (!batch.isDeferred && nowMs - sentMs >= SLOW_REPLY_MS && !this.isMetered) {
-        for (const write of writes) {
-          if (!write.request.isDirect) continue;
-          this.prompt.onSlow(node, nowMs);
-          this.expedite(write);
-        }
+        this.expediteBatch(batch, nowMs);
       }
     }
     this.sendAll();
     this.requestRepairs();
     this.endDrains();
+  }
+
+  /** Stops deferring the writes whose quorums wait for a slow node's reply to a batch. */
+  private expediteBatch({ node, writes }: SentBatch, nowMs: number): void {
+    const awaited: ActorAddress[] = [];
+    for (const { request, owners } of writes) {
+      if (!request.isDirect) continue;
+      for (let slot = 0; slot < owners.length; slot++) {
+        if (!awaited.includes(owners[slot]!)) awaited.push(owners[slot]!);
+      }
+    }
+    if (awaited.length === 0) return;
+    this.prompt.onSlow(node, nowMs);
+    this.expedite({ owners: awaited });
   }
 
   /** Keeps a starting node out of quorums for a while, because it first checks its data. */

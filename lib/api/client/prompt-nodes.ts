@@ -52,6 +52,7 @@ export class PromptNodes {
     disks: RingDisks | null,
     nowMs: number,
   ): void {
+    if (disks === null && this.hasFastQuorum(owners, quorum, nowMs)) return;
     let first: ActorAddress | null = null;
     let hasTwoDisks = disks === null;
     /** A bitmask of the replica nodes that the quorum has so far. */
@@ -76,6 +77,15 @@ export class PromptNodes {
       hasTwoDisks ||= disks!.areApart(first, node);
       this.add(node);
     }
+  }
+
+  /** Returns true if enough selected nodes have no delay, as they do for most writes of a large round. */
+  private hasFastQuorum(owners: readonly ActorAddress[], quorum: number, nowMs: number): boolean {
+    let count = 0;
+    for (let slot = 0; slot < owners.length && count < quorum; slot++) {
+      if (this.rankOf(owners[slot]!, owners, nowMs) < 2 ** 16) count++;
+    }
+    return count === quorum;
   }
 
   /**

@@ -119,7 +119,7 @@ export function isBucketKey(key: RecordKey): boolean {
 
 /** Returns true if the key belongs to a secondary index. */
 export function isIndexKey(key: RecordKey): boolean {
-  return key.startsWith(INDEX_START);
+  return key[0] === INDEX_START;
 }
 
 /** Joins a bucket's prefix and a binary key. Record keys sort by bucket, then by key. */

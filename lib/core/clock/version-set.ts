@@ -429,10 +429,9 @@ export function expiryOfOnlyValue(bytes: Uint8Array, unusedCountMax: number): nu
   const reader = new ByteReader(bytes, 2);
   const entryCount = reader.varint();
   if (entryCount > unusedCountMax + 1) return null;
-  for (let index = 0; index < 2 * entryCount; index++) reader.varint();
+  reader.skipVarints(2 * entryCount);
   if (reader.varint() !== 1) return null;
-  reader.varint();
-  reader.varint();
+  reader.skipVarints(2);
   const size = reader.varint();
   if (size === 0) return null;
   if (((bytes[0]! - FORMAT) & EXPIRING) === 0) return NO_EXPIRY;

@@ -21,6 +21,7 @@
  */
 import {
   type ActorAddress,
+  isIndexKey,
   NODE_COUNT_MAX,
   type PartitionId,
   type RecordKey,
@@ -222,6 +223,7 @@ export class ReadCache {
    * @param commitNumber The store's last commit.
    */
   invalidate(partition: PartitionId, key: RecordKey, commitNumber: number): void {
+    if (isIndexKey(key)) return;
     const { words, writeGroups } = this;
     const hash = hashCacheKey(partition, key);
     writeGroups[(hash & 0x7fffffff) % writeGroups.length] = commitNumber;
@@ -235,6 +237,8 @@ export class ReadCache {
 
   /** Caches a record or its digest, unless its last modification may not be durable yet. */
   offer(partition: PartitionId, key: RecordKey, entry: CacheEntry, commits: Commits): void {
+    // Queries only scan index entries, so they are not cached, and their writes invalidate nothing.
+    if (isIndexKey(key)) return;
     const { words, writeGroups } = this;
     const hash = hashCacheKey(partition, key);
     const set = this.setOf(hash);
