@@ -9,7 +9,8 @@
  * Invariants:
  * 1. A list contains each node at most once and begins with the partition's owner.
  * 2. A shorter list is a prefix of a longer one.
- * 3. Lists are frozen and shared.
+ * 3. Lists are shared, and must not be modified. The primaries are not frozen, because every request
+ *    reads them, and V8 reads frozen arrays more slowly.
  */
 
 import { type ActorAddress, nodeAddress, type PartitionId } from '../base/address.ts';
@@ -32,7 +33,7 @@ export function preferenceList(
   assert(count >= 0, 'length of a preference list');
   const hasRacks = ring.members.some(({ rack }) => rack !== null);
   const list = hasRacks ? byRacks(ring, partition) : walk(ring, partition, count);
-  return Object.freeze(list.slice(0, count));
+  return list.slice(0, count);
 }
 
 /** Walks the ring clockwise from the partition and returns up to `count` distinct nodes. */
