@@ -16,7 +16,7 @@ import { type Result, readResults } from '../bench/harness/results.ts';
 import { checkGoals, remarksOnRows, summarize } from '../bench/harness/standard.ts';
 import { hasClients, hasPackages } from '../bench/peers/presence.ts';
 import { findProgram } from '../bench/peers/servers.ts';
-import { rows as queryRows } from '../bench/queries/catalog.ts';
+import { bulkRows, rows as queryRows } from '../bench/queries/catalog.ts';
 import { drawReport } from '../bench/report.ts';
 import { phases as resiliencePhases } from '../bench/resilience/phases.ts';
 import { phases as scalePhases } from '../bench/scale/workload.ts';
@@ -595,7 +595,7 @@ test.serial('the query benchmark gets the results of SQLite in every row', async
   const names = ['buffered', 'remote'];
   const small = ['--records', '60', '--scale', '0.005', '--rounds', '1', '--json'];
   const { rows } = JSON.parse(await run('queries/main.ts', ...small, '--variants', ...names));
-  t.deepEqual(Object.keys(rows), Object.keys(queryRows));
+  t.deepEqual(Object.keys(rows), Object.keys({ ...bulkRows, ...queryRows }));
   const sides: { variant: string; messages: number }[] = rows['key-page'];
   t.deepEqual(
     sides.filter(({ messages }) => messages > 0).map(({ variant }) => variant),
@@ -608,7 +608,7 @@ test.serial('the footprint benchmark runs every step in a simulated container', 
   const { rows } = JSON.parse(
     await run(
       'footprint/main.ts',
-      ...['sessions', 'load', 'cycles', 'close', 'growth', '--containers', '512'],
+      ...['sessions', 'load', 'cycles', 'close', 'stream', 'growth', '--containers', '512'],
       ...['--records', '100', '--sizes', '50,100', '--scale', '0.01', '--json'],
     ),
   );
@@ -617,6 +617,7 @@ test.serial('the footprint benchmark runs every step in a simulated container', 
     t.true(rows.load[side].getsPerSecond > 0 && rows.cycles[side].afterLastMiB > 0);
     t.true(rows.close[side].closeSeconds > 0 && rows.growth[side]['insertsPerSecond at 100'] > 0);
   }
+  t.true(rows.stream['Ringlet in 512 MiB'].insertsPerSecond > 0);
   const { budgetMiB } = rows.load['Ringlet in 512 MiB'];
   t.true(budgetMiB > 0 && budgetMiB < 512);
 });

@@ -34,7 +34,7 @@ interface FootprintArguments extends SizeArguments, Pick<StepSetup, 'idleSeconds
 }
 
 const help = `
-Rows (with 64 operations in flight):
+Rows (with 64 operations in flight, except for stream):
 ${listPhases(Object.fromEntries(Object.entries(rows).map(([name, row]) => [name, row.description])))}
 
 Memory is the resident set size of the whole process. A container's limit is reported to the

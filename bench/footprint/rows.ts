@@ -1,7 +1,7 @@
 /** The rows of the footprint benchmark, and the settings of the process that measures one. */
 import type { SideSetup } from '../scale/workload.ts';
 
-export type Step = 'sessions' | 'recover' | 'load' | 'cycles' | 'close' | 'growth';
+export type Step = 'sessions' | 'recover' | 'load' | 'cycles' | 'close' | 'stream' | 'growth';
 
 export interface Row {
   readonly description: string;
@@ -39,6 +39,12 @@ export const rows: Readonly<Record<string, Row>> = {
     description: 'insert the records and close immediately',
     steps: ['close'],
     containers: [512],
+  },
+  stream: {
+    description: 'pass 5 × --records items to one setMany call as a stream, and close',
+    steps: ['stream'],
+    containers: [512],
+    options: {},
   },
   growth: {
     description: 'insert records up to each of --sizes, and close and reopen at each size',

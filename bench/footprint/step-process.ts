@@ -7,7 +7,7 @@ import { measure } from '../scale/process-cost.ts';
 import { IN_FLIGHT, Workload } from '../scale/workload.ts';
 import { reportMemoryLimit, resetHeapFlags } from './container.ts';
 import type { Step, StepSetup } from './rows.ts';
-import { openStore, type Store } from './stores.ts';
+import { type Entry, openStore, type Store } from './stores.ts';
 import { diskMiB, MIB, peakMiB, rssMiB } from './usage.ts';
 
 type Cost = Awaited<ReturnType<typeof measure>>;
@@ -69,15 +69,23 @@ function perWrite(count: number, costs: readonly Cost[]): Figures {
   };
 }
 
-async function insertAndClose(from: number, to: number): Promise<Figures> {
+async function* entries(count: number): AsyncGenerator<Entry> {
+  for (let index = 0; index < count; index++) yield [workload.keyAt(index), workload.drawValue()];
+}
+
+async function insertAndClose(
+  from: number,
+  to: number,
+  insertAll: () => Promise<Cost> = () => repeat(to - from, (index) => insert(from + index)),
+): Promise<Figures> {
   const opened = await open();
-  const inserts = await repeat(to - from, (index) => insert(from + index));
+  const inserts = await insertAll();
   const closing = await close();
   return {
     ...opened,
     peakMiB: peakMiB(),
     closedDiskMiB: diskMiB(dataDir),
-    insertsPerSecond: inserts.perSecond,
+    insertsPerSecond: (to - from) / inserts.seconds,
     ...perWrite(to - from, [inserts, closing]),
     closeSeconds: closing.seconds,
     closeCpuSeconds: closing.cpuSeconds,
@@ -144,6 +152,11 @@ const steps: Record<Step, () => Promise<Figures>> = {
   },
 
   close: () => insertAndClose(0, records),
+
+  stream() {
+    const count = 5 * records;
+    return insertAndClose(0, count, () => measure(() => store.setMany!(entries(count))));
+  },
 
   async growth() {
     const figures: Record<string, number> = {};

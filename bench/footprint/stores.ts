@@ -1,14 +1,19 @@
 /** The stores of the footprint benchmark: a map of a cluster, and a table of plain SQLite. */
 import path from 'node:path';
 import type Sqlite from 'better-sqlite3';
+import { runInWindow } from '../../lib/core/base/sliding-window.ts';
 import { importPackage } from '../macro/package.ts';
 import { IN_FLIGHT } from '../scale/workload.ts';
 import type { StepSetup } from './rows.ts';
+
+export type Entry = readonly [key: string, value: Uint8Array];
 
 export interface Store {
   /** SQLite and older checkouts have no memory budget. */
   readonly budgetBytes?: number | undefined;
   set(key: string, value: Uint8Array): unknown;
+  /** Writes a stream of entries. Only a map has this method. */
+  setMany?(entries: AsyncIterable<Entry>): Promise<void>;
   get(key: string): Promise<Uint8Array | undefined>;
   /** Commits the writes that are waiting for their batch to fill. */
   commit?(): void;
@@ -26,6 +31,11 @@ async function openMap({ checkout, dataDir, options }: StepSetup): Promise<Store
   return {
     budgetBytes: cluster.config.limits.memoryBytesMax,
     set: (key, value) => map.set(key, value),
+    // Checkouts without `updateMany` do not accept a stream either.
+    setMany: (entries) =>
+      typeof map.updateMany === 'function'
+        ? map.setMany(entries)
+        : runInWindow(entries, { countMax: IN_FLIGHT }, (entry) => map.set(...entry)),
     get: (key) => map.get(key),
     close: () => cluster.close(),
   };

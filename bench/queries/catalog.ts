@@ -1,7 +1,14 @@
 /** The rows and variants of the query benchmark. */
 import type { Checkout } from '../scale/workload.ts';
 
-/** The rows in the order in which they run, with the calls of one turn. Rows that write come last. */
+/** The rows that write all orders. They run first, on directories of their own. */
+export const bulkRows = {
+  load: { text: 'insert all orders in batches of 1,000' },
+  'update-all': { text: 'change a field that is not indexed in all orders' },
+} as const;
+export type BulkRowName = keyof typeof bulkRows;
+
+/** The other rows in the order in which they run, with the calls of one turn. Rows that write come last. */
 export const rows = {
   get: { calls: 1500, text: 'one order by its key' },
   'get-20': { calls: 150, text: '20 orders by their keys' },

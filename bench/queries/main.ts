@@ -1,4 +1,4 @@
-/** `npm run bench -- queries`: measures pages, index queries, batched gets and counts. */
+/** `npm run bench -- queries`: measures bulk writes, pages, index queries, batched gets and counts. */
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -14,7 +14,16 @@ import {
   prepareCheckouts,
   type SideArguments,
 } from '../scale/arguments.ts';
-import { type RowName, rows, type SideSetup, type Variant, variants } from './catalog.ts';
+import { measureBulkRows } from './bulk.ts';
+import {
+  type BulkRowName,
+  bulkRows,
+  type RowName,
+  rows,
+  type SideSetup,
+  type Variant,
+  variants,
+} from './catalog.ts';
 import { type Figures, formatRow, measureRow, WARM_UP_ROUNDS } from './measure.ts';
 import { loadOnce, Side } from './side.ts';
 
@@ -25,7 +34,8 @@ interface QueryArguments extends SideArguments {
   readonly profile?: string;
 }
 
-const rowNames = Object.keys(rows) as RowName[];
+const allRows = { ...bulkRows, ...rows };
+const rowNames = Object.keys(allRows) as (BulkRowName | RowName)[];
 
 const help = `
 The records are orders of about 370 bytes with three indexes, and one query runs
@@ -34,8 +44,11 @@ SQLite and each variant of each checkout take turns, and must return the same
 results. Figures are medians for one call, after ${WARM_UP_ROUNDS} rounds of warm-up. "cold" is
 the CPU time in the first round, and "messages" are those that nodes receive.
 
+The rows load and update-all run once on a healthy store, and include opening and
+closing it. Their figures are for one order.
+
 Rows:
-${rowNames.map((name) => `  ${name.padEnd(14)} ${rows[name].text}`).join('\n')}
+${rowNames.map((name) => `  ${name.padEnd(14)} ${allRows[name].text}`).join('\n')}
 
 Variants:
 ${listPhases(variants)}
@@ -61,7 +74,7 @@ function createSides(given: QueryArguments, root: string): Side[] {
 }
 
 const command = addSideOptions(new Command('npm run bench -- queries'), 100_000)
-  .description('Measure pages, index queries, batched gets and counts.')
+  .description('Measure bulk writes, pages, index queries, batched gets and counts.')
   .addArgument(new Argument('[rows...]', 'the rows to run (default: all)').choices(rowNames))
   .addOption(
     new Option('--variants <names...>', 'the variants to compare')
@@ -81,18 +94,26 @@ process.on('exit', () => fs.rmSync(root, { recursive: true, force: true }));
 process.on('SIGINT', () => process.exit(ExitStatus.Interrupted));
 
 const sides = createSides(given, root);
-// All loads come first, because an idle side would flush its write buffers during a later load.
-const loaded = new Map<Side, string>();
-for (const side of sides) loaded.set(side, await loadOnce(side.setup, given.data ?? root));
 const profiling = given.profile ? ['--cpu-prof', `--cpu-prof-dir=${given.profile}`] : [];
-for (const [side, directory] of loaded)
-  await side.start(directory, side.label === labels.own ? profiling : []);
+const execArgvOf = (side: Side): string[] => (side.label === labels.own ? profiling : []);
+const results: Record<string, Figures[]> = {};
 
-const results: Partial<Record<RowName, Figures[]>> = {};
-for (const row of wanted) {
-  const figures = await measureRow(row, sides, given);
+function report(row: string, figures: Figures[]): void {
   results[row] = figures;
   for (const line of [...formatRow(row, figures), '']) output.say(line);
 }
-await Promise.all(sides.map((side) => side.close()));
+
+const wantedBulk = wanted.filter((row): row is BulkRowName => row in bulkRows);
+for (const [row, figures] of await measureBulkRows(wantedBulk, sides, execArgvOf))
+  report(row, figures);
+
+const wantedQueries = wanted.filter((row): row is RowName => row in rows);
+if (wantedQueries.length > 0) {
+  // All loads come first, because an idle side would flush its write buffers during a later load.
+  const loaded = new Map<Side, string>();
+  for (const side of sides) loaded.set(side, await loadOnce(side.setup, given.data ?? root));
+  for (const [side, directory] of loaded) await side.start(directory, execArgvOf(side));
+  for (const row of wantedQueries) report(row, await measureRow(row, sides, given));
+  await Promise.all(sides.map((side) => side.close()));
+}
 output.result({ records: given.records, rows: results });

@@ -52,7 +52,7 @@ export async function measureRow(
 }
 
 /** Formats each side's figures, with its ratios to the other stores and to its healthy variant. */
-export function formatRow(row: RowName, all: readonly Figures[]): string[] {
+export function formatRow(row: string, all: readonly Figures[]): string[] {
   const others = [...new Set(all.map(({ side }) => side))].filter((side) => side !== labels.own);
   const hasVariants = all.some(({ variant }) => variant !== 'healthy');
   const lines = all.map((own) => {

@@ -1,4 +1,5 @@
 /** The orders of the query benchmark, and the queries and writes that it runs on them. */
+import assert from 'node:assert/strict';
 import { Prng } from '../../lib/core/base/prng.ts';
 import type { OrderRowName } from './catalog.ts';
 
@@ -14,6 +15,8 @@ export type OrderEntry = readonly [key: string, order: Order];
 export interface OrderTable {
   write(entries: readonly OrderEntry[]): unknown;
   delete(keys: readonly string[]): unknown;
+  /** Replaces each order with the result of `change`, which must not change an indexed field. */
+  updateAll(change: (order: Order) => Order): unknown;
   get(key: string): unknown;
   getMany(keys: readonly string[]): unknown;
   pageFrom(key: string): unknown;
@@ -46,6 +49,16 @@ export class Orders {
 
   async load(): Promise<void> {
     for (const batch of this.batches(1)) await this.table.write(batch);
+  }
+
+  /** @throws unless each order was changed once */
+  async updateAll(): Promise<void> {
+    let count = 0;
+    await this.table.updateAll((order) => {
+      count++;
+      return { ...order, note: order.note.toUpperCase() };
+    });
+    assert.equal(count, this.size);
   }
 
   /** Leaves updates and tombstones all over the table without changing the result of any query. */

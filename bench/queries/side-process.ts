@@ -5,14 +5,20 @@ import Database from 'better-sqlite3';
 import { bucketStore, mapStore } from '../../lib/bench/targets/store.ts';
 import type { Cluster } from '../../lib/index.ts';
 import { importPackage } from '../macro/package.ts';
-import type { Checkout } from '../scale/workload.ts';
-import { isYcsbRow, type RowName, type SideSetup, type YcsbRowName } from './catalog.ts';
+import {
+  type BulkRowName,
+  isYcsbRow,
+  type RowName,
+  type SideSetup,
+  type YcsbRowName,
+} from './catalog.ts';
 import { Orders, type OrderTable } from './orders.ts';
 import { ringletTable, sqliteTable } from './tables.ts';
 import { Ycsb } from './ycsb.ts';
 
 export type Command =
   | { readonly kind: 'run'; readonly row: RowName; readonly calls: number }
+  | { readonly kind: 'bulk'; readonly row: BulkRowName }
   | { readonly kind: 'load' | 'churn' | 'change' | 'kill' | 'cpu' | 'messages' | 'close' };
 
 export interface RunResult {
@@ -20,6 +26,10 @@ export interface RunResult {
   readonly elapsedMs: number;
   /** The hash of all query results. */
   readonly checksum: string;
+}
+
+export interface BulkResult extends Omit<RunResult, 'checksum'> {
+  readonly messages: number;
 }
 
 interface Store {
@@ -30,8 +40,10 @@ interface Store {
 }
 
 const { checkout, variant, dataDir, records, options }: SideSetup = JSON.parse(process.argv[2]!);
+const library = checkout && (await importPackage(checkout.isBuilt, checkout.directory));
+const opening = { startMs: performance.now(), startMicros: readCpuMicros() };
 const { table, cluster, ycsb, close } =
-  checkout === null ? openSqlite() : await openRinglet(checkout);
+  library === null ? openSqlite() : await openRinglet(library);
 const orders = new Orders(table, records);
 
 function openSqlite(): Store {
@@ -39,8 +51,7 @@ function openSqlite(): Store {
   return { table: sqliteTable(database), close: () => database.close() };
 }
 
-async function openRinglet({ isBuilt, directory }: Checkout): Promise<Store> {
-  const library = await importPackage(isBuilt, directory);
+async function openRinglet(library: Awaited<ReturnType<typeof importPackage>>): Promise<Store> {
   const cluster = await library.Cluster.open({
     // The timeouts are long, so that a busy machine makes a run slow instead of making it fail.
     requestTimeoutMs: 60_000,
@@ -87,10 +98,25 @@ async function run(row: RowName, calls: number): Promise<RunResult> {
   };
 }
 
+async function countMessages(): Promise<number> {
+  return ((await cluster?.stats()) ?? []).reduce((sum, thread) => sum + thread.messageCount, 0);
+}
+
+/** Runs a bulk row and closes the store. The result includes the cost of opening it. */
+async function runBulk(row: BulkRowName): Promise<BulkResult> {
+  await (row === 'load' ? orders.load() : orders.updateAll());
+  const messages = await countMessages();
+  await close();
+  const cpuMicros = readCpuMicros() - opening.startMicros;
+  return { cpuMicros, elapsedMs: performance.now() - opening.startMs, messages };
+}
+
 async function execute(command: Command): Promise<unknown> {
   switch (command.kind) {
     case 'run':
       return run(command.row, command.calls);
+    case 'bulk':
+      return runBulk(command.row);
     case 'load':
       await ycsb?.['ycsb-e-map'].load();
       await ycsb?.['ycsb-e-bucket'].load();
@@ -104,7 +130,7 @@ async function execute(command: Command): Promise<unknown> {
     case 'cpu':
       return readCpuMicros();
     case 'messages':
-      return ((await cluster?.stats()) ?? []).reduce((sum, thread) => sum + thread.messageCount, 0);
+      return countMessages();
     case 'close':
       await close();
       return null;

@@ -5,8 +5,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ask, closeChildren, startChild } from '../harness/children.ts';
-import type { RowName, SideSetup } from './catalog.ts';
-import type { Command, RunResult } from './side-process.ts';
+import type { BulkRowName, RowName, SideSetup } from './catalog.ts';
+import type { BulkResult, Command, RunResult } from './side-process.ts';
 
 export interface Turn extends RunResult {
   /** The number of messages that the nodes received. */
@@ -36,6 +36,18 @@ export async function loadOnce(setup: SideSetup, parent: string): Promise<string
   await closeChildren([child]);
   fs.renameSync(dataDir, loaded);
   return loaded;
+}
+
+/** Runs a bulk row in a new process. */
+export async function runBulk(
+  row: BulkRowName,
+  setup: SideSetup,
+  execArgv: string[],
+): Promise<BulkResult> {
+  const child = await startProcess(setup, execArgv);
+  const result = await send<BulkResult>(child, { kind: 'bulk', row });
+  await closeChildren([child]);
+  return result;
 }
 
 export class Side {

@@ -1,5 +1,6 @@
 /** The table of orders on a Ringlet map and on plain SQLite. */
 import type { Database } from 'better-sqlite3';
+import { runInWindow } from '../../lib/core/base/sliding-window.ts';
 import type { Cluster } from '../../lib/index.ts';
 import { type Order, type OrderEntry, type OrderTable, PAGE_LENGTH } from './orders.ts';
 
@@ -11,6 +12,14 @@ export function ringletTable(cluster: Cluster): OrderTable {
   return {
     write: (entries) => map.setMany(entries),
     delete: (keys) => Promise.all(keys.map((key) => map.delete(key))),
+    async updateAll(change) {
+      if (typeof map.updateMany === 'function') await map.updateMany(change);
+      // Older checkouts have no bulk update.
+      else
+        await runInWindow(map.keys(), { countMax: 64 }, (key) =>
+          map.update(key, (order) => change(order!)),
+        );
+    },
     get: (key) => map.get(key),
     getMany: (keys) => map.getMany(keys),
     pageFrom: (gte) => collect(map.values({ gte, limit: PAGE_LENGTH })),
@@ -61,6 +70,10 @@ export function sqliteTable(database: Database): OrderTable {
         upsert.run(key, order.customer, order.status, order.created, JSON.stringify(order));
     }),
     delete: (keys) => keys.map((key) => remove.run(key)),
+    updateAll(change) {
+      database.function('changed', (json: string) => JSON.stringify(change(parse(json))));
+      database.exec('UPDATE orders SET json = changed(json)');
+    },
     get: (key) => withKey(key)[0],
     getMany: (keys) => keys.map((key) => withKey(key)[0]),
     pageFrom: where(`key >= ? ORDER BY key LIMIT ${PAGE_LENGTH}`),
