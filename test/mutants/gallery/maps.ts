@@ -181,9 +181,8 @@ export const mapMutants: readonly Mutant[] = [
     changes: [
       {
         file: indexes,
-        replace:
-          'yield* all(added.map(([, entryLocation]) => requests.store(entryLocation, entry, settings)));',
-        by: 'runInBackground(all(added.map(([, entryLocation]) => requests.store(entryLocation, entry, settings))));',
+        replace: 'yield* this.options.requests.storeAll(added, entry, settings);',
+        by: 'runInBackground(this.options.requests.storeAll(added, entry, settings));',
       },
     ],
     plan: { ...items, nodes: 8, faults: ['partition', 'crash'], faultsPerSecond: 8 },

@@ -178,6 +178,27 @@ for (const ending of ['is idle', 'closes']) {
   });
 }
 
+test('a batch of new keys replaces a row that the manifest does not list', (t) => {
+  const database = new Database(':memory:');
+  t.teardown(() => database.close());
+  database.exec(createRecordTablesSql);
+  const tables = new RecordTables(database);
+  const write = (keys: string) =>
+    tables.write(
+      [...keys].map((key) => ({ keyspaceId: p0, key: keyOf(key), record: bytesOf(key) })),
+    );
+  write('a');
+  database.exec("INSERT INTO record VALUES (0, CAST('c' AS BLOB), 0, x'00')");
+  write('bcd');
+  t.is(
+    tables
+      .entries(p0, null, 10)
+      .map(({ record }) => textOf(record))
+      .join(''),
+    'abcd',
+  );
+});
+
 test('overwriting records does not grow the file', (t) => {
   const { file, open } = createFile(t, { limits: defaultLimits });
   const sizes = [1, 2, 3].map((round) => {
