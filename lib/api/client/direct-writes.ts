@@ -101,6 +101,8 @@ interface SentBatch {
   readonly sentMs: number;
   /** True if the node may delay its fsync, because no quorum was waiting for it. */
   isDeferred: boolean;
+  /** True once the reply was slow, and the other replica nodes were told to stop deferring. */
+  isExpedited: boolean;
 }
 
 export class DirectWrites {
@@ -248,7 +250,13 @@ export class DirectWrites {
       if (!isPrompt && !includesDeferred) continue;
       queued.delete(node);
       for (const batch of inBatches(writes, this.isMetered ? 1 : MESSAGE_BYTES_MAX)) {
-        const sent = { node, writes: batch, sentMs: nowMs, isDeferred: !isPrompt };
+        const sent = {
+          node,
+          writes: batch,
+          sentMs: nowMs,
+          isDeferred: !isPrompt,
+          isExpedited: false,
+        };
         if (!this.sendBatch(sent, commits)) unsent.push(sent);
       }
     }
@@ -353,7 +361,7 @@ export class DirectWrites {
   }
 
   /** Stops deferring a write, because its quorum now needs the other replica nodes. */
-  private expedite({ owners }: Pick<DirectWrite, 'owners'>): void {
+  private expedite({ owners }: DirectWrite): void {
     for (const node of owners) this.expediteNode(node);
     this.scheduleRound();
   }
@@ -401,17 +409,21 @@ export class DirectWrites {
   }
 
   /** Stops deferring the writes whose quorums wait for a slow node's reply to a batch. */
-  private expediteBatch({ node, writes }: SentBatch, nowMs: number): void {
-    const awaited: ActorAddress[] = [];
+  private expediteBatch(batch: SentBatch, nowMs: number): void {
+    const { node, writes } = batch;
+    if (!writes.some(({ request }) => request.isDirect)) return;
+    this.prompt.onSlow(node, nowMs);
+    if (batch.isExpedited) return;
+    batch.isExpedited = true;
+    const isAwaited: boolean[] = [];
     for (const { request, owners } of writes) {
       if (!request.isDirect) continue;
-      for (let slot = 0; slot < owners.length; slot++) {
-        if (!awaited.includes(owners[slot]!)) awaited.push(owners[slot]!);
+      for (const owner of owners) {
+        if (isAwaited[owner] !== true) this.expediteNode(owner);
+        isAwaited[owner] = true;
       }
     }
-    if (awaited.length === 0) return;
-    this.prompt.onSlow(node, nowMs);
-    this.expedite({ owners: awaited });
+    this.scheduleRound();
   }
 
   /** Keeps a starting node out of quorums for a while, because it first checks its data. */

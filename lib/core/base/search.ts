@@ -8,7 +8,15 @@ export function upperBound<Item extends string | number>(
   sorted: readonly Item[],
   item: Item,
 ): number {
-  return firstIndexOf(sorted, (other) => other > item);
+  // Every lookup in a store runs this search, so it avoids the callbacks of `firstIndexOf`.
+  let low = 0;
+  let high = sorted.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (sorted[middle]! > item) high = middle;
+    else low = middle + 1;
+  }
+  return low;
 }
 
 /**
