@@ -77,7 +77,7 @@ export function decodeCursor(scope: CursorScope, cursor: unknown): string {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const end = bytes.length - CHECKSUM_BYTES;
   if (end <= POSITION_OFFSET || view.getUint32(end) !== hashBytes(bytes, HASH_SEED, 0, end)) {
-    throw malformed('it is truncated or modified, or did not come from page()');
+    throw malformed('it is truncated or modified, or is not a cursor');
   }
   if (view.getUint32(COLLECTION_OFFSET) !== collectionHashOf(scope)) {
     throw foreign(`it does not belong to the ${scope.kind} ${show(scope.name)}`);
@@ -97,12 +97,12 @@ function collectionHashOf({ kind, name }: CursorScope): number {
 
 function malformed(reason: string): RingletError {
   return new RingletError('RINGLET_CURSOR_INVALID', `Invalid cursor: ${reason}`, {
-    advice: 'Pass the cursor exactly as page() returned it, or omit it to get the first page.',
+    advice: 'Pass the cursor exactly as you received it, or omit it to start from the beginning.',
   });
 }
 
 function foreign(reason: string): RingletError {
   return new RingletError('RINGLET_CURSOR_INVALID', `Invalid cursor: ${reason}`, {
-    advice: 'Repeat the call that returned the cursor, or omit the cursor to get the first page.',
+    advice: 'Repeat the call that returned the cursor, or omit the cursor to start over.',
   });
 }
