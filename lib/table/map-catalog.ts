@@ -18,7 +18,11 @@ import { KeyQueue } from '../core/base/key-queue.ts';
 import { NO_EXPIRY } from '../core/clock/version-set.ts';
 import { asDefinite } from '../core/errors.ts';
 import { mergeRecords } from './emptied-table.ts';
-import type { TableRecord } from './table-format.ts';
+import {
+  ARCHIVE_FORMAT_VERSION,
+  FAILURE_FORMAT_VERSION,
+  type TableRecord,
+} from './table-format.ts';
 import type { TableRecords } from './table-records.ts';
 import type { Call } from './table-requests.ts';
 
@@ -94,7 +98,7 @@ export class MapCatalog {
   /** The maps that this store has opened as parts of a job queue. */
   readonly queueMaps = new Set<string>();
   private readonly records: TableRecords;
-  private readonly raiseFormat: (call: Call) => Promise<void>;
+  private readonly raiseFormat: (version: number, call: Call) => Promise<void>;
   private readonly known = new Map<string, CachedMap>();
   private readonly onEmptied: (call: Call) => Promise<void>;
   private readonly queue = new KeyQueue({ time: hostTime });
@@ -103,7 +107,7 @@ export class MapCatalog {
     records: TableRecords,
     leaseMs: number,
     onEmptied: (call: Call) => Promise<void>,
-    raiseFormat: (call: Call) => Promise<void>,
+    raiseFormat: (version: number, call: Call) => Promise<void>,
   ) {
     this.raiseFormat = raiseFormat;
     this.records = records;
@@ -206,10 +210,12 @@ export class MapCatalog {
       if (map === found) break;
       if (found === NO_MAP) map = { ...map, origin: records.newEtag() };
       if (this.lacksGuards(name, map)) {
-        await this.raiseFormat(call);
+        await this.raiseFormat(ARCHIVE_FORMAT_VERSION, call);
         const informedMs = Math.ceil(hostTime.wallMs + 2 * this.leaseMs + CLOCK_SKEW_MS);
         map = { ...map, archivesFromMs: found === NO_MAP ? 0 : informedMs };
       }
+      if (map.dropped.some(({ failure }) => failure !== undefined))
+        await this.raiseFormat(FAILURE_FORMAT_VERSION, call);
       const value = encode(map);
       const record = records.next(before, { value, expiresMs: NO_EXPIRY });
       before = await records.put({ location, before, record }, call);

@@ -16,8 +16,8 @@
  * | `g` | true if the item was created with a guard: see `tombstone-archive.ts` |
  *
  * Format 2 added archived tombstones, `g`, and the prefix of a queue's map records
- * (`map-catalog.ts`). A table of format 1 is valid as it is, and is raised to format 2 before the
- * first of these is written.
+ * (`map-catalog.ts`). Format 3 added the `failure` of an index to map records. A table of an earlier
+ * format is valid as it is, and its format is raised just before the first write that needs it.
  *
  * Any change to this format, or to the hash that assigns partitions, must raise
  * {@link FORMAT_VERSION}.
@@ -39,7 +39,11 @@ import { NO_EXPIRY } from '../core/clock/version-set.ts';
 import { RingletError } from '../core/errors.ts';
 import { createMembers, createRing, type Ring } from '../core/ring/ring.ts';
 
-export const FORMAT_VERSION = 2;
+export const FORMAT_VERSION = 3;
+
+/** The formats that introduced archived tombstones and failed indexes. */
+export const ARCHIVE_FORMAT_VERSION = 2;
+export const FAILURE_FORMAT_VERSION = 3;
 
 export type Attributes = Record<string, AttributeValue>;
 

@@ -73,18 +73,23 @@ export async function setUpTable(setup: Setup, wanted: TableSettings): Promise<O
   return { ...settings, hasSafeTtl };
 }
 
-/** Marks a table of an earlier format as one of the current format, which earlier releases reject. */
-export async function raiseFormat(requests: TableRequests, call: Call): Promise<void> {
+/** Raises a table's format to at least `version`, so that releases without that format reject it. */
+export async function raiseFormat(
+  requests: TableRequests,
+  version: number,
+  call: Call,
+): Promise<void> {
   const { table: TableName } = requests;
   const get = new GetItemCommand({ TableName, Key: SETTINGS_KEY, ConsistentRead: true });
   const { Item } = await requests.read<GetItemCommandOutput>(get, call);
-  if (Item?.format === undefined || Number(Item.format.N) >= FORMAT_VERSION) return;
+  if (Item?.format === undefined || Number(Item.format.N) >= version) return;
+  const format = { N: String(version) };
   const put = new PutItemCommand({
     TableName,
-    Item: { ...Item, format: { N: String(FORMAT_VERSION) } },
-    ConditionExpression: '#format = :format',
+    Item: { ...Item, format },
+    ConditionExpression: '#format < :format',
     ExpressionAttributeNames: { '#format': 'format' },
-    ExpressionAttributeValues: { ':format': Item.format },
+    ExpressionAttributeValues: { ':format': format },
   });
   await requests.write(put, call).catch((error: unknown) => {
     if (rejectionOf(error, 'ConditionalCheckFailedException') === null) throw error;

@@ -234,7 +234,7 @@ export class TableStore extends MapAccess implements MapStore {
       records,
       kept.indexDelayMs / 2,
       (call) => restoreSettings(requests, kept, call),
-      (call) => raiseFormat(requests, call),
+      (version, call) => raiseFormat(requests, version, call),
     );
     const archive = new TombstoneArchive(records, catalog);
     const { hasSafeTtl } = kept;

@@ -2,14 +2,13 @@
  * Tests that each call consumes the capacity units that the manual lists, and which items it leaves
  * in the table.
  */
-import { PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb';
 import type { ExecutionContext } from 'ava';
 import { JobQueue, jobMetrics } from '../../../lib/adapters/jobs.ts';
 import { readText } from '../../helpers/project/project-files.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import test from '../../helpers/runner/serial.ts';
 import { MeteredClient, type Usage } from '../../helpers/table/metered-client.ts';
-import { clientOf, startOwnServer, storeOn } from '../../helpers/table/table-servers.ts';
+import { startOwnServer, storeOn } from '../../helpers/table/table-servers.ts';
 
 const server = await startOwnServer();
 test.after.always(() => server[Symbol.asyncDispose]());
@@ -180,33 +179,4 @@ test('polling for jobs consumes the capacity units that the manual states [slow]
   const name = 'Each poll of `drain` or `result` while a job is unfinished';
   await measurePoll(name, /"Key"/, (signal) => queue.drain({ signal }));
   await measurePoll(name, /"Key"/, (signal) => queue.result('job', { signal }));
-});
-
-/** A table of format 1. Binary values are in base64. */
-const archive = JSON.parse(readText('test/threads/table/format-1.json')) as object[];
-
-const fromText = (name: string, value: unknown) =>
-  name === 'B' ? Buffer.from(value as string, 'base64') : value;
-
-test('a table of format 1 opens, and new items use the same keys as its existing items', async (t) => {
-  const client = clientOf(server.url);
-  await (await storeOn(server, 'archive')).close();
-  for (const item of archive) {
-    const Item = JSON.parse(JSON.stringify(item), fromText);
-    await client.send(new PutItemCommand({ TableName: 'archive', Item }));
-  }
-  await using store = await storeOn(server, 'archive', { indexDelayMs: undefined });
-  const teas = store.map<{ cups: number }>('tées');
-  const keys = ['assam', ['green', 'sencha'], 'oolong', Uint8Array.of(255, 0)] as const;
-  t.deepEqual(await store.maps(), ['tées']);
-  t.deepEqual(await teas.getMany([...keys, 'gone']), [
-    ...[1, 2, 3, 4].map((cups) => ({ cups })),
-    undefined,
-  ]);
-  t.is((await teas.entry('oolong')).expiresMs, 4_000_000_000_000);
-  for (const cups of [1, 2, 3, 4]) {
-    t.deepEqual(await listOf(teas.keys({ index: 'cups', equals: cups })), [keys[cups - 1]]);
-  }
-  for (const key of keys) await teas.update(key, (tea) => ({ cups: -tea!.cups }));
-  t.is((await client.send(new ScanCommand({ TableName: 'archive' }))).Count, archive.length);
 });

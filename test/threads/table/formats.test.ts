@@ -1,0 +1,73 @@
+/** Tests that archived tables of all formats open, and that a format is raised only when necessary. */
+import { GetItemCommand, PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
+import { FORMAT_VERSION, SETTINGS_KEY } from '../../../lib/table/table-format.ts';
+import { readText } from '../../helpers/project/project-files.ts';
+import { listOf } from '../../helpers/runner/list-of.ts';
+import test from '../../helpers/runner/serial.ts';
+import { clientOf, startOwnServer, storeOn } from '../../helpers/table/table-servers.ts';
+
+const server = await startOwnServer();
+const client = clientOf(server.url);
+test.after.always(() => server[Symbol.asyncDispose]());
+
+/** Binary values are archived in base64. */
+const fromText = (name: string, value: unknown) =>
+  name === 'B' ? Buffer.from(value as string, 'base64') : value;
+
+async function openArchive(TableName: string, format: number) {
+  await (await storeOn(server, TableName)).close();
+  for (const Item of JSON.parse(readText(`test/threads/table/format-${format}.json`), fromText))
+    await client.send(new PutItemCommand({ TableName, Item }));
+  return storeOn(server, TableName, { indexDelayMs: undefined });
+}
+
+async function formatOf(TableName: string): Promise<number> {
+  const { Item } = await client.send(new GetItemCommand({ TableName, Key: SETTINGS_KEY }));
+  return Number(Item!.format!.N);
+}
+
+for (let format = 1; format <= FORMAT_VERSION; format++) {
+  test(`a table of format ${format} opens, and new items use the same keys as its existing items`, async (t) => {
+    const TableName = `archive-${format}`;
+    await using store = await openArchive(TableName, format);
+    const { Count } = await client.send(new ScanCommand({ TableName }));
+    const teas = store.map<{ cups: number }>('tées');
+    const keys = ['assam', ['green', 'sencha'], 'oolong', Uint8Array.of(255, 0)] as const;
+    t.deepEqual(await store.maps(), format === 1 ? ['tées'] : ['q', 'tées']);
+    t.deepEqual(await teas.getMany([...keys, 'gone']), [
+      ...[1, 2, 3, 4].map((cups) => ({ cups })),
+      undefined,
+    ]);
+    t.is((await teas.entry('oolong')).expiresMs, 4_000_000_000_000);
+    for (const cups of [1, 2, 3, 4]) {
+      t.deepEqual(await listOf(teas.keys({ index: 'cups', equals: cups })), [keys[cups - 1]]);
+    }
+    for (const key of keys) await teas.update(key, (tea) => ({ cups: -tea!.cups }));
+    t.is((await client.send(new ScanCommand({ TableName }))).Count, Count);
+    t.is(await formatOf(TableName), format);
+  });
+}
+
+test('a table of format 2 keeps its jobs, and is raised to format 3 by its first failed index', async (t) => {
+  await using store = await openArchive('raised', 2);
+  const stop = new AbortController();
+  await new JobQueue(store, 'q').work((task) => stop.abort(task), { signal: stop.signal });
+  t.is(stop.signal.reason, 'brew');
+  await new JobQueue(store, 'another').add('pour');
+  await store.map('pots').set('clay', { owner: { id: 1 } });
+  t.is(await store.map('pots', { indexes: { id: 'owner.id' } }).count({ index: 'id' }), 1);
+  t.is(await formatOf('raised'), 2);
+  await t.throwsAsync(store.map('pots', { indexes: { owner: 'owner' } }).count({ index: 'owner' }));
+  t.is(await formatOf('raised'), 3);
+});
+
+test('a failed index in a table of format 3 is rebuilt after its item was deleted', async (t) => {
+  await using store = await openArchive('failed', 3);
+  const teas = store.map('tées');
+  await teas.set('gone', { origin: {} });
+  await t.throwsAsync(teas.count({ index: 'origin' }), { message: /Item "gone"/ });
+  await teas.delete('gone');
+  await teas.set('assam', { origin: 'India' });
+  t.deepEqual(await listOf(teas.keys({ index: 'origin' })), ['assam']);
+});
