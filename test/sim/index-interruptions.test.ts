@@ -7,7 +7,7 @@ import type { Client } from '../../lib/api/client/client.ts';
 import { nextId } from '../../lib/api/map/index/map-index.ts';
 import { findItem } from '../../lib/api/map/item.ts';
 import { indexPrefix, type RecordKey } from '../../lib/core/base/address.ts';
-import { bytes, type ClusterMap, type IndexOptions } from '../../lib/index.ts';
+import { bytes, type ClusterMap, type IndexOptions, json } from '../../lib/index.ts';
 import { copyIndexes } from '../../lib/move/copy-indexes.ts';
 import { atEachMoment, endOf, openSmallCluster, outage } from '../helpers/cluster/interruptions.ts';
 import { siblingValueOf } from '../helpers/cluster/item-bytes.ts';
@@ -270,6 +270,17 @@ test('an item that an earlier release left out of an index stays writable, and f
   await cluster.settle(items.indexes.endFill('m', fill!, settings));
   await cluster.settle(plain.set('b', UNINDEXABLE));
   await t.throwsAsync(listed(), { message: /Item "b"/ });
+});
+
+test('a running backfill does not complete an index whose codec it lacks', async (t) => {
+  const { cluster, plain, declare, delays, listed } = await open();
+  delays.request = (key) => (key.startsWith(ENTRIES) && key.endsWith('b') ? 300 : 0);
+  declare();
+  await cluster.run(50);
+  delays.request = () => 0;
+  await cluster.settle(plain.removeIndex('v'));
+  const codec = { ...json<Value>(), name: 'own' };
+  t.deepEqual(await listed(cluster.map('m', { codec, indexes: { v: 'v' } })), ['a 1', 'b 2']);
 });
 
 test('a migration reports a failed index instead of creating it on the target', async (t) => {

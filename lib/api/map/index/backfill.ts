@@ -23,13 +23,21 @@ export interface BulkTarget {
 /** Limits the items in flight, because each has a value of unknown size and can have many entries. */
 const BACKFILL_COUNT_MAX = 64;
 
-/** Backfills the entries of all items, repeating until every index is complete or has failed. */
+/**
+ * Backfills the entries of all items, repeating until every index is complete or has failed. It stops
+ * if the indexes are replaced by those of another codec, which a query with that codec then builds.
+ */
 export async function backfillIndexes(target: BulkTarget, indexer: LocalIndexer): Promise<void> {
   const { environment, map, reader, settings } = target;
   const { indexes } = environment.items;
-  const bound = bindContext(indexer);
+  let hasCodec = true;
+  const bound: LocalIndexer = bindContext((value, pending) => {
+    const entries = indexer(value, pending);
+    hasCodec &&= entries !== null;
+    return entries;
+  });
   const countMax = Math.min(BACKFILL_COUNT_MAX, bulkWindowOf(environment).countMax);
-  for (;;) {
+  while (hasCodec) {
     const fill = await indexes.beginFill(map, settings);
     if (fill === null) return;
     for (const id of fill.replacedIds) await purgeIndex(target, id);
@@ -37,7 +45,7 @@ export async function backfillIndexes(target: BulkTarget, indexer: LocalIndexer)
     const items = locationsOf(reader, mapPrefix(map), () => isNeeded);
     await runInWindow(items, { countMax }, async (location) => {
       const pendingIds = await indexes.fill(location, bound, settings);
-      isNeeded &&= fill.ids.some((id) => pendingIds.includes(id));
+      isNeeded &&= hasCodec && fill.ids.some((id) => pendingIds.includes(id));
     });
     if (isNeeded) await indexes.endFill(map, fill, settings);
   }
