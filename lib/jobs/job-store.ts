@@ -19,6 +19,7 @@ import {
   environmentOf,
   type ItemOf,
   type Maps,
+  QUEUE_INDEX,
   registerQueueMap,
   withExpiry,
 } from '../api/map/internal.ts';
@@ -93,7 +94,7 @@ export type Ending<Task> =
 
 export const RELEASED = { type: 'released' } as const;
 
-export const ORDER_INDEX = 'line';
+export const ORDER_INDEX: string = QUEUE_INDEX.name;
 
 /**
  * Besides its main map, a queue has three maps whose names are the queue's name plus a suffix. They
@@ -159,7 +160,7 @@ export class JobStore<Task> {
     this.held = source.map(name + HELD_SUFFIX);
     for (const map of [source.map(name), this.dead, this.done, this.held])
       registerQueueMap<unknown>(map);
-    this.jobs = source.map(name, { indexes: { [ORDER_INDEX]: ['priority', 'place'] } });
+    this.jobs = source.map(name, { indexes: { [ORDER_INDEX]: QUEUE_INDEX.fields } });
     this.environment = environmentOf(this.jobs);
   }
 

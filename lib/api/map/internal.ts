@@ -20,6 +20,7 @@ import type { ChangeListener } from './watch/change-feed.ts';
 export { type Page, type PageOptions, pageOptionNames, readPage } from '../bucket/page.ts';
 export type { RequestSettings } from '../client/client.ts';
 export { withExpiry } from './expiry.ts';
+export { QUEUE_INDEX, TABLE_ITEM_CODEC } from './index/internal-indexes.ts';
 export type { MapStore } from './map-access.ts';
 export type { WatchOptions } from './options.ts';
 export { rescanUntilSettled } from './rescan-until-settled.ts';

@@ -1,6 +1,9 @@
 /** Tests indexes that are declared on a map with existing items, failed indexes, and removals. */
+
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import { json } from '../../../lib/index.ts';
+import { json, string } from '../../../lib/index.ts';
+import { itemCodec } from '../../../lib/serve/dynamo/tables/item-codec.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { HOUR_MS, keyAt, type Suite, upTo } from './fixture.ts';
@@ -84,6 +87,21 @@ export function testIndexChanges(test: Suite): void {
       });
       t.is(await found(plain, { index: 'a' }), 'x');
     }
+  });
+
+  test('foreign items fail neither the index of a queue nor that of a served table', async (t, {
+    one,
+    other,
+    name,
+  }) => {
+    const foreign = { priority: {}, place: 'shelf' };
+    await one.map(name).set('foreign', foreign);
+    for (const each of [name, `${name}t`]) await one.map(each, { codec: string }).set('text', '{');
+    await new JobQueue(other, name).add('task', { id: 'job', priority: 1 });
+    t.is(await found(one.map(name), { index: 'line' }), 'job');
+    await t.throwsAsync(one.map(name).set('foreign', foreign), { code: 'RINGLET_VALUE_TYPE' });
+    const table = other.map(`${name}t`, { codec: itemCodec, indexes: { global: 'key' } });
+    t.is(await table.count({ index: 'global' }), 0);
   });
 
   test('drop() deletes the items and indexes of a map, whose name can then be reused', async (t, stores) => {

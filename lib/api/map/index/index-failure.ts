@@ -11,6 +11,7 @@ import { show } from '../../../core/base/check.ts';
 import { formatItemKey } from '../../../core/base/json-form.ts';
 import { publicItemKey } from '../../../core/base/key.ts';
 import { adviceOf, isRingletError, problemOf, RingletError } from '../../../core/errors.ts';
+import { isInternalIndex } from './internal-indexes.ts';
 import type { FailedIndex, IndexFailure, MapIndex } from './map-index.ts';
 
 /** Computes the entries of one value in one index, and throws if the index cannot store it. */
@@ -75,7 +76,7 @@ export async function failuresOfWrite(write: UnindexableWrite): Promise<FailedIn
     try {
       await probe(index);
     } catch (error) {
-      if (!isValueError(error)) throw error;
+      if (!isValueError(error) || isInternalIndex(index)) throw error;
       const failure = failureOf(item, error);
       // Releases up to 0.5.0 completed a backfill without such items, which must stay writable.
       const [old] = probeOld === null ? [] : await findFailures(item, [index], probeOld);

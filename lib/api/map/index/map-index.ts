@@ -7,6 +7,7 @@
  */
 import { invalidOption, show } from '../../../core/base/check.ts';
 import { type ErrorCode, RingletError } from '../../../core/errors.ts';
+import { isInternalIndex } from './internal-indexes.ts';
 
 /** The definition of an index. It is stored as JSON, so the property names must not change. */
 export interface MapIndex {
@@ -196,13 +197,16 @@ function withoutFailure({ failure: _, ...index }: MapIndex): MapIndex {
   return index;
 }
 
-/** Returns the definitions with these failures, or `present` itself if none of them is new. */
+/**
+ * Returns the definitions with these failures, or `present` itself if none of them is new. The failures
+ * of internal indexes are ignored.
+ */
 export function withFailures<Declared extends DeclaredIndexes>(
   present: Declared,
   failed: readonly FailedIndex[],
 ): Declared {
   const added = failed
-    .filter(({ id }) => present.indexes.some((index) => index.id === id))
+    .filter(({ id }) => present.indexes.some((index) => index.id === id && !isInternalIndex(index)))
     .map((index) => ({ ...index, isWhole: false }));
   if (added.length === 0) return present;
   const indexes = indexesExcept(present.indexes, added);

@@ -5,6 +5,7 @@
  * key and sort key in that index. A field's path encodes both key schemas, so any process that
  * writes an item can maintain the index.
  */
+import { TABLE_ITEM_CODEC } from '../../../api/map/internal.ts';
 import { readOnlyDecode } from '../../../core/base/codec.ts';
 import type { Codec, IndexOptions } from '../../../index.ts';
 import type { Item } from '../values/attribute-value.ts';
@@ -23,7 +24,7 @@ export const textCodec: Codec<string> = {
 };
 
 export const itemCodec: Codec<Item> = {
-  name: 'dynamodb item',
+  name: TABLE_ITEM_CODEC,
   encode: (item) => textCodec.encode(JSON.stringify(item)),
   decode: readOnlyDecode((bytes) => JSON.parse(textCodec.decode(bytes)) as Item),
   fieldAt(item, path) {
