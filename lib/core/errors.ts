@@ -60,6 +60,8 @@ export class RingletError extends Error {
    * outcome is unknown: the operation may have been applied, or may still be applied later.
    */
   readonly definite: boolean;
+  /** The number of leading entries or lines that were complete when the source of `setMany()` or `import()` failed. */
+  declare readonly completedCount?: number;
   /** The progress that `map.updateMany()` had made when it failed. */
   declare readonly progress?: UpdateProgress;
   /** The key of the item on which `map.updateMany()` failed, if the error concerns one item. */

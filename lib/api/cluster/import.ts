@@ -22,6 +22,7 @@ import type { BucketEnvironment } from '../bucket/bucket.ts';
 import { type IntactReplicas, readIntactReplicas } from '../bucket/intact-replicas.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
 import { retry } from '../client/retry.ts';
+import { withCompletedCount } from '../map/bulk/stopped-error.ts';
 import { hasSameValue, type Item, itemAt } from '../map/item.ts';
 import type { ItemAccess } from '../map/item-access.ts';
 import type { ItemLocation } from '../map/item-requests.ts';
@@ -122,14 +123,16 @@ class Importer {
       bytesOf: ({ length }: string | Uint8Array) => length,
       abort: { operation: 'import()', signal: this.signal },
     };
+    let acceptedCount = 0;
     try {
       await startInWindow(lines, bounds, (text, onDone, onFailed) => {
         const write = this.read(text);
+        acceptedCount++;
         if (write === null) onDone();
         else this.writeInOrder(write, this.lineCount).then(onDone, onFailed);
       });
     } catch (error) {
-      throw this.failure?.error ?? error;
+      throw this.failure?.error ?? withCompletedCount(error, acceptedCount);
     }
     const truncated = this.truncation.onEnd();
     if (truncated !== null) throw withLine(truncated, this.lineCount);

@@ -91,10 +91,31 @@ export function testManyItems(test: Suite): void {
     });
     const message = /connection lost\. The call stopped after writing the first 3 entries/;
     const error = await t.throwsAsync(map.setMany(broken), { message });
-    t.like(error, { code: 'RINGLET_CALLBACK_FAILED', cause, definite: false });
+    t.like(error, { code: 'RINGLET_CALLBACK_FAILED', cause, definite: false, completedCount: 3 });
     t.deepEqual(await map.getMany(upTo(4).map(keyAt)), [0, 1, 2, 8]);
     const empty = await t.throwsAsync(map.setMany(stream(0, () => ['', 1])));
     t.like(empty, { code: 'RINGLET_KEY_EMPTY', definite: true });
+  });
+
+  test('`setMany` rethrows the error of a generator with the number of stored entries', async (t, {
+    both,
+  }) => {
+    const [map] = both<unknown>({ indexes: { a: 'a' } });
+    function* failing(error: Error, ...values: unknown[]) {
+      for (const [index, a] of values.entries()) yield [keyAt(index), { a }] as const;
+      throw error;
+    }
+    const own = Object.assign(new Error('bad row'), { code: 'CSV' });
+    await t.throwsAsync(map.setMany(failing(own, 1, 2, 3)), { is: own });
+    t.like(own, { message: 'bad row', code: 'CSV', completedCount: 3 });
+    t.is(await map.count(), 3);
+    // The index rejects the first entry after the generator has thrown.
+    await t.throwsAsync(map.setMany(failing(own, {}, 2)), { is: own });
+    t.like(own, { completedCount: 0 });
+    const taken = Object.assign(new Error('taken'), { completedCount: 7 });
+    for (const error of [Object.freeze(new Error('frozen')), taken])
+      await t.throwsAsync(map.setMany(failing(error, 1)), { is: error });
+    t.is(taken.completedCount, 7);
   });
 
   test('`setMany` reports the index of a streamed entry that is invalid or rejected', async (t, {

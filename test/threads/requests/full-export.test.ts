@@ -117,3 +117,15 @@ test('the REPL and the web UI list dates and Buffers as an export does', async (
   t.like(await mapEntries(raw).get('k'), { siblings: [shown] });
   t.is(summarize('k', (await raw.get('k'))!, null).preview, shown);
 });
+
+test('an import rethrows the error of its source with the number of finished lines', async (t) => {
+  const cluster = await open(t);
+  const error = new Error('connection lost');
+  async function* lines() {
+    yield* ['{"map":"m","key":"a","json":1}', '', '{"map":"m","key":"b","json":2}'];
+    throw error;
+  }
+  await t.throwsAsync(cluster.import(lines()), { is: error });
+  t.like(error, { completedCount: 3 });
+  t.is(await cluster.map('m').count(), 2);
+});

@@ -18,7 +18,7 @@ import type { ExpiryOptions } from '../expiry.ts';
 import { bulkWindowOf, type PlannedWrite } from '../many-writes.ts';
 import { type ChangeOptions, changeOptionNames } from '../options.ts';
 import type { BulkTarget } from './bulk-target.ts';
-import { stoppedError } from './stopped-error.ts';
+import { stoppedError, withCompletedCount } from './stopped-error.ts';
 
 type Entry<T> = readonly [ItemKey, T];
 
@@ -37,7 +37,7 @@ export async function setMany<T>(
   if (isAsyncSource(entries)) return await writeStream(target, entries, given, settings);
   const declared = target.ensureIndexes(settings);
   if (declared !== null) await declared;
-  await target.environment.items.setMany(plannedWrites(target, entries, given), settings);
+  await writeIterable(target, entries, given, settings);
 }
 
 function planWrite<T>(target: BulkTarget<T>, entry: Entry<T>, expiry: ExpiryOptions): PlannedWrite {
@@ -46,21 +46,39 @@ function planWrite<T>(target: BulkTarget<T>, entry: Entry<T>, expiry: ExpiryOpti
   return { location: target.format.locate(entry[0]), next: target.encode(entry[1], expiry) };
 }
 
-function* plannedWrites<T>(
+async function writeIterable<T>(
   target: BulkTarget<T>,
   entries: Iterable<Entry<T>>,
   expiry: ExpiryOptions,
-): Generator<PlannedWrite, void, void> {
+  settings: RequestSettings,
+): Promise<void> {
   let index = 0;
-  try {
-    for (const entry of entries) {
-      yield planWrite(target, entry, expiry);
-      index++;
+  let thrown = null as { readonly error: unknown } | null;
+  function* plannedWrites(): Generator<PlannedWrite, void, void> {
+    /** If this is true in the `catch` block, the store has failed first and is closing the iterable. */
+    let isSuspended = false;
+    try {
+      for (const entry of entries) {
+        const write = planWrite(target, entry, expiry);
+        isSuspended = true;
+        yield write;
+        isSuspended = false;
+        index++;
+      }
+    } catch (error) {
+      // Earlier entries are already written or in flight, so the error is not definite.
+      if (isSuspended || isRingletError(error))
+        throw withIndex(index > 0 ? indefinite(error) : error, 'entries', index);
+      // The application's error is deferred, so that the store confirms the earlier entries.
+      thrown = { error };
     }
-  } catch (error) {
-    // Earlier entries are already written or in flight, so the error is not definite.
-    throw withIndex(index > 0 ? indefinite(error) : error, 'entries', index);
   }
+  try {
+    await target.environment.items.setMany(plannedWrites(), settings);
+  } catch (error) {
+    throw thrown === null ? error : withCompletedCount(thrown.error, 0);
+  }
+  if (thrown !== null) throw withCompletedCount(thrown.error, index);
 }
 
 async function writeStream<T>(
@@ -108,10 +126,11 @@ async function writeStream<T>(
     });
   } catch (error) {
     const count = storedCount === 1 ? 'entry' : `${storedCount} entries`;
-    throw stoppedError(error, {
+    const stopped = stoppedError(error, {
       thrower: 'setMany(): the stream',
       position: `after writing ${storedCount === 0 ? '' : 'the first '}${count}`,
       definite: storedCount === 0 && !isInDoubt,
     });
+    throw withCompletedCount(stopped, storedCount);
   }
 }

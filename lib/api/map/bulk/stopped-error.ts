@@ -31,3 +31,17 @@ export function stoppedError(error: unknown, stop: Stop): RingletError {
     options,
   );
 }
+
+/** The errors whose `completedCount` was added by Ringlet. An application may throw one again. */
+const counted = new WeakSet<object>();
+
+/**
+ * Adds the number of completed entries or lines to an error that must keep its identity. An error that is
+ * frozen, or has its own property of that name, is left unchanged.
+ */
+export function withCompletedCount(error: unknown, count: number): unknown {
+  if (typeof error !== 'object' || error === null) return error;
+  if ('completedCount' in error && !counted.has(error)) return error;
+  if (Reflect.set(error, 'completedCount', count)) counted.add(error);
+  return error;
+}
