@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import { InputError } from '../terminal/exit.ts';
 import type { ClusterArguments } from '../terminal/options.ts';
 import type { ComparedSetting } from './comparison/compared-settings.ts';
+import type { Arrivals } from './run/arrivals.ts';
 import type { Objective } from './slo/objective.ts';
 
 /** The options of `ringlet bench`, as parsed by Commander. */
@@ -19,6 +20,7 @@ export interface BenchArguments extends ClusterArguments {
   readonly api?: 'bucket' | 'map';
   readonly clients?: number;
   readonly target?: number;
+  readonly arrivals?: Arrivals;
   /** True if the load phase runs, which is the case unless `--no-load` is given. */
   readonly load: boolean;
   readonly loadOnly?: boolean;

@@ -8,6 +8,7 @@ import { type BenchArguments, checkArguments } from './arguments.ts';
 import type { ComparedSetting } from './comparison/compared-settings.ts';
 import { benchDefaults } from './defaults.ts';
 import { loadWorkloadModule, type WorkloadModule } from './module/load.ts';
+import type { Arrivals } from './run/arrivals.ts';
 import { runLengthOf } from './run-length.ts';
 import type { Objective } from './slo/objective.ts';
 import { parseTargets, type TargetAddress } from './targets/addresses.ts';
@@ -57,6 +58,8 @@ export interface BenchPlan {
   /** True if `--clients` is given. Only then does `clients` limit the steps of an SLO. */
   readonly hasClientsFlag: boolean;
   readonly targetPerSecond: number | null;
+  /** The spacing of operations in an open loop. A closed loop ignores it. */
+  readonly arrivals: Arrivals;
   readonly events: readonly TimelineEvent[] | null;
 
   readonly objectives: readonly Objective[] | null;
@@ -112,6 +115,7 @@ export async function createPlan(
     hasClientsFlag: given.clients !== undefined,
     // Only the flag turns an SLO search into the check of one rate.
     targetPerSecond: given.target ?? (objectives === null ? workload.targetPerSecond : null),
+    arrivals: given.arrivals ?? (objectives || nodeCapacity ? 'poisson' : 'uniform'),
     events,
     objectives,
     errorShareMax: given.maxErrors ?? null,
@@ -188,6 +192,11 @@ function checkWorkload(given: BenchArguments, { isLoadOnly, proportions }: Workl
       '--max-stale needs a YCSB workload with reads, because only those reads are checked for staleness. Remove the option.',
     );
   }
+}
+
+/** Returns the arrivals of the plan's open loop, or `null` if it measures a closed loop. */
+export function arrivalsOf({ arrivals, objectives, targetPerSecond }: BenchPlan): Arrivals | null {
+  return objectives === null && targetPerSecond === null ? null : arrivals;
 }
 
 /** Returns the quorums that the plan's operations use. A map uses majorities, regardless of R and W. */

@@ -71,8 +71,14 @@ export function addBenchOptions(command: Command): Command {
     )
     .option(
       '--target <rate>',
-      'start operations at this fixed rate, in ops/s (default: as fast as possible)',
+      'start operations at this rate, in ops/s (default: as fast as possible)',
       integer(1, 1e9),
+    )
+    .addOption(
+      runOption(
+        '--arrivals <kind>',
+        'start the operations of --target or --slo at random times or evenly spaced; the default is poisson with --slo or --node-capacity, and otherwise uniform',
+      ).choices(['poisson', 'uniform']),
     )
     .option('--no-cache', 'turn the read cache off, so that every read reaches the nodes')
     .addOption(

@@ -6,7 +6,7 @@ import { round } from '../../terminal/output.ts';
 import { zoneFlags } from '../../terminal/zones.ts';
 import type { BenchArguments } from '../arguments.ts';
 import { settingText } from '../comparison/compared-settings.ts';
-import type { BenchPlan } from '../plan.ts';
+import { arrivalsOf, type BenchPlan } from '../plan.ts';
 import { describeSlo } from '../slo/objective.ts';
 import { eventTextsOf, variesCluster } from './descriptions.ts';
 
@@ -37,6 +37,7 @@ export function reproducingCommand(
     '--memory-budget': given.memoryBudget,
     '--clients': hasFixedClients ? plan.clients : null,
     '--target': plan.targetPerSecond,
+    '--arrivals': arrivalsOf(plan),
     '--node-capacity': plan.nodeCapacity,
     '--max-errors': percent(plan.errorShareMax),
     '--max-stale': percent(plan.staleShareMax),

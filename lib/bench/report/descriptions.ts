@@ -4,7 +4,7 @@ import { clusterSettings, replicationText } from '../../terminal/options.ts';
 import { formatCount, plural } from '../../terminal/output.ts';
 import { zonesText } from '../../terminal/zones.ts';
 import { clusterPartsOf, settingText } from '../comparison/compared-settings.ts';
-import { type BenchPlan, quorumsOf } from '../plan.ts';
+import { arrivalsOf, type BenchPlan, quorumsOf } from '../plan.ts';
 import { describeSlo } from '../slo/objective.ts';
 import type { Side } from '../targets/target.ts';
 import { operationKinds } from '../workload/settings.ts';
@@ -66,7 +66,8 @@ export function describeLength(plan: BenchPlan): string {
 
 export function describeClients(plan: BenchPlan): string {
   const { clients, clientsPerNode, targetPerSecond: rate } = plan;
-  const openLoop = `open loop${rate === null ? '' : ` at ${formatCount(rate)} ops/s`}`;
+  const arrivals = plan.arrivals === 'poisson' ? 'random (Poisson)' : 'evenly spaced';
+  const openLoop = `open loop${rate === null ? '' : ` at ${formatCount(rate)} ops/s`} with ${arrivals} arrivals`;
   if (plan.objectives !== null) {
     return plan.hasClientsFlag
       ? `${openLoop}, at most ${plural(clients, 'operation')} in flight`
@@ -168,6 +169,7 @@ export function settingsOf(plan: BenchPlan, config: ClusterConfig): Record<strin
     clients: plan.clients,
     clientsPerNode: plan.clientsPerNode,
     target: plan.targetPerSecond,
+    arrivals: arrivalsOf(plan) ?? undefined,
     recordcount: workload.recordCount,
     // As in YCSB, 0 means that the number of operations has no limit.
     operationcount: Number.isFinite(workload.operationCount) ? workload.operationCount : 0,
