@@ -153,7 +153,7 @@ export class NodeParts {
     const known = new KnownRing(self, options.membership, store.notes, options.rings);
     const { membership, view: ring } = known;
     this.ring = ring;
-    this.zones = new PeerZones(self, ring.members, config.zoneLatencyMs);
+    this.zones = new PeerZones(self, ring.members, config);
     this.detector = new FailureDetector({
       self,
       zones: this.zones,

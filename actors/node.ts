@@ -335,7 +335,7 @@ export class Node extends NodeParts implements Actor {
 
   /**
    * Returns this node if it is a replica node of the request's key or if all of those are down.
-   * Otherwise returns the first one that is up, preferably in this node's zone. For a local quorum,
+   * Otherwise returns the first one that is up, preferably in the nearest zone. For a local quorum,
    * only the replica nodes in the request's zone are considered.
    */
   private firstOwnerOf(message: RoutedRequest['request']): ActorAddress {
@@ -351,7 +351,7 @@ export class Node extends NodeParts implements Actor {
         : (ring.localReaders(partition, n, zone)?.voters ?? ring.readers(partition, n));
     if (owners.includes(address)) return address;
     const up = owners.filter((owner) => !this.detector.isDown(owner));
-    return up.find((owner) => zones.neighbors.has(owner)) ?? up[0] ?? address;
+    return zones.nearestOf(up) ?? address;
   }
 
   // ------------------------------------------------------------ reporting and pausing ring changes

@@ -25,8 +25,8 @@ export function countUp(peers: FailureDetector, nodes: readonly ActorAddress[]):
 }
 
 /**
- * Returns the best replica nodes that were not queried yet. Nodes in this node's zone come first,
- * unless they are slower than a round trip to another zone. Healthy nodes come before slow ones.
+ * Returns the best replica nodes that were not queried yet. Nodes in nearer zones come first,
+ * unless they are slower than a round trip to the next zone. Healthy nodes come before slow ones.
  * @param queriesAll True to also consider the nodes that cannot help to meet a local quorum.
  */
 export function unqueriedOwners(
@@ -48,27 +48,44 @@ export function unqueriedOwners(
     if (health === 'up') up.push(node);
     else if (health === 'slow') slow.push(node);
   }
-  if (zones.neighbors.size > 1) {
-    for (const nodes of [up, slow]) {
-      const near = nearOf(services, nodes, nowMs);
+  if (zones.isUneven) {
+    const roundTrips = new Set([...up, ...slow].map((node) => zones.roundTripTo(node)));
+    const sorted = [...roundTrips].sort((one, other) => one - other);
+    for (let next = 1; next < sorted.length; next++) {
+      const leadOf = (node: ActorAddress): number => sorted[next]! - zones.roundTripTo(node);
+      const near = nearOf(services, [up, slow], (node) => leadOf(node) > 0, leadOf, nowMs);
       if (near.length > 0) return near;
     }
+  } else if (zones.neighbors.size > 1) {
+    const isNeighbor = (node: ActorAddress): boolean => zones.neighbors.has(node);
+    const near = nearOf(services, [up, slow], isNeighbor, () => zones.roundTripMs, nowMs);
+    if (near.length > 0) return near;
   }
   return up.length > 0 ? up : slow;
 }
 
-/** Returns the nodes of this zone that should respond sooner than those of another zone. */
+/**
+ * Returns the near nodes that should respond sooner than those of a farther zone, from the first group
+ * that has any.
+ * @param leadOf Returns how many milliseconds shorter a node's round trip is than that zone's.
+ */
 function nearOf(
-  { peers, zones, delays }: RequestServices,
-  nodes: readonly ActorAddress[],
+  { peers, delays }: RequestServices,
+  groups: readonly (readonly ActorAddress[])[],
+  isNear: (node: ActorAddress) => boolean,
+  leadOf: (node: ActorAddress) => number,
   nowMs: number,
 ): ActorAddress[] {
-  return nodes.filter(
-    (node) =>
-      zones.neighbors.has(node) &&
-      peers.respondsWithin(node, zones.roundTripMs) &&
-      delays.of(node, nowMs) <= zones.roundTripMs,
-  );
+  for (const nodes of groups) {
+    const near = nodes.filter(
+      (node) =>
+        isNear(node) &&
+        peers.respondsWithin(node, leadOf(node)) &&
+        delays.of(node, nowMs) <= leadOf(node),
+    );
+    if (near.length > 0) return near;
+  }
+  return [];
 }
 
 /**

@@ -470,7 +470,8 @@ export class ScanCoordinator {
       : scan.wanted;
     const ringEpoch = ring.ring.epoch;
     const roundTripMs = zones.roundTripTo(node);
-    if (roundTripMs > 0) scan.nextHedgeMs = context.nowMs + roundTripMs + scan.hedgeDelayMs;
+    const hedgeMs = context.nowMs + roundTripMs + scan.hedgeDelayMs;
+    if (roundTripMs > 0) scan.nextHedgeMs = Math.max(scan.nextHedgeMs, hedgeMs);
     load.onSent(node);
     peers.onSent(node, context.nowMs);
     context.send(node, replicaScan({ requestId, wanted, epochs, ringEpoch, passesDeleted }));

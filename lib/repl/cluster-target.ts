@@ -39,6 +39,7 @@ export function replTargetOf(
   return {
     collection,
     zoneLatencyMs: cluster.config.zoneLatencyMs,
+    zoneLatencies: cluster.config.zoneLatencies,
     location,
     replication: clusterQuorums(cluster.config),
     entries: open(collection, { location, quorums: {} }),

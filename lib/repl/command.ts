@@ -5,6 +5,7 @@
 import type { KeyReport } from '../../workers/internal.ts';
 import type { Key } from '../core/base/key.ts';
 import type { MemoryUse } from '../core/base/memory-use.ts';
+import type { LatencyTable } from '../core/config/zone-latency.ts';
 import type {
   ClusterEvents,
   ClusterRing,
@@ -85,8 +86,9 @@ export interface NodeSummary {
 /** The part of a cluster that the REPL commands use. */
 export interface ReplTarget {
   readonly nodeIds: readonly string[];
-  /** The one-way latency between zones, in milliseconds. @default 0 */
+  /** The largest one-way latency between zones, in milliseconds. @default 0 */
   readonly zoneLatencyMs?: number;
+  readonly zoneLatencies?: LatencyTable | undefined;
   /** The map or bucket that is selected when the REPL starts. */
   readonly collection: CollectionRef;
   /** The entries of {@link collection}. */

@@ -1,5 +1,6 @@
 /** The REPL commands that show the ring and control its latest change. */
 import { setTimeout } from 'node:timers/promises';
+import { zoneNameOf } from '../core/config/zones.ts';
 import type { ClusterRing, RingTransfer, RingTransition } from '../index.ts';
 import { InputError } from '../terminal/exit.ts';
 import { formatTable, plural } from '../terminal/output.ts';
@@ -196,7 +197,13 @@ async function follow(
 
 function describeRing(ring: ClusterRing): CommandOutput {
   const rows = ring.members.map(({ id, status, weight, rack, partitionCount }) => [
-    ...[id, status, `weight ${weight}`, rack ?? '-', plural(partitionCount, 'partition')],
+    ...[
+      id,
+      status,
+      `weight ${weight}`,
+      zoneNameOf(rack ?? '-'),
+      plural(partitionCount, 'partition'),
+    ],
   ]);
   const pending = ring.pending.map(({ type, node }) => `pending: ${type} ${node ?? ''}`);
   const head = `ring epoch ${ring.epoch}, ${plural(ring.partitionCount, 'partition')}`;

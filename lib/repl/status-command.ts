@@ -2,6 +2,8 @@
  * The REPL's `status` command. It reads the state from the cluster, so it also shows the faults that
  * the web UI, a server or another process injected.
  */
+
+import { latencyBetween, type ZoneLatency, zonePairs } from '../core/config/zone-latency.ts';
 import { describeIncompleteZones, zonesOf } from '../core/config/zones.ts';
 import type { LinkSettings, NetworkFault, RingProgress, RingTransition } from '../index.ts';
 import { formatCount, plural } from '../terminal/output.ts';
@@ -52,13 +54,13 @@ export function statusCommand(target: ReplTarget): ReplCommand {
       const lossyCount = links.filter(({ dropped }) =>
         Object.values(dropped).some((count) => count > 0),
       ).length;
-      const { zoneLatencyMs = 0 } = target;
+      const { zoneLatencyMs = 0, zoneLatencies } = target;
       const zones = Object.fromEntries(zonesOf(target.ring().members));
       const zoneWarning = describeIncompleteZones(target.ring().members);
       const idWidth = Math.max(...nodes.map(({ id }) => id.length));
       const text = [
         ...nodes.map(({ id, state }) => `${id.padEnd(idWidth)}  ${shownState(state)}`),
-        ...formatZones(zones, zoneLatencyMs),
+        ...formatZones(zones, { zoneLatencyMs, zoneLatencies }),
         ...(zoneWarning === null ? [] : [zoneWarning]),
         ...(findings.length > 0 ? findings : ['No network faults, pending hints or ring changes.']),
         ...(lossyCount > 0
@@ -67,7 +69,17 @@ export function statusCommand(target: ReplTarget): ReplCommand {
       ];
       return {
         text,
-        result: { nodes, links, faults, hints, ringChange, zones, zoneLatencyMs, slowDisks },
+        result: {
+          nodes,
+          links,
+          faults,
+          hints,
+          ringChange,
+          zones,
+          zoneLatencyMs,
+          ...(zoneLatencies && { zoneLatencies }),
+          slowDisks,
+        },
       };
     },
   };
@@ -112,9 +124,16 @@ export async function readRingChange(
   return progress === undefined || progress.stage === 'done' ? null : { ...progress, changes };
 }
 
-function formatZones(zones: Record<string, readonly string[]>, latencyMs: number): string[] {
+function formatZones(zones: Record<string, readonly string[]>, latency: ZoneLatency): string[] {
+  const latencyMs = latency.zoneLatencyMs;
   const names = Object.entries(zones).map(([zone, ids]) => `${zone} (${ids.join(',')})`);
   if (latencyMs === 0) return names.length === 0 ? [] : [`Zones: ${names.join(', ')}`];
+  if (latency.zoneLatencies !== undefined && names.length > 1) {
+    const pairs = zonePairs(Object.keys(zones)).map(
+      (pair) => `${pair.join(':')} ${latencyBetween(latency, ...pair)} ms`,
+    );
+    return [`Zones: ${names.join(', ')}`, `One-way latency: ${pairs.join(', ')}`];
+  }
   // After a node is moved to a rack that is not a zone, the latency applies between racks.
   return [`Zones, ${latencyMs} ms apart: ${names.join(', ') || 'the racks that `ring` shows'}`];
 }

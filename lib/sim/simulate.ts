@@ -418,7 +418,7 @@ function planOf<Result>(options: SimulateOptions<Result>, seed: number): Plan {
   return drawPlan(seed, {
     ...config.replication,
     nodes: config.nodes.length,
-    zones: options.zones ?? 0,
+    zones: typeof options.zones === 'object' ? options.zones.length : (options.zones ?? 0),
     durability: config.durability === 'full' ? 'full' : 'normal',
     resize: false,
     isWithinModel: true,

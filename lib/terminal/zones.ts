@@ -2,7 +2,17 @@
 import { type Command, InvalidArgumentError } from 'commander';
 import { NODE_COUNT_MAX } from '../core/base/address.ts';
 import { isInteger } from '../core/base/check.ts';
-import { ZONE_LATENCY_MS_MAX, zonesOf } from '../core/config/zones.ts';
+import {
+  type LatencyTable,
+  latencyBetween,
+  OTHER_PAIRS,
+  ZONE_LATENCY_MS_MAX,
+  type ZoneLatency,
+  zoneLatencyOf,
+  zonePairs,
+} from '../core/config/zone-latency.ts';
+import { type ZonesOption, zonesOptionOf } from '../core/config/zone-options.ts';
+import { isZoneName, ZONE_NAME_RULE, zonesOf } from '../core/config/zones.ts';
 import type { ClusterConfig, ClusterOptions } from '../index.ts';
 import { durationMs } from './duration.ts';
 import { InputError } from './exit.ts';
@@ -10,26 +20,26 @@ import { type Output, plural } from './output.ts';
 
 /** The options that {@link addZoneOptions} adds, as parsed by Commander. */
 export interface ZoneArguments {
-  readonly zones?: number | undefined;
+  readonly zones?: ZonesOption | undefined;
   /** The one-way latency between zones, in milliseconds. */
-  readonly zoneLatency?: number | undefined;
+  readonly zoneLatency?: number | LatencyTable | undefined;
   /** The option that {@link addLocationOption} adds. */
   readonly location?: string | undefined;
 }
 
-type ZoneConfig = Pick<ClusterConfig, 'nodes' | 'zoneLatencyMs' | 'location'>;
+type ZoneConfig = Pick<ClusterConfig, 'nodes' | 'zoneLatencyMs' | 'zoneLatencies' | 'location'>;
 
 export function addZoneOptions(command: Command): Command {
   return command
     .option(
-      '--zones <count>',
-      'spread the nodes, and the replicas of each key, across this many zones (data centers)',
-      parseZoneCount,
+      '--zones <count|names>',
+      'spread the nodes, and the replicas of each key, across zones (data centers), such as 3 or us,eu,ap',
+      parseZones,
     )
     .option(
       '--zone-latency <time>',
-      'one-way delay of messages between nodes in different zones, such as 40ms (default: 0ms)',
-      durationMs('0ms', `${ZONE_LATENCY_MS_MAX}ms`),
+      'one-way delay of messages between nodes in different zones, such as 40ms; a list such as 5ms,us:eu=40ms,ap=100ms also sets it for a pair or a zone (default: 0ms)',
+      parseZoneLatency,
     );
 }
 
@@ -41,9 +51,50 @@ export function addLocationOption(command: Command, clients: string): Command {
   );
 }
 
-function parseZoneCount(text: string): number {
+/** A list needs two names, so that a mistyped number does not become the name of a single zone. */
+function parseZones(text: string): ZonesOption {
   if (isInteger(Number(text), 1, NODE_COUNT_MAX)) return Number(text);
-  throw new InvalidArgumentError(`Expected an integer from 1 to ${NODE_COUNT_MAX}.`);
+  const names = text.split(',').map((name) => name.trim());
+  if (names.length >= 2 && names.every(isZoneName)) return names;
+  throw new InvalidArgumentError(
+    names.length < 2
+      ? `Expected an integer from 1 to ${NODE_COUNT_MAX}, or two or more names such as us,eu.`
+      : `Expected names of ${ZONE_NAME_RULE}.`,
+  );
+}
+
+/** Parses `40ms` or a list such as `5ms,us:eu=40ms`. `Cluster.open` validates the zone names. */
+export function parseZoneLatency(text: string): number | LatencyTable {
+  const parseTime = durationMs('0ms', `${ZONE_LATENCY_MS_MAX}ms`);
+  if (!/[=,]/.test(text)) return parseTime(text);
+  const table = new Map<string, number>();
+  for (const entry of text.split(',')) {
+    const separator = entry.indexOf('=');
+    const key = separator < 0 ? OTHER_PAIRS : entry.slice(0, separator).trim();
+    const latencyMs = parseTime(entry.slice(separator + 1));
+    if (table.has(key)) {
+      throw new InvalidArgumentError(
+        `Expected only one time ${key === OTHER_PAIRS ? 'without a zone' : `for ${key}`}, as in 5ms,us:eu=40ms,ap=100ms.`,
+      );
+    }
+    table.set(key, latencyMs);
+  }
+  return Object.fromEntries(table);
+}
+
+/** Returns the value of `--zone-latency` that reproduces these latencies. */
+export function formatZoneLatency({ zoneLatencyMs, zoneLatencies }: ZoneLatency): string {
+  return Object.entries(zoneLatencies ?? { [OTHER_PAIRS]: zoneLatencyMs })
+    .map(([key, latencyMs]) => `${key === OTHER_PAIRS ? '' : `${key}=`}${latencyMs}ms`)
+    .join(',');
+}
+
+/** Returns true if a value of the option `zoneLatencyMs` gives each pair of zones its current latency. */
+export function hasZoneLatency(config: ZoneConfig, given: number | LatencyTable): boolean {
+  const latency = zoneLatencyOf(given);
+  return zonePairs([...zonesOf(config.nodes).keys()]).every(
+    (pair) => latencyBetween(config, ...pair) === latencyBetween(latency, ...pair),
+  );
 }
 
 /**
@@ -51,7 +102,8 @@ function parseZoneCount(text: string): number {
  * @throws {InputError} if there is a latency but fewer than two zones
  */
 export function zoneOptionsOf({ zones, zoneLatency = 0, location }: ZoneArguments): ClusterOptions {
-  if (zoneLatency > 0 && (zones ?? 0) < 2) {
+  const count = typeof zones === 'object' ? zones.length : (zones ?? 0);
+  if (zoneLatency !== 0 && count < 2) {
     throw new InputError(
       '--zone-latency needs at least two zones. Add an option such as --zones 3.',
     );
@@ -63,31 +115,41 @@ export function zoneOptionsOf({ zones, zoneLatency = 0, location }: ZoneArgument
 }
 
 /** Returns the zone settings for JSON reports. Settings that are not in use are omitted. */
-export function zoneSettings({ nodes, zoneLatencyMs, location }: ZoneConfig): {
+export function zoneSettings({ nodes, zoneLatencyMs, zoneLatencies, location }: ZoneConfig): {
   readonly zones?: number;
+  readonly zoneNames?: readonly string[];
   readonly zoneLatencyMs?: number;
+  readonly zoneLatencies?: LatencyTable;
   readonly location?: string;
 } {
   const zones = zonesOf(nodes).size;
-  return { ...(zones > 0 && { zones, zoneLatencyMs }), ...(location !== null && { location }) };
+  const option = zonesOptionOf(nodes);
+  return {
+    ...(zones > 0 && { zones, zoneLatencyMs }),
+    ...(typeof option === 'object' && { zoneNames: option }),
+    ...(zoneLatencies && { zoneLatencies }),
+    ...(location !== null && { location }),
+  };
 }
 
 /** Returns the command-line arguments that reproduce a cluster's zones. */
 export function zoneFlags(config: ZoneConfig): string[] {
-  const { zones, zoneLatencyMs, location } = zoneSettings(config);
+  const { zones, zoneNames, zoneLatencyMs, location } = zoneSettings(config);
   return [
-    ...(zones === undefined ? [] : ['--zones', `${zones}`]),
-    ...(zoneLatencyMs ? ['--zone-latency', `${zoneLatencyMs}ms`] : []),
+    ...(zones === undefined ? [] : ['--zones', `${zoneNames ?? zones}`]),
+    ...(zoneLatencyMs ? ['--zone-latency', formatZoneLatency(config)] : []),
     ...(location === undefined ? [] : ['--location', location]),
   ];
 }
 
 /** Returns text such as `3 zones 40 ms apart, clients at zone-1`, or `null` if neither is set. */
 export function zonesText(config: ZoneConfig): string | null {
-  const { zones, zoneLatencyMs, location } = zoneSettings(config);
-  const distance = zoneLatencyMs ? ` ${zoneLatencyMs} ms apart` : '';
+  const { zones, zoneNames, zoneLatencyMs, zoneLatencies, location } = zoneSettings(config);
+  const names = zoneNames ? ` (${zoneNames.join(', ')})` : '';
+  const uniform = zoneLatencyMs ? ` ${zoneLatencyMs} ms apart` : '';
+  const distance = zoneLatencies ? ` with latency ${formatZoneLatency(config)}` : uniform;
   const parts = [
-    ...(zones === undefined ? [] : [`${plural(zones, 'zone')}${distance}`]),
+    ...(zones === undefined ? [] : [`${plural(zones, 'zone')}${names}${distance}`]),
     ...(location === undefined ? [] : [`clients at ${location}`]),
   ];
   return parts.length === 0 ? null : parts.join(', ');
@@ -99,8 +161,11 @@ export function remarkOnIgnoredZones(
   config: ZoneConfig,
   output: Output,
 ): void {
-  if (zones === undefined || zoneLatencyMs === config.zoneLatencyMs) return;
+  if (zones === undefined || hasZoneLatency(config, zoneLatencyMs)) return;
+  const [actual, asked] = [config, zoneLatencyOf(zoneLatencyMs)].map((latency) =>
+    latency.zoneLatencies ? formatZoneLatency(latency) : `${latency.zoneLatencyMs} ms`,
+  );
   output.remark(
-    `Warning: another process runs the nodes of this data directory, so its zone latency of ${config.zoneLatencyMs} ms applies instead of ${zoneLatencyMs} ms.`,
+    `Warning: another process runs the nodes of this data directory, so its zone latency of ${actual} applies instead of ${asked}.`,
   );
 }

@@ -11,7 +11,7 @@ import {
   type Replication,
   resolveReplication,
 } from '../../lib/core/config/replication.ts';
-import { checkStoredZones } from '../../lib/core/config/zones.ts';
+import { checkStoredZones, type ZonesOption } from '../../lib/core/config/zone-options.ts';
 import { quote } from '../../lib/core/errors.ts';
 import { diskOf } from '../../lib/core/ring/disks.ts';
 import type { ClusterShape } from './cluster-file.ts';
@@ -33,8 +33,8 @@ export interface ShapeOptions {
    * is rejected. For the remaining settings, its stored values are used.
    */
   readonly asked: readonly (keyof ClusterShape)[];
-  /** The number of zones, if the user gave it. */
-  readonly zones?: number | undefined;
+  /** The zones, if the user gave them. */
+  readonly zones?: ZonesOption | undefined;
   /** The client's location, which must be a zone or a node of the cluster. */
   readonly location?: string | null;
   /** The user's replication options, whose local quorums the zones of a new cluster must meet. */

@@ -36,7 +36,7 @@ export class HostNetwork {
     memory: HostReadCaches,
     threads: ThreadFleet,
   ) {
-    this.network = new Network({ seed, heldCountMax: 1, zoneLatencyMs });
+    this.network = new Network({ seed, heldCountMax: 1, zoneLatency: { zoneLatencyMs } });
     this.zoneLatencyMs = zoneLatencyMs;
     this.memory = memory;
     this.threads = threads;

@@ -19,7 +19,7 @@ import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
 import { clusterQuorums } from '../../lib/core/config/replication.ts';
 import { resolveConfig } from '../../lib/core/config/resolve-config.ts';
-import { describeIncompleteZones } from '../../lib/core/config/zones.ts';
+import { describeIncompleteZones, zonesOf } from '../../lib/core/config/zones.ts';
 import { adviceOf, isRingletError, problemOf, RingletError } from '../../lib/core/errors.ts';
 import { initialMembership } from '../../lib/core/ring/membership.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
@@ -200,7 +200,8 @@ export function shapeOptionsOf(options: ClusterOptions): ShapeOptions {
   const { seed, partitions, nodes, replication, create } = config;
   return {
     create,
-    zones: options.zones,
+    // A table of latencies refers to the zones by name, so their number alone is no match.
+    zones: config.zoneLatencies === undefined ? options.zones : [...zonesOf(nodes).keys()],
     location: config.location,
     replication: options.replication,
     shape: { seed, partitions, nodes, replicationFactor: replication.n },
@@ -236,7 +237,10 @@ export async function startHost(
 ): Promise<StartedHost> {
   const lockedMs = hostTime.nowMs;
   try {
-    const { dataDir, zoneLatencyMs, background } = resolveConfig(options, machineDefaults());
+    const { dataDir, zoneLatencyMs, zoneLatencies, background } = resolveConfig(
+      options,
+      machineDefaults(),
+    );
     const own = { dataDir: dataDir ?? undefined, ...optionsOf(directory, options) };
     // The stored nodes already have their racks, so `zones` must not assign them again. The zone
     // latency, and the background settings that depend on it, come from the user's options.
@@ -244,6 +248,7 @@ export async function startHost(
     const config = Object.freeze({
       ...resolveConfig(stored, machineDefaults()),
       zoneLatencyMs,
+      ...(zoneLatencies && { zoneLatencies }),
       background,
     });
     const { shape, found } = directory;

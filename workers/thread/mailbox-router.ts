@@ -89,7 +89,7 @@ export class MailboxRouter {
     this.network = new Network({
       seed: config.seed,
       heldCountMax: config.limits.networkHeldCountMax,
-      zoneLatencyMs: config.zoneLatencyMs,
+      zoneLatency: config,
     });
   }
 

@@ -63,7 +63,7 @@ export class ClientEndpoint implements ClientLink {
   static attach(start: ClientStart, former: ClientEndpoint | null = null): ClientEndpoint {
     const endpoint = former ?? new ClientEndpoint(start);
     former?.moveTo(start);
-    endpoint.client.setZoneLatency(start.config.zoneLatencyMs);
+    endpoint.client.setZoneLatency(start.config);
     // The faults of an earlier host have ended with it.
     endpoint.client.onNetworkCommands([{ type: 'heal' }, ...start.faults]);
     for (const { threadIndex, port } of start.links) endpoint.attachThread(threadIndex, port);

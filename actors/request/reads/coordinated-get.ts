@@ -50,7 +50,7 @@ export interface CoordinatedGet extends Linked<CoordinatedGet> {
   readonly startedMs: number;
   /** When the read last sent a request to a node. */
   sentMs: number;
-  /** The round-trip time between zones once the read has queried another zone, and 0 until then. */
+  /** The round-trip time to the farthest zone that the read has queried. */
   roundTripMs: number;
   /** The time without a reply after which the requests are resent. It doubles with each resend. */
   resendDelayMs: number;

@@ -200,7 +200,7 @@ export class ReadTargets {
     const { replica, ring, zones } = this.shared;
     const { partition, key } = request.message;
     request.sentMs = context.nowMs;
-    request.roundTripMs ||= zones.roundTripTo(node);
+    request.roundTripMs = Math.max(request.roundTripMs, zones.roundTripTo(node));
     const digest = request.core.expected?.digest ?? null;
     const read = { partition, key, epoch: replica.epochOf(partition), digest };
     // The request carries the ring epoch, so that the node can report that it has a newer ring.

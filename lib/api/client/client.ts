@@ -16,6 +16,7 @@ import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../../core
 import { assert } from '../../core/base/assert.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
 import type { Prng } from '../../core/base/prng.ts';
+import type { ZoneLatency } from '../../core/config/zone-latency.ts';
 import type { RingletError } from '../../core/errors.ts';
 import type { NetworkCommand } from '../../core/network/rules.ts';
 import {
@@ -472,12 +473,12 @@ export class Client {
   }
 
   /** Sets the one-way latency between zones, which forwarded writes pay and timeouts allow for. */
-  setZoneLatency(latencyMs: number): void {
-    this.nodes.locations.zoneLatencyMs = latencyMs;
-    this.nodes.health.zoneRoundTripMs = 2 * latencyMs;
+  setZoneLatency(latency: ZoneLatency): void {
+    this.nodes.locations.zoneLatency = latency;
+    this.nodes.health.zoneRoundTripMs = 2 * latency.zoneLatencyMs;
   }
 
-  /** The time that a healthy coordinator needs to consult another zone. */
+  /** The time that a healthy coordinator needs to consult the farthest zone. */
   get zoneRoundTripMs(): number {
     return this.nodes.health.zoneRoundTripMs;
   }

@@ -18,6 +18,7 @@ import type { Prng } from '../../core/base/prng.ts';
 import { MAJORITY, quorumSize } from '../../core/base/quorum-size.ts';
 import { nodesAt, unknownLocationError } from '../../core/config/location.ts';
 import type { Replication } from '../../core/config/replication.ts';
+import { latencyBetween, type ZoneLatency } from '../../core/config/zone-latency.ts';
 import { RingletError } from '../../core/errors.ts';
 import type { PreferenceLists } from '../../core/ring/preference-lists.ts';
 import { KnownLinks } from './known-links.ts';
@@ -46,8 +47,7 @@ export interface LocatedRoute {
 
 export class LocationRouter {
   readonly links = new KnownLinks();
-  /** The one-way latency between zones. */
-  zoneLatencyMs = 0;
+  zoneLatency: ZoneLatency = { zoneLatencyMs: 0 };
   private readonly nodes: NodeView;
   private readonly random: Prng;
 
@@ -96,11 +96,23 @@ export class LocationRouter {
       (node) => !here.includes(node) && links.reachedFrom(node, others).length > 0,
     );
     const near = remote.filter((node) => this.rackOf(node) === this.rackOf(entries[0]!));
-    if (replication.strict || replication.local === true) return [replicas, near, remote];
+    const byDistance = this.groupByDistance(entries[0]!, remote);
+    if (replication.strict || replication.local === true) return [replicas, near, ...byDistance];
     // A fallback node stands in for a replica node at the location. If the location has no replica
     // node, that would store hints in a healthy cluster.
     const hasReplica = all.some((node) => here.includes(node));
-    return hasReplica ? [replicas, others] : [near, remote, others];
+    return hasReplica ? [replicas, others] : [near, ...byDistance, others];
+  }
+
+  /** Groups nodes by their zone latency from `origin`, starting with the nearest. */
+  private groupByDistance(origin: ActorAddress, nodes: Nodes): Nodes[] {
+    if (this.zoneLatency.zoneLatencies === undefined) return [nodes];
+    const groups = [...Map.groupBy(nodes, (node) => this.zoneLatencyMs(origin, node))];
+    return groups.sort(([oneMs], [otherMs]) => oneMs - otherMs).map(([, group]) => group);
+  }
+
+  private zoneLatencyMs(one: ActorAddress, other: ActorAddress): number {
+    return latencyBetween(this.zoneLatency, this.rackOf(one), this.rackOf(other));
   }
 
   /** Returns the replica nodes that count toward a request's quorum. */
@@ -111,7 +123,7 @@ export class LocationRouter {
       : lists.of(partition, n);
   }
 
-  /** Returns the zone that a location is in, or `null` if there is none. */
+  /** Returns the rack of the zone that a location is in, or `null` if there is none. */
   zoneOf(location: string): string | null {
     return nodesAt(location, this.nodes.lists.ring.members)[0]?.rack ?? null;
   }
@@ -138,7 +150,7 @@ export class LocationRouter {
     const roundTrips = this.links
       .reachedFrom(coordinator, this.nodes.health.upOf(here))
       .map((node) => {
-        const zonesMs = this.rackOf(node) === this.rackOf(coordinator) ? 0 : 2 * this.zoneLatencyMs;
+        const zonesMs = 2 * this.zoneLatencyMs(node, coordinator);
         return zonesMs + this.links.roundTripMs(node, coordinator);
       });
     return roundTrips.length === 0 ? 0 : Math.min(...roundTrips);

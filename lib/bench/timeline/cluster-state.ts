@@ -2,7 +2,11 @@
  * Tracks the effects of a timeline's commands on a cluster. It is used to check a timeline before the
  * run, and to find the faults that remain after the run.
  */
-import { smallestZone, type PlacedNode as WeightedNode } from '../../core/config/zones.ts';
+import {
+  resolveRack,
+  smallestZone,
+  type PlacedNode as WeightedNode,
+} from '../../core/config/zones.ts';
 import { type PlacedNode, splitNames, Topology } from '../../repl/node-selection.ts';
 import { type ParsedCommand, parseDiskDelay } from '../../repl/parse.ts';
 import { parseJoinOptions, parseRack } from '../../repl/plan-commands.ts';
@@ -55,7 +59,8 @@ export class ClusterState {
   }
 
   private add(id: string, given: string | null | undefined): void {
-    const rack = given === undefined ? smallestZone(this.members) : given;
+    const rack =
+      given === undefined ? smallestZone(this.members) : resolveRack(given, this.members);
     this.nodes.set(id, { id, rack, isLeaving: false });
     this.down.delete(id);
     this.slowDisks.delete(id);
@@ -72,7 +77,7 @@ export class ClusterState {
     else if (name === 'slow-disk') this.slowDisks.delete(id);
     else if (name === 'leave' || name === 'replace') update({ isLeaving: true });
     else if (name === 'remove') update({ isLeaving: true, rack: null });
-    else if (name === 'rack') update({ rack: parseRack(argument) });
+    else if (name === 'rack') update({ rack: resolveRack(parseRack(argument), this.members) });
   }
 }
 

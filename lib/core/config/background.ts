@@ -76,7 +76,7 @@ export interface Background {
    * machine, the threshold is instead 1.5 times the latency without background work, if that is
    * higher.
    *
-   * @default 20, plus 4 times `zoneLatencyMs`
+   * @default 20, plus 4 times the largest `zoneLatencyMs`
    */
   readonly latencyMsMax: number;
   /**

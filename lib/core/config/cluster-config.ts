@@ -22,8 +22,10 @@ export interface ClusterConfig {
   readonly dataDir: string | null;
   /** The cluster's nodes. There is at least one, and their IDs are unique. */
   readonly nodes: readonly NodeConfig[];
-  /** The simulated one-way latency between nodes in different zones, in milliseconds. */
+  /** The largest simulated one-way latency between nodes in different zones, in milliseconds. */
   readonly zoneLatencyMs: number;
+  /** The latencies of individual zones and pairs, if the option `zoneLatencyMs` is an object. */
+  readonly zoneLatencies?: Readonly<Record<string, number>> | undefined;
   /** The zone or node at which this client is located, or `null` if it has no location. */
   readonly location: string | null;
   /** The number of worker threads, or 0 if the nodes run on the application's thread. */

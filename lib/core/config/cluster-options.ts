@@ -45,21 +45,23 @@ export interface ClusterOptions {
    */
   readonly nodes?: number | readonly NodeOptions[] | undefined;
   /**
-   * The number of [zones](zones.md) to spread the nodes across, at most one
-   * per node. Each zone is a rack named `zone-1`, `zone-2` and so on, so the replicas of a key are
-   * placed in different zones. An existing data directory keeps its zones.
+   * The [zones](zones.md) to spread the nodes across, at most one per node: an array of names such as
+   * `['us', 'eu']`, or a number for `zone-1`, `zone-2` and so on. The replicas of a key are placed in
+   * different zones. An existing data directory keeps its zones.
    *
    * @default no zones
    */
-  readonly zones?: number | undefined;
+  readonly zones?: number | readonly string[] | undefined;
   /**
-   * The simulated one-way latency between nodes in different zones, from 0 to 250 milliseconds. It
+   * The simulated one-way latency between nodes in different zones, from 0 to 250 milliseconds. An
+   * object such as `{ 'us:eu': 40, ap: 100, '*': 5 }` sets it for a pair of zones, for all links of one
+   * zone, and for the remaining pairs. The option
    * requires at least two `zones`. Injected network faults add to it, and `network.heal()` does not
    * remove it. A client without a `location` reaches every node without delay.
    *
    * @default 0
    */
-  readonly zoneLatencyMs?: number | undefined;
+  readonly zoneLatencyMs?: number | Readonly<Record<string, number>> | undefined;
   /**
    * The zone or node at which this client is [located](zones.md#give-a-client-a-location). Its buckets
    * and maps reach only what that location reaches, and pay its latency. Each process that shares a

@@ -6,13 +6,17 @@ import { invalidOption, show } from '../base/check.ts';
 import { RingletError } from '../errors.ts';
 import { diskOf } from '../ring/disks.ts';
 import type { NodeConfig } from './node-options.ts';
+import { zoneNameOf } from './zones.ts';
 
 type PlacedNode = Pick<NodeConfig, 'id' | 'rack'>;
 
 /** Returns the nodes at a location. The result is empty if the location is unknown. */
 export function nodesAt<Node extends PlacedNode>(location: string, nodes: readonly Node[]): Node[] {
   const named = nodes.filter(({ id }) => id === location);
-  return named.length > 0 ? named : nodes.filter(({ rack }) => rack === location);
+  if (named.length > 0) return named;
+  return nodes.filter(
+    ({ rack }) => rack !== null && (rack === location || zoneNameOf(rack) === location),
+  );
 }
 
 /** @throws {RingletError} RINGLET_OPTION_INVALID */
@@ -42,7 +46,7 @@ export function resolveLocation(
 /** Returns the error for an unknown location, which lists the valid ones. */
 export function unknownLocationError(location: string, nodes: readonly PlacedNode[]): RingletError {
   const racks = nodes.flatMap((node) => (diskOf(node) === null ? (node.rack ?? []) : []));
-  const zones = [...new Set(racks)].join(', ');
+  const zones = [...new Set(racks.map(zoneNameOf))].join(', ');
   const ids = nodes.map(({ id }) => id).join(', ');
   const advice =
     zones === ''

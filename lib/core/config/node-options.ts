@@ -6,6 +6,7 @@ import { NODE_COUNT_MAX } from '../base/address.ts';
 import { checkInteger, checkNumber, invalidOption, readOptions, show } from '../base/check.ts';
 import { RingletError } from '../errors.ts';
 import { DISK_PREFIX, diskOf } from '../ring/disks.ts';
+import { isZone } from './zones.ts';
 
 /** The options of one node, as an element of the cluster's `nodes` option. */
 export interface NodeOptions {
@@ -103,7 +104,7 @@ export function checkRack(rack: unknown): string | null {
   if (rack === null) return rack;
   if (typeof rack === 'string') {
     const name = diskOf({ rack }) === null ? rack : rack.slice(DISK_PREFIX.length);
-    if (NODE_ID_PATTERN.test(name)) return rack;
+    if (NODE_ID_PATTERN.test(name) || isZone(rack)) return rack;
   }
   throw invalidOption('rack', rack, NODE_ID_RULE);
 }

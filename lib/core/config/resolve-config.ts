@@ -31,7 +31,9 @@ import { planMemory } from './memory-plan.ts';
 import { type NodeConfig, resolveNodes } from './node-options.ts';
 import { type Given, pathsOf } from './option-group.ts';
 import { currentQuorums, replicationPaths, resolveClusterReplication } from './replication.ts';
-import { checkZoneLatency, spreadOverZones } from './zones.ts';
+import { resolveZoneLatency } from './zone-latency.ts';
+import { spreadOverZones } from './zone-options.ts';
+import { zonesOf } from './zones.ts';
 
 /**
  * The inputs that some defaults depend on. The caller provides them, so that resolving options
@@ -104,10 +106,12 @@ export function resolveConfig(
     dataDir !== undefined && given.nodes === undefined && given.zones !== undefined;
   const knownNodes = mayHaveOtherNodes ? null : nodes;
   const quorums = resolveClusterReplication(replication, nodes.length, knownNodes);
+  const zones = given.zones === undefined ? [] : [...zonesOf(nodes).keys()];
+  const latency = resolveZoneLatency(zoneLatencyMs, zones);
   const config: ClusterConfig = {
     dataDir: dataDir ?? null,
     nodes,
-    zoneLatencyMs: checkZoneLatency(zoneLatencyMs, given.zones),
+    ...latency,
     location: checkLocationType(given.location),
     threads: checkInteger('threads', threads, 0, THREAD_COUNT_MAX),
     partitions: checkPartitionCount('partitions', partitions),
@@ -127,7 +131,7 @@ export function resolveConfig(
     readRepairSample: checkNumber('readRepairSample', readRepairSample, 0, 1),
     hedgeAfterMs: resolveHedge(hedgeAfterMs),
     steward: checkOneOf('steward', steward, ['off', 'auto', 'pinned']),
-    background: resolveBackground(background, zoneLatencyMs),
+    background: resolveBackground(background, latency.zoneLatencyMs),
     ...planMemory(
       checkLimits(limits),
       { nodeCount: nodes.length, threadCount: threads, isInMemory: durability === 'memory' },

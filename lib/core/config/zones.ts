@@ -1,26 +1,54 @@
 /**
- * Zones, which model data centers on one machine. A zone is a rack named `zone-1`, `zone-2` and so
- * on, so replica placement spreads the replicas of a key across zones, and a data directory stores
- * the zone of each node.
+ * Zones, which model data centers on one machine. A zone is a rack, so replica placement spreads the
+ * replicas of a key across zones, and a data directory stores the zone of each node. The racks of
+ * numbered zones are `zone-1`, `zone-2` and so on. The rack of any other zone has a prefix, as in
+ * `zone:eu`, which distinguishes it from a rack that only affects placement.
  */
-import { NODE_COUNT_MAX } from '../base/address.ts';
-import { checkInteger, checkNumber } from '../base/check.ts';
-import { RingletError } from '../errors.ts';
-import { diskOf } from '../ring/disks.ts';
-import type { NodeConfig } from './node-options.ts';
+const NUMBERED_ZONE = /^zone-[1-9]\d*$/;
+const ZONE_PREFIX = 'zone:';
 
-/**
- * The maximum one-way latency between zones. The rejoin check and the background tasks have fixed
- * timeouts of a second or more, which must cover a round trip.
- */
-export const ZONE_LATENCY_MS_MAX = 250;
+export const ZONE_NAME_RULE =
+  'up to 63 lowercase letters, digits or hyphens that start with a letter, other than "all" and "none"';
 
-const ZONE_NAME = /^zone-[1-9]\d*$/;
+export interface PlacedNode {
+  readonly id: string;
+  readonly rack: string | null;
+  readonly weight: number;
+}
 
-export type PlacedNode = Pick<NodeConfig, 'id' | 'rack' | 'weight'>;
+/** The names `all` and `none` are reserved, because commands accept them in place of a zone. */
+export function isZoneName(name: unknown): name is string {
+  return typeof name === 'string' && /^(?!all$|none$)[a-z][a-z0-9-]{0,62}$/.test(name);
+}
 
-export function isZone(rack: string | null): rack is string {
-  return rack !== null && ZONE_NAME.test(rack);
+export function numberedZones(count: number): string[] {
+  return Array.from({ length: count }, (_, index) => `zone-${index + 1}`);
+}
+
+export function rackOfZone(name: string): string {
+  return NUMBERED_ZONE.test(name) ? name : ZONE_PREFIX + name;
+}
+
+/** Returns the name of the zone that a rack stands for. Any other rack keeps its name. */
+export function zoneNameOf(rack: string): string {
+  return rack.startsWith(ZONE_PREFIX) ? rack.slice(ZONE_PREFIX.length) : rack;
+}
+
+export function isZone(rack: string | null): boolean {
+  return rack !== null && isZoneName(zoneNameOf(rack)) && rack === rackOfZone(zoneNameOf(rack));
+}
+
+/** Returns the nodes of a zone, which is given by its name or its rack. */
+export function nodesInZone<Node extends Pick<PlacedNode, 'rack'>>(
+  zone: string,
+  nodes: readonly Node[],
+): Node[] {
+  return nodes.filter(({ rack }) => isZone(rack) && (rack === zone || zoneNameOf(rack!) === zone));
+}
+
+/** Resolves a user's `rack` option, in which the name of an existing zone stands for its rack. */
+export function resolveRack(rack: string | null, nodes: readonly PlacedNode[]): string | null {
+  return rack === null ? null : (nodesInZone(rack, nodes)[0]?.rack ?? rack);
 }
 
 /**
@@ -31,13 +59,17 @@ export function zonesOf(nodes: readonly PlacedNode[]): ReadonlyMap<string, reado
   const staying = nodes.filter(({ weight }) => weight > 0);
   if (!staying.every(({ rack }) => isZone(rack))) return new Map();
   const zones = [...Map.groupBy(staying, ({ rack }) => rack!)];
-  zones.sort(([one], [other]) => one.length - other.length || (one < other ? -1 : 1));
-  return new Map(zones.map(([name, members]) => [name, members.map(({ id }) => id)]));
+  // Named zones follow the numbered ones, in the order of their first nodes.
+  const rankOf = (rack: string): number =>
+    NUMBERED_ZONE.test(rack) ? Number(rack.slice('zone-'.length)) : Number.MAX_VALUE;
+  zones.sort(([one], [other]) => rankOf(one) - rankOf(other));
+  return new Map(zones.map(([rack, members]) => [zoneNameOf(rack), members.map(({ id }) => id)]));
 }
 
 /**
- * Returns the reasons to reject a ring change that would turn zones off by mistake. A change may take
- * all nodes out of their zones, and a cluster without zones may get them one node at a time.
+ * Returns the reasons to reject a ring change that would turn zones off by mistake, or make a name
+ * ambiguous. A change may take all nodes out of their zones, and a cluster without zones may get them
+ * one node at a time.
  */
 export function zoneChangeProblems(
   before: readonly PlacedNode[],
@@ -49,12 +81,16 @@ export function zoneChangeProblems(
   const needsZone = zonesOf(before).size > 0 && staying.some(({ rack }) => isZone(rack));
   const isTypo = (rack: string | null): boolean =>
     rack?.startsWith('zone') === true && !before.some((node) => node.rack === rack);
-  return staying
+  const clashes = after
+    .filter(({ id }) => after.some(({ rack }) => rack === ZONE_PREFIX + id))
+    .map(({ id }) => `a node and a zone would both be named ${id}`);
+  const outside = staying
     .filter(({ rack }) => !isZone(rack) && (needsZone || isTypo(rack)))
     .map(
       ({ id, rack }) =>
-        `node ${id} would be in ${describeRack(rack)}, but zones work only if every node is in one (use ${zones.join(', ')} or a new name of that form)`,
+        `node ${id} would be in ${describeRack(rack)}, but zones work only if every node is in one (use ${zones.join(', ')} or, for a new zone, ${ZONE_PREFIX}NAME)`,
     );
+  return [...clashes, ...outside];
 }
 
 /** Explains why zones are off although some nodes are in one. Returns `null` in any other case. */
@@ -63,84 +99,16 @@ export function describeIncompleteZones(nodes: readonly PlacedNode[]): string | 
   const outside = staying.filter(({ rack }) => !isZone(rack));
   if (outside.length === 0 || outside.length === staying.length) return null;
   const list = outside.map(({ id, rack }) => `${id} (${describeRack(rack)})`).join(', ');
-  return `Zones are off, because these nodes are not in a zone: ${list}. Assign each one with \`cluster.plan().setRack()\`, or with a REPL command such as \`rack ${outside[0]!.id} zone-1\`.`;
+  const zone = zoneNameOf(staying.find(({ rack }) => isZone(rack))!.rack!);
+  return `Zones are off, because these nodes are not in a zone: ${list}. Assign each one with \`cluster.plan().setRack()\`, or with a REPL command such as \`rack ${outside[0]!.id} ${zone}\`.`;
 }
 
 function describeRack(rack: string | null): string {
   return rack === null ? 'no rack' : `rack "${rack}"`;
 }
 
-/** Returns the first zone with the fewest nodes, or `null` if the nodes are not in zones. */
+/** Returns the rack of the first zone with the fewest nodes, or `null` if the nodes are not in zones. */
 export function smallestZone(nodes: readonly PlacedNode[]): string | null {
   const bySize = [...zonesOf(nodes)].sort(([, one], [, other]) => one.length - other.length);
-  return bySize[0]?.[0] ?? null;
-}
-
-/**
- * Assigns the nodes to `zones` zones in turn, unless they are already in that many zones.
- * @throws {RingletError} RINGLET_OPTION_INVALID
- */
-export function spreadOverZones(
-  nodes: readonly NodeConfig[],
-  zones: number | undefined,
-): readonly NodeConfig[] {
-  if (zones === undefined) return nodes;
-  checkInteger('zones', zones, 1, NODE_COUNT_MAX);
-  if (zones > nodes.length) {
-    const problem = `Invalid zones: got ${zones}, but each zone needs a node, and the number of nodes is ${nodes.length}`;
-    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
-      advice: `Set \`zones\` to at most ${nodes.length}, or \`nodes\` to at least ${zones}.`,
-    });
-  }
-  const hasFolders = nodes.some(({ folder }) => folder !== undefined);
-  if (!hasFolders && zonesOf(nodes).size === zones) return nodes;
-  if (hasFolders || nodes.some(({ rack }) => rack !== null)) {
-    const problem =
-      '`zones` sets the rack of every node, but a node has its own `rack` or `folder`';
-    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
-      advice: 'Omit `zones`, or omit `rack` and `folder`.',
-    });
-  }
-  const place = (node: NodeConfig, index: number) =>
-    Object.freeze({ ...node, rack: `zone-${(index % zones) + 1}` });
-  return Object.freeze(nodes.map(place));
-}
-
-/** @throws {RingletError} RINGLET_OPTION_INVALID */
-export function checkZoneLatency(latencyMs: unknown, zones: number | undefined): number {
-  const checked = checkNumber('zoneLatencyMs', latencyMs, 0, ZONE_LATENCY_MS_MAX);
-  if (checked === 0 || (zones ?? 0) >= 2) return checked;
-  throw new RingletError('RINGLET_OPTION_INVALID', '`zoneLatencyMs` needs at least two zones', {
-    advice: 'Set `zones` to 2 or more, or omit `zoneLatencyMs`.',
-  });
-}
-
-/**
- * Checks that an existing cluster has the requested number of zones, or was created with it. An
- * application can therefore keep its options after a ring change. Opening a data directory never
- * changes racks, because that would move data between nodes.
- *
- * @throws {RingletError} RINGLET_DATADIR_FOREIGN
- */
-export function checkStoredZones(
-  founders: readonly PlacedNode[],
-  members: readonly PlacedNode[],
-  zones: number,
-): void {
-  const stored = zonesOf(members).size;
-  const hasDisks = members.some((node) => diskOf(node) !== null);
-  if (zones === stored || (zones === zonesOf(founders).size && !hasDisks)) return;
-  const [found, advice] = hasDisks
-    ? [
-        'spreads its replicas across disks, so it cannot have zones',
-        'Omit `zones`, or use a new data directory.',
-      ]
-    : stored === 0
-      ? [
-          'has nodes that are not in a zone',
-          'Use a new data directory, or open this one without `zones` and assign each node to a zone with a REPL command such as `rack a zone-1`.',
-        ]
-      : [`has ${stored}`, `Set \`zones\` to ${stored}, or use a new data directory.`];
-  const problem = `\`zones\` is ${zones}, but the cluster in the data directory ${found}`;
-  throw new RingletError('RINGLET_DATADIR_FOREIGN', problem, { advice });
+  return bySize.length === 0 ? null : rackOfZone(bySize[0]![0]);
 }

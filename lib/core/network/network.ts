@@ -26,6 +26,7 @@
 import { type ActorAddress, isClientAddress } from '../base/address.ts';
 import { assert, unreachable } from '../base/assert.ts';
 import { DelayQueue } from '../base/delay-queue.ts';
+import { latencyBetween, type ZoneLatency } from '../config/zone-latency.ts';
 import type { Message, MessageKind } from '../protocol/messages.ts';
 import { NetworkFaults } from './faults.ts';
 import { drawLatencyMs } from './latency.ts';
@@ -41,8 +42,8 @@ interface NetworkOptions {
   readonly seed: number;
   /** The maximum number of delayed and held messages, across all links. */
   readonly heldCountMax: number;
-  /** The one-way latency between nodes in different zones. @default 0 */
-  readonly zoneLatencyMs?: number;
+  /** The latency between nodes in different zones. @default none */
+  readonly zoneLatency?: ZoneLatency;
 }
 
 /** The zone of each node. A node without an entry is in a zone of its own. */
@@ -74,7 +75,7 @@ interface HeldEnvelope {
  */
 export class Network {
   private readonly heldCountMax: number;
-  private readonly zoneLatencyMs: number;
+  private readonly zoneLatency: ZoneLatency;
   private zones: NodeZones = new Map();
   private readonly faults: NetworkFaults;
   private readonly observers = new VerdictObservers();
@@ -89,11 +90,11 @@ export class Network {
    */
   canBypass = true;
 
-  constructor({ seed, heldCountMax, zoneLatencyMs = 0 }: NetworkOptions) {
+  constructor({ seed, heldCountMax, zoneLatency = { zoneLatencyMs: 0 } }: NetworkOptions) {
     assert(heldCountMax >= 1, 'heldCountMax');
     this.faults = new NetworkFaults(seed);
     this.heldCountMax = heldCountMax;
-    this.zoneLatencyMs = zoneLatencyMs;
+    this.zoneLatency = zoneLatency;
     this.updateFlags();
   }
 
@@ -320,8 +321,7 @@ export class Network {
   }
 
   private zoneLatencyOf({ source, target }: Link): number {
-    const zone = this.zones.get(source);
-    return zone !== undefined && zone === this.zones.get(target) ? 0 : this.zoneLatencyMs;
+    return latencyBetween(this.zoneLatency, this.zones.get(source), this.zones.get(target));
   }
 
   private hold(link: Link, message: Message, ruleId: string | null, step: Step): void {
@@ -372,7 +372,8 @@ export class Network {
    * the fault that holds them is still active.
    */
   private updateFlags(): void {
-    this.isFaultFree = !this.faults.hasAny && this.zoneLatencyMs === 0 && this.delayed.size === 0;
+    this.isFaultFree =
+      !this.faults.hasAny && this.zoneLatency.zoneLatencyMs === 0 && this.delayed.size === 0;
     this.canBypass = this.isFaultFree && this.observers.count === 0;
   }
 }

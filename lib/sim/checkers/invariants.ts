@@ -32,7 +32,7 @@
  * | I23 | The indexes of a map contain every item. | always | `lib/sim/checkers/index-entries.ts` |
  * | I24 | A disk that the host considers safe to lose never holds the sole replica of an acknowledged write. | always | `lib/sim/checkers/disk-redundancy.ts` |
  * | I25 | Zone latency alone causes no hint, hedged request, failover or suspicion of a peer. | without faults | `lib/sim/swarm/healthy-zones.ts` |
- * | I26 | A read does not wait for another zone if its own has R replicas. | without faults | same as above |
+ * | I26 | A read does not wait for a zone if nearer ones have R replicas. | without faults | same as above |
  * | I27 | A local quorum takes less than one crossing between zones, and its writes reach all zones. | without faults, and while the zones are partitioned | same as above |
  * | I28 | A request succeeds well before its deadline if its own keys have a responsive quorum. | while a minority is dead, frozen or cut off | `lib/sim/swarm/availability/availability.ts` |
  */

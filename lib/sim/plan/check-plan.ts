@@ -10,7 +10,7 @@ import {
   invalidOption,
 } from '../../core/base/check.ts';
 import { resolveConfig } from '../../core/config/resolve-config.ts';
-import { ZONE_LATENCY_MS_MAX } from '../../core/config/zones.ts';
+import { ZONE_LATENCY_MS_MAX } from '../../core/config/zone-latency.ts';
 import { clusterOptionsOf, faultKinds, type Plan } from './plan.ts';
 
 type Check = (name: string, value: unknown) => unknown;
@@ -37,6 +37,7 @@ const checks: { readonly [Name in keyof Plan]?: Check } = {
   nodes: whole(1, 64),
   disks: (name, value) => value === undefined || checkInteger(name, value, 0, 64),
   zones: (name, value) => value === undefined || checkInteger(name, value, 0, 64),
+  unevenZones: (name, value) => value === undefined || checkBoolean(name, value),
   zoneLatencyMs: (name, value) =>
     value === undefined || checkNumber(name, value, 0, ZONE_LATENCY_MS_MAX),
   local: (name, value) => value === undefined || checkBoolean(name, value),

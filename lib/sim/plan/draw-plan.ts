@@ -47,6 +47,7 @@ function draw(seed: number): Plan {
     disks: 0,
     zones: of('zones').pick([2, 3, ...new Array(10).fill(0)]),
     zoneLatencyMs: of('zoneLatencyMs').pick([0, 2, 10, 40, 40, 250]),
+    unevenZones: of('unevenZones').chance(0.5),
     local: of('local').chance(0.5),
     resize: of('resize').chance(0.12),
     clients: 1 + of('clients').int(4),

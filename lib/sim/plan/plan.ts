@@ -114,6 +114,13 @@ export interface Plan
   /** The one-way latency between {@link zones}, from 0 to 250 milliseconds. @default 0 */
   readonly zoneLatencyMs?: number;
   /**
+   * If true, and with three or more {@link zones}, one pair of them is {@link zoneLatencyMs} apart and
+   * the seed gives each other pair a shorter latency.
+   *
+   * @default false
+   */
+  readonly unevenZones?: boolean;
+  /**
    * If true, each bucket with a replica in all {@link zones} uses local quorums in one of them. R and
    * W are lowered to fit, unless {@link resize} is set.
    *

@@ -1,10 +1,14 @@
 /** Assigns the nodes of a plan to zones, and fits its quorums to them. */
+
+import { Prng } from '../../core/base/prng.ts';
 import type { ClusterOptions } from '../../core/config/cluster-options.ts';
 import {
   defaultReplication,
   type Replication,
   resolveReplication,
 } from '../../core/config/replication.ts';
+import { zonePairs } from '../../core/config/zone-latency.ts';
+import { numberedZones } from '../../core/config/zones.ts';
 import { hasDisks } from './disks.ts';
 import type { Plan } from './plan.ts';
 
@@ -20,7 +24,17 @@ export function plannedZoneOf(plan: Plan, address: number): string | null {
 }
 
 export function zoneOptionsOf(plan: Plan): Pick<ClusterOptions, 'zones' | 'zoneLatencyMs'> {
-  return hasZones(plan) ? { zones: plan.zones, zoneLatencyMs: plan.zoneLatencyMs } : {};
+  if (!hasZones(plan)) return {};
+  const { zones = 0, zoneLatencyMs = 0, unevenZones = false } = plan;
+  if (!unevenZones || zones < 3 || zoneLatencyMs === 0) return { zones, zoneLatencyMs };
+  const random = new Prng(plan.seed).split('zone latencies');
+  const pairs = zonePairs(numberedZones(zones));
+  const farthest = random.pick(pairs);
+  const entries = pairs.map((pair) => [
+    pair.join(':'),
+    zoneLatencyMs / (pair === farthest ? 1 : random.pick([2, 4, 16])),
+  ]);
+  return { zones, zoneLatencyMs: Object.fromEntries(entries) };
 }
 
 /** Converts quorums to local ones if the plan asks for that and every zone has a replica. */

@@ -7,6 +7,7 @@
 import type { RequestSettings } from '../../api/client/client.ts';
 import { isClientAddress, keyAfter } from '../../core/base/address.ts';
 import { defaultReplication } from '../../core/config/replication.ts';
+import { latencyBetween } from '../../core/config/zone-latency.ts';
 import type { RingletError } from '../../core/errors.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
 import { MessageKind, type PageRequest } from '../../core/protocol/messages.ts';
@@ -57,6 +58,7 @@ class HealthyZones {
     for (const located of keys) {
       this.checkAcrossZones(located);
       for (const zone of zones.keys()) {
+        this.checkNearest(located, zone);
         this.checkWithinZone(located, zone, false);
         this.checkWithinZone(located, zone, true);
       }
@@ -80,6 +82,25 @@ class HealthyZones {
     }
   }
 
+  /** Sends a get from a zone that needs one replica more than that zone has. */
+  private checkNearest(located: LocatedKey, location: string): void {
+    const { preferenceLists, config } = this.world;
+    const owners = this.ownersOf(located);
+    const remote = owners
+      .map((node) => latencyBetween(config, location, preferenceLists.rackOf(node)))
+      .filter((latencyMs) => latencyMs > 0);
+    const nearestMs = Math.min(...remote);
+    const farther = remote.filter((latencyMs) => latencyMs > nearestMs);
+    if (farther.length === 0) return;
+    const settings = { ...settingsOf(located, owners.length - remote.length + 1), location };
+    const tookMs = this.send('get', located, settings, 'I26 nearest replicas');
+    if (tookMs < 2 * Math.min(...farther)) return;
+    this.run.report(
+      'I26 nearest replicas',
+      `a get of ${describeKey(located.key)} in ${location} took ${tookMs} ms, although enough replicas are within ${nearestMs} ms`,
+    );
+  }
+
   /** Sends requests from a zone, with a quorum of all replicas in that zone. */
   private checkWithinZone(located: LocatedKey, location: string, local: boolean): void {
     const { preferenceLists, config } = this.world;
@@ -94,7 +115,8 @@ class HealthyZones {
     for (const operation of operations) {
       if (operation === 'put' && !local) continue;
       const tookMs = this.send(operation, located, settings, checker);
-      if (tookMs < config.zoneLatencyMs) continue;
+      if (tookMs < Math.min(config.zoneLatencyMs, ...Object.values(config.zoneLatencies ?? {})))
+        continue;
       this.run.report(
         checker,
         `a ${operation} of ${describeKey(located.key)} in ${location} took ${tookMs} ms, although that zone has enough replicas`,

@@ -88,6 +88,7 @@ const moves: readonly Move[] = [
   ...faultKinds.map(without),
   set({ buggify: false }),
   set({ zones: 0 }),
+  set({ unevenZones: false }),
   ...downTo('nodes', 1),
   ...downTo('n', 1),
   ...downTo('threads', 1),

@@ -48,7 +48,7 @@ export class WorldClients {
     this.options = options;
     this.isSweepDue = Array.from({ length: options.count }, () => false);
     this.all = Array.from({ length: options.count }, (_, index) => this.createClient(index));
-    for (const client of this.all) client.setZoneLatency(options.config.zoneLatencyMs);
+    for (const client of this.all) client.setZoneLatency(options.config);
   }
 
   private createClient(index: number): Client {

@@ -204,7 +204,11 @@ export class World {
       replicationFactor: replication.n,
       hashSeed: createHashSeed(seed),
     });
-    this.network = new Network({ seed, heldCountMax: limits.networkHeldCountMax, zoneLatencyMs });
+    this.network = new Network({
+      seed,
+      heldCountMax: limits.networkHeldCountMax,
+      zoneLatency: config,
+    });
     for (const { address, rack } of ring.members) if (rack !== null) this.setZone(address, rack);
     if (observer.onVerdict !== undefined) {
       this.observeNetwork(everything, (event) => observer.onVerdict?.(event));

@@ -7,6 +7,7 @@ const threeZones: Partial<Plan> = { nodes: 9, zones: 3, partitions: 16, n: 6, bu
 const healthy: Partial<Plan> = {
   ...threeZones,
   zoneLatencyMs: 250,
+  unevenZones: false,
   hedgeAfterMs: -1,
   readRepairSample: 0,
   faults: [],
@@ -48,7 +49,7 @@ export const zoneMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'actors/request/reads/read-targets.ts',
-        replace: 'request.roundTripMs ||= zones.roundTripTo(node);',
+        replace: 'request.roundTripMs = Math.max(request.roundTripMs, zones.roundTripTo(node));',
         by: '',
       },
     ],
@@ -86,7 +87,7 @@ export const zoneMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'lib/api/client/client.ts',
-        replace: 'zoneRoundTripMs = 2 * latencyMs',
+        replace: 'zoneRoundTripMs = 2 * latency.zoneLatencyMs',
         by: 'zoneRoundTripMs = 0',
       },
     ],
@@ -105,6 +106,28 @@ export const zoneMutants: readonly Mutant[] = [
       },
     ],
     plan: healthy,
+    seedCountMax: 3,
+  },
+  {
+    id: 'reads-ignore-distance',
+    bug: 'A read treats all other zones as equally far away.',
+    checkers: ['I26'],
+    changes: [{ file: 'actors/request/node-selection.ts', replace: 'zones.isUneven', by: 'false' }],
+    plan: { ...healthy, unevenZones: true },
+    seedCountMax: 3,
+  },
+  {
+    id: 'hedge-ignores-farthest-zone',
+    bug: 'A get that has queried two other zones is hedged after the round trip to the nearer one.',
+    checkers: ['I25'],
+    changes: [
+      {
+        file: 'actors/request/reads/read-targets.ts',
+        replace: 'Math.max(request.roundTripMs, zones.roundTripTo(node))',
+        by: 'request.roundTripMs || zones.roundTripTo(node)',
+      },
+    ],
+    plan: { ...healthy, unevenZones: true },
     seedCountMax: 3,
   },
   {

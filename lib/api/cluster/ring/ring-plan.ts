@@ -24,7 +24,7 @@ import {
   resolveNode,
 } from '../../../core/config/node-options.ts';
 import { clusterQuorums, currentQuorums } from '../../../core/config/replication.ts';
-import { smallestZone, zoneChangeProblems } from '../../../core/config/zones.ts';
+import { resolveRack, smallestZone, zoneChangeProblems } from '../../../core/config/zones.ts';
 import { isRingletError, RingletError } from '../../../core/errors.ts';
 import { CHANGE_COUNT_MAX } from '../../../core/ring/membership.ts';
 import type { Ring, RingMember } from '../../../core/ring/ring.ts';
@@ -160,7 +160,9 @@ export class RingPlan {
         return isMember ? `node ${id} is already a member` : `node ${id} has not finished leaving`;
       }
       const address = known?.address ?? free.shift()!;
-      const rack = disks?.get(id) ?? (given.rack === undefined ? smallestZone(members) : node.rack);
+      const rack =
+        disks?.get(id) ??
+        (given.rack === undefined ? smallestZone(members) : resolveRack(node.rack, members));
       return { type: 'join', member: { id, weight: node.weight, rack, address } };
     });
   }
@@ -245,7 +247,12 @@ export class RingPlan {
         advice: 'To move a node to another disk, use replace() with the `folder` option.',
       });
     }
-    return this.addFor(id, ({ address, weight }) => ({ type: 'adjust', address, weight, rack }));
+    return this.addFor(id, ({ address, weight }, members) => ({
+      type: 'adjust',
+      address,
+      weight,
+      rack: resolveRack(rack, members),
+    }));
   }
 
   private get ids(): string[] {
@@ -256,11 +263,14 @@ export class RingPlan {
     if (!this.ids.includes(id)) throw unknownNodeError('RINGLET_NODE_UNKNOWN', id, this.ids);
   }
 
-  private addFor(id: string, create: (member: RingMember) => PlannedChange): this {
+  private addFor(
+    id: string,
+    create: (member: RingMember, members: readonly RingMember[]) => PlannedChange,
+  ): this {
     this.checkKnown(id);
     return this.add((members) => {
       const member = members.find((candidate) => candidate.id === id);
-      return member === undefined ? `node ${id} is not a member` : create(member);
+      return member === undefined ? `node ${id} is not a member` : create(member, members);
     });
   }
 
