@@ -39,7 +39,8 @@ export interface WorkloadOperation<State> {
   readonly weight?: number | undefined;
   /**
    * Performs the operation once. A `RingletError`, or an error that was caused by one, counts as a
-   * failed operation. Any other error ends the benchmark.
+   * failed operation. Any other error ends the benchmark. If it returns an iterator such as a scan,
+   * the benchmark reads it to its end.
    */
   readonly run: (context: WorkloadContext<State>) => unknown;
 }

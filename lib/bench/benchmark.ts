@@ -24,6 +24,7 @@ import { runSlo } from './slo/run-slo.ts';
 import { withTargets } from './targets/with-targets.ts';
 import { runTimelines } from './timeline/timeline-run.ts';
 import { checkTimeline } from './timeline/validation.ts';
+import { checkLoadedRecords } from './validity.ts';
 
 export async function runBenchmark(given: BenchArguments, terminal: Terminal): Promise<ExitStatus> {
   const { output, signal } = terminal;
@@ -38,6 +39,7 @@ export async function runBenchmark(given: BenchArguments, terminal: Terminal): P
       for (const { ringlet } of targets) await checkTimeline(plan, ringlet!);
     announce(plan, config, targets, output);
     const sessions = createSessions(plan, targets, config.seed, signal);
+    for (const session of sessions) await checkLoadedRecords(session);
     const closeAll = () => Promise.allSettled(sessions.map((session) => session.close()));
     let status: ExitStatus;
     try {

@@ -1,7 +1,7 @@
 /** The results that every mode of the benchmark returns. `report/publish.ts` reports them. */
 import type { Markup } from '../charts/markup.ts';
 import type { OperationSummary } from '../terminal/latencies.ts';
-import type { Metric } from './baseline/metric.ts';
+import { errorMetricsOf, type Metric, stallMetricsOf } from './baseline/metric.ts';
 import type { Notice } from './report/notices.ts';
 import type { Condition } from './report/page.ts';
 import type { Measurement, Observations, PhaseReport } from './run/measurement.ts';
@@ -45,7 +45,7 @@ export function jsonOfSides(sessions: readonly Session[], results: readonly obje
 }
 
 /**
- * Returns the throughput of a run, and the latencies of each type of operation.
+ * Returns the throughput and the stalls of a run, and the latencies and errors of each type of operation.
  * @param opsPerSecond The throughput to use instead of the mean, such as the median of rounds.
  */
 export function metricsOf(side: string, measurement: Measurement, opsPerSecond?: number): Metric[] {
@@ -55,7 +55,8 @@ export function metricsOf(side: string, measurement: Measurement, opsPerSecond?:
       operation === null ? [report] : summariesOf(report, operation),
     );
     const samples = parts.map((part) => part[name]);
-    return { side, operation, name, value: total![name], operations: total!.operations, samples };
+    const operations = total!.operations - total!.errors;
+    return { side, operation, name, value: total![name], operations, samples };
   };
   return [
     { ...metricOf(null, 'opsPerSecond'), value: opsPerSecond ?? run.opsPerSecond },
@@ -63,6 +64,12 @@ export function metricsOf(side: string, measurement: Measurement, opsPerSecond?:
       metricOf(kind, 'p50'),
       metricOf(kind, 'p99'),
     ]),
+    ...stallMetricsOf(
+      side,
+      run.operations - run.errors,
+      measurement.parts.map(({ max }) => max),
+    ),
+    ...errorMetricsOf(side, run.byOperation),
   ];
 }
 

@@ -3,7 +3,7 @@ import type { Output } from '../terminal/output.ts';
 import { figuresOf } from './comparison/figures.ts';
 import { drawFigures } from './comparison/report.ts';
 import { noticesOf } from './report/notices.ts';
-import { describeCpu, hasFailedEntirely, printPhases, totalsOf } from './report/summary.ts';
+import { describeCpu, printPhases, totalsOf } from './report/summary.ts';
 import { jsonOfSides, metricsOf, type Results } from './results.ts';
 import { PART_COUNT, type Session } from './run/session.ts';
 
@@ -26,6 +26,6 @@ export async function runOnce(session: Session, output: Output): Promise<Results
     metrics: measurement === null ? [] : metricsOf('', measurement),
     notices: noticesOf(run, plan.warmupSeconds, signal.aborted),
     problems: [],
-    hasPassed: run === null || !hasFailedEntirely(run),
+    hasPassed: true,
   };
 }

@@ -101,7 +101,8 @@ export class BucketRequests {
       const fail = (error: unknown) => resolve(rejected(error));
       const end = (result: GetResult) => {
         // A read that is part of a write names that write as its caller.
-        if (settings.caller === undefined) client.readCounts?.add(result.isCached);
+        if (settings.caller === undefined)
+          client.readCounts?.add(result.isCached, result.record === null);
         try {
           resolve(view(result));
         } catch (error) {

@@ -8,9 +8,12 @@ export class ReadCounts {
   reads = 0;
   /** The reads that were served without a message to a node. */
   hits = 0;
+  /** The reads that are known to have found no record. */
+  absent = 0;
 
-  add(isHit = false): void {
+  add(isHit = false, isAbsent = false): void {
     this.reads++;
     if (isHit) this.hits++;
+    if (isAbsent) this.absent++;
   }
 }

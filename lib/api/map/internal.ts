@@ -44,9 +44,13 @@ export function environmentOf<T>(map: ClusterMap<T>): Environment {
 }
 
 /** Returns the read counts of the client that a cluster's map shares with all its maps and buckets. */
-export function clientReadCountsOf<T>(map: ClusterMap<T>): { reads: number; hits: number } {
-  const { reads, hits } = (environmentOfMap(map) as MapEnvironment).client.readCounts!;
-  return { reads, hits };
+export function clientReadCountsOf<T>(map: ClusterMap<T>): {
+  reads: number;
+  hits: number;
+  absent: number;
+} {
+  const { reads, hits, absent } = (environmentOfMap(map) as MapEnvironment).client.readCounts!;
+  return { reads, hits, absent };
 }
 
 /**

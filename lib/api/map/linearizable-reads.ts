@@ -80,7 +80,7 @@ export class LinearizableReads {
       return;
     }
     client.recall(location, settings, (isRecalled) => {
-      if (isRecalled) client.readCounts?.add(true);
+      if (isRecalled) client.readCounts?.add(true, cached === NO_ITEM);
       if (isRecalled) caller.onDone(itemAt(cached, time.wallMs));
       else this.readFromNodes(location, settings, caller);
     });
@@ -106,7 +106,7 @@ export class LinearizableReads {
       return;
     }
     const onResult = ({ record, isAgreed, isCached }: GetResult) => {
-      client.readCounts?.add(isCached);
+      client.readCounts?.add(isCached, record === null);
       if (isAgreed) this.deliver(record, caller);
       else continueWith(this.readLocked(location, timed, true), caller);
     };

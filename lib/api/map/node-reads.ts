@@ -62,7 +62,7 @@ export class NodeReads implements ItemReads {
     const read = async ({ partition, recordKey }: ItemLocation) => {
       try {
         const { record, isCached } = await client.get(partition, recordKey, 'quorum', settings);
-        environment.client.readCounts?.add(isCached);
+        environment.client.readCounts?.add(isCached, record === null);
         return itemAt(findItem(record, false), environment.time.wallMs);
       } catch (error) {
         throw withCaller(error);

@@ -1,36 +1,30 @@
-/**
- * Compares a run with a baseline. A metric has regressed if its slowdown exceeds both the threshold
- * and the noise. A slowdown is a ratio: half the throughput and twice the latency both give 2.
- */
+/** Compares the settings and the metrics of a run with those of a baseline, and describes the outcome. */
 import { isDeepStrictEqual } from 'node:util';
 import { shorten, show } from '../../core/base/check.ts';
 import { quote } from '../../core/errors.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { formatCount, formatMs, plural, round } from '../../terminal/output.ts';
 import { benchDefaults } from '../defaults.ts';
+import { formatShare } from '../report/descriptions.ts';
 import { environmentOf } from './environment.ts';
 import { type Baseline, isFields } from './file.ts';
 import { isLatency, type Metric, type MetricId, metricLabels } from './metric.ts';
-import { noiseOf, ratioOf } from './noise.ts';
+import { type Judgment, judge } from './verdict.ts';
 
-interface MetricCheck extends MetricId {
+interface MetricCheck extends MetricId, Judgment {
   readonly baseline: number | null;
   readonly value: number | null;
-  /** The slowdown and the noise are ratios, or `null` if one of the runs has no measurement. */
-  readonly slowdown: number | null;
-  readonly noise: number | null;
-  readonly verdict: 'ok' | 'improved' | 'regressed' | 'missing' | 'not compared';
 }
 
 export interface BaselineCheck {
+  /** False if a metric has regressed or is missing. */
   readonly passed: boolean;
+  /** A check that passes is inconclusive if a metric is too noisy to judge. */
+  readonly outcome: 'passed' | 'failed' | 'inconclusive';
   readonly threshold: number;
   readonly metrics: readonly MetricCheck[];
   readonly environmentChanges: readonly string[];
 }
-
-/** An operation that ran fewer times in the baseline can be absent from a run by chance. */
-const EXPECTED_OPERATIONS_MIN = 10;
 
 /** @throws {InputError} that names each setting that differs from the baseline's */
 export function checkSameSettings(baseline: Baseline, settings: Record<string, unknown>): void {
@@ -72,54 +66,38 @@ export function compareWithBaseline(
   threshold: number = benchDefaults.threshold,
 ): BaselineCheck {
   const [old, current] = [byId(baseline.metrics), byId(metrics)];
-  const checks = [...new Map([...old, ...current])].map(([id, { side, operation, name }]) => {
+  const judged = [...new Map([...old, ...current])].map(([id, { side, operation, name }]) => {
     const [before, after] = [old.get(id), current.get(id)];
     const values = { baseline: before?.value ?? null, value: after?.value ?? null };
-    return { side, operation, name, ...values, ...compare(before, after, threshold) };
+    return { side, operation, name, ...values, ...judge(before, after, threshold) };
   });
+  // Operations that fail leave more capacity for the others, which is no improvement.
+  const newErrors = judged.filter((one) => one.name === 'errorShare' && hasFailed(one));
+  const checks = judged.map(
+    (one): MetricCheck =>
+      one.verdict === 'improved' && newErrors.some(({ side }) => side === one.side)
+        ? { ...one, verdict: 'ok' }
+        : one,
+  );
   const environmentChanges = differencesOf(
     { ...baseline.environment, date: null },
     { ...environmentOf(), date: null },
   );
-  return { passed: !checks.some(hasFailed), threshold, metrics: checks, environmentChanges };
+  const passed = !checks.some(hasFailed);
+  const outcome = !passed ? 'failed' : checks.some(isTooNoisy) ? 'inconclusive' : 'passed';
+  return { passed, outcome, threshold, metrics: checks, environmentChanges };
 }
 
 function byId(metrics: readonly Metric[]): Map<string, Metric> {
   return new Map(metrics.map((one) => [JSON.stringify([one.side, one.operation, one.name]), one]));
 }
 
-function compare(
-  before: Metric | undefined,
-  after: Metric | undefined,
-  threshold: number,
-): Pick<MetricCheck, 'slowdown' | 'noise' | 'verdict'> {
-  const unknown = { slowdown: null, noise: null };
-  if (before === undefined || !isMeasured(before)) return { ...unknown, verdict: 'not compared' };
-  if (after === undefined || !isMeasured(after)) {
-    const isRare = before.operation !== null && before.operations < EXPECTED_OPERATIONS_MIN;
-    if (isRare) return { ...unknown, verdict: 'not compared' };
-    return {
-      ...unknown,
-      verdict: after?.value === 0 && !isLatency(after) ? 'regressed' : 'missing',
-    };
-  }
-  const ratio = ratioOf(after.value, before.value);
-  const slowdown = isLatency(before) ? ratio : 1 / ratio;
-  const noise = noiseOf(before, after);
-  const figures = { slowdown: round(slowdown, 3), noise: round(noise, 3) };
-  if (slowdown > Math.max(1 + threshold, noise)) return { ...figures, verdict: 'regressed' };
-  const isFaster = 1 / slowdown > Math.max(1 + threshold, noiseOf(after, before));
-  return { ...figures, verdict: isFaster ? 'improved' : 'ok' };
-}
-
-function isMeasured(metric: Metric): boolean {
-  return (
-    Number.isFinite(metric.value) && (isLatency(metric) ? metric.operations : metric.value) > 0
-  );
-}
-
 function hasFailed({ verdict }: MetricCheck): boolean {
   return verdict === 'regressed' || verdict === 'missing';
+}
+
+function isTooNoisy({ verdict }: MetricCheck): boolean {
+  return verdict === 'too noisy';
 }
 
 /** Describes a check in plain text. The first row of the table is its header. */
@@ -128,17 +106,20 @@ export function describeCheck(check: BaselineCheck): {
   table: string[][];
   notes: string[];
 } {
-  const { metrics, threshold } = check;
+  const { metrics, outcome } = check;
   const failed = metrics.filter(hasFailed);
-  const headline = check.passed
-    ? `The baseline check passed: no slowdown exceeds both the threshold of ${round(threshold * 100, 1)}% and the noise.`
-    : `The baseline check failed for ${plural(failed.length, 'metric')}: ${labelsOf(failed)}.`;
+  const noisy = metrics.filter(isTooNoisy);
+  const headline = {
+    passed: 'The baseline check passed: no slowdown or error rate exceeds its allowance.',
+    failed: `The baseline check failed for ${plural(failed.length, 'metric')}: ${labelsOf(failed)}.`,
+    inconclusive: `The baseline check is inconclusive: it found no clear regression, but the runs are too noisy to judge ${labelsOf(noisy)}.`,
+  }[outcome];
   const rows = metrics.map((metric) => [
     labelsOf([metric]),
     formatValue(metric, metric.baseline),
     formatValue(metric, metric.value),
     metric.slowdown === null ? '-' : `${metric.slowdown.toFixed(2)}×`,
-    metric.noise === null ? '-' : `${Math.max(1 + threshold, metric.noise).toFixed(2)}×`,
+    formatAllowance(metric),
     metric.verdict,
   ]);
   const header = ['metric', 'baseline', 'this run', 'slowdown', 'allowed', 'result'];
@@ -147,13 +128,9 @@ export function describeCheck(check: BaselineCheck): {
 
 function notesOf({ metrics, environmentChanges }: BaselineCheck): string[] {
   const notes: string[] = [];
-  // The noise of p99 is always this high, so a note about it would appear in every report.
-  const noisy = metrics.filter(
-    ({ name, noise, verdict }) => name !== 'p99' && verdict === 'ok' && noise! >= 2,
-  );
-  if (noisy.length > 0) {
+  if (metrics.some(isTooNoisy)) {
     notes.push(
-      `The noise is too high to detect a twofold slowdown of ${labelsOf(noisy)}. A longer run or a quieter machine reduces it, except for latencies of microseconds.`,
+      'A metric is too noisy if it varies widely within either run, or comes from too few operations. Use a longer --warmup and --duration or a quieter machine, also for the baseline.',
     );
   }
   const absent = metrics.filter(
@@ -176,8 +153,14 @@ function labelsOf(metrics: readonly MetricId[]): string {
   return oneLine(labels.join(', '));
 }
 
+function formatAllowance({ name, allowed }: MetricCheck): string {
+  if (allowed === null) return '-';
+  return name === 'errorShare' ? formatShare(allowed) : `${allowed.toFixed(2)}×`;
+}
+
 function formatValue(metric: MetricId, value: number | null): string {
   if (value === null) return '-';
+  if (metric.name === 'errorShare') return formatShare(value);
   if (isLatency(metric)) return `${formatMs(value)} ms`;
   return `${value < 100 ? round(value, 1) : formatCount(value)} ops/s`;
 }

@@ -12,9 +12,10 @@ import { asInput, InputError } from '../../terminal/exit.ts';
 import { checkOutputFile, writeOutputFile } from '../../terminal/output-file.ts';
 import { kindOf } from '../../text/file-kind.ts';
 import { readText } from '../../text/text-input.ts';
-import { type Metric, metricLabels } from './metric.ts';
+import { type ErrorCounts, errorMetricsOf, type Metric, metricLabels } from './metric.ts';
 
-export const RESULT_FORMAT = 1;
+/** Format 2 added the metrics `errorShare` and `stall`. */
+export const RESULT_FORMAT = 2;
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -83,13 +84,41 @@ function parse(text: string): Omit<Baseline, 'file'> {
   if (isInteger(format, RESULT_FORMAT + 1, Number.MAX_SAFE_INTEGER)) {
     throw new Error(`it has format ${format}, which requires a newer release of Ringlet`);
   }
-  if (format !== RESULT_FORMAT) throw invalidField('format');
+  if (!isInteger(format, 1, RESULT_FORMAT)) throw invalidField('format');
   if (interrupted === true) throw new Error('the run was interrupted');
+  if (typeof result.failure === 'string')
+    throw new Error('the run failed, so its results are invalid');
   if (!isFields(environment)) throw invalidField('environment');
   if (!isFields(settings)) throw invalidField('settings');
   if (!Array.isArray(metrics) || !metrics.every(isMetric)) throw invalidField('metrics');
   if (!metrics.some(({ value }) => value > 0)) throw new Error('the run has no measurements');
-  return { environment, settings, metrics };
+  return {
+    environment,
+    settings,
+    metrics: format === 1 ? [...metrics, ...errorMetricsIn(result)] : metrics,
+  };
+}
+
+/** Derives the error rates of a result of format 1 from its counts of operations. */
+function errorMetricsIn(result: Fields): Metric[] {
+  const sides = result.comparison ?? result.sides;
+  return (Array.isArray(sides) ? sides : [result])
+    .filter(isFields)
+    .flatMap(({ label = '', byOperation }) =>
+      typeof label === 'string' && hasErrorCounts(byOperation)
+        ? errorMetricsOf(label, byOperation)
+        : [],
+    );
+}
+
+function hasErrorCounts(byOperation: unknown): byOperation is Record<string, ErrorCounts> {
+  const isCount = (value: unknown) => isInteger(value, 0, Number.MAX_SAFE_INTEGER);
+  return (
+    isFields(byOperation) &&
+    Object.values(byOperation).every(
+      (one) => isFields(one) && isCount(one.operations) && isCount(one.errors),
+    )
+  );
 }
 
 function invalidField(name: string): Error {

@@ -18,6 +18,7 @@ import {
 } from '../../core/errors.ts';
 import type { Cluster } from '../../index.ts';
 import { untilInterrupted } from '../../terminal/with-cluster.ts';
+import { complete, IdleDetector } from './completion.ts';
 import type { Definition } from './definition.ts';
 import type { Step, Supervisor } from './supervisor.ts';
 
@@ -38,6 +39,8 @@ export interface RunningWorkload {
    * or with an `InputError`, which must end the benchmark.
    */
   next(): { readonly kind: string; run(): Promise<undefined> };
+  /** Returns the names of the operations that have never waited for a request. */
+  idleOperations(): string[];
   /** The module's check after the run, if it has one. It resolves to the problem, or to `null`. */
   readonly verify: (() => Promise<string | null>) | null;
   /** Runs `teardown`. Call it before the cluster closes. */
@@ -70,10 +73,12 @@ export async function startWorkload(
   let weightSum = 0;
   const choices = operations.map(({ name, weight, run }) => {
     const step: Step = { label: `operation ${quote(name)}`, limit: 'operationTimeoutMs' };
-    const work = () => run(context);
+    const detector = new IdleDetector();
+    const work = () => detector.observe(complete(run(context)));
     weightSum += weight;
     return {
       kind: name,
+      detector,
       upperBound: weightSum,
       // A RingletError may be transient, so it is fatal only if the second attempt fails too.
       trial: () => call(step, work, ringletErrorIn).catch(() => call(step, work)),
@@ -106,7 +111,7 @@ export async function startWorkload(
   }
 
   try {
-    for (const { trial } of choices) await trial();
+    for (const { detector, trial } of choices) await detector.observeAlone(cluster, trial);
     // Node.js reports unhandled rejections before the next turn of the event loop.
     await setImmediate();
     supervisor.throwIfFailed();
@@ -120,6 +125,7 @@ export async function startWorkload(
       const { kind, run } = choices.find(({ upperBound }) => draw < upperBound) ?? choices.at(-1)!;
       return { kind, run };
     },
+    idleOperations: () => choices.filter(({ detector }) => detector.isIdle).map(({ kind }) => kind),
     verify: hooks.verify === undefined ? null : async () => call(hookStep('verify'), check),
     close,
   };

@@ -11,6 +11,8 @@ export interface Notice {
     | 'behind-schedule'
     | 'machine-bound'
     | 'no-capacity'
+    | 'no-work'
+    | 'not-found'
     | 'update-reads'
     | 'map-quorums';
   readonly message: string;

@@ -14,6 +14,7 @@ import { violationsOf } from '../limits.ts';
 import type { BenchPlan } from '../plan.ts';
 import type { Results } from '../results.ts';
 import { failureOf, type Session } from '../run/session.ts';
+import { invalidityOf, validityNoticesOf } from '../validity.ts';
 import { reproducingCommand } from './command.ts';
 import { conditionsOf, settingsOf } from './descriptions.ts';
 import { writeReportFile } from './file.ts';
@@ -40,18 +41,25 @@ export async function publish(
   const { output, signal } = terminal;
   const { runs, metrics, page } = results;
   const sides = sessions.map(({ target }) => target);
-  const failure = failureOf(sessions);
+  const failure = sessions.flatMap((session) => invalidityOf(session) ?? []).join(' ') || null;
   const violations = await findViolations(setup, results);
   const notices = [
+    ...sessions.flatMap(validityNoticesOf),
     ...results.notices,
     ...workloadNoticesOf(plan),
     ...capacityNoticesOf(plan, sides, runs),
   ];
-  const isComplete = failure === null && !signal.aborted;
-  const check =
+  const isComplete = failureOf(sessions) === null && !signal.aborted;
+  const compared =
     baseline && isComplete ? compareWithBaseline(baseline, metrics, given.threshold) : null;
+  // An invalid run can fail a baseline check, but it cannot pass one.
+  const check = failure !== null && compared?.passed ? null : compared;
   const hasPassed =
-    results.hasPassed && isComplete && violations.length === 0 && check?.passed !== false;
+    results.hasPassed &&
+    isComplete &&
+    failure === null &&
+    violations.length === 0 &&
+    check?.passed !== false;
   const problems = [...results.problems, ...notices.map(({ message }) => message), ...violations];
   const observations = observationsOf(plan, runs);
   const verdict = check && describeCheck(check);

@@ -108,10 +108,3 @@ export function describeCpu(
   const time = micros < 100 ? micros.toFixed(1) : formatCount(micros);
   return `${time} µs per operation (all threads, including the load generator${polling})`;
 }
-
-export function hasFailedEntirely({
-  operations,
-  errors,
-}: Pick<PhaseReport, 'operations' | 'errors'>): boolean {
-  return operations > 0 && errors === operations;
-}

@@ -48,6 +48,7 @@ export interface PhaseReport extends OperationSummary, Observations {
 export interface ClusterSample {
   readonly reads: number;
   readonly hits: number;
+  readonly absent: number;
   readonly nodes: NodeSample;
 }
 
@@ -63,7 +64,11 @@ export class Measurement {
   drainSeconds = 0;
   notStarted = 0;
   cpuMicros = 0;
-  private notFound = 0;
+  /** The successful YCSB operations that read, and those among them that found no record. */
+  reads = 0;
+  notFound = 0;
+  /** The cluster's own count of reads of absent keys, which also covers workload modules. */
+  absentKeyReads = 0;
   private readonly latencies = new Latencies();
   private readonly readCounts = new ReadCounts();
   private readonly cache = { reads: 0, hits: 0 };
@@ -73,6 +78,7 @@ export class Measurement {
   record({ kind, latencyMs, errorCode, result }: Sample): void {
     this.latencies.recordOutcome(kind, latencyMs, errorCode);
     if (result === undefined) return;
+    this.reads += 1;
     if (!result.isFound) this.notFound += 1;
     this.readCounts.record(result);
   }
@@ -81,6 +87,7 @@ export class Measurement {
   recordCluster(before: ClusterSample, after: ClusterSample, nodeCapacity: number | null): void {
     this.cache.reads += after.reads - before.reads;
     this.cache.hits += after.hits - before.hits;
+    this.absentKeyReads += after.absent - before.absent;
     this.nodeCapacity = nodeCapacity;
     this.nodeLoad ??= new NodeLoad();
     this.nodeLoad.add(before.nodes, after.nodes);
@@ -92,6 +99,8 @@ export class Measurement {
     this.drainSeconds += part.drainSeconds;
     this.notStarted += part.notStarted;
     this.cpuMicros += part.cpuMicros;
+    this.reads += part.reads;
+    this.absentKeyReads += part.absentKeyReads;
     this.notFound += part.notFound;
     this.latencies.merge(part.latencies);
     this.readCounts.merge(part.readCounts);

@@ -10,7 +10,7 @@ import type { BenchPlan } from '../plan.ts';
 import { setNodeCapacity } from '../probes/node-load.ts';
 import type { Target } from '../targets/target.ts';
 import { CoreWorkload } from '../workload/core-workload.ts';
-import { type Measurement, type PhaseReport, sampleCluster } from './measurement.ts';
+import { Measurement, type PhaseReport, sampleCluster } from './measurement.ts';
 import { type Phase, runPhase } from './phase.ts';
 import { YcsbTasks } from './ycsb-tasks.ts';
 
@@ -53,6 +53,8 @@ export class Session {
   readonly ycsb: YcsbTasks | null = null;
   load: PhaseReport | null = null;
   warmup: PhaseReport | null = null;
+  /** All operations after the warm-up, which decide whether the results are valid. */
+  measured: Measurement = new Measurement();
   private readonly seed: number;
   private module: RunningWorkload | null = null;
   private nodeCapacity: number | null = null;
@@ -101,6 +103,7 @@ export class Session {
     if (secondsMax === 0 || this.signal.aborted) return;
     const phase = { label: 'warm-up', count: Number.POSITIVE_INFINITY, secondsMax };
     this.warmup = (await this.measure(phase)).report();
+    this.measured = new Measurement();
   }
 
   /**
@@ -118,7 +121,13 @@ export class Session {
     const before = ringlet && (await sampleCluster(ringlet));
     const measurement = await runPhase(phase, () => tasks.next(), signal);
     if (before) measurement.recordCluster(before, await sampleCluster(ringlet), nodeCapacity);
+    this.measured.merge(measurement);
     return measurement;
+  }
+
+  /** Returns the names of a module's operations that have never waited for a request. */
+  idleOperations(): string[] {
+    return this.module?.idleOperations() ?? [];
   }
 
   /** Sets the capacity of the nodes. The next measurement restores that of the plan. */

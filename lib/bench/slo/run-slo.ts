@@ -4,7 +4,7 @@
  * in the machine's load affect all of them alike.
  */
 import { formatCount, type Output, plural } from '../../terminal/output.ts';
-import type { Metric } from '../baseline/metric.ts';
+import { errorMetricsOf, type Metric } from '../baseline/metric.ts';
 import { printPhases, printSection } from '../report/summary.ts';
 import { jsonOfSides, type Results } from '../results.ts';
 import type { PhaseReport } from '../run/measurement.ts';
@@ -192,7 +192,7 @@ function jsonOf(outcome: Outcome): object {
   };
 }
 
-/** Returns the highest rate of a search, or the latencies at a fixed rate. */
+/** Returns the highest rate of a search, or the latencies and errors at a fixed rate. */
 function metricsOf(outcome: Outcome, side: string): Metric[] {
   const { rate, failedRate, targetPerSecond, steps } = outcome;
   const step = decidingStepOf(outcome);
@@ -203,8 +203,9 @@ function metricsOf(outcome: Outcome, side: string): Metric[] {
       ? []
       : [{ ...common, name: 'maxOpsPerSecond', value: rate, samples: [rate, failedRate ?? rate] }];
   }
-  return (['p50', 'p99'] as const).map((name) => {
+  const latencies = (['p50', 'p99'] as const).map((name) => {
     const samples = steps.map(({ latenciesMs }) => latenciesMs[name]!);
     return { ...common, name, value: step.latenciesMs[name]!, samples };
   });
+  return [...latencies, ...errorMetricsOf(side, step.byOperation)];
 }

@@ -2,7 +2,7 @@
 import type { Output } from '../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
 import { noticesOf } from '../report/notices.ts';
-import { describeCpu, hasFailedEntirely, printPhases, printSection } from '../report/summary.ts';
+import { describeCpu, printPhases, printSection } from '../report/summary.ts';
 import { jsonOfSides, metricsOf, type Results } from '../results.ts';
 import { PART_COUNT, type Session } from '../run/session.ts';
 import { prepareStep } from '../slo/step.ts';
@@ -54,7 +54,7 @@ export async function runTimelines(
       problemsOf(results, signal.aborted).map((text) => about(label, text)),
     ),
     hasPassed:
-      sides.every(({ run, results }) => hasPassed(results) && !hasFailedEntirely(run)) &&
+      sides.every(({ results }) => hasPassed(results)) &&
       sides.some(({ step }) => step?.passed !== false),
   };
 }

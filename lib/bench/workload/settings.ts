@@ -67,6 +67,8 @@ const usedNames = [
 ] as const;
 type UsedName = (typeof usedNames)[number];
 
+/** A field cannot be larger than the default limit of a value. */
+const FIELD_BYTES_MAX = 8 * 2 ** 20;
 const RECORD_BYTES_MAX = 2 ** 30;
 const RECORD_COUNT_MAX = 2 ** 31;
 const SCAN_LENGTH_MAX = 1_000_000;
@@ -101,7 +103,7 @@ export function resolveWorkload(properties: Properties) {
     );
   }
   const scanLengthMax = read.whole('maxscanlength', 1000, 1, SCAN_LENGTH_MAX);
-  const fieldLengthMax = read.whole('fieldlength', 100, 0, 2 ** 20);
+  const fieldLengthMax = read.whole('fieldlength', 100, 0, FIELD_BYTES_MAX);
   const fieldCount = read.whole('fieldcount', 10, 1, 10_000);
   if (fieldCount * fieldLengthMax > RECORD_BYTES_MAX) {
     throw invalid('fieldlength', 'a record could exceed 1 GiB', 'Lower fieldlength or fieldcount.');
