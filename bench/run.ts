@@ -8,6 +8,7 @@ const rows: readonly (readonly [name: string, file: string, description: string]
   ['footprint', 'bench/footprint/main.ts', 'measure memory and disk usage, also in containers'],
   ['resilience', 'bench/resilience/main.ts', 'measure latency and errors during node faults'],
   ['ycsb', 'bench/ycsb/main.ts', 'run YCSB on Ringlet, SQLite, Redis and etcd'],
+  ['verdicts', 'bench/verdicts/main.ts', 'measure how often the baseline check is right'],
   ['peers', 'bench/peers/main.ts', 'compare Ringlet with LMDB, NATS and others'],
   ['micro', 'bench/micro/main.ts', 'time single functions'],
   ['away', 'bench/away.ts', 'measure how fast a node catches up after downtime'],

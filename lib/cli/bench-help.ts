@@ -76,6 +76,6 @@ Examples:
 
 ${exitStatuses({
   0: 'the benchmark finished',
-  1: 'a record failed to load, every operation of a run or of a compared\nside failed, a target of --against stopped, filled up or could not be\ncleaned up, no side meets the SLO, a timeline had a lost write, a\nfailed event or replicas that did not converge, or the check of\n--baseline, --max-errors, --max-stale or a workload module failed',
+  1: 'a record failed to load, an operation always failed, most reads found\nno record, a target of --against stopped, filled up or could not be\ncleaned up, no side meets the SLO, a timeline had a lost write, a\nfailed event or replicas that did not converge, or the check of\n--baseline, --max-errors, --max-stale or a workload module failed',
 })}`,
 };

@@ -136,7 +136,10 @@ export function addBenchOptions(command: Command): Command {
       runOption('--save-baseline <file>', 'save the results as JSON, for a later --baseline'),
     )
     .addOption(
-      runOption('--baseline <file>', 'compare with saved results, and fail if this run is slower'),
+      runOption(
+        '--baseline <file>',
+        'compare with saved results, and fail if this run is slower or has more errors',
+      ),
     )
     .option(
       '--threshold <percent>',

@@ -164,6 +164,41 @@ for (const body of [
   });
 }
 
+test.serial(
+  'notices report operations that wait for nothing and reads that find nothing',
+  async (t) => {
+    const text = `export default {
+    async setup({ cluster }) { const map = cluster.map('m'); await map.set('a', 1); return map; },
+    operations: {
+      scan: { run: ({ state }) => state.entries() },
+      cached: { run: ({ state }) => state.get('a') },
+      absent: { weight: 9, run: ({ state }) => state.get('b') },
+      dropped: { async run({ state }) { state.entries(); } },
+    } };`;
+    const { stdout } = await bench(save('idle.js', text), BRIEF, '--seed=1', '--json');
+    const { notices } = JSON.parse(stdout);
+    t.like(notices, [{ code: 'no-work' }, { code: 'not-found' }]);
+    t.regex(notices[0].message, /"dropped"/);
+  },
+);
+
+test.serial(
+  'a run is invalid and is not saved if one of its operations always fails',
+  async (t) => {
+    const text = `let calls = 0; ${withOperations("{ a: { run() {} }, b: { run: ({ cluster }) => cluster.map('m').set('k', calls++ && 1n) } }")}`;
+    const file = path.join(folder, 'invalid.json');
+    const { status, stdout } = await bench(
+      save('broken.js', text),
+      '--duration=1s',
+      '--json',
+      `--save-baseline=${file}`,
+    );
+    t.is(status, 1);
+    t.regex(JSON.parse(stdout).failure, /"b" failed every time/);
+    t.false(fs.existsSync(file));
+  },
+);
+
 const NEVER = 'new Promise(() => {})';
 const badModules: readonly (readonly [name: string, text: string | null, message: RegExp])[] = [
   ['missing.js', null, /the file does not exist/],

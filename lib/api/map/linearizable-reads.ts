@@ -80,7 +80,7 @@ export class LinearizableReads {
       return;
     }
     client.recall(location, settings, (isRecalled) => {
-      if (isRecalled) client.readCounts?.add(true, cached === NO_ITEM);
+      if (isRecalled) client.readCounts?.add(true, cached.value === null);
       if (isRecalled) caller.onDone(itemAt(cached, time.wallMs));
       else this.readFromNodes(location, settings, caller);
     });

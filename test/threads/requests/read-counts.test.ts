@@ -51,7 +51,7 @@ async function open(t: ExecutionContext, options: ClusterOptions = {}) {
 
 test('read cache statistics count each read once, and as a hit only if no node receives it', async (t) => {
   const { cluster, reads, reachesNode } = await open(t);
-  const expected = { reads: 0, hits: 0 };
+  const expected = { reads: 0, hits: 0, absent: 0 };
   for (const read of reads) {
     const isHit = async () => {
       const isMiss = await reachesNode(read);
@@ -60,7 +60,7 @@ test('read cache statistics count each read once, and as a hit only if no node r
       return !isMiss;
     };
     await askUntil(isHit, Boolean);
-    t.deepEqual(readCountsOf(cluster), expected, String(read));
+    t.like(readCountsOf(cluster), expected, String(read));
   }
   t.true(expected.hits < expected.reads);
 });
@@ -76,7 +76,7 @@ test('read cache statistics exclude the reads within updates and transactions', 
     ],
     () => [3, 3],
   );
-  t.deepEqual(readCountsOf(cluster), { reads: 0, hits: 0 });
+  t.like(readCountsOf(cluster), { reads: 0, hits: 0 });
 });
 
 for (const shared of [false, true]) {
@@ -91,7 +91,7 @@ for (const shared of [false, true]) {
     for (const read of [...reads, () => map.update(KEY, () => 2)]) {
       for (let round = 0; round < 10; round++) t.true(await reachesNode(read), String(read));
     }
-    if (!shared) t.deepEqual(readCountsOf(cluster), { reads: 10 * reads.length, hits: 0 });
+    if (!shared) t.like(readCountsOf(cluster), { reads: 10 * reads.length, hits: 0 });
   });
 }
 
@@ -106,6 +106,6 @@ test('without the cache, concurrent updates are atomic and each read counts once
   await Promise.all(Array.from({ length: 5 }, work));
   await cluster.node('a').kill();
   await Promise.all(Array.from({ length: 5 }, work));
-  t.deepEqual(readCountsOf(cluster), { reads: 200, hits: 0 });
+  t.like(readCountsOf(cluster), { reads: 200, hits: 0 });
   t.is(await map.get('total'), 200);
 });

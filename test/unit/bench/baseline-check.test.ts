@@ -2,7 +2,7 @@
 import test from 'ava';
 import { compareWithBaseline, describeCheck } from '../../../lib/bench/baseline/check.ts';
 import { environmentOf } from '../../../lib/bench/baseline/environment.ts';
-import type { Metric } from '../../../lib/bench/baseline/metric.ts';
+import { type Metric, stallMetricsOf } from '../../../lib/bench/baseline/metric.ts';
 
 const steady = [0.9, 0.95, 1, 1, 1, 1, 1, 1, 1.05, 1.1];
 const noisy = [0.4, 0.5, 0.6, 1, 1, 1, 1, 1.4, 1.5, 1.6];
@@ -25,6 +25,16 @@ const slo = (value: number) => ({
   operation: null,
 });
 
+const errors = (share: number, operations = 100_000) => metric('errorShare', share, [], operations);
+const stalls = (...periods: number[]) =>
+  stallMetricsOf(
+    '',
+    1000,
+    steady.map((_, period) => (periods.includes(period) ? 300 : 20)),
+  )[0]!;
+const uneven = [0.8, 0.8, 0.9, 1, 1, 1, 1, 1.1, 1.2, 1.2];
+const twoSpikes = [1, 0.05, 0.05, 0.05, 0.05, 1, 0.05, 0.05, 0.05, 0.05];
+
 function baselineOf(...metrics: Metric[]) {
   return { file: 'b.json', environment: { ...environmentOf() }, settings: {}, metrics };
 }
@@ -34,19 +44,43 @@ const cases: [title: string, before: Metric, after: Metric | null, verdict: stri
   ['twice the throughput', rate(1000), rate(2000), 'improved'],
   ['twice the median', metric('p50', 1), metric('p50', 2), 'regressed'],
   ['a slowdown below the threshold', rate(1000), rate(800), 'ok'],
-  ['a slowdown within the noise of the baseline', rate(1000, noisy), rate(600), 'ok'],
-  ['a slowdown within the noise of the run', rate(1000), rate(600, noisy), 'ok'],
+  ['a slowdown within the noise of the baseline', rate(1000, uneven), rate(700), 'ok'],
+  ['a slowdown within the noise of the run', rate(1000), rate(700, noisy), 'regressed'],
+  ['half the throughput of a noisy baseline', rate(1000, noisy), rate(500), 'regressed'],
+  ['a noisy baseline', rate(1000, noisy), rate(900), 'too noisy'],
+  ['a noisy run', rate(1000), rate(900, noisy), 'too noisy'],
+  ['a p99 with periodic stalls', metric('p99', 20), metric('p99', 420, twoSpikes), 'regressed'],
+  ['two stalls', stalls(), stalls(2, 7), 'regressed'],
+  ['one stall that spans two periods', stalls(), stalls(2, 3), 'ok'],
+  ['5% new errors', errors(0), errors(0.05), 'regressed'],
+  ['5% new errors in a short run', errors(0, 60), errors(0.05, 60), 'regressed'],
+  ['5% more errors', errors(0.2), errors(0.25), 'regressed'],
+  ['a similar error rate', errors(0.05, 500), errors(0.08, 500), 'ok'],
+  ['a single error', errors(0, 500), errors(0.002, 500), 'ok'],
+  ['fewer errors', errors(0.05), errors(0), 'improved'],
   ['a slowdown with one stall', rate(1000), rate(500, steady.with(0, 0)), 'regressed'],
   ['a run that mostly stalls', rate(1000), rate(200, [5, 5, 0, 0, 0, 0, 0, 0, 0, 0]), 'regressed'],
   ['a few more microseconds', metric('p50', 0.002), metric('p50', 0.01), 'ok'],
   ['microseconds that became a millisecond', metric('p50', 0), metric('p50', 1), 'regressed'],
   ['twice the p99', metric('p99', 20), metric('p99', 40), 'ok'],
-  ['ten times the p99', metric('p99', 20), metric('p99', 200), 'regressed'],
+  ['2.5 times the p99', metric('p99', 2, noisy), metric('p99', 5), 'regressed'],
   [
-    'the p99 of few operations',
+    'outliers among few operations',
     metric('p99', 20, steady, 200),
-    metric('p99', 200, steady, 200),
-    'ok',
+    metric('p99', 80, twoSpikes),
+    'too noisy',
+  ],
+  [
+    'long stalls among few operations',
+    metric('p99', 20, steady, 200),
+    metric('p99', 420, twoSpikes),
+    'regressed',
+  ],
+  [
+    'a persistent slowdown of few operations',
+    metric('p99', 20, steady, 200),
+    metric('p99', 50),
+    'regressed',
   ],
   ['half the throughput within the SLO', slo(1000), slo(500), 'regressed'],
   ['an SLO that is no longer met', slo(1000), slo(0), 'regressed'],
@@ -79,9 +113,13 @@ test('the baseline check passes with a note for high noise, a new metric or a di
   const baseline = baselineOf(rate(1000, noisy));
   baseline.environment.cpu = 'Other';
   const check = compareWithBaseline(baseline, [rate(1000), metric('p50', 1)]);
-  t.true(check.passed);
-  t.regex(
-    describeCheck(check).notes.join('\n'),
-    /twofold slowdown of read throughput.*\n.*read p50.*\n.*cpu was "Other"/,
-  );
+  t.like(check, { passed: true, outcome: 'inconclusive' });
+  t.regex(describeCheck(check).headline, /too noisy to judge read throughput/);
+  t.regex(describeCheck(check).notes.join('\n'), /too noisy.*\n.*read p50.*\n.*cpu was "Other"/);
+});
+
+test('a side with new errors is never reported as improved', (t) => {
+  const check = compareWithBaseline(baselineOf(rate(1000), errors(0)), [rate(3000), errors(0.5)]);
+  t.like(check, { outcome: 'failed', metrics: [{ verdict: 'ok' }, { verdict: 'regressed' }] });
+  t.is(describeCheck(check).table[2]!.join(), 'read error rate,0%,50%,-,0.1%,regressed');
 });

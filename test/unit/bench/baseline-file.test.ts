@@ -16,6 +16,10 @@ const text = fs.readFileSync(
   new URL('../../data/bench-result-format-1.json', import.meta.url),
   'utf8',
 );
+const latest = fs.readFileSync(
+  new URL('../../data/bench-result-format-2.json', import.meta.url),
+  'utf8',
+);
 const sample = JSON.parse(text);
 const changed = (fields: object) => JSON.stringify({ ...sample, ...fields });
 const inputError = (message: RegExp) => ({ instanceOf: InputError, message });
@@ -38,13 +42,27 @@ test('a baseline of format 1 is read and replaced in each encoding that a shell 
   }
 });
 
+test('a baseline of format 2 has error rates, and those of format 1 come from its counts', async (t) => {
+  const byOperation = { visit: { operations: 200, errors: 10 } };
+  for (const [content, side, value] of [
+    [latest, '', 0],
+    [changed({ byOperation }), '', 0.05],
+    [changed({ comparison: [{ label: 'A', byOperation }] }), 'A', 0.05],
+    [changed({ sides: [null, { label: 'B', byOperation }] }), 'B', 0.05],
+  ] as const) {
+    const { metrics } = await readBaseline(fileWith(t, content));
+    t.like(metrics.at(-1), { side, operation: 'visit', name: 'errorShare', value });
+  }
+});
+
 test('an unusable baseline is rejected with the reason', async (t) => {
   for (const [content, message] of [
     ['', /is empty/],
     [text.slice(0, 200), /truncated/],
     ['{"format":1,"settings":{}}', /not a result/],
     [JSON.stringify({ settings: sample.settings }), /earlier release/],
-    [changed({ format: 2, settings: 0 }), /format 2.*newer release/],
+    [changed({ format: 3, settings: 0 }), /format 3.*newer release/],
+    [changed({ failure: 'The load failed.' }), /results are invalid/],
     [changed({ interrupted: true }), /interrupted/],
     [changed({ metrics: undefined }), /no measurements/],
     [changed({ metrics: [{ ...sample.metrics[0], value: 0 }] }), /no measurements/],
@@ -88,12 +106,14 @@ test('a randomly corrupted baseline gives an input error or a readable compariso
   for (let round = 0; round < 300; round++) {
     const damage = (key: string, value: unknown) =>
       key !== '' && random.int(40) === 0 ? random.pick(values) : value;
-    const bytes = Buffer.from(JSON.stringify(sample, damage));
+    const original =
+      round % 2 === 0 ? sample : { ...sample, format: 2, metrics: JSON.parse(latest).metrics };
+    const bytes = Buffer.from(JSON.stringify(original, damage));
     if (round % 3 === 0) bytes[random.int(bytes.length)] = random.int(256);
     fs.writeFileSync(file, bytes);
     try {
       const baseline = await readBaseline(file);
-      const shown = JSON.stringify(describeCheck(compareWithBaseline(baseline, sample.metrics)));
+      const shown = JSON.stringify(describeCheck(compareWithBaseline(baseline, original.metrics)));
       if (/NaN|Infinity|undefined|(?<!\\)\\u001b/.test(shown)) throw new Error(shown);
       checkSameSettings(baseline, sample.settings);
     } catch (error) {

@@ -182,6 +182,7 @@ const refusals: [text: string, code: string, message: RegExp][] = [
   ['readproportion=-1', 'RINGLET_OPTION_INVALID', /readproportion/],
   ['hotspotopnfraction=1.5', 'RINGLET_OPTION_INVALID', /from 0 to 1/],
   ['writeallfields=yes', 'RINGLET_OPTION_INVALID', /writeallfields.*true or false/],
+  ['fieldlength=8388609', 'RINGLET_OPTION_INVALID', /fieldlength.* to 8,?388,?608/],
   ['fieldcount=10000\nfieldlength=1000000', 'RINGLET_OPTION_INVALID', /exceed 1 GiB/],
   [
     'readproportion=0\nupdateproportion=0',
