@@ -5,6 +5,7 @@ import type { ClusterArguments } from '../terminal/options.ts';
 import type { ComparedSetting } from './comparison/compared-settings.ts';
 import type { Arrivals } from './run/arrivals.ts';
 import type { Objective } from './slo/objective.ts';
+import { ALL_ZONES } from './targets/zone-clients.ts';
 
 /** The options of `ringlet bench`, as parsed by Commander. */
 export interface BenchArguments extends ClusterArguments {
@@ -25,6 +26,7 @@ export interface BenchArguments extends ClusterArguments {
   readonly load: boolean;
   readonly loadOnly?: boolean;
   readonly versioned?: boolean;
+  readonly strict?: boolean;
   readonly compare?: readonly ComparedSetting[];
   /** The other stores to compare with: `sqlite`, or the URLs of servers. */
   readonly against?: readonly string[];
@@ -67,7 +69,7 @@ export function checkArguments(given: BenchArguments): void {
     ],
     [
       given.compare?.length === 1 && !against,
-      '--compare needs at least two settings, such as "3,1,1 3,2,2". To benchmark a single setting, use --replication, --nodes, --threads or --durability.',
+      '--compare needs at least two settings, such as "3,1,1 3,2,2". To benchmark a single setting, use its flag, such as --replication. To compare it with the defaults, add the setting "default".',
     ],
     [
       against && (given.at ?? given.timeline) !== undefined,
@@ -84,6 +86,10 @@ export function checkArguments(given: BenchArguments): void {
     [
       workload !== undefined && hasYcsbOptions,
       '--workload cannot be used with -P, -p, --api or --versioned, which describe a YCSB workload. Remove those options.',
+    ],
+    [
+      workload !== undefined && given.location === ALL_ZONES,
+      '--location all cannot be used with --workload, because a module opens its own maps and buckets. Name one zone, or give them a `location` in the module.',
     ],
     [
       given.threshold !== undefined && given.baseline === undefined,

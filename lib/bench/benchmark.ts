@@ -36,7 +36,7 @@ export async function runBenchmark(given: BenchArguments, terminal: Terminal): P
     const { config } = targets[0]!.ringlet!;
     if (baseline !== null) checkSameSettings(baseline, settingsOf(plan, config));
     if (plan.events !== null)
-      for (const { ringlet } of targets) await checkTimeline(plan, ringlet!);
+      for (const target of targets) await checkTimeline(target.plan!, target.ringlet!);
     announce(plan, config, targets, output);
     const sessions = createSessions(plan, targets, config.seed, signal);
     for (const session of sessions) await checkLoadedRecords(session);

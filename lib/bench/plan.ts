@@ -5,20 +5,21 @@ import type { Replication } from '../index.ts';
 import { InputError } from '../terminal/exit.ts';
 import type { Output } from '../terminal/output.ts';
 import { type BenchArguments, checkArguments } from './arguments.ts';
-import type { ComparedSetting } from './comparison/compared-settings.ts';
+import { type ComparedSetting, sideArguments, varies } from './comparison/compared-settings.ts';
 import { benchDefaults } from './defaults.ts';
 import { loadWorkloadModule, type WorkloadModule } from './module/load.ts';
 import type { Arrivals } from './run/arrivals.ts';
 import { runLengthOf } from './run-length.ts';
 import type { Objective } from './slo/objective.ts';
 import { parseTargets, type TargetAddress } from './targets/addresses.ts';
+import { ALL_ZONES, NO_LOCATION } from './targets/zone-clients.ts';
 import {
   checkTimes,
   defaultDurationOf,
   readTimeline,
   type TimelineEvent,
 } from './timeline/events.ts';
-import { readProperties } from './workload/property-files.ts';
+import { type GivenProperties, readProperties } from './workload/property-files.ts';
 import {
   remarksOf,
   resolveWorkload,
@@ -45,6 +46,8 @@ export interface BenchPlan {
 
   /** The settings of `--compare`. */
   readonly compared: readonly ComparedSetting[];
+  /** The plan of each setting of `--compare`, or this plan alone if there are none. */
+  readonly sides: readonly BenchPlan[];
   /** The stores of `--against`. */
   readonly others: readonly TargetAddress[];
   readonly hasCache: boolean;
@@ -52,6 +55,8 @@ export interface BenchPlan {
 
   /** The duration of the unmeasured run that precedes the measured run, or 0 for none. */
   readonly warmupSeconds: number;
+  /** The zone or node of the clients, {@link ALL_ZONES} or {@link NO_LOCATION}. */
+  readonly location: string;
   readonly clients: number;
   /** If it is set, this replaces `clients`, so that the load grows with the cluster. */
   readonly clientsPerNode: number | null;
@@ -74,7 +79,8 @@ const CLIENTS_PER_NODE_MAX = 32;
 const CAPACITY_PER_CLIENT = 10;
 
 /**
- * Reads the workload and the timeline, and returns the plan.
+ * Reads the workload and the timeline, and returns the plan. With `--compare`, it is the plan of the
+ * first side.
  * @throws {InputError} or a RingletError if an option, a property or a file is invalid
  */
 export async function createPlan(
@@ -82,18 +88,40 @@ export async function createPlan(
   output: Output,
   signal: AbortSignal = new AbortController().signal,
 ): Promise<BenchPlan> {
-  checkArguments(given);
-  const { nodeCapacity = null, slo: objectives = null } = given;
+  const all = (given.compare ?? [{}]).map((setting) => sideArguments(given, setting));
+  for (const own of all) checkArguments(own);
   const events = await readTimeline(given);
+  const module =
+    given.workload === undefined ? null : await loadWorkloadModule(given.workload, signal);
+  const read = async (own: BenchArguments): Promise<GivenProperties> => {
+    const properties = await readProperties(own.properties, own.property, output);
+    for (const remark of remarksOf(properties.all)) output.remark(remark);
+    return properties;
+  };
+  // A workload that all sides share is read only once, because its file may be a pipe.
+  const isShared = !varies({ compared: given.compare ?? [] }, 'properties', 'property');
+  const shared = isShared ? await read(given) : null;
+  const sides: BenchPlan[] = [];
+  const plans: BenchPlan[] = [];
+  for (const own of all)
+    plans.push(planSide(own, shared ?? (await read(own)), { events, module, sides }));
+  sides.push(...plans);
+  return sides[0]!;
+}
+
+function planSide(
+  given: BenchArguments,
+  properties: GivenProperties,
+  { events, module, sides }: Pick<BenchPlan, 'events' | 'module' | 'sides'>,
+): BenchPlan {
+  const { nodeCapacity = null, slo: objectives = null } = given;
   const timedSeconds = events
     ? defaultDurationOf(events)
     : objectives && benchDefaults.durationSeconds;
-  const ycsb = await planWorkload(given, output, timedSeconds);
+  const ycsb = planWorkload(given, properties, timedSeconds);
   const { workload } = ycsb;
   if (events !== null) checkTimes(events, workload.secondsMax!);
   checkWorkload(given, workload);
-  const module =
-    given.workload === undefined ? null : await loadWorkloadModule(given.workload, signal);
   const clients = given.clients ?? workload.clients;
   return {
     ...ycsb,
@@ -103,6 +131,8 @@ export async function createPlan(
     isVersioned: given.versioned ?? false,
     isLoadOnly: given.loadOnly ?? workload.isLoadOnly,
     compared: given.compare ?? [],
+    sides,
+    location: given.location ?? (module === null ? ALL_ZONES : NO_LOCATION),
     others: parseTargets(given.against ?? [], ycsb),
     // Clients on other machines could not read the nodes' memory, so a capacity turns the cache off.
     hasCache: given.cache !== false && nodeCapacity === null,
@@ -124,22 +154,14 @@ export async function createPlan(
 }
 
 /** @param timedSeconds The default duration of a run that ignores `operationcount`, or `null`. */
-async function planWorkload(
+function planWorkload(
   given: BenchArguments,
-  output: Output,
+  { all, chosen, hasFiles, source }: GivenProperties,
   timedSeconds: number | null,
-): Promise<
-  Pick<BenchPlan, 'source' | 'workload' | 'warmupSeconds' | 'properties' | 'workloadOptions'>
-> {
-  const { all, chosen, hasFiles, source } = await readProperties(
-    given.properties,
-    given.property,
-    output,
-  );
+): Pick<BenchPlan, 'source' | 'workload' | 'warmupSeconds' | 'properties' | 'workloadOptions'> {
   const records = given.records ?? (chosen.has('recordcount') ? null : benchDefaults.records);
   const recordProperty = records === null ? [] : [['recordcount', String(records)] as const];
   const resolved = resolveWorkload(new Map([...all, ...recordProperty]));
-  for (const remark of remarksOf(all)) output.remark(remark);
   const lengthOptions = { loadOnly: resolved.isLoadOnly, ...given };
   const { warmupSeconds, ...length } = runLengthOf(
     lengthOptions,
@@ -197,6 +219,11 @@ function checkWorkload(given: BenchArguments, { isLoadOnly, proportions }: Workl
 /** Returns the arrivals of the plan's open loop, or `null` if it measures a closed loop. */
 export function arrivalsOf({ arrivals, objectives, targetPerSecond }: BenchPlan): Arrivals | null {
   return objectives === null && targetPerSecond === null ? null : arrivals;
+}
+
+/** Returns true if the nodes of any side have a modeled capacity. */
+export function hasCapacity(plan: BenchPlan): boolean {
+  return plan.nodeCapacity !== null || varies(plan, 'nodeCapacity');
 }
 
 /** Returns the quorums that the plan's operations use. A map uses majorities, regardless of R and W. */

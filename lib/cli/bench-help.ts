@@ -51,8 +51,13 @@ The run prints a row for each second and by default ends 10s after the last
 event. It then removes the remaining faults, measures how long the replicas take
 to converge, and reads all records back to detect lost writes.
 
-A setting of --compare consists of N,R,W, nodes=COUNT, threads=COUNT or
-durability=MODE, joined by commas. A target of --against is one of:
+--compare takes settings that are separated by spaces. A setting consists of
+N,R,W or of flags without their dashes, joined by commas, for example:
+  "3,1,1 3,2,2"          "api=bucket api=map"    "sloppy strict"
+  "rate=500 rate=2000"   "clients=1 clients=64"  "cache no-cache"
+  "P=workloada P=workloadb"    "default nodes=9,memory-budget=256MiB"
+
+A target of --against is one of:
   sqlite                 a temporary SQLite database that follows --durability
   redis://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]
                          a Redis server; use rediss:// for TLS

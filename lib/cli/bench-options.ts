@@ -3,11 +3,12 @@
  * benchmark's implementation.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { parseComparison } from '../bench/comparison/compared-settings.ts';
+import type { ComparedSetting } from '../bench/comparison/compared-settings.ts';
 import { benchDefaults, parseSeconds } from '../bench/defaults.ts';
 import { parseSlo } from '../bench/slo/objective.ts';
 import { durationSeconds } from '../terminal/duration.ts';
 import { addValue, integer } from '../terminal/options.ts';
+import { parseComparison } from './bench-compare.ts';
 
 /** Returns a parser for percentages. The sign is required, because `0.1` could mean 0.1% or 10%. */
 function percentage(max: number): (text: string) => number {
@@ -90,14 +91,24 @@ export function addBenchOptions(command: Command): Command {
     .option('--no-load', 'skip the load phase and use the records that are already in --data')
     .addOption(new Option('--load-only', 'run only the load phase').conflicts(['compare', 'out']))
     .option(
+      '--strict',
+      'use strict quorums for buckets, in which fallback nodes do not count (default: sloppy quorums)',
+    )
+    .option(
+      '--location <zone|node>',
+      'place the clients in one zone or at a node; "all" spreads them over all zones, and "none" lets them reach every node directly (default: all)',
+    )
+    .option(
       '--versioned',
       'keep concurrent writes as siblings instead of using last-writer-wins; each update then reads the record first',
     )
     .addOption(
       new Option(
         '--compare <settings...>',
-        'benchmark several settings in alternating rounds, such as "3,1,1 3,2,2" or "nodes=3 nodes=9"; each is compared with the first',
-      ).argParser(parseComparison),
+        'benchmark several settings in alternating rounds, such as "3,1,1 3,2,2" or "api=bucket api=map" (see below); each is compared with the first',
+      ).argParser((text, earlier?: readonly ComparedSetting[]) =>
+        parseComparison(command.options, text, earlier),
+      ),
     )
     .addOption(
       runOption(

@@ -197,7 +197,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
   const bench = addBenchOptions(addCommand(program, 'bench', benchHelp)).action(
     run(async () => (await import('./bench.ts')).bench),
   );
-  addLocationOption(addClusterOptions(bench), "the benchmark's clients");
+  addClusterOptions(bench);
 
   addCommand(program, 'page', help.pageHelp)
     .option('--port <number>', 'port to listen on; 0 picks a free port', port, PAGE_PORT)

@@ -60,7 +60,7 @@ test.serial(
     ]);
     t.is(status, 0, stderr);
     t.regex(stdout, /^cluster .*3 zones, N=3 R=2 W=2/m);
-    t.regex(fs.readFileSync(out, 'utf8'), /N=3 R=2 W=2.*<dd>3 zones</s);
+    t.regex(fs.readFileSync(out, 'utf8'), /N=3 R=2 W=2.*<dd>3 zones, clients in every zone</s);
   },
 );
 

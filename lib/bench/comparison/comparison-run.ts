@@ -51,7 +51,7 @@ export async function runComparison(
     notices:
       roundCount === 0
         ? []
-        : [...lengthNoticesOf(plan, sessions, sides), ...backlogNoticesOf(plan, runs)],
+        : [...lengthNoticesOf(plan, sessions, sides), ...backlogNoticesOf(sessions, runs)],
     problems: isPartial ? [describePartial(plan, roundCount, failureOf(sessions) === null)] : [],
     hasPassed: true,
   };
@@ -90,12 +90,12 @@ function lengthNoticesOf(
 }
 
 /** Returns a notice for each side of an open loop whose backlog grows during a round. */
-function backlogNoticesOf(plan: BenchPlan, runs: readonly SideRun[]): Notice[] {
-  if (plan.targetPerSecond === null) return [];
+function backlogNoticesOf(sessions: readonly Session[], runs: readonly SideRun[]): Notice[] {
+  if (sessions[0]!.plan.targetPerSecond === null) return [];
   return runs
-    .filter((run) => isSaturated(plan, run))
+    .filter((run, index) => isSaturated(sessions[index]!.plan, run))
     .map(({ label }) => ({
       code: 'behind-schedule',
-      message: `${label} did not keep up with the target rate. Its latencies are too low, because its backlog drained after each round. Lower --target.`,
+      message: `${label} did not keep up with the target rate. Its latencies are too low, because its backlog drained after each round. Use a lower rate.`,
     }));
 }

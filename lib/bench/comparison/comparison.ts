@@ -8,17 +8,19 @@
  * Invariant: the results contain only rounds that every target has completed.
  */
 import { showProgress } from '../../terminal/progress.ts';
-import type { BenchPlan } from '../plan.ts';
+import { type BenchPlan, hasCapacity } from '../plan.ts';
 import { Measurement } from '../run/measurement.ts';
 import { failureOf, type Session } from '../run/session.ts';
+import { varies } from './compared-settings.ts';
 
 export const ROUND_COUNT = 21;
 
-/** Nodes with a capacity have long queues, which take longer rounds to reach a steady state. */
-const CAPACITY_ROUND_COUNT = 9;
+/** Queues take longer rounds to reach a steady state. They decide the result with a capacity or several rates. */
+const QUEUEING_ROUND_COUNT = 9;
 
-export function roundCountOf({ nodeCapacity }: BenchPlan): number {
-  return nodeCapacity === null ? ROUND_COUNT : CAPACITY_ROUND_COUNT;
+export function roundCountOf(plan: BenchPlan): number {
+  const hasQueues = hasCapacity(plan) || varies(plan, 'target');
+  return hasQueues ? QUEUEING_ROUND_COUNT : ROUND_COUNT;
 }
 
 /**

@@ -5,7 +5,7 @@ import type { ClusterConfig } from '../../index.ts';
 import { round } from '../../terminal/output.ts';
 import { zoneFlags } from '../../terminal/zones.ts';
 import type { BenchArguments } from '../arguments.ts';
-import { settingText } from '../comparison/compared-settings.ts';
+import { type OptionName, settingText, varies } from '../comparison/compared-settings.ts';
 import { arrivalsOf, type BenchPlan } from '../plan.ts';
 import { describeSlo } from '../slo/objective.ts';
 import { eventTextsOf, variesCluster } from './descriptions.ts';
@@ -25,6 +25,9 @@ export function reproducingCommand(
   const { replication } = compared.length > 0 ? given : config;
   const hasFixedClients = objectives === null ? plan.clientsPerNode === null : plan.hasClientsFlag;
   const percent = (share: number | null) => (share === null ? null : `${round(100 * share, 6)}%`);
+  // The first side's value of a compared option must not become the default of the other sides.
+  const common = <Name extends OptionName, T>(name: Name, value: T) =>
+    varies(plan, name, 'properties', 'property', 'nodeCapacity') ? given[name] : value;
   const options = {
     '--compare': compared.map(settingText).join(' ') || null,
     '--against': plan.others.map(({ text }) => text),
@@ -35,10 +38,11 @@ export function reproducingCommand(
     '--threads': cluster.threads,
     '--durability': cluster.durability,
     '--memory-budget': given.memoryBudget,
-    '--clients': hasFixedClients ? plan.clients : null,
-    '--target': plan.targetPerSecond,
-    '--arrivals': arrivalsOf(plan),
-    '--node-capacity': plan.nodeCapacity,
+    '--clients': common('clients', hasFixedClients ? plan.clients : null),
+    '--target': common('target', plan.targetPerSecond),
+    '--arrivals': common('arrivals', arrivalsOf(plan)),
+    '--node-capacity': given.nodeCapacity,
+    '--location': given.location,
     '--max-errors': percent(plan.errorShareMax),
     '--max-stale': percent(plan.staleShareMax),
     '--baseline': given.baseline && basename(given.baseline),
@@ -47,15 +51,41 @@ export function reproducingCommand(
   };
   return [
     ...['npx', 'ringlet', 'bench'],
-    ...plan.workloadOptions,
+    ...(varies(plan, 'properties', 'property', 'records', 'api')
+      ? workloadFlags(given)
+      : plan.workloadOptions),
     ...Object.entries(options).flatMap(([flag, values]) =>
       [values ?? []].flat().flatMap((value) => [flag, value]),
     ),
     ...(given.cache === false ? ['--no-cache'] : []),
-    ...zoneFlags(config),
-    ...(plan.isVersioned ? ['--versioned'] : []),
+    ...(varies(plan, 'zones', 'zoneLatency')
+      ? givenZoneFlags(given)
+      : zoneFlags({ ...config, location: null })),
+    ...(given.versioned ? ['--versioned'] : []),
+    ...(given.strict ? ['--strict'] : []),
     ...(plan.isLoadOnly ? ['--load-only'] : ['--out', 'report.html']),
   ].map((word) => quoteWord(String(word)));
+}
+
+/** Returns the flags of the workload as they were given, for sides that each complete it. */
+function workloadFlags(given: BenchArguments): string[] {
+  const { workload, records, warmup, duration } = given;
+  return [
+    ...(workload === undefined ? [] : ['--workload', basename(workload)]),
+    ...given.properties.flatMap((file) => ['-P', basename(file)]),
+    ...given.property.flatMap((pair) => ['-p', pair]),
+    ...(records === undefined ? [] : ['--records', `${records}`]),
+    ...(warmup === undefined ? [] : ['--warmup', `${warmup}s`]),
+    ...(duration === undefined ? [] : ['--duration', `${duration}s`]),
+    ...(given.api === 'map' ? ['--api', 'map'] : []),
+  ];
+}
+
+function givenZoneFlags({ zones, zoneLatency }: BenchArguments): string[] {
+  return [
+    ...(zones === undefined ? [] : ['--zones', `${zones}`]),
+    ...(zoneLatency === undefined ? [] : ['--zone-latency', `${zoneLatency}ms`]),
+  ];
 }
 
 /**

@@ -3,10 +3,11 @@ import type { ClusterConfig } from '../../index.ts';
 import { clusterSettings, replicationText } from '../../terminal/options.ts';
 import { formatCount, plural } from '../../terminal/output.ts';
 import { zonesText } from '../../terminal/zones.ts';
-import { clusterPartsOf, settingText } from '../comparison/compared-settings.ts';
-import { arrivalsOf, type BenchPlan, quorumsOf } from '../plan.ts';
+import { settingText, varies } from '../comparison/compared-settings.ts';
+import { arrivalsOf, type BenchPlan, hasCapacity, quorumsOf } from '../plan.ts';
 import { describeSlo } from '../slo/objective.ts';
 import type { Side } from '../targets/target.ts';
+import { ALL_ZONES, usesAllZones } from '../targets/zone-clients.ts';
 import { operationKinds } from '../workload/settings.ts';
 import type { Condition } from './page.ts';
 
@@ -16,9 +17,21 @@ export function formatShare(share: number): string {
   return `${(100 * share).toLocaleString('en-US', { maximumSignificantDigits: share < 0.01 ? 2 : 3 })}%`;
 }
 
-/** Returns the share of each type of operation, in the order in which reports list them. */
-export function sharesOf({ module, workload }: BenchPlan): ReadonlyMap<string, number> {
-  const used = operationKinds.filter((kind) => workload.proportions[kind] > 0);
+/** Lists the different values that the sides have, as in `bucket or map`. */
+function anyOf(plan: BenchPlan, textOf: (side: BenchPlan) => string): string {
+  const texts = (plan.compared.length > 0 ? plan.sides : [plan]).map(textOf);
+  return new Intl.ListFormat('en', { type: 'disjunction' }).format(new Set(texts));
+}
+
+/**
+ * Returns the share of each type of operation, in the order in which reports list them. A type that
+ * only other sides run has a share of 0.
+ */
+export function sharesOf(plan: BenchPlan): ReadonlyMap<string, number> {
+  const { module, workload, sides } = plan;
+  const used = operationKinds.filter((kind) =>
+    [plan, ...sides].some((side) => side.workload.proportions[kind] > 0),
+  );
   return module?.shares ?? new Map(used.map((kind) => [kind, workload.proportions[kind]]));
 }
 
@@ -29,22 +42,32 @@ export function operationLabel({ module }: BenchPlan, kind: string): string {
 
 /** Returns a one-line description of the workload's operation mix and key distribution. */
 export function describeWorkload(plan: BenchPlan, origin = ''): string {
-  const mix = [...sharesOf(plan)].map(([kind, share]) => `${kind} ${formatShare(share)}`);
+  return anyOf(plan, (side) => describeMix(side, side.source === plan.source ? origin : ''));
+}
+
+function describeMix(plan: BenchPlan, origin: string): string {
+  const mix = [...sharesOf(plan)]
+    .filter(([, share]) => share > 0)
+    .map(([kind, share]) => `${kind} ${formatShare(share)}`);
   const keys =
     plan.module === null ? `, ${plan.workload.requestDistribution} key distribution` : '';
   return `${plan.name}${origin}: ${mix.join(', ')}${keys}`;
 }
 
-export function describeRecords({ workload, api, module }: BenchPlan): string {
-  const count = formatCount(workload.insertCount);
-  if (module !== null) return `${count}, passed to the module's setup`;
+export function describeRecords(plan: BenchPlan): string {
+  const count = anyOf(plan, ({ workload }) => formatCount(workload.insertCount));
+  if (plan.module !== null) return `${count}, passed to the module's setup`;
+  return `${count} in a ${anyOf(plan, ({ api }) => api)}, each with ${anyOf(plan, describeFields)}`;
+}
+
+function describeFields({ workload }: BenchPlan): string {
   const { proportions, fieldCount, fieldLengthMax, fieldLengthDistribution } = workload;
   const size = `${plural(fieldCount, 'field')} of ${fieldLengthDistribution === 'constant' ? '' : 'up to '}${fieldLengthMax} bytes`;
   const update = workload.writesOneField
     ? 'reads the record and changes one field'
     : 'writes the whole record';
   const hasUpdates = proportions.UPDATE + proportions['READ-MODIFY-WRITE'] > 0;
-  return `${count} in a ${api}, each with ${size}${hasUpdates ? `; an update ${update}` : ''}`;
+  return `${size}${hasUpdates ? `; an update ${update}` : ''}`;
 }
 
 /** Returns a description of the run's length, such as `10 s, after a warm-up of 5 s`. */
@@ -65,22 +88,44 @@ export function describeLength(plan: BenchPlan): string {
 }
 
 export function describeClients(plan: BenchPlan): string {
-  const { clients, clientsPerNode, targetPerSecond: rate } = plan;
-  const arrivals = plan.arrivals === 'poisson' ? 'random (Poisson)' : 'evenly spaced';
-  const openLoop = `open loop${rate === null ? '' : ` at ${formatCount(rate)} ops/s`} with ${arrivals} arrivals`;
+  const rate = plan.targetPerSecond && anyOf(plan, (side) => formatCount(side.targetPerSecond!));
+  const arrivals = anyOf(plan, (side) =>
+    side.arrivals === 'poisson' ? 'random (Poisson)' : 'evenly spaced',
+  );
+  const openLoop = `open loop${rate === null ? '' : ` at ${rate} ops/s`} with ${arrivals} arrivals`;
   if (plan.objectives !== null) {
-    return plan.hasClientsFlag
-      ? `${openLoop}, at most ${plural(clients, 'operation')} in flight`
-      : openLoop;
+    if (!plan.hasClientsFlag && !varies(plan, 'clients')) return openLoop;
+    const limit = anyOf(plan, ({ hasClientsFlag, clients }) =>
+      hasClientsFlag ? `at most ${plural(clients, 'operation')}` : 'any number of operations',
+    );
+    return `${openLoop}, ${limit} in flight`;
   }
-  const count = clientsPerNode === null ? clients : `${clientsPerNode} for each node`;
+  const count = anyOf(plan, ({ clients, clientsPerNode }) =>
+    clientsPerNode === null ? `${clients}` : `${clientsPerNode} for each node`,
+  );
   return `${count}, ${rate === null ? 'closed loop' : openLoop}`;
 }
 
-export function describeCapacity({ nodeCapacity }: BenchPlan): string | null {
-  return nodeCapacity === null
-    ? null
-    : `${formatCount(nodeCapacity)} ops/s for each node (modeled)`;
+export function describeCapacity(plan: BenchPlan): string | null {
+  if (!hasCapacity(plan)) return null;
+  return `${formatCapacity(plan)} ops/s for each node (modeled)`;
+}
+
+export function formatCapacity(plan: BenchPlan): string {
+  return anyOf(plan, ({ nodeCapacity }) =>
+    nodeCapacity === null ? 'unlimited' : formatCount(nodeCapacity),
+  );
+}
+
+/** Describes the zones and the location of the clients, or returns `null` if there are neither. */
+export function describeZones(plan: BenchPlan, config: ClusterConfig): string | null {
+  const text = zonesText(config);
+  return usesAllZones(plan, config) ? `${text}, clients in every zone` : text;
+}
+
+/** Returns `strict` if `--strict` applies to all sides. Otherwise, their labels say which are strict. */
+export function describeQuorums(plan: BenchPlan, { replication }: ClusterConfig): string | null {
+  return replication.strict && !varies(plan, 'strict') ? 'strict' : null;
 }
 
 /** Returns text such as `5 nodes on 1 thread`. */
@@ -88,11 +133,11 @@ export function describeNodes({ nodes, threads }: ClusterConfig): string {
   return `${plural(nodes.length, 'node')} on ${threads === 0 ? 'the main thread' : plural(threads, 'thread')}`;
 }
 
-export function variesCluster({ compared }: BenchPlan): boolean {
-  return compared.some((setting) => clusterPartsOf(setting).length > 0);
+export function variesCluster(plan: BenchPlan): boolean {
+  return varies(plan, 'nodes', 'threads', 'durability', 'zones', 'zoneLatency', 'location', 'api');
 }
 
-/** Returns true if the sides differ in more than the N, R and W that their labels show. */
+/** Returns true if each side needs its own description, because its label does not say enough. */
 export function describesSides(plan: BenchPlan): boolean {
   return plan.others.length > 0 || variesCluster(plan);
 }
@@ -112,10 +157,10 @@ export function conditionsOf(
   const cluster: Condition[] = [
     ...optional(
       'Replication',
-      sides.length > 1 ? null : replicationText(quorumsOf(plan, config.replication)),
+      varies(plan, 'replication') ? null : replicationText(quorumsOf(plan, config.replication)),
     ),
     ['Cluster', describeNodes(config)],
-    ...optional('Zones', zonesText(config)),
+    ...optional('Zones', describeZones(plan, config)),
     ['Durability', config.durability],
   ];
   return [
@@ -125,6 +170,7 @@ export function conditionsOf(
     ['Clients', describeClients(plan)],
     ...optional('Capacity', describeCapacity(plan)),
     ...optional('Timeline', describeTimeline(plan)),
+    ...optional('Quorums', describeQuorums(plan, config)),
     ...own,
     ...(describesSides(plan) ? sides.map(sideCondition) : cluster),
   ];
@@ -164,6 +210,8 @@ export function settingsOf(plan: BenchPlan, config: ClusterConfig): Record<strin
   return {
     ...clusterSettings(config),
     ...(compared.some(({ replication }) => replication) && { replication: undefined }),
+    ...(usesAllZones(plan, config) && { location: ALL_ZONES }),
+    ...(config.replication.strict && { strict: true }),
     workload: plan.name,
     source: plan.source,
     clients: plan.clients,

@@ -1,8 +1,9 @@
 /** Warnings about a benchmark run whose figures could be misread. */
 import { formatCount, plural, round } from '../../terminal/output.ts';
-import type { BenchPlan } from '../plan.ts';
+import { type BenchPlan, hasCapacity } from '../plan.ts';
 import type { PhaseReport } from '../run/measurement.ts';
-import type { Side } from '../targets/target.ts';
+import type { Side, Target } from '../targets/target.ts';
+import { hasSeveralZones, NO_LOCATION } from '../targets/zone-clients.ts';
 
 export interface Notice {
   readonly code:
@@ -13,6 +14,7 @@ export interface Notice {
     | 'no-capacity'
     | 'no-work'
     | 'not-found'
+    | 'no-location'
     | 'update-reads'
     | 'map-quorums';
   readonly message: string;
@@ -77,27 +79,42 @@ export function isSaturated(
   return opsPerSecond < SUSTAINED_SHARE_MIN * targetPerSecond * (1 - errors / operations);
 }
 
-export function workloadNoticesOf({ workload, module, compared }: BenchPlan): Notice[] {
+export function workloadNoticesOf({ sides, module, compared }: BenchPlan): Notice[] {
   if (module !== null && compared.some(({ replication }) => replication)) {
     const message =
       "R and W affect only the module's buckets. Maps, transactions and jobs always use a majority of N.";
     return [{ code: 'map-quorums', message }];
   }
-  if (!workload.writesOneField || workload.proportions.UPDATE === 0) return [];
+  if (!sides.some(({ workload }) => workload.writesOneField && workload.proportions.UPDATE > 0))
+    return [];
   const message =
     'A record is stored as one value. With writeallfields=false, each update therefore reads it first, and its latency includes that read.';
   return [{ code: 'update-reads', message }];
 }
 
+/** Returns a notice if a cluster has zones, but its clients are in none of them. */
+export function locationNoticesOf({ module }: BenchPlan, sides: readonly Target[]): Notice[] {
+  const isUnplaced = ({ plan, ringlet }: Target) =>
+    plan?.location === NO_LOCATION && hasSeveralZones(ringlet!.config);
+  if (!sides.some(isUnplaced)) return [];
+  const advice =
+    module === null
+      ? 'Use --location all for clients in every zone.'
+      : "Pass a zone to --location, or give the module's maps and buckets a `location`.";
+  const message = `Clients without a location send each request directly to a zone that has its key, so they see lower latencies and fewer stale reads than clients in the zones would. ${advice}`;
+  return [{ code: 'no-location', message }];
+}
+
 /** Returns the notices for results that reflect this machine's limits instead of the nodes' capacity. */
 export function capacityNoticesOf(
   plan: BenchPlan,
-  sides: readonly Side[],
+  sides: readonly Target[],
   runs: readonly (Throughput & Pick<PhaseReport, 'nodeLoad'> & Pick<Side, 'label'>)[],
 ): Notice[] {
-  if (plan.nodeCapacity !== null) {
+  if (hasCapacity(plan)) {
+    const planOf = (label: string) => sides.find((side) => side.label === label)?.plan ?? plan;
     return runs
-      .filter((run) => run.nodeLoad?.isMachineBound && isSaturated(plan, run))
+      .filter((run) => run.nodeLoad?.isMachineBound && isSaturated(planOf(run.label), run))
       .map(({ label }) => ({
         code: 'machine-bound',
         message: `${label}: this machine was the bottleneck instead of the modeled capacity, so separate machines would do better. Lower --node-capacity.`,

@@ -1,30 +1,26 @@
 /** The tables that every mode reports: cache hits, stale reads and siblings, and the load of the nodes. */
 import { formatCount, formatMs } from '../../terminal/output.ts';
-import type { BenchPlan } from '../plan.ts';
+import { type BenchPlan, hasCapacity } from '../plan.ts';
 import type { NodeLoadReport } from '../probes/node-load.ts';
 import type { SideRun } from '../results.ts';
 import type { Observations } from '../run/measurement.ts';
-import { formatShare } from './descriptions.ts';
+import { formatCapacity, formatShare } from './descriptions.ts';
 import type { ReportTable, TableSection } from './page.ts';
 
 const UNKNOWN = '–';
 
 export function observationsOf(plan: BenchPlan, runs: readonly SideRun[]): TableSection[] {
   if (runs.length === 0) return [];
-  return [
-    readSection(plan, runs),
-    ...(plan.nodeCapacity === null ? [] : [loadSection(plan, runs)]),
-  ];
+  return [readSection(plan, runs), ...(hasCapacity(plan) ? [loadSection(plan, runs)] : [])];
 }
 
 export function formatStaleShare({ consistency }: Observations): string {
   return consistency === null ? UNKNOWN : formatShare(consistency.staleShare);
 }
 
-function readSection(
-  { hasCache, module, isVersioned }: BenchPlan,
-  runs: readonly SideRun[],
-): TableSection {
+function readSection({ module, sides }: BenchPlan, runs: readonly SideRun[]): TableSection {
+  const hasCache = sides.some((side) => side.hasCache);
+  const isVersioned = sides.some((side) => side.isVersioned);
   const title = 'Cache and consistency';
   if (runs.every(({ cache, consistency }) => cache === null && consistency === null)) {
     return {
@@ -66,18 +62,15 @@ function readSection(
   return { title, tables: [[head, ...rows]], notes };
 }
 
-function loadSection(
-  { nodeCapacity, api, module }: BenchPlan,
-  runs: readonly SideRun[],
-): TableSection {
+function loadSection(plan: BenchPlan, runs: readonly SideRun[]): TableSection {
   return {
     title: 'Load of each node',
     tables: [nodeLoadTable(runs)],
     notes: [
-      `The capacity is modeled: each node may read or write ${formatCount(nodeCapacity!)} replicas per second, and the percentages are shares of that.`,
+      `The capacity is modeled: each node may read or write ${formatCapacity(plan)} replicas per second, and the percentages are shares of that.`,
       'Near 100%, latency is mostly the time in the queues of the nodes.',
       'A write also waits for a saturated replica that W does not need, so that no backlog grows without limit.',
-      ...(api === 'map' || module !== null
+      ...(plan.sides.some(({ api }) => api === 'map') || plan.module !== null
         ? [
             'The sequencer of maps has no modeled limit, and combines concurrent writes of a hot key.',
           ]
@@ -94,7 +87,8 @@ export function nodeLoadTable(runs: readonly SideRun[]): ReportTable {
   const cellOf = ({ nodes }: NodeLoadReport, id: string): string => {
     const node = nodes.find((one) => one.id === id);
     if (node === undefined) return UNKNOWN;
-    return `${formatCount(node.opsPerSecond)} (${Math.round(100 * node.utilization!)}%)`;
+    if (node.utilization === null) return formatCount(node.opsPerSecond);
+    return `${formatCount(node.opsPerSecond)} (${Math.round(100 * node.utilization)}%)`;
   };
   return [
     ['node load (ops/s)', ...columns.map(({ label }) => label)],

@@ -18,7 +18,7 @@ import { invalidityOf, validityNoticesOf } from '../validity.ts';
 import { reproducingCommand } from './command.ts';
 import { conditionsOf, settingsOf } from './descriptions.ts';
 import { writeReportFile } from './file.ts';
-import { capacityNoticesOf, workloadNoticesOf } from './notices.ts';
+import { capacityNoticesOf, locationNoticesOf, workloadNoticesOf } from './notices.ts';
 import { observationsOf } from './observations.ts';
 import { drawPage, drawTables, type TableSection } from './page.ts';
 import { printSection } from './summary.ts';
@@ -47,6 +47,7 @@ export async function publish(
     ...sessions.flatMap(validityNoticesOf),
     ...results.notices,
     ...workloadNoticesOf(plan),
+    ...locationNoticesOf(plan, sides),
     ...capacityNoticesOf(plan, sides, runs),
   ];
   const isComplete = failureOf(sessions) === null && !signal.aborted;

@@ -3,15 +3,17 @@ import type { ClusterConfig } from '../../index.ts';
 import { summaryHead, summaryRow } from '../../terminal/latencies.ts';
 import { clusterLine } from '../../terminal/options.ts';
 import { formatCount, formatTable, type Output, plural } from '../../terminal/output.ts';
-import { zonesText } from '../../terminal/zones.ts';
-import { type BenchPlan, quorumsOf } from '../plan.ts';
+import { varies } from '../comparison/compared-settings.ts';
+import { type BenchPlan, hasCapacity, quorumsOf } from '../plan.ts';
 import { summariesOf } from '../results.ts';
 import type { PhaseReport } from '../run/measurement.ts';
 import type { Side } from '../targets/target.ts';
+import { usesAllZones } from '../targets/zone-clients.ts';
 import {
   describeCapacity,
   describeClients,
   describeLength,
+  describeQuorums,
   describeRecords,
   describesSides,
   describeTimeline,
@@ -34,15 +36,18 @@ export function announce(
 ): void {
   const origin = plan.source === null ? '' : ` (${plan.source})`;
   const cluster = variesCluster(plan)
-    ? ['one per setting', zonesText(config) ?? [], `seed ${config.seed}`].flat().join(', ')
-    : clusterLine(config, sides.length > 1 ? null : quorumsOf(plan, config.replication));
+    ? `one per setting, seed ${config.seed}`
+    : clusterLine(config, varies(plan, 'replication') ? null : quorumsOf(plan, config.replication));
   output.say(`workload  ${describeWorkload(plan, origin)}`);
   output.say(`records   ${describeRecords(plan)}`);
   output.say(`cluster   ${cluster}`);
-  if (plan.nodeCapacity !== null) output.say(`capacity  ${describeCapacity(plan)}`);
+  const quorums = describeQuorums(plan, config);
+  if (quorums !== null) output.say(`quorums   ${quorums}`);
+  if (hasCapacity(plan)) output.say(`capacity  ${describeCapacity(plan)}`);
   if (!plan.isLoadOnly) output.say(`run       ${describeLength(plan)}`);
   if (plan.events !== null) output.say(`timeline  ${describeTimeline(plan)}`);
-  output.say(`clients   ${describeClients(plan)}`);
+  const place = usesAllZones(plan, config) && !variesCluster(plan) ? ', in every zone' : '';
+  output.say(`clients   ${describeClients(plan)}${place}`);
   output.say();
   if (!describesSides(plan)) return;
   for (const { label, durability, replicas, method } of sides) {

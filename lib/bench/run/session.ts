@@ -28,7 +28,7 @@ export function createSessions(
   signal: AbortSignal,
 ): Session[] {
   const stopped = AbortSignal.any([signal, ...targets.flatMap(({ failed }) => failed ?? [])]);
-  return targets.map((target) => new Session(plan, target, seed, stopped));
+  return targets.map((target) => new Session(target.plan ?? plan, target, seed, stopped));
 }
 
 /** Returns a sentence that says which target stopped or did not load its records, or `null`. */

@@ -52,7 +52,8 @@ export class YcsbTasks {
   }
 
   private async perform(operation: Operation): Promise<TaskResult | undefined> {
-    const { store, tracker } = this;
+    const { tracker } = this;
+    const store = this.store.nextClient?.() ?? this.store;
     const { kind, key, value, change } = operation;
     if (change !== undefined) {
       const current = await store.read(key);

@@ -6,23 +6,25 @@
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { quote } from '../../core/errors.ts';
-import type { Cluster, Durability } from '../../index.ts';
+import type { Cluster, ClusterOptions, Durability } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { clusterOptionsOf, replicationText } from '../../terminal/options.ts';
 import { plural } from '../../terminal/output.ts';
 import { type Terminal, withCluster } from '../../terminal/with-cluster.ts';
-import { zonesText } from '../../terminal/zones.ts';
 import type { BenchArguments } from '../arguments.ts';
 import {
   type ComparedSetting,
-  clusterPartsOf,
+  DEFAULT_SETTING,
+  namedPartsOf,
   settingText,
+  sideArguments,
 } from '../comparison/compared-settings.ts';
 import { type BenchPlan, quorumsOf } from '../plan.ts';
 import { uncachedOptions } from '../probes/read-cache.ts';
-import { describeNodes } from '../report/descriptions.ts';
+import { describeNodes, describeZones } from '../report/descriptions.ts';
 import { storeOf } from './store.ts';
 import type { Target } from './target.ts';
+import { ALL_ZONES, NO_LOCATION } from './zone-clients.ts';
 
 const durabilityTexts: Readonly<Record<Durability, string>> = {
   full: 'fsync before each acknowledgment (full)',
@@ -40,9 +42,10 @@ export function ringletTarget(
   label = 'Ringlet',
   setting: ComparedSetting = {},
 ): Target {
-  const { replication } = setting;
+  const { strict } = cluster.config.replication;
+  const replication = setting.replication && { ...setting.replication, strict };
   const { nodes, threads, durability } = cluster.config;
-  const zones = zonesText(cluster.config);
+  const zones = describeZones(plan, cluster.config);
   const { n, r, w, local } = quorumsOf(plan, replication ?? cluster.config.replication);
   const quorums = { n, r, w, ...(local && { local }) };
   return {
@@ -73,75 +76,59 @@ function clusterSettingOf(setting: ComparedSetting, plan: BenchPlan): ComparedSe
   return plan.api === 'map' || plan.module !== null || plan.events !== null ? setting : rest;
 }
 
-/** @throws {InputError} if the settings of `--compare` contradict the other options */
-export function checkSettings(plan: BenchPlan, given: BenchArguments): void {
-  const { compare = [], data } = given;
-  for (const { replication } of compare) {
-    if (replication === undefined) continue;
-    if (given.replication !== undefined) {
-      throw new InputError(
-        '--replication cannot be used with a --compare setting that has its own N, R and W. Remove one of them.',
-      );
-    }
-    const { n, r, w } = replication;
-    const used = quorumsOf(plan, replication);
-    if (r !== used.r || w !== used.w || replication.local !== used.local) {
-      throw new InputError(
-        `A map always reads and writes a majority of its replicas, so it cannot use ${settingText({ replication })}. Compare ${n},${used.r},${used.w} instead, or use --api bucket.`,
-      );
-    }
-  }
-  const hasOwnClusters = compare.some((one) => settingText(clusterSettingOf(one, plan)) !== '');
-  if (hasOwnClusters && data !== undefined && existsSync(join(data, 'cluster.json'))) {
-    throw new InputError(
-      `These settings need separate clusters, but ${quote(data)} is the data directory of one cluster. Pass a new directory to --data.`,
-    );
-  }
+/** Returns the options with which to open the cluster of a side. */
+function optionsOf(given: BenchArguments, { hasCache, location }: BenchPlan): ClusterOptions {
+  const isPlaced = location !== ALL_ZONES && location !== NO_LOCATION;
+  return {
+    ...clusterOptionsOf({ ...given, location: isPlaced ? location : undefined }),
+    ...(given.strict && { replication: { ...given.replication, strict: true } }),
+    ...(!hasCache && uncachedOptions),
+  };
 }
 
 /**
  * Opens the clusters for the settings of `--compare`, or the one cluster that the options describe,
  * runs `work` with one target for each setting, and closes the clusters.
  */
-export function withRingletTargets<T>(
+export async function withRingletTargets<T>(
   plan: BenchPlan,
   given: BenchArguments,
   terminal: Terminal,
   work: (targets: readonly Target[]) => Promise<T>,
 ): Promise<T> {
   const settings = given.compare ?? [{}];
+  const owns = settings.map((setting, index) => clusterSettingOf(setting, plan.sides[index]!));
+  const isShared = owns.every((own) => settingText(own) === DEFAULT_SETTING);
+  if (!isShared && given.data !== undefined && existsSync(join(given.data, 'cluster.json'))) {
+    throw new InputError(
+      `These settings need separate clusters, but ${quote(given.data)} is the data directory of one cluster. Pass a new directory to --data.`,
+    );
+  }
   const clusters = new Map<string, Cluster>();
   const targets: Target[] = [];
   const openRest = async (): Promise<T> => {
     const [first] = clusters.values();
     const setting = settings[targets.length];
     if (setting === undefined) return work(targets);
-    const own = clusterSettingOf(setting, plan);
+    const [own, side] = [owns[targets.length]!, plan.sides[targets.length]!];
     const key = settingText(own);
     const cluster = clusters.get(key);
     if (cluster !== undefined) {
-      targets.push(await targetOf(setting, cluster, plan, given));
+      targets.push(await targetOf(setting, cluster, side, given));
       return openRest();
     }
-    const options = clusterOptionsOf({
-      ...given,
-      ...own,
+    const flags = {
+      ...sideArguments(given, own),
       ...(first !== undefined && { seed: first.config.seed }),
-      ...(given.data !== undefined && { data: dataDirOf(given.data, key) }),
+      ...(given.data !== undefined &&
+        !isShared && { data: resolve(given.data, key.replace(/\W/g, '-')) }),
+    };
+    if (!given.load) checkStoredCluster(flags.data!);
+    const { memoryBudget = terminal.memoryBudget } = flags;
+    return withCluster(optionsOf(flags, side), { ...terminal, memoryBudget }, (opened) => {
+      clusters.set(key, opened);
+      return openRest();
     });
-    if (!given.load) checkStoredCluster(dataDirOf(given.data!, key));
-    return withCluster(
-      { ...options, ...(!plan.hasCache && uncachedOptions) },
-      terminal,
-      (opened) => {
-        clusters.set(key, opened);
-        return openRest();
-      },
-    );
-  };
-  const dataDirOf = (data: string, key: string) => {
-    const isShared = settings.every((one) => settingText(clusterSettingOf(one, plan)) === '');
-    return isShared ? data : resolve(data, key.replace(/\W/g, '-') || 'default');
   };
   return openRest();
 }
@@ -170,7 +157,8 @@ async function targetOf(
   const label = [
     ...(given.against === undefined ? [] : ['Ringlet']),
     ...(replication === undefined ? [] : [replicationText(replication)]),
-    ...clusterPartsOf(setting),
+    ...namedPartsOf(setting),
+    ...(given.compare && settingText(setting) === DEFAULT_SETTING ? [DEFAULT_SETTING] : []),
   ].join(' ');
   const target = ringletTarget(
     cluster,
@@ -184,5 +172,5 @@ async function targetOf(
       `--no-load needs records in the ${plan.api} ${quote(collectionName(plan, setting))}, but it is empty. Run the same benchmark once without --no-load.`,
     );
   }
-  return { ...target, isLoaded: !given.load };
+  return { ...target, plan, isLoaded: !given.load };
 }

@@ -8,6 +8,7 @@
 import { bytes, type Cluster, type ClusterMap, type Replication } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import type { WorkloadStore } from '../workload/store.ts';
+import { usesAllZones, zoneClients } from './zone-clients.ts';
 
 /**
  * A store that a workload runs on. A failed operation rejects with a RingletError or a
@@ -23,6 +24,8 @@ export interface BenchStore {
   readModifyWrite(key: string, value: Uint8Array): Promise<boolean>;
   /** Resolves to the number of records that were read. */
   scan(startKey: string, limit: number): Promise<number>;
+  /** Returns the store through which the next operation runs, if the clients are in several zones. */
+  nextClient?(): BenchStore | undefined;
 }
 
 /** A failed operation of a store other than Ringlet. The results count failures by `code`. */
@@ -90,6 +93,7 @@ export function mapStore(map: ClusterMap<Uint8Array>): BenchStore {
 interface CollectionChoice {
   readonly api: 'bucket' | 'map';
   readonly isVersioned: boolean;
+  readonly location: string;
   readonly workload: { readonly table: string };
 }
 
@@ -105,10 +109,23 @@ export function storeOf(
   name: string = plan.workload.table,
   replication?: Partial<Replication>,
 ): BenchStore {
+  const openAt = (location: string | null) => storeAt(location, cluster, plan, name, replication);
+  const store = openAt(cluster.config.location);
+  if (!usesAllZones(plan, cluster.config)) return store;
+  return { ...store, nextClient: zoneClients(cluster, openAt) };
+}
+
+function storeAt(
+  location: string | null,
+  cluster: Cluster,
+  plan: CollectionChoice,
+  name: string,
+  replication: Partial<Replication> | undefined,
+): BenchStore {
   if (plan.api === 'bucket') {
     // A resolved setting omits `local` if it is false, and the bucket would then inherit the cluster's.
     const quorums = replication && { replication: { local: false, ...replication } };
-    const options = { lastWriterWins: !plan.isVersioned, ...quorums };
+    const options = { lastWriterWins: !plan.isVersioned, location, ...quorums };
     return bucketStore(cluster.bucket<Uint8Array>(name, options), plan.isVersioned);
   }
   const own = cluster.config.replication;
@@ -118,7 +135,7 @@ export function storeOf(
       "A map cannot have its own N, R and W, because it uses the cluster's N and majority quorums. Use --api bucket to compare replication settings.",
     );
   }
-  return mapStore(cluster.map<Uint8Array>(name, { codec: bytes }));
+  return mapStore(cluster.map<Uint8Array>(name, { codec: bytes, location }));
 }
 
 async function countOf(entries: AsyncIterable<unknown>): Promise<number> {

@@ -1,5 +1,6 @@
 /** One side of a benchmark comparison: a Ringlet setting, or another store. */
 import type { Cluster, Durability, Replication } from '../../index.ts';
+import type { BenchPlan } from '../plan.ts';
 import type { BenchStore } from './store.ts';
 
 /** The description of one side of a comparison, as it appears in the results. */
@@ -26,6 +27,8 @@ export interface Side {
 
 export interface Target extends Side {
   readonly store: BenchStore;
+  /** The plan of this side, if it has its own. */
+  readonly plan?: BenchPlan;
   /** The open cluster of a Ringlet side. */
   readonly ringlet?: Cluster;
   /** True if the store already has the records, so that the load phase is skipped. */

@@ -8,11 +8,12 @@ import { ExitStatus, errorLine } from '../../terminal/exit.ts';
 import type { Output } from '../../terminal/output.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
 import type { BenchArguments } from '../arguments.ts';
+import { checkSides } from '../comparison/side-checks.ts';
 import type { BenchPlan } from '../plan.ts';
 import type { TargetAddress } from './addresses.ts';
 import { openDynamoDb } from './dynamodb.ts';
 import { openRedis } from './redis.ts';
-import { checkSettings, withRingletTargets } from './ringlet.ts';
+import { withRingletTargets } from './ringlet.ts';
 import { openSqlite } from './sqlite.ts';
 import type { Target } from './target.ts';
 
@@ -27,7 +28,7 @@ export async function withTargets(
   work: (targets: readonly Target[]) => Promise<ExitStatus>,
 ): Promise<ExitStatus> {
   const { output, signal } = terminal;
-  checkSettings(plan, given);
+  checkSides(plan, given);
   const opened = new Map<TargetAddress, Target>();
   let status: ExitStatus;
   let isClean: boolean;

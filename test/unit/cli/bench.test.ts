@@ -1,7 +1,6 @@
 /** `ringlet bench`, on a store in memory. */
 
 import test from 'ava';
-import { parseComparison, settingText } from '../../../lib/bench/comparison/compared-settings.ts';
 import { compare, describeDifference } from '../../../lib/bench/comparison/figures.ts';
 import { bucketStore } from '../../../lib/bench/targets/store.ts';
 import { SiblingStore } from '../../helpers/cluster/sibling-store.ts';
@@ -30,30 +29,6 @@ test('bench: every YCSB operation type is executed, and reads of missing keys ar
   const empty = new SiblingStore<Uint8Array>({ resolve: (siblings) => siblings[0]! });
   const reads = { property: ['updateproportion=0', 'operationcount=1000'] };
   t.is((await runOf(reads, bucketStore(empty))).notFound, 1000);
-});
-
-test('bench: the settings to compare are parsed with any common separator, and invalid ones are rejected', (t) => {
-  const forms = [
-    '3,1,1 13,2,2',
-    ' 3/1/1  13/2/2 ',
-    '3,1,1;13,2,2',
-    '3, 1, 1; 13, 2, 2',
-    '3,1,1, 13,2,2,',
-  ];
-  for (const form of forms) {
-    t.deepEqual(parseComparison(form).map(settingText), ['3,1,1', '13,2,2'], form);
-  }
-  t.deepEqual(
-    parseComparison('nodes=3 durability=normal,3,1,1 3,1,1,threads=2,nodes=9').map(settingText),
-    ['nodes=3', '3,1,1,durability=normal', '3,1,1,nodes=9,threads=2'],
-  );
-  for (const form of ['nodes=0', 'node=3', 'nodes=3,nodes=9', 'durability=x', 'nodes=3 nodes=3']) {
-    t.throws(() => parseComparison(form), undefined, form);
-  }
-  t.is(parseComparison('3,2,2', parseComparison('3,1,1')).length, 2);
-  for (const form of ['3,1,1 3,2', '3,1,1,3,2', '3,1,1 to 3,2,2', '1,2,1', '1,1,2']) {
-    t.throws(() => parseComparison(form), undefined, form);
-  }
 });
 
 test('bench: a comparison reports a difference only if most rounds agree', (t) => {
