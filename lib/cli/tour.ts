@@ -225,8 +225,7 @@ function report(results: readonly PhaseResult[], outcome: Outcome, output: Outpu
       title,
       formatCount(total.operations),
       formatCount(total.opsPerSecond),
-      `${formatMs(total.p50)} ms`,
-      `${formatMs(total.p99)} ms`,
+      ...[total.p50, total.p99].map((ms) => (ms === 0 ? '-' : `${formatMs(ms)} ms`)),
       formatCount(total.errors),
     ]),
   ];

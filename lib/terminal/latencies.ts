@@ -7,10 +7,11 @@ import { isRingletError } from '../core/errors.ts';
 import { formatCount, formatMs, round } from './output.ts';
 
 /**
- * The statistics of one operation type, or of all operations. Latencies are in milliseconds and
- * include failed operations.
+ * The statistics of one operation type, or of all operations. The throughput and the latencies cover
+ * only successful operations. Latencies are in milliseconds, and are 0 if no operation succeeded.
  */
 export interface OperationSummary {
+  /** The number of completed operations, including those that failed. */
   readonly operations: number;
   readonly errors: number;
   readonly opsPerSecond: number;
@@ -21,9 +22,20 @@ export interface OperationSummary {
   readonly max: number;
 }
 
+/** The outcomes of one operation type. */
+class Outcomes {
+  readonly successes = new LatencyRecorder();
+  errors = 0;
+
+  add(other: Outcomes): void {
+    this.successes.add(other.successes);
+    this.errors += other.errors;
+  }
+}
+
 /** The operation counts, error counts and latencies of one workload phase. */
 export class Latencies {
-  private readonly kinds = new Map<string, LatencyRecorder>();
+  private readonly kinds = new Map<string, Outcomes>();
   private readonly codes = new Map<string, number>();
 
   /**
@@ -42,24 +54,28 @@ export class Latencies {
    * @param code The error code with which the operation failed, or `null` if it succeeded.
    */
   recordOutcome(kind: string, latencyMs: number, code: string | null): void {
-    if (code !== null) this.codes.set(code, (this.codes.get(code) ?? 0) + 1);
-    this.recorderOf(kind).record(latencyMs, code !== null);
+    const outcomes = this.outcomesOf(kind);
+    if (code === null) outcomes.successes.record(latencyMs, false);
+    else {
+      outcomes.errors += 1;
+      this.codes.set(code, (this.codes.get(code) ?? 0) + 1);
+    }
   }
 
   /** Adds the operations of another phase. */
   merge(other: Latencies): void {
-    for (const [kind, recorder] of other.kinds) this.recorderOf(kind).add(recorder);
+    for (const [kind, outcomes] of other.kinds) this.outcomesOf(kind).add(outcomes);
     for (const [code, count] of other.codes)
       this.codes.set(code, (this.codes.get(code) ?? 0) + count);
   }
 
-  private recorderOf(kind: string): LatencyRecorder {
-    let recorder = this.kinds.get(kind);
-    if (recorder === undefined) {
-      recorder = new LatencyRecorder();
-      this.kinds.set(kind, recorder);
+  private outcomesOf(kind: string): Outcomes {
+    let outcomes = this.kinds.get(kind);
+    if (outcomes === undefined) {
+      outcomes = new Outcomes();
+      this.kinds.set(kind, outcomes);
     }
-    return recorder;
+    return outcomes;
   }
 
   /** Returns the number of errors for each error code. */
@@ -72,8 +88,8 @@ export class Latencies {
    * @param seconds The duration of the phase.
    */
   total(seconds: number): OperationSummary {
-    const all = new LatencyRecorder();
-    for (const recorder of this.kinds.values()) all.add(recorder);
+    const all = new Outcomes();
+    for (const outcomes of this.kinds.values()) all.add(outcomes);
     return summarize(all, seconds);
   }
 
@@ -83,7 +99,7 @@ export class Latencies {
    */
   byKind(seconds: number): Record<string, OperationSummary> {
     return Object.fromEntries(
-      [...this.kinds].map(([kind, recorder]) => [kind, summarize(recorder, seconds)]),
+      [...this.kinds].map(([kind, outcomes]) => [kind, summarize(outcomes, seconds)]),
     );
   }
 }
@@ -99,12 +115,12 @@ export function addCounts(
   return total;
 }
 
-function summarize(recorder: LatencyRecorder, seconds: number): OperationSummary {
-  const { count, failedCount, meanMs, p50Ms, p99Ms, p999Ms, maxMs } = recorder.summary();
+function summarize({ successes, errors }: Outcomes, seconds: number): OperationSummary {
+  const { count, meanMs, p50Ms, p99Ms, p999Ms, maxMs } = successes.summary();
   return {
-    operations: count,
-    errors: failedCount,
-    opsPerSecond: seconds > 0 ? round((count - failedCount) / seconds, 1) : 0,
+    operations: count + errors,
+    errors,
+    opsPerSecond: seconds > 0 ? round(count / seconds, 1) : 0,
     mean: round(meanMs, 3),
     p50: round(p50Ms, 3),
     p99: round(p99Ms, 3),
@@ -121,15 +137,17 @@ export function summaryHead(label: string): string[] {
   return [label, 'operations', 'ops/s', 'p50 ms', 'p99 ms', 'p99.9 ms', 'max ms', 'errors'];
 }
 
+/** Formats a latency of an {@link OperationSummary}, or returns `-` if no operation succeeded. */
+export function formatLatency(latencyMs: number): string {
+  return latencyMs === 0 ? '-' : formatMs(latencyMs);
+}
+
 export function summaryRow(label: string, summary: OperationSummary): string[] {
   return [
     label,
     formatCount(summary.operations),
     formatCount(summary.opsPerSecond),
-    formatMs(summary.p50),
-    formatMs(summary.p99),
-    formatMs(summary.p999),
-    formatMs(summary.max),
+    ...[summary.p50, summary.p99, summary.p999, summary.max].map(formatLatency),
     formatCount(summary.errors),
   ];
 }

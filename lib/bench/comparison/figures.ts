@@ -117,10 +117,10 @@ function summarize(
   measure: Measure,
 ): OperationFigures {
   const { operations, errors } = run;
-  const spread = (name: Measure | Percentile) => spreadOf(rounds.map((round) => round[name]));
+  const successful = rounds.filter((round) => round.operations > round.errors);
   const latency = (name: Percentile): Spread | null => {
-    if (operations < percentiles[name].operationsMin) return null;
-    const [median, { q1, q3 }] = [run[name], spread(name)];
+    if (operations - errors < percentiles[name].operationsMin) return null;
+    const [median, { q1, q3 }] = [run[name], spreadOf(successful.map((round) => round[name]))];
     return { median, q1: Math.min(q1, median), q3: Math.max(q3, median) };
   };
   const isComparable = first !== undefined && rounds.length >= ROUND_COUNT_MIN;
@@ -128,7 +128,7 @@ function summarize(
   return {
     operations,
     errors,
-    opsPerSecond: spread('opsPerSecond'),
+    opsPerSecond: spreadOf(rounds.map((round) => round.opsPerSecond)),
     p50: latency('p50'),
     p99: latency('p99'),
     p999: latency('p999'),
@@ -168,8 +168,13 @@ export function compare(
   // operation type did not occur in some rounds.
   if (values!.length !== others!.length) return null;
   const ratio = overallRatio ?? spreadOf(values!).median / spreadOf(others!).median;
-  if (!Number.isFinite(ratio)) return null;
-  const agreeing = values!.filter((value, round) => (value - others![round]!) * (ratio - 1) > 0);
+  // A latency of 0 means that no operation succeeded, which must not count as being faster.
+  const isMeasured = (value: number): boolean => measure !== 'p50' || value > 0;
+  if (!Number.isFinite(ratio) || !isMeasured(ratio)) return null;
+  const agreeing = values!.filter(
+    (value, round) =>
+      [value, others![round]!].every(isMeasured) && (value - others![round]!) * (ratio - 1) > 0,
+  );
   const isAgreed = values!.length - agreeing.length <= DISAGREEING_FRACTION_MAX * values!.length;
   return { ratio, isClear: isAgreed && Math.abs(ratio - 1) >= DIFFERENCE_MIN };
 }

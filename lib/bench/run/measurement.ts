@@ -37,7 +37,7 @@ export interface PhaseReport extends OperationSummary, Observations {
   readonly notStarted: number;
   /**
    * The user and system CPU time of all threads of this process, including the load generator, in
-   * microseconds per completed operation. It is `null` if it was not measured.
+   * microseconds per successful operation. It is `null` if it was not measured.
    */
   readonly cpuMicrosPerOperation: number | null;
   readonly byOperation: Record<string, OperationSummary>;
@@ -116,13 +116,14 @@ export class Measurement {
     const { latencies, cpuMicros, cache } = this;
     const loadedSeconds = this.seconds - this.drainSeconds;
     const total = latencies.total(loadedSeconds);
-    const hasCpuTime = total.operations > 0 && cpuMicros > 0;
+    const succeeded = total.operations - total.errors;
+    const hasCpuTime = succeeded > 0 && cpuMicros > 0;
     return {
       seconds: round(this.seconds, 3),
       ...total,
       notFound: this.notFound,
       notStarted: this.notStarted,
-      cpuMicrosPerOperation: hasCpuTime ? round(cpuMicros / total.operations, 1) : null,
+      cpuMicrosPerOperation: hasCpuTime ? round(cpuMicros / succeeded, 1) : null,
       byOperation: latencies.byKind(loadedSeconds),
       errorsByCode: latencies.errorsByCode(),
       cache: cache.reads === 0 ? null : { ...cache, share: cache.hits / cache.reads },

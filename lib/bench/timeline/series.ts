@@ -2,24 +2,24 @@
  * Records the throughput, latency and errors of a run for each second. An operation counts in the
  * second in which it completes.
  *
- * Invariant: memory is bounded. Only the current second has a histogram, and adjacent points are
+ * Invariant: memory is bounded. At most two seconds have a histogram, and adjacent points are
  * merged when there are too many.
  */
-import { createHistogram } from 'node:perf_hooks';
+import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
 import { round } from '../../terminal/output.ts';
 
 /** The maximum number of points, which is one hour at full resolution. */
 const POINT_COUNT_MAX = 3600;
 
-/** No new point starts within this time of the run's planned end. */
+/** A shorter remainder at the end of a run joins the last second, because its rate is imprecise. */
 const END_MARGIN_SECONDS = 0.5;
 
 /** The Node.js histogram accepts only integers, so latencies are recorded in microseconds. */
 const UNITS_PER_MS = 1000;
 
 /**
- * The measurements of one interval. Latencies are in milliseconds, include failed operations, and
- * are `null` if no operation completed. A merged point has the highest latencies of its seconds.
+ * The measurements of one interval. Latencies are in milliseconds, exclude failed operations, and
+ * are `null` if no operation succeeded. A merged point has the highest latencies of its seconds.
  */
 export interface SeriesPoint {
   /** The start of the interval, in seconds after the warm-up. */
@@ -37,16 +37,26 @@ export interface SeriesPoint {
   readonly max: number | null;
 }
 
+/** The operations that have completed since `atSeconds`. */
+interface Interval {
+  readonly atSeconds: number;
+  readonly histogram: RecordableHistogram;
+  errors: number;
+  staleReads: number;
+}
+
+function intervalAt(atSeconds: number): Interval {
+  return { atSeconds, histogram: createHistogram(), errors: 0, staleReads: 0 };
+}
+
 export class Series {
   readonly points: SeriesPoint[] = [];
   private readonly durationSeconds: number;
   private readonly onSecond: (point: SeriesPoint) => void;
   private readonly pointCountMax: number;
-  private readonly histogram = createHistogram();
-  private errors = 0;
-  private staleReads = 0;
-  /** The start of the current second. */
-  private second = 0;
+  private current = intervalAt(0);
+  /** The previous second, for as long as the remainder of the run may still join it. */
+  private previous: Interval | null = null;
   /** The length of a complete point. It doubles whenever there are too many points. */
   private pointSeconds = 1;
 
@@ -63,44 +73,52 @@ export class Series {
 
   record(nowSeconds: number, latencyMs: number, hasFailed: boolean, isStale = false): void {
     this.advance(nowSeconds);
-    this.histogram.record(Math.max(1, Math.round(latencyMs * UNITS_PER_MS)));
-    if (hasFailed) this.errors += 1;
-    if (isStale) this.staleReads += 1;
+    const { current } = this;
+    if (hasFailed) current.errors += 1;
+    else current.histogram.record(Math.max(1, Math.round(latencyMs * UNITS_PER_MS)));
+    if (isStale) current.staleReads += 1;
   }
 
-  /**
-   * Ends the seconds that have passed. The last second of the run stays open a little longer, so that
-   * the operations that are still in flight do not form a short, misleading point.
-   */
+  /** Ends the seconds that have passed. From the planned end on, each is reported after a margin. */
   advance(nowSeconds: number): void {
-    const isNearEnd = Math.abs(nowSeconds - this.durationSeconds) < END_MARGIN_SECONDS;
-    const limit = isNearEnd ? this.durationSeconds - END_MARGIN_SECONDS : nowSeconds;
-    while (this.second + 1 <= limit) this.close(1);
+    while (this.current.atSeconds + 1 <= nowSeconds) {
+      this.closePrevious();
+      this.previous = this.current;
+      this.current = intervalAt(this.current.atSeconds + 1);
+    }
+    const marginEnd = this.current.atSeconds + END_MARGIN_SECONDS;
+    if (marginEnd <= Math.max(nowSeconds, this.durationSeconds)) this.closePrevious();
   }
 
   finish(nowSeconds: number): void {
     this.advance(nowSeconds);
-    const seconds = round(nowSeconds - this.second, 3);
-    if (seconds > 0) this.close(seconds);
+    const { previous, current } = this;
+    if (previous !== null) {
+      previous.histogram.add(current.histogram);
+      previous.errors += current.errors;
+      previous.staleReads += current.staleReads;
+    }
+    const last = previous ?? current;
+    const seconds = round(nowSeconds - last.atSeconds, 3);
+    if (seconds > 0) this.close(last, seconds);
   }
 
-  private close(seconds: number): void {
-    const { histogram, errors } = this;
-    const operations = histogram.count;
+  private closePrevious(): void {
+    if (this.previous !== null) this.close(this.previous, 1);
+    this.previous = null;
+  }
+
+  private close({ atSeconds, histogram, errors, staleReads }: Interval, seconds: number): void {
     const percentile = (percent: number) =>
-      operations === 0 ? null : histogram.percentile(percent) / UNITS_PER_MS;
+      histogram.count === 0 ? null : histogram.percentile(percent) / UNITS_PER_MS;
     const point: SeriesPoint = {
-      ...ratesOf(this.second, seconds, operations, errors),
-      staleReads: this.staleReads,
+      ...ratesOf(atSeconds, seconds, histogram.count + errors, errors),
+      staleReads,
       p50: percentile(50),
       p99: percentile(99),
       p999: percentile(99.9),
       max: percentile(100),
     };
-    histogram.reset();
-    this.errors = 0;
-    this.staleReads = 0;
-    this.second += 1;
     this.append(point);
     if (this.points.length > this.pointCountMax) {
       this.pointSeconds *= 2;

@@ -24,6 +24,17 @@ test('a stall in one of 21 short rounds appears in the p99 of a comparison', asy
   t.like(figures!.byOperation.READ, { p50: { median: 1 }, p99: { median: 2 }, p999: null });
 });
 
+test('a side whose operations all fail has no latency, and is not reported as faster', async (t) => {
+  const { plan, target } = await sessionOf({ target: 100 });
+  const sides = [null, 'DOWN'].map((errorCode) => {
+    const [total, round] = [new Measurement(), new Measurement()];
+    round.record({ kind: 'READ', latencyMs: errorCode ? 1 : 2, errorCode, result: undefined });
+    for (let number = 0; number < 9; number++) total.merge(round);
+    return { side: target, run: total.report(), rounds: total.parts };
+  });
+  t.like(figuresOf(plan, sides), [{ p50: { median: 2 } }, { p50: null, difference: null }]);
+});
+
 test('a constant latency does not lower the throughput of an open loop, but a backlog does', (t) => {
   const secondsWith = (latencyMsOf: (index: number) => number) => {
     const load = openLoopLoad(100, 100);

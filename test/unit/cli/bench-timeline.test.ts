@@ -115,6 +115,27 @@ test('the benchmark time series reports idle seconds, and adds a short overrun t
   t.is(series.points.length, 3);
 });
 
+test('the time series shows a constant rate as constant, however long the backlog drains', (t) => {
+  for (const count of [300, 320, 370, 401, 560]) {
+    const series = new Series(3, () => {});
+    for (let index = 0; index < count; index++) series.record(index / 100, 1, false);
+    series.finish(count / 100);
+    const rates = series.points.map(({ opsPerSecond }) => opsPerSecond);
+    t.deepEqual(rates, new Array(Math.round(count / 100)).fill(100));
+  }
+});
+
+test('the latencies of the time series exclude failed operations', (t) => {
+  const series = new Series(2, () => {});
+  series.record(0.1, 2, false);
+  for (const seconds of [0.2, 0.3, 1.5]) series.record(seconds, 0.1, true);
+  series.finish(2);
+  t.like(series.points, [
+    { operations: 3, opsPerSecond: 1, p50: 2 },
+    { operations: 1, opsPerSecond: 0, p50: null },
+  ]);
+});
+
 test('a long series merges its points, and keeps its counts and latency spikes', (t) => {
   let secondCount = 0;
   const series = new Series(64, () => secondCount++, 8);
