@@ -10,7 +10,7 @@ import { benchDefaults } from './defaults.ts';
 import { loadWorkloadModule, type WorkloadModule } from './module/load.ts';
 import type { Arrivals } from './run/arrivals.ts';
 import { runLengthOf } from './run-length.ts';
-import type { Objective } from './slo/objective.ts';
+import { type Objective, resolveObjectives } from './slo/objective.ts';
 import { parseTargets, type TargetAddress } from './targets/addresses.ts';
 import { ALL_ZONES, NO_LOCATION } from './targets/zone-clients.ts';
 import {
@@ -21,6 +21,7 @@ import {
 } from './timeline/events.ts';
 import { type GivenProperties, readProperties } from './workload/property-files.ts';
 import {
+  operationKinds,
   remarksOf,
   resolveWorkload,
   usedProperties,
@@ -147,7 +148,8 @@ function planSide(
     targetPerSecond: given.target ?? (objectives === null ? workload.targetPerSecond : null),
     arrivals: given.arrivals ?? (objectives || nodeCapacity ? 'poisson' : 'uniform'),
     events,
-    objectives,
+    objectives:
+      objectives && resolveObjectives(objectives, operationSharesOf({ module, workload })),
     errorShareMax: given.maxErrors ?? null,
     staleShareMax: given.maxStale ?? null,
   };
@@ -214,6 +216,15 @@ function checkWorkload(given: BenchArguments, { isLoadOnly, proportions }: Workl
       '--max-stale needs a YCSB workload with reads, because only those reads are checked for staleness. Remove the option.',
     );
   }
+}
+
+/** Returns the share of each type of operation, in the order in which reports list them. */
+export function operationSharesOf({
+  module,
+  workload,
+}: Pick<BenchPlan, 'module' | 'workload'>): ReadonlyMap<string, number> {
+  const used = operationKinds.filter((kind) => workload.proportions[kind] > 0);
+  return module?.shares ?? new Map(used.map((kind) => [kind, workload.proportions[kind]]));
 }
 
 /** Returns the arrivals of the plan's open loop, or `null` if it measures a closed loop. */

@@ -119,7 +119,7 @@ export function addBenchOptions(command: Command): Command {
     .addOption(
       runOption(
         '--slo <objective>',
-        'find the highest rate that meets a latency objective, such as "p99.9<300ms" or "p50<2ms,p99<20ms"; with --target, check that rate',
+        'find the highest rate that meets a latency objective, such as "p99.9<300ms" or "read:p99<5ms,update:p99<20ms"; with --target, check that rate',
       ).argParser(parseSlo),
     )
     .addOption(

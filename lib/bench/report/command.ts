@@ -31,7 +31,7 @@ export function reproducingCommand(
   const options = {
     '--compare': compared.map(settingText).join(' ') || null,
     '--against': plan.others.map(({ text }) => text),
-    '--slo': objectives && describeSlo(objectives).replaceAll(' ', ''),
+    '--slo': objectives && describeSlo(objectives, ''),
     '--at': eventTextsOf(plan),
     '--replication': replication && settingText({ replication }),
     '--nodes': cluster.nodes,

@@ -1,11 +1,13 @@
 /** Runs one phase of a benchmark, such as the load, the warm-up or a round, and measures it. */
 import { addAbortListener } from 'node:events';
+import type { Prng } from '../../core/base/prng.ts';
 import { runOperations } from '../../core/base/runner.ts';
 import type { Timing } from '../../core/base/time.ts';
 import { isRingletError } from '../../core/errors.ts';
 import { round } from '../../terminal/output.ts';
 import { untilInterrupted } from '../../terminal/with-cluster.ts';
 import { StoreError } from '../targets/store.ts';
+import { Schedule } from './arrivals.ts';
 import { closedLoopLoad, openLoopLoad } from './full-load.ts';
 import { Measurement } from './measurement.ts';
 import { createEventLoopPause, exactClock, timerClock } from './pacing.ts';
@@ -18,12 +20,6 @@ import type { Sample, Task, TaskResult } from './task.ts';
  */
 const ERROR_DELAY_MS = 10;
 
-/**
- * How long after the time limit an open loop still starts operations that were due before it. A
- * short delay at the very end therefore does not count as falling behind.
- */
-const CATCH_UP_MS = 100;
-
 /** How long an interrupted phase waits for the operations in flight. */
 const DRAIN_MS = 1000;
 
@@ -34,6 +30,8 @@ export interface Phase {
   readonly clients: number;
   /** The rate of an open loop, or `null` for a closed loop. */
   readonly targetPerSecond: number | null;
+  /** The source of an open loop's Poisson arrivals. Without it, they are evenly spaced. */
+  readonly arrivalRandom?: Prng | null;
   /** The maximum number of operations, which may be infinite. */
   readonly count: number;
   readonly secondsMax: number | null;
@@ -59,13 +57,17 @@ export async function runPhase(
   nextTask: () => Task,
   signal: AbortSignal,
 ): Promise<Measurement> {
-  const { clients, targetPerSecond, partCount = 1 } = phase;
+  const { clients, targetPerSecond, partCount = 1, arrivalRandom = null } = phase;
   const secondsMax = phase.secondsMax ?? Number.POSITIVE_INFINITY;
   const isOpenLoop = targetPerSecond !== null;
   const countMax = isOpenLoop
     ? Math.min(phase.count, Math.ceil(round(secondsMax * targetPerSecond, 6)))
     : phase.count;
   const fullLoad = isOpenLoop ? openLoopLoad(targetPerSecond, countMax) : closedLoopLoad(clients);
+  const schedule = isOpenLoop
+    ? new Schedule(targetPerSecond, countMax, secondsMax, arrivalRandom)
+    : null;
+  const catchUpMs = schedule?.catchUpMs ?? 0;
   const counts: PhaseCounts = { succeeded: 0, failed: 0 };
   let startedCount = 0;
   let nextPart = 1;
@@ -75,7 +77,7 @@ export async function runPhase(
   const startCpu = process.cpuUsage();
   const startMs = performance.now();
   const parts = [{ measurement: new Measurement(), startMs }];
-  const endMs = startMs + secondsMax * 1000 + (isOpenLoop ? CATCH_UP_MS : 0);
+  const endMs = startMs + secondsMax * 1000 + catchUpMs;
   let interruptedMs = signal.aborted ? startMs : Number.POSITIVE_INFINITY;
   using _listener = addAbortListener(signal, () => {
     interruptedMs = Math.min(interruptedMs, performance.now());
@@ -84,16 +86,19 @@ export async function runPhase(
     clock: phase.clock ?? (isOpenLoop ? exactClock : timerClock),
     clients,
     targetPerSecond,
+    dueMs: (index) => schedule!.next(index),
     errorDelayMs: ERROR_DELAY_MS,
     pause: createEventLoopPause(),
     next(client) {
       const nowMs = performance.now();
       fullLoad.onReady?.(client, nowMs);
       if (startedCount >= countMax || signal.aborted || nowMs >= endMs) return null;
-      const progress = Math.max(startedCount / countMax, (nowMs - startMs) / (endMs - startMs));
+      // Parts are timed as if arrivals were evenly spaced, so that bursts do not appear as noise.
+      const evenMs = nowMs - (schedule?.offsetMs ?? 0);
+      const progress = Math.max(startedCount / countMax, (evenMs - startMs) / (endMs - startMs));
       if (progress * partCount >= nextPart) {
         nextPart = Math.floor(progress * partCount) + 1;
-        parts.push({ measurement: new Measurement(), startMs: nowMs });
+        parts.push({ measurement: new Measurement(), startMs: evenMs });
       }
       return { task: nextTask(), index: startedCount++, result: undefined };
     },
@@ -119,7 +124,7 @@ export async function runPhase(
   const seconds = signal.aborted ? null : fullLoad.secondsFor(startedCount);
   total.drainSeconds = Math.max(0, total.seconds - (seconds ?? total.seconds));
   if (isOpenLoop) {
-    const dueCount = Math.floor(((interruptedMs - CATCH_UP_MS - startMs) / 1000) * targetPerSecond);
+    const dueCount = Math.floor(((interruptedMs - catchUpMs - startMs) / 1000) * targetPerSecond);
     total.notStarted = Math.max(0, Math.min(countMax, dueCount) - startedCount);
   }
   return total;

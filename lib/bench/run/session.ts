@@ -2,6 +2,7 @@
  * A workload on one target. Every mode of the benchmark prepares a session for each side, and then
  * measures it one or more times: once, in rounds, at several rates, or during a timeline.
  */
+import { Prng } from '../../core/base/prng.ts';
 import { asSentence, messageOf } from '../../core/errors.ts';
 import { plural } from '../../terminal/output.ts';
 import { WriteTracker } from '../consistency/write-tracker.ts';
@@ -56,6 +57,7 @@ export class Session {
   /** All operations after the warm-up, which decide whether the results are valid. */
   measured: Measurement = new Measurement();
   private readonly seed: number;
+  private readonly arrivalRandom: Prng | null;
   private module: RunningWorkload | null = null;
   private nodeCapacity: number | null = null;
 
@@ -64,6 +66,7 @@ export class Session {
     this.target = target;
     this.seed = seed;
     this.signal = signal;
+    this.arrivalRandom = plan.arrivals === 'poisson' ? new Prng(seed).split('arrivals') : null;
     const { clientsPerNode, workload } = plan;
     this.clients =
       clientsPerNode && target.cluster ? clientsPerNode * target.cluster.nodes : plan.clients;
@@ -111,10 +114,18 @@ export class Session {
    * @param changes The differences from the load and the length of the plan.
    */
   async measure(changes: Partial<Phase> = {}): Promise<Measurement> {
-    const { plan, clients, signal } = this;
+    const { plan, clients, signal, arrivalRandom } = this;
     const { targetPerSecond, nodeCapacity } = plan;
     const { operationCount: count, secondsMax } = plan.workload;
-    const phase = { label: 'run', clients, targetPerSecond, count, secondsMax, ...changes };
+    const phase = {
+      label: 'run',
+      clients,
+      targetPerSecond,
+      arrivalRandom,
+      count,
+      secondsMax,
+      ...changes,
+    };
     const tasks = this.ycsb ?? this.module!;
     const { ringlet } = this.target;
     await this.setCapacity(nodeCapacity);

@@ -1,6 +1,6 @@
 /** The outcome of an SLO search, and the texts that describe it in the terminal and the report. */
 
-import { addCounts } from '../../terminal/latencies.ts';
+import { addCounts, formatLatency } from '../../terminal/latencies.ts';
 import { formatCount, formatMs, plural } from '../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
 import { operationLabel, sharesOf } from '../report/descriptions.ts';
@@ -9,10 +9,10 @@ import { formatStaleShare } from '../report/observations.ts';
 import type { TableSection } from '../report/page.ts';
 import { summariesOf } from '../results.ts';
 import type { PhaseReport } from '../run/measurement.ts';
-import { describeSlo, type Objective } from './objective.ts';
+import { describeSlo, latencyNameOf, latencyNamesOf, type Objective } from './objective.ts';
 import { type SearchResult, STEPS_MAX } from './search.ts';
 import type { Step } from './step.ts';
-import { type Failure, operationsNeeded, percentilesOf } from './step-recorder.ts';
+import { type Failure, operationsNeeded } from './step-recorder.ts';
 
 export interface Outcome extends SearchResult {
   readonly objectives: readonly Objective[];
@@ -31,11 +31,13 @@ const failureTexts: Readonly<Record<Failure, string>> = {
   errors: 'errors',
   rate: 'fell behind',
   stale: 'stale reads',
+  saturated: 'node saturated',
+  unmeasured: 'no samples',
 };
 
 /** Returns the header for a table of {@link stepRow} rows. */
 export function stepHead(objectives: readonly Objective[]): string[] {
-  const latencies = percentilesOf(objectives).map((percentile) => `p${percentile} ms`);
+  const latencies = latencyNamesOf(objectives).map((name) => `${name} ms`);
   return ['step', 'target', 'ops/s', ...latencies, 'errors', 'stale', 'result'];
 }
 
@@ -50,7 +52,7 @@ export function stepRow(step: Step, index: number): string[] {
     String(index + 1),
     formatCount(step.targetPerSecond),
     formatCount(step.opsPerSecond),
-    ...Object.values(step.latenciesMs).map(formatMs),
+    ...Object.values(step.latenciesMs).map(formatLatency),
     formatCount(step.errors),
     formatStaleShare(step),
     verdictOf(step),
@@ -133,6 +135,11 @@ export function notesOf(outcome: Outcome): string[] {
   for (const [index, { timelineFailures = [] }] of steps.entries()) {
     notes.push(...timelineFailures.map((text) => `Step ${index + 1}: ${text}`));
   }
+  if (failed?.failures.every((failure) => failure === 'saturated')) {
+    notes.push(
+      `At ${formatCount(failed.targetPerSecond)} ops/s, a node was so close to its capacity that a step of ${outcome.stepSeconds} s cannot show how long its queue becomes. Use a longer --duration to test this rate.`,
+    );
+  }
   if (failed?.throttled === true) {
     notes.push(
       `At ${formatCount(failed.targetPerSecond)} ops/s, the load was throttled by the limit of ${plural(failed.clients, 'operation')} in flight, so the cluster may sustain a higher rate. The limit is set by --clients, and is at most 65,536.`,
@@ -159,9 +166,10 @@ function explainNoRate({ objectives, stepSeconds }: Outcome, lowest: Step): stri
       `At ${formatCount(lowest.targetPerSecond)} ops/s, ${formatStaleShare(lowest)} of the reads were stale, which is more than --max-stale allows.`,
     ];
   }
-  const latencies = objectives.map(
-    ({ percentile }) => `p${percentile} was ${formatMs(lowest.latenciesMs[`p${percentile}`]!)} ms`,
-  );
+  const latencies = objectives.map(latencyNameOf).map((name) => {
+    const latencyMs = lowest.latenciesMs[name]!;
+    return `${name} was ${latencyMs === 0 ? 'not measured' : `${formatMs(latencyMs)} ms`}`;
+  });
   const facts = [
     ...latencies,
     ...(lowest.failures.includes('errors') ? [`${plural(lowest.errors, 'operation')} failed`] : []),

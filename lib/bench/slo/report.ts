@@ -5,10 +5,9 @@ import type { Markup } from '../../charts/markup.ts';
 import { formatCount } from '../../terminal/output.ts';
 import { drawLineChart } from '../report/line-chart.ts';
 import { drawTables, type TableSection } from '../report/page.ts';
-import { describeSlo } from './objective.ts';
+import { describeSlo, latencyNameOf, latencyNamesOf } from './objective.ts';
 import { type Outcome, stepHead, stepRow } from './outcome.ts';
 import type { Step } from './step.ts';
-import { percentilesOf } from './step-recorder.ts';
 
 export function drawSearches(all: readonly Outcome[], overview: readonly TableSection[]): Markup[] {
   const outcomes = all.filter(({ steps }) => steps.length > 0);
@@ -28,9 +27,7 @@ export function drawSearches(all: readonly Outcome[], overview: readonly TableSe
 /** Draws a curve for each percentile. A comparison has only the SLO's percentiles, for each side. */
 function drawCurves(outcomes: readonly Outcome[], isComparison: boolean): Markup {
   const { objectives } = outcomes[0]!;
-  const names = percentilesOf(objectives)
-    .filter((one) => !isComparison || objectives.some(({ percentile }) => percentile === one))
-    .map((percentile) => `p${percentile}`);
+  const names = isComparison ? objectives.map(latencyNameOf) : latencyNamesOf(objectives);
   const pointOf = (step: Step, name: string): Point => [
     step.targetPerSecond,
     step.latenciesMs[name]!,

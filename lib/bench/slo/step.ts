@@ -5,12 +5,13 @@
  */
 import { formatCount } from '../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
+import { burstCountOf } from '../run/arrivals.ts';
 import type { Observations, PhaseReport } from '../run/measurement.ts';
 import type { Phase } from '../run/phase.ts';
 import type { Session } from '../run/session.ts';
 import { failuresOf } from '../timeline/results.ts';
 import { Timeline } from '../timeline/timeline.ts';
-import { StepRecorder, type Verdict } from './step-recorder.ts';
+import { type Failure, StepRecorder, type Verdict } from './step-recorder.ts';
 
 export interface Step
   extends Verdict,
@@ -32,6 +33,9 @@ const CLIENTS_MAX = 65_536;
 /** The light load that probes for the end of a backlog, and the limit on the number of probes. */
 const PROBE = { targetPerSecond: 200, secondsMax: 0.25, countMax: 40 } as const;
 
+/** A node below this utilization never counts as saturated, however short the step is. */
+const SATURATION_MIN = 0.8;
+
 /** Returns the load of a step, and a function that judges the run with that load. */
 export function prepareStep(
   plan: BenchPlan,
@@ -45,38 +49,46 @@ export function prepareStep(
   const clients = plan.hasClientsFlag
     ? plan.clients
     : Math.min(CLIENTS_MAX, Math.max(CLIENTS_MIN, clientsNeeded));
-  const recorder = new StepRecorder(objectives, rate, plan.workload.secondsMax!);
+  const recorder = new StepRecorder(objectives, rate);
   let hasReachedLimit = false;
   return {
     phase: {
       label: `${formatCount(rate)} ops/s`,
       clients,
       targetPerSecond: rate,
-      onFinished({ latencyMs, errorCode }, inFlightCount) {
+      onFinished(sample, inFlightCount) {
         hasReachedLimit ||= inFlightCount === clients;
-        recorder.record(latencyMs, errorCode !== null, performance.now());
+        recorder.record(sample);
       },
     },
-    judge({
-      byOperation,
-      operations,
-      errors,
-      errorsByCode,
-      notStarted,
-      cache,
-      consistency,
-      nodeLoad,
-    }) {
-      const isStale = (consistency?.staleShare ?? 0) > (plan.staleShareMax ?? 1);
+    judge(run) {
+      const { byOperation, operations, errors, errorsByCode, notStarted } = run;
+      const { cache, consistency, nodeLoad } = run;
+      const failures: Failure[] = [];
+      if ((consistency?.staleShare ?? 0) > (plan.staleShareMax ?? 1)) failures.push('stale');
+      if (hasSaturatedNode(plan, run)) failures.push('saturated');
       return {
         targetPerSecond: rate,
-        ...recorder.verdict(notStarted, plan.errorShareMax, isStale),
+        ...recorder.verdict(run, plan.errorShareMax, failures),
         ...{ operations, errors, errorsByCode, notStarted, clients, cache, consistency, nodeLoad },
         byOperation,
         throttled: hasReachedLimit && clients < clientsNeeded,
       };
     },
   };
+}
+
+/**
+ * Returns true if a node's spare capacity in a step was smaller than a random burst. The queue of such
+ * a node takes longer than the step to build up, so the step's latencies are too low.
+ */
+function hasSaturatedNode(plan: BenchPlan, { nodeLoad, seconds }: PhaseReport): boolean {
+  // The transfers and repairs of a timeline use up spare capacity without a queue of requests.
+  if (plan.nodeCapacity === null || plan.arrivals !== 'poisson' || plan.events !== null)
+    return false;
+  const capacity = plan.nodeCapacity * plan.workload.secondsMax!;
+  const countMax = Math.max(SATURATION_MIN * capacity, capacity - burstCountOf(capacity));
+  return nodeLoad?.nodes.some(({ opsPerSecond }) => opsPerSecond * seconds > countMax) === true;
 }
 
 /** Runs one step, and resolves to `null` if it is interrupted. */
@@ -106,6 +118,7 @@ export async function settle(
     label: 'settle',
     clients: CLIENTS_MIN,
     targetPerSecond: Math.min(PROBE.targetPerSecond, 1 + opsPerSecond / 4),
+    arrivalRandom: null,
     secondsMax,
   };
   let previous: PhaseReport | null = null;

@@ -1,7 +1,7 @@
 /**
  * The load generator of `bench`, `tour`, `replay carts` and the web UI. In a closed loop, each
  * client starts its next operation when the previous one completes. In an open loop, operations
- * start at a constant rate, whether or not earlier ones have completed.
+ * start on a schedule, whether or not earlier ones have completed.
  *
  * Invariants:
  * 1. Each operation that is taken from the workload is performed and reported exactly once.
@@ -33,6 +33,8 @@ interface Work<Operation> {
 interface Loop<Operation> extends Work<Operation> {
   /** The operations per second of an open loop. @default null, which selects a closed loop */
   readonly targetPerSecond?: number | null;
+  /** Returns the time of each operation from the start of an open loop. @default even spacing */
+  dueMs?(index: number): number;
   /**
    * The delay after a failed operation in a closed loop, which keeps immediate errors from causing
    * a busy loop. @default 0
@@ -133,7 +135,7 @@ export async function runOperations<Operation>(loop: Loop<Operation>): Promise<v
     for (let index = 0; ; index++) {
       // Each start time is computed from the index, because summing intervals would accumulate
       // rounding errors.
-      const intendedMs = startMs + (index * 1000) / targetPerSecond;
+      const intendedMs = startMs + (loop.dueMs?.(index) ?? (index * 1000) / targetPerSecond);
       await clock.sleep(intendedMs - clock.nowMs);
       if (!(await runner.start(take, intendedMs))) break;
       const pause = loop.pause?.() ?? null;

@@ -2,14 +2,19 @@
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import { InvalidArgumentError } from 'commander';
-import { describeSlo, parseSlo } from '../../../lib/bench/slo/objective.ts';
+import { NodeLoad } from '../../../lib/bench/probes/node-load.ts';
+import type { Arrivals } from '../../../lib/bench/run/arrivals.ts';
+import { Measurement } from '../../../lib/bench/run/measurement.ts';
+import { describeSlo, parseSlo, resolveObjectives } from '../../../lib/bench/slo/objective.ts';
 import { notesOf } from '../../../lib/bench/slo/outcome.ts';
 import { PRECISION, STEPS_MAX, searchRate } from '../../../lib/bench/slo/search.ts';
+import { prepareStep } from '../../../lib/bench/slo/step.ts';
 import {
   type Failure,
   operationsNeeded,
   StepRecorder,
 } from '../../../lib/bench/slo/step-recorder.ts';
+import { planOf } from '../../helpers/load/bench-session.ts';
 import '../../helpers/runner/same-cases.ts';
 
 test('an SLO accepts several percentiles, units and operators', (t) => {
@@ -25,6 +30,7 @@ test('an invalid SLO is rejected with advice', (t) => {
     ['p99.9', /Use quotes/],
     ['p99>3ms', /such as "p99.9<300ms"/],
     ['p99<3ms,', /such as "p99.9<300ms"/],
+    ['p50<1ms p99<3ms', /such as "p99.9<300ms"/],
     ['p99<300', /needs a unit/],
     ['p999<3ms', /such as p99 or p99.9/],
     ['p100<3ms', /from p1 to p99.9999/],
@@ -35,8 +41,50 @@ test('an invalid SLO is rejected with advice', (t) => {
   }
 });
 
+test('an SLO names an operation of the workload, and needs more samples if it is rare', async (t) => {
+  const { objectives } = await planOf({ slo: parseSlo('read p99<5ms, Update:P99<20MS, p99<1s') });
+  t.is(describeSlo(objectives!), 'READ:p99 < 5 ms, UPDATE:p99 < 20 ms, p99 < 1000 ms');
+  t.is(operationsNeeded(objectives!), 10_000);
+  for (const [text, message] of [
+    ['scan:p99<1s', /"scan", which the workload does not run. Use READ or UPDATE/],
+    ['read:p99<1s,READ:p99<2s', /READ:p99 has two limits/],
+  ] as const) {
+    await t.throwsAsync(planOf({ slo: parseSlo(text) }), { message });
+  }
+  const shares = new Map(Object.entries({ 'add item': 0.5, 'Add item': 0.5 }));
+  t.is(
+    describeSlo(resolveObjectives(parseSlo('Add item: p50 < 1ms'), shares), ''),
+    'Add item:p50<1ms',
+  );
+});
+
+test('a fast step fails if it is too short to show the queue of a nearly saturated node', async (t) => {
+  const failuresAt = async (
+    opsPerSecond: number,
+    seconds: number,
+    arrivals: Arrivals = 'poisson',
+  ) => {
+    const plan = await planOf({
+      slo: parseSlo('p99<1s'),
+      nodeCapacity: 100,
+      duration: seconds,
+      arrivals,
+    });
+    const { phase, judge } = prepareStep(plan, opsPerSecond);
+    phase.onFinished!({ kind: 'READ', latencyMs: 1, errorCode: null, result: undefined }, 1);
+    const nodes = [{ id: 'a', opsPerSecond, utilization: opsPerSecond / 100 }];
+    const nodeLoad = { ...new NodeLoad().report(100), nodes };
+    return judge({ ...new Measurement().report(), seconds, opsPerSecond, nodeLoad }).failures;
+  };
+  t.deepEqual(await failuresAt(93, 10), []);
+  t.deepEqual(await failuresAt(95, 10), ['saturated']);
+  t.deepEqual(await failuresAt(95, 60), []);
+  t.deepEqual(await failuresAt(95, 10, 'uniform'), []);
+});
+
 const sloLike = fc.oneof(
   fc.string(),
+  fc.stringMatching(/^[aP9:. <]{0,6}p99<1ms$/),
   fc.stringMatching(/^(p\d{1,3}(\.\d{0,5})? ?[<=>]{1,2} ?\d{0,5}\.?\d{0,5} ?[mu]?s?,?){1,2}$/),
   fc.stringMatching(/^p\d\d?(\.\d{1,20})?<=?\d{1,4}(\.\d{1,20})?[mu]?s$/),
 );
@@ -62,19 +110,23 @@ interface StepModel {
   readonly slow?: number;
   readonly failed?: number;
   readonly notStarted?: number;
-  /** The time between two responses. The operations are due every millisecond. */
-  readonly intervalMs?: number;
+  /** The throughput. The target is 1,000 ops/s. */
+  readonly opsPerSecond?: number;
 }
 
 /** Returns the failures of a step of 10,000 operations whose slow operations take 300 ms. */
 function failuresOf(slo: string, model: StepModel): readonly Failure[] {
-  const { slow = 0, failed = 0, notStarted = 0, intervalMs = 1 } = model;
-  const recorder = new StepRecorder(parseSlo(slo), 1000, 10);
+  const { slow = 0, failed = 0, notStarted = 0, opsPerSecond = 1000 } = model;
+  const recorder = new StepRecorder(parseSlo(slo), 1000);
   for (let index = 0; index < 10_000 - notStarted; index++) {
     const hasFailed = index >= slow && index < slow + failed;
-    recorder.record(index < slow ? 300 : 1, hasFailed, 5000 + index * intervalMs);
+    recorder.record({
+      kind: 'READ',
+      latencyMs: index < slow ? 300 : 1,
+      errorCode: hasFailed ? 'DOWN' : null,
+    });
   }
-  return recorder.verdict(notStarted).failures;
+  return recorder.verdict({ opsPerSecond, notStarted }).failures;
 }
 
 test('slow, failed and unstarted operations all count as SLO violations', (t) => {
@@ -87,19 +139,9 @@ test('slow, failed and unstarted operations all count as SLO violations', (t) =>
 });
 
 test('SLO search: a load step within the latency limit still fails on errors or a missed target rate', (t) => {
-  t.deepEqual(failuresOf('p50<1s', { failed: 10, intervalMs: 1.02 }), []);
+  t.deepEqual(failuresOf('p50<1s', { failed: 10, opsPerSecond: 980 }), []);
   t.deepEqual(failuresOf('p50<1s', { failed: 11 }), ['errors']);
-  t.deepEqual(failuresOf('p50<1s', { intervalMs: 1.05 }), ['rate']);
-});
-
-test('SLO search: a steady mix of fast and slow operations does not count as missing the target rate', (t) => {
-  const recorder = new StepRecorder(parseSlo('p99<300ms'), 1000, 2);
-  const responses = Array.from({ length: 2000 }, (_, startMs) => {
-    const latencyMs = startMs % 2 === 0 ? 1 : 200;
-    return { latencyMs, nowMs: startMs + latencyMs };
-  }).sort((a, b) => a.nowMs - b.nowMs);
-  for (const { latencyMs, nowMs } of responses) recorder.record(latencyMs, false, nowMs);
-  t.deepEqual(recorder.verdict(0).failures, []);
+  t.deepEqual(failuresOf('p50<1s', { opsPerSecond: 950 }), ['rate']);
 });
 
 test('SLO search: the result has a warning if the load steps were too short', (t) => {
