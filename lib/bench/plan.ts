@@ -21,7 +21,6 @@ import {
 } from './timeline/events.ts';
 import { type GivenProperties, readProperties } from './workload/property-files.ts';
 import {
-  operationKinds,
   remarksOf,
   resolveWorkload,
   usedProperties,
@@ -123,6 +122,9 @@ function planSide(
   const { workload } = ycsb;
   if (events !== null) checkTimes(events, workload.secondsMax!);
   checkWorkload(given, workload);
+  // All sides get the same default arrivals, even if only some of them have a capacity.
+  const isModeled =
+    nodeCapacity !== null || varies({ compared: given.compare ?? [] }, 'nodeCapacity');
   const clients = given.clients ?? workload.clients;
   return {
     ...ycsb,
@@ -146,10 +148,14 @@ function planSide(
     hasClientsFlag: given.clients !== undefined,
     // Only the flag turns an SLO search into the check of one rate.
     targetPerSecond: given.target ?? (objectives === null ? workload.targetPerSecond : null),
-    arrivals: given.arrivals ?? (objectives || nodeCapacity ? 'poisson' : 'uniform'),
+    arrivals: given.arrivals ?? (objectives || isModeled ? 'poisson' : 'uniform'),
     events,
     objectives:
-      objectives && resolveObjectives(objectives, operationSharesOf({ module, workload })),
+      objectives &&
+      resolveObjectives(
+        objectives,
+        module?.shares ?? new Map(Object.entries(workload.proportions)),
+      ),
     errorShareMax: given.maxErrors ?? null,
     staleShareMax: given.maxStale ?? null,
   };
@@ -201,7 +207,10 @@ function planWorkload(
 }
 
 /** @throws {InputError} if an option needs something that the workload does not do */
-function checkWorkload(given: BenchArguments, { isLoadOnly, proportions }: WorkloadSettings): void {
+function checkWorkload(
+  given: BenchArguments,
+  { isLoadOnly, proportions, targetPerSecond }: WorkloadSettings,
+): void {
   const { compare, against, slo, at, timeline, out, baseline, saveBaseline } = given;
   if (
     isLoadOnly &&
@@ -211,20 +220,16 @@ function checkWorkload(given: BenchArguments, { isLoadOnly, proportions }: Workl
       'dotransactions=false only loads the records, but the other options need a measured run. Add -p dotransactions=true.',
     );
   }
+  if (given.arrivals !== undefined && !(slo ?? given.target ?? targetPerSecond)) {
+    throw new InputError(
+      '--arrivals needs --target or --slo, because a closed loop starts each operation when the previous one ends. Add a rate, such as --target 1000.',
+    );
+  }
   if (given.maxStale !== undefined && (given.workload !== undefined || proportions.READ === 0)) {
     throw new InputError(
       '--max-stale needs a YCSB workload with reads, because only those reads are checked for staleness. Remove the option.',
     );
   }
-}
-
-/** Returns the share of each type of operation, in the order in which reports list them. */
-export function operationSharesOf({
-  module,
-  workload,
-}: Pick<BenchPlan, 'module' | 'workload'>): ReadonlyMap<string, number> {
-  const used = operationKinds.filter((kind) => workload.proportions[kind] > 0);
-  return module?.shares ?? new Map(used.map((kind) => [kind, workload.proportions[kind]]));
 }
 
 /** Returns the arrivals of the plan's open loop, or `null` if it measures a closed loop. */

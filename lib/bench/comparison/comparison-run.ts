@@ -5,7 +5,7 @@ import { isSaturated, type Notice, noticesOf } from '../report/notices.ts';
 import { printSection } from '../report/summary.ts';
 import { metricsOf, type Results, type SideRun } from '../results.ts';
 import { failureOf, type Session } from '../run/session.ts';
-import { compareSessions, roundCountOf } from './comparison.ts';
+import { compareSessions, isSequential, roundCountOf } from './comparison.ts';
 import { figuresOf, ROUND_COUNT_MIN, type SideRounds } from './figures.ts';
 import { drawFigures } from './report.ts';
 import { cpuNotesOf, notesOf, tablesOf } from './tables.ts';
@@ -25,7 +25,9 @@ export async function runComparison(
     rounds: all.parts,
   }));
   const roundCount = sides[0]?.rounds.length ?? 0;
-  const isPartial = roundCount < roundCountOf(plan);
+  const isPartial = isSequential(plan)
+    ? sides.length < sessions.length
+    : roundCount < roundCountOf(plan);
   const figures = figuresOf(plan, sides);
   const runs = figures.map((one) => ({ ...one, opsPerSecond: one.opsPerSecond.median }));
   const tables = tablesOf(plan, figures);
@@ -37,7 +39,7 @@ export async function runComparison(
     output.say('Percentiles cover all operations. Each side is compared with the first.');
     printSection({ tables, notes: [...cpuNotes, ...notesOf(figures)] }, output);
   }
-  const rounds = ` per side, in ${plural(roundCount, 'interleaved round')}`;
+  const rounds = ` per side, in ${plural(roundCount, isSequential(plan) ? 'consecutive round' : 'interleaved round')}`;
   return {
     json: { comparison: figures, rounds: roundCount, partial: isPartial },
     page:
@@ -59,6 +61,7 @@ export async function runComparison(
 
 function describePartial(plan: BenchPlan, roundCount: number, isInterrupted: boolean): string {
   const ended = `The comparison ${isInterrupted ? 'was interrupted' : 'stopped'}`;
+  if (isSequential(plan)) return `${ended}, so the sides that had not finished have no results.`;
   if (roundCount === 0) return `${ended} before its first round ended, so there are no results.`;
   const limit = roundCount < ROUND_COUNT_MIN ? ' They are too few to establish a difference.' : '';
   return `${ended}, so these results cover only ${roundCount} of ${roundCountOf(plan)} rounds.${limit}`;
@@ -96,6 +99,6 @@ function backlogNoticesOf(sessions: readonly Session[], runs: readonly SideRun[]
     .filter((run, index) => isSaturated(sessions[index]!.plan, run))
     .map(({ label }) => ({
       code: 'behind-schedule',
-      message: `${label} did not keep up with the target rate. Its latencies are too low, because its backlog drained after each round. Use a lower rate.`,
+      message: `${label} did not keep up with the target rate. Its latencies are too low, because its backlog would keep growing under a sustained load. Use a lower rate.`,
     }));
 }

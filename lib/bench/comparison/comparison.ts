@@ -5,10 +5,11 @@
  * load affect all targets alike. Every other round reverses the order, so that the background work
  * left by one target does not always slow down the same successor.
  *
- * Invariant: the results contain only rounds that every target has completed.
+ * Invariant: the results contain only rounds that every target has completed, or only complete runs
+ * if the comparison is sequential.
  */
 import { showProgress } from '../../terminal/progress.ts';
-import { type BenchPlan, hasCapacity } from '../plan.ts';
+import { arrivalsOf, type BenchPlan, hasCapacity } from '../plan.ts';
 import { Measurement } from '../run/measurement.ts';
 import { failureOf, type Session } from '../run/session.ts';
 import { varies } from './compared-settings.ts';
@@ -21,6 +22,15 @@ const QUEUEING_ROUND_COUNT = 9;
 export function roundCountOf(plan: BenchPlan): number {
   const hasQueues = hasCapacity(plan) || varies(plan, 'target');
   return hasQueues ? QUEUEING_ROUND_COUNT : ROUND_COUNT;
+}
+
+/**
+ * Returns true if each side runs without a break, and its rounds are consecutive periods of that run.
+ * Random arrivals build up the queues of modeled nodes slowly, and a break would empty them. Such nodes
+ * hardly depend on the machine's load, so they do not need interleaving.
+ */
+export function isSequential(plan: BenchPlan): boolean {
+  return hasCapacity(plan) && plan.sides.some((side) => arrivalsOf(side) === 'poisson');
 }
 
 /**
@@ -47,6 +57,15 @@ export async function compareSessions(sessions: readonly Session[]): Promise<Mea
     // Without a warm-up period, one discarded round warms up the JIT compiler.
     await (plan.warmupSeconds > 0 ? session.warmUp() : session.measure(round));
     doneCount++;
+  }
+  if (isSequential(plan)) {
+    for (const [index, session] of sessions.entries()) {
+      const run = await session.measure({ partCount: roundCount });
+      if (signal.aborted) break;
+      totals[index] = run;
+      doneCount += roundCount;
+    }
+    return totals;
   }
   const entries = [...sessions.entries()];
   for (let number = 0; number < roundCount; number++) {

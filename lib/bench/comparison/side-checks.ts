@@ -1,7 +1,7 @@
 /** Rejects a comparison whose sides cannot be measured alike, or would not do what their labels say. */
 import { InputError } from '../../terminal/exit.ts';
 import type { BenchArguments } from '../arguments.ts';
-import { arrivalsOf, type BenchPlan, quorumsOf } from '../plan.ts';
+import { type BenchPlan, quorumsOf } from '../plan.ts';
 import { type ComparedSetting, settingText, varies } from './compared-settings.ts';
 
 type Rule = readonly [isViolated: boolean | undefined, message: string];
@@ -21,10 +21,6 @@ export function checkSides(plan: BenchPlan, given: BenchArguments): void {
     [
       differs(({ workload }) => `${workload.operationCount} ${workload.secondsMax}`),
       'The properties of --compare give the sides runs of different lengths. Add --duration.',
-    ],
-    [
-      varies(plan, 'arrivals') && arrivalsOf(plan) === null,
-      'Arrivals can be compared only in an open loop. Add --target or --slo.',
     ],
     [
       plan.others.length > 0 &&

@@ -73,18 +73,18 @@ function parseObjective(text: string): Objective {
 
 /**
  * Finds the operations of the objectives in a workload. Case matters only if names differ by it.
- * @param shares The fraction of each operation that the workload runs.
+ * @param shares The fraction of each operation in the workload.
  * @throws {InputError} if the workload does not run an operation, or a percentile has two limits
  */
 export function resolveObjectives(
   objectives: readonly Objective[],
   shares: ReadonlyMap<string, number>,
 ): Objective[] {
-  const kinds = [...shares.keys()];
+  const kinds = [...shares.keys()].filter((kind) => shares.get(kind)! > 0);
   const resolved = objectives.map((objective) => {
     const name = objective.operation;
     if (name === undefined) return objective;
-    const [operation, ...others] = shares.has(name)
+    const [operation, ...others] = kinds.includes(name)
       ? [name]
       : kinds.filter((kind) => kind.toLowerCase() === name.toLowerCase());
     if (operation === undefined || others.length > 0) {

@@ -102,9 +102,7 @@ function searchInTurns(
   output: Output,
 ): Promise<Outcome[]> {
   const { plan, signal } = sessions[0]!;
-  const { targetPerSecond } = plan;
-  const [objectives, stepSeconds] = [plan.objectives!, plan.workload.secondsMax!];
-  const head = stepHead(objectives);
+  const head = stepHead(plan.objectives!);
   const labelWidth = Math.max(...sessions.map(({ target }) => target.label.length)) + 2;
   const printRow = (label: string, cells: readonly string[]): void =>
     output.say(`${sessions.length > 1 ? label.padEnd(labelWidth) : ''}${formatRow(cells, head)}`);
@@ -115,6 +113,8 @@ function searchInTurns(
   let turn: Promise<Step | null> = Promise.resolve(null);
   const search = async (session: Session, peak: PhaseReport | null): Promise<Outcome> => {
     const { label } = session.target;
+    const { targetPerSecond, workload } = session.plan;
+    const [objectives, stepSeconds] = [session.plan.objectives!, workload.secondsMax!];
     const steps: Step[] = [];
     const tryRate = async (rate: number): Promise<boolean | null> => {
       turn = turn.then(async () => {

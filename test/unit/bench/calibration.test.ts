@@ -1,12 +1,13 @@
 /** Calibrates the benchmark engine in virtual time, against targets whose figures are known. */
 import test, { type ExecutionContext } from 'ava';
 import type { BenchArguments } from '../../../lib/bench/arguments.ts';
+import { compareSessions } from '../../../lib/bench/comparison/comparison.ts';
 import type { PhaseReport } from '../../../lib/bench/run/measurement.ts';
 import { parseSlo } from '../../../lib/bench/slo/objective.ts';
 import { searchRate } from '../../../lib/bench/slo/search.ts';
 import { runStep, type Step } from '../../../lib/bench/slo/step.ts';
 import { type BenchStore, StoreError } from '../../../lib/bench/targets/store.ts';
-import { runOf, sessionOf, storeOf } from '../../helpers/load/bench-session.ts';
+import { planOf, runOf, sessionOf, storeOf } from '../../helpers/load/bench-session.ts';
 import { delay, inVirtualTime, queueOf } from '../../helpers/load/virtual-bench.ts';
 
 type Options = Partial<BenchArguments>;
@@ -44,13 +45,34 @@ for (const [target, duration] of [
     const store = storeOf(queueOf(SERVICE_MS));
     const run = await measure({ target, duration, arrivals: 'poisson' }, store);
     const load = target / 100;
-    t.log(`The mean wait is ${run.mean - SERVICE_MS} ms.`);
     // This is the Pollaczek-Khinchine formula for a constant service time.
     isNear(t, run.mean - SERVICE_MS, (SERVICE_MS * load) / (2 * (1 - load)), 0.15);
     isNear(t, run.opsPerSecond, target, 0.01);
     t.like(run, { operations: target * duration, notStarted: 0 });
   });
 }
+
+test.serial('a comparison of modeled nodes shows the same queueing as a single run', async (t) => {
+  const given = { ...READS, target: 90, nodeCapacity: 100, warmup: 1, duration: 10 };
+  await inVirtualTime(async () => {
+    const open = () => sessionOf(given, storeOf(queueOf(SERVICE_MS)));
+    const single = await open();
+    await single.warmUp();
+    const { mean } = (await single.measure()).report();
+    for (const side of await compareSessions([await open(), await open()])) {
+      isNear(t, side.report().mean, mean, 0.01);
+      t.is(side.parts.length, 9);
+    }
+  });
+});
+
+test.serial('arrivals default to Poisson with a capacity, and need an open loop', async (t) => {
+  const arrivalsOf = async (given: Options) => (await planOf({ target: 10, ...given })).arrivals;
+  t.is(await arrivalsOf({ nodeCapacity: 100 }), 'poisson');
+  t.is(await arrivalsOf({ nodeCapacity: 100, arrivals: 'uniform' }), 'uniform');
+  t.is(await arrivalsOf({ compare: [{ nodes: 3 }, { nodeCapacity: 100 }] }), 'poisson');
+  await t.throwsAsync(planOf({ arrivals: 'poisson' }), { message: /needs --target or --slo/ });
+});
 
 test.serial('evenly spaced arrivals do not queue below the capacity', async (t) => {
   const run = await measure({ target: 90, duration: 2 }, storeOf(queueOf(SERVICE_MS)));
@@ -136,7 +158,6 @@ test.serial('an SLO search finds the rate that queueing theory predicts', async 
     return searchRate(range, async (target) => (await runStep(session, target))!.passed);
   });
   // By Erlang's formula for M/D/1, 1% of the waits exceed five service times at a load of 63%.
-  t.log(`The rate is ${rate} ops/s.`);
   isNear(t, rate!, 63, 0.1);
 });
 
