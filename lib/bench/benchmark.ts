@@ -11,6 +11,7 @@ import type { Terminal } from '../terminal/with-cluster.ts';
 import type { BenchArguments } from './arguments.ts';
 import { checkSameSettings } from './baseline/check.ts';
 import { checkBaselineTarget, readBaseline } from './baseline/file.ts';
+import { inheritOptions } from './baseline/inherited-options.ts';
 import { runComparison } from './comparison/comparison-run.ts';
 import { type BenchPlan, createPlan } from './plan.ts';
 import { settingsOf } from './report/descriptions.ts';
@@ -26,12 +27,16 @@ import { runTimelines } from './timeline/timeline-run.ts';
 import { checkTimeline } from './timeline/validation.ts';
 import { checkLoadedRecords } from './validity.ts';
 
-export async function runBenchmark(given: BenchArguments, terminal: Terminal): Promise<ExitStatus> {
+export async function runBenchmark(
+  options: BenchArguments,
+  terminal: Terminal,
+): Promise<ExitStatus> {
   const { output, signal } = terminal;
+  const baseline = options.baseline === undefined ? null : await readBaseline(options.baseline);
+  const given = baseline === null ? options : inheritOptions(options, baseline);
   const plan = await createPlan(given, output, signal);
   if (given.out !== undefined) checkReportFile(given.out);
   if (given.saveBaseline !== undefined) checkBaselineTarget(given.saveBaseline);
-  const baseline = given.baseline === undefined ? null : await readBaseline(given.baseline);
   return withTargets(plan, given, terminal, async (targets) => {
     const { config } = targets[0]!.ringlet!;
     if (baseline !== null) checkSameSettings(baseline, settingsOf(plan, config));

@@ -167,3 +167,18 @@ test.serial('--compare warns if a setting cannot sustain the target rate', async
   );
   t.true(notices.some(({ code }: { code: string }) => code === 'behind-schedule'));
 });
+
+test.serial(
+  'a baseline of format 1 is repeated with uniform arrivals and no client location',
+  async (t) => {
+    const file = path.join(temporaryFolder(t), 'baseline.json');
+    const run = '-p operationcount=20 --target 200 --node-capacity 1000 --zones 3';
+    await bench(`${run} --arrivals uniform --location none --save-baseline`, file);
+    const saved = JSON.parse(fs.readFileSync(file, 'utf8'));
+    const settings = { ...saved.settings, arrivals: undefined };
+    fs.writeFileSync(file, JSON.stringify({ ...saved, format: 1, settings }));
+    t.deepEqual((await bench(`${run} --baseline`, file)).settings, saved.settings);
+    const other = await bench(`${run} --arrivals poisson --baseline`, file);
+    t.regex(other.stderr, /arrivals was "uniform" and is now "poisson"/);
+  },
+);

@@ -14,7 +14,7 @@ import { kindOf } from '../../text/file-kind.ts';
 import { readText } from '../../text/text-input.ts';
 import { type ErrorCounts, errorMetricsOf, type Metric, metricLabels } from './metric.ts';
 
-/** Format 2 added the metrics `errorShare` and `stall`. */
+/** Format 2 added the metrics `errorShare` and `stall`, and the setting `arrivals`. */
 export const RESULT_FORMAT = 2;
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -92,10 +92,12 @@ function parse(text: string): Omit<Baseline, 'file'> {
   if (!isFields(settings)) throw invalidField('settings');
   if (!Array.isArray(metrics) || !metrics.every(isMetric)) throw invalidField('metrics');
   if (!metrics.some(({ value }) => value > 0)) throw new Error('the run has no measurements');
+  if (format > 1) return { environment, settings, metrics };
+  const isOpenLoop = typeof settings.target === 'number' || settings.slo !== undefined;
   return {
     environment,
-    settings,
-    metrics: format === 1 ? [...metrics, ...errorMetricsIn(result)] : metrics,
+    settings: isOpenLoop ? { arrivals: 'uniform', ...settings } : settings,
+    metrics: [...metrics, ...errorMetricsIn(result)],
   };
 }
 
