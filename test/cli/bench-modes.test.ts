@@ -180,5 +180,13 @@ test.serial(
     t.deepEqual((await bench(`${run} --baseline`, file)).settings, saved.settings);
     const other = await bench(`${run} --arrivals poisson --baseline`, file);
     t.regex(other.stderr, /arrivals was "uniform" and is now "poisson"/);
+    t.regex((await bench('--baseline', file)).stderr, /target was 200 and is now not set/);
   },
 );
+
+test.serial('a run whose reads find no record does not meet an SLO', async (t) => {
+  const misses = '-P workloadc --records 1000 -p insertcount=1 -p requestdistribution=latest';
+  const result = await bench(`${misses} --slo p50<5s --target 200 --duration 0.5s`);
+  t.like(result, { status: 1, slo: { met: false } });
+  t.regex(result.failure, /reads found no record/);
+});

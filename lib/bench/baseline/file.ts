@@ -93,24 +93,27 @@ function parse(text: string): Omit<Baseline, 'file'> {
   if (!Array.isArray(metrics) || !metrics.every(isMetric)) throw invalidField('metrics');
   if (!metrics.some(({ value }) => value > 0)) throw new Error('the run has no measurements');
   if (format > 1) return { environment, settings, metrics };
-  const isOpenLoop = typeof settings.target === 'number' || settings.slo !== undefined;
+  const hasFixedRate = typeof settings.target === 'number';
+  const isOpenLoop = hasFixedRate || settings.slo !== undefined;
   return {
     environment,
     settings: isOpenLoop ? { arrivals: 'uniform', ...settings } : settings,
-    metrics: [...metrics, ...errorMetricsIn(result)],
+    metrics: [...metrics, ...errorMetricsIn(result, hasFixedRate)],
   };
 }
 
 /** Derives the error rates of a result of format 1 from its counts of operations. */
-function errorMetricsIn(result: Fields): Metric[] {
+function errorMetricsIn(result: Fields, hasFixedRate: boolean): Metric[] {
   const sides = result.comparison ?? result.sides;
   return (Array.isArray(sides) ? sides : [result])
     .filter(isFields)
-    .flatMap(({ label = '', byOperation }) =>
-      typeof label === 'string' && hasErrorCounts(byOperation)
-        ? errorMetricsOf(label, byOperation)
-        : [],
-    );
+    .flatMap(({ label = '', byOperation, slo }) => {
+      const steps = hasFixedRate && isFields(slo) && Array.isArray(slo.steps) ? slo.steps : [];
+      const counts = byOperation ?? steps.findLast(isFields)?.byOperation;
+      return typeof label === 'string' && hasErrorCounts(counts)
+        ? errorMetricsOf(label, counts)
+        : [];
+    });
 }
 
 function hasErrorCounts(byOperation: unknown): byOperation is Record<string, ErrorCounts> {

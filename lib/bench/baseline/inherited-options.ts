@@ -2,15 +2,19 @@
 import type { BenchArguments } from '../arguments.ts';
 import { varies } from '../comparison/compared-settings.ts';
 import { ALL_ZONES, NO_LOCATION } from '../targets/zone-clients.ts';
-import type { Baseline } from './file.ts';
+import { type Baseline, isFields } from './file.ts';
 
 /** Adds the baseline's arrivals and placement of clients to options that do not set them. */
 export function inheritOptions(given: BenchArguments, { settings }: Baseline): BenchArguments {
   // The settings describe only the first side, and the others may have had different defaults.
   const sides = { compared: given.compare ?? [] };
-  const arrivals = varies(sides, 'arrivals', 'nodeCapacity') ? null : settings.arrivals;
-  const hasSameZones = settings.zones !== undefined && !varies(sides, 'location');
-  const location = hasSameZones ? (settings.location ?? NO_LOCATION) : null;
+  const hasRateProperty = isFields(settings.properties) && 'target' in settings.properties;
+  const isOpenLoop =
+    (given.target ?? given.slo) !== undefined || varies(sides, 'target') || hasRateProperty;
+  const arrivals =
+    isOpenLoop && !varies(sides, 'arrivals', 'nodeCapacity') ? settings.arrivals : null;
+  const hasOnePlacement = settings.zones !== undefined && !varies(sides, 'location');
+  const location = hasOnePlacement ? (settings.location ?? NO_LOCATION) : null;
   return {
     ...((arrivals === 'poisson' || arrivals === 'uniform') && { arrivals }),
     ...((location === ALL_ZONES || location === NO_LOCATION) && { location }),

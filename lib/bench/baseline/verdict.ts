@@ -74,7 +74,10 @@ function judgeSpeed(before: SpeedMetric, after: SpeedMetric, threshold: number):
   };
   if (slowdown > allowed) {
     const slowCount = after.samples.filter((sample) => slowdownOf(before, sample) > allowed).length;
-    const isPersistent = slowCount >= Math.max(SLOW_PERIODS_MIN, after.samples.length / 2);
+    // The samples of an SLO check are its two or three complete steps.
+    const isSloCheck = before.operation === null && isLatency(before);
+    const isPersistent =
+      slowCount >= Math.max(isSloCheck ? 2 : SLOW_PERIODS_MIN, after.samples.length / 2);
     const isClear = !hasFewOperations(before) || isPersistent || slowdown > CLEAR_SLOWDOWN;
     return { ...figures, verdict: isClear ? 'regressed' : 'too noisy' };
   }

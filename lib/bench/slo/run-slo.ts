@@ -10,6 +10,7 @@ import { jsonOfSides, type Results } from '../results.ts';
 import type { PhaseReport } from '../run/measurement.ts';
 import { failureOf, type Session } from '../run/session.ts';
 import { expectStoredRecords } from '../timeline/timeline.ts';
+import { invalidityOf } from '../validity.ts';
 import {
   decidingStepOf,
   headlineOf,
@@ -126,6 +127,8 @@ function searchInTurns(
         return step;
       });
       const step = await turn;
+      // An invalid side meets no SLO, however fast it responds.
+      if (step?.passed && invalidityOf(session) !== null) return null;
       return step === null || isDisqualifying(step) ? null : step.passed;
     };
     const result = await (targetPerSecond === null
@@ -197,7 +200,7 @@ function metricsOf(outcome: Outcome, side: string): Metric[] {
   const { rate, failedRate, targetPerSecond, steps } = outcome;
   const step = decidingStepOf(outcome);
   if (step === undefined) return [];
-  const common = { side, operation: null, operations: step.operations };
+  const common = { side, operation: null, operations: step.operations - step.errors };
   if (targetPerSecond === null) {
     return rate === null
       ? []

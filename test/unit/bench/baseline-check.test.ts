@@ -50,6 +50,12 @@ const cases: [title: string, before: Metric, after: Metric | null, verdict: stri
   ['a noisy baseline', rate(1000, noisy), rate(900), 'too noisy'],
   ['a noisy run', rate(1000), rate(900, noisy), 'too noisy'],
   ['a p99 with periodic stalls', metric('p99', 20), metric('p99', 420, twoSpikes), 'regressed'],
+  [
+    'two slow steps of a short SLO check',
+    { ...metric('p99', 20, [1, 1], 200), operation: null },
+    { ...metric('p99', 50, [1, 1], 200), operation: null },
+    'regressed',
+  ],
   ['two stalls', stalls(), stalls(2, 7), 'regressed'],
   ['one stall that spans two periods', stalls(), stalls(2, 3), 'ok'],
   ['5% new errors', errors(0), errors(0.05), 'regressed'],

@@ -47,6 +47,7 @@ test('a baseline of format 2 has error rates, and those of format 1 come from it
   for (const [content, side, value] of [
     [latest, '', 0],
     [changed({ byOperation }), '', 0.05],
+    [changed({ settings: { target: 5 }, slo: { steps: [{ byOperation }] } }), '', 0.05],
     [changed({ comparison: [{ label: 'A', byOperation }] }), 'A', 0.05],
     [changed({ sides: [null, { label: 'B', byOperation }] }), 'B', 0.05],
   ] as const) {
