@@ -65,7 +65,9 @@ test('setMany() and getMany() stop at the first error and report the index of it
     code: 'RINGLET_KEY_EMPTY',
     message: /^entries\[0\]/,
   });
-  await t.throwsAsync(cluster.settle(map.setMany(null as never)), { name: 'TypeError' });
+  await t.throwsAsync(cluster.settle(map.setMany(null as never)), {
+    code: 'RINGLET_OPTION_INVALID',
+  });
   await t.throwsAsync(cluster.settle(map.setMany(['ab'] as never)), {
     code: 'RINGLET_OPTION_INVALID',
     message: /^entries\[0\]: Invalid entry: got "ab", expected a \[key, value\] pair/,

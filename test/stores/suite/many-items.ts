@@ -53,7 +53,7 @@ export function testManyItems(test: Suite): void {
     t.false(await map.has('c'));
     const message = /^keys\[1\]: /;
     await t.throwsAsync(map.getMany(['a', '']), { code: 'RINGLET_KEY_EMPTY', message });
-    await t.throwsAsync(map.setMany(null as never), { name: 'TypeError' });
+    await t.throwsAsync(map.setMany(null as never), { code: 'RINGLET_OPTION_INVALID' });
     await t.throwsAsync(map.setMany(['ab'] as never), {
       ...invalid,
       message: /^entries\[0\]: Invalid entry: got "ab", expected a \[key, value\]/,
@@ -116,6 +116,12 @@ export function testManyItems(test: Suite): void {
     for (const error of [Object.freeze(new Error('frozen')), taken])
       await t.throwsAsync(map.setMany(failing(error, 1)), { is: error });
     t.is(taken.completedCount, 7);
+  });
+
+  test('`setMany` rejects entries that are not iterable', async (t, { both }) => {
+    const [map] = both<unknown>();
+    for (const entries of [{ a: 1 }, 5, undefined, Promise.resolve([]), function* () {}])
+      await t.throwsAsync(map.setMany(entries as never), { code: 'RINGLET_OPTION_INVALID' });
   });
 
   test('`setMany` reports the index of a streamed entry that is invalid or rejected', async (t, {

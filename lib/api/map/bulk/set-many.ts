@@ -35,6 +35,8 @@ export async function setMany<T>(
   const given = readOptions('setMany option', options, changeOptionNames);
   const settings = target.reads.settingsOf(given);
   if (isAsyncSource(entries)) return await writeStream(target, entries, given, settings);
+  if (!(Symbol.iterator in Object(entries)))
+    throw invalidOption('entries', entries, 'an iterable or async iterable of [key, value] pairs');
   const declared = target.ensureIndexes(settings);
   if (declared !== null) await declared;
   await writeIterable(target, entries, given, settings);
