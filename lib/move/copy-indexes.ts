@@ -1,6 +1,6 @@
 /** Creates the secondary indexes of a source map on the target map. */
 
-import { indexesOf } from '../api/map/internal.ts';
+import { declareIndexes, indexesOf } from '../api/map/internal.ts';
 import { json, type MapStore } from '../index.ts';
 import type { Sides } from './comparison.ts';
 
@@ -41,6 +41,14 @@ export async function copyIndexes(stores: Sides<MapStore>, map: string): Promise
     }
   }
   if (added.length > 0) {
+    const imported = added.map(([name, fields]) => ({
+      name,
+      fields,
+      codec: KNOWN_CODEC,
+      isImported: true,
+    }));
+    await declareIndexes(stores.to.map(map), imported);
+    // Opening the map with the indexes starts their backfill, in case the target already has items.
     await stores.to.map(map, { indexes: Object.fromEntries(added) }).indexNames();
   }
   return missing;

@@ -20,7 +20,7 @@ import { asDefinite } from '../core/errors.ts';
 import { mergeRecords } from './emptied-table.ts';
 import {
   ARCHIVE_FORMAT_VERSION,
-  FAILURE_FORMAT_VERSION,
+  INDEX_STATE_FORMAT_VERSION,
   type TableRecord,
 } from './table-format.ts';
 import type { TableRecords } from './table-records.ts';
@@ -214,8 +214,11 @@ export class MapCatalog {
         const informedMs = Math.ceil(hostTime.wallMs + 2 * this.leaseMs + CLOCK_SKEW_MS);
         map = { ...map, archivesFromMs: found === NO_MAP ? 0 : informedMs };
       }
-      if (map.dropped.some(({ failure }) => failure !== undefined))
-        await this.raiseFormat(FAILURE_FORMAT_VERSION, call);
+      if (
+        map.dropped.some(({ failure }) => failure !== undefined) ||
+        map.indexes.some(({ isImported }) => isImported)
+      )
+        await this.raiseFormat(INDEX_STATE_FORMAT_VERSION, call);
       const value = encode(map);
       const record = records.next(before, { value, expiresMs: NO_EXPIRY });
       before = await records.put({ location, before, record }, call);

@@ -16,8 +16,8 @@
  * | `g` | true if the item was created with a guard: see `tombstone-archive.ts` |
  *
  * Format 2 added archived tombstones, `g`, and the prefix of a queue's map records
- * (`map-catalog.ts`). Format 3 added the `failure` of an index to map records. A table of an earlier
- * format is valid as it is, and its format is raised just before the first write that needs it.
+ * (`map-catalog.ts`). Format 3 added `failure` and `isImported` to index definitions. A table of an
+ * earlier format is valid as it is, and its format is raised just before the first write that needs it.
  *
  * Any change to this format, or to the hash that assigns partitions, must raise
  * {@link FORMAT_VERSION}.
@@ -43,7 +43,7 @@ export const FORMAT_VERSION = 3;
 
 /** The formats that introduced archived tombstones and failed indexes. */
 export const ARCHIVE_FORMAT_VERSION = 2;
-export const FAILURE_FORMAT_VERSION = 3;
+export const INDEX_STATE_FORMAT_VERSION = 3;
 
 export type Attributes = Record<string, AttributeValue>;
 

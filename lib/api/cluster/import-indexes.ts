@@ -32,10 +32,8 @@ export function declareIndex(
   settings: RequestSettings,
 ): Promise<RingletError | null> {
   const { name } = new MapFormat(imported.map, environment);
-  return problemOfIndex(
-    imported,
-    environment.items.indexes.define(name, [imported.index], settings),
-  );
+  const index = { ...imported.index, isImported: imported.index.codec === JSON_CODEC };
+  return problemOfIndex(imported, environment.items.indexes.define(name, [index], settings));
 }
 
 /**
@@ -66,6 +64,10 @@ async function problemOfIndex(
     if (!isRingletError(cause) || !/^RINGLET_(VALUE_|KEY_|OPTION_INVALID)/.test(cause.code))
       throw cause;
     const problem = `The items of the map ${show(map)} were imported, but its index ${show(index.name)} could not be restored. ${problemOf(cause)}`;
-    return new RingletError('RINGLET_LINE_INVALID', problem, { cause, advice: adviceOf(cause) });
+    const advice =
+      cause.code === 'RINGLET_OPTION_INVALID'
+        ? adviceOf(cause)
+        : 'Correct or delete the imported item, and the next query rebuilds the index. If you do not need the index, call removeIndex().';
+    return new RingletError('RINGLET_LINE_INVALID', problem, { cause, advice });
   }
 }

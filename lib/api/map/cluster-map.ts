@@ -18,7 +18,7 @@ import {
   noOptions,
   readOptions,
 } from '../../core/base/check.ts';
-import { type Codec, hasCustomDecode } from '../../core/base/codec.ts';
+import type { Codec } from '../../core/base/codec.ts';
 import { inspect } from '../../core/base/console.ts';
 import { json } from '../../core/base/json.ts';
 import type { GroupedKey, ItemKey } from '../../core/base/key.ts';
@@ -50,7 +50,7 @@ import {
 } from './expiry.ts';
 import { checkIndexes, type WantedIndex } from './index/map-index.ts';
 import { MapIndexes, type PreparedQuery } from './index/map-indexes.ts';
-import { hasFields, indexerOf, type LocalIndexer } from './index/value-indexer.ts';
+import { hasCustomFields, hasFields, indexerOf, type LocalIndexer } from './index/value-indexer.ts';
 import type { Item } from './item.ts';
 import type { ItemAccess } from './item-access.ts';
 import { expiringAt, type NewValue, REMOVAL } from './item-change.ts';
@@ -735,9 +735,7 @@ export class ClusterMap<T> {
 
   /** Returns an indexer that calls the application's codec in the current async context. */
   private boundIndexer(): LocalIndexer {
-    const { codec } = this.valueFormat;
-    const isCustom = hasCustomDecode(codec) || codec.fieldAt !== undefined;
-    return isCustom ? bindContext(this.indexer) : this.indexer;
+    return hasCustomFields(this.valueFormat.codec) ? bindContext(this.indexer) : this.indexer;
   }
 
   private decode(key: ItemKey, { value }: Item): T | undefined {

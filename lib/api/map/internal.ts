@@ -7,7 +7,7 @@ import { keyAfter, type RecordKey } from '../../core/base/address.ts';
 import { noOptions } from '../../core/base/check.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { ClusterMap, environmentOfMap, handleOf } from './cluster-map.ts';
-import type { MapIndex } from './index/map-index.ts';
+import type { MapIndex, WantedIndex } from './index/map-index.ts';
 import type { SequencerEpoch } from './item-access.ts';
 import type { Decide } from './item-change.ts';
 import { MapAccess } from './map-access.ts';
@@ -217,8 +217,16 @@ export function keyTextsOf<T>(map: ClusterMap<T>): (key: ItemKey) => string {
  * @throws {RingletError} The same errors as `map.indexNames()`.
  */
 export function indexesOf<T>(map: ClusterMap<T>): Promise<readonly MapIndex[]> {
+  return declareIndexes(map, []);
+}
+
+/** Declares indexes without starting their backfill, and returns all indexes of the map. */
+export function declareIndexes<T>(
+  map: ClusterMap<T>,
+  wanted: readonly WantedIndex[],
+): Promise<readonly MapIndex[]> {
   const { items, settingsOf } = handleOf(map, 'k');
-  return items.indexes.define(formatOf(map).name, [], settingsOf(noOptions));
+  return items.indexes.define(formatOf(map).name, wanted, settingsOf(noOptions));
 }
 
 /**

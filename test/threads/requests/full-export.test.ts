@@ -2,7 +2,8 @@
 import test, { type ExecutionContext } from 'ava';
 import { structured } from '../../../lib/adapters/structured.ts';
 import { indexesOf } from '../../../lib/api/map/internal.ts';
-import { bytes, Cluster } from '../../../lib/index.ts';
+import { bytes, Cluster, json } from '../../../lib/index.ts';
+import { copyIndexes } from '../../../lib/move/copy-indexes.ts';
 import { summarize } from '../../../lib/page/items/value-text.ts';
 import { mapEntries } from '../../../lib/repl/map-entries.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
@@ -129,3 +130,35 @@ test('an import rethrows the error of its source with the number of finished lin
   t.like(error, { completedCount: 3 });
   t.is(await cluster.map('m').count(), 2);
 });
+
+const copies = {
+  import: (from: Cluster, to: Cluster) => to.import(from.export()),
+  async move(from: Cluster, to: Cluster) {
+    await copyIndexes({ from, to }, 'm');
+    await to.map('m').setMany(from.map('m').entries());
+  },
+};
+
+for (const [name, copy] of Object.entries(copies)) {
+  test(`${name}: an index is rebuilt once for a JSON codec that adds fields`, async (t) => {
+    const [source, target] = [await open(t), await open(t)];
+    const plain = json<{ age?: number }>();
+    const codec = {
+      ...plain,
+      decode: (value: Uint8Array): { age?: number } => ({ age: 18, ...plain.decode(value) }),
+    };
+    await source
+      .map('m', { indexes, codec })
+      .setMany(Object.entries({ ann: { age: 40 }, bob: {} }));
+    await copy(source, target);
+    await target.map('m').page({ index: 'age' });
+    t.like(await indexesOf(target.map('m')), [{ isImported: true }]);
+
+    const ids = new Set<number>();
+    for (const map of [target.map('m', { codec }), target.map('m', { indexes, codec })]) {
+      t.deepEqual(await listOf(map.keys({ index: 'age' })), ['bob', 'ann']);
+      ids.add((await indexesOf(map))[0]!.id);
+    }
+    t.is(ids.size, 1);
+  });
+}

@@ -36,7 +36,7 @@ export interface IndexAccess {
    * entries still have to be deleted.
    */
   drop(map: string, name: string | null, settings: RequestSettings): Promise<readonly MapIndex[]>;
-  /** Declares a failed index again, unless it has already been rebuilt or removed. */
+  /** Declares a failed or imported index again, unless it has already been rebuilt or removed. */
   rebuild(map: string, id: number, settings: RequestSettings): Promise<void>;
   /** Removes the definition of a dropped index after all of its entries have been deleted. */
   forget(map: string, id: number, settings: RequestSettings): Promise<void>;

@@ -536,7 +536,7 @@ export class ItemIndexes {
     }
   }
 
-  /** Declares a failed index again, under a new ID. */
+  /** Declares a failed or imported index again, under a new ID. */
   rebuild(map: string, id: number, settings: TimedSettings): Steps<void> {
     return this.update(map, settings, (present) => withRebuiltIndex(present, id));
   }

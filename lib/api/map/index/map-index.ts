@@ -25,6 +25,11 @@ export interface MapIndex {
   readonly isWhole: boolean;
   /** The reason why the index has failed, if it has. */
   readonly failure?: IndexFailure;
+  /**
+   * True if an import or `ringlet move` has built the index with the built-in JSON codec. An
+   * application's codec of the same name may decode other fields, so its first query rebuilds it.
+   */
+  readonly isImported?: boolean;
 }
 
 /** The item that an index could not store. It is part of the stored definition. */
@@ -35,7 +40,7 @@ export interface IndexFailure {
   readonly problem: string;
 }
 
-export type FailedIndex = Required<MapIndex>;
+export type FailedIndex = MapIndex & { readonly failure: IndexFailure };
 
 const INDEX_COUNT_MAX = 32;
 /** The largest index ID. An ID takes two bytes in an entry's key (see `indexPrefix`). */
@@ -54,7 +59,7 @@ export function nextId(id: number): number {
 export type IndexOptions = Readonly<Record<string, string | readonly string[]>>;
 
 /** An index as an application declares it, before it has an ID. */
-export type WantedIndex = Pick<MapIndex, 'name' | 'fields' | 'codec'>;
+export type WantedIndex = Pick<MapIndex, 'name' | 'fields' | 'codec' | 'isImported'>;
 
 /**
  * Validates the `indexes` option of a map.
@@ -214,16 +219,16 @@ export function withFailures<Declared extends DeclaredIndexes>(
 }
 
 /**
- * Returns the definitions with a failed index declared again, or `present` itself if that index has
- * already been rebuilt or removed.
+ * Returns the definitions with a failed or imported index declared again, or `present` itself if that
+ * index has already been rebuilt or removed.
  */
 export function withRebuiltIndex<Declared extends DeclaredIndexes>(
   present: Declared,
   id: number,
 ): Declared {
-  const failed = listIndexes(present).find((index) => index.id === id);
-  if (failed?.failure === undefined) return present;
-  const { name, fields, codec } = failed;
+  const old = listIndexes(present).find((index) => index.id === id);
+  if (old === undefined || (old.failure === undefined && !old.isImported)) return present;
+  const { name, fields, codec } = old;
   return withIndexes(withoutIndex(present, name), [{ name, fields, codec }]);
 }
 

@@ -42,7 +42,7 @@ import { entryBytesMax, entryPartition, entryRange, splitEntry } from './entry-k
 import type { IndexAccess } from './index-access.ts';
 import { failureError, failureOf } from './index-failure.ts';
 import { type IndexFailure, type MapIndex, pendingIds, type WantedIndex } from './map-index.ts';
-import { checkReadable, type LocalIndexer } from './value-indexer.ts';
+import { checkReadable, hasCustomFields, type LocalIndexer } from './value-indexer.ts';
 
 /** The properties of a map that index queries and backfills need. */
 interface ScannedMap {
@@ -264,6 +264,10 @@ export class MapIndexes {
     for (let isRebuilt = false; ; ) {
       const index = find(await this.define(settings, name), name);
       checkReadable(this.codec, index);
+      if (index.isImported && index.codec === this.codec.name && hasCustomFields(this.codec)) {
+        await this.environment.items.indexes.rebuild(this.map.name, index.id, settings);
+        continue;
+      }
       if (index.isWhole) return index;
       if (index.failure !== undefined) {
         await this.checkFixed(index, index.failure, settings);

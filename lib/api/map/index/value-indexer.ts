@@ -1,7 +1,12 @@
 /** Decodes stored values and extracts their indexed fields. */
 
 import { show } from '../../../core/base/check.ts';
-import { boundedEncodeOf, type Codec, decodeShared } from '../../../core/base/codec.ts';
+import {
+  boundedEncodeOf,
+  type Codec,
+  decodeShared,
+  hasCustomDecode,
+} from '../../../core/base/codec.ts';
 import { bytes, string } from '../../../core/base/codecs.ts';
 import { json } from '../../../core/base/json.ts';
 import { mapList } from '../../../core/base/map-list.ts';
@@ -28,6 +33,11 @@ export function hasFields(codec: Codec<never>): boolean {
   return !plainCodecs.includes(codec);
 }
 
+/** True if application code determines the fields of a codec's values. */
+export function hasCustomFields<T>(codec: Codec<T>): boolean {
+  return hasCustomDecode(codec) || codec.fieldAt !== undefined;
+}
+
 const defaultIndexers = new WeakSet<Indexer>();
 
 /**
@@ -46,7 +56,8 @@ export function isDefaultIndexer(indexer: Indexer): boolean {
  * bytes.
  */
 export function indexerOf<T>(codec: Codec<T>, keyBytesMax: number): LocalIndexer {
-  const isJson = codec.name === usual.name && boundedEncodeOf(codec) !== null;
+  const isJson =
+    codec.name === usual.name && boundedEncodeOf(codec) !== null && !hasCustomFields(codec);
   const indexer: LocalIndexer = (value, indexes) => {
     // All indexes of a map use the same codec.
     const reader = readerFor(codec as Codec<unknown>, indexes[0]!);
@@ -66,8 +77,7 @@ export function indexerOf<T>(codec: Codec<T>, keyBytesMax: number): LocalIndexer
     }
     return mapList(indexes, (index) => entriesOf(index, decoded, keyBytesMax, reader.fieldAt));
   };
-  if (isJson && codec.decode === usual.decode && codec.fieldAt === undefined)
-    defaultIndexers.add(indexer);
+  if (isJson && codec.decode === usual.decode) defaultIndexers.add(indexer);
   return indexer;
 }
 
