@@ -14,7 +14,8 @@ async function bench(options: string, ...words: string[]) {
   return { status, stderr, ...JSON.parse(stdout || '{}') };
 }
 
-const DELAYED = '-P workloada --records 3 --zones 3 --zone-latency 50ms --replication 3,1,1';
+const DELAYED =
+  '-P workloada --records 3 --nodes 3 --zones 3 --zone-latency 50ms --replication 3,1,1';
 
 test.serial(
   'with delayed links, R=W=1 has stale reads and siblings, and a map has neither',
@@ -190,3 +191,15 @@ test.serial('a run whose reads find no record does not meet an SLO', async (t) =
   t.like(result, { status: 1, slo: { met: false } });
   t.regex(result.failure, /reads found no record/);
 });
+
+test.serial(
+  'with two of four nodes down, sloppy quorums stay available and strict ones do not',
+  async (t) => {
+    const { sides } = await bench(
+      '-P workloadc --nodes 4 --duration 1 --target 50 --compare 3,2,2,sloppy 3,2,2,strict --at',
+      '0s kill a,b',
+    );
+    t.like(sides, [{ label: 'N=3 R=2 W=2 sloppy', errors: 0 }, { label: 'N=3 R=2 W=2 strict' }]);
+    t.true(sides[1].errors > 0);
+  },
+);

@@ -13,7 +13,7 @@ export function inheritOptions(given: BenchArguments, { settings }: Baseline): B
     (given.target ?? given.slo) !== undefined || varies(sides, 'target') || hasRateProperty;
   const arrivals =
     isOpenLoop && !varies(sides, 'arrivals', 'nodeCapacity') ? settings.arrivals : null;
-  const hasOnePlacement = settings.zones !== undefined && !varies(sides, 'location');
+  const hasOnePlacement = settings.zones !== undefined && !varies(sides, 'zones', 'location');
   const location = hasOnePlacement ? (settings.location ?? NO_LOCATION) : null;
   return {
     ...((arrivals === 'poisson' || arrivals === 'uniform') && { arrivals }),

@@ -2,7 +2,8 @@
 import { InputError } from '../../terminal/exit.ts';
 import type { BenchArguments } from '../arguments.ts';
 import { type BenchPlan, quorumsOf } from '../plan.ts';
-import { type ComparedSetting, settingText, varies } from './compared-settings.ts';
+import { ALL_ZONES, NO_LOCATION } from '../targets/zone-clients.ts';
+import { type ComparedSetting, settingText, sideArguments, varies } from './compared-settings.ts';
 
 type Rule = readonly [isViolated: boolean | undefined, message: string];
 
@@ -34,6 +35,8 @@ export function checkSides(plan: BenchPlan, given: BenchArguments): void {
 
 function rulesOf(setting: ComparedSetting, side: BenchPlan, given: BenchArguments): Rule[] {
   const { replication, strict, cache, property = [] } = setting;
+  const { zones = 1, zoneLatency = 0 } = sideArguments(given, setting);
+  const isPlaced = side.location === ALL_ZONES ? zones !== 1 : side.location !== NO_LOCATION;
   const subject = `Cannot compare ${settingText(setting)}`;
   const flags = { recordcount: 'records', threadcount: 'clients', target: 'target' } as const;
   const rules: Rule[] = [
@@ -44,6 +47,10 @@ function rulesOf(setting: ComparedSetting, side: BenchPlan, given: BenchArgument
     [
       cache === true && !side.hasCache,
       `${subject}, because --node-capacity turns the read cache off. Remove one of them.`,
+    ],
+    [
+      cache === true && (isPlaced || zoneLatency !== 0),
+      `${subject}, because reads bypass the cache if they have a location or cross zones. Remove the zone options.`,
     ],
     ...Object.entries(flags).map(
       ([name, flag]): Rule => [

@@ -1,9 +1,10 @@
 /** Builds the command line that repeats a benchmark on any machine. */
 
 import { basename } from 'node:path';
+import { zoneLatencyOf } from '../../core/config/zone-latency.ts';
 import type { ClusterConfig } from '../../index.ts';
 import { round } from '../../terminal/output.ts';
-import { zoneFlags } from '../../terminal/zones.ts';
+import { formatZoneLatency, zoneFlags } from '../../terminal/zones.ts';
 import type { BenchArguments } from '../arguments.ts';
 import { type OptionName, settingText, varies } from '../comparison/compared-settings.ts';
 import { arrivalsOf, type BenchPlan } from '../plan.ts';
@@ -84,7 +85,9 @@ function workloadFlags(given: BenchArguments): string[] {
 function givenZoneFlags({ zones, zoneLatency }: BenchArguments): string[] {
   return [
     ...(zones === undefined ? [] : ['--zones', `${zones}`]),
-    ...(zoneLatency === undefined ? [] : ['--zone-latency', `${zoneLatency}ms`]),
+    ...(zoneLatency === undefined
+      ? []
+      : ['--zone-latency', formatZoneLatency(zoneLatencyOf(zoneLatency))]),
   ];
 }
 

@@ -61,6 +61,10 @@ test('bench: a compared setting means the same as its flags', (t) => {
     ['no-cache,--versioned', '--no-cache --versioned'],
     ['cache=off,memory-budget=1.5GiB', '--no-cache --memory-budget 1.5GiB'],
     ['P=dir/mix,p=a=1,p=b=2', '-P dir/mix -p a=1 -p b=2'],
+    [
+      'zones=us,eu,ap,zone-latency=5ms,us:eu=9ms,ap=90ms,3,1,1,strict',
+      '--zones us,eu,ap --zone-latency 5ms,us:eu=9ms,ap=90ms --replication 3,1,1 --strict',
+    ],
     ['default', '--api bucket'],
   ] as const) {
     const [setting] = parseComparison(text);
@@ -110,7 +114,8 @@ testProp(
 test('bench: sides that cannot be compared are rejected before a cluster opens', async (t) => {
   for (const [flags, message] of [
     ['default rate=5', /Only some settings/],
-    ['poisson uniform', /only in an open loop/],
+    ['poisson uniform', /--arrivals needs --target/],
+    ['cache no-cache --zones 3', /bypass the cache/],
     ['bucket map --versioned', /only to buckets/],
     ['bucket 3,1,1,map', /always reads and writes a majority/],
     ['sloppy strict --api map', /always strict/],
@@ -126,7 +131,7 @@ test('bench: sides that cannot be compared are rejected before a cluster opens',
 
 test('bench: each side runs with its own settings, and the printed command repeats them', async (t) => {
   const given = parseFlags(
-    '--nodes 3 --threads 0 --durability memory --memory-budget 300MiB --target 9 --compare rate=5,clients=2,map,records=7,zones=3,location=zone-2,P=workloadc strict,no-cache,memory-budget=200MiB',
+    '--nodes 3 --threads 0 --durability memory --memory-budget 300MiB --zones 2 --zone-latency 1ms,zone-2=2ms --target 9 --compare rate=5,clients=2,map,records=7,zones=3,location=zone-2,P=workloadc strict,no-cache,memory-budget=200MiB',
   );
   const plan = await planOf(given);
   t.deepEqual([...sharesOf(plan).keys()], ['READ', 'UPDATE']);
