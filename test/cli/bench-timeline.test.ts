@@ -158,7 +158,10 @@ test.serial('bench removes zone-wide faults at the end of a fault timeline', asy
 
 test.serial('a `quorum` event changes the quorums of the running workload', async (t) => {
   const options = ['--nodes', '3', '--replication', '3,1,1', '--duration', '2', '-P', 'workloadc'];
-  const local = await bench([...options, '--zones', '3'], ['0s quorum local=true', '0s kill b']);
+  const local = await bench(
+    [...options, '--zones', '3', '--location', 'zone-1'],
+    ['0s quorum local=true', '0s kill b'],
+  );
   t.is(local.errors, 0);
   t.true((await bench(options, ['0s quorum r=3', '0s kill b'])).errors > 0);
 });
