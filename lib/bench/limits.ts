@@ -3,17 +3,27 @@ import type { BenchPlan } from './plan.ts';
 import { formatShare } from './report/descriptions.ts';
 import type { SideRun } from './results.ts';
 
-/** Returns a sentence for each limit that a run exceeds. */
-export function violationsOf({ errorShareMax, staleShareMax }: BenchPlan, run: SideRun): string[] {
+/** A check that a side failed. */
+export interface Violation {
+  readonly label: string;
+  /** A short phrase for the table of results. */
+  readonly reason: string;
+  readonly message: string;
+}
+
+/** Returns a violation for each limit that a run exceeds. */
+export function violationsOf(
+  { errorShareMax, staleShareMax }: BenchPlan,
+  run: SideRun,
+): Violation[] {
+  const staleShare = run.consistency?.staleShare ?? 0;
   const limits = [
-    [run.errors / run.operations, errorShareMax, 'operations failed', '--max-errors'],
-    [run.consistency?.staleShare ?? 0, staleShareMax, 'reads were stale', '--max-stale'],
+    [run.errors / run.operations, errorShareMax, 'operations failed', '--max-errors', 'errors'],
+    [staleShare, staleShareMax, 'reads were stale', '--max-stale', 'stale reads'],
   ] as const;
-  return limits.flatMap(([share, limit, what, flag]) =>
-    limit !== null && share > limit
-      ? [
-          `${run.label}: ${formatShare(share)} of the ${what}, but ${flag} allows ${formatShare(limit)}.`,
-        ]
-      : [],
-  );
+  return limits.flatMap(([share, limit, what, flag, reason]) => {
+    if (limit === null || !(share > limit)) return [];
+    const message = `${formatShare(share)} of the ${what}, but ${flag} allows ${formatShare(limit)}.`;
+    return { label: run.label, reason, message };
+  });
 }

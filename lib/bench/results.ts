@@ -4,6 +4,7 @@ import type { OperationSummary } from '../terminal/latencies.ts';
 import { errorMetricsOf, type Metric, stallMetricsOf } from './baseline/metric.ts';
 import type { Notice } from './report/notices.ts';
 import type { Condition } from './report/page.ts';
+import type { SideResult } from './report/side-result.ts';
 import type { Measurement, Observations, PhaseReport } from './run/measurement.ts';
 import type { Session } from './run/session.ts';
 import { sideOf } from './targets/target.ts';
@@ -15,15 +16,21 @@ export interface SideRun
   readonly label: string;
 }
 
+export interface ModeReport {
+  /** The main result, as a sentence without its period. */
+  readonly headline: string;
+  /** The chart that shows the data behind the headline, or `null` if there is too little. */
+  readonly chart: Markup | null;
+  readonly sides: readonly SideResult[];
+  readonly details: readonly Markup[];
+  readonly conditions: readonly Condition[];
+}
+
 export interface Results {
   /** The members of the JSON output that are specific to the mode. */
   readonly json: object;
-  /** The mode's part of the HTML report, or `null` if there is nothing to report. */
-  readonly page: {
-    readonly headline: string;
-    readonly sections: readonly Markup[];
-    readonly conditions: readonly Condition[];
-  } | null;
+  /** The mode's part of the report, or `null` if there is nothing to report. */
+  readonly page: ModeReport | null;
   readonly runs: readonly SideRun[];
   /** The figures that a baseline check compares. */
   readonly metrics: readonly Metric[];

@@ -21,7 +21,8 @@ export async function runOnce(session: Session, output: Output): Promise<Results
   return {
     json: jsonOfSides([session], [{ ...run }]),
     page:
-      figures && drawFigures(plan, figures, { tables: [totalsOf(plan, run!)], cpuTime: cpu ?? '' }),
+      figures &&
+      drawFigures([session], figures, { tables: [totalsOf(plan, run!)], cpuTime: cpu ?? '' }),
     runs: run === null ? [] : [{ ...run, label: target.label }],
     metrics: measurement === null ? [] : metricsOf('', measurement),
     notices: noticesOf(run, plan.warmupSeconds, signal.aborted),

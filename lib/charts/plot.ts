@@ -115,13 +115,15 @@ export function drawMarker(label: string, x: string, top: number, bottom: number
 
 /** Returns the entries of the legend. Each symbol is 28 pixels wide and 10 high. */
 export function legendOf({ panels, referenceName }: Chart): { name: string; symbol: Markup }[] {
-  const entries = panels.flatMap((panel) =>
+  const all = panels.flatMap((panel) =>
     panel.series.map((series, index) => {
       const pen = penOf(series, index);
       const symbol = markup`${pen.line('0,5 28,5')}${series.hasMarks ? pen.mark('14', '5') : ''}`;
       return { name: series.name, symbol };
     }),
   );
+  // A series that appears in several panels needs only one entry.
+  const entries = [...new Map(all.map((one) => [one.name + one.symbol.text, one])).values()];
   if (referenceName === undefined) return entries;
   const symbol = penOf({ color: 'gray' }, 0).hollowMark('14', '5');
   return [...entries, { name: `Hollow marks: ${referenceName}`, symbol }];

@@ -44,13 +44,14 @@ test.serial(
     const single = await runBriefly(args);
     t.is(single.status, 0, single.stderr);
     t.true(single.stdout.endsWith(`report  ${out}\n`));
-    t.regex(fs.readFileSync(out, 'utf8'), /<h1>Throughput: [\d,]+ ops\/s<\/h1>/);
+    t.regex(fs.readFileSync(out, 'utf8'), /<h1>Throughput is [\d,]+ ops\/s.*short run\)\.<\/h1>/);
+    t.regex(single.stdout, / pass\n\nThroughput is .*\n\nreport /);
 
     const { status, stdout, stderr } = await runBriefly([...args, ...COMPARE]);
     t.is(status, 0, stderr);
     t.regex(stdout, /^ +ops\/s +CPU µs\/op\nN=3 R=1 W=1 +[\d,]+.*\nN=3 R=3 W=3 \(.+\) +[\d,]+/m);
-    t.regex(stdout, /^read latency \(ms\) +p50 +p99\nN=3 R=1 W=1 +[\d.]+/m);
-    t.regex(stdout, /^update latency \(ms\) +p50\n/m, 'about ten updates are too few for a p99');
+    t.regex(stdout, /^latency \(ms\) +p50 +p99\nread: N=3 R=1 W=1 +[\d.]+/m);
+    t.regex(stdout, /^update: N=3 R=1 W=1 +[\d.]+ +–$/m, 'about ten updates are too few for a p99');
     const report = fs.readFileSync(out, 'utf8');
     t.true(report.includes('N=3 R=3 W=3'));
 
@@ -90,6 +91,7 @@ interface Page {
   readonly title: string;
   readonly tables: readonly (readonly (readonly string[])[])[];
   readonly charts: readonly string[];
+  readonly answer: readonly string[];
   readonly terms: readonly string[];
   readonly markup: number;
   readonly loaded: number;
@@ -99,8 +101,9 @@ interface Page {
 const lookAtPage = `({
   title: document.title,
   tables: [...document.querySelectorAll('table')].map((table) =>
-    [...table.rows].map((row) => [...row.cells].map((cell) => cell.firstChild?.data.trim()))),
+    [...table.rows].map((row) => [...row.cells].map((cell) => cell.firstChild?.textContent.trim()))),
   charts: [...document.querySelectorAll('.chart')].map((chart) => chart.textContent),
+  answer: [...document.querySelectorAll('.answer :is(figure, table, .pass)')].map((one) => one.localName),
   terms: [...document.querySelectorAll('dd')].map((term) => term.textContent),
   markup: document.querySelectorAll('i, script, link, img').length,
   loaded: performance.getEntriesByType('resource').length,
@@ -163,12 +166,17 @@ testInBrowser(
         result.comparison.map(({ byOperation }) => formatMs(byOperation[kind]!.p50!.median)),
       ),
     ];
+    const [throughput, ...latencies] = expected;
+    t.deepEqual(page.answer, ['figure', 'table', 'b', 'b']);
     t.deepEqual(
-      page.tables.slice(0, expected.length).map(([, ...rows]) => rows.map(([, number]) => number)),
-      expected,
+      page.tables.slice(0, 3).map(([, ...rows]) => rows.map(([, number]) => number)),
+      [throughput, throughput, latencies.flat()],
     );
-    for (const [index, numbers] of expected.entries()) {
-      for (const number of numbers) t.true(page.charts[index]!.includes(number), number);
+    for (const numbers of expected) {
+      t.true(
+        page.charts.some((chart) => numbers.every((number) => chart.includes(number))),
+        `${numbers}`,
+      );
     }
   },
 );

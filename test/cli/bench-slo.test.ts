@@ -38,7 +38,7 @@ test.serial('an SLO that no rate meets exits with 1 and reports every step', asy
   t.regex(command, / --slo "p50<0.001ms" /);
   t.notRegex(command, /--clients/, 'a limit on clients would throttle the repeated run');
   const report = fs.readFileSync(out, 'utf8');
-  t.true(report.includes('<h1>No tested rate meets p50 &lt; 0.001 ms</h1>'));
+  t.true(report.includes('<h1>No tested rate meets p50 &lt; 0.001 ms.</h1>'));
   t.true(report.includes('failed step</span>'));
   t.true(report.includes('>SLO: p50 &lt; 0.001 ms</text>'));
 });

@@ -178,6 +178,8 @@ test.serial(
     const file = path.join(temporaryFolder(t), 'report.html');
     const cluster = ['--nodes', '3', '--zones', '3', '--replication', '3,1,1,local'];
     await bench([...cluster, '--duration', '1', '-P', 'workloadc', '--out', file], ['0s heal']);
-    t.true(fs.readFileSync(file, 'utf8').includes('3,1,1,local'));
+    const report = fs.readFileSync(file, 'utf8');
+    t.true(report.includes('3,1,1,local'));
+    t.regex(report, /<h1>No acknowledged writes were lost, no operations failed, and the p99/);
   },
 );

@@ -92,7 +92,7 @@ function byId(metrics: readonly Metric[]): Map<string, Metric> {
   return new Map(metrics.map((one) => [JSON.stringify([one.side, one.operation, one.name]), one]));
 }
 
-function hasFailed({ verdict }: MetricCheck): boolean {
+export function hasFailed({ verdict }: MetricCheck): boolean {
   return verdict === 'regressed' || verdict === 'missing';
 }
 
@@ -146,7 +146,7 @@ function notesOf({ metrics, environmentChanges }: BaselineCheck): string[] {
   return notes;
 }
 
-function labelsOf(metrics: readonly MetricId[]): string {
+export function labelsOf(metrics: readonly MetricId[]): string {
   const labels = metrics.map(({ side, operation, name }) =>
     [operation, metricLabels[name], side && `(${side})`].filter(Boolean).join(' '),
   );

@@ -45,7 +45,7 @@ export async function runComparison(
     page:
       roundCount === 0
         ? null
-        : drawFigures(plan, figures, { tables, rounds, cpuTime: cpuNotes.join(' ') }),
+        : drawFigures(sessions, figures, { tables, rounds, cpuTime: cpuNotes.join(' ') }),
     runs,
     metrics: measurements.flatMap((all, index) =>
       metricsOf(runs[index]!.label, all, runs[index]!.opsPerSecond),

@@ -185,8 +185,8 @@ const measureNames = { opsPerSecond: 'throughput', p50: 'p50' } as const;
 export function describeDifference(difference: Difference | null, measure: Measure): string {
   if (difference === null) return '';
   const { ratio, isClear } = difference;
-  if (!isClear) return 'no clear difference';
   const name = measureNames[measure];
+  if (!isClear) return measure === 'p50' ? 'no clear p50 difference' : 'no clear difference';
   if (ratio >= 2) return `${ratio < 10 ? ratio.toFixed(1) : formatCount(ratio)}× higher ${name}`;
   if (ratio > 0 && ratio <= 0.1) return `${formatCount(1 / ratio)}× lower ${name}`;
   return `${Math.round(100 * Math.abs(ratio - 1))}% ${ratio < 1 ? 'lower' : 'higher'} ${name}`;

@@ -1,20 +1,24 @@
-/** Draws the charts and tables of a single run or of a comparison. */
+/** The answer, the charts and the tables of a single run or of a comparison. */
 
 import { type Markup, markup } from '../../charts/markup.ts';
-import { formatMs } from '../../terminal/output.ts';
+import { formatCount } from '../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
-import { drawBars, drawLatencies, drawRange, percentileMarks } from '../report/charts.ts';
+import { drawBars, drawLatencies } from '../report/charts.ts';
+import { type CurvePoint, curvesOf, describeCurves, drawCurves } from '../report/curve.ts';
+import { formatList, operationLabel } from '../report/descriptions.ts';
 import { drawTables, type ReportTable } from '../report/page.ts';
-import { type Results, summariesOf } from '../results.ts';
+import { columnsOf, hasFallenBehind, warningsOf } from '../report/side-result.ts';
+import { type ModeReport, summariesOf } from '../results.ts';
+import type { Session } from '../run/session.ts';
 import {
   type Difference,
   describeDifference,
   type Measure,
   measureOf,
-  percentiles,
   type SettingFigures,
 } from './figures.ts';
-import { formats, kindsOf, notesOf, percentilesIn } from './tables.ts';
+import { describeComparison, describeFlaws, describeRun, pluralOf } from './headline.ts';
+import { kindsOf, notesOf } from './tables.ts';
 
 interface Details {
   readonly tables: readonly ReportTable[];
@@ -24,19 +28,46 @@ interface Details {
   readonly cpuTime: string;
 }
 
+/** A headline and its charts. The first chart shows the data behind the headline. */
+interface View {
+  readonly headline: string;
+  readonly charts: readonly Markup[];
+}
+
 export function drawFigures(
-  plan: BenchPlan,
+  sessions: readonly Pick<Session, 'plan' | 'clients'>[],
   settings: readonly SettingFigures[],
   { tables, rounds = '', cpuTime }: Details,
-): Results['page'] {
+): ModeReport {
+  const sides = settings.map((setting, index) => {
+    const { plan, clients } = sessions[index]!;
+    const run = { ...setting, opsPerSecond: setting.opsPerSecond.median };
+    const latenciesMs = { p50: setting.p50?.median, p99: setting.p99?.median };
+    return {
+      label: run.label,
+      load: plan.targetPerSecond ?? clients,
+      opsPerSecond: run.opsPerSecond,
+      latenciesMs,
+      isBehind: hasFallenBehind(plan, run),
+      figures: columnsOf(run, latenciesMs),
+      failures: [],
+      warnings: warningsOf(plan, run),
+    };
+  });
+  const { plan } = sessions[0]!;
+  const { headline, charts } =
+    settings.length === 1
+      ? viewOfRun(plan, settings[0]!, sides[0]!)
+      : viewOfComparison(plan, settings, sides);
   const counts = settings.map(({ operations }) => operations);
-  const [min, max] = [Math.min(...counts), Math.max(...counts)].map(formats.opsPerSecond);
+  const [min, max] = [Math.min(...counts), Math.max(...counts)].map(formatCount);
   return {
-    headline: headline(plan, settings),
-    sections: [
-      drawMeasure(settings, measureOf(plan)),
-      ...drawAllLatencies(plan, settings),
-      drawTables('Results', tables),
+    headline,
+    chart: charts[0] ?? null,
+    sides,
+    details: [
+      markup`<div class="wide figures">${charts.slice(1)}</div>`,
+      drawTables('Throughput and latency', tables, notesOf(settings)),
     ],
     conditions: [
       ['Operations', `${min === max ? min : `${min} to ${max}`}${rounds}`],
@@ -45,90 +76,75 @@ export function drawFigures(
   };
 }
 
-/**
- * Returns the report's headline: the largest significant difference, or the throughput if there is
- * only one setting.
- */
-function headline(plan: BenchPlan, settings: readonly SettingFigures[]): string {
-  const measure = measureOf(plan);
-  const [first, ...others] = settings;
-  if (others.length === 0) {
-    return `Throughput: ${formats.opsPerSecond(first!.opsPerSecond.median)} ops/s`;
+function viewOfRun(plan: BenchPlan, run: SettingFigures, point: CurvePoint): View {
+  const rows = kindsOf(plan, [run]).map((kind) => {
+    const figures = run.byOperation[kind]!;
+    const note = `${formatCount(figures.opsPerSecond.median)} ops/s`;
+    return { label: operationLabel(plan, kind), note, isNoteStrong: false, figures };
+  });
+  return {
+    headline: point.isBehind
+      ? `Throughput is ${formatCount(point.opsPerSecond)} ops/s, below the target of ${formatCount(point.load)} ops/s${describeFlaws([run], false)}`
+      : describeRun(run),
+    charts: rows.length === 0 ? [] : [drawLatencies('Latency of each operation (ms)', rows)],
+  };
+}
+
+function viewOfComparison(
+  plan: BenchPlan,
+  settings: readonly SettingFigures[],
+  points: readonly CurvePoint[],
+): View {
+  const behind = points.filter(({ isBehind }) => isBehind).map(({ label }) => label);
+  const overload = behind.length > 0 ? `${formatList(behind)} fell behind the target rate` : null;
+  const curves = curvesOf(points);
+  if (curves.length > 0) {
+    const text = [describeCurves(curves), overload].filter(Boolean).join('; ');
+    return {
+      headline: `${text || 'There are too few measurements for a curve'}${describeFlaws(settings)}`,
+      charts: [drawCurves(curves, ['p50', 'p99'])],
+    };
   }
-  const all = others.map((setting) => ({ setting, ...setting, what: 'overall', measure }));
-  const byKind = others.flatMap((setting) =>
-    Object.entries(setting.byOperation).map(([kind, { difference }]) => {
-      return { setting, difference, what: `for ${pluralOf(plan, kind)}`, measure: 'p50' as const };
-    }),
-  );
-  // A difference over all operations takes precedence over a difference in one operation type.
-  const [most] = [all, byKind].flatMap((some) =>
-    some
-      .filter(({ difference }) => difference?.isClear)
-      .toSorted((a, b) => sizeOf(b.difference!) - sizeOf(a.difference!))
-      .slice(0, 1),
-  );
-  if (most === undefined) return 'No clear difference between the sides';
-  const text = describeDifference(most.difference, most.measure);
-  const scope = most.measure === 'p50' ? ` latency ${most.what}` : '';
-  return `${most.setting.label} has ${text}${scope} than ${first!.label}`;
+  const { headline, kind } = describeComparison(plan, settings);
+  const latencies = drawAllLatencies(plan, settings, kind);
+  const throughput = drawThroughput(settings, measureOf(plan));
+  // The latency of a side that fell behind depends on the length of a round, so it is no answer.
+  if (overload !== null) return { headline: overload, charts: [throughput, ...latencies] };
+  if (measureOf(plan) === 'p50') return { headline, charts: latencies };
+  return { headline, charts: latencies.toSpliced(kind === undefined ? 0 : 1, 0, throughput) };
 }
 
-function sizeOf({ ratio }: Difference): number {
-  return Math.abs(Math.log(ratio));
-}
-
-function pluralOf({ module }: BenchPlan, kind: string): string {
-  return module === null ? `${kind.toLowerCase()}s` : kind;
-}
-
-/**
- * Returns the text that a chart shows above the row of one side: its label, and a
- * note on its difference from the first setting.
- */
+/** Returns the label of a side's row in a chart, and a note on its difference from the first side. */
 function textsOf(setting: SettingFigures, difference: Difference | null, measure: Measure) {
   const note = describeDifference(difference, measure);
   return { label: setting.label, note, isNoteStrong: difference?.isClear === true };
 }
 
-function drawMeasure(settings: readonly SettingFigures[], measure: Measure): Markup {
-  const title = measure === 'p50' ? 'Median (p50) latency (ms)' : 'Throughput (ops/s)';
-  const rows = settings.flatMap((setting) => {
-    const spread = setting[measure];
-    const texts = textsOf(setting, setting.difference, measure);
-    return spread === null ? [] : [{ ...texts, spread }];
-  });
-  const hasRange = rows.some(({ spread: { q1, q3 } }) => q1 < q3);
-  const legend = markup`<p><span><svg width="24" height="10" aria-hidden="true">${drawRange('1', '23', 5)}</svg>interquartile range of the rounds</span></p>`;
-  return markup`<figure>
-<figcaption><h2>${title}</h2>${hasRange ? legend : ''}</figcaption>
-${drawBars(title, rows, formats[measure])}
-${notesOf(settings).map((note) => markup`<p class="problem">${note}</p>\n`)}</figure>`;
+function drawThroughput(settings: readonly SettingFigures[], measure: Measure): Markup {
+  const rows = settings.map((setting) => ({
+    ...textsOf(setting, measure === 'opsPerSecond' ? setting.difference : null, measure),
+    value: setting.opsPerSecond.median,
+    range: setting.opsPerSecond,
+  }));
+  return drawBars('Throughput (ops/s)', rows, formatCount);
 }
 
-/** Draws one latency chart for each operation type. All charts use the same scale. */
-function drawAllLatencies(plan: BenchPlan, settings: readonly SettingFigures[]): Markup[] {
-  const kinds = kindsOf(plan, settings);
-  const names = percentilesIn(settings, kinds);
-  const all = settings
-    .flatMap(({ byOperation }) => Object.values(byOperation))
-    .flatMap((figures) => names.flatMap((name) => figures[name]?.median ?? []));
-  if (all.length === 0) return [];
-  const legend = names.map(
-    (name) =>
-      markup`<span><svg class="mark" width="14" height="14" viewBox="-7 -7 14 14" aria-hidden="true"><path d="${percentileMarks[name].outline}"/></svg>${percentiles[name].label}</span>\n`,
-  );
-  return kinds.map((kind) => {
-    const title = `Latency of ${pluralOf(plan, kind)} (ms)`;
-    const rows = settings.flatMap((setting) => {
-      const [figures] = summariesOf(setting, kind);
-      if (figures === undefined) return [];
-      return [{ ...textsOf(setting, figures.difference, 'p50'), figures }];
+/** Draws one latency chart for each operation, starting with `firstKind`. All have the same scale. */
+function drawAllLatencies(
+  plan: BenchPlan,
+  settings: readonly SettingFigures[],
+  firstKind: string | undefined,
+): Markup[] {
+  const all = settings.flatMap(({ byOperation }) => Object.values(byOperation));
+  return kindsOf(plan, settings)
+    .sort((a, b) => Number(b === firstKind) - Number(a === firstKind))
+    .map((kind) => {
+      const rows = settings.flatMap((setting) =>
+        summariesOf(setting, kind).map((figures) => ({
+          ...textsOf(setting, figures.difference, 'p50'),
+          figures,
+        })),
+      );
+      return drawLatencies(`Latency of ${pluralOf(plan, kind)} (ms)`, rows, all);
     });
-    return markup`<figure>
-<figcaption><h2>${title}</h2><p>${legend}<span>logarithmic scale</span></p></figcaption>
-${drawLatencies(title, rows, all, formatMs)}
-</figure>
-`;
-  });
 }

@@ -20,32 +20,32 @@ import {
 /** The rows of a table, starting with the header row. */
 type Table = readonly (readonly Cell[])[];
 
-/** The number format of each metric, which tables and charts share. */
-export const formats = {
+/** The number format of each metric. */
+const formats = {
   opsPerSecond: formatCount,
   p50: formatMs,
   p99: formatMs,
   p999: formatMs,
 } as const;
 
-/** Returns one table of totals, and one latency table for each operation type. */
+/** Returns one table of totals, and one with the latencies of each operation type. */
 export function tablesOf(plan: BenchPlan, settings: readonly SettingFigures[]): Table[] {
   const measure = measureOf(plan);
   const names =
     measure === 'p50' ? (['opsPerSecond', 'p50'] as const) : (['opsPerSecond'] as const);
-  const kinds = kindsOf(plan, settings).map((kind) => {
-    const percentiles = percentilesIn(settings, [kind]);
-    const of = (setting: SettingFigures) => summariesOf(setting, kind)[0];
-    return createTable(
-      `${operationLabel(plan, kind)} latency (ms)`,
-      settings,
-      of,
-      percentiles,
-      'p50',
-    );
-  });
-  const totals = createTable('', settings, (setting) => setting, names, measure);
-  return [withCpuTime(totals, settings), ...kinds];
+  const kinds = kindsOf(plan, settings);
+  const columns = percentilesIn(settings, kinds);
+  const latencies = kinds.flatMap((kind) =>
+    settings.map((setting) => {
+      const label = `${operationLabel(plan, kind)}: ${setting.label}`;
+      return rowOf(label, summariesOf(setting, kind)[0], columns, 'p50');
+    }),
+  );
+  const totals = settings.map((setting) => rowOf(setting.label, setting, names, measure));
+  return [
+    withCpuTime([headOf('', names), ...totals], settings),
+    ...(kinds.length === 0 ? [] : [[headOf('latency (ms)', columns), ...latencies]]),
+  ];
 }
 
 function withCpuTime(totals: Table, settings: readonly SettingFigures[]): Table {
@@ -72,35 +72,30 @@ export function cpuNotesOf(settings: readonly SettingFigures[]): string[] {
   ];
 }
 
-function headerOf(name: Measure | Percentile): string {
-  return name === 'opsPerSecond' ? 'ops/s' : percentiles[name].label;
+function headOf(title: string, names: readonly (Measure | Percentile)[]): Cell[] {
+  const headers = names.map((name) =>
+    name === 'opsPerSecond' ? 'ops/s' : percentiles[name].label,
+  );
+  return [title, ...headers].map((text) => ({ text, remark: '' }));
 }
 
-function createTable(
-  title: string,
-  settings: readonly SettingFigures[],
-  figuresOf: (setting: SettingFigures) => OperationFigures | undefined,
+function rowOf(
+  label: string,
+  figures: OperationFigures | undefined,
   names: readonly (Measure | Percentile)[],
   measure: Measure,
-): Table {
+): Cell[] {
   return [
-    [title, ...names.map(headerOf)].map((text) => ({ text, remark: '' })),
-    ...settings.map((setting) => {
-      const figures = figuresOf(setting);
-      const remark = describeDifference(figures?.difference ?? null, measure);
-      return [
-        { text: setting.label, remark },
-        ...names.map((name) => {
-          const cell = spreadCell(figures?.[name] ?? null, formats[name]);
-          return name === 'opsPerSecond' ? cell : { ...cell, remark: '' };
-        }),
-      ];
+    { text: label, remark: describeDifference(figures?.difference ?? null, measure) },
+    ...names.map((name) => {
+      const cell = spreadCell(figures?.[name] ?? null, formats[name]);
+      return name === 'opsPerSecond' ? cell : { ...cell, remark: '' };
     }),
   ];
 }
 
 /** Returns the percentiles that at least one setting has a value for. */
-export function percentilesIn(
+function percentilesIn(
   settings: readonly SettingFigures[],
   kinds: readonly string[],
 ): Percentile[] {

@@ -11,6 +11,13 @@ import { ALL_ZONES, usesAllZones } from '../targets/zone-clients.ts';
 import { operationKinds } from '../workload/settings.ts';
 import type { Condition } from './page.ts';
 
+/** The text of a figure that was not measured. */
+export const UNKNOWN = '–';
+
+export function formatList(texts: readonly string[]): string {
+  return new Intl.ListFormat('en').format(texts);
+}
+
 /** Formats a fraction as a percentage. A small share never appears as 0%, nor a large one as 100%. */
 export function formatShare(share: number): string {
   if (share > 0.999 && share < 1) return '>99.9%';

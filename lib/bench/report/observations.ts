@@ -4,10 +4,8 @@ import { type BenchPlan, hasCapacity } from '../plan.ts';
 import type { NodeLoadReport } from '../probes/node-load.ts';
 import type { SideRun } from '../results.ts';
 import type { Observations } from '../run/measurement.ts';
-import { formatCapacity, formatShare } from './descriptions.ts';
+import { formatCapacity, formatShare, UNKNOWN } from './descriptions.ts';
 import type { ReportTable, TableSection } from './page.ts';
-
-const UNKNOWN = '–';
 
 export function observationsOf(plan: BenchPlan, runs: readonly SideRun[]): TableSection[] {
   if (runs.length === 0) return [];

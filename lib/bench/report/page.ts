@@ -17,12 +17,14 @@ export type Condition = readonly [name: string, text: string];
 export interface Page {
   /** The name of the workload. */
   readonly name: string;
-  /** The main result, as one short phrase. */
+  /** The main result, as one sentence. */
   readonly headline: string;
-  /** Warnings that appear below the headline, such as a note that the run was interrupted. */
+  /** Warnings that appear below the answer, such as a note that the run was interrupted. */
   readonly problems?: readonly string[];
-  /** The charts and tables, in order. */
-  readonly sections: readonly Markup[];
+  /** The chart and the table that support the headline. */
+  readonly answer: readonly Markup[];
+  /** The other charts and tables, in order. */
+  readonly details: readonly Markup[];
   /** The settings of the benchmark. The page adds the machine, the versions and the date. */
   readonly conditions: readonly Condition[];
   /** The shell-quoted words of the command that repeats the benchmark. */
@@ -49,9 +51,13 @@ ${new Markup(REPORT_MARK)}
 <header>
 <p>${title}</p>
 <h1>${page.headline}</h1>
-${(page.problems ?? []).map((problem) => markup`<p class="problem">${problem}</p>\n`)}</header>
+</header>
 <main>
-${page.sections.map((section) => markup`${section}\n`)}<section>
+<section class="wide answer">
+${page.answer}
+${(page.problems ?? []).map((problem) => markup`<p class="problem">${problem}</p>\n`)}</section>
+<h2 class="wide divider">Details</h2>
+${page.details.map((section) => markup`${section}\n`)}<section>
 ${drawTerms('Setup', [...page.conditions, ...machineConditions()])}
 </section>
 <section>
@@ -75,6 +81,8 @@ export interface Cell {
   readonly text: string;
   /** A note on the cell's text: the interquartile range, or the difference from the baseline. */
   readonly remark: string;
+  /** The result that the cell states, which determines its color. */
+  readonly result?: 'pass' | 'warning' | 'fail';
 }
 
 /** A table whose first row and first column are headers. */
@@ -100,7 +108,7 @@ ${tables.map(drawTable)}</div>
 ${notes.map((note) => markup`<p>${note}</p>\n`)}</section>`;
 }
 
-function drawTable([head, ...rows]: ReportTable): Markup {
+export function drawTable([head, ...rows]: ReportTable): Markup {
   return markup`<div class="table"><table>
 <thead><tr>${head!.map((cell) => markup`<th scope="col">${drawCell(cell)}</th>`)}</tr></thead>
 <tbody>
@@ -114,7 +122,8 @@ ${rows.map(
 
 function drawCell(cell: Cell | string): Markup {
   if (typeof cell === 'string') return markup`${cell}`;
-  return markup`${cell.text}${cell.remark === '' ? '' : markup` <small>${cell.remark}</small>`}`;
+  const text = cell.result ? markup`<b class="${cell.result}">${cell.text}</b>` : cell.text;
+  return markup`${text}${cell.remark === '' ? '' : markup` <small>${cell.remark}</small>`}`;
 }
 
 function machineConditions(): Condition[] {

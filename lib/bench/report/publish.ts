@@ -10,17 +10,19 @@ import type { BenchArguments } from '../arguments.ts';
 import { compareWithBaseline, describeCheck } from '../baseline/check.ts';
 import { environmentOf } from '../baseline/environment.ts';
 import { type Baseline, RESULT_FORMAT, saveBaseline } from '../baseline/file.ts';
-import { violationsOf } from '../limits.ts';
+import { type Violation, violationsOf } from '../limits.ts';
 import type { BenchPlan } from '../plan.ts';
 import type { Results } from '../results.ts';
 import { failureOf, type Session } from '../run/session.ts';
 import { invalidityOf, validityNoticesOf } from '../validity.ts';
+import { answerOf } from './answer.ts';
 import { reproducingCommand } from './command.ts';
 import { conditionsOf, settingsOf } from './descriptions.ts';
 import { writeReportFile } from './file.ts';
 import { capacityNoticesOf, locationNoticesOf, workloadNoticesOf } from './notices.ts';
 import { observationsOf } from './observations.ts';
-import { drawPage, drawTables, type TableSection } from './page.ts';
+import { drawPage, drawTable, drawTables, type TableSection } from './page.ts';
+import { resultTableOf } from './side-result.ts';
 import { printSection } from './summary.ts';
 
 interface Setup {
@@ -42,7 +44,8 @@ export async function publish(
   const { runs, metrics, page } = results;
   const sides = sessions.map(({ target }) => target);
   const failure = sessions.flatMap((session) => invalidityOf(session) ?? []).join(' ') || null;
-  const violations = await findViolations(setup, results);
+  const violated = await findViolations(setup, results);
+  const violations = violated.map(({ label, message }) => `${label}: ${message}`);
   const notices = [
     ...sessions.flatMap(validityNoticesOf),
     ...results.notices,
@@ -61,7 +64,7 @@ export async function publish(
     failure === null &&
     violations.length === 0 &&
     check?.passed !== false;
-  const problems = [...results.problems, ...notices.map(({ message }) => message), ...violations];
+  const problems = [...violations, ...results.problems, ...notices.map(({ message }) => message)];
   const observations = observationsOf(plan, runs);
   const verdict = check && describeCheck(check);
   const verdicts: TableSection[] = verdict
@@ -73,11 +76,21 @@ export async function publish(
         },
       ]
     : [];
+  const answer = answerOf(page, {
+    sessions,
+    failure,
+    violations: violated,
+    notices,
+    check,
+    hasPassed,
+  });
+  const resultTables = answer?.sides.length ? [resultTableOf(answer.sides)] : [];
   const command = reproducingCommand(plan, given, config);
 
   for (const section of [...observations, ...verdicts]) printSection(section, output);
   for (const problem of problems) output.say(`\n${problem}`);
-  if (verdict !== null) output.say(`\n${verdict.headline}`);
+  printSection({ tables: resultTables }, output);
+  if (answer !== null && failure === null) output.say(`\n${answer.sentence}`);
   const json = {
     ...results.json,
     ...{ notices, failure, violations, baseline: check, passed: hasPassed },
@@ -95,16 +108,20 @@ export async function publish(
       output.say(`\nbaseline  ${resolve(given.saveBaseline)}`);
     } else output.remark('The baseline was not saved, because the run failed or was interrupted.');
   }
-  if (given.out !== undefined && page !== null) {
+  if (given.out !== undefined && answer !== null) {
     const draw = ({ title, tables, notes }: TableSection) => drawTables(title, tables, notes);
     const html = drawPage({
       name: plan.name,
-      headline:
-        verdict?.headline ??
-        `${page.headline}${plan.nodeCapacity === null ? '' : ' (modeled capacity)'}`,
-      problems: [...(failure === null ? [] : [failure]), ...problems],
-      sections: [...verdicts.map(draw), ...page.sections, ...observations.map(draw)],
-      conditions: conditionsOf(plan, config, sides, page.conditions),
+      headline: answer.sentence,
+      answer: [answer.chart ?? [], resultTables.map(drawTable)].flat(),
+      problems,
+      details: [
+        ...verdicts.map(draw),
+        ...(page?.chart && page.chart !== answer.chart ? [page.chart] : []),
+        ...(page?.details ?? []),
+        ...observations.map(draw),
+      ],
+      conditions: conditionsOf(plan, config, sides, page?.conditions ?? []),
       command,
     });
     writeReportFile(given.out, html);
@@ -113,13 +130,14 @@ export async function publish(
   return hasPassed ? ExitStatus.Ok : ExitStatus.Failed;
 }
 
-/** Returns a sentence for each limit that a side exceeds, and for each failed check of a module. */
-async function findViolations({ plan, sessions }: Setup, { runs }: Results): Promise<string[]> {
+/** Returns a violation for each limit that a side exceeds, and for each failed check of a module. */
+async function findViolations({ plan, sessions }: Setup, { runs }: Results): Promise<Violation[]> {
   // With an SLO, the limits decide which steps and sides pass instead.
   const violations = plan.objectives === null ? runs.flatMap((run) => violationsOf(plan, run)) : [];
   for (const session of sessions) {
-    const problem = await session.verify();
-    if (problem !== null) violations.push(`${session.target.label}: ${problem}`);
+    const message = await session.verify();
+    if (message !== null)
+      violations.push({ label: session.target.label, reason: 'verification', message });
   }
   return violations;
 }

@@ -14,6 +14,7 @@ export const reportStyle = `
   --line: #d9dbdf;
   --accent: #0b5cad;
   --alarm: #b34700;
+  --good: #17703c;
   font: 15px/1.4 system-ui, sans-serif;
   background: var(--paper);
   color: var(--ink);
@@ -27,17 +28,18 @@ export const reportStyle = `
     --line: #373c45;
     --accent: #7cb8f5;
     --alarm: #ff9a52;
+    --good: #6fd394;
   }
 }
 * { box-sizing: border-box }
 body { margin: 0 auto; max-width: 76rem; padding: 0.75rem 1rem 2rem }
 h1, h2, p, figure, dl, dd, pre { margin: 0 }
-h1 { font-size: 1.5rem; line-height: 1.25; text-wrap: balance }
+h1 { font-size: 1.5rem; line-height: 1.25; text-wrap: balance; overflow-wrap: anywhere }
 h2 { font-size: 0.95rem }
 header { margin-bottom: 1rem }
 header p { color: var(--quiet) }
 main { display: grid; gap: 1rem }
-main > * { min-width: 0 }
+main > *, section > * { min-width: 0 }
 figure, .table, dl, pre {
   padding: 0.75rem;
   background: var(--card);
@@ -47,7 +49,12 @@ figure, .table, dl, pre {
 section { display: grid; gap: 0.5rem; align-content: start }
 figcaption p { display: flex; flex-wrap: wrap; gap: 0 1rem; color: var(--quiet) }
 figcaption span { display: inline-flex; align-items: center; gap: 0.25rem; overflow-wrap: anywhere }
-.problem { color: var(--alarm); font-weight: 600 }
+.problem, .fail { color: var(--alarm) }
+.pass { color: var(--good) }
+.answer { gap: 0.75rem }
+.answer .table { padding-right: 0 }
+.answer tr > :last-child { position: sticky; right: 0; padding-right: 0.75rem; background: var(--card) }
+.divider { margin-top: 1.5rem; padding-top: 1rem; border-top: 1px solid var(--line); font-size: 1.2rem }
 
 .chart { display: block; margin-top: 0.25rem; overflow: visible; font-variant-numeric: tabular-nums }
 .chart text { fill: var(--ink); paint-order: stroke; stroke: var(--card); stroke-width: 4px; stroke-linejoin: round }
@@ -56,11 +63,15 @@ figcaption span { display: inline-flex; align-items: center; gap: 0.25rem; overf
 .chart .scale { fill: var(--quiet); font-size: 0.8rem }
 .tick { stroke: var(--line) }
 .bar, .mark path { fill: var(--accent) }
+.bar.fail { fill: var(--alarm) }
+.limit { stroke: var(--ink); stroke-width: 2.5 }
 .range { stroke: var(--ink); stroke-width: 1.5 }
 .link { stroke: var(--accent); stroke-width: 2 }
 .mark { overflow: visible }
 ${lineChartStyle}
-.tables { display: grid; grid-template-columns: repeat(auto-fit, minmax(min(100%, 23rem), 1fr)); gap: 1rem }
+.figures:empty { display: none }
+.figures > .wide { grid-column: auto }
+.tables, .figures { display: grid; grid-template-columns: repeat(auto-fit, minmax(min(100%, 23rem), 1fr)); gap: 1rem; align-items: start }
 .table { overflow-x: auto }
 table { width: 100%; border-collapse: collapse; font-variant-numeric: tabular-nums }
 th, td { padding: 0.3rem 0 0.3rem 0.6rem; text-align: end; vertical-align: baseline }
@@ -79,7 +90,12 @@ code span { display: inline-block }
 
 @media (min-width: 60rem) {
   main { grid-template-columns: 1fr 1fr }
-  .wide, figure:first-child, figure:nth-of-type(even):last-of-type { grid-column: 1 / -1 }
+  .wide { grid-column: 1 / -1 }
+}
+@media (max-width: 40rem) {
+  h1 { font-size: 1.2rem }
+  table, .chart { font-size: 0.85rem }
+  tbody th { white-space: normal }
 }
 @media print {
   :root { --paper: #fff; font-size: 11px }

@@ -2,14 +2,10 @@
 
 import { addCounts, formatLatency } from '../../terminal/latencies.ts';
 import { formatCount, formatMs, plural } from '../../terminal/output.ts';
-import type { BenchPlan } from '../plan.ts';
-import { operationLabel, sharesOf } from '../report/descriptions.ts';
 import { WARM_SECONDS_MIN } from '../report/notices.ts';
 import { formatStaleShare } from '../report/observations.ts';
-import type { TableSection } from '../report/page.ts';
-import { summariesOf } from '../results.ts';
 import type { PhaseReport } from '../run/measurement.ts';
-import { describeSlo, latencyNameOf, latencyNamesOf, type Objective } from './objective.ts';
+import { latencyNameOf, latencyNamesOf, type Objective } from './objective.ts';
 import { type SearchResult, STEPS_MAX } from './search.ts';
 import type { Step } from './step.ts';
 import { type Failure, operationsNeeded } from './step-recorder.ts';
@@ -41,10 +37,14 @@ export function stepHead(objectives: readonly Objective[]): string[] {
   return ['step', 'target', 'ops/s', ...latencies, 'errors', 'stale', 'result'];
 }
 
+/** Returns a short phrase for each reason why a step failed. There are none if it passed. */
+export function missesOf({ passed, failures, throttled }: Step): string[] {
+  if (passed) return [];
+  return [...failures.map((failure) => failureTexts[failure]), ...(throttled ? ['throttled'] : [])];
+}
+
 export function verdictOf(step: Step): string {
-  const reasons = step.failures.map((failure) => failureTexts[failure]);
-  if (step.throttled) reasons.push('throttled');
-  return step.passed ? 'pass' : `fail: ${reasons.join(', ')}`;
+  return step.passed ? 'pass' : `fail: ${missesOf(step).join(', ')}`;
 }
 
 export function stepRow(step: Step, index: number): string[] {
@@ -64,54 +64,6 @@ export function decidingStepOf({ steps, rate, failedRate }: Outcome): Step | und
   return steps.findLast(
     (step) => step.targetPerSecond === (rate ?? failedRate) && step.passed === (rate !== null),
   );
-}
-
-/** Returns the tables of each side's deciding step: its totals, and the latency of each operation. */
-export function overviewOf(plan: BenchPlan, outcomes: readonly Outcome[]): TableSection[] {
-  const steps = outcomes.flatMap((outcome) => {
-    const step = decidingStepOf(outcome);
-    return step === undefined ? [] : [{ ...step, label: outcome.label }];
-  });
-  if (steps.length === 0) return [];
-  const latencies = [...sharesOf(plan).keys()].map((kind) => [
-    [`${operationLabel(plan, kind)} latency (ms)`, 'p50', 'p99'],
-    ...steps.flatMap((step) =>
-      summariesOf(step, kind).map(({ p50, p99 }) => [step.label, formatMs(p50), formatMs(p99)]),
-    ),
-  ]);
-  const rows = steps.map((step) => stepRow(step, 0).with(0, step.label));
-  const notes = ['These tables show the last step that decided the result.'];
-  return [
-    { title: 'Results', tables: [[stepHead(plan.objectives!).with(0, 'side'), ...rows]] },
-    { title: 'Latency of each operation', tables: latencies, notes },
-  ];
-}
-
-/** Returns the answer in one sentence. It says if a side meets the SLO only with stale reads. */
-export function headlineOf(outcomes: readonly Outcome[]): string {
-  const { objectives, targetPerSecond } = outcomes[0]!;
-  const slo = describeSlo(objectives);
-  const isConfirmed = outcomes.every((outcome) => outcome.isConfirmed);
-  const doubt = isConfirmed ? '' : ' (unconfirmed)';
-  const met = outcomes.filter(({ rate }) => rate !== null).sort((a, b) => b.rate! - a.rate!);
-  const isStale = ({ steps }: Outcome) => steps.some(({ consistency }) => consistency?.staleReads);
-  const staleOf = (outcome: Outcome): string => {
-    const step = decidingStepOf(outcome)!;
-    if (step.consistency?.staleReads) return ` (${formatStaleShare(step)} stale reads)`;
-    return isStale(outcome) ? ' (stale reads in other steps)' : '';
-  };
-  if (targetPerSecond !== null) {
-    const sides = new Intl.ListFormat('en').format(met.map((one) => one.label + staleOf(one)));
-    return `${slo} at ${formatCount(targetPerSecond)} ops/s is ${met.length === 0 ? 'not met' : `met by ${sides}`}${doubt}`;
-  }
-  const [best] = met;
-  if (best === undefined)
-    return isConfirmed ? `No tested rate meets ${slo}` : `No rate has met ${slo} so far`;
-  const rateOf = (one: Outcome) =>
-    `${formatCount(one.rate!)} ops/s${outcomes.length > 1 ? ` with ${one.label}` : ''}`;
-  const fresh = met.find((one) => !isStale(one)) ?? best;
-  const alternative = fresh === best ? '' : `, or ${rateOf(fresh)} (no stale reads)`;
-  return `Highest rate with ${slo}: ${rateOf(best)}${staleOf(best)}${alternative}${doubt}`;
 }
 
 /** Returns the sentences that explain the result and warn about its limits. */

@@ -1,31 +1,118 @@
-/** Draws the tables of an SLO search, and a chart of latency against throughput. */
+/** The answer, the chart and the tables of an SLO check or search. */
 
 import type { Point } from '../../charts/line-chart.ts';
 import type { Markup } from '../../charts/markup.ts';
-import { formatCount } from '../../terminal/output.ts';
+import { formatCount, formatMs } from '../../terminal/output.ts';
+import type { BenchPlan } from '../plan.ts';
+import { drawBars } from '../report/charts.ts';
+import { curvesOf, drawCurves } from '../report/curve.ts';
+import { operationLabel, sharesOf, UNKNOWN } from '../report/descriptions.ts';
 import { drawLineChart } from '../report/line-chart.ts';
 import { drawTables, type TableSection } from '../report/page.ts';
-import { describeSlo, latencyNameOf, latencyNamesOf } from './objective.ts';
-import { type Outcome, stepHead, stepRow } from './outcome.ts';
+import { columnsOf, type SideResult } from '../report/side-result.ts';
+import { type ModeReport, summariesOf } from '../results.ts';
+import { headlineOf } from './headline.ts';
+import { describeSlo, latencyNameOf, latencyNamesOf, type Objective } from './objective.ts';
+import { decidingStepOf, missesOf, type Outcome, stepHead, stepRow } from './outcome.ts';
 import type { Step } from './step.ts';
 
-export function drawSearches(all: readonly Outcome[], overview: readonly TableSection[]): Markup[] {
-  const outcomes = all.filter(({ steps }) => steps.length > 0);
-  if (outcomes.length === 0) return [];
+/** An outcome with the step that decided it, or with its last step if it is undecided. */
+interface Measured extends Outcome {
+  readonly step: Step;
+}
+
+function measuredOf(outcomes: readonly Outcome[]): Measured[] {
+  return outcomes.flatMap((outcome) => {
+    const step = decidingStepOf(outcome) ?? outcome.steps.at(-1);
+    return step === undefined ? [] : { ...outcome, step };
+  });
+}
+
+export function drawOutcomes(
+  plan: BenchPlan,
+  all: readonly Outcome[],
+): Omit<ModeReport, 'conditions'> {
+  const outcomes = measuredOf(all);
+  const headline = headlineOf(all);
+  if (outcomes.length === 0) return { headline, chart: null, sides: [], details: [] };
   const isComparison = all.length > 1;
-  return [
-    ...(outcomes[0]!.targetPerSecond === null ? [drawCurves(outcomes, isComparison)] : []),
-    ...overview.map(({ title, tables, notes }) => drawTables(title, tables, notes)),
-    ...outcomes.map(({ label, objectives, steps }) =>
-      drawTables(isComparison ? `Steps: ${label}` : 'Steps', [
-        [stepHead(objectives), ...steps.map(stepRow)],
+  const { title, tables, notes } = latencySectionOf(plan, all);
+  const steps = outcomes.flatMap(({ label, steps }) =>
+    steps.map(stepRow).map((row) => (isComparison ? row.with(0, `${label}: ${row[0]}`) : row)),
+  );
+  return {
+    headline,
+    chart:
+      plan.targetPerSecond === null ? drawSearches(outcomes, isComparison) : drawChecks(outcomes),
+    sides: outcomes.map(resultOf),
+    details: [
+      drawTables(title, tables, notes),
+      drawTables('Steps', [[stepHead(plan.objectives!), ...steps]]),
+    ],
+  };
+}
+
+function resultOf({ label, step, steps, isConfirmed }: Measured): SideResult {
+  return {
+    label,
+    figures: {
+      target: formatCount(step.targetPerSecond),
+      ...columnsOf({ ...step, label }, step.latenciesMs),
+    },
+    misses: missesOf(step),
+    failures: steps.some(({ timelineFailures }) => timelineFailures?.length)
+      ? ['timeline checks']
+      : [],
+    warnings: isConfirmed ? [] : ['unconfirmed'],
+  };
+}
+
+/** Returns the latency of each operation in each side's deciding step. */
+export function latencySectionOf(plan: BenchPlan, outcomes: readonly Outcome[]): TableSection {
+  const title = 'Latency of each operation';
+  const rows = [...sharesOf(plan).keys()].flatMap((kind) =>
+    measuredOf(outcomes).flatMap(({ label, step }) =>
+      summariesOf(step, kind).map(({ p50, p99, operations, errors }) => [
+        `${operationLabel(plan, kind)}${outcomes.length > 1 ? `: ${label}` : ''}`,
+        ...[p50, p99].map((ms) => (operations > errors ? formatMs(ms) : UNKNOWN)),
       ]),
     ),
-  ];
+  );
+  if (rows.length === 0) return { title, tables: [] };
+  const notes = ['The figures of a side come from the last step that decided its result.'];
+  return { title, tables: [[['latency (ms)', 'p50', 'p99'], ...rows]], notes };
+}
+
+/** Draws the latencies against their limits: as a curve if the rates differ, and otherwise as bars. */
+function drawChecks(outcomes: readonly Measured[]): Markup {
+  const { objectives } = outcomes[0]!;
+  const curves = curvesOf(
+    outcomes.map(({ label, step }) => ({
+      ...step,
+      label,
+      load: step.targetPerSecond,
+      isBehind: step.failures.includes('rate'),
+    })),
+  );
+  if (curves.length > 0)
+    return drawCurves(curves, objectives.map(latencyNameOf), thresholdsOf(objectives));
+  const rows = objectives.flatMap((objective) =>
+    outcomes.map(({ label, step }) => {
+      const name = latencyNameOf(objective);
+      const value = step.latenciesMs[name] ?? 0;
+      const limit = objective.limitMs;
+      return { label, note: name, isNoteStrong: false, value, limit, hasFailed: value > limit };
+    }),
+  );
+  return drawBars('Latency against the SLO (ms)', rows, (ms) => (ms ? formatMs(ms) : UNKNOWN));
+}
+
+function thresholdsOf(objectives: readonly Objective[]): { y: number; label: string }[] {
+  return objectives.map((one) => ({ y: one.limitMs, label: `SLO: ${describeSlo([one])}` }));
 }
 
 /** Draws a curve for each percentile. A comparison has only the SLO's percentiles, for each side. */
-function drawCurves(outcomes: readonly Outcome[], isComparison: boolean): Markup {
+function drawSearches(outcomes: readonly Outcome[], isComparison: boolean): Markup {
   const { objectives } = outcomes[0]!;
   const names = isComparison ? objectives.map(latencyNameOf) : latencyNamesOf(objectives);
   const pointOf = (step: Step, name: string): Point => [
@@ -57,9 +144,6 @@ function drawCurves(outcomes: readonly Outcome[], isComparison: boolean): Markup
         ? []
         : [{ x: rate, label: `${isComparison ? label : 'Result'}: ${formatCount(rate)} ops/s` }],
     ),
-    thresholds: objectives.map((objective) => ({
-      y: objective.limitMs,
-      label: `SLO: ${describeSlo([objective])}`,
-    })),
+    thresholds: thresholdsOf(objectives),
   });
 }

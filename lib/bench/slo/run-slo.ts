@@ -11,16 +11,8 @@ import type { PhaseReport } from '../run/measurement.ts';
 import { failureOf, type Session } from '../run/session.ts';
 import { expectStoredRecords } from '../timeline/timeline.ts';
 import { invalidityOf } from '../validity.ts';
-import {
-  decidingStepOf,
-  headlineOf,
-  notesOf,
-  type Outcome,
-  overviewOf,
-  stepHead,
-  stepRow,
-} from './outcome.ts';
-import { drawSearches } from './report.ts';
+import { decidingStepOf, notesOf, type Outcome, stepHead, stepRow } from './outcome.ts';
+import { drawOutcomes, latencySectionOf } from './report.ts';
 import { checkRate, type SearchRange, searchRate } from './search.ts';
 import { runStep, type Step, settle } from './step.ts';
 import { operationsNeeded } from './step-recorder.ts';
@@ -53,18 +45,15 @@ export async function runSlo(sessions: readonly Session[], output: Output): Prom
   if (estimates.length > 0) output.say();
   const outcomes = await searchInTurns(sessions, peaks, output);
 
-  const overview = overviewOf(sessions[0]!.plan, outcomes);
-  for (const section of overview) printSection(section, output);
-  const headline = headlineOf(outcomes);
-  output.say(`\n${headline}`);
+  const { plan } = sessions[0]!;
+  printSection(latencySectionOf(plan, outcomes), output);
   return {
     json: jsonOfSides(
       sessions,
       outcomes.map((outcome) => ({ slo: jsonOf(outcome), peak: outcome.peak })),
     ),
     page: {
-      headline,
-      sections: drawSearches(outcomes, overview),
+      ...drawOutcomes(plan, outcomes),
       conditions: estimates.map((text) => ['Estimate', text]),
     },
     runs: outcomes.flatMap((outcome) => {

@@ -27,6 +27,28 @@ export function drawTimelineChart(timeline: ChartedTimeline, title: string): Mar
   return drawFigure(timelineChartOf(timeline, title));
 }
 
+/** Draws the throughput, the p99 latency and the errors of all sides, with the events of the first. */
+export function drawComparedTimelines(
+  sides: readonly { readonly label: string; readonly results: ChartedTimeline }[],
+  title: string,
+): Markup {
+  const charts = sides.map(({ results }) => timelineChartOf(results, title));
+  const shown = [
+    ['ops/s', 'Throughput (ops/s)'],
+    ['p99', 'p99 latency (ms)'],
+    ['errors', 'Errors/s'],
+  ] as const;
+  const panels = shown.map(([seriesName, label], index) => {
+    const panel = charts[0]!.panels[index]!;
+    const series = charts.map((chart, side) => ({
+      name: sides[side]!.label,
+      points: chart.panels[index]!.series.find(({ name }) => name === seriesName)!.points,
+    }));
+    return { ...panel, y: { ...panel.y, label }, series };
+  });
+  return drawFigure({ ...charts[0]!, panels });
+}
+
 export function timelineChartOf(timeline: ChartedTimeline, title: string): Chart {
   // Each point is a horizontal step, so that no change appears before the event that caused it.
   const stepsOf = (measure: (point: SeriesPoint) => number | null): Series['points'] =>

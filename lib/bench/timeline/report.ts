@@ -1,22 +1,25 @@
-/** The tables of a timeline, and its part of the HTML report. */
+/** The answer, the charts and the tables of a timeline. */
 import { type Markup, markup } from '../../charts/markup.ts';
 import { summaryHead, summaryRow } from '../../terminal/latencies.ts';
-import { formatCount, plural } from '../../terminal/output.ts';
+import { formatCount, formatMs, plural } from '../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
+import { formatList, UNKNOWN } from '../report/descriptions.ts';
 import { formatStaleShare, nodeLoadTable } from '../report/observations.ts';
 import { type Condition, drawTables, drawTerms, type ReportTable } from '../report/page.ts';
+import { columnsOf, type SideResult, warningsOf } from '../report/side-result.ts';
 import { totalsOf } from '../report/summary.ts';
-import type { Results } from '../results.ts';
+import type { ModeReport } from '../results.ts';
 import type { PhaseReport } from '../run/measurement.ts';
 import { describeSlo } from '../slo/objective.ts';
-import { verdictOf } from '../slo/outcome.ts';
+import { missesOf, verdictOf } from '../slo/outcome.ts';
 import type { Step } from '../slo/step.ts';
-import { drawTimelineChart } from './chart.ts';
+import { drawComparedTimelines, drawTimelineChart } from './chart.ts';
 import type { EventReport } from './player.ts';
 import { outcomesOf, SERIES_HEAD, seriesRow, type TimelineResults } from './results.ts';
 
 export interface TimelineSide {
   readonly label: string;
+  readonly plan: BenchPlan;
   readonly run: PhaseReport;
   readonly results: TimelineResults;
   /** The verdict on the SLO, or `null` without one. */
@@ -33,17 +36,24 @@ export function phaseTablesOf(plan: BenchPlan, { phases }: TimelineResults): Rep
   ];
 }
 
-/** Returns a table with one row for each compared side. */
-export function overviewOf(sides: readonly TimelineSide[]): ReportTable {
-  return [
-    [...summaryHead('side'), 'stale', 'lost writes', ...(sides[0]!.step ? ['SLO'] : [])],
-    ...sides.map(({ label, run, results: { loss }, step }) => [
-      ...summaryRow(label, run),
-      formatStaleShare(run),
-      loss === null ? '–' : formatCount(loss.lostWrites),
-      ...(step ? [verdictOf(step)] : []),
-    ]),
-  ];
+function resultOf({ label, plan, run, results, step }: TimelineSide): SideResult {
+  const { loss, events, convergence, error } = results;
+  const checks = {
+    'lost writes': (loss?.lostWrites ?? 0) > 0,
+    'incomplete events': events.some((one) => one.error !== null || one.startedSeconds === null),
+    'no convergence': convergence?.isConverged === false,
+    'incomplete checks': error !== null || convergence === null,
+  };
+  return {
+    label,
+    figures: {
+      ...columnsOf({ ...run, label }, step?.latenciesMs ?? { p50: run.p50, p99: run.p99 }),
+      'lost writes': loss === null ? UNKNOWN : formatCount(loss.lostWrites),
+    },
+    misses: step === null ? [] : missesOf(step),
+    failures: Object.entries(checks).flatMap(([reason, hasFailed]) => (hasFailed ? reason : [])),
+    warnings: step === null ? warningsOf(plan, { ...run, label }) : [],
+  };
 }
 
 export function outcomesOfSide(
@@ -59,58 +69,81 @@ export function outcomesOfSide(
   return [...outcomes, ...slo];
 }
 
-export function drawTimelines(plan: BenchPlan, sides: readonly TimelineSide[]): Results['page'] {
+export function drawTimelines(sides: readonly TimelineSide[]): ModeReport {
   const isComparison = sides.length > 1;
   return {
     headline: headlineOf(sides),
-    sections: [
-      ...(isComparison ? [drawTables('Results', [overviewOf(sides)])] : []),
-      ...sides.flatMap((side) => drawSide(plan, side, isComparison ? `: ${side.label}` : '')),
-    ],
+    chart: isComparison
+      ? markup`<figure class="wide">${drawComparedTimelines(sides, CHART_TITLE)}</figure>`
+      : drawChart(sides[0]!, ''),
+    sides: sides.map(resultOf),
+    details: sides.flatMap((side) => {
+      const suffix = `: ${side.label}`;
+      return isComparison
+        ? [drawChart(side, suffix), ...drawSide(side, suffix)]
+        : drawSide(side, '');
+    }),
     conditions: [],
   };
 }
 
+const CHART_TITLE = 'Throughput, latency and errors over time';
+
+function drawChart({ results }: TimelineSide, suffix: string): Markup {
+  return markup`<figure class="wide">${drawTimelineChart(results, CHART_TITLE + suffix)}</figure>`;
+}
+
 /** @param suffix The text that follows each title. */
-function drawSide(plan: BenchPlan, side: TimelineSide, suffix: string): Markup[] {
-  const { run, results } = side;
+function drawSide(side: TimelineSide, suffix: string): Markup[] {
+  const { plan, run, results } = side;
   const { series, events } = results;
   const isMerged = series.some(({ atSeconds }, index) => atSeconds !== index);
   const seriesTitle = isMerged ? 'Intervals, with the latencies of their worst second' : 'Seconds';
   return [
-    markup`<figure class="wide">${drawTimelineChart(results, `Throughput, latency and errors over time${suffix}`)}</figure>`,
     ...phaseTablesOf(plan, results).map((table, index) =>
       drawTables(`${index === 0 ? 'Phases' : 'Node load in each phase'}${suffix}`, [table]),
     ),
     markup`<section class="wide">${drawTerms(`After the run${suffix}`, outcomesOfSide(plan, side))}</section>`,
-    drawTables(`Totals${suffix}`, [totalsOf(plan, run)]),
-    drawTables(`Events${suffix}`, [
-      [['command', 'scheduled', 'started', 'took'], ...events.map(eventRow)],
-    ]),
-    markup`<details class="wide"><summary>Show the chart as a table</summary>
+    markup`<details class="wide"><summary>Show the totals, the events and each second</summary>
+${drawTables('Totals', [totalsOf(plan, run)])}
+${drawTables('Events', [[['command', 'scheduled', 'started', 'took'], ...events.map(eventRow)]])}
 ${drawTables(seriesTitle, [[SERIES_HEAD, ...series.map((point) => seriesRow(point, results))]])}
 </details>`,
   ];
 }
 
 function headlineOf(sides: readonly TimelineSide[]): string {
-  const sum = (count: (side: TimelineSide) => number) =>
-    sides.reduce((total, side) => total + count(side), 0);
-  const lostCount = sum(({ results }) => results.loss?.lostWrites ?? 0);
-  const metCount = sum(({ step }) => Number(step?.passed === true));
-  const met =
-    sides.length > 1
-      ? `met by ${metCount} of ${sides.length} sides`
-      : metCount > 0
-        ? 'met'
-        : 'missed';
-  const rest = `${plural(
-    sum(({ run }) => run.errors),
-    'failed operation',
-  )}${sides[0]!.step ? `, SLO ${met}` : ''}`;
-  if (lostCount > 0) return `${plural(lostCount, 'acknowledged write')} lost, ${rest}`;
-  const isChecked = sides.every(({ results }) => results.loss !== null);
-  return `${isChecked ? 'No acknowledged writes lost' : 'Lost writes not checked'}, ${rest}`;
+  const subjectOf = (some: readonly TimelineSide[], preposition = 'with'): string =>
+    sides.length > 1 ? ` ${preposition} ${formatList(some.map(({ label }) => label))}` : '';
+  const failing = sides.filter(({ run }) => run.errors > 0);
+  const errorCount = failing.reduce((sum, { run }) => sum + run.errors, 0);
+  const clauses = [
+    describeLosses(sides),
+    errorCount === 0
+      ? 'no operations failed'
+      : `${plural(errorCount, 'operation')} failed${subjectOf(failing)}`,
+  ];
+  const peakOf = ({ results }: TimelineSide): number =>
+    Math.max(0, ...results.series.map(({ p99 }) => p99 ?? 0));
+  const slowest = sides.toSorted((a, b) => peakOf(b) - peakOf(a))[0]!;
+  if (sides[0]!.step !== null) {
+    const met = sides.filter(({ step }) => step?.passed);
+    clauses.push(`the SLO was ${met.length === 0 ? 'missed' : `met${subjectOf(met, 'by')}`}`);
+  } else if (peakOf(slowest) > 0) {
+    clauses.push(
+      `the p99 latency peaked at ${formatMs(peakOf(slowest))} ms${subjectOf([slowest])}`,
+    );
+  }
+  return formatList(clauses);
+}
+
+function describeLosses(sides: readonly TimelineSide[]): string {
+  const losses = sides.map(({ results }) => results.loss);
+  const count = losses.reduce((sum, loss) => sum + (loss?.lostWrites ?? 0), 0);
+  if (count > 0)
+    return `${plural(count, 'acknowledged write')} ${count === 1 ? 'was' : 'were'} lost`;
+  if (losses.includes(null)) return 'Lost writes were not checked';
+  return `No ${losses.every((loss) => loss!.isComplete) ? 'acknowledged' : 'checked'} writes were lost`;
 }
 
 function eventRow(event: EventReport): string[] {

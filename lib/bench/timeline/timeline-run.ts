@@ -6,13 +6,7 @@ import { describeCpu, printPhases, printSection } from '../report/summary.ts';
 import { jsonOfSides, metricsOf, type Results } from '../results.ts';
 import { PART_COUNT, type Session } from '../run/session.ts';
 import { prepareStep } from '../slo/step.ts';
-import {
-  drawTimelines,
-  outcomesOfSide,
-  overviewOf,
-  phaseTablesOf,
-  type TimelineSide,
-} from './report.ts';
+import { drawTimelines, outcomesOfSide, phaseTablesOf, type TimelineSide } from './report.ts';
 import { hasPassed, problemsOf, SERIES_HEAD } from './results.ts';
 import { expectStoredRecords, Timeline } from './timeline.ts';
 
@@ -33,7 +27,6 @@ export async function runTimelines(
     if (signal.aborted) break;
   }
   const sides = all.flatMap(({ run, ...side }): TimelineSide[] => (run ? [{ ...side, run }] : []));
-  if (sides.length > 1) printSection({ tables: [overviewOf(sides)] }, output);
   const about = (label: string, text: string) => (isComparison ? `${label}: ${text}` : text);
   return {
     json: jsonOfSides(
@@ -44,7 +37,7 @@ export async function runTimelines(
         ...(step && { slo: { objectives: plan.objectives, met: step.passed, steps: [step] } }),
       })),
     ),
-    page: sides.length === 0 ? null : drawTimelines(plan, sides),
+    page: sides.length === 0 ? null : drawTimelines(sides),
     runs: sides.map(({ label, run }) => ({ ...run, label })),
     metrics: all.flatMap(({ metrics }) => metrics),
     notices: all.flatMap(({ label, notices }) =>
@@ -88,5 +81,5 @@ async function runSide(session: Session, metricSide: string, output: Output) {
     output.say(`${name.padEnd(12)} ${text}`);
   const notices = noticesOf(run, plan.warmupSeconds, signal.aborted);
   const metrics = measurement === null ? [] : metricsOf(metricSide, measurement);
-  return { label: session.target.label, run, results, step, notices, metrics };
+  return { label: session.target.label, plan, run, results, step, notices, metrics };
 }

@@ -1,0 +1,69 @@
+/** The table of a benchmark's answer, which has the main figures and the result of each side. */
+import { formatCount, formatMs } from '../../terminal/output.ts';
+import type { BenchPlan } from '../plan.ts';
+import type { SideRun } from '../results.ts';
+import { formatShare, UNKNOWN } from './descriptions.ts';
+import { isSaturated } from './notices.ts';
+import { formatStaleShare } from './observations.ts';
+import type { Cell, ReportTable } from './page.ts';
+
+/** A row of the answer's table. Its reasons are short phrases, such as `stale reads`. */
+export interface SideResult {
+  readonly label: string;
+  /** The formatted figures by column header. */
+  readonly figures: Readonly<Record<string, string>>;
+  /** The reasons why the side missed the SLO or the baseline. The headline already covers them. */
+  readonly misses?: readonly string[];
+  /** The other checks that the side failed. */
+  readonly failures: readonly string[];
+  /** Findings that fail no check, but rule out a plain pass. */
+  readonly warnings: readonly string[];
+}
+
+/** Returns the usual columns of a side. A latency is `undefined` or 0 if it was not measured. */
+export function columnsOf(
+  run: SideRun,
+  latenciesMs: Readonly<Record<string, number | undefined>>,
+): SideResult['figures'] {
+  const latencies = Object.entries(latenciesMs).map(([name, ms]) => [
+    `${name} ms`,
+    ms ? formatMs(ms) : UNKNOWN,
+  ]);
+  return {
+    'ops/s': formatCount(run.opsPerSecond),
+    ...Object.fromEntries(latencies),
+    errors: formatCount(run.errors),
+    stale: formatStaleShare(run),
+  };
+}
+
+export function hasFallenBehind(plan: BenchPlan, run: SideRun): boolean {
+  return plan.targetPerSecond !== null && isSaturated(plan, run);
+}
+
+/** Returns the warnings for a run without an SLO. Errors within `--max-errors` need none. */
+export function warningsOf(plan: BenchPlan, run: SideRun): string[] {
+  const hasErrors = run.errors > 0 && plan.errorShareMax === null;
+  return [
+    ...(hasErrors ? [`${formatShare(run.errors / run.operations)} errors`] : []),
+    ...(hasFallenBehind(plan, run) ? ['fell behind'] : []),
+  ];
+}
+
+export function resultTableOf(sides: readonly SideResult[]): ReportTable {
+  const columns = Object.keys(sides[0]!.figures);
+  return [
+    ['side', ...columns, 'result'],
+    ...sides.map((side) => [
+      side.label,
+      ...columns.map((name) => side.figures[name] ?? UNKNOWN),
+      resultOf(side),
+    ]),
+  ];
+}
+
+function resultOf({ misses = [], failures, warnings }: SideResult): Cell {
+  const reasons = [...misses, ...failures];
+  const result = reasons.length > 0 ? 'fail' : warnings.length > 0 ? 'warning' : 'pass';
+  return { text: result, result, remark: (result === 'fail' ? reasons : warnings).join(', ') };
+}
