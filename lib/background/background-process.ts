@@ -15,6 +15,7 @@ import {
   exitStatusOf,
   InputError,
 } from '../terminal/exit.ts';
+import { remarkOnLastRun } from '../terminal/last-run.ts';
 import { clusterLine, clusterOptionsOf } from '../terminal/options.ts';
 import type { Output } from '../terminal/output.ts';
 import { openPage } from '../terminal/page.ts';
@@ -54,6 +55,7 @@ export async function runBackgroundProcess(
       { output, signal, interruptGraceMs: SHUTDOWN_GRACE_MS, memoryBudget: given.memoryBudget },
       async (cluster) => {
         await checkControllable(cluster);
+        remarkOnLastRun(cluster, options, output);
         const directories = (await cluster.disks()).folders.map(({ path }) => path);
         using _watch = watchDirectories(directories, () => {
           log('The process is exiting, because its data directory was deleted or moved.');

@@ -13,6 +13,7 @@ import { itemCodec } from '../serve/dynamo/tables/item-codec.ts';
 import { contentOf } from '../table-import/exported-items.ts';
 import { importTables } from '../table-import/table-import.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
+import { recordQuorums } from '../terminal/last-run.ts';
 import { type ClusterArguments, clusterOptionsOf } from '../terminal/options.ts';
 import { formatCount, plural } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
@@ -98,6 +99,7 @@ export async function importDirectory(
     };
     return await withCluster(options, terminal, async (cluster) => {
       const { output, signal } = terminal;
+      if (usual.replication !== undefined) recordQuorums(cluster);
       using _progress = showProgress('import', input.size, () => input.bytesRead);
       const onBadLine = (error: RingletError) => bad.add(withUnit(error, input));
       const options = { signal, ...(bad.areSkipped && { onBadLine }) };

@@ -286,7 +286,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
       'delay before an item is deleted after its TTL expires (default: about 1000)',
       durationMs('0ms', '7d', 'ms'),
     )
-    .option('--killed <nodes>', 'comma-separated nodes to kill, such as b,c', splitList)
+    .option('--killed <nodes>', 'comma-separated nodes or zones to kill, such as b,c', splitList)
     .option('--cut-off <nodes>', 'comma-separated nodes to partition from the others', splitList)
     .option('--seed <number>', FAULT_SEED_DESCRIPTION, seed, 1)
     .action(run(async () => (await import('./serve.ts')).serveCluster));

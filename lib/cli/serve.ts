@@ -73,6 +73,10 @@ export async function serveCluster(
   remarkOnLostData(cluster, output);
   remarkOnIgnoredZones(overrides, cluster.config, output);
   if (data !== undefined && replication !== undefined) await checkReplicationFactor(cluster);
+  if (data !== undefined) {
+    const { remarkOnLastRun } = await import('../terminal/last-run.ts');
+    remarkOnLastRun(cluster, overrides, output);
+  }
   const { port, redisPort, host, redisReads, seed, like, ...faults } = given;
   await using server = await listen(cluster, {
     port,

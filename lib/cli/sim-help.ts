@@ -31,6 +31,7 @@ Main plan fields that --set can override:
   nodes=5              number of nodes
   n=3, r=2, w=2        replication factor, read quorum and write quorum
   zones=3              number of zones; see also zoneLatencyMs=40 and local=true
+  unevenZones=true     whether some pairs of zones have a shorter latency
   durability=full      whether writes wait for fsync ("full") or not ("normal")
   durationMs=8000      duration of the workload, in virtual milliseconds
   keys=10              number of distinct keys

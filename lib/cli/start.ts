@@ -10,6 +10,7 @@ import { replTargetOf } from '../repl/cluster-target.ts';
 import type { CollectionRef } from '../repl/command.ts';
 import { runSession } from '../repl/session.ts';
 import type { ExitStatus } from '../terminal/exit.ts';
+import { remarkOnLastRun } from '../terminal/last-run.ts';
 import { type ClusterArguments, clusterLine, clusterOptionsOf } from '../terminal/options.ts';
 import { openPage } from '../terminal/page.ts';
 import { openServers, type ServerArguments, serverOptionsOf } from '../terminal/start-servers.ts';
@@ -47,6 +48,7 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
   };
   return withCluster(options, terminal, async (cluster) => {
     const { output } = terminal;
+    remarkOnLastRun(cluster, options, output);
     // A quorum of R is used for the lists, because reading all replicas fails while a node is down.
     const r = listingQuorum(cluster);
     const isInteractive = process.stdin.isTTY === true;

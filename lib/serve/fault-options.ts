@@ -56,13 +56,13 @@ export interface FaultOptions {
   /** The delay until expired items are deleted, in milliseconds. @default about 1000 */
   readonly expiryLagMs?: number | undefined;
   /**
-   * The ids of the nodes to kill. With `durability: 'memory'`, items may be lost if all nodes are
+   * The nodes or zones to kill. With `durability: 'memory'`, items may be lost if all nodes are
    * killed.
    */
   readonly killed?: readonly string[] | undefined;
   /**
    * The ids of the nodes to isolate from all other nodes by a network partition. Clients can still
-   * reach them.
+   * reach them. The name of a zone stands for each of its nodes.
    */
   readonly cutOff?: readonly string[] | undefined;
 }

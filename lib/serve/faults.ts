@@ -9,6 +9,7 @@
  */
 import { hostTime } from '../../workers/system/host-time.ts';
 import { checkBoolean, checkNumber, invalidOption, readOptions } from '../core/base/check.ts';
+import { zoneNamed } from '../core/config/zones.ts';
 import type { Cluster } from '../index.ts';
 import type { Exchange } from './dynamo/exchange.ts';
 import type { Lags } from './dynamo/tables/catalog.ts';
@@ -102,7 +103,10 @@ export const noFaults: FaultDraws = {
 };
 
 /** The part of the cluster API that fault injection uses. */
-export type FaultyCluster = Pick<Cluster, 'network' | 'node' | 'nodeIds' | 'config' | 'events'>;
+export type FaultyCluster = Pick<
+  Cluster,
+  'network' | 'node' | 'nodeIds' | 'ring' | 'config' | 'events'
+>;
 
 export function lagsOf(options: FaultOptions): Lags {
   const { staleReads = 0, indexLagMs = 0, tableLagMs = 0, expiryLagMs = 0 } = options;
@@ -256,7 +260,20 @@ export class Faults implements FaultDraws {
     return this.log.read(this.loggedFaults);
   }
 
-  private async apply(selector: FaultOptions): Promise<void> {
+  /** Replaces the name of each zone with the IDs of its nodes. */
+  private expandZones(names: readonly string[]): string[] {
+    const { cluster } = this;
+    return names.flatMap(
+      (name) => zoneNamed(name, cluster.nodeIds, cluster.ring().members) ?? name,
+    );
+  }
+
+  private async apply(given: FaultOptions): Promise<void> {
+    const selector: FaultOptions = {
+      ...given,
+      ...(given.killed && { killed: this.expandZones(given.killed) }),
+      ...(given.cutOff && { cutOff: this.expandZones(given.cutOff) }),
+    };
     const { killed = [], cutOff = [] } = selector;
     for (const id of [...killed, ...cutOff]) this.cluster.node(id);
     await this.links.set(selector);

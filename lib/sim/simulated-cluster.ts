@@ -23,6 +23,7 @@ import { NodeNames } from '../api/cluster/node-names.ts';
 import { type ReplicaView, viewRecord } from '../api/cluster/replica-view.ts';
 import type { Trace as RequestTrace } from '../api/cluster/trace.ts';
 import type { TraceOptions } from '../api/cluster/tracing.ts';
+import { nodeFaults, zoneHandle } from '../api/cluster/zone-handle.ts';
 import type { OwnItems } from '../api/map/item-access.ts';
 import { MapAccess, type MapStore } from '../api/map/map-access.ts';
 import type { MapEnvironment } from '../api/map/map-environment.ts';
@@ -239,7 +240,10 @@ export class SimulatedCluster extends MapAccess implements MapStore {
     resolveLocation(this.config.location, this.config.nodes);
     this.nodeIds = Object.freeze(this.config.nodes.map(({ id }) => id));
     const nodes = this.nodeIds.map((id, index) => ({ id, address: nodeAddress(index) }));
-    this.names = new NodeNames(() => nodes);
+    this.names = new NodeNames(
+      () => nodes,
+      () => this.config.nodes,
+    );
     this.time = new VirtualTime(this.world, () => this.onActed());
     const { isEndless } = company;
     this.recorded = new RecordedWorld(this.world, faults, () => this.onActed(), isEndless);
@@ -458,11 +462,22 @@ export class SimulatedCluster extends MapAccess implements MapStore {
   }
 
   /**
-   * Returns the node with this id, so that you can inject faults into it or inspect it.
+   * Returns the node with this id, so that you can inject faults into it or inspect it. With the name
+   * of a zone, each fault applies to all of its nodes, and `restart()` returns `null`.
    *
    * @throws {RingletError} RINGLET_NODE_UNKNOWN
    */
   node(id: string): SimulatedNode {
+    const zone = this.names.zoneNamed(id)?.map((member) => this.node(member));
+    const faults = [
+      ...nodeFaults,
+      'crash',
+      'setClock',
+      'fillDisk',
+      'failCommit',
+      'rotMeta',
+    ] as const;
+    if (zone !== undefined) return zoneHandle(id, zone, faults, () => null);
     return new SimulatedNode(id, this.names.addressOf(id, 'RINGLET_NODE_UNKNOWN'), this.recorded);
   }
 

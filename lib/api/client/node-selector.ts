@@ -18,6 +18,7 @@
 import type { ActorAddress, PartitionId } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import { type Quorum, quorumSize } from '../../core/base/quorum-size.ts';
+import { nodesAt } from '../../core/config/location.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import { RingDisks } from '../../core/ring/disks.ts';
 import { PreferenceLists } from '../../core/ring/preference-lists.ts';
@@ -182,10 +183,10 @@ export class NodeSelector {
     );
   }
 
-  /** Returns the member with this ID, or `null` if it is down or unknown. */
-  memberById(id: string): ActorAddress | null {
-    const member = this.lists.ring.members.find((candidate) => candidate.id === id);
-    return member === undefined || !this.health.isUp(member.address) ? null : member.address;
+  /** Returns the member with this ID, or the first live one in this zone, or `null` if none is up. */
+  memberNamed(name: string): ActorAddress | null {
+    const named = nodesAt(name, this.lists.ring.members);
+    return named.find(({ address }) => this.health.isUp(address))?.address ?? null;
   }
 
   /** Selects the replica node that runs a repair. Returns `null` if all are down or avoided. */

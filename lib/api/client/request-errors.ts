@@ -9,6 +9,7 @@ import { callName, show } from '../../core/base/check.ts';
 import { MAJORITY } from '../../core/base/quorum-size.ts';
 import { suggestion } from '../../core/base/suggestion.ts';
 import { zoneShares } from '../../core/config/local-quorums.ts';
+import { nodesAt } from '../../core/config/location.ts';
 import { currentQuorums, type Replication } from '../../core/config/replication.ts';
 import { zonesOf } from '../../core/config/zones.ts';
 import { type ErrorCode, RingletError } from '../../core/errors.ts';
@@ -77,9 +78,10 @@ export function unavailableError(
   }
   const ids = members.map((member) => member.id);
   const name = show(coordinatorId);
-  if (ids.includes(coordinatorId)) {
-    const problem = `${call}: the requested coordinator, node ${name}, is down`;
-    const advice = 'Restart that node, or omit `coordinator` to use any node that is up.';
+  if (nodesAt(coordinatorId, members).length > 0) {
+    const kind = ids.includes(coordinatorId) ? 'node' : 'zone';
+    const problem = `${call}: the requested coordinator, ${kind} ${name}, is down`;
+    const advice = `Restart that ${kind}, or omit \`coordinator\` to use any node that is up.`;
     return new RingletError('RINGLET_UNAVAILABLE', problem, { advice });
   }
   const problem = `${call}: the requested coordinator, node ${name}, is not in this cluster`;

@@ -78,7 +78,7 @@ export class RequestRouter {
     const { coordinatorId } = request.settings;
     return coordinatorId === undefined
       ? request.chooseNode(nodes, avoided, nowMs)
-      : nodes.memberById(coordinatorId);
+      : nodes.memberNamed(coordinatorId);
   }
 
   /** Returns true if a request without a quorum of live nodes may wait for nodes to restart. */

@@ -27,18 +27,19 @@ import type { ClusterHost } from '../../core/runtime/host.ts';
 import { guardListener, type OnListenerError } from './listener-guard.ts';
 import { describeFaults, type NetworkFault } from './network-faults.ts';
 import type { NodeNames } from './node-names.ts';
+import { awaitAll } from './zone-handle.ts';
 
 /**
  * Selects messages between nodes for a rule or an observer. An omitted field matches every message.
  */
 export interface MessageFilter {
   /**
-   * The ids of the sending nodes.
+   * The sending nodes or zones.
    * @default any node
    */
   readonly from?: readonly string[] | undefined;
   /**
-   * The ids of the receiving nodes.
+   * The receiving nodes or zones.
    * @default any node
    */
   readonly to?: readonly string[] | undefined;
@@ -104,7 +105,8 @@ export type NetworkHost = Pick<
 
 /**
  * Injects faults into the links between nodes: network partitions, latency, message loss and more.
- * A client can still reach every node, unless it has a `location`.
+ * A client can still reach every node, unless it has a `location`. The name of a zone can replace a
+ * node id, and stands for the nodes that the zone has at the time of the call.
  *
  * Each method resolves once every thread has applied the change. It rejects with RINGLET_FAULT_SPEC
  * if a node does not exist or a setting or rule is invalid, and with RINGLET_CLOSED after the
@@ -151,18 +153,25 @@ export class ClusterNetwork {
   }
 
   /**
-   * Returns the controls for the link from one node to another, in that direction only.
+   * Returns the controls for the link from one node to another, in that direction only. With zones,
+   * they apply to all links from the nodes of `from` to those of `to`.
    *
    * @throws {RingletError} RINGLET_FAULT_SPEC if either node does not exist.
    * @example await cluster.network.link('a', 'b').set({ loss: 0.1, latencyMs: 20 });
    */
   link(from: string, to: string): LinkControl {
-    const [source, target] = [this.address(from), this.address(to)];
+    const [sources, targets] = [this.addresses([from]), this.addresses([to])];
+    const all = sources.flatMap((source) => targets.map((target) => ({ source, target })));
+    // A single link from a node to itself is kept, so that it is rejected as invalid.
+    const links = all.length === 1 ? all : all.filter(({ source, target }) => source !== target);
+    const applyToAll = (type: 'reset-link' | 'hold' | 'release'): Promise<void> =>
+      awaitAll(links.map((link) => this.apply({ type, ...link })));
     return {
-      set: (settings) => this.apply({ type: 'set-link', source, target, settings }),
-      reset: () => this.apply({ type: 'reset-link', source, target }),
-      hold: () => this.apply({ type: 'hold', source, target }),
-      release: () => this.apply({ type: 'release', source, target }),
+      set: (settings) =>
+        awaitAll(links.map((link) => this.apply({ type: 'set-link', ...link, settings }))),
+      reset: () => applyToAll('reset-link'),
+      hold: () => applyToAll('hold'),
+      release: () => applyToAll('release'),
     };
   }
 
@@ -267,12 +276,12 @@ export class ClusterNetwork {
     };
   }
 
-  private address(id: string): ActorAddress {
-    return this.names.addressOf(id, 'RINGLET_FAULT_SPEC');
-  }
-
   private addresses(ids: readonly string[]): ActorAddress[] {
-    return checkList('nodes', ids, 'node ids').map((id) => this.address(id));
+    const addresses = checkList('nodes', ids, 'node ids').flatMap((id) =>
+      this.names.addressesOf(id, 'RINGLET_FAULT_SPEC'),
+    );
+    // A list may name both a zone and one of its nodes.
+    return ids.some((id) => this.names.zoneNamed(id)) ? [...new Set(addresses)] : addresses;
   }
 }
 

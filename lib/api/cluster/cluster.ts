@@ -50,6 +50,7 @@ import {
   type VerifyScope,
   verifyReplicas,
 } from './verification.ts';
+import { awaitAll, nodeFaults, zoneHandle } from './zone-handle.ts';
 
 /**
  * The services that buckets and maps use, plus the client methods for repairs, traces and ring
@@ -137,7 +138,10 @@ export class RunningCluster<NodeStats> extends MapAccess {
     this.dataDir = parts.dataDir;
     this.host = parts.host;
     this.commits = parts.commits ?? new CommitQueue();
-    this.names = new NodeNames(() => parts.host.nodes);
+    this.names = new NodeNames(
+      () => parts.host.nodes,
+      () => parts.host.membership.ring.members,
+    );
     const { client, time, traceScope: scope, onListenerError } = parts.environment;
     this.events = new ClusterEvents(onListenerError);
     this.network = new ClusterNetwork(this.names, parts.host, onListenerError);
@@ -287,12 +291,15 @@ export class RunningCluster<NodeStats> extends MapAccess {
   }
 
   /**
-   * Returns a handle for one node, which you can use to kill, restart, pause or monitor it.
+   * Returns a handle for one node, which you can use to kill, restart, pause or monitor it. With the
+   * name of a [zone](zones.md#inject-faults-into-a-zone), each fault applies to all of its nodes.
    *
    * @throws {RingletError} RINGLET_NODE_UNKNOWN
    * @example await cluster.node('b').kill();
    */
   node(id: string): ClusterNode<NodeStats> {
+    const zone = this.names.zoneNamed(id)?.map((member) => this.node(member));
+    if (zone !== undefined) return zoneHandle(id, zone, nodeFaults, awaitAll);
     const address = this.names.addressOf(id, 'RINGLET_NODE_UNKNOWN');
     return new ClusterNode(id, address, this.host, this.config.durability);
   }

@@ -5,17 +5,20 @@
 import type { ActorAddress } from '../../core/base/address.ts';
 import { show } from '../../core/base/check.ts';
 import { suggestion } from '../../core/base/suggestion.ts';
+import { type PlacedNode, zoneNamed, zonesOf } from '../../core/config/zones.ts';
 import { type ErrorCode, RingletError } from '../../core/errors.ts';
 import type { HostNode } from '../../core/runtime/host.ts';
 
 /** Translates between node ids and their numeric addresses. For internal use. */
 export class NodeNames {
   private readonly present: () => readonly HostNode[];
+  private readonly members: () => readonly PlacedNode[];
   /** The ID for each address, including those of removed nodes. */
   private readonly known = new Map<ActorAddress, string>();
 
-  constructor(present: () => readonly HostNode[]) {
+  constructor(present: () => readonly HostNode[], members: () => readonly PlacedNode[]) {
     this.present = present;
+    this.members = members;
   }
 
   /** The ids of the current nodes. */
@@ -36,7 +39,21 @@ export class NodeNames {
   addressOf(id: string, code: ErrorCode): ActorAddress {
     const node = this.present().find((candidate) => candidate.id === id);
     if (node !== undefined) return node.address;
-    throw unknownNodeError(code, id, this.ids);
+    throw unknownNodeError(code, id, this.ids, this.members());
+  }
+
+  /**
+   * Returns the addresses of a node, or of the nodes in a zone.
+   *
+   * @throws {RingletError} `code` if neither exists.
+   */
+  addressesOf(name: string, code: ErrorCode): ActorAddress[] {
+    return (this.zoneNamed(name) ?? [name]).map((id) => this.addressOf(id, code));
+  }
+
+  /** Returns the ids of a zone's nodes, or `null` if the name belongs to a node or is unknown. */
+  zoneNamed(name: string): string[] | null {
+    return zoneNamed(name, this.ids, this.members());
   }
 
   /** Returns the id of the node that has this address, or that had it last. */
@@ -50,6 +67,18 @@ export class NodeNames {
   }
 }
 
+/** Returns the error for a zone that is passed to an operation that needs a single node. */
+export function zoneForNodeError(
+  operation: string,
+  zone: string,
+  ids: readonly string[],
+): RingletError {
+  const problem = `${operation} needs a single node, but ${show(zone)} is a zone`;
+  return new RingletError('RINGLET_NODE_UNKNOWN', problem, {
+    advice: `Use one of its nodes: ${ids.join(', ')}.`,
+  });
+}
+
 /** An error message lists at most this many node IDs, to stay readable. */
 const IDS_LISTED_MAX = 6;
 
@@ -58,11 +87,14 @@ export function unknownNodeError(
   code: ErrorCode,
   id: string,
   ids: readonly string[],
+  members: readonly PlacedNode[] = [],
 ): RingletError {
+  const zones = [...zonesOf(members).keys()];
+  const orZone = zones.length === 0 ? '' : `a zone (${zones.join(', ')}) or `;
   const listed =
     ids.length > IDS_LISTED_MAX
       ? 'an id from `cluster.nodeIds`'
       : `one of these ids: ${ids.join(', ')}`;
-  const advice = suggestion(id, ids) || `Use ${listed}.`;
+  const advice = suggestion(id, [...zones, ...ids]) || `Use ${orZone}${listed}.`;
   return new RingletError(code, `The cluster has no node ${show(id)}`, { advice });
 }

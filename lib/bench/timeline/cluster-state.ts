@@ -21,6 +21,8 @@ export class ClusterState {
   hasRingChange = false;
   isRingChangePaused = false;
   isPlanOpen = false;
+  /** The members when the open plan began. Their zones keep their names until its commit. */
+  private membersBeforePlan: readonly WeightedNode[] = [];
 
   constructor(nodes: readonly PlacedNode[]) {
     this.nodes = new Map(nodes.map((node) => [node.id, node]));
@@ -44,6 +46,7 @@ export class ClusterState {
   /** @param ids The existing nodes that the command acts on, from {@link selectedIdsOf}. */
   apply(command: ParsedCommand, ids: readonly string[]): void {
     const name = actionOf(command);
+    if (!this.isPlanOpen) this.membersBeforePlan = this.members;
     const [, argument = ''] = command.words;
     for (const [index, id] of newIdsOf(command).entries()) {
       const { rack } = name === 'join' ? parseJoinOptions(argument) : this.nodes.get(ids[index]!)!;
@@ -58,9 +61,12 @@ export class ClusterState {
     else if (name === 'plan' || name === 'commit') this.isPlanOpen = name === 'plan';
   }
 
+  private rackNamed(name: string | null): string | null {
+    return resolveRack(name, [...this.members, ...this.membersBeforePlan]);
+  }
+
   private add(id: string, given: string | null | undefined): void {
-    const rack =
-      given === undefined ? smallestZone(this.members) : resolveRack(given, this.members);
+    const rack = given === undefined ? smallestZone(this.members) : this.rackNamed(given);
     this.nodes.set(id, { id, rack, isLeaving: false });
     this.down.delete(id);
     this.slowDisks.delete(id);
@@ -77,7 +83,7 @@ export class ClusterState {
     else if (name === 'slow-disk') this.slowDisks.delete(id);
     else if (name === 'leave' || name === 'replace') update({ isLeaving: true });
     else if (name === 'remove') update({ isLeaving: true, rack: null });
-    else if (name === 'rack') update({ rack: resolveRack(parseRack(argument), this.members) });
+    else if (name === 'rack') update({ rack: this.rackNamed(parseRack(argument)) });
   }
 }
 

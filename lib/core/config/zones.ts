@@ -39,11 +39,22 @@ export function isZone(rack: string | null): boolean {
 }
 
 /** Returns the nodes of a zone, which is given by its name or its rack. */
-export function nodesInZone<Node extends Pick<PlacedNode, 'rack'>>(
+function nodesInZone<Node extends Pick<PlacedNode, 'rack'>>(
   zone: string,
   nodes: readonly Node[],
 ): Node[] {
   return nodes.filter(({ rack }) => isZone(rack) && (rack === zone || zoneNameOf(rack!) === zone));
+}
+
+/** Returns those of `ids` that are in a zone, or `null` if there are none or a node has that name. */
+export function zoneNamed(
+  name: string,
+  ids: readonly string[],
+  members: readonly Pick<PlacedNode, 'id' | 'rack'>[],
+): string[] | null {
+  if (ids.includes(name)) return null;
+  const inZone = nodesInZone(name, members).flatMap(({ id }) => (ids.includes(id) ? [id] : []));
+  return inZone.length === 0 ? null : inZone;
 }
 
 /** Resolves a user's `rack` option, in which the name of an existing zone stands for its rack. */

@@ -91,12 +91,12 @@ test('coordinator selection prefers a partitioned node to an unresponsive one', 
 
 test('a coordinator selected by ID must be a ring member and up', (t) => {
   const choice = open();
-  t.is(choice.memberById('n1'), b);
-  t.is(choice.memberById('n7'), null);
+  t.is(choice.memberNamed('n1'), b);
+  t.is(choice.memberNamed('n7'), null);
   choice.onMemberStatus(b, 'down');
-  t.is(choice.memberById('n1'), null);
+  t.is(choice.memberNamed('n1'), null);
   choice.onMemberStatus(b, 'up');
-  t.is(choice.memberById('n1'), b);
+  t.is(choice.memberNamed('n1'), b);
 });
 
 test('a read waits for a restarting replica node instead of using a fallback that lacks its writes', (t) => {

@@ -6,7 +6,14 @@ import { Faults } from '../../../lib/serve/faults.ts';
 
 const network = { heal() {}, setDefault() {}, rule() {} } as unknown as Cluster['network'];
 const config = { replication: { n: 1 } } as Cluster['config'];
-const cluster = { network, config, events: {} as never, nodeIds: ['a'], node: () => ({}) as never };
+const cluster = {
+  network,
+  config,
+  events: {} as never,
+  ring: () => ({ members: [] }) as never,
+  nodeIds: ['a'],
+  node: () => ({}) as never,
+};
 
 async function drawOften(
   kind: DrawnFault,

@@ -24,7 +24,12 @@ import {
   resolveNode,
 } from '../../../core/config/node-options.ts';
 import { clusterQuorums, currentQuorums } from '../../../core/config/replication.ts';
-import { resolveRack, smallestZone, zoneChangeProblems } from '../../../core/config/zones.ts';
+import {
+  resolveRack,
+  smallestZone,
+  zoneChangeProblems,
+  zoneNamed,
+} from '../../../core/config/zones.ts';
 import { isRingletError, RingletError } from '../../../core/errors.ts';
 import { CHANGE_COUNT_MAX } from '../../../core/ring/membership.ts';
 import type { Ring, RingMember } from '../../../core/ring/ring.ts';
@@ -38,7 +43,7 @@ import {
   ringAfter,
 } from '../../../core/ring/ring-change.ts';
 import type { Client } from '../../client/client.ts';
-import { unknownNodeError } from '../node-names.ts';
+import { unknownNodeError, zoneForNodeError } from '../node-names.ts';
 import {
   type CommitQueue,
   type PlanHost,
@@ -118,7 +123,7 @@ export class RingPlan {
   /**
    * Adds a node to the cluster. The node starts with an empty store and receives its share of the
    * partitions. In a cluster with zones, it joins the zone with the fewest nodes unless you set
-   * `rack` to another zone.
+   * `rack` to the name of another zone, or to `zone:NAME` for a new one.
    *
    * If an earlier commit started the node but failed before any member learned of it, you can add
    * the same node again.
@@ -162,7 +167,7 @@ export class RingPlan {
       const address = known?.address ?? free.shift()!;
       const rack =
         disks?.get(id) ??
-        (given.rack === undefined ? smallestZone(members) : resolveRack(node.rack, members));
+        (given.rack === undefined ? smallestZone(members) : this.rackNamed(node.rack, members));
       return { type: 'join', member: { id, weight: node.weight, rack, address } };
     });
   }
@@ -181,7 +186,7 @@ export class RingPlan {
 
   /**
    * Decommissions a node gracefully. The node hands all of its data to the other nodes, and then
-   * its files are deleted.
+   * its files are deleted. Here and in `remove`, `setWeight` and `setRack`, `id` can also name a zone.
    *
    * @throws {RingletError} RINGLET_NODE_UNKNOWN
    * @example cluster.plan().leave('b');
@@ -199,6 +204,8 @@ export class RingPlan {
    * @example cluster.plan().replace('b', 'f');
    */
   replace(old: string, id: string, options: JoinOptions = {}): this {
+    const zone = zoneNamed(old, this.ids, this.members);
+    if (zone !== null) throw zoneForNodeError('replace()', old, zone);
     this.checkKnown(old);
     const { ring, changes } = this.scope.host.membership;
     const members = [...membersAfter(ring.members, changes), ...ring.members];
@@ -216,7 +223,11 @@ export class RingPlan {
    * @example cluster.plan().remove('b');
    */
   remove(id: string): this {
-    return this.addFor(id, ({ address }) => ({ type: 'remove', address }));
+    // Unlike other changes, a removal also applies to the nodes of a zone that are leaving.
+    for (const member of zoneNamed(id, this.ids, this.members) ?? [id]) {
+      this.addFor(member, ({ address }) => ({ type: 'remove', address }));
+    }
+    return this;
   }
 
   /**
@@ -251,7 +262,7 @@ export class RingPlan {
       type: 'adjust',
       address,
       weight,
-      rack: resolveRack(rack, members),
+      rack: this.rackNamed(rack, members),
     }));
   }
 
@@ -259,14 +270,36 @@ export class RingPlan {
     return [...this.scope.host.nodes, ...this.joining].map(({ id }) => id);
   }
 
+  /** The members after all committed changes. Those that are leaving have weight 0. */
+  private get members(): readonly RingMember[] {
+    const { ring, changes } = this.scope.host.membership;
+    return membersAfter(ring.members, changes);
+  }
+
+  /** A zone keeps its name during a plan, even if an earlier step has taken its last node. */
+  private rackNamed(name: string | null, planned: readonly RingMember[]): string | null {
+    return resolveRack(name, [...planned, ...this.members]);
+  }
+
   private checkKnown(id: string): void {
-    if (!this.ids.includes(id)) throw unknownNodeError('RINGLET_NODE_UNKNOWN', id, this.ids);
+    if (!this.ids.includes(id))
+      throw unknownNodeError('RINGLET_NODE_UNKNOWN', id, this.ids, this.members);
   }
 
   private addFor(
     id: string,
     create: (member: RingMember, members: readonly RingMember[]) => PlannedChange,
   ): this {
+    // A zone does not include nodes that are leaving, because a new weight would cancel their departure.
+    const zone = zoneNamed(
+      id,
+      this.ids,
+      this.members.filter(({ weight }) => weight > 0),
+    );
+    if (zone !== null) {
+      for (const member of zone) this.addFor(member, create);
+      return this;
+    }
     this.checkKnown(id);
     return this.add((members) => {
       const member = members.find((candidate) => candidate.id === id);

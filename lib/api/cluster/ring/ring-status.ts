@@ -19,7 +19,7 @@ export interface ClusterRingMember {
    * The node's share of the partitions, relative to other nodes. It is 0 if the node is leaving.
    */
   readonly weight: number;
-  /** The node's rack, or `null` if the node counts as a rack of its own. */
+  /** The node's rack, or `null` if it counts as a rack of its own. A zone named `eu` is `zone:eu`. */
   readonly rack: string | null;
   /**
    * The node's membership status. It is `joining` or `leaving` until all members have agreed on the
