@@ -7,10 +7,16 @@
  */
 import type { NodeCounters } from '../../actors/node.ts';
 import { type MemoryUse, sumMemoryUse } from '../../lib/core/base/memory-use.ts';
-import type { Labels, MetricFamily, MetricSample } from '../../lib/core/base/metric-text.ts';
+import type {
+  HistogramSample,
+  Labels,
+  MetricFamily,
+  MetricSample,
+} from '../../lib/core/base/metric-text.ts';
 import type { DiskReport } from '../../lib/core/runtime/host.ts';
 import type { StoreStats } from '../../lib/core/store/partition-store.ts';
 import {
+  type LatencyBuckets,
   latencyBoundsMs,
   measuredOperations,
   type RequestLatencies,
@@ -361,15 +367,15 @@ function collectLatencies(latencies: RequestLatencies): MetricFamily[] {
       type: 'histogram',
       name: 'request_duration_seconds',
       help: 'Latency of application requests, in seconds.',
-      samples: all.map(({ labels, counts, count, sumMs }) => ({
-        labels,
-        buckets: counts.map((below, index) => ({
-          bound: latencyBoundsMs[index]! / 1000,
-          count: below,
-        })),
-        count,
-        sum: sumMs / 1000,
-      })),
+      samples: all.map(({ labels, ...buckets }) => histogramSample(labels, buckets)),
+    },
+    {
+      type: 'histogram',
+      name: 'request_success_duration_seconds',
+      help: 'Latency of application requests that succeeded, in seconds.',
+      samples: measuredOperations.map((operation) =>
+        histogramSample({ operation }, latencies.successBuckets(operation)),
+      ),
     },
     {
       type: 'counter',
@@ -381,4 +387,15 @@ function collectLatencies(latencies: RequestLatencies): MetricFamily[] {
       ],
     },
   ];
+}
+
+function histogramSample(
+  labels: Labels,
+  { counts, count, sumMs }: LatencyBuckets,
+): HistogramSample {
+  const buckets = counts.map((below, index) => ({
+    bound: latencyBoundsMs[index]! / 1000,
+    count: below,
+  }));
+  return { labels, buckets, count, sum: sumMs / 1000 };
 }

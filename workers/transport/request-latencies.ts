@@ -1,6 +1,7 @@
 /**
  * Records request latencies, from the call to its completion. Failed requests count too, because
- * without the timeouts, the figures would look better than what applications experience.
+ * without the timeouts, the figures would look better than what applications experience. Requests
+ * that fail immediately have the opposite effect, so successful ones also have their own histogram.
  */
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
 import { type ClientOperation, kindOfMapCall } from '../../lib/api/client/client-link.ts';
@@ -44,14 +45,44 @@ export const latencyBoundsMs = [
 ] as const;
 
 /** The latencies of one kind of request, as a cumulative histogram for metrics. */
-interface LatencyBuckets {
+export interface LatencyBuckets {
   /**
    * For each bound in {@link latencyBoundsMs}, the number of requests that took at most that long.
    */
   readonly counts: readonly number[];
   readonly count: number;
   readonly sumMs: number;
-  readonly failedCount: number;
+}
+
+/** Counts latencies in the buckets of {@link latencyBoundsMs}. */
+class BucketCounter {
+  private readonly counts = latencyBoundsMs.map(() => 0);
+  count = 0;
+  sumMs = 0;
+
+  record(latencyMs: number): void {
+    let bucket = 0;
+    while (latencyMs > latencyBoundsMs[bucket]!) bucket++;
+    if (bucket < latencyBoundsMs.length) this.counts[bucket]!++;
+    this.count++;
+    this.sumMs += latencyMs;
+  }
+
+  add(other: BucketCounter): this {
+    for (const [index, count] of other.counts.entries()) this.counts[index]! += count;
+    this.count += other.count;
+    this.sumMs += other.sumMs;
+    return this;
+  }
+
+  cumulative(): LatencyBuckets {
+    let total = 0;
+    const counts = this.counts.map((count) => {
+      total += count;
+      return total;
+    });
+    return { counts, count: this.count, sumMs: this.sumMs };
+  }
 }
 
 /** The Node.js histogram accepts only integers, so latencies are recorded in microseconds. */
@@ -63,36 +94,30 @@ const UNITS_MAX = 24 * 60 * 60 * 1000 * UNITS_PER_MS;
 /** Records the latencies of one kind of request. */
 export class LatencyRecorder {
   private readonly histogram: RecordableHistogram = createHistogram({ highest: UNITS_MAX });
-  private readonly bucketCounts = latencyBoundsMs.map(() => 0);
-  private sumMs = 0;
-  private failedCount = 0;
+  private readonly succeeded = new BucketCounter();
+  private readonly failed = new BucketCounter();
 
   record(latencyMs: number, hasFailed: boolean): void {
     this.histogram.record(Math.max(1, Math.round(latencyMs * UNITS_PER_MS)));
-    let bucket = 0;
-    while (latencyMs > latencyBoundsMs[bucket]!) bucket++;
-    if (bucket < latencyBoundsMs.length) this.bucketCounts[bucket]!++;
-    this.sumMs += latencyMs;
-    if (hasFailed) this.failedCount++;
+    (hasFailed ? this.failed : this.succeeded).record(latencyMs);
   }
 
   /** Merges the measurements of another recorder into this one. */
   add(other: LatencyRecorder): void {
     this.histogram.add(other.histogram);
-    for (const [index, count] of other.bucketCounts.entries()) this.bucketCounts[index]! += count;
-    this.sumMs += other.sumMs;
-    this.failedCount += other.failedCount;
+    this.succeeded.add(other.succeeded);
+    this.failed.add(other.failed);
   }
 
   summary(): LatencySummary {
-    const { histogram, failedCount, sumMs } = this;
+    const { histogram, succeeded, failed } = this;
     const { count } = histogram;
     const percentile = (percent: number) =>
       count === 0 ? 0 : histogram.percentile(percent) / UNITS_PER_MS;
     return {
       count,
-      failedCount,
-      meanMs: count === 0 ? 0 : sumMs / count,
+      failedCount: failed.count,
+      meanMs: count === 0 ? 0 : (succeeded.sumMs + failed.sumMs) / count,
       p50Ms: percentile(50),
       p99Ms: percentile(99),
       p999Ms: percentile(99.9),
@@ -100,14 +125,13 @@ export class LatencyRecorder {
     };
   }
 
-  buckets(): LatencyBuckets {
-    let total = 0;
-    const counts = this.bucketCounts.map((count) => {
-      total += count;
-      return total;
-    });
-    const { sumMs, failedCount, histogram } = this;
-    return { counts, count: histogram.count, sumMs, failedCount };
+  buckets(): LatencyBuckets & { readonly failedCount: number } {
+    const all = new BucketCounter().add(this.succeeded).add(this.failed);
+    return { ...all.cumulative(), failedCount: this.failed.count };
+  }
+
+  successBuckets(): LatencyBuckets {
+    return this.succeeded.cumulative();
   }
 }
 
@@ -151,7 +175,11 @@ export class RequestLatencies {
     return { get: this.operations.get.summary(), put: this.operations.put.summary() };
   }
 
-  buckets(operation: MeasuredOperation): LatencyBuckets {
+  buckets(operation: MeasuredOperation): ReturnType<LatencyRecorder['buckets']> {
     return this.operations[operation].buckets();
+  }
+
+  successBuckets(operation: MeasuredOperation): LatencyBuckets {
+    return this.operations[operation].successBuckets();
   }
 }

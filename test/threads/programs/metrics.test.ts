@@ -98,6 +98,9 @@ test('metrics() reports counters and histograms in valid Prometheus text format'
   t.regex(buckets.at(-1)![0], /le="\+Inf"/);
   t.is(counts.at(-1), 21);
   t.is(samples.get('ringlet_request_duration_seconds_count{operation="put"}'), 21);
+  const successes = families.get('ringlet_request_success_duration_seconds')!.samples;
+  t.is(samples.get('ringlet_request_duration_seconds_count{operation="get"}'), 3);
+  t.is(successes.get('ringlet_request_success_duration_seconds_count{operation="get"}'), 2);
 
   const { get, put } = cluster.latencies();
   // A delete first reads the record, which counts as a get.
