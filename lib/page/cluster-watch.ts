@@ -24,7 +24,7 @@ import {
   ratesBetween,
   requestTotals,
 } from './request-window.ts';
-import { listZones, sidesOf } from './topology.ts';
+import { listZones, locateClient, sidesOf } from './topology.ts';
 import type { ClusterView, NodeView, TransferView } from './view.ts';
 
 export interface WatchedNode {
@@ -45,7 +45,7 @@ export interface WatchedThread {
 /** The subset of a cluster from which views are built. A real `Cluster` implements it directly. */
 export interface WatchedCluster<Thread extends WatchedThread> {
   readonly config: Pick<ClusterConfig, 'replication' | 'quorums' | 'zoneLatencyMs'> &
-    Partial<Pick<ClusterConfig, 'memory'>>;
+    Partial<Pick<ClusterConfig, 'memory' | 'location'>>;
   readonly events: Pick<ClusterEvents, 'follow'>;
   readonly network: Pick<ClusterNetwork, 'counters' | 'faults'>;
   readonly nodeIds: readonly string[];
@@ -149,11 +149,13 @@ export class ClusterWatch<Thread extends WatchedThread> {
     const placed = members.map((member) => ({ weight: 1, ...member }));
     const { n, r, w } = currentQuorums(clusterQuorums(cluster.config), placed);
     const memory = describeMemoryUse(threads, cluster.config.memory?.budgetBytes);
+    const present = members.filter(({ id }) => nodes.some((node) => node.id === id));
     return {
       replication: { n, r, w },
       ...(memory !== null && { memory }),
       nodes,
-      zones: listZones(members.filter(({ id }) => nodes.some((node) => node.id === id))),
+      client: locateClient(cluster.config.location ?? null, present),
+      zones: listZones(present),
       zoneLatencyMs,
       sides: sidesOf(cluster.nodeIds, faults),
       owners,

@@ -1,6 +1,8 @@
 /**
  * Computes request rates and latency percentiles over a time window. The cluster's metrics are
  * cumulative, so an hour of fast requests would otherwise hide a current slowdown.
+ *
+ * Invariant: a failed request counts only as an error, never toward throughput or latency.
  */
 import type { RequestRates } from './view.ts';
 
@@ -20,15 +22,16 @@ export type RequestMetric = { readonly name: string } & (
 /** Cumulative request counts since the cluster was opened. */
 export interface RequestTotals {
   readonly atMs: number;
+  /** The number of successful requests. */
   readonly count: number;
   readonly failedCount: number;
-  /** For each latency bound, the number of requests that took at most that long. */
+  /** For each latency bound, the number of successful requests that took at most that long. */
   readonly buckets: readonly { readonly boundMs: number; readonly count: number }[];
 }
 
 /** Sums the metrics of all request types into one set of totals. */
 export function requestTotals(families: readonly RequestMetric[], atMs: number): RequestTotals {
-  const durations = families.find(({ name }) => name === 'request_duration_seconds');
+  const durations = families.find(({ name }) => name === 'request_success_duration_seconds');
   const failed = families.find(({ name }) => name === 'requests_failed_total');
   const samples = durations?.type === 'histogram' ? durations.samples : [];
   const failures = failed?.type === 'counter' ? failed.samples : [];

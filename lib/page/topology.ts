@@ -1,4 +1,5 @@
 /** Groups the nodes of a cluster by zone, and by the sides of a network partition. */
+import { nodesAt } from '../core/config/location.ts';
 import { zonesOf } from '../core/config/zones.ts';
 import type { ClusterRingMember, NetworkFault } from '../simulator.ts';
 
@@ -14,6 +15,29 @@ export type Sides = readonly (readonly string[])[];
 export function listZones(members: readonly Pick<ClusterRingMember, 'id' | 'rack'>[]): Zone[] {
   const zones = zonesOf(members.map(({ id, rack }) => ({ id, rack, weight: 1 })));
   return [...zones].map(([name, nodes]) => ({ name, nodes }));
+}
+
+/** The node, zone or rack through which a client sends its requests. */
+export interface ClientLocation {
+  readonly name: string;
+  readonly isNode: boolean;
+  /** The nodes at the location. It is empty once they have all left the cluster. */
+  readonly nodes: readonly string[];
+}
+
+export function locateClient(
+  location: string | null,
+  members: readonly Pick<ClusterRingMember, 'id' | 'rack'>[],
+): ClientLocation | undefined {
+  if (location === null) return undefined;
+  const placed = members.map(({ id, rack }) => ({ id, rack, weight: 1 }));
+  const nodes = nodesAt(location, placed).map(({ id }) => id);
+  return { name: location, isNode: nodes.includes(location), nodes };
+}
+
+/** Returns true if the client's location is the zone, or one of its nodes. */
+export function isClientIn(zone: Zone, client: ClientLocation | undefined): boolean {
+  return client?.nodes.some((id) => zone.nodes.includes(id)) ?? false;
 }
 
 /** Splits a set of nodes into the zones that it contains completely, and the remaining nodes. */

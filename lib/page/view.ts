@@ -7,7 +7,7 @@ import type { DiskReport } from '../simulator.ts';
 import type { ActionType } from './actions.ts';
 import type { ActivityEntry } from './activity-log.ts';
 import type { CallName, Calls } from './calls.ts';
-import type { Sides, Zone } from './topology.ts';
+import type { ClientLocation, Sides, Zone } from './topology.ts';
 
 /** A connection to a cluster, which supplies views and accepts calls. */
 export interface ViewSource {
@@ -40,6 +40,8 @@ export interface ClusterView {
   readonly zones: readonly Zone[];
   /** The configured one-way latency between zones. */
   readonly zoneLatencyMs: number;
+  /** The location of the web UI's client. Missing if it has none. */
+  readonly client?: ClientLocation | undefined;
   readonly sides: Sides;
   /** The replica nodes of each partition, in preference list order. */
   readonly owners: readonly (readonly string[])[];
@@ -70,11 +72,12 @@ export interface ClusterView {
 
 /** The rates and latencies of the application's requests over the last few views. */
 export interface RequestRates {
+  /** The rate of successful requests. The latencies cover only these requests. */
   readonly perSecond: number;
   readonly failedPerSecond: number;
-  /** The median latency, or `null` if there were no requests. */
+  /** The median latency, or `null` if no request succeeded. */
   readonly p50Ms: number | null;
-  /** The 99th percentile latency, or `null` if there were no requests. */
+  /** The 99th percentile latency, or `null` if no request succeeded. */
   readonly p99Ms: number | null;
 }
 

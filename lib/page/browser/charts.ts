@@ -1,4 +1,4 @@
-/** Line charts of the request rate, latency and error rate over the last few minutes. */
+/** Line charts of the recent rate and latency of successful requests, and of the error rate. */
 import { roundStep } from '../../core/base/round-steps.ts';
 import type { RequestRates } from '../view.ts';
 import { html, setAttribute, setText, svg } from './dom.ts';
@@ -34,12 +34,14 @@ interface ChartKind {
   /** Returns the labels of the y axis, each with its height from 0 to 1. */
   readonly marksOf: (max: number) => readonly (readonly [height: number, text: string])[];
   readonly series: readonly Series[];
+  /** Returns true if the chart is highlighted while this sample is the latest. */
+  readonly isAlarming?: (moment: Moment) => boolean;
 }
 
 const rate = (of: (moment: Moment) => number): Series => ({
   name: '',
   heightOf: (moment, max) => of(moment) / max,
-  textOf: (moment) => formatCount(of(moment)),
+  textOf: (moment) => (of(moment) > 0 && of(moment) < 1 ? '<1' : formatCount(of(moment))),
 });
 
 function latencyHeight(ms: number): number {
@@ -66,14 +68,19 @@ const perSecond = (moment: Moment) => moment.perSecond;
 const failedPerSecond = (moment: Moment) => moment.failedPerSecond;
 
 const kinds: readonly ChartKind[] = [
-  { title: 'Requests/s', ...rateScale(perSecond), series: [rate(perSecond)] },
+  { title: 'Successful requests/s', ...rateScale(perSecond), series: [rate(perSecond)] },
   {
-    title: 'Latency',
+    title: 'Latency of successes',
     maxOf: () => LATENCY_MS_MAX,
     marksOf: () => [1, 100, LATENCY_MS_MAX].map((ms) => [latencyHeight(ms), formatMs(ms)]),
     series: [latency('p50', ({ p50Ms }) => p50Ms), latency('p99', ({ p99Ms }) => p99Ms)],
   },
-  { title: 'Errors/s', ...rateScale(failedPerSecond), series: [rate(failedPerSecond)] },
+  {
+    title: 'Errors/s',
+    ...rateScale(failedPerSecond),
+    series: [rate(failedPerSecond)],
+    isAlarming: (moment) => moment.failedPerSecond > 0,
+  },
 ];
 
 export function createCharts(container: HTMLElement) {
@@ -91,7 +98,7 @@ export function createCharts(container: HTMLElement) {
   };
 }
 
-function createChart({ title, maxOf, marksOf, series }: ChartKind) {
+function createChart({ title, maxOf, marksOf, series, isAlarming }: ChartKind) {
   const lines = series.map((_, index) => svg('path', { class: `line line-${index}` }));
   const values = series.map(() => html('b'));
   const marks = html('div', { class: 'marks' });
@@ -125,6 +132,7 @@ function createChart({ title, maxOf, marksOf, series }: ChartKind) {
       const agesMs = moments.map(({ atMs }) => last.atMs - atMs);
       const minutes = periodMinutes.find((some) => some * 60_000 >= agesMs[0]!) ?? 5;
       setText(start, `${minutes} min ago`);
+      figure.classList.toggle('alarm', isAlarming?.(last) ?? false);
       if (max !== markedMax) marks.replaceChildren(...marksOf(max).map(createScaleMark));
       markedMax = max;
       for (const [index, { heightOf, textOf }] of series.entries()) {

@@ -3,11 +3,11 @@
  * list is a single Tab stop, and the arrow keys move between nodes. Each zone has a row, with a
  * button that selects all of its nodes.
  */
-import { type Sides, splitByZone, type Zone } from '../topology.ts';
+import { isClientIn, splitByZone, type Zone } from '../topology.ts';
 import type { ClusterView, NodeView } from '../view.ts';
 import { enableArrowKeys } from './arrow-keys.ts';
 import { html, setAttribute, setText } from './dom.ts';
-import { formatCount, plural } from './format.ts';
+import { formatCount, formatShort, plural } from './format.ts';
 import type { SelectNodes } from './ring/node-mark.ts';
 import { colorOf, fullLoadOf, ownersOfHints, stateOf } from './ring/node-mark.ts';
 
@@ -16,6 +16,8 @@ const LARGE_TILES_NODE_COUNT_MAX = 12;
 
 /** The mailbox length from which a tile reports queued messages. Short queues are normal. */
 const WAITING_COUNT_MIN = 100;
+
+const LOAD_TITLE = 'Messages that this node handles per second. All bars have the same scale.';
 
 export function createNodeTiles(container: HTMLElement, choose: SelectNodes) {
   let shape = '';
@@ -45,21 +47,25 @@ export function createNodeTiles(container: HTMLElement, choose: SelectNodes) {
     );
   };
   return {
-    update({ nodes, zones, sides }: ClusterView, chosen: ReadonlySet<string>): void {
+    update(view: ClusterView, chosen: ReadonlySet<string>): void {
+      const { nodes, zones, client } = view;
       const ids = nodes.map(({ id }) => id);
       const next = JSON.stringify([ids, zones]);
       if (next !== shape) rebuild(ids, zones);
       shape = next;
-      for (const button of zoneButtons) button.update(nodes, sides, chosen);
+      for (const button of zoneButtons) button.update(view, chosen);
       const fullLoad = fullLoadOf(nodes);
       for (const [index, node] of nodes.entries()) {
-        tiles[index]!.update(node, fullLoad, chosen.has(node.id));
+        const hasClient = client?.isNode === true && client.name === node.id;
+        tiles[index]!.update(node, fullLoad, chosen.has(node.id), hasClient);
       }
     },
   };
 }
 
-function createZoneButton({ name, nodes: ids }: Zone, choose: SelectNodes) {
+function createZoneButton(zone: Zone, choose: SelectNodes) {
+  const { name, nodes: ids } = zone;
+  const clientTag = html('span', { class: 'client-tag' });
   const state = html('small');
   const title = `Select all nodes of ${name}`;
   const button = html(
@@ -68,17 +74,19 @@ function createZoneButton({ name, nodes: ids }: Zone, choose: SelectNodes) {
     name,
     ' ',
     state,
+    clientTag,
   );
   button.addEventListener('click', ({ shiftKey, ctrlKey, metaKey }) =>
     choose(ids, shiftKey || ctrlKey || metaKey),
   );
   return {
     button,
-    update(nodes: readonly NodeView[], sides: Sides, chosen: ReadonlySet<string>): void {
+    update({ nodes, sides, client }: ClusterView, chosen: ReadonlySet<string>): void {
       const states = [...new Set(nodes.filter(({ id }) => ids.includes(id)).map(stateOf))];
       const common = states.length === 1 && states[0] !== 'running' ? states[0]! : '';
       const isSplit = sides.filter((side) => ids.some((id) => side.includes(id))).length > 1;
       setText(state, isSplit ? 'split' : common);
+      setText(clientTag, client?.isNode === false && isClientIn(zone, client) ? 'client' : '');
       setAttribute(button, 'aria-pressed', String(ids.every((id) => chosen.has(id))));
     },
   };
@@ -88,6 +96,8 @@ function createTile(id: string, index: number, choose: SelectNodes) {
   const symbol = html('span');
   const word = html('span', { class: 'word' });
   const load = html('span');
+  const rate = html('span', { class: 'rate' });
+  const clientTag = html('span', { class: 'client-tag' });
   const records = html('span', { class: 'records' });
   const notes = html('span');
   const owners = html('span', { class: 'word' });
@@ -95,8 +105,13 @@ function createTile(id: string, index: number, choose: SelectNodes) {
     'button',
     { type: 'button', tabindex: index === 0 ? 0 : -1, 'data-node': id },
     html('span', { class: `swatch ${colorOf(index)}` }, id),
-    html('span', { class: 'state' }, symbol, ' ', word),
-    html('span', { class: 'meter' }, load),
+    html('span', { class: 'state' }, symbol, ' ', word, ' ', clientTag),
+    html(
+      'span',
+      { class: 'node-load', title: LOAD_TITLE },
+      html('span', { class: 'meter' }, load),
+      rate,
+    ),
     html(
       'span',
       { class: 'details' },
@@ -110,12 +125,14 @@ function createTile(id: string, index: number, choose: SelectNodes) {
   );
   return {
     button,
-    update(node: NodeView, fullLoad: number, isChosen: boolean): void {
+    update(node: NodeView, fullLoad: number, isChosen: boolean, hasClient: boolean): void {
       setAttribute(button, 'class', `tile ${node.state}${node.isCutOff ? ' cut-off' : ''}`);
       setAttribute(button, 'aria-pressed', String(isChosen));
       setText(symbol, symbols[node.state]);
       setText(word, stateOf(node));
       load.style.width = `${(100 * node.messagesPerSecond) / fullLoad}%`;
+      setText(rate, `${formatShort(Math.round(node.messagesPerSecond))} msg/s`);
+      setText(clientTag, hasClient ? 'client' : '');
       setText(records, node.state === 'down' ? '' : plural(node.recordCount, 'record'));
       setText(notes, notesOn(node).join(', '));
       setText(owners, ownersOfHints(node));

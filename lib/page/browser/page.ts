@@ -5,6 +5,7 @@
 import { messageOf } from '../../core/errors.ts';
 import { type Action, codeOf } from '../actions.ts';
 import type { ActivityEntry } from '../activity-log.ts';
+import { describeClient, describeLocation } from '../client-text.ts';
 import { nameNodes, splitByZone } from '../topology.ts';
 import type { ClusterView, ViewSource } from '../view.ts';
 import { createActionBar } from './action-bar.ts';
@@ -40,7 +41,7 @@ export function showCluster(source: ViewSource): void {
   const actionBar = createActionBar(byId('actions'), act, source.impossible);
   const tiles = createNodeTiles(byId('nodes'), choose);
   const charts = createCharts(byId('charts'));
-  const loadButton = createLoadButton(byId('charts'), source);
+  const loadButton = createLoadButton(byId('load-bar'), source);
   byId('summary').after(createLegend());
   const panels = createPanels([
     { id: 'nodes', title: 'Nodes', create: () => {} },
@@ -106,6 +107,7 @@ export function showCluster(source: ViewSource): void {
     // Nodes that have left the cluster are dropped from the selection.
     chosen = new Set(next.nodes.map(({ id }) => id).filter((id) => chosen.has(id)));
     setText(byId('summary'), summaryOf(next));
+    setText(byId('client-location'), describeClient(next));
     setText(byId('memory'), next.memory === undefined ? '' : `Memory: ${next.memory}`);
     if (next.journal !== null) showActivityLog(byId('journal'), next.journal);
     charts.add(next.requests);
@@ -130,6 +132,7 @@ function summaryOf({
   nodes,
   zones,
   zoneLatencyMs,
+  client,
   owners,
   disks,
   replication: { n, r, w },
@@ -139,7 +142,8 @@ function summaryOf({
   const exception = cutOff.length === 0 ? '' : ` (isolated: ${nameNodes(cutOff, zones)})`;
   const distance = zoneLatencyMs === 0 ? '' : `, ${zoneLatencyMs} ms apart`;
   const layout = zones.length === 0 ? '' : ` · ${plural(zones.length, 'zone')}${distance}`;
-  return `${upCount} of ${nodes.length} nodes running${exception}${layout} · ${owners.length} partitions · N=${n}, R=${r}, W=${w}${disks === undefined ? '' : describeDisks(disks)}`;
+  const located = client === undefined ? '' : ` · client ${describeLocation(client)}`;
+  return `${upCount} of ${nodes.length} nodes running${exception}${layout}${located} · ${owners.length} partitions · N=${n}, R=${r}, W=${w}${disks === undefined ? '' : describeDisks(disks)}`;
 }
 
 /** Renders the activity log, newest entry first. */

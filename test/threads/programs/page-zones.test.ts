@@ -101,6 +101,29 @@ testWithBrowser('web UI: a user isolates, heals, extends, blocks and kills a zon
   );
 });
 
+testWithBrowser(
+  'web UI: a client whose node is down has errors, but no throughput or latency',
+  async (t) => {
+    const { cluster, browser, click, texts } = await open(t, { nodes: 3, location: 'b' });
+    t.deepEqual(await texts('.tile .client-tag'), ['', 'client', '']);
+    t.deepEqual(await texts('#ring .client-mark'), ['client']);
+    await click('#load');
+    await browser.until(
+      `${all('figure b')}.slice(0, 3).every((one) => parseFloat(one.textContent) > 0)`,
+    );
+    await browser.until(
+      `${all('.tile .rate')}.every((one) => /^[1-9].* msg.s$/.test(one.textContent))`,
+    );
+
+    await cluster.node('b').kill();
+    await browser.until(`${count('figure.alarm')} === 1 &&
+    ${all('figure b')}.slice(0, 3).map((one) => one.textContent).join(' ') === '0 – –'`);
+    t.deepEqual(await texts('#client-location'), [
+      'The client is at node b, which is not running.',
+    ]);
+  },
+);
+
 for (const zones of [3, undefined]) {
   testWithBrowser(
     `web UI: a network partition is drawn as a boundary in a cluster with ${zones ?? 'no'} zones`,

@@ -1,7 +1,7 @@
 /** The request metrics count map requests and their failures, however the cluster was opened. */
 import path from 'node:path';
 import { Cluster, connect } from '../../../lib/index.ts';
-import { requestTotals } from '../../../lib/page/request-window.ts';
+import { ratesBetween, requestTotals } from '../../../lib/page/request-window.ts';
 import test from '../../helpers/runner/serial.ts';
 import { SharedProcess, sharedOptions } from '../../helpers/shared/shared-process.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
@@ -37,10 +37,13 @@ for (const role of roles) {
     t.true(healthy.get.count >= before.get.count + 20);
 
     for (const id of cluster.nodeIds) await cluster.node(id).kill();
+    const start = requestTotals(await cluster.metricFamilies(), 0);
     await t.throwsAsync(map.get('other', { timeoutMs: 100 }));
     await t.throwsAsync(map.set('k', 1, { timeoutMs: 100 }));
     t.true(client.latencies().get.failedCount > healthy.get.failedCount);
     t.true(client.latencies().put.failedCount > healthy.put.failedCount);
+    const end = requestTotals(await cluster.metricFamilies(), 1000);
+    t.like(ratesBetween(start, end), { perSecond: 0, p50Ms: null, p99Ms: null });
 
     const countFailures = async () => requestTotals(await cluster.metricFamilies(), 0).failedCount;
     const failedCount = await countFailures();

@@ -1,5 +1,6 @@
 /** The legend of the ring diagram. Each symbol is drawn with the same styles as in the diagram. */
 import { html, svg } from '../dom.ts';
+import { drawClientLabel } from './client-mark.ts';
 
 const signs: readonly (readonly [draw: () => SVGElement, meaning: string])[] = [
   [
@@ -8,7 +9,10 @@ const signs: readonly (readonly [draw: () => SVGElement, meaning: string])[] = [
   ],
   [() => segment('c0 gone'), 'A replica on a node that is down.'],
   [() => segment('c0 moved'), 'A replica that has just moved to another node.'],
-  [() => line('share'), 'The arc around a node shows its load relative to the busiest node.'],
+  [
+    () => line('share'),
+    'The arc around a node and the bar in its tile show its message rate relative to the busiest node.',
+  ],
   [
     () => svg('g', { class: 'hints' }, svg('path', { d: 'M6 4h20v12h-20zl10 7l10 -7' })),
     'Hints: writes that a node stores for an unreachable node until it is back.',
@@ -17,6 +21,10 @@ const signs: readonly (readonly [draw: () => SVGElement, meaning: string])[] = [
   [
     () => svg('g', { class: 'zone' }, svg('path', { d: 'M6 6h20v8h-20z' })),
     'A zone. Click it to select all of its nodes.',
+  ],
+  [
+    () => drawClientLabel({ x: 16, y: 10 }, 0.72),
+    'The zone or node through which the web UI sends its requests.',
   ],
   [
     () => line('boundary'),

@@ -11,6 +11,7 @@ import type { ClusterView, LinkView, NodeView } from '../../view.ts';
 import { enableArrowKeys } from '../arrow-keys.ts';
 import { setAttribute, setText, svg } from '../dom.ts';
 import { formatMs, formatPercent } from '../format.ts';
+import { drawClient } from './client-mark.ts';
 import { type Point, pointAt, sectorPath } from './geometry.ts';
 import { createLinkTargets } from './link-targets.ts';
 import { CIRCLE_COUNT_MAX, layOutNodes, type ZoneSector } from './node-layout.ts';
@@ -93,10 +94,10 @@ export function createRingPicture(container: HTMLElement, choose: SelectNodes) {
    * Recreates the SVG elements if the nodes, their grouping, the partition count or the replica
    * count has changed.
    */
-  const rebuild = ({ nodes, owners, zones, sides }: ClusterView): void => {
+  const rebuild = ({ nodes, owners, zones, sides, client }: ClusterView): void => {
     const replicaCount = Math.max(1, ...owners.map((list) => list.length));
     const ids = nodes.map(({ id }) => id);
-    const next = JSON.stringify([ids, zones, sides, owners.length, replicaCount]);
+    const next = JSON.stringify([ids, zones, sides, client, owners.length, replicaCount]);
     if (next === shape) return;
     shape = next;
     if (segments.length !== owners.length) moves = new RecentMoves();
@@ -125,6 +126,7 @@ export function createRingPicture(container: HTMLElement, choose: SelectNodes) {
       links,
       svg('g', { class: 'partition', 'aria-hidden': 'true' }, ...drawPartition(layout)),
       ...[...marks.values()].map(({ group }) => group),
+      ...drawClient(client, layout),
       // The invisible click targets of the links are appended after the nodes, so that the nodes
       // come first in the Tab order.
       linkTargets.group,

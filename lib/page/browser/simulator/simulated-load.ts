@@ -34,20 +34,20 @@ export class SimulatedLoad {
     });
   }
 
-  /** Runs a request and records its latency. Returns `null` if the request failed. */
+  /** Runs a request and records its latency, or counts its failure and returns `null`. */
   private async measure<T>(request: () => Promise<T>): Promise<T | null> {
     const startMs = this.cluster.nowMs;
     try {
-      return await request();
-    } catch {
-      this.failedCount++;
-      return null;
-    } finally {
+      const result = await request();
       const seconds = (this.cluster.nowMs - startMs) / 1000;
       this.count++;
       for (const [index, bound] of bounds.entries()) {
         if (seconds <= bound) this.counts[index]!++;
       }
+      return result;
+    } catch {
+      this.failedCount++;
+      return null;
     }
   }
 
@@ -55,7 +55,11 @@ export class SimulatedLoad {
     const buckets = bounds.map((bound, index) => ({ bound, count: this.counts[index]! }));
     const { count, failedCount } = this;
     return [
-      { name: 'request_duration_seconds', type: 'histogram', samples: [{ buckets, count }] },
+      {
+        name: 'request_success_duration_seconds',
+        type: 'histogram',
+        samples: [{ buckets, count }],
+      },
       { name: 'requests_failed_total', type: 'counter', samples: [{ value: failedCount }] },
     ];
   }
