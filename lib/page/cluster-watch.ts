@@ -6,6 +6,7 @@
 import { describeMemoryUse, type MemoryUse } from '../core/base/memory-use.ts';
 import type { Clocks } from '../core/base/time.ts';
 import { clusterQuorums, currentQuorums } from '../core/config/replication.ts';
+import { latencyBetween } from '../core/config/zone-latency.ts';
 import type {
   ClusterConfig,
   ClusterEvents,
@@ -45,7 +46,7 @@ export interface WatchedThread {
 /** The subset of a cluster from which views are built. A real `Cluster` implements it directly. */
 export interface WatchedCluster<Thread extends WatchedThread> {
   readonly config: Pick<ClusterConfig, 'replication' | 'quorums' | 'zoneLatencyMs'> &
-    Partial<Pick<ClusterConfig, 'memory' | 'location'>>;
+    Partial<Pick<ClusterConfig, 'memory' | 'location' | 'zoneLatencies'>>;
   readonly events: Pick<ClusterEvents, 'follow'>;
   readonly network: Pick<ClusterNetwork, 'counters' | 'faults'>;
   readonly nodeIds: readonly string[];
@@ -111,12 +112,12 @@ export class ClusterWatch<Thread extends WatchedThread> {
       .flatMap((id) => stats.get(id) ?? [])
       .filter(({ id, state }) => state !== 'stopped' && cluster.node(id).isUp);
     const faults = await cluster.network.faults();
-    const { zoneLatencyMs } = cluster.config;
+    const { zoneLatencyMs, zoneLatencies } = cluster.config;
     const racks = new Map(cluster.ring().members?.map(({ id, rack }) => [id, rack]));
     const links = await this.links.read(running, {
       faults,
       sides: sidesOf(cluster.nodeIds, faults),
-      roundTripMs: (a, b) => (racks.get(a) === racks.get(b) ? 0 : 2 * zoneLatencyMs),
+      roundTripMs: (a, b) => 2 * latencyBetween(cluster.config, racks.get(a), racks.get(b)),
     });
     const runningIds = running.map(({ id }) => id);
     const { owners, members = [] } = cluster.ring();
@@ -157,6 +158,7 @@ export class ClusterWatch<Thread extends WatchedThread> {
       client: locateClient(cluster.config.location ?? null, present),
       zones: listZones(present),
       zoneLatencyMs,
+      ...(zoneLatencies !== undefined && { zoneLatencies }),
       sides: sidesOf(cluster.nodeIds, faults),
       owners,
       awaited: isChanging ? awaited.map(({ id }) => id) : [],

@@ -3,6 +3,7 @@
  * browser code depends only on these types, so it can show both a real cluster behind a server and
  * a simulated cluster in the browser.
  */
+import type { ZoneLatency } from '../core/config/zone-latency.ts';
 import type { DiskReport } from '../simulator.ts';
 import type { ActionType } from './actions.ts';
 import type { ActivityEntry } from './activity-log.ts';
@@ -33,13 +34,11 @@ export interface ViewSource {
 }
 
 /** A snapshot of a cluster's state. */
-export interface ClusterView {
+export interface ClusterView extends ZoneLatency {
   readonly replication: { readonly n: number; readonly r: number; readonly w: number };
   readonly nodes: readonly NodeView[];
   /** The cluster's zones, if it has any. */
   readonly zones: readonly Zone[];
-  /** The configured one-way latency between zones. */
-  readonly zoneLatencyMs: number;
   /** The location of the web UI's client. Missing if it has none. */
   readonly client?: ClientLocation | undefined;
   readonly sides: Sides;

@@ -21,6 +21,7 @@ import { createRequestPanel } from './requests/panel.ts';
 import { createLegend } from './ring/legend.ts';
 import { type SelectNodes, stateOf } from './ring/node-mark.ts';
 import { createRingPicture } from './ring/ring-picture.ts';
+import { createLatencyTable, describeDistance } from './zone-latencies.ts';
 
 export function showCluster(source: ViewSource): void {
   let chosen: ReadonlySet<string> = new Set();
@@ -40,6 +41,7 @@ export function showCluster(source: ViewSource): void {
   const ring = createRingPicture(byId('ring'), choose);
   const actionBar = createActionBar(byId('actions'), act, source.impossible);
   const tiles = createNodeTiles(byId('nodes'), choose);
+  const latencyTable = createLatencyTable(byId('zone-latencies'));
   const charts = createCharts(byId('charts'));
   const loadButton = createLoadButton(byId('load-bar'), source);
   byId('summary').after(createLegend());
@@ -76,6 +78,7 @@ export function showCluster(source: ViewSource): void {
     ring.update(view, chosen);
     tiles.update(view, chosen);
     actionBar.update(view, chosen);
+    latencyTable.update(view);
     loadButton.update(view);
     keys?.update(view);
   };
@@ -128,19 +131,13 @@ function describeDisks({ folders, isOnOneDisk }: NonNullable<ClusterView['disks'
   return [` · ${state}`, ...texts].join(', ');
 }
 
-function summaryOf({
-  nodes,
-  zones,
-  zoneLatencyMs,
-  client,
-  owners,
-  disks,
-  replication: { n, r, w },
-}: ClusterView): string {
+function summaryOf(view: ClusterView): string {
+  const { nodes, zones, client, owners, disks } = view;
+  const { n, r, w } = view.replication;
   const upCount = nodes.filter(({ state }) => state === 'running').length;
   const cutOff = nodes.filter((node) => stateOf(node) === 'isolated').map(({ id }) => id);
   const exception = cutOff.length === 0 ? '' : ` (isolated: ${nameNodes(cutOff, zones)})`;
-  const distance = zoneLatencyMs === 0 ? '' : `, ${zoneLatencyMs} ms apart`;
+  const distance = describeDistance(view);
   const layout = zones.length === 0 ? '' : ` · ${plural(zones.length, 'zone')}${distance}`;
   const located = client === undefined ? '' : ` · client ${describeLocation(client)}`;
   return `${upCount} of ${nodes.length} nodes running${exception}${layout}${located} · ${owners.length} partitions · N=${n}, R=${r}, W=${w}${disks === undefined ? '' : describeDisks(disks)}`;

@@ -124,6 +124,41 @@ testWithBrowser(
   },
 );
 
+testWithBrowser('web UI: named zones show their latencies and the client', async (t) => {
+  const far = 'asia-pacific-southeast-2a';
+  const { cluster, browser, click, texts } = await open(t, {
+    nodes: 3,
+    partitions: 8,
+    zones: ['us', 'eu', far],
+    zoneLatencyMs: { 'us:eu': 5, [`eu:${far}`]: 20, '*': 30 },
+    location: 'eu',
+  });
+  t.regex((await texts('#summary'))[0]!, /3 zones, 5 to 30 ms apart · client in eu/);
+  t.deepEqual(await texts('#ring .zone'), ['us', 'eu', 'asia-pa…heast-2a']);
+  t.deepEqual(await texts('.zone-button'), ['us', 'eu client', far]);
+  t.deepEqual(await texts('#ring .client-mark'), ['client']);
+  t.deepEqual(await texts('#zone-latencies:not([hidden]) tr:last-child td'), [
+    '30 ms',
+    '20 ms',
+    '–',
+  ]);
+  await browser.until(
+    `${all('.zone-link')}.map((one) => one.textContent).join() === '5 ms,30 ms,20 ms'`,
+  );
+
+  await click('#zone-latencies summary');
+  await browser.resize({ width: 360, height: 800 });
+  t.true(await browser.evaluate('document.documentElement.scrollWidth <= innerWidth'));
+
+  await click('[data-zone=eu]');
+  await click('[data-action=join]');
+  await browser.until(`${nodesIn('#ring .zone path')} === 'a bd c'`);
+  await cluster.network.partition([['a']]);
+  await browser.until(
+    `${all('#client-location')}[0].textContent.includes('in eu and cannot reach us.')`,
+  );
+});
+
 for (const zones of [3, undefined]) {
   testWithBrowser(
     `web UI: a network partition is drawn as a boundary in a cluster with ${zones ?? 'no'} zones`,

@@ -10,6 +10,9 @@ export const ZONE_INNER_RADIUS = 96;
 const [ZONE_LABEL_RADIUS, ZONE_OUTER_RADIUS] = [168, 177];
 /** The angle that stays free at each end of a zone, which leaves room for a boundary. */
 const ZONE_MARGIN = 0.014;
+/** A straight label that is wider than this would leave the curved area of its zone. */
+const LABEL_WIDTH_MAX = 128;
+const CHARACTER_WIDTH = 8;
 
 export interface ZoneMark {
   readonly group: SVGGElement;
@@ -32,7 +35,7 @@ export function createZoneMark(
     'g',
     { class: 'zone', role: 'button', 'aria-label': `${zone.name}: ${zone.nodes.join(', ')}` },
     svg('path', { d: area }),
-    svg('text', { transform }, zone.name),
+    svg('text', { transform }, shorten(zone.name, to - from - margin)),
   );
   group.tabIndex = index === 0 ? 0 : -1;
   group.addEventListener('click', ({ shiftKey, ctrlKey, metaKey }) =>
@@ -43,6 +46,15 @@ export function createZoneMark(
     update: (chosen) =>
       setAttribute(group, 'aria-pressed', String(zone.nodes.every((id) => chosen.has(id)))),
   };
+}
+
+/** Shortens a name to fit an angle. It keeps the end, in which names such as `us-east-1a` differ. */
+function shorten(name: string, angle: number): string {
+  const width = Math.min(LABEL_WIDTH_MAX, 2 * Math.PI * ZONE_LABEL_RADIUS * angle);
+  const length = Math.max(3, Math.floor(width / CHARACTER_WIDTH));
+  if (name.length <= length) return name;
+  const endLength = Math.floor(length / 2);
+  return `${name.slice(0, length - endLength - 1)}…${name.slice(-endLength)}`;
 }
 
 /** Draws the boundaries between the sides, and shades each side that has no majority of the nodes. */

@@ -1,4 +1,5 @@
 /** Draws one line between two zones in place of all links between their nodes. */
+import { latencyBetween } from '../../../core/config/zone-latency.ts';
 import { separatedBy } from '../../topology.ts';
 import type { ClusterView, LinkView } from '../../view.ts';
 import { svg } from '../dom.ts';
@@ -17,8 +18,9 @@ const ZONE_COUNT_MAX = 4;
  */
 export function drawZoneLinks(
   sectors: readonly ZoneSector[],
-  { zones, sides, nodes, links, zoneLatencyMs }: ClusterView,
+  view: ClusterView,
 ): { readonly lines: SVGElement[]; readonly covered: ReadonlySet<LinkView> } {
+  const { zones, sides, nodes, links } = view;
   const covered = new Set<LinkView>();
   if (sectors.length > Math.min(zones.length, ZONE_COUNT_MAX)) return { lines: [], covered };
   const isAcross = separatedBy(sides);
@@ -33,8 +35,10 @@ export function drawZoneLinks(
           isFaulty(link) &&
           [one, other].every((end) => link.nodes.some((id) => end.nodes.includes(id))),
       );
-      if (faulty.length < count)
-        return drawLine(one, other, '', zoneLatencyMs > 0 ? `${zoneLatencyMs} ms` : '');
+      if (faulty.length < count) {
+        const latencyMs = latencyBetween(view, one.zone.name, other.zone.name);
+        return drawLine(one, other, '', view.zoneLatencyMs > 0 ? `${latencyMs} ms` : '');
+      }
       const isDown = faulty.every(({ isCut }) => isCut);
       for (const link of faulty) if (isDown || !link.isCut) covered.add(link);
       const state = isDown ? 'down' : 'degraded';
