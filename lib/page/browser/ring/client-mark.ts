@@ -7,7 +7,7 @@ import { ZONE_INNER_RADIUS } from './regions.ts';
 
 const [WIDTH, HEIGHT] = [44, 16];
 
-/** Draws a label at the inner edge of the client's zone, or else below each of its nodes. */
+/** Draws a label at the inner edge of the client's zone, or else of each of its nodes. */
 export function drawClient(
   client: ClientLocation | undefined,
   { zones, positions, nodeRadius }: NodeLayout,
@@ -16,17 +16,19 @@ export function drawClient(
   if (client.isNode || zones.length === 0) {
     return client.nodes
       .flatMap((id) => positions.get(id) ?? [])
-      .map(({ x, y }) => drawClientLabel({ x, y: y + nodeRadius + HEIGHT / 2 }));
+      .map(({ x, y }) =>
+        drawInside(Math.atan2(x, -y) / (2 * Math.PI), Math.hypot(x, y) - nodeRadius),
+      );
   }
   return zones
     .filter(({ zone }) => isClientIn(zone, client))
-    .map(({ from, to }) => {
-      const { x, y } = pointAt((from + to) / 2, 1);
-      return drawClientLabel({
-        x: x * (ZONE_INNER_RADIUS - WIDTH / 2),
-        y: y * (ZONE_INNER_RADIUS - HEIGHT / 2),
-      });
-    });
+    .map(({ from, to }) => drawInside((from + to) / 2, ZONE_INNER_RADIUS));
+}
+
+/** Draws a label that touches a circle from the inside. */
+function drawInside(angle: number, radius: number): SVGElement {
+  const { x, y } = pointAt(angle, 1);
+  return drawClientLabel({ x: x * (radius - WIDTH / 2), y: y * (radius - HEIGHT / 2) });
 }
 
 export function drawClientLabel({ x, y }: Point, scale = 1): SVGElement {
