@@ -36,7 +36,9 @@ export async function runComparison(
     output.say(
       `Throughput is the median of ${plural(roundCount, 'round')}, with the interquartile range in parentheses.`,
     );
-    output.say('Percentiles cover all operations. Each side is compared with the first.');
+    output.say(
+      'Percentiles cover all successful operations. Each side is compared with the first.',
+    );
     printSection({ tables, notes: [...cpuNotes, ...notesOf(figures)] }, output);
   }
   const rounds = ` per side, in ${plural(roundCount, isSequential(plan) ? 'consecutive round' : 'interleaved round')}`;
