@@ -2,7 +2,6 @@
 import { resolve } from 'node:path';
 import { InputError } from '../terminal/exit.ts';
 import type { ClusterArguments } from '../terminal/options.ts';
-import type { ComparedSetting } from './comparison/compared-settings.ts';
 import type { Arrivals } from './run/arrivals.ts';
 import type { Objective } from './slo/objective.ts';
 import { ALL_ZONES } from './targets/zone-clients.ts';
@@ -51,6 +50,14 @@ export interface BenchArguments extends ClusterArguments {
   readonly maxStale?: number;
   /** The path of the HTML report. */
   readonly out?: string;
+}
+
+export type OptionName = keyof BenchArguments;
+
+/** The options of one side of a comparison. The command's flags supply those that it omits. */
+export interface ComparedSetting extends Partial<BenchArguments> {
+  /** Each option as the user wrote it, such as `memory-budget=256MiB`. */
+  readonly texts?: Readonly<Partial<Record<OptionName, string>>>;
 }
 
 /** @throws {InputError} if options contradict each other */

@@ -4,11 +4,8 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { InvalidArgumentError, type Option } from 'commander';
-import {
-  type ComparedSetting,
-  DEFAULT_SETTING,
-  type OptionName,
-} from '../bench/comparison/compared-settings.ts';
+import type { ComparedSetting, OptionName } from '../bench/arguments.ts';
+import { DEFAULT_SETTING } from '../bench/comparison/compared-settings.ts';
 import { intendedName } from '../core/base/suggestion.ts';
 import { messageOf } from '../core/errors.ts';
 

@@ -3,7 +3,7 @@
  * benchmark's implementation.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import type { ComparedSetting } from '../bench/comparison/compared-settings.ts';
+import type { ComparedSetting } from '../bench/arguments.ts';
 import { benchDefaults, parseSeconds } from '../bench/defaults.ts';
 import { parseSlo } from '../bench/slo/objective.ts';
 import { durationSeconds } from '../terminal/duration.ts';

@@ -2,15 +2,7 @@
  * The settings of `ringlet bench --compare`. Every command loads this file, so it must not import the
  * benchmark's implementation.
  */
-import type { BenchArguments } from '../arguments.ts';
-
-export type OptionName = keyof BenchArguments;
-
-/** The options of one side of a comparison. The command's flags supply those that it omits. */
-export interface ComparedSetting extends Partial<BenchArguments> {
-  /** Each option as the user wrote it, such as `memory-budget=256MiB`. */
-  readonly texts?: Readonly<Partial<Record<OptionName, string>>>;
-}
+import type { BenchArguments, ComparedSetting, OptionName } from '../arguments.ts';
 
 /** The name of the setting that changes nothing. */
 export const DEFAULT_SETTING = 'default';

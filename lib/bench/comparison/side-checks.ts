@@ -1,9 +1,9 @@
 /** Rejects a comparison whose sides cannot be measured alike, or would not do what their labels say. */
 import { InputError } from '../../terminal/exit.ts';
-import type { BenchArguments } from '../arguments.ts';
+import type { BenchArguments, ComparedSetting } from '../arguments.ts';
 import { type BenchPlan, quorumsOf } from '../plan.ts';
 import { ALL_ZONES, NO_LOCATION } from '../targets/zone-clients.ts';
-import { type ComparedSetting, settingText, sideArguments, varies } from './compared-settings.ts';
+import { settingText, sideArguments, varies } from './compared-settings.ts';
 
 type Rule = readonly [isViolated: boolean | undefined, message: string];
 

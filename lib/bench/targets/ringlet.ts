@@ -11,9 +11,8 @@ import { InputError } from '../../terminal/exit.ts';
 import { clusterOptionsOf, replicationText } from '../../terminal/options.ts';
 import { plural } from '../../terminal/output.ts';
 import { type Terminal, withCluster } from '../../terminal/with-cluster.ts';
-import type { BenchArguments } from '../arguments.ts';
+import type { BenchArguments, ComparedSetting } from '../arguments.ts';
 import {
-  type ComparedSetting,
   DEFAULT_SETTING,
   namedPartsOf,
   settingText,
