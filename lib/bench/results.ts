@@ -19,6 +19,8 @@ export interface SideRun
 export interface ModeReport {
   /** The main result, as a sentence without its period. */
   readonly headline: string;
+  /** Short phrases that limit what the headline claims, in addition to those of the notices. */
+  readonly caveats?: readonly string[];
   /** The chart that shows the data behind the headline, or `null` if there is too little. */
   readonly chart: Markup | null;
   readonly sides: readonly SideResult[];

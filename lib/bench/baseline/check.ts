@@ -111,8 +111,8 @@ export function describeCheck(check: BaselineCheck): {
   const noisy = metrics.filter(isTooNoisy);
   const headline = {
     passed: 'The baseline check passed: no slowdown or error rate exceeds its allowance.',
-    failed: `The baseline check failed for ${plural(failed.length, 'metric')}: ${labelsOf(failed)}.`,
-    inconclusive: `The baseline check is inconclusive: it found no clear regression, but the runs are too noisy to judge ${labelsOf(noisy)}.`,
+    failed: `The baseline check failed for ${plural(failed.length, 'metric')}: ${firstLabelsOf(failed)}.`,
+    inconclusive: `The baseline check is inconclusive: it found no clear regression, but the runs are too noisy to judge ${firstLabelsOf(noisy)}.`,
   }[outcome];
   const rows = metrics.map((metric) => [
     labelsOf([metric]),
@@ -144,6 +144,13 @@ function notesOf({ metrics, environmentChanges }: BaselineCheck): string[] {
     );
   }
   return notes;
+}
+
+const HEADLINE_LABELS_MAX = 3;
+
+function firstLabelsOf(metrics: readonly MetricId[]): string {
+  const omitted = metrics.length - HEADLINE_LABELS_MAX;
+  return `${labelsOf(metrics.slice(0, HEADLINE_LABELS_MAX))}${omitted > 0 ? ` and ${omitted} more` : ''}`;
 }
 
 export function labelsOf(metrics: readonly MetricId[]): string {

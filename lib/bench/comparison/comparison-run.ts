@@ -1,12 +1,18 @@
 /** The comparison mode of the benchmark, which measures the sides in rounds and prints their figures. */
 import { type Output, plural, round } from '../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
-import { isSaturated, type Notice, noticesOf } from '../report/notices.ts';
+import { type Notice, noticesOf } from '../report/notices.ts';
 import { printSection } from '../report/summary.ts';
-import { metricsOf, type Results, type SideRun } from '../results.ts';
+import { metricsOf, type Results } from '../results.ts';
 import { failureOf, type Session } from '../run/session.ts';
 import { compareSessions, isSequential, roundCountOf } from './comparison.ts';
-import { figuresOf, ROUND_COUNT_MIN, type SideRounds } from './figures.ts';
+import {
+  figuresOf,
+  isBehindInRounds,
+  ROUND_COUNT_MIN,
+  type SettingFigures,
+  type SideRounds,
+} from './figures.ts';
 import { drawFigures } from './report.ts';
 import { cpuNotesOf, notesOf, tablesOf } from './tables.ts';
 
@@ -55,7 +61,7 @@ export async function runComparison(
     notices:
       roundCount === 0
         ? []
-        : [...lengthNoticesOf(plan, sessions, sides), ...backlogNoticesOf(sessions, runs)],
+        : [...lengthNoticesOf(plan, sessions, sides), ...backlogNoticesOf(sessions, figures)],
     problems: isPartial ? [describePartial(plan, roundCount, failureOf(sessions) === null)] : [],
     hasPassed: true,
   };
@@ -95,10 +101,12 @@ function lengthNoticesOf(
 }
 
 /** Returns a notice for each side of an open loop whose backlog grows during a round. */
-function backlogNoticesOf(sessions: readonly Session[], runs: readonly SideRun[]): Notice[] {
-  if (sessions[0]!.plan.targetPerSecond === null) return [];
-  return runs
-    .filter((run, index) => isSaturated(sessions[index]!.plan, run))
+function backlogNoticesOf(
+  sessions: readonly Session[],
+  sides: readonly SettingFigures[],
+): Notice[] {
+  return sides
+    .filter((side, index) => isBehindInRounds(sessions[index]!.plan, side))
     .map(({ label }) => ({
       code: 'behind-schedule',
       message: `${label} did not keep up with the target rate. Its latencies are too low, because its backlog would keep growing under a sustained load. Use a lower rate.`,

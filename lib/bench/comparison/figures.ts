@@ -6,9 +6,11 @@
 import type { OperationSummary } from '../../terminal/latencies.ts';
 import { formatCount } from '../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
+import { hasFallenBehind } from '../report/notices.ts';
 import { summariesOf } from '../results.ts';
 import type { Observations, PhaseReport } from '../run/measurement.ts';
 import { type Side, sideOf } from '../targets/target.ts';
+import { isSequential } from './comparison.ts';
 
 /**
  * The median and the quartiles (`q1` and `q3`) of a measurement over several rounds. For a latency
@@ -134,6 +136,15 @@ function summarize(
     p999: latency('p999'),
     difference: isComparable ? compare(rounds, first.rounds, measure, ratio) : null,
   };
+}
+
+/**
+ * Returns true if an open loop missed its rate. A few slow operations at the end of a short round
+ * look like a growing backlog, so three quarters of the interleaved rounds must agree.
+ */
+export function isBehindInRounds(plan: BenchPlan, figures: OperationFigures): boolean {
+  const opsPerSecond = figures.opsPerSecond[isSequential(plan) ? 'median' : 'q3'];
+  return hasFallenBehind(plan, { ...figures, opsPerSecond });
 }
 
 function spreadOf(values: readonly number[]): Spread {

@@ -58,7 +58,7 @@ function describeLatency(
   const opposite = changes.find((one) => one.side === side && one.changeMs * most.changeMs < 0);
   const tradeOff = opposite ? `, but ${describe(opposite)}` : '';
   return {
-    headline: `Compared with ${first.label}, ${side.label} ${describe(most)}${tradeOff}${describeFlaws([side, first])}`,
+    headline: `Changing from ${first.label} to ${side.label} ${describe(most)}${tradeOff}${describeFlaws([side, first])}`,
     kind,
   };
 }

@@ -7,12 +7,13 @@ import { drawBars, drawLatencies } from '../report/charts.ts';
 import { type CurvePoint, curvesOf, describeCurves, drawCurves } from '../report/curve.ts';
 import { formatList, operationLabel } from '../report/descriptions.ts';
 import { drawTables, type ReportTable } from '../report/page.ts';
-import { columnsOf, hasFallenBehind, warningsOf } from '../report/side-result.ts';
+import { columnsOf, warningsOf } from '../report/side-result.ts';
 import { type ModeReport, summariesOf } from '../results.ts';
 import type { Session } from '../run/session.ts';
 import {
   type Difference,
   describeDifference,
+  isBehindInRounds,
   type Measure,
   measureOf,
   type SettingFigures,
@@ -42,16 +43,17 @@ export function drawFigures(
   const sides = settings.map((setting, index) => {
     const { plan, clients } = sessions[index]!;
     const run = { ...setting, opsPerSecond: setting.opsPerSecond.median };
+    const isBehind = isBehindInRounds(plan, setting);
     const latenciesMs = { p50: setting.p50?.median, p99: setting.p99?.median };
     return {
       label: run.label,
       load: plan.targetPerSecond ?? clients,
       opsPerSecond: run.opsPerSecond,
       latenciesMs,
-      isBehind: hasFallenBehind(plan, run),
+      isBehind,
       figures: columnsOf(run, latenciesMs),
       failures: [],
-      warnings: warningsOf(plan, run),
+      warnings: warningsOf(plan, run, isBehind),
     };
   });
   const { plan } = sessions[0]!;
@@ -141,7 +143,7 @@ function drawAllLatencies(
     .map((kind) => {
       const rows = settings.flatMap((setting) =>
         summariesOf(setting, kind).map((figures) => ({
-          ...textsOf(setting, figures.difference, 'p50'),
+          ...textsOf(setting, figures.difference?.isClear ? figures.difference : null, 'p50'),
           figures,
         })),
       );

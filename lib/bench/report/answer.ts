@@ -52,6 +52,7 @@ export function answerOf(report: ModeReport | null, findings: Findings): Answer 
   const caveats = [
     ...(signal.aborted ? ['interrupted'] : []),
     ...(hasCapacity(plan) ? ['modeled capacity'] : []),
+    ...(report.caveats ?? []),
     ...caveatsOf(notices),
   ];
   // A baseline check that passes must not hide another failure, such as a missed SLO.

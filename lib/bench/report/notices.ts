@@ -79,6 +79,10 @@ export function isSaturated(
   return opsPerSecond < SUSTAINED_SHARE_MIN * targetPerSecond * (1 - errors / operations);
 }
 
+export function hasFallenBehind(plan: BenchPlan, run: Throughput): boolean {
+  return plan.targetPerSecond !== null && isSaturated(plan, run);
+}
+
 export function workloadNoticesOf({ sides, module, compared }: BenchPlan): Notice[] {
   if (module !== null && compared.some(({ replication }) => replication)) {
     const message =

@@ -3,7 +3,7 @@ import { formatCount, formatMs } from '../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
 import type { SideRun } from '../results.ts';
 import { formatShare, UNKNOWN } from './descriptions.ts';
-import { isSaturated } from './notices.ts';
+import { hasFallenBehind } from './notices.ts';
 import { formatStaleShare } from './observations.ts';
 import type { Cell, ReportTable } from './page.ts';
 
@@ -37,16 +37,16 @@ export function columnsOf(
   };
 }
 
-export function hasFallenBehind(plan: BenchPlan, run: SideRun): boolean {
-  return plan.targetPerSecond !== null && isSaturated(plan, run);
-}
-
 /** Returns the warnings for a run without an SLO. Errors within `--max-errors` need none. */
-export function warningsOf(plan: BenchPlan, run: SideRun): string[] {
+export function warningsOf(
+  plan: BenchPlan,
+  run: SideRun,
+  isBehind = hasFallenBehind(plan, run),
+): string[] {
   const hasErrors = run.errors > 0 && plan.errorShareMax === null;
   return [
     ...(hasErrors ? [`${formatShare(run.errors / run.operations)} errors`] : []),
-    ...(hasFallenBehind(plan, run) ? ['fell behind'] : []),
+    ...(isBehind ? ['fell behind'] : []),
   ];
 }
 

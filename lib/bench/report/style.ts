@@ -52,8 +52,7 @@ figcaption span { display: inline-flex; align-items: center; gap: 0.25rem; overf
 .problem, .fail { color: var(--alarm) }
 .pass { color: var(--good) }
 .answer { gap: 0.75rem }
-.answer .table { padding-right: 0 }
-.answer tr > :last-child { position: sticky; right: 0; padding-right: 0.75rem; background: var(--card) }
+figure { overflow: hidden }
 .divider { margin-top: 1.5rem; padding-top: 1rem; border-top: 1px solid var(--line); font-size: 1.2rem }
 
 .chart { display: block; margin-top: 0.25rem; overflow: visible; font-variant-numeric: tabular-nums }
@@ -96,6 +95,11 @@ code span { display: inline-block }
   h1 { font-size: 1.2rem }
   table, .chart { font-size: 0.85rem }
   tbody th { white-space: normal }
+  /* A side and its result share a line above the figures, so that the table needs no scrolling. */
+  .answer tr { display: flex; flex-wrap: wrap }
+  .answer tr > * { flex: 1 0 2.5rem; padding: 0.15rem 0 }
+  .answer tr > :first-child { order: -2; flex-basis: 65%; overflow-wrap: anywhere }
+  .answer tr > :last-child { order: -1; flex-basis: 35% }
 }
 @media print {
   :root { --paper: #fff; font-size: 11px }

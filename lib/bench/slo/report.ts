@@ -8,6 +8,7 @@ import { drawBars } from '../report/charts.ts';
 import { curvesOf, drawCurves } from '../report/curve.ts';
 import { operationLabel, sharesOf, UNKNOWN } from '../report/descriptions.ts';
 import { drawLineChart } from '../report/line-chart.ts';
+import { WARM_SECONDS_MIN } from '../report/notices.ts';
 import { drawTables, type TableSection } from '../report/page.ts';
 import { columnsOf, type SideResult } from '../report/side-result.ts';
 import { type ModeReport, summariesOf } from '../results.ts';
@@ -15,6 +16,7 @@ import { headlineOf } from './headline.ts';
 import { describeSlo, latencyNameOf, latencyNamesOf, type Objective } from './objective.ts';
 import { decidingStepOf, missesOf, type Outcome, stepHead, stepRow } from './outcome.ts';
 import type { Step } from './step.ts';
+import { operationsNeeded } from './step-recorder.ts';
 
 /** An outcome with the step that decided it, or with its last step if it is undecided. */
 interface Measured extends Outcome {
@@ -42,6 +44,7 @@ export function drawOutcomes(
   );
   return {
     headline,
+    caveats: outcomes.some(isTooShort) ? ['short run'] : [],
     chart:
       plan.targetPerSecond === null ? drawSearches(outcomes, isComparison) : drawChecks(outcomes),
     sides: outcomes.map(resultOf),
@@ -50,6 +53,12 @@ export function drawOutcomes(
       drawTables('Steps', [[stepHead(plan.objectives!), ...steps]]),
     ],
   };
+}
+
+/** Returns true if a side met the SLO in steps that are too short to prove it. */
+function isTooShort({ rate, stepSeconds, step, objectives }: Measured): boolean {
+  if (rate === null) return false;
+  return stepSeconds < WARM_SECONDS_MIN || step.operations < operationsNeeded(objectives);
 }
 
 function resultOf({ label, step, steps, isConfirmed }: Measured): SideResult {
@@ -124,21 +133,18 @@ function drawSearches(outcomes: readonly Outcome[], isComparison: boolean): Mark
       name: isComparison ? `${label} ${name}` : name,
       points: steps.map((step) => pointOf(step, name)).sort((a, b) => a[0] - b[0]),
       hasMarks: true,
+      // A step can fail below the latency limit, for example because of errors.
+      reference: steps
+        .filter((step) => !step.passed && step.latenciesMs[name])
+        .map((step) => pointOf(step, name)),
     })),
   );
-  // A step can fail below the latency limit, because of errors or because it fell behind its rate.
-  // The gaps keep these points from being joined by a line.
-  const failed = outcomes
-    .flatMap(({ steps }) => steps.filter(({ passed }) => !passed))
-    .flatMap((step) => [pointOf(step, names.at(-1)!), null]);
   return drawLineChart({
     title: 'Latency against throughput',
     x: { label: 'Offered throughput (ops/s)', scale: 'linear' },
     y: { label: 'Latency (ms)', scale: 'logarithmic' },
-    lines:
-      failed.length === 0
-        ? curves
-        : [...curves, { name: 'failed step', points: failed, hasMarks: true, color: 'gray' }],
+    lines: curves,
+    ...(curves.some(({ reference }) => reference.length > 0) && { referenceName: 'failed step' }),
     markers: outcomes.flatMap(({ label, rate }) =>
       rate === null
         ? []

@@ -129,7 +129,7 @@ function headlineOf(sides: readonly TimelineSide[]): string {
   if (sides[0]!.step !== null) {
     const met = sides.filter(({ step }) => step?.passed);
     clauses.push(`the SLO was ${met.length === 0 ? 'missed' : `met${subjectOf(met, 'by')}`}`);
-  } else if (peakOf(slowest) > 0) {
+  } else if (errorCount === 0 && peakOf(slowest) > 0) {
     clauses.push(
       `the p99 latency peaked at ${formatMs(peakOf(slowest))} ms${subjectOf([slowest])}`,
     );

@@ -117,6 +117,17 @@ test.serial('bench answer: a slow tail is a difference, but a single stall is no
   t.regex(await sentenceFor((count) => count > 100 && count < 106), /no clear difference/);
 });
 
+test.serial(
+  'bench answer: slow operations at the end of some rounds are no overload',
+  async (t) => {
+    let count = 0;
+    // A round has 20 operations. The last one is slow in two of every three rounds.
+    const store = storeOf(() => delay(++count % 20 === 0 && count % 60 !== 0 ? 200 : 10));
+    const { results } = await answerFor({ target: 200 }, { A: [taking(10)], B: [store] });
+    t.deepEqual(results, ['pass', 'pass']);
+  },
+);
+
 test.serial('bench answer: a faster side with errors never gets a plain pass', async (t) => {
   const sidesOf = (period: number): Sides => ({ A: [taking(30)], B: [failing(period)] });
   const unlimited = await answerFor({ clients: 1 }, sidesOf(5));
@@ -167,14 +178,14 @@ const SLO = { slo: parseSlo('p50<20ms'), target: 100 } as const;
 
 test.serial('bench answer: an SLO check draws each side against the limit', async (t) => {
   const { sentence, chart, results } = await answerFor(SLO, { A: [taking(10)], B: [taking(30)] });
-  t.is(sentence, 'p50 < 20 ms at 100 ops/s is met by A.');
+  t.is(sentence, 'p50 < 20 ms at 100 ops/s is met by A (short run).');
   t.regex(chart, /"bar".*"limit".*"bar fail".*"limit"/s);
   t.deepEqual(results, ['pass', 'fail too slow']);
   const rates = await answerFor(SLO, {
     'rate=100': [taking(10)],
     'rate=200': [taking(10), { target: 200 }],
   });
-  t.is(rates.sentence, 'p50 < 20 ms is met by rate=100 and rate=200.');
+  t.is(rates.sentence, 'p50 < 20 ms is met by rate=100 and rate=200 (short run).');
   t.regex(rates.chart, /Latency against throughput.*SLO: p50/s);
 });
 
