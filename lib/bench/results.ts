@@ -4,7 +4,6 @@ import type { OperationSummary } from '../terminal/latencies.ts';
 import { errorMetricsOf, type Metric, stallMetricsOf } from './baseline/metric.ts';
 import type { Notice } from './report/notices.ts';
 import type { Condition } from './report/page.ts';
-import type { SideResult } from './report/side-result.ts';
 import type { Measurement, Observations, PhaseReport } from './run/measurement.ts';
 import type { Session } from './run/session.ts';
 import { sideOf } from './targets/target.ts';
@@ -14,6 +13,19 @@ export interface SideRun
   extends Observations,
     Pick<PhaseReport, 'operations' | 'errors' | 'opsPerSecond'> {
   readonly label: string;
+}
+
+/** A row of the answer's table. Its reasons are short phrases, such as `stale reads`. */
+export interface SideResult {
+  readonly label: string;
+  /** The formatted figures by column header. */
+  readonly figures: Readonly<Record<string, string>>;
+  /** The reasons why the side missed the SLO or the baseline. The headline already covers them. */
+  readonly misses?: readonly string[];
+  /** The other checks that the side failed. */
+  readonly failures: readonly string[];
+  /** Findings that fail no check, but rule out a plain pass. */
+  readonly warnings: readonly string[];
 }
 
 export interface ModeReport {

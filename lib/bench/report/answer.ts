@@ -9,12 +9,11 @@ import { drawCheck } from '../baseline/chart.ts';
 import { type BaselineCheck, describeCheck, hasFailed } from '../baseline/check.ts';
 import type { Violation } from '../limits.ts';
 import { hasCapacity } from '../plan.ts';
-import type { ModeReport } from '../results.ts';
+import type { ModeReport, SideResult } from '../results.ts';
 import type { Session } from '../run/session.ts';
 import { invalidityOf, validityNoticesOf } from '../validity.ts';
 import { formatList } from './descriptions.ts';
 import type { Notice } from './notices.ts';
-import type { SideResult } from './side-result.ts';
 
 export interface Answer {
   readonly sentence: string;

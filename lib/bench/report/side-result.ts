@@ -1,24 +1,11 @@
 /** The table of a benchmark's answer, which has the main figures and the result of each side. */
 import { formatCount, formatMs } from '../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
-import type { SideRun } from '../results.ts';
+import type { SideResult, SideRun } from '../results.ts';
 import { formatShare, UNKNOWN } from './descriptions.ts';
 import { hasFallenBehind } from './notices.ts';
 import { formatStaleShare } from './observations.ts';
 import type { Cell, ReportTable } from './page.ts';
-
-/** A row of the answer's table. Its reasons are short phrases, such as `stale reads`. */
-export interface SideResult {
-  readonly label: string;
-  /** The formatted figures by column header. */
-  readonly figures: Readonly<Record<string, string>>;
-  /** The reasons why the side missed the SLO or the baseline. The headline already covers them. */
-  readonly misses?: readonly string[];
-  /** The other checks that the side failed. */
-  readonly failures: readonly string[];
-  /** Findings that fail no check, but rule out a plain pass. */
-  readonly warnings: readonly string[];
-}
 
 /** Returns the usual columns of a side. A latency is `undefined` or 0 if it was not measured. */
 export function columnsOf(
