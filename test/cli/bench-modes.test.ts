@@ -187,8 +187,8 @@ test.serial(
 
 test.serial('a run whose reads find no record does not meet an SLO', async (t) => {
   const misses = '-P workloadc --records 1000 -p insertcount=1 -p requestdistribution=latest';
-  const result = await bench(`${misses} --slo p50<5s --target 200 --duration 0.5s`);
-  t.like(result, { status: 1, slo: { met: false } });
+  const result = await bench(`${misses} --slo p50<5s --duration 0.5s`);
+  t.like(result, { status: 1, slo: { met: false, confirmed: true } });
   t.regex(result.failure, /reads found no record/);
 });
 

@@ -71,7 +71,10 @@ function applyFindings(side: SideResult, { sessions, violations, check }: Findin
   const metrics = (check?.metrics ?? []).filter((one) => [side.label, ''].includes(one.side));
   return {
     ...side,
-    misses: [...(side.misses ?? []), ...(metrics.some(hasFailed) ? ['baseline'] : [])],
+    misses: [
+      ...(side.misses ?? []).filter((miss) => miss !== 'invalid'),
+      ...(metrics.some(hasFailed) ? ['baseline'] : []),
+    ],
     failures: [
       ...(invalidityOf(session) === null ? [] : ['invalid']),
       ...side.failures,

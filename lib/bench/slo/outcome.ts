@@ -29,6 +29,7 @@ const failureTexts: Readonly<Record<Failure, string>> = {
   stale: 'stale reads',
   saturated: 'node saturated',
   unmeasured: 'no samples',
+  invalid: 'invalid',
 };
 
 /** Returns the header for a table of {@link stepRow} rows. */
@@ -113,6 +114,7 @@ export function notesOf(outcome: Outcome): string[] {
 
 /** @param lowest The last step at the lowest rate. */
 function explainNoRate({ objectives, stepSeconds }: Outcome, lowest: Step): string[] {
+  if (lowest.failures.includes('invalid')) return [];
   if (lowest.failures.includes('stale')) {
     return [
       `At ${formatCount(lowest.targetPerSecond)} ops/s, ${formatStaleShare(lowest)} of the reads were stale, which is more than --max-stale allows.`,

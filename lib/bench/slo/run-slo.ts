@@ -10,7 +10,6 @@ import { jsonOfSides, type Results } from '../results.ts';
 import type { PhaseReport } from '../run/measurement.ts';
 import { failureOf, type Session } from '../run/session.ts';
 import { expectStoredRecords } from '../timeline/timeline.ts';
-import { invalidityOf } from '../validity.ts';
 import { decidingStepOf, notesOf, type Outcome, stepHead, stepRow } from './outcome.ts';
 import { drawOutcomes, latencySectionOf } from './report.ts';
 import { checkRate, type SearchRange, searchRate } from './search.ts';
@@ -99,7 +98,8 @@ function searchInTurns(
   if (!signal.aborted) printRow('', head);
   // A setting that returns a stale read at one rate can return one at any rate.
   const isDisqualifying = (step: Step) =>
-    plan.staleShareMax === 0 && step.failures.includes('stale');
+    step.failures.includes('invalid') ||
+    (plan.staleShareMax === 0 && step.failures.includes('stale'));
   let turn: Promise<Step | null> = Promise.resolve(null);
   const search = async (session: Session, peak: PhaseReport | null): Promise<Outcome> => {
     const { label } = session.target;
@@ -116,16 +116,14 @@ function searchInTurns(
         return step;
       });
       const step = await turn;
-      // An invalid side meets no SLO, however fast it responds.
-      if (step?.passed && invalidityOf(session) !== null) return null;
       return step === null || isDisqualifying(step) ? null : step.passed;
     };
     const result = await (targetPerSecond === null
       ? searchRate(rangeOf(session, peak?.opsPerSecond ?? 0, output), tryRate)
       : checkRate(targetPerSecond, tryRate));
-    const stale = steps.find(isDisqualifying);
+    const last = steps.find(isDisqualifying);
     return {
-      ...(stale ? { rate: null, failedRate: stale.targetPerSecond, isConfirmed: true } : result),
+      ...(last ? { rate: null, failedRate: last.targetPerSecond, isConfirmed: true } : result),
       label,
       objectives,
       targetPerSecond,

@@ -25,9 +25,17 @@ const UNITS_PER_MS = 1000;
 
 /**
  * The reasons for which a step fails: slow operations, failed operations, a rate below the target,
- * stale reads, a node too close to its modeled capacity, or an objective whose operation never ran.
+ * stale reads, a node too close to its modeled capacity, an objective whose operation never ran, or
+ * an invalid run.
  */
-export type Failure = 'latency' | 'errors' | 'rate' | 'stale' | 'saturated' | 'unmeasured';
+export type Failure =
+  | 'latency'
+  | 'errors'
+  | 'rate'
+  | 'stale'
+  | 'saturated'
+  | 'unmeasured'
+  | 'invalid';
 
 export interface Verdict {
   /** The rate of successful operations. */

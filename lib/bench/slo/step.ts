@@ -11,6 +11,7 @@ import type { Phase } from '../run/phase.ts';
 import type { Session } from '../run/session.ts';
 import { failuresOf } from '../timeline/results.ts';
 import { Timeline } from '../timeline/timeline.ts';
+import { invalidityOf } from '../validity.ts';
 import { type Failure, StepRecorder, type Verdict } from './step-recorder.ts';
 
 export interface Step
@@ -91,13 +92,19 @@ function hasSaturatedNode(plan: BenchPlan, { nodeLoad, seconds }: PhaseReport): 
   return nodeLoad?.nodes.some(({ opsPerSecond }) => opsPerSecond * seconds > countMax) === true;
 }
 
+/** Fails the step of a side whose results are invalid, however fast it responded. */
+export function failIfInvalid(session: Session, step: Step): Step {
+  if (invalidityOf(session) === null) return step;
+  return { ...step, passed: false, failures: [...step.failures, 'invalid'] };
+}
+
 /** Runs one step, and resolves to `null` if it is interrupted. */
 export async function runStep(session: Session, rate: number): Promise<Step | null> {
   const { plan, signal } = session;
   if (signal.aborted) return null;
   const { phase, judge } = prepareStep(plan, rate);
   const timeline = plan.events && new Timeline(session);
-  const step = judge((await (timeline ?? session).measure(phase)).report());
+  const step = failIfInvalid(session, judge((await (timeline ?? session).measure(phase)).report()));
   const results = await timeline?.finish();
   if (signal.aborted) return null;
   return results === undefined ? step : { ...step, timelineFailures: failuresOf(results) };

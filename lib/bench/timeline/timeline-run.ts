@@ -5,7 +5,7 @@ import { noticesOf } from '../report/notices.ts';
 import { describeCpu, printPhases, printSection } from '../report/summary.ts';
 import { jsonOfSides, metricsOf, type Results } from '../results.ts';
 import { PART_COUNT, type Session } from '../run/session.ts';
-import { prepareStep } from '../slo/step.ts';
+import { failIfInvalid, prepareStep } from '../slo/step.ts';
 import { drawTimelines, outcomesOfSide, phaseTablesOf, type TimelineSide } from './report.ts';
 import { hasPassed, problemsOf, SERIES_HEAD } from './results.ts';
 import { expectStoredRecords, Timeline } from './timeline.ts';
@@ -68,7 +68,7 @@ async function runSide(session: Session, metricSide: string, output: Output) {
     ? null
     : await timeline.measure({ ...slo?.phase, partCount: PART_COUNT });
   const run = measurement?.report() ?? null;
-  const step = slo && run && !signal.aborted ? slo.judge(run) : null;
+  const step = slo && run && !signal.aborted ? failIfInvalid(session, slo.judge(run)) : null;
   output.say();
   printPhases(plan, session.load, run, output);
 

@@ -178,8 +178,9 @@ test.serial('an objective that names an operation judges only that operation', a
   });
   t.deepEqual((await stepOf('update:p25<1.5ms', store))!.failures, ['latency']);
   const failing = { ...store, update: fail };
-  t.true((await stepOf('read:p50<1s', failing, { maxErrors: 1 }))!.passed);
-  t.false((await stepOf('update:p25<1s', failing, { maxErrors: 1 }))!.passed);
+  // A run without a successful update is invalid, but only the second objective counts the errors.
+  t.deepEqual((await stepOf('read:p50<1s', failing, { maxErrors: 1 }))!.failures, ['invalid']);
+  t.true((await stepOf('update:p25<1s', failing, { maxErrors: 1 }))!.failures.includes('errors'));
   const rare = { property: ['updateproportion=0.000001'] };
   t.deepEqual((await stepOf('update:p50<1s', store, rare))!.failures, ['unmeasured']);
 });

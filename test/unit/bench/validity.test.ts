@@ -20,7 +20,7 @@ async function sessionOf(
 ): Promise<Session> {
   const property = ['recordcount=40', 'operationcount=100', 'readproportion=0.2'];
   const plan = await createPlan(
-    { properties: ['workloada'], property, load: true },
+    { properties: ['workloada'], property, load: true, durability: 'memory' },
     createOutput(true),
   );
   const sqlite = openSqlite('memory');
@@ -77,7 +77,10 @@ test('an operation includes the iterators and promises that it returns', async (
     async () => scan(),
     () => [null, scan()],
     () => [1, 2].map(request),
-    () => [1, 2].values().map(request),
+    function* () {
+      yield request();
+      yield request();
+    },
   ]) {
     count = 0;
     await complete(run());
