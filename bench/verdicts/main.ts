@@ -29,7 +29,7 @@ const given = readArguments<{ results: string; rounds: number; flags: string }>(
       integer(1, 100),
       5,
     )
-    .option('--flags <text>', 'options for ringlet bench', '--warmup 3s --duration 5s'),
+    .option('--flags <text>', 'options for ringlet bench', '--warmup 5s --duration 5s'),
 );
 
 function runOf(name: string, change: Change, baseline?: Baseline): Promise<Baseline> {
