@@ -97,7 +97,7 @@ code span { display: inline-block }
   tbody th { white-space: normal }
   /* A side and its result share a line above the figures, so that the table needs no scrolling. */
   .answer tr { display: flex; flex-wrap: wrap }
-  .answer tr > * { flex: 1 0 2.5rem; padding: 0.15rem 0 }
+  .answer tr > * { flex: 1 0 2.5rem; padding: 0.15rem 0 0.15rem 0.3rem }
   .answer tr > :first-child { order: -2; flex-basis: 65%; overflow-wrap: anywhere }
   .answer tr > :last-child { order: -1; flex-basis: 35% }
 }
