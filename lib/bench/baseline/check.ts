@@ -9,7 +9,7 @@ import { formatShare } from '../report/descriptions.ts';
 import { environmentOf } from './environment.ts';
 import { type Baseline, isFields } from './file.ts';
 import { isLatency, type Metric, type MetricId, metricLabels } from './metric.ts';
-import { type Judgment, judge } from './verdict.ts';
+import { isNoisyBaseline, type Judgment, judge } from './verdict.ts';
 
 interface MetricCheck extends MetricId, Judgment {
   readonly baseline: number | null;
@@ -144,6 +144,13 @@ function notesOf({ metrics, environmentChanges }: BaselineCheck): string[] {
     );
   }
   return notes;
+}
+
+/** Returns a warning if no unchanged run can get a conclusive result against a new baseline. */
+export function baselineWarningOf(metrics: readonly Metric[]): string | null {
+  const noisy = metrics.filter(isNoisyBaseline);
+  if (noisy.length === 0) return null;
+  return `This baseline is too noisy to judge ${firstLabelsOf(noisy)}, so a check of an unchanged run will be inconclusive. Save it again with a longer --warmup and --duration, or on a quieter machine.`;
 }
 
 const HEADLINE_LABELS_MAX = 3;

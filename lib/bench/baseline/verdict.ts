@@ -23,8 +23,8 @@ const NO_FIGURES = { slowdown: null, noise: null, allowed: null } as const;
 /** An operation that ran fewer times in the baseline can be absent from a run by chance. */
 const EXPECTED_OPERATIONS_MIN = 10;
 
-/** A slowdown above this ratio is a regression, however few operations were measured. */
-const CLEAR_SLOWDOWN = 10;
+/** A slowdown or speedup above this ratio is not attributed to noise. */
+const CLEAR_RATIO = 10;
 
 /** A slowdown of few operations is also a regression if it occurs in most periods, and in this many. */
 const SLOW_PERIODS_MIN = 7;
@@ -59,6 +59,11 @@ function isMeasured(metric: Metric): boolean {
   );
 }
 
+/** True if a check against this metric would be inconclusive even for an identical run. */
+export function isNoisyBaseline(metric: Metric): boolean {
+  return judge(metric, metric, 0).verdict === 'too noisy';
+}
+
 function isSpeed(metric: Metric): metric is SpeedMetric {
   return isLatency(metric) || isThroughput(metric);
 }
@@ -78,10 +83,11 @@ function judgeSpeed(before: SpeedMetric, after: SpeedMetric, threshold: number):
     const isSloCheck = before.operation === null && isLatency(before);
     const isPersistent =
       slowCount >= Math.max(isSloCheck ? 2 : SLOW_PERIODS_MIN, after.samples.length / 2);
-    const isClear = !hasFewOperations(before) || isPersistent || slowdown > CLEAR_SLOWDOWN;
+    const isClear = !hasFewOperations(before) || isPersistent || slowdown > CLEAR_RATIO;
     return { ...figures, verdict: isClear ? 'regressed' : 'too noisy' };
   }
-  if (isUnsteady(before) || isUnsteady(after)) return { ...figures, verdict: 'too noisy' };
+  const isNoisy = isUnsteady(before) || isUnsteady(after);
+  if (isNoisy && 1 / slowdown <= CLEAR_RATIO) return { ...figures, verdict: 'too noisy' };
   const isFaster =
     !hasFewOperations(before) && 1 / slowdown > Math.max(allowed, allowanceOf(after));
   return { ...figures, verdict: isFaster ? 'improved' : 'ok' };

@@ -7,7 +7,7 @@ import type { ClusterConfig } from '../../index.ts';
 import { ExitStatus } from '../../terminal/exit.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
 import type { BenchArguments } from '../arguments.ts';
-import { compareWithBaseline, describeCheck } from '../baseline/check.ts';
+import { baselineWarningOf, compareWithBaseline, describeCheck } from '../baseline/check.ts';
 import { environmentOf } from '../baseline/environment.ts';
 import { type Baseline, RESULT_FORMAT, saveBaseline } from '../baseline/file.ts';
 import { type Violation, violationsOf } from '../limits.ts';
@@ -105,6 +105,8 @@ export async function publish(
   if (given.saveBaseline !== undefined) {
     if (hasPassed) {
       saveBaseline(given.saveBaseline, json);
+      const warning = baselineWarningOf(metrics);
+      if (warning !== null) output.remark(`Warning: ${warning}`);
       output.say(`\nbaseline  ${resolve(given.saveBaseline)}`);
     } else output.remark('The baseline was not saved, because the run failed or was interrupted.');
   }

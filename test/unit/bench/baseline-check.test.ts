@@ -1,6 +1,10 @@
 /** A baseline check fails for a slowdown, but not for noise. */
 import test from 'ava';
-import { compareWithBaseline, describeCheck } from '../../../lib/bench/baseline/check.ts';
+import {
+  baselineWarningOf,
+  compareWithBaseline,
+  describeCheck,
+} from '../../../lib/bench/baseline/check.ts';
 import { environmentOf } from '../../../lib/bench/baseline/environment.ts';
 import { type Metric, stallMetricsOf } from '../../../lib/bench/baseline/metric.ts';
 
@@ -49,6 +53,8 @@ const cases: [title: string, before: Metric, after: Metric | null, verdict: stri
   ['half the throughput of a noisy baseline', rate(1000, noisy), rate(500), 'regressed'],
   ['a noisy baseline', rate(1000, noisy), rate(900), 'too noisy'],
   ['a noisy run', rate(1000), rate(900, noisy), 'too noisy'],
+  ['a small speedup in a noisy run', rate(1000), rate(2000, noisy), 'too noisy'],
+  ['a large speedup in a noisy run', rate(1000), rate(20_000, noisy), 'improved'],
   ['a p99 with periodic stalls', metric('p99', 20), metric('p99', 420, twoSpikes), 'regressed'],
   [
     'two slow steps of a short SLO check',
@@ -128,4 +134,9 @@ test('a side with new errors is never reported as improved', (t) => {
   const check = compareWithBaseline(baselineOf(rate(1000), errors(0)), [rate(3000), errors(0.5)]);
   t.like(check, { outcome: 'failed', metrics: [{ verdict: 'ok' }, { verdict: 'regressed' }] });
   t.is(describeCheck(check).table[2]!.join(), 'read error rate,0%,50%,-,0.1%,regressed');
+});
+
+test('a new baseline gets a warning only if it is too noisy for a conclusive check', (t) => {
+  t.is(baselineWarningOf([rate(1000, uneven), errors(0.1), stalls(2, 7)]), null);
+  t.regex(baselineWarningOf([rate(1000), metric('p50', 1, noisy)])!, /to judge read p50, so/);
 });
