@@ -37,20 +37,39 @@ export function closedLoopLoad(clients: number): FullLoad {
   };
 }
 
+/** A rise in latency counts as a backlog only if it exceeds this many standard errors. */
+const STANDARD_ERROR_COUNT = 3;
+
+/** The mean of some latencies, and the variance of that mean. */
+class MeanLatency {
+  ms = 0;
+  private count = 0;
+  private squaredDeviations = 0;
+
+  add(latencyMs: number): void {
+    const deviation = latencyMs - this.ms;
+    this.ms += deviation / ++this.count;
+    this.squaredDeviations += deviation * (latencyMs - this.ms);
+  }
+
+  get variance(): number {
+    return this.squaredDeviations / this.count ** 2;
+  }
+}
+
 /** An open loop takes its scheduled time, plus the time by which its backlog grows. */
 export function openLoopLoad(targetPerSecond: number, scheduledCount: number): FullLoad {
-  let [firstHalfMs, secondHalfMs] = [0, 0];
+  const [firstHalf, secondHalf] = [new MeanLatency(), new MeanLatency()];
   return {
     onFinished(index, latencyMs) {
-      if (index < scheduledCount / 2) firstHalfMs += latencyMs;
-      else secondHalfMs += latencyMs;
+      (index < scheduledCount / 2 ? firstHalf : secondHalf).add(latencyMs);
     },
     secondsFor(count) {
       if (count < scheduledCount || count < 2) return null;
+      const riseMs = secondHalf.ms - firstHalf.ms;
+      const noiseMs = STANDARD_ERROR_COUNT * Math.sqrt(firstHalf.variance + secondHalf.variance);
       // The mean latencies of the halves are half a phase apart, so the whole growth is twice theirs.
-      const growthMs =
-        2 * (secondHalfMs / Math.floor(count / 2) - firstHalfMs / Math.ceil(count / 2));
-      return count / targetPerSecond + Math.max(0, growthMs) / 1000;
+      return count / targetPerSecond + (riseMs > noiseMs ? (2 * riseMs) / 1000 : 0);
     },
   };
 }

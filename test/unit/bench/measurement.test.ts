@@ -72,3 +72,11 @@ test('a throttled request is retried in the load phase, and is an error in the m
   t.like(session.load, { operations: 2, errors: 0 });
   t.like((await session.measure()).report(), { operations: 2, errors: 1 });
 });
+
+test('an open loop does not mistake a mix of fast and slow operations for a growing backlog', (t) => {
+  const load = openLoopLoad(200, 40);
+  // A quarter of the first half goes to a distant zone, and half of the second.
+  for (let index = 0; index < 40; index++)
+    load.onFinished!(index, index % (index < 20 ? 4 : 2) === 0 ? 200 : 10);
+  t.is(load.secondsFor(40), 0.2);
+});
