@@ -189,7 +189,8 @@ test.serial(
     const file = path.join(folder, 'invalid.json');
     const { status, stdout } = await bench(
       save('broken.js', text),
-      '--duration=1s',
+      // Each client starts an operation even on a slow machine, so `b` gets enough attempts.
+      ...[BRIEF, '--clients=64', '--seed=1'],
       '--json',
       `--save-baseline=${file}`,
     );
