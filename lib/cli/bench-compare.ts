@@ -71,11 +71,12 @@ function parseSetting(options: readonly Option[], word: string): ComparedSetting
     checkQuorums(setting);
     return setting;
   } catch (error) {
-    const [, name, first, second] = /^(?!replication)([\w-]+)=(\w+),(\d\w*)/.exec(word) ?? [];
-    const advice = name
-      ? ` To compare several values, write "${name}=${first} ${name}=${second}".`
-      : '';
-    throw new InvalidArgumentError(`Cannot compare ${word}. ${messageOf(error)}${advice}`);
+    const [, name, list] = /^(?!replication)([\w-]+)=(\w+(?:,\d\w*)+)/.exec(word) ?? [];
+    const settings = list?.split(',').map((value) => `${name}=${value}`) ?? [];
+    // Only three further numbers can be N,R,W. In other lists, an error about quorums would mislead.
+    const reasons = [0, 4].includes(settings.length) ? [messageOf(error)] : [];
+    if (name) reasons.push(`To compare several values, write "${settings.join(' ')}".`);
+    throw new InvalidArgumentError(`Cannot compare ${word}. ${reasons.join(' ')}`);
   }
 }
 
