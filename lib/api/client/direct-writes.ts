@@ -77,22 +77,47 @@ export interface DirectWritesOptions {
   readonly onMissed: (request: PutRequest, mayBeStored: boolean, nowMs: number) => void;
 }
 
-/** A write until all of its replica nodes have replied. It is also the entry in their messages. */
-interface DirectWrite extends ReplicaWrite {
-  epoch: CollectionEpoch;
+/**
+ * A write until all of its replica nodes have replied. It is also the entry in their messages.
+ *
+ * It must not be an object literal. After a burst of writes, V8 may allocate all further objects of a
+ * literal in the old generation, where they keep finished requests alive and prolong each minor GC.
+ */
+class DirectWrite implements ReplicaWrite {
+  readonly partition: PartitionId;
+  readonly key: ReplicaWrite['key'];
+  epoch: CollectionEpoch = 0;
+  readonly hintFor = null;
+  readonly record: Uint8Array;
   readonly request: PutRequest;
   readonly owners: readonly ActorAddress[];
   readonly ringEpoch: number;
   /** The replies, in the order of `owners`. A deferred record counts as outstanding. */
   readonly tally: Tally;
   /** The ring's disks while the write still needs a second one, and otherwise `null`. */
-  disks: RingDisks | null;
+  disks: RingDisks | null = null;
   /** The first node that stored the write. */
-  holder: ActorAddress | null;
+  holder: ActorAddress | null = null;
   /** True if a node may have the write without having acknowledged it. */
-  isUncertain: boolean;
+  isUncertain = false;
   /** True if a replica node is down, rejected the write or did not reply. */
-  isIncomplete: boolean;
+  isIncomplete = false;
+
+  constructor(
+    request: PutRequest,
+    record: Uint8Array,
+    owners: readonly ActorAddress[],
+    ringEpoch: number,
+    writeQuorum: number,
+  ) {
+    this.partition = request.partition;
+    this.key = request.key;
+    this.record = record;
+    this.request = request;
+    this.owners = owners;
+    this.ringEpoch = ringEpoch;
+    this.tally = createTally(owners.length, writeQuorum, 0);
+  }
 }
 
 interface SentBatch {
@@ -156,25 +181,14 @@ export class DirectWrites {
     nowMs: number,
   ): void {
     if (this.roundCount >= ROUND_COUNT_MAX) this.sendRound();
-    const { partition, key } = request;
+    const { partition } = request;
     const writeQuorum = this.quorumOf(request, owners, nowMs);
     const { disks, lists } = this.options.nodes;
     const spansDisks = disks !== null && owners.some((node) => disks.areApart(owners[0]!, node));
-    const write: DirectWrite = {
-      partition,
-      key,
-      epoch: this.epochs[partition] ?? 0,
-      hintFor: null,
-      record,
-      request,
-      owners,
-      ringEpoch: lists.ring.epoch,
-      tally: createTally(owners.length, writeQuorum, 0),
-      disks: spansDisks ? disks : null,
-      holder: null,
-      isUncertain: false,
-      isIncomplete: owners.length < lists.of(partition, request.replicationFactor).length,
-    };
+    const write = new DirectWrite(request, record, owners, lists.ring.epoch, writeQuorum);
+    write.epoch = this.epochs[partition] ?? 0;
+    write.disks = spansDisks ? disks : null;
+    write.isIncomplete = owners.length < lists.of(partition, request.replicationFactor).length;
     for (let slot = 0; slot < owners.length; slot++) {
       markSent(write.tally, slot);
       this.enqueue(owners[slot]!, write);
