@@ -80,7 +80,7 @@ Examples:
   ringlet bench --workload shop.mts --baseline baseline.json --max-errors 0.1%
 
 ${exitStatuses({
-  0: 'the benchmark finished',
+  0: 'the benchmark finished, possibly with warnings or a baseline check\nthat was too noisy to judge',
   1: 'a record failed to load, an operation always failed, most reads found\nno record, a target of --against stopped, filled up or could not be\ncleaned up, no side meets the SLO, a timeline had a lost write, a\nfailed event or replicas that did not converge, or the check of\n--baseline, --max-errors, --max-stale or a workload module failed',
 })}`,
 };

@@ -26,10 +26,11 @@ export function roundCountOf(plan: BenchPlan): number {
 
 /**
  * Returns true if each side runs without a break, and its rounds are consecutive periods of that run.
- * Random arrivals build up the queues of modeled nodes slowly, and a break would empty them. Such nodes
- * hardly depend on the machine's load, so they do not need interleaving.
+ * A break would empty the queues, which build up slowly near saturation. That would flatten the curve
+ * of several rates, and hide the effect of random arrivals on modeled nodes.
  */
 export function isSequential(plan: BenchPlan): boolean {
+  if (varies(plan, 'target')) return true;
   return hasCapacity(plan) && plan.sides.some((side) => arrivalsOf(side) === 'poisson');
 }
 

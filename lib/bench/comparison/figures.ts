@@ -10,7 +10,6 @@ import { hasFallenBehind } from '../report/notices.ts';
 import { summariesOf } from '../results.ts';
 import type { Observations, PhaseReport } from '../run/measurement.ts';
 import { type Side, sideOf } from '../targets/target.ts';
-import { isSequential } from './comparison.ts';
 
 /**
  * The median and the quartiles (`q1` and `q3`) of a measurement over several rounds. For a latency
@@ -138,13 +137,9 @@ function summarize(
   };
 }
 
-/**
- * Returns true if an open loop missed its rate. A few slow operations at the end of a short round
- * look like a growing backlog, so three quarters of the interleaved rounds must agree.
- */
+/** Returns true if an open loop missed its rate in most rounds. */
 export function isBehindInRounds(plan: BenchPlan, figures: OperationFigures): boolean {
-  const opsPerSecond = figures.opsPerSecond[isSequential(plan) ? 'median' : 'q3'];
-  return hasFallenBehind(plan, { ...figures, opsPerSecond });
+  return hasFallenBehind(plan, { ...figures, opsPerSecond: figures.opsPerSecond.median });
 }
 
 function spreadOf(values: readonly number[]): Spread {

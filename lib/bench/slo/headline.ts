@@ -2,7 +2,7 @@
 import { formatCount } from '../../terminal/output.ts';
 import { formatList } from '../report/descriptions.ts';
 import { formatStaleShare } from '../report/observations.ts';
-import { describeSlo } from './objective.ts';
+import { describeSlo, latencyNameOf, type Objective } from './objective.ts';
 import { decidingStepOf, type Outcome } from './outcome.ts';
 import { PRECISION } from './search.ts';
 
@@ -19,9 +19,17 @@ export function headlineOf(outcomes: readonly Outcome[]): string {
 function describeCheck(slo: string, all: readonly Outcome[], met: readonly Outcome[]): string {
   const rate = all[0]!.targetPerSecond!;
   const isCommonRate = all.every(({ targetPerSecond }) => targetPerSecond === rate);
-  const subject = isCommonRate ? `${slo} at ${formatCount(rate)} ops/s` : slo;
-  if (met.length === 0) return `${subject} is not met`;
-  return `${subject} is met by ${formatList(met.map((one) => one.label + staleNoteOf(one)))}`;
+  const load = isCommonRate ? ` at ${formatCount(rate)} ops/s` : '';
+  if (met.length === 0) return `${describeSlo(missedByAll(all)) || slo}${load} is not met`;
+  return `${slo}${load} is met by ${formatList(met.map((one) => one.label + staleNoteOf(one)))}`;
+}
+
+/** Returns the objectives whose latency limit every side has exceeded. */
+function missedByAll(outcomes: readonly Outcome[]): Objective[] {
+  const steps = outcomes.map(decidingStepOf);
+  return outcomes[0]!.objectives.filter((objective) =>
+    steps.every((step) => (step?.latenciesMs[latencyNameOf(objective)] ?? 0) > objective.limitMs),
+  );
 }
 
 function describeSearch(slo: string, all: readonly Outcome[], met: readonly Outcome[]): string {

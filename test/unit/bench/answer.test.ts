@@ -181,6 +181,8 @@ test.serial('bench answer: an SLO check draws each side against the limit', asyn
   t.is(sentence, 'p50 < 20 ms at 100 ops/s is met by A (short run).');
   t.regex(chart, /"bar".*"limit".*"bar fail".*"limit"/s);
   t.deepEqual(results, ['pass', 'fail too slow']);
+  const missed = await answerFor({ ...SLO, slo: parseSlo('p50<20ms,p90<1s') }, { B: [taking(30)] });
+  t.regex(missed.sentence, /^p50 < 20 ms at 100 ops\/s is not met/);
   const rates = await answerFor(SLO, {
     'rate=100': [taking(10)],
     'rate=200': [taking(10), { target: 200 }],

@@ -66,6 +66,15 @@ test.serial('a comparison of modeled nodes shows the same queueing as a single r
   });
 });
 
+test.serial('a comparison of rates lets the backlog of an overloaded side grow', async (t) => {
+  const given = { ...READS, compare: [{ target: 200 }, { target: 50 }], warmup: 1, duration: 10 };
+  await inVirtualTime(async () => {
+    const [side] = await compareSessions([await sessionOf(given, storeOf(queueOf(SERVICE_MS)))]);
+    // At twice the capacity, the operation that completes after 10 s was due after 5 s.
+    isNear(t, side!.report().p99, 5000, 0.15);
+  });
+});
+
 test.serial('arrivals default to Poisson with a capacity, and need an open loop', async (t) => {
   const arrivalsOf = async (given: Options) => (await planOf({ target: 10, ...given })).arrivals;
   t.is(await arrivalsOf({ nodeCapacity: 100 }), 'poisson');
