@@ -16,7 +16,7 @@ export async function inVirtualTime<T>(run: () => Promise<T>): Promise<T> {
       const dueMs = nowMs + Math.max(0, durationMs);
       timers.splice(timers.findLastIndex((timer) => timer.dueMs <= dueMs) + 1, 0, { dueMs, wake });
     });
-  const originals = [performance.now, exactClock.sleep, timerClock.sleep] as const;
+  const originals = [exactClock.sleep, timerClock.sleep] as const;
   [performance.now, exactClock.sleep, timerClock.sleep] = [() => nowMs, sleep, sleep];
   let isRunning = true;
   const advance = async (): Promise<void> => {
@@ -34,7 +34,9 @@ export async function inVirtualTime<T>(run: () => Promise<T>): Promise<T> {
     return await run();
   } finally {
     isRunning = false;
-    [performance.now, exactClock.sleep, timerClock.sleep] = originals;
+    [exactClock.sleep, timerClock.sleep] = originals;
+    // The original method is on the prototype, where the simulator expects to find it.
+    Reflect.deleteProperty(performance, 'now');
   }
 }
 
