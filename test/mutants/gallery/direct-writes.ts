@@ -65,7 +65,7 @@ export const directWriteMutants: readonly Mutant[] = [
     id: 'direct-write-needs-one-disk',
     bug: 'a direct write is acknowledged although all of its W replicas are on one disk',
     checkers: ['I24'],
-    changes: [{ file: client, replace: 'disks: spansDisks ? disks : null,', by: 'disks: null,' }],
+    changes: [{ file: client, replace: '= spansDisks ? disks : null;', by: '= null;' }],
     plan: { ...direct, nodes: 3, disks: 2, isWithinModel: true },
     seedCountMax: 50,
   },
