@@ -19,7 +19,7 @@ const COMPLETE_LINES = [
   ...['resume a 1', 'cancel a 1', 'ring watch', 'transfers', 'wait', 'status', 'replicas k'],
   ...['verify', 'repair', 'stats a', 'trace get k', 'sleep 1ms', 'converge 1s', 'help', 'quit'],
   ...['assert converged', 'assert siblings k 0', 'assert missing k', 'assert fails get k'],
-  ...['assert up a', 'assert down a', 'corrupt a', 'events'],
+  ...['assert up a', 'assert down a', 'corrupt a', 'events', 'drop m'],
 ];
 
 test('every REPL command rejects an extra word, unless it ends with a value', async (t) => {
