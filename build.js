@@ -43,7 +43,7 @@ runNode(
   ...(options.includes('--no-check') ? ['--noCheck'] : []),
 );
 // This is the only module that is not bundled. See `buildTestServer`.
-const TESTING = 'lib/testing/testing.js';
+const TESTING = 'lib/testing/setup/testing.js';
 removeFiles((file) => file.endsWith('.js') && file !== `dist/${TESTING}`);
 /**
  * The library's chunks: what the command line needs to start, the rest of what the simulator can
@@ -54,7 +54,7 @@ const entryFiles = Object.values(entries)
   .map((entry) => entry.default?.replace('./dist/', ''))
   .filter((file) => file !== undefined && file !== TESTING);
 await bundle(
-  [...entryFiles, 'lib/cli/main.js', 'lib/sweep/worker.js', 'lib/testing/test-thread.js'],
+  [...entryFiles, 'lib/cli/main.js', 'lib/sweep/worker.js', 'lib/testing/setup/test-thread.js'],
   await chunkGroups(),
 );
 await bundle(['workers/thread/thread-entry.js']);
@@ -284,7 +284,7 @@ function buildCommonJs() {
  * self-contained CommonJS file. ES modules import the same file, so a process has only one server.
  */
 async function buildTestServer() {
-  const module = 'lib/testing/test-server.js';
+  const module = 'lib/testing/setup/test-server.js';
   const file = `dist/commonjs/${module}`;
   const options = { entryPoints: [sourceOf(module)], format: 'cjs', outdir: 'dist/commonjs' };
   writeBundles(
@@ -304,7 +304,7 @@ async function buildTestServer() {
  * older Node.js than this package requires, so it is CommonJS for Node.js 16.
  */
 async function buildPreload() {
-  const name = 'lib/try/preload/preload';
+  const name = 'lib/testing/try/preload/preload';
   const { build } = await import('esbuild');
   await build({
     entryPoints: [`${name}.ts`],
@@ -315,7 +315,9 @@ async function buildPreload() {
     target: 'node16',
     logLevel: 'warning',
   });
-  fs.cpSync('lib/try/preload/python', 'dist/lib/try/preload/python', { recursive: true });
+  fs.cpSync('lib/testing/try/preload/python', 'dist/lib/testing/try/preload/python', {
+    recursive: true,
+  });
 }
 
 /** Bundles each script of the web UI, next to its HTML and CSS. See `lib/page/files.ts`. */
@@ -355,7 +357,7 @@ function buildExamples() {
         .readFileSync(file, 'utf8')
         .replace(/['"]\.\.\/lib\/index\.[jt]s['"];.*/, "'ringlet';")
         .replace(/['"]\.\.\/lib\/simulator\.[jt]s['"];.*/, "'ringlet/simulator';")
-        .replace(/['"]\.\.\/lib\/serve\/serve\.[jt]s['"];.*/, "'ringlet/serve';")
+        .replace(/['"]\.\.\/lib\/testing\/serve\/serve\.[jt]s['"];.*/, "'ringlet/serve';")
         .replace(/['"]\.\.\/lib\/adapters\/jobs\.[jt]s['"];.*/, "'ringlet/jobs';")
         .replace(/['"]\.\.\/lib\/adapters\/session\.[jt]s['"];.*/, "'ringlet/session';")
         .replace(/['"]\.\.\/lib\/table\/table-store\.[jt]s['"];.*/, "'ringlet/dynamodb';")

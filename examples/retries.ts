@@ -13,7 +13,7 @@ import {
   UpdateItemCommand,
 } from '@aws-sdk/client-dynamodb';
 import { Cluster } from '../lib/index.ts'; // In your application, import from 'ringlet'.
-import { serve } from '../lib/serve/serve.ts'; // In your application, import from 'ringlet/serve'.
+import { serve } from '../lib/testing/serve/serve.ts'; // In your application, import from 'ringlet/serve'.
 
 await using cluster = await Cluster.open({ nodes: 3, limits: { keyBytesMax: 8192 } });
 await using server = await serve(cluster, { port: 0 });

@@ -96,7 +96,7 @@ const fileRules: readonly FileRule[] = [
     title: 'servers, the web UI, commands and adapters use only the entry points of the library',
     check: checkGuests,
     bad: [
-      ['lib/serve/dynamo/service.ts', "import { findItem } from '../../api/map/item.ts';"],
+      ['lib/testing/serve/dynamo/service.ts', "import { findItem } from '../../api/map/item.ts';"],
       ['lib/page/server.ts', "import type { World } from '../sim/world/world.ts';"],
       ['lib/cli/inspect.ts', "import { quote } from '../../workers/store/store-file.ts';"],
       ['lib/adapters/keyv.ts', "export { Bucket } from '../api/bucket/bucket.ts';"],

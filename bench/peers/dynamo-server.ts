@@ -18,7 +18,7 @@ const programs: Record<DynamoServerName, (port: number) => readonly string[]> = 
   testing: (port) => [
     fileURLToPath(import.meta.resolve('./testing-process.ts')),
     String(port),
-    fileURLToPath(new URL('../../dist/lib/testing/testing.js', import.meta.url)),
+    fileURLToPath(new URL('../../dist/lib/testing/setup/testing.js', import.meta.url)),
   ],
   dynalite: (port) => [
     fileURLToPath(import.meta.resolve('dynalite/cli.js')),

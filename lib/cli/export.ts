@@ -11,10 +11,6 @@ import { writeImportFiles } from '../move/import-files.ts';
 import type { Item } from '../move/items.ts';
 import { listTables } from '../move/move.ts';
 import { findTable } from '../move/table-settings.ts';
-import { DynamoService } from '../serve/dynamo/service.ts';
-import { noFaults } from '../serve/faults.ts';
-import { openOwnCluster } from '../serve/own-cluster.ts';
-import { ServiceCaller } from '../table-import/service-caller.ts';
 import { surveyDataDirectory } from '../terminal/data-directory-survey.ts';
 import { ExitStatus, InputError, inputErrorOf } from '../terminal/exit.ts';
 import { remarkOnLostData } from '../terminal/lost-data.ts';
@@ -24,6 +20,10 @@ import { showProgress } from '../terminal/progress.ts';
 import { waitForHints } from '../terminal/repair.ts';
 import { useOrCopy } from '../terminal/use-or-copy.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
+import { DynamoService } from '../testing/serve/dynamo/service.ts';
+import { noFaults } from '../testing/serve/faults.ts';
+import { openOwnCluster } from '../testing/serve/own-cluster.ts';
+import { ServiceCaller } from '../testing/table-import/service-caller.ts';
 
 /** The options of `ringlet export`, as parsed by Commander. */
 export interface ExportArguments {

@@ -9,15 +9,15 @@ import { untilAborted } from '../core/base/until-aborted.ts';
 import { type Limits, limitRanges } from '../core/config/limits.ts';
 import { adviceOf, isRingletError, problemOf, RingletError } from '../core/errors.ts';
 import type { Cluster } from '../index.ts';
-import { itemCodec } from '../serve/dynamo/tables/item-codec.ts';
-import { contentOf } from '../table-import/exported-items.ts';
-import { importTables } from '../table-import/table-import.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
 import { recordQuorums } from '../terminal/last-run.ts';
 import { type ClusterArguments, clusterOptionsOf } from '../terminal/options.ts';
 import { formatCount, plural } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
+import { itemCodec } from '../testing/serve/dynamo/tables/item-codec.ts';
+import { contentOf } from '../testing/table-import/exported-items.ts';
+import { importTables } from '../testing/table-import/table-import.ts';
 import { BadLines } from '../text/bad-lines.ts';
 import { openText, type TextFormat, type TextInput } from '../text/text-input.ts';
 

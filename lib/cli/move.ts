@@ -16,7 +16,6 @@ import { showKey } from '../move/items.ts';
 import { listTables, type MoveOptions, moveTables, type TableResult } from '../move/move.ts';
 import { ProgressFile, ProgressFileError } from '../move/progress-file.ts';
 import { MoveRejectedError, type TableMove } from '../move/table-move.ts';
-import { openOwnCluster, serve } from '../serve/own-cluster.ts';
 import { surveyDataDirectory } from '../terminal/data-directory-survey.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
 import { remarkOnLostData } from '../terminal/lost-data.ts';
@@ -24,6 +23,7 @@ import { remarkOnMigration } from '../terminal/migration-progress.ts';
 import { type Output, round } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
+import { openOwnCluster, serve } from '../testing/serve/own-cluster.ts';
 
 export async function move(
   names: readonly string[],

@@ -9,7 +9,6 @@ import { applyHeapLimit } from '../../workers/system/heap-limit.ts';
 import { packageVersion } from '../../workers/system/version.ts';
 import { isRingletError, stacksOf } from '../core/errors.ts';
 import { experiments } from '../paper/experiments.ts';
-import { DYNAMO_PORT, PAGE_PORT, REDIS_PORT } from '../serve/ports.ts';
 import { durationMs, durationSeconds } from '../terminal/duration.ts';
 import {
   continueWithoutStdout,
@@ -39,6 +38,7 @@ import { createOutput } from '../terminal/output.ts';
 import { RingletCommand } from '../terminal/ringlet-command.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 import { addLocationOption } from '../terminal/zones.ts';
+import { DYNAMO_PORT, PAGE_PORT, REDIS_PORT } from '../testing/serve/ports.ts';
 import { benchHelp } from './bench-help.ts';
 import { addBenchOptions } from './bench-options.ts';
 import * as help from './help.ts';

@@ -6,8 +6,6 @@
  */
 import { once } from 'node:events';
 import { type Cluster, type ClusterOptions, isRingletError } from '../index.ts';
-import { type FaultOptions, openOwnCluster } from '../serve/own-cluster.ts';
-import { REDIS_PORT } from '../serve/ports.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
 import { listen, remarkOnQuorums } from '../terminal/listen.ts';
 import { remarkOnLostData } from '../terminal/lost-data.ts';
@@ -16,6 +14,8 @@ import { type ClusterArguments, clusterLine } from '../terminal/options.ts';
 import { openPage } from '../terminal/page.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 import { remarkOnIgnoredZones, zoneOptionsOf } from '../terminal/zones.ts';
+import { type FaultOptions, openOwnCluster } from '../testing/serve/own-cluster.ts';
+import { REDIS_PORT } from '../testing/serve/ports.ts';
 
 /** The options that describe the cluster. Each has a default that suits a test server. */
 type ShapeArguments = Partial<Omit<ClusterArguments, 'data' | 'seed' | 'json'>>;

@@ -1,6 +1,6 @@
 /**
  * The `ringlet try` command. It runs an application's tests with injected production faults, and
- * diagnoses each line that mishandles one. The implementation is in `lib/try/`.
+ * diagnoses each line that mishandles one. The implementation is in `lib/testing/try/`.
  */
 import fs from 'node:fs';
 import os from 'node:os';
@@ -11,28 +11,32 @@ import { asInput, ExitStatus, InputError } from '../terminal/exit.ts';
 import { type Output, plural } from '../terminal/output.ts';
 import { checkOutputFile, writeOutputFile } from '../terminal/output-file.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
-import { readBaseline } from '../try/baseline-file.ts';
+import { readBaseline } from '../testing/try/baseline-file.ts';
 import {
   type BaselineEntry,
   entryOf,
   formatBaseline,
   matchBaseline,
-} from '../try/findings/baseline.ts';
-import { isAtLeast, type Severity } from '../try/findings/finding.ts';
-import { type Investigation, investigate } from '../try/investigation.ts';
-import { checkNames, MIXED, onlyNames, type Plan, plansOf } from '../try/plans.ts';
-import { NO_SETTINGS, readSettings } from '../try/project-settings.ts';
-import { annotationOf } from '../try/reports/annotations.ts';
-import { bugReportFileOf, bugReportOf, removeBugReports } from '../try/reports/bug-report.ts';
-import { linesOfOutcome } from '../try/reports/console.ts';
-import { jsonOf } from '../try/reports/json-report.ts';
-import type { Outcome } from '../try/reports/outcome.ts';
-import { Progress } from '../try/reports/progress.ts';
-import { repositoryPaths } from '../try/reports/repository-paths.ts';
-import { sarifOf } from '../try/reports/sarif.ts';
-import { commandForFinding, type Invocation } from '../try/reproduction.ts';
-import { RunClusters } from '../try/run-clusters.ts';
-import { WHOLE_RUN } from '../try/test-names.ts';
+} from '../testing/try/findings/baseline.ts';
+import { isAtLeast, type Severity } from '../testing/try/findings/finding.ts';
+import { type Investigation, investigate } from '../testing/try/investigation.ts';
+import { checkNames, MIXED, onlyNames, type Plan, plansOf } from '../testing/try/plans.ts';
+import { NO_SETTINGS, readSettings } from '../testing/try/project-settings.ts';
+import { annotationOf } from '../testing/try/reports/annotations.ts';
+import {
+  bugReportFileOf,
+  bugReportOf,
+  removeBugReports,
+} from '../testing/try/reports/bug-report.ts';
+import { linesOfOutcome } from '../testing/try/reports/console.ts';
+import { jsonOf } from '../testing/try/reports/json-report.ts';
+import type { Outcome } from '../testing/try/reports/outcome.ts';
+import { Progress } from '../testing/try/reports/progress.ts';
+import { repositoryPaths } from '../testing/try/reports/repository-paths.ts';
+import { sarifOf } from '../testing/try/reports/sarif.ts';
+import { commandForFinding, type Invocation } from '../testing/try/reproduction.ts';
+import { RunClusters } from '../testing/try/run-clusters.ts';
+import { WHOLE_RUN } from '../testing/try/test-names.ts';
 
 /** The command's options, as commander parses them. */
 export interface TryArguments extends Omit<Invocation, 'command'> {

@@ -11,7 +11,7 @@
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { isRingletError, messageOf } from '../core/errors.ts';
-import { authorityOf, closeServer, listenLocally } from '../serve/loopback.ts';
+import { authorityOf, closeServer, listenLocally } from '../testing/serve/loopback.ts';
 import { type PageFiles, preloadFiles } from './files.ts';
 
 interface LocalHttpServerOptions {

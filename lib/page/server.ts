@@ -24,7 +24,7 @@ import { jsonLimitError } from '../core/base/json-limits.ts';
 import { messageOf } from '../core/errors.ts';
 import type { ThreadStats } from '../index.ts';
 import type { QueueSource } from '../jobs/find-queues.ts';
-import type { MapSource } from '../serve/redis/keyspace.ts';
+import type { MapSource } from '../testing/serve/redis/keyspace.ts';
 import { ActivityLog } from './activity-log.ts';
 import { type CallName, type Calls, type CallTarget, createCalls, effectsOf } from './calls.ts';
 import { ClusterWatch, type WatchedCluster } from './cluster-watch.ts';

@@ -4,7 +4,7 @@
  */
 import type { Cluster } from '../index.ts';
 import type { PageServer } from '../page/server.ts';
-import type { ServedCluster } from '../serve/serve.ts';
+import type { ServedCluster } from '../testing/serve/serve.ts';
 import { InputError } from './exit.ts';
 import type { Output } from './output.ts';
 

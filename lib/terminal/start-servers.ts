@@ -3,8 +3,8 @@
  * while the user injects faults in the REPL.
  */
 import type { Cluster, ClusterOptions } from '../index.ts';
-import { DYNAMO_PORT, REDIS_PORT } from '../serve/ports.ts';
-import type { ServedCluster } from '../serve/serve.ts';
+import { DYNAMO_PORT, REDIS_PORT } from '../testing/serve/ports.ts';
+import type { ServedCluster } from '../testing/serve/serve.ts';
 import type { Output } from './output.ts';
 
 /** The server options of `ringlet start`. A port is `true` if its option has no number. */
@@ -20,7 +20,7 @@ function hasServers({ port, redisPort }: ServerArguments): boolean {
 /** Returns the cluster options that the servers need. */
 export async function serverOptionsOf(given: ServerArguments): Promise<ClusterOptions> {
   if (!hasServers(given)) return {};
-  const { KEY_BYTES_MAX } = await import('../serve/own-cluster.ts');
+  const { KEY_BYTES_MAX } = await import('../testing/serve/own-cluster.ts');
   return { limits: { keyBytesMax: KEY_BYTES_MAX } };
 }
 

@@ -7,7 +7,7 @@ import { Redis } from 'ioredis';
 import { JobQueue } from '../../lib/adapters/jobs.ts';
 import { indexesOf } from '../../lib/api/map/internal.ts';
 import { Cluster, string } from '../../lib/index.ts';
-import { serve } from '../../lib/serve/serve.ts';
+import { serve } from '../../lib/testing/serve/serve.ts';
 import { runBriefly } from '../helpers/command/command.ts';
 import { listOf } from '../helpers/runner/list-of.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';

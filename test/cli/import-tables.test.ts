@@ -8,11 +8,11 @@ import { exportDirectory } from '../../lib/cli/export.ts';
 import { type ImportArguments, importDirectory } from '../../lib/cli/import.ts';
 import type { Item } from '../../lib/move/items.ts';
 import type { TableDescription } from '../../lib/move/table-definition.ts';
-import { DynamoService } from '../../lib/serve/dynamo/service.ts';
-import { noFaults } from '../../lib/serve/faults.ts';
-import { openOwnCluster } from '../../lib/serve/own-cluster.ts';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
 import { createOutput } from '../../lib/terminal/output.ts';
+import { DynamoService } from '../../lib/testing/serve/dynamo/service.ts';
+import { noFaults } from '../../lib/testing/serve/faults.ts';
+import { openOwnCluster } from '../../lib/testing/serve/own-cluster.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';
 
 function createSession() {

@@ -12,7 +12,7 @@ import type { Item } from '../../lib/move/items.ts';
 import { moveTables } from '../../lib/move/move.ts';
 import { ProgressFile } from '../../lib/move/progress-file.ts';
 import type { TableDescription } from '../../lib/move/table-definition.ts';
-import { type ServedCluster, serve } from '../../lib/serve/serve.ts';
+import { type ServedCluster, serve } from '../../lib/testing/serve/serve.ts';
 import { commandLine, runBriefly, runCommand } from '../helpers/command/command.ts';
 import { StreamedTable } from '../helpers/move/streamed-table.ts';
 import { seed } from '../helpers/runner/seed.ts';

@@ -1,6 +1,6 @@
 /** Named zones on real threads: faults, ring changes and the data directory. */
 import { Cluster } from '../../lib/index.ts';
-import { serve } from '../../lib/serve/serve.ts';
+import { serve } from '../../lib/testing/serve/serve.ts';
 import { openReplCluster } from '../helpers/command/repl-cluster.ts';
 import test from '../helpers/runner/serial.ts';
 

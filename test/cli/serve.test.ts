@@ -15,7 +15,7 @@ import {
 } from '@aws-sdk/client-dynamodb';
 import test, { type ExecutionContext } from 'ava';
 import { Cluster } from '../../lib/index.ts';
-import { faultNames } from '../../lib/serve/fault-options.ts';
+import { faultNames } from '../../lib/testing/serve/fault-options.ts';
 import { commandLine, runBriefly, runCommand } from '../helpers/command/command.ts';
 import { askUntil } from '../helpers/runner/ask-until.ts';
 

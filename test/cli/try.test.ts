@@ -12,7 +12,7 @@ import { runCommand } from '../helpers/command/command.ts';
 import test from '../helpers/runner/serial.ts';
 
 const shopTests = fileURLToPath(new URL('../../examples/shop/shop.test.ts', import.meta.url));
-const testing = new URL('../../lib/testing/testing.ts', import.meta.url).href;
+const testing = new URL('../../lib/testing/setup/testing.ts', import.meta.url).href;
 const { execPath } = process;
 
 function openFolder(t: ExecutionContext): string {

@@ -165,7 +165,7 @@ export const runnerChecks: readonly PackageCheck[] = [
   runnerCheck('Vitest', 'npx', '--no', 'vitest', '--', 'run', '--root=runners/vitest'),
   {
     title: 'npx ringlet try records the requests of a Vitest run',
-    advice: 'Check lib/try/trial/run-config.ts.',
+    advice: 'Check lib/testing/try/trial/run-config.ts.',
     check: async (run) => {
       const tests = ['npx', '--no', 'vitest', '--', 'run', '--root=runners/vitest'];
       const options = ['--only=slow-links', '--json', '--', ...tests];
@@ -186,7 +186,7 @@ export const runnerChecks: readonly PackageCheck[] = [
 function runnerCheck(name: string, ...command: [string, ...string[]]): PackageCheck {
   return {
     title: `ringlet/testing starts a server in ${name} and empties the tables for each test`,
-    advice: 'Check lib/testing/testing.ts, and `buildTestServer` in build.js.',
+    advice: 'Check lib/testing/setup/testing.ts, and `buildTestServer` in build.js.',
     check: async (run) => {
       const { stdout, stderr } = await run(...command);
       assert.match(stdout + stderr, /Tests:? +2 passed|pass 2/);

@@ -5,7 +5,7 @@ import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { Redis } from 'ioredis';
 import { Cluster, connect, string } from '../../lib/index.ts';
-import { serve } from '../../lib/serve/serve.ts';
+import { serve } from '../../lib/testing/serve/serve.ts';
 import { SharedProcess } from '../helpers/shared/shared-process.ts';
 
 const ZONE_1 = ['a', 'd'];

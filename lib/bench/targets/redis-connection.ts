@@ -8,7 +8,7 @@
  */
 import { connect, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import { writeReply } from '../../serve/redis/reply.ts';
+import { writeReply } from '../../testing/serve/redis/reply.ts';
 import { StoreError } from './store.ts';
 
 export interface RedisAddress {

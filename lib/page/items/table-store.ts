@@ -3,17 +3,17 @@
  * also update indexes and streams.
  */
 import { hash } from 'node:crypto';
-import { DynamoError } from '../../serve/dynamo/errors.ts';
+import { DynamoError } from '../../testing/serve/dynamo/errors.ts';
 import {
   type PlannedWrite,
   planDelete,
   planPut,
-} from '../../serve/dynamo/operations/planned-writes.ts';
-import { type View, viewOf } from '../../serve/dynamo/operations/views.ts';
-import { deleteItem, putItem } from '../../serve/dynamo/requests/item-requests.ts';
-import { readRequest } from '../../serve/dynamo/requests/shapes.ts';
-import type { Catalog } from '../../serve/dynamo/tables/catalog.ts';
-import type { SortRange } from '../../serve/dynamo/tables/key-layout.ts';
+} from '../../testing/serve/dynamo/operations/planned-writes.ts';
+import { type View, viewOf } from '../../testing/serve/dynamo/operations/views.ts';
+import { deleteItem, putItem } from '../../testing/serve/dynamo/requests/item-requests.ts';
+import { readRequest } from '../../testing/serve/dynamo/requests/shapes.ts';
+import type { Catalog } from '../../testing/serve/dynamo/tables/catalog.ts';
+import type { SortRange } from '../../testing/serve/dynamo/tables/key-layout.ts';
 import {
   type KeyAttribute,
   keyOf,
@@ -23,16 +23,16 @@ import {
   partitionBytes,
   readKey,
   sortBytes,
-} from '../../serve/dynamo/tables/key-schema.ts';
-import type { ReadConsistency } from '../../serve/dynamo/tables/table-items.ts';
-import type { TableRecord } from '../../serve/dynamo/tables/table-record.ts';
+} from '../../testing/serve/dynamo/tables/key-schema.ts';
+import type { ReadConsistency } from '../../testing/serve/dynamo/tables/table-items.ts';
+import type { TableRecord } from '../../testing/serve/dynamo/tables/table-record.ts';
 import {
   type AttributeValue,
   contentOf,
   type Item,
   readAttributeValue,
   readItem,
-} from '../../serve/dynamo/values/attribute-value.ts';
+} from '../../testing/serve/dynamo/values/attribute-value.ts';
 import { itemOfText, plainItem, textOfItem } from './dynamo-json.ts';
 import type { ItemKeyJson, ItemSummary } from './item-view.ts';
 import { invalidInput, PAGE_COUNT, type ReadMode, type Store, stale } from './store.ts';

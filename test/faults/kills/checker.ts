@@ -12,7 +12,7 @@ import { DynamoDBDocumentClient, paginateScan } from '@aws-sdk/lib-dynamodb';
 import { Redis } from 'ioredis';
 import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { serve } from '../../../lib/serve/serve.ts';
+import { serve } from '../../../lib/testing/serve/serve.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 
 /** The number of keys that all rounds share, and also the number of new keys in each round. */

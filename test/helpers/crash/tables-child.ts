@@ -4,8 +4,8 @@
  */
 import fs from 'node:fs';
 import { Cluster } from '../../../lib/index.ts';
-import { DynamoService } from '../../../lib/serve/dynamo/service.ts';
-import { noFaults } from '../../../lib/serve/faults.ts';
+import { DynamoService } from '../../../lib/testing/serve/dynamo/service.ts';
+import { noFaults } from '../../../lib/testing/serve/faults.ts';
 import { crashedTable, itemCount } from './crashed-table.ts';
 
 const [dataDir] = process.argv.slice(2) as [string];

@@ -83,7 +83,7 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
   ],
   [
     ['lib/charts/', 'SVG charts'],
-    ['lib/serve/', 'The DynamoDB and Redis servers'],
+    ['lib/testing/serve/', 'The DynamoDB and Redis servers'],
     ['lib/table/', 'The entry point `ringlet/dynamodb`: maps on a DynamoDB table'],
     ['lib/move/', '`ringlet move`, which migrates tables and maps'],
   ],
@@ -102,8 +102,13 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
     ],
   ],
   [['lib/text/', 'Readers for text and CSV files']],
-  [['lib/try/', '`ringlet try`, which runs a test suite with injected faults']],
-  [['lib/testing/', 'The entry point `ringlet/testing`, which starts the servers for a test run']],
+  [['lib/testing/try/', '`ringlet try`, which runs a test suite with injected faults']],
+  [
+    [
+      'lib/testing/setup/',
+      'The entry point `ringlet/testing`, which starts the servers for a test run',
+    ],
+  ],
   [
     ['lib/background/', 'The background process of `ringlet start --background`'],
     ['lib/backup/', 'The main loop and the restore points of `ringlet backup --follow`'],
@@ -116,7 +121,7 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
     ['lib/paper/', "The paper's experiments"],
     ['lib/demo/', 'The workloads and faults of `ringlet tour` and `ringlet replay carts`'],
     ['lib/move/command/', 'The sources, targets and report of `ringlet move`'],
-    ['lib/table-import/', 'The import of DynamoDB exports'],
+    ['lib/testing/table-import/', 'The import of DynamoDB exports'],
   ],
   [['lib/cli/', 'The `ringlet` command, with one file for each subcommand']],
   [['bench/', "The project's benchmark suites, and comparisons with other stores"]],
@@ -215,7 +220,7 @@ const refusals: readonly Refusal[] = [
     rule: 'no `workers/`: the page runs in browsers, with a simulated cluster too',
   },
   {
-    paths: ['lib/adapters/', 'lib/serve/dynamo/', 'lib/serve/redis/'],
+    paths: ['lib/adapters/', 'lib/testing/serve/dynamo/', 'lib/testing/serve/redis/'],
     imports: ['workers/internal.ts', 'lib/sim/'],
     names: [],
     rule: 'no inner entries of `workers/` and `lib/sim/`: they use what every application can',
@@ -226,12 +231,12 @@ const refusals: readonly Refusal[] = [
 const guests = [
   'lib/adapters/',
   'lib/jobs/',
-  'lib/serve/',
+  'lib/testing/serve/',
   'lib/move/',
   'lib/page/',
   'lib/terminal/',
-  'lib/try/',
-  'lib/testing/',
+  'lib/testing/try/',
+  'lib/testing/setup/',
   'lib/charts/',
   'lib/text/',
   'lib/repl/',
@@ -241,7 +246,7 @@ const guests = [
   'lib/sweep/',
   'lib/paper/',
   'lib/demo/',
-  'lib/table-import/',
+  'lib/testing/table-import/',
   'lib/cli/',
 ];
 

@@ -1,7 +1,7 @@
 /** A small cluster with a DynamoDB server, for tests of the server at the wire level. */
 import test from 'ava';
 import { Cluster } from '../../../lib/index.ts';
-import { DynamoServer } from '../../../lib/serve/dynamo/server.ts';
+import { DynamoServer } from '../../../lib/testing/serve/dynamo/server.ts';
 
 export const cluster = await Cluster.open({
   nodes: 1,

@@ -10,7 +10,7 @@ import {
   GetItemCommand,
   PutItemCommand,
 } from '@aws-sdk/client-dynamodb';
-import { server } from '../../../lib/testing/testing.ts';
+import { server } from '../../../lib/testing/setup/testing.ts';
 
 const { AWS_ENDPOINT_URL_DYNAMODB, AWS_ENDPOINT_URL_DYNAMODB_STREAMS, REDIS_URL } = process.env;
 assert.equal(AWS_ENDPOINT_URL_DYNAMODB, server.url);

@@ -5,8 +5,8 @@ import { createRequire } from 'node:module';
 import type { AddressInfo } from 'node:net';
 import { DynamoDBClient, type DynamoDBClientConfig } from '@aws-sdk/client-dynamodb';
 import { Cluster } from '../../../lib/index.ts';
-import { type ServedCluster, type ServeOptions, serve } from '../../../lib/serve/serve.ts';
 import { openTable, type TableOptions, type TableStore } from '../../../lib/table/table-store.ts';
+import { type ServedCluster, type ServeOptions, serve } from '../../../lib/testing/serve/serve.ts';
 import { settingsOf } from '../serve/client-settings.ts';
 
 export interface TableServer extends AsyncDisposable {

@@ -3,11 +3,14 @@
  * errors.
  */
 import { fc, testProp } from '@fast-check/ava';
-import { DynamoError } from '../../../lib/serve/dynamo/errors.ts';
-import type { Condition, Operand } from '../../../lib/serve/dynamo/expressions/condition-nodes.ts';
-import type { Path } from '../../../lib/serve/dynamo/expressions/paths.ts';
-import { readStatement } from '../../../lib/serve/dynamo/partiql/statement.ts';
-import type { AttributeValue } from '../../../lib/serve/dynamo/values/attribute-value.ts';
+import { DynamoError } from '../../../lib/testing/serve/dynamo/errors.ts';
+import type {
+  Condition,
+  Operand,
+} from '../../../lib/testing/serve/dynamo/expressions/condition-nodes.ts';
+import type { Path } from '../../../lib/testing/serve/dynamo/expressions/paths.ts';
+import { readStatement } from '../../../lib/testing/serve/dynamo/partiql/statement.ts';
+import type { AttributeValue } from '../../../lib/testing/serve/dynamo/values/attribute-value.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const name = fc.oneof(

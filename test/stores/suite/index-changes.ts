@@ -3,7 +3,7 @@
 import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { json, string } from '../../../lib/index.ts';
-import { itemCodec } from '../../../lib/serve/dynamo/tables/item-codec.ts';
+import { itemCodec } from '../../../lib/testing/serve/dynamo/tables/item-codec.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { HOUR_MS, keyAt, type Suite, upTo } from './fixture.ts';

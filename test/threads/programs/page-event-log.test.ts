@@ -6,7 +6,7 @@ import { Cluster } from '../../../lib/index.ts';
 import type { ActivityEntry } from '../../../lib/page/activity-log.ts';
 import { type ClusterPage, openPage } from '../../../lib/page/entry.ts';
 import type { ClusterView } from '../../../lib/page/view.ts';
-import { serve } from '../../../lib/serve/serve.ts';
+import { serve } from '../../../lib/testing/serve/serve.ts';
 import { Seen } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
 import { SharedProcess, sharedOptions } from '../../helpers/shared/shared-process.ts';

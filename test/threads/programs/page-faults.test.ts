@@ -5,7 +5,7 @@ import test from 'ava';
 import { serveCluster } from '../../../lib/cli/serve.ts';
 import { openPage } from '../../../lib/page/entry.ts';
 import type { FaultsUpdate } from '../../../lib/page/faults/fault-calls.ts';
-import { serve } from '../../../lib/serve/serve.ts';
+import { serve } from '../../../lib/testing/serve/serve.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';

@@ -16,7 +16,7 @@ import { createCalls } from '../../../lib/page/calls.ts';
 import { codeOfChange, type ItemChange } from '../../../lib/page/items/change-code.ts';
 import type { StoreName, ValueText } from '../../../lib/page/items/item-view.ts';
 import { openServedStores } from '../../../lib/page/items/served-stores.ts';
-import { serve } from '../../../lib/serve/serve.ts';
+import { serve } from '../../../lib/testing/serve/serve.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
@@ -446,7 +446,7 @@ function readWord(word: string): Buffer {
 }
 
 test('two instances of the catalog module share one table catalog per cluster', async (t) => {
-  const path = '../../../lib/serve/dynamo/tables/catalog.ts';
+  const path = '../../../lib/testing/serve/dynamo/tables/catalog.ts';
   const [one, other] = await Promise.all([import(path), import(`${path}?copy`)]);
   t.not(one.Catalog, other.Catalog);
   t.is(one.Catalog.of(cluster), other.Catalog.of(cluster));

@@ -2,8 +2,8 @@
 import test from 'ava';
 import { Cluster, json } from '../../../lib/index.ts';
 import { PageServer } from '../../../lib/page/server.ts';
-import { DynamoService } from '../../../lib/serve/dynamo/service.ts';
-import { noFaults } from '../../../lib/serve/faults.ts';
+import { DynamoService } from '../../../lib/testing/serve/dynamo/service.ts';
+import { noFaults } from '../../../lib/testing/serve/faults.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 

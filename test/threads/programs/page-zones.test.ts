@@ -2,7 +2,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
 import { openPage } from '../../../lib/page/entry.ts';
-import { serve } from '../../../lib/serve/serve.ts';
+import { serve } from '../../../lib/testing/serve/serve.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 

@@ -2,25 +2,34 @@
 import test, { type ExecutionContext } from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { Cluster, type ClusterMap, RingletError } from '../../../lib/index.ts';
-import { ReplicationLag } from '../../../lib/serve/dynamo/changes/recent-changes.ts';
+import { ReplicationLag } from '../../../lib/testing/serve/dynamo/changes/recent-changes.ts';
 import {
   queryIndex,
   queryTable,
   scanIndex,
   scanTable,
-} from '../../../lib/serve/dynamo/operations/item-listings.ts';
-import { getRecords, getShardIterator } from '../../../lib/serve/dynamo/operations/streams.ts';
-import { updateTable } from '../../../lib/serve/dynamo/operations/tables.ts';
-import { Catalog } from '../../../lib/serve/dynamo/tables/catalog.ts';
-import type { DynamoCluster } from '../../../lib/serve/dynamo/tables/dynamo-cluster.ts';
-import { keyOfItem, sortBytes } from '../../../lib/serve/dynamo/tables/key-schema.ts';
+} from '../../../lib/testing/serve/dynamo/operations/item-listings.ts';
+import {
+  getRecords,
+  getShardIterator,
+} from '../../../lib/testing/serve/dynamo/operations/streams.ts';
+import { updateTable } from '../../../lib/testing/serve/dynamo/operations/tables.ts';
+import { Catalog } from '../../../lib/testing/serve/dynamo/tables/catalog.ts';
+import type { DynamoCluster } from '../../../lib/testing/serve/dynamo/tables/dynamo-cluster.ts';
+import { keyOfItem, sortBytes } from '../../../lib/testing/serve/dynamo/tables/key-schema.ts';
 import {
   entryKeyOf,
   type SecondaryIndex,
-} from '../../../lib/serve/dynamo/tables/secondary-index.ts';
-import { changeItems, STRONGLY_CONSISTENT } from '../../../lib/serve/dynamo/tables/table-items.ts';
-import type { TableRecord, TableSettings } from '../../../lib/serve/dynamo/tables/table-record.ts';
-import type { Item } from '../../../lib/serve/dynamo/values/attribute-value.ts';
+} from '../../../lib/testing/serve/dynamo/tables/secondary-index.ts';
+import {
+  changeItems,
+  STRONGLY_CONSISTENT,
+} from '../../../lib/testing/serve/dynamo/tables/table-items.ts';
+import type {
+  TableRecord,
+  TableSettings,
+} from '../../../lib/testing/serve/dynamo/tables/table-record.ts';
+import type { Item } from '../../../lib/testing/serve/dynamo/values/attribute-value.ts';
 import { askUntil, WAIT_MS_MAX, within } from '../../helpers/runner/ask-until.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 

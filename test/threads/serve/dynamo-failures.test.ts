@@ -12,7 +12,7 @@ import {
 } from '@aws-sdk/client-dynamodb';
 import test, { type ExecutionContext } from 'ava';
 import { Cluster } from '../../../lib/index.ts';
-import { DynamoServer } from '../../../lib/serve/dynamo/server.ts';
+import { DynamoServer } from '../../../lib/testing/serve/dynamo/server.ts';
 import { askUntil, limitPages } from '../../helpers/runner/ask-until.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 

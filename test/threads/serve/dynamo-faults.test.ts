@@ -26,7 +26,7 @@ import {
 } from '@aws-sdk/lib-dynamodb';
 import test from 'ava';
 import { Cluster } from '../../../lib/index.ts';
-import { type FaultOptions, serve } from '../../../lib/serve/serve.ts';
+import { type FaultOptions, serve } from '../../../lib/testing/serve/serve.ts';
 import { askUntil, limitPages } from '../../helpers/runner/ask-until.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 

@@ -17,7 +17,7 @@ import {
 } from '@aws-sdk/lib-dynamodb';
 import test from 'ava';
 import { Cluster } from '../../../lib/index.ts';
-import { DynamoServer } from '../../../lib/serve/dynamo/server.ts';
+import { DynamoServer } from '../../../lib/testing/serve/dynamo/server.ts';
 import { askUntil, limitPages } from '../../helpers/runner/ask-until.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 

@@ -6,19 +6,19 @@
 
 import test from 'ava';
 import { RingletError } from '../../../lib/core/errors.ts';
-import { runPeriodically, sleepUnlessAborted } from '../../../lib/serve/background.ts';
-import { ChangeLog } from '../../../lib/serve/dynamo/changes/change-log.ts';
-import { sweepExpired } from '../../../lib/serve/dynamo/changes/expiry-sweep.ts';
-import { RecentChanges } from '../../../lib/serve/dynamo/changes/recent-changes.ts';
-import { Sequence } from '../../../lib/serve/dynamo/changes/sequence.ts';
-import { DynamoService } from '../../../lib/serve/dynamo/service.ts';
-import { TableNamespaces } from '../../../lib/serve/dynamo/table-namespaces.ts';
-import { Catalog } from '../../../lib/serve/dynamo/tables/catalog.ts';
-import type { DynamoCluster } from '../../../lib/serve/dynamo/tables/dynamo-cluster.ts';
-import { ItemCounts } from '../../../lib/serve/dynamo/tables/item-counts.ts';
-import { mapName } from '../../../lib/serve/dynamo/tables/table.ts';
-import { noFaults } from '../../../lib/serve/faults.ts';
-import { ADDRESS_HEADER } from '../../../lib/serve/sender.ts';
+import { runPeriodically, sleepUnlessAborted } from '../../../lib/testing/serve/background.ts';
+import { ChangeLog } from '../../../lib/testing/serve/dynamo/changes/change-log.ts';
+import { sweepExpired } from '../../../lib/testing/serve/dynamo/changes/expiry-sweep.ts';
+import { RecentChanges } from '../../../lib/testing/serve/dynamo/changes/recent-changes.ts';
+import { Sequence } from '../../../lib/testing/serve/dynamo/changes/sequence.ts';
+import { DynamoService } from '../../../lib/testing/serve/dynamo/service.ts';
+import { TableNamespaces } from '../../../lib/testing/serve/dynamo/table-namespaces.ts';
+import { Catalog } from '../../../lib/testing/serve/dynamo/tables/catalog.ts';
+import type { DynamoCluster } from '../../../lib/testing/serve/dynamo/tables/dynamo-cluster.ts';
+import { ItemCounts } from '../../../lib/testing/serve/dynamo/tables/item-counts.ts';
+import { mapName } from '../../../lib/testing/serve/dynamo/tables/table.ts';
+import { noFaults } from '../../../lib/testing/serve/faults.ts';
+import { ADDRESS_HEADER } from '../../../lib/testing/serve/sender.ts';
 import {
   atEachMoment,
   endOf,

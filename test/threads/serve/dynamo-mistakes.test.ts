@@ -2,9 +2,9 @@
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { Cluster } from '../../../lib/index.ts';
-import type { DynamoError } from '../../../lib/serve/dynamo/errors.ts';
-import { DynamoService } from '../../../lib/serve/dynamo/service.ts';
-import { noFaults } from '../../../lib/serve/faults.ts';
+import type { DynamoError } from '../../../lib/testing/serve/dynamo/errors.ts';
+import { DynamoService } from '../../../lib/testing/serve/dynamo/service.ts';
+import { noFaults } from '../../../lib/testing/serve/faults.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 
 const REQUEST_COUNT = 5000;

@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import { connect, type Server, type Socket } from 'node:net';
 import test from 'ava';
-import { DynamoServer } from '../../../lib/serve/dynamo/server.ts';
-import type { DynamoCluster } from '../../../lib/serve/dynamo/tables/dynamo-cluster.ts';
+import { DynamoServer } from '../../../lib/testing/serve/dynamo/server.ts';
+import type { DynamoCluster } from '../../../lib/testing/serve/dynamo/tables/dynamo-cluster.ts';
 import { server } from '../../helpers/serve/dynamo-server.ts';
 
 function headOf(operation: string, ...more: readonly string[]): string {

@@ -24,7 +24,7 @@ import {
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { type ServedCluster, serve } from '../../../lib/serve/serve.ts';
+import { type ServedCluster, serve } from '../../../lib/testing/serve/serve.ts';
 import { askUntil, WAIT_MS_MAX } from '../../helpers/runner/ask-until.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';

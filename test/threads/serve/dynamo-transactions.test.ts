@@ -29,7 +29,7 @@ import {
 } from '@aws-sdk/lib-dynamodb';
 import test from 'ava';
 import { Cluster } from '../../../lib/index.ts';
-import { serve } from '../../../lib/serve/serve.ts';
+import { serve } from '../../../lib/testing/serve/serve.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 

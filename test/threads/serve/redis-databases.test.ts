@@ -2,9 +2,9 @@
 import test from 'ava';
 import { Redis } from 'ioredis';
 import { bytes } from '../../../lib/index.ts';
-import { Keyspace } from '../../../lib/serve/redis/keyspace.ts';
-import { RedisServer } from '../../../lib/serve/redis/server.ts';
-import { encodeFields } from '../../../lib/serve/redis/stored-value.ts';
+import { Keyspace } from '../../../lib/testing/serve/redis/keyspace.ts';
+import { RedisServer } from '../../../lib/testing/serve/redis/server.ts';
+import { encodeFields } from '../../../lib/testing/serve/redis/stored-value.ts';
 import { limitPages } from '../../helpers/runner/ask-until.ts';
 import { exchange } from '../../helpers/serve/redis-fixture.ts';
 import { openServedCluster } from '../../helpers/serve/served-cluster.ts';

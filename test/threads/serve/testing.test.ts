@@ -9,12 +9,12 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { writeRunConfig } from '../../../lib/try/trial/run-config.ts';
+import { writeRunConfig } from '../../../lib/testing/try/trial/run-config.ts';
 
 /** Kills a process that hangs. The limit includes startup, which is slow on a busy machine. */
 const END_MS_MAX = 120_000;
 
-const entry = new URL('../../../lib/testing/testing.ts', import.meta.url).href;
+const entry = new URL('../../../lib/testing/setup/testing.ts', import.meta.url).href;
 
 test('ringlet/testing starts a server for node:test, and resets its data and faults between tests', async (t) => {
   const TMPDIR = fs.mkdtempSync(path.join(os.tmpdir(), 'testing-'));

@@ -1,7 +1,11 @@
 /** Tests which findings the entries of a `ringlet try` baseline accept. */
 import test from 'ava';
-import { entryOf, matchBaseline, parseBaseline } from '../../../lib/try/findings/baseline.ts';
-import type { Finding } from '../../../lib/try/findings/finding.ts';
+import {
+  entryOf,
+  matchBaseline,
+  parseBaseline,
+} from '../../../lib/testing/try/findings/baseline.ts';
+import type { Finding } from '../../../lib/testing/try/findings/finding.ts';
 
 function findingOf(severity: string, functionName: string | null = 'list'): Finding {
   const source = functionName === null ? null : { functionName, text: 'await db.scan(all);' };

@@ -1,10 +1,10 @@
 /** The search that decides which faults each run injects, and isolates those that fail tests. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import { CauseSearch, RUN_COUNT, type SearchedRun } from '../../../lib/try/cause-search.ts';
-import { recordedNamesOf } from '../../../lib/try/test-names.ts';
-import { keyOf, type Suspect, SuspectSet } from '../../../lib/try/trial/suspects.ts';
-import type { RecordedRequest } from '../../../lib/try/trial/trial.ts';
+import { CauseSearch, RUN_COUNT, type SearchedRun } from '../../../lib/testing/try/cause-search.ts';
+import { recordedNamesOf } from '../../../lib/testing/try/test-names.ts';
+import { keyOf, type Suspect, SuspectSet } from '../../../lib/testing/try/trial/suspects.ts';
+import type { RecordedRequest } from '../../../lib/testing/try/trial/trial.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const suspectAt = (line: number): Suspect => ({

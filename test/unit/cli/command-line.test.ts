@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { formatCommand, launchOf } from '../../../lib/try/command-line.ts';
+import { formatCommand, launchOf } from '../../../lib/testing/try/command-line.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 /** Creates a directory with the given programs, and an environment that has it in its PATH. */

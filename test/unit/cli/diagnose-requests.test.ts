@@ -3,9 +3,9 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import test from 'ava';
-import { diagnoseObservation } from '../../../lib/try/findings/diagnose-requests.ts';
-import { SourceCode } from '../../../lib/try/findings/source-code.ts';
-import type { Observation } from '../../../lib/try/trial/observations.ts';
+import { diagnoseObservation } from '../../../lib/testing/try/findings/diagnose-requests.ts';
+import { SourceCode } from '../../../lib/testing/try/findings/source-code.ts';
+import type { Observation } from '../../../lib/testing/try/trial/observations.ts';
 
 const page = 'const page = await db.scan(input);';
 const cases: readonly (readonly [severity: string | undefined, ...lines: string[]])[] = [

@@ -1,6 +1,6 @@
 /** Parsing the names and errors of failed tests from the output of common test runners. */
 import test from 'ava';
-import { failedTests, lastLines, reasonOf } from '../../../lib/try/failed-tests.ts';
+import { failedTests, lastLines, reasonOf } from '../../../lib/testing/try/failed-tests.ts';
 
 const outputs: Readonly<Record<string, [output: string, ...names: string[]]>> = {
   Vitest: [

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import test from 'ava';
-import { readSettings } from '../../../lib/try/project-settings.ts';
+import { readSettings } from '../../../lib/testing/try/project-settings.ts';
 
 const files: Readonly<Record<string, string>> = {
   'jest-dynamodb-config.js': "module.exports = { tables: [], port: 8124, options: ['-inMemory'] };",

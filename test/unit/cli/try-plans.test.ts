@@ -1,8 +1,8 @@
 /** The plans of `ringlet try`, and its summary of untested faults. */
 import test from 'ava';
-import { plansOf } from '../../../lib/try/plans.ts';
-import { linesOfInjected } from '../../../lib/try/reports/console.ts';
-import type { Run } from '../../../lib/try/run.ts';
+import { plansOf } from '../../../lib/testing/try/plans.ts';
+import { linesOfInjected } from '../../../lib/testing/try/reports/console.ts';
+import type { Run } from '../../../lib/testing/try/run.ts';
 
 test('ringlet try throttles at most 20% of requests, so that tests do not time out', (t) => {
   const shares = plansOf(null, 1, 100).map(({ faults }) => faults.throttled ?? 0);

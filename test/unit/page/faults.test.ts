@@ -6,8 +6,8 @@ import {
   createFaultCalls,
   type FaultInjectingServer,
 } from '../../../lib/page/faults/fault-calls.ts';
-import { FaultLog } from '../../../lib/serve/fault-log.ts';
-import type { FaultOptions } from '../../../lib/serve/fault-options.ts';
+import { FaultLog } from '../../../lib/testing/serve/fault-log.ts';
+import type { FaultOptions } from '../../../lib/testing/serve/fault-options.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
 
 class Server implements FaultInjectingServer {

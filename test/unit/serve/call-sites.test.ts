@@ -1,6 +1,6 @@
 /** Parsing call sites from the lines of Node.js stack traces. */
 import test from 'ava';
-import { callSiteIn } from '../../../lib/try/preload/call-sites.ts';
+import { callSiteIn } from '../../../lib/testing/try/preload/call-sites.ts';
 
 const lines: Readonly<Record<string, string | null>> = {
   '    at addToCart (/srv/shop/src/cart.ts:12:5)': '/srv/shop/src/cart.ts:12:5',

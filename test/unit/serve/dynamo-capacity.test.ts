@@ -7,17 +7,17 @@ import {
   collectionBytes,
   rangeOf,
   withItemCollections,
-} from '../../../lib/serve/dynamo/item-collections.ts';
+} from '../../../lib/testing/serve/dynamo/item-collections.ts';
 import {
   indexWriteUnits,
   readUnits,
   writeUnits,
-} from '../../../lib/serve/dynamo/operations/capacity.ts';
-import type { Catalog } from '../../../lib/serve/dynamo/tables/catalog.ts';
-import type { SecondaryIndex } from '../../../lib/serve/dynamo/tables/secondary-index.ts';
-import type { Item } from '../../../lib/serve/dynamo/values/attribute-value.ts';
-import { itemSize } from '../../../lib/serve/dynamo/values/item-size.ts';
-import { PageSize } from '../../../lib/serve/dynamo/values/page-size.ts';
+} from '../../../lib/testing/serve/dynamo/operations/capacity.ts';
+import type { Catalog } from '../../../lib/testing/serve/dynamo/tables/catalog.ts';
+import type { SecondaryIndex } from '../../../lib/testing/serve/dynamo/tables/secondary-index.ts';
+import type { Item } from '../../../lib/testing/serve/dynamo/values/attribute-value.ts';
+import { itemSize } from '../../../lib/testing/serve/dynamo/values/item-size.ts';
+import { PageSize } from '../../../lib/testing/serve/dynamo/values/page-size.ts';
 
 const KB = 1024;
 

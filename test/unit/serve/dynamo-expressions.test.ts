@@ -1,17 +1,17 @@
 /** Tests the evaluation of DynamoDB expressions, and the error messages for invalid ones. */
 import test from 'ava';
-import { applyUpdate } from '../../../lib/serve/dynamo/expressions/apply-update.ts';
-import { readCondition } from '../../../lib/serve/dynamo/expressions/condition.ts';
-import { matchesCondition } from '../../../lib/serve/dynamo/expressions/evaluate.ts';
-import { readProjection } from '../../../lib/serve/dynamo/expressions/expression-reader.ts';
+import { applyUpdate } from '../../../lib/testing/serve/dynamo/expressions/apply-update.ts';
+import { readCondition } from '../../../lib/testing/serve/dynamo/expressions/condition.ts';
+import { matchesCondition } from '../../../lib/testing/serve/dynamo/expressions/evaluate.ts';
+import { readProjection } from '../../../lib/testing/serve/dynamo/expressions/expression-reader.ts';
 import {
   readKeyParts,
   toKeyCondition,
-} from '../../../lib/serve/dynamo/expressions/key-condition.ts';
-import { project } from '../../../lib/serve/dynamo/expressions/paths.ts';
-import { Placeholders } from '../../../lib/serve/dynamo/expressions/placeholders.ts';
-import { readUpdate } from '../../../lib/serve/dynamo/expressions/update.ts';
-import type { Item } from '../../../lib/serve/dynamo/values/attribute-value.ts';
+} from '../../../lib/testing/serve/dynamo/expressions/key-condition.ts';
+import { project } from '../../../lib/testing/serve/dynamo/expressions/paths.ts';
+import { Placeholders } from '../../../lib/testing/serve/dynamo/expressions/placeholders.ts';
+import { readUpdate } from '../../../lib/testing/serve/dynamo/expressions/update.ts';
+import type { Item } from '../../../lib/testing/serve/dynamo/values/attribute-value.ts';
 
 const names = { '#n': 'name', '#s': 'size' };
 const values = {

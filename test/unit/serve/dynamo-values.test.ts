@@ -1,20 +1,20 @@
 /** Attribute values of DynamoDB: numbers, checks, sizes and the order of keys. */
 import test from 'ava';
-import { changeOf } from '../../../lib/serve/dynamo/changes/change-log.ts';
-import { DynamoError } from '../../../lib/serve/dynamo/errors.ts';
+import { changeOf } from '../../../lib/testing/serve/dynamo/changes/change-log.ts';
+import { DynamoError } from '../../../lib/testing/serve/dynamo/errors.ts';
 import {
   checkValueTypes,
   readAttributeValue,
   readItem,
-} from '../../../lib/serve/dynamo/values/attribute-value.ts';
-import { compareValues, equalValues } from '../../../lib/serve/dynamo/values/compare.ts';
+} from '../../../lib/testing/serve/dynamo/values/attribute-value.ts';
+import { compareValues, equalValues } from '../../../lib/testing/serve/dynamo/values/compare.ts';
 import {
   addDecimals,
   formatDecimal,
   parseDecimal,
-} from '../../../lib/serve/dynamo/values/decimal.ts';
-import { itemSize } from '../../../lib/serve/dynamo/values/item-size.ts';
-import { keyBytes } from '../../../lib/serve/dynamo/values/key-bytes.ts';
+} from '../../../lib/testing/serve/dynamo/values/decimal.ts';
+import { itemSize } from '../../../lib/testing/serve/dynamo/values/item-size.ts';
+import { keyBytes } from '../../../lib/testing/serve/dynamo/values/key-bytes.ts';
 
 const nines = '9'.repeat(38);
 

@@ -2,13 +2,13 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import { Items, Snapshot } from '../../../lib/serve/redis/items.ts';
-import { compile } from '../../../lib/serve/redis/lua/compile.ts';
-import { Operators } from '../../../lib/serve/redis/lua/operators.ts';
-import { LuaError, Table } from '../../../lib/serve/redis/lua/values.ts';
-import { PubSub } from '../../../lib/serve/redis/pub-sub.ts';
-import { ReplyError } from '../../../lib/serve/redis/reply.ts';
-import { Scripts } from '../../../lib/serve/redis/scripts.ts';
+import { Items, Snapshot } from '../../../lib/testing/serve/redis/items.ts';
+import { compile } from '../../../lib/testing/serve/redis/lua/compile.ts';
+import { Operators } from '../../../lib/testing/serve/redis/lua/operators.ts';
+import { LuaError, Table } from '../../../lib/testing/serve/redis/lua/values.ts';
+import { PubSub } from '../../../lib/testing/serve/redis/pub-sub.ts';
+import { ReplyError } from '../../../lib/testing/serve/redis/reply.ts';
+import { Scripts } from '../../../lib/testing/serve/redis/scripts.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const words = fc.constantFrom(

@@ -1,6 +1,9 @@
 /** Tests injected stale reads, which miss recent writes. */
 import test from 'ava';
-import { RecentChanges, ReplicationLag } from '../../../lib/serve/dynamo/changes/recent-changes.ts';
+import {
+  RecentChanges,
+  ReplicationLag,
+} from '../../../lib/testing/serve/dynamo/changes/recent-changes.ts';
 
 test('stale reads: an index still lags after a read of its table has caught up', (t) => {
   const changes = new RecentChanges(() => 60_000);

@@ -1,11 +1,14 @@
 /** Tests how Redis commands affect the expiry time of a key. */
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import type { ConnectionCommand, KeyCommand } from '../../../lib/serve/redis/commands/command.ts';
-import { findCommand } from '../../../lib/serve/redis/commands/command-table.ts';
-import { MissingItems, Snapshot } from '../../../lib/serve/redis/items.ts';
-import { PubSub } from '../../../lib/serve/redis/pub-sub.ts';
-import { type Reply, ReplyError, type ReplySet } from '../../../lib/serve/redis/reply.ts';
+import type {
+  ConnectionCommand,
+  KeyCommand,
+} from '../../../lib/testing/serve/redis/commands/command.ts';
+import { findCommand } from '../../../lib/testing/serve/redis/commands/command-table.ts';
+import { MissingItems, Snapshot } from '../../../lib/testing/serve/redis/items.ts';
+import { PubSub } from '../../../lib/testing/serve/redis/pub-sub.ts';
+import { type Reply, ReplyError, type ReplySet } from '../../../lib/testing/serve/redis/reply.ts';
 
 const END_MS = 5000;
 

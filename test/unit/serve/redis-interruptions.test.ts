@@ -1,15 +1,15 @@
 /** Tests Redis commands under outages, under races and at their limits. */
 import test from 'ava';
 import { bytes } from '../../../lib/index.ts';
-import type { KeyCommand } from '../../../lib/serve/redis/commands/command.ts';
-import { findCommand } from '../../../lib/serve/redis/commands/command-table.ts';
-import { otherMapOf } from '../../../lib/serve/redis/databases.ts';
-import { HashSweep } from '../../../lib/serve/redis/hash-sweep.ts';
-import type { Snapshot } from '../../../lib/serve/redis/items.ts';
-import { TooManyItems } from '../../../lib/serve/redis/keyspace.ts';
-import { Multi } from '../../../lib/serve/redis/multi.ts';
-import { sizeOfRequest } from '../../../lib/serve/redis/request-parser.ts';
-import { Cursors, type Page } from '../../../lib/serve/redis/scan-cursors.ts';
+import type { KeyCommand } from '../../../lib/testing/serve/redis/commands/command.ts';
+import { findCommand } from '../../../lib/testing/serve/redis/commands/command-table.ts';
+import { otherMapOf } from '../../../lib/testing/serve/redis/databases.ts';
+import { HashSweep } from '../../../lib/testing/serve/redis/hash-sweep.ts';
+import type { Snapshot } from '../../../lib/testing/serve/redis/items.ts';
+import { TooManyItems } from '../../../lib/testing/serve/redis/keyspace.ts';
+import { Multi } from '../../../lib/testing/serve/redis/multi.ts';
+import { sizeOfRequest } from '../../../lib/testing/serve/redis/request-parser.ts';
+import { Cursors, type Page } from '../../../lib/testing/serve/redis/scan-cursors.ts';
 import { atEachMoment, outage } from '../../helpers/cluster/interruptions.ts';
 import { openSimulatedRedis } from '../../helpers/serve/simulated-redis.ts';
 

@@ -1,7 +1,7 @@
 /** The endpoints and credentials that the clients of a test find in the environment. */
 import os from 'node:os';
 import test from 'ava';
-import { redirectClients } from '../../../lib/serve/test-environment.ts';
+import { redirectClients } from '../../../lib/testing/serve/test-environment.ts';
 
 const server = { url: 'http://127.0.0.1:1', redisUrl: 'redis://127.0.0.1:2' };
 const led = {

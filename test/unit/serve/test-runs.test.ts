@@ -1,6 +1,6 @@
 /** When the server of `ringlet/testing` is reset between tests. */
 import test from 'ava';
-import { TestRuns } from '../../../lib/testing/test-runs.ts';
+import { TestRuns } from '../../../lib/testing/setup/test-runs.ts';
 
 function record() {
   const calls: string[] = [];

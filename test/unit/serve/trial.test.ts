@@ -1,8 +1,8 @@
 /** Which requests get faults under `ringlet try`, and which writes a stale read may miss. */
 import test from 'ava';
-import type { Sender } from '../../../lib/serve/sender.ts';
-import { isInTest } from '../../../lib/try/trial/origins.ts';
-import { Trial, type TrialOptions } from '../../../lib/try/trial/trial.ts';
+import type { Sender } from '../../../lib/testing/serve/sender.ts';
+import { isInTest } from '../../../lib/testing/try/trial/origins.ts';
+import { Trial, type TrialOptions } from '../../../lib/testing/try/trial/trial.ts';
 
 const root = '/srv/tests/shop';
 const options: TrialOptions = {

@@ -5,7 +5,7 @@
  * Invariant: the panel polls the server only while it is visible.
  */
 import { messageOf } from '../../../core/errors.ts';
-import type { FaultName, FaultOptions, MetFault } from '../../../serve/fault-options.ts';
+import type { FaultName, FaultOptions, MetFault } from '../../../testing/serve/fault-options.ts';
 import { codeOfFaults, type FaultsUpdate } from '../../faults/fault-calls.ts';
 import type { NodeView, ViewSource } from '../../view.ts';
 import { createButton, html, setText } from '../dom.ts';
