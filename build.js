@@ -320,9 +320,9 @@ async function buildPreload() {
   });
 }
 
-/** Bundles each script of the web UI, next to its HTML and CSS. See `lib/page/files.ts`. */
+/** Bundles each script of the web UI, next to its HTML and CSS. See `lib/local-cluster/web-ui/files.ts`. */
 async function buildPage() {
-  const folder = 'lib/page/browser';
+  const folder = 'lib/local-cluster/web-ui/browser';
   const { build } = await import('esbuild');
   await build({
     entryPoints: {

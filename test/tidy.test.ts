@@ -97,7 +97,7 @@ const fileRules: readonly FileRule[] = [
     check: checkGuests,
     bad: [
       ['lib/testing/serve/dynamo/service.ts', "import { findItem } from '../../api/map/item.ts';"],
-      ['lib/page/server.ts', "import type { World } from '../sim/world/world.ts';"],
+      ['lib/local-cluster/web-ui/server.ts', "import type { World } from '../sim/world/world.ts';"],
       ['lib/cli/inspect.ts', "import { quote } from '../../workers/store/store-file.ts';"],
       ['lib/adapters/keyv.ts', "export { Bucket } from '../api/bucket/bucket.ts';"],
     ],

@@ -4,11 +4,11 @@
  * Invariant: this process never runs the nodes, even if the host process exits.
  */
 import { quote, RingletError } from '../core/errors.ts';
-import { replTargetOf } from '../repl/cluster-target.ts';
-import type { CollectionRef } from '../repl/command.ts';
-import { parseCommand } from '../repl/repl.ts';
-import { runLiveCommand, runSession } from '../repl/session.ts';
-import { lineOfArguments } from '../repl/shell-arguments.ts';
+import { replTargetOf } from '../local-cluster/repl/cluster-target.ts';
+import type { CollectionRef } from '../local-cluster/repl/command.ts';
+import { parseCommand } from '../local-cluster/repl/repl.ts';
+import { runLiveCommand, runSession } from '../local-cluster/repl/session.ts';
+import { lineOfArguments } from '../local-cluster/repl/shell-arguments.ts';
 import { type ExitStatus, InputError } from '../terminal/exit.ts';
 import type { Output } from '../terminal/output.ts';
 import { connectToHost } from '../terminal/running-host.ts';

@@ -6,8 +6,8 @@ import { once } from 'node:events';
 import fs from 'node:fs';
 import path from 'node:path';
 import { quote } from '../core/errors.ts';
-import { staticFiles } from '../page/files.ts';
-import { LocalHttpServer } from '../page/local-http-server.ts';
+import { staticFiles } from '../local-cluster/web-ui/files.ts';
+import { LocalHttpServer } from '../local-cluster/web-ui/local-http-server.ts';
 import { ExitStatus, InputError, inputErrorOf } from '../terminal/exit.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 

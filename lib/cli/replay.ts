@@ -4,9 +4,14 @@
  * and each invoice line is one update.
  */
 
-import { cartCodec, mergeCarts } from '../demo/carts/cart.ts';
-import { type CartCheck, CartReplay } from '../demo/carts/cart-replay.ts';
-import { type InvoiceSurvey, readInvoices, surveyInvoices } from '../demo/carts/invoices.ts';
+import type { Cluster, ClusterConfig, ClusterOptions } from '../index.ts';
+import { cartCodec, mergeCarts } from '../local-cluster/demo/carts/cart.ts';
+import { type CartCheck, CartReplay } from '../local-cluster/demo/carts/cart-replay.ts';
+import {
+  type InvoiceSurvey,
+  readInvoices,
+  surveyInvoices,
+} from '../local-cluster/demo/carts/invoices.ts';
 import {
   CHAOS_ANTI_ENTROPY_MS,
   Chaos,
@@ -14,9 +19,8 @@ import {
   checkChaos,
   checkNoOtherData,
   REPAIR_MS_MAX,
-} from '../demo/chaos/chaos.ts';
-import { FaultInjector } from '../demo/chaos/fault-injector.ts';
-import type { Cluster, ClusterConfig, ClusterOptions } from '../index.ts';
+} from '../local-cluster/demo/chaos/chaos.ts';
+import { FaultInjector } from '../local-cluster/demo/chaos/fault-injector.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
 import {
   type ClusterArguments,

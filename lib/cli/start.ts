@@ -6,9 +6,9 @@ import { fstatSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { listingQuorum } from '../core/config/replication.ts';
 import { messageOf } from '../core/errors.ts';
-import { replTargetOf } from '../repl/cluster-target.ts';
-import type { CollectionRef } from '../repl/command.ts';
-import { runSession } from '../repl/session.ts';
+import { replTargetOf } from '../local-cluster/repl/cluster-target.ts';
+import type { CollectionRef } from '../local-cluster/repl/command.ts';
+import { runSession } from '../local-cluster/repl/session.ts';
 import type { ExitStatus } from '../terminal/exit.ts';
 import { remarkOnLastRun } from '../terminal/last-run.ts';
 import { type ClusterArguments, clusterLine, clusterOptionsOf } from '../terminal/options.ts';
@@ -31,7 +31,7 @@ const SHOWN_COUNT_MAX = 10;
 
 export async function start(given: StartArguments, terminal: Terminal): Promise<ExitStatus> {
   if (given.background === true) {
-    const { startInBackground } = await import('../background/launch.ts');
+    const { startInBackground } = await import('../local-cluster/daemon/launch.ts');
     const main = fileURLToPath(new URL('./main.ts', import.meta.url));
     return startInBackground(main, given, terminal);
   }

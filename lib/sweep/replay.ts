@@ -7,7 +7,7 @@
  */
 
 import { setImmediate } from 'node:timers/promises';
-import { storyLink } from '../page/story-link.ts';
+import { storyLink } from '../local-cluster/web-ui/story-link.ts';
 import {
   createTraceFilter,
   joinObservers,

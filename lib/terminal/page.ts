@@ -3,7 +3,7 @@
  * localhost.
  */
 import type { Cluster } from '../index.ts';
-import type { PageServer } from '../page/server.ts';
+import type { PageServer } from '../local-cluster/web-ui/server.ts';
 import type { ServedCluster } from '../testing/serve/serve.ts';
 import { InputError } from './exit.ts';
 import type { Output } from './output.ts';
@@ -21,7 +21,7 @@ export async function openPage(
   server: ServedCluster | null = null,
 ): Promise<PageServer | null> {
   if (port === undefined) return null;
-  const { PageServer } = await import('../page/server.ts');
+  const { PageServer } = await import('../local-cluster/web-ui/server.ts');
   try {
     const page = await PageServer.open(cluster, { port: port === true ? 0 : port, server });
     output.remark(`The web UI is at ${page.url}`);

@@ -7,7 +7,7 @@ import { checkTimes, readTimeline } from '../../lib/bench/timeline/events.ts';
 import type { TimelineResults } from '../../lib/bench/timeline/results.ts';
 import { checkEvents } from '../../lib/bench/timeline/validation.ts';
 import { Cluster } from '../../lib/index.ts';
-import { replTargetOf } from '../../lib/repl/cluster-target.ts';
+import { replTargetOf } from '../../lib/local-cluster/repl/cluster-target.ts';
 import { runCommand } from '../helpers/command/command.ts';
 import { temporaryFolder } from '../helpers/store/store-fixture.ts';
 

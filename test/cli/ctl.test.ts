@@ -4,7 +4,7 @@ import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { JobQueue } from '../../lib/adapters/jobs.ts';
 import { Cluster, string } from '../../lib/index.ts';
-import { parseCommand } from '../../lib/repl/repl.ts';
+import { parseCommand } from '../../lib/local-cluster/repl/repl.ts';
 import { hostOf } from '../../workers/internal.ts';
 import { runBriefly, runCommand } from '../helpers/command/command.ts';
 import { askUntil } from '../helpers/runner/ask-until.ts';

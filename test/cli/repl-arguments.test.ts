@@ -1,8 +1,8 @@
 /** All REPL commands read their arguments in the same way, and reject those that they do not use. */
 import path from 'node:path';
 import { JobQueue } from '../../lib/adapters/jobs.ts';
-import { parseCommand } from '../../lib/repl/repl.ts';
-import { lineOfArguments } from '../../lib/repl/shell-arguments.ts';
+import { parseCommand } from '../../lib/local-cluster/repl/repl.ts';
+import { lineOfArguments } from '../../lib/local-cluster/repl/shell-arguments.ts';
 import { runBriefly } from '../helpers/command/command.ts';
 import { openReplCluster } from '../helpers/command/repl-cluster.ts';
 import test from '../helpers/runner/serial.ts';

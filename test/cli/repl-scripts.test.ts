@@ -1,7 +1,7 @@
 /** The REPL commands for scripts: `sleep`, `converge` and the assertions. */
 import test from 'ava';
 import { string } from '../../lib/index.ts';
-import { createRepl } from '../../lib/repl/repl.ts';
+import { createRepl } from '../../lib/local-cluster/repl/repl.ts';
 import { runCommand } from '../helpers/command/command.ts';
 import { openReplCluster } from '../helpers/command/repl-cluster.ts';
 import { createTarget, openRepl } from '../helpers/command/repl-target.ts';

@@ -1,7 +1,7 @@
 /** Real clusters whose buckets use local quorums by default. */
 import test from 'ava';
 import { Cluster } from '../../lib/index.ts';
-import { replTargetOf } from '../../lib/repl/cluster-target.ts';
+import { replTargetOf } from '../../lib/local-cluster/repl/cluster-target.ts';
 import { temporaryFolder } from '../helpers/store/store-fixture.ts';
 
 test("a membership change is rejected if a zone could no longer meet the cluster's local quorums", async (t) => {

@@ -1,6 +1,6 @@
 /**
  * The style sheet of the benchmark report, for screen and print. It uses the colors and fonts of
- * the web UI (`lib/page/browser/style.css`).
+ * the web UI (`lib/local-cluster/web-ui/browser/style.css`).
  */
 import { lineChartStyle } from '../../charts/line-chart.ts';
 

@@ -7,9 +7,9 @@ import {
   smallestZone,
   type PlacedNode as WeightedNode,
 } from '../../core/config/zones.ts';
-import { type PlacedNode, splitNames, Topology } from '../../repl/node-selection.ts';
-import { type ParsedCommand, parseDiskDelay } from '../../repl/parse.ts';
-import { parseJoinOptions, parseRack } from '../../repl/plan-commands.ts';
+import { type PlacedNode, splitNames, Topology } from '../../local-cluster/repl/node-selection.ts';
+import { type ParsedCommand, parseDiskDelay } from '../../local-cluster/repl/parse.ts';
+import { parseJoinOptions, parseRack } from '../../local-cluster/repl/plan-commands.ts';
 
 export class ClusterState {
   /** The nodes that later commands may name. A node that is leaving still counts. */

@@ -2,8 +2,8 @@
 import { shorten } from '../../core/base/check.ts';
 import { suggestion } from '../../core/base/suggestion.ts';
 import { messageOf, quote } from '../../core/errors.ts';
-import { type ParsedCommand, withoutComment } from '../../repl/parse.ts';
-import { parseCommand } from '../../repl/repl.ts';
+import { type ParsedCommand, withoutComment } from '../../local-cluster/repl/parse.ts';
+import { parseCommand } from '../../local-cluster/repl/repl.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { formatCount } from '../../terminal/output.ts';
 import { readText, type TextFormat } from '../../text/text-input.ts';

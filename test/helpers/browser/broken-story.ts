@@ -5,7 +5,7 @@
 import fs from 'node:fs/promises';
 import path from 'node:path';
 import { build } from 'esbuild';
-import { type PageFiles, staticFiles } from '../../../lib/page/files.ts';
+import { type PageFiles, staticFiles } from '../../../lib/local-cluster/web-ui/files.ts';
 import type { Plan } from '../../../lib/sim/plan/plan.ts';
 import { applyChanges } from '../../mutants/loader.ts';
 
@@ -39,7 +39,7 @@ export const failingFields: Partial<Plan> = {
 
 export async function brokenStoryFiles(): Promise<PageFiles> {
   const built = await build({
-    entryPoints: [path.join(root, 'lib/page/browser/simulator/main.ts')],
+    entryPoints: [path.join(root, 'lib/local-cluster/web-ui/browser/simulator/main.ts')],
     define: { RINGLET_VERSION: '"broken"' },
     bundle: true,
     format: 'iife',

@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs';
 import { Cluster, string } from '../../../lib/index.ts';
-import { openPage } from '../../../lib/page/entry.ts';
+import { openPage } from '../../../lib/local-cluster/web-ui/entry.ts';
 import { findBrowser, TestBrowser } from './browser.ts';
 
 const options = {

@@ -7,7 +7,7 @@ import { Command } from 'commander';
 import { readArguments } from '../../../bench/harness/command.ts';
 import { median } from '../../../bench/harness/measurement.ts';
 import { Cluster, string } from '../../../lib/index.ts';
-import { openPage } from '../../../lib/page/entry.ts';
+import { openPage } from '../../../lib/local-cluster/web-ui/entry.ts';
 import { integer } from '../../../lib/terminal/options.ts';
 import { findBrowser, TestBrowser } from './browser.ts';
 

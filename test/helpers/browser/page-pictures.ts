@@ -6,8 +6,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { Cluster, string } from '../../../lib/index.ts';
-import { LocalHttpServer } from '../../../lib/page/local-http-server.ts';
-import { PageServer } from '../../../lib/page/server.ts';
+import { LocalHttpServer } from '../../../lib/local-cluster/web-ui/local-http-server.ts';
+import { PageServer } from '../../../lib/local-cluster/web-ui/server.ts';
 import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
 import { storyAddress } from '../../../lib/sim/plan/plan-changes.ts';
 import { brokenStoryFiles, failingFields } from './broken-story.ts';

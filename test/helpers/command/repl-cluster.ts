@@ -2,9 +2,9 @@
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
-import { replTargetOf } from '../../../lib/repl/cluster-target.ts';
-import type { CollectionRef } from '../../../lib/repl/command.ts';
-import { createRepl } from '../../../lib/repl/repl.ts';
+import { replTargetOf } from '../../../lib/local-cluster/repl/cluster-target.ts';
+import type { CollectionRef } from '../../../lib/local-cluster/repl/command.ts';
+import { createRepl } from '../../../lib/local-cluster/repl/repl.ts';
 import { quickFolder } from '../store/quick-folder.ts';
 
 export async function openReplCluster(

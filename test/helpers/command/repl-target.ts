@@ -7,8 +7,8 @@ import type { RingTransition } from '../../../lib/api/cluster/ring/ring-transiti
 import { Trace } from '../../../lib/api/cluster/trace.ts';
 import { defaultReplication } from '../../../lib/core/config/replication.ts';
 import type { QueueSource } from '../../../lib/jobs/find-queues.ts';
-import type { ReplTarget, Screen } from '../../../lib/repl/command.ts';
-import { createRepl } from '../../../lib/repl/repl.ts';
+import type { ReplTarget, Screen } from '../../../lib/local-cluster/repl/command.ts';
+import { createRepl } from '../../../lib/local-cluster/repl/repl.ts';
 import { SiblingStore } from '../cluster/sibling-store.ts';
 import { planFor } from '../protocol/ring-plan-fixture.ts';
 import { faultTarget } from './fault-target.ts';

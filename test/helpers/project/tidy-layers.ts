@@ -92,7 +92,7 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
       'lib/adapters/',
       'The entry points for sessions, Keyv, abstract-level, OpenTelemetry, jobs and the structured codec',
     ],
-    ['lib/page/', 'The web UI: its server, and the front end in `browser/`'],
+    ['lib/local-cluster/web-ui/', 'The web UI: its server, and the front end in `browser/`'],
   ],
   [
     ['examples/', 'Example applications'],
@@ -110,16 +110,19 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
     ],
   ],
   [
-    ['lib/background/', 'The background process of `ringlet start --background`'],
+    ['lib/local-cluster/daemon/', 'The background process of `ringlet start --background`'],
     ['lib/backup/', 'The main loop and the restore points of `ringlet backup --follow`'],
-    ['lib/repl/', 'The REPL'],
+    ['lib/local-cluster/repl/', 'The REPL'],
     ['lib/sweep/', 'The seed sweeps and replays of `ringlet sim`'],
-    ['lib/page/browser/', 'The front end of the web UI'],
+    ['lib/local-cluster/web-ui/browser/', 'The front end of the web UI'],
   ],
   [['lib/bench/', 'The benchmark engine: workloads, targets, runs and reports']],
   [
     ['lib/paper/', "The paper's experiments"],
-    ['lib/demo/', 'The workloads and faults of `ringlet tour` and `ringlet replay carts`'],
+    [
+      'lib/local-cluster/demo/',
+      'The workloads and faults of `ringlet tour` and `ringlet replay carts`',
+    ],
     ['lib/move/command/', 'The sources, targets and report of `ringlet move`'],
     ['lib/testing/table-import/', 'The import of DynamoDB exports'],
   ],
@@ -214,7 +217,7 @@ const refusals: readonly Refusal[] = [
     rule: 'no `workers/`: the simulator runs in browsers',
   },
   {
-    paths: ['lib/page/browser/'],
+    paths: ['lib/local-cluster/web-ui/browser/'],
     imports: ['workers/', 'lib/index.ts'],
     names: [],
     rule: 'no `workers/`: the page runs in browsers, with a simulated cluster too',
@@ -233,19 +236,19 @@ const guests = [
   'lib/jobs/',
   'lib/testing/serve/',
   'lib/move/',
-  'lib/page/',
+  'lib/local-cluster/web-ui/',
   'lib/terminal/',
   'lib/testing/try/',
   'lib/testing/setup/',
   'lib/charts/',
   'lib/text/',
-  'lib/repl/',
+  'lib/local-cluster/repl/',
   'lib/bench/',
-  'lib/background/',
+  'lib/local-cluster/daemon/',
   'lib/backup/',
   'lib/sweep/',
   'lib/paper/',
-  'lib/demo/',
+  'lib/local-cluster/demo/',
   'lib/testing/table-import/',
   'lib/cli/',
 ];
@@ -314,7 +317,7 @@ export function isWithin(file: string, path: string): boolean {
  * Directories that get a single row in the table. Their sublayers have self-explanatory names and
  * are omitted.
  */
-const unlisted = ['lib/move/', 'lib/page/', 'lib/sim/'];
+const unlisted = ['lib/move/', 'lib/local-cluster/web-ui/', 'lib/sim/'];
 
 /** The row of `lib/core/errors.ts` also stands for these files. */
 const unlistedFiles = ['lib/core/error-codes.ts', 'lib/core/error-serialization.ts'];

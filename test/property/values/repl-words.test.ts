@@ -1,6 +1,6 @@
 /** The REPL's parser round-trips quoted keys, and rejects malformed lines only with input errors. */
 import { fc, testProp } from '@fast-check/ava';
-import { parseCommand } from '../../../lib/repl/repl.ts';
+import { parseCommand } from '../../../lib/local-cluster/repl/repl.ts';
 import { InputError } from '../../../lib/terminal/exit.ts';
 import '../../helpers/runner/same-cases.ts';
 

@@ -2,8 +2,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { Cluster } from '../../../lib/index.ts';
-import { replTargetOf } from '../../../lib/repl/cluster-target.ts';
-import { createRepl } from '../../../lib/repl/repl.ts';
+import { replTargetOf } from '../../../lib/local-cluster/repl/cluster-target.ts';
+import { createRepl } from '../../../lib/local-cluster/repl/repl.ts';
 import test from '../../helpers/runner/serial.ts';
 import { SharedProcess } from '../../helpers/shared/shared-process.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';

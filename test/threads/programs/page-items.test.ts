@@ -12,10 +12,13 @@ import { GetCommand, PutCommand, QueryCommand } from '@aws-sdk/lib-dynamodb';
 import test from 'ava';
 import { Redis } from 'ioredis';
 import { bytes, Cluster, json, string } from '../../../lib/index.ts';
-import { createCalls } from '../../../lib/page/calls.ts';
-import { codeOfChange, type ItemChange } from '../../../lib/page/items/change-code.ts';
-import type { StoreName, ValueText } from '../../../lib/page/items/item-view.ts';
-import { openServedStores } from '../../../lib/page/items/served-stores.ts';
+import { createCalls } from '../../../lib/local-cluster/web-ui/calls.ts';
+import {
+  codeOfChange,
+  type ItemChange,
+} from '../../../lib/local-cluster/web-ui/items/change-code.ts';
+import type { StoreName, ValueText } from '../../../lib/local-cluster/web-ui/items/item-view.ts';
+import { openServedStores } from '../../../lib/local-cluster/web-ui/items/served-stores.ts';
 import { serve } from '../../../lib/testing/serve/serve.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';

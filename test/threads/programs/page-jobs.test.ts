@@ -1,7 +1,7 @@
 /** The Jobs panel of the web UI in a real browser: inspecting a queue and changing its jobs. */
 import test from 'ava';
 import { Cluster } from '../../../lib/index.ts';
-import { PageServer } from '../../../lib/page/server.ts';
+import { PageServer } from '../../../lib/local-cluster/web-ui/server.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
 import { openAllStates, PROBLEM } from '../../helpers/jobs/all-states.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';

@@ -1,7 +1,7 @@
 /** Tests the Keys panel of the web UI in a real browser. */
 import test from 'ava';
 import { Cluster, json } from '../../../lib/index.ts';
-import { PageServer } from '../../../lib/page/server.ts';
+import { PageServer } from '../../../lib/local-cluster/web-ui/server.ts';
 import { DynamoService } from '../../../lib/testing/serve/dynamo/service.ts';
 import { noFaults } from '../../../lib/testing/serve/faults.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';

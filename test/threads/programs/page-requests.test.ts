@@ -1,7 +1,7 @@
 /** Tests the Requests panel of the web UI in a real browser: siblings, their resolution, and hinted handoff. */
 import test from 'ava';
 import { Cluster } from '../../../lib/index.ts';
-import { PageServer } from '../../../lib/page/server.ts';
+import { PageServer } from '../../../lib/local-cluster/web-ui/server.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';

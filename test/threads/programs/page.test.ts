@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import test from 'ava';
 import { Cluster, string } from '../../../lib/index.ts';
-import { openPage } from '../../../lib/page/entry.ts';
+import { openPage } from '../../../lib/local-cluster/web-ui/entry.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 

@@ -3,9 +3,9 @@ import test, { type ExecutionContext } from 'ava';
 import { structured } from '../../../lib/adapters/structured.ts';
 import { indexesOf } from '../../../lib/api/map/internal.ts';
 import { bytes, Cluster, json } from '../../../lib/index.ts';
+import { mapEntries } from '../../../lib/local-cluster/repl/map-entries.ts';
+import { summarize } from '../../../lib/local-cluster/web-ui/items/value-text.ts';
 import { copyIndexes } from '../../../lib/move/copy-indexes.ts';
-import { summarize } from '../../../lib/page/items/value-text.ts';
-import { mapEntries } from '../../../lib/repl/map-entries.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 
 async function open(t: ExecutionContext): Promise<Cluster> {

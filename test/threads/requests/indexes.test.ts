@@ -1,7 +1,7 @@
 /** Tests map indexes after a restart, from other threads, and after writes of raw bytes. */
 import { structured } from '../../../lib/adapters/structured.ts';
 import { bytes, Cluster, type ClusterMap, connect } from '../../../lib/index.ts';
-import { mapEntries } from '../../../lib/repl/map-entries.ts';
+import { mapEntries } from '../../../lib/local-cluster/repl/map-entries.ts';
 import test from '../../helpers/runner/serial.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 

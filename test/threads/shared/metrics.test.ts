@@ -1,7 +1,7 @@
 /** The request metrics count map requests and their failures, however the cluster was opened. */
 import path from 'node:path';
 import { Cluster, connect } from '../../../lib/index.ts';
-import { ratesBetween, requestTotals } from '../../../lib/page/request-window.ts';
+import { ratesBetween, requestTotals } from '../../../lib/local-cluster/web-ui/request-window.ts';
 import test from '../../helpers/runner/serial.ts';
 import { SharedProcess, sharedOptions } from '../../helpers/shared/shared-process.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';

@@ -10,8 +10,8 @@ import {
   idOf,
   linesOf,
   mergeCarts,
-} from '../../../lib/demo/carts/cart.ts';
-import { CartReplay } from '../../../lib/demo/carts/cart-replay.ts';
+} from '../../../lib/local-cluster/demo/carts/cart.ts';
+import { CartReplay } from '../../../lib/local-cluster/demo/carts/cart-replay.ts';
 import { SiblingStore } from '../../helpers/cluster/sibling-store.ts';
 import '../../helpers/runner/same-cases.ts';
 

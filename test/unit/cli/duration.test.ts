@@ -2,7 +2,7 @@
 import test from 'ava';
 import { parseSlo } from '../../../lib/bench/slo/objective.ts';
 import { readTimeline } from '../../../lib/bench/timeline/events.ts';
-import { parseSettings } from '../../../lib/repl/settings.ts';
+import { parseSettings } from '../../../lib/local-cluster/repl/settings.ts';
 import { durationMs, durationSeconds, parseDurationMs } from '../../../lib/terminal/duration.ts';
 
 test('command-line options, SLOs, timelines and the REPL parse durations identically', async (t) => {

@@ -2,8 +2,8 @@
 import test from 'ava';
 import type { JoinOptions, RingPlan } from '../../../lib/api/cluster/ring/ring-plan.ts';
 import type { RingTransition } from '../../../lib/api/cluster/ring/ring-transition.ts';
-import type { Screen } from '../../../lib/repl/command.ts';
-import { createRepl } from '../../../lib/repl/repl.ts';
+import type { Screen } from '../../../lib/local-cluster/repl/command.ts';
+import { createRepl } from '../../../lib/local-cluster/repl/repl.ts';
 import { createTarget, openRepl, plansOn } from '../../helpers/command/repl-target.ts';
 
 const NOTHING_CHANGED = 'No ring change is in progress, and this session has not started one.';

@@ -7,9 +7,9 @@ import { openItems } from '../../../lib/api/map/open-items.ts';
 import type { Codec } from '../../../lib/core/base/codec.ts';
 import { bytes, string } from '../../../lib/core/base/codecs.ts';
 import { json } from '../../../lib/core/base/json.ts';
-import type { Screen } from '../../../lib/repl/command.ts';
-import { mapEntries } from '../../../lib/repl/map-entries.ts';
-import { createRepl } from '../../../lib/repl/repl.ts';
+import type { Screen } from '../../../lib/local-cluster/repl/command.ts';
+import { mapEntries } from '../../../lib/local-cluster/repl/map-entries.ts';
+import { createRepl } from '../../../lib/local-cluster/repl/repl.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 import { createTarget, openEntries, openRepl } from '../../helpers/command/repl-target.ts';
 

@@ -1,7 +1,7 @@
 /** Tests the plans, totals, sweeps and replays of `ringlet sim`, using fake simulation runs. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import { storyLink } from '../../../lib/page/story-link.ts';
+import { storyLink } from '../../../lib/local-cluster/web-ui/story-link.ts';
 import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
 import { faultKinds, type Plan } from '../../../lib/sim/plan/plan.ts';
 import {

@@ -1,6 +1,11 @@
 /** `ringlet tour`, on a store in memory. */
 import test from 'ava';
-import { type Basket, basketCodec, mergeBaskets, Shoppers } from '../../../lib/demo/shoppers.ts';
+import {
+  type Basket,
+  basketCodec,
+  mergeBaskets,
+  Shoppers,
+} from '../../../lib/local-cluster/demo/shoppers.ts';
 import { SiblingStore } from '../../helpers/cluster/sibling-store.ts';
 
 const never = new AbortController().signal;

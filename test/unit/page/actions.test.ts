@@ -6,7 +6,7 @@ import {
   codeOf,
   isAction,
   runAction,
-} from '../../../lib/page/actions.ts';
+} from '../../../lib/local-cluster/web-ui/actions.ts';
 
 /** Records each call with its arguments. */
 function recordCalls(log: string[]): ActionTarget {

@@ -2,7 +2,10 @@
 import test from 'ava';
 import { bytes, string } from '../../../lib/core/base/codecs.ts';
 import { json } from '../../../lib/core/base/json.ts';
-import { codeOfChange, type ItemChange } from '../../../lib/page/items/change-code.ts';
+import {
+  codeOfChange,
+  type ItemChange,
+} from '../../../lib/local-cluster/web-ui/items/change-code.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 
 const texts = ["it's", 'a "b"', '\\', "\\'", '`', 'two\nlines', "'); throw 1; ('", '</script>'];

@@ -1,7 +1,7 @@
 /** The caption that says where the web UI's client is and what it reaches. */
 import test from 'ava';
-import { describeClient } from '../../../lib/page/client-text.ts';
-import { listZones, locateClient } from '../../../lib/page/topology.ts';
+import { describeClient } from '../../../lib/local-cluster/web-ui/client-text.ts';
+import { listZones, locateClient } from '../../../lib/local-cluster/web-ui/topology.ts';
 
 const members = [...'abcd'].map((id, index) => ({ id, rack: `zone-${1 + (index % 2)}` }));
 

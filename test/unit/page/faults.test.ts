@@ -5,7 +5,7 @@ import {
   codeOfFaults,
   createFaultCalls,
   type FaultInjectingServer,
-} from '../../../lib/page/faults/fault-calls.ts';
+} from '../../../lib/local-cluster/web-ui/faults/fault-calls.ts';
 import { FaultLog } from '../../../lib/testing/serve/fault-log.ts';
 import type { FaultOptions } from '../../../lib/testing/serve/fault-options.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';

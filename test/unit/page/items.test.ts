@@ -2,9 +2,9 @@
 
 import test from 'ava';
 import { json } from '../../../lib/core/base/json.ts';
-import { createItemCalls } from '../../../lib/page/items/item-calls.ts';
-import type { StoreName } from '../../../lib/page/items/item-view.ts';
-import { REQUESTS_BUCKET } from '../../../lib/page/own-buckets.ts';
+import { createItemCalls } from '../../../lib/local-cluster/web-ui/items/item-calls.ts';
+import type { StoreName } from '../../../lib/local-cluster/web-ui/items/item-view.ts';
+import { REQUESTS_BUCKET } from '../../../lib/local-cluster/web-ui/own-buckets.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
 

@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { NamedPeerStats } from '../../../actors/node.ts';
 import type { LinkStats } from '../../../lib/api/cluster/cluster-network.ts';
-import { LinkWatch } from '../../../lib/page/link-watch.ts';
+import { LinkWatch } from '../../../lib/local-cluster/web-ui/link-watch.ts';
 
 const ids = ['a', 'b', 'c'];
 

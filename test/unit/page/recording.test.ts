@@ -3,15 +3,15 @@
  */
 import test from 'ava';
 import type { NetworkCommandOptions } from '../../../lib/core/network/rules.ts';
-import { readLinkFaults } from '../../../lib/page/browser/story/link-faults.ts';
-import { recordSeed } from '../../../lib/page/browser/story/recording.ts';
+import { readLinkFaults } from '../../../lib/local-cluster/web-ui/browser/story/link-faults.ts';
+import { recordSeed } from '../../../lib/local-cluster/web-ui/browser/story/recording.ts';
 import {
   type KeyLocation,
   RunState,
   readNode,
   readOwners,
   readReplica,
-} from '../../../lib/page/browser/story/run-state.ts';
+} from '../../../lib/local-cluster/web-ui/browser/story/run-state.ts';
 import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
 import { runSeed, watchSeed } from '../../../lib/sim/swarm/run-seed.ts';
 import { World } from '../../../lib/sim/world/world.ts';

@@ -1,8 +1,8 @@
 /** Rates and percentiles of the requests between two moments. */
 import test from 'ava';
 import type { MetricFamily } from '../../../lib/index.ts';
-import { SimulatedLoad } from '../../../lib/page/browser/simulator/simulated-load.ts';
-import { ratesBetween, requestTotals } from '../../../lib/page/request-window.ts';
+import { SimulatedLoad } from '../../../lib/local-cluster/web-ui/browser/simulator/simulated-load.ts';
+import { ratesBetween, requestTotals } from '../../../lib/local-cluster/web-ui/request-window.ts';
 import { SimulatedCluster } from '../../../lib/simulator.ts';
 
 /** @param counts For the bounds 1 ms, 10 ms and all, the gets that took no longer. There is one put of 5 ms. */

@@ -9,8 +9,8 @@ import {
   type ClientRequest,
   codeOfRequest,
   createRequestCalls,
-} from '../../../lib/page/requests/request-calls.ts';
-import { createSequence } from '../../../lib/page/requests/sequence.ts';
+} from '../../../lib/local-cluster/web-ui/requests/request-calls.ts';
+import { createSequence } from '../../../lib/local-cluster/web-ui/requests/sequence.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 
 const cluster = SimulatedCluster.open({ seed: 5, nodes: 5, links: { latencyMs: 2 } });

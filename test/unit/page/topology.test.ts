@@ -1,8 +1,8 @@
 /** How the web UI finds the sides of a network partition, and lays out zones and sides. */
 import test from 'ava';
-import { layOutNodes } from '../../../lib/page/browser/ring/node-layout.ts';
-import { describeEvent } from '../../../lib/page/event-text.ts';
-import { listZones, sidesOf } from '../../../lib/page/topology.ts';
+import { layOutNodes } from '../../../lib/local-cluster/web-ui/browser/ring/node-layout.ts';
+import { describeEvent } from '../../../lib/local-cluster/web-ui/event-text.ts';
+import { listZones, sidesOf } from '../../../lib/local-cluster/web-ui/topology.ts';
 
 const ids = [...'abcdef'];
 const zones = listZones(ids.map((id, index) => ({ id, rack: `zone-${(index % 3) + 1}` })));

@@ -1,0 +1,101 @@
+/**
+ * Recognizes the header of an invoice file. The columns are found by name, so they can be in any
+ * order and mixed with other columns.
+ */
+
+import { show } from '../../../core/base/check.ts';
+import { InputError } from '../../../terminal/exit.ts';
+import { splitFields } from '../../../text/csv.ts';
+
+/**
+ * The accepted names of each column, taken from the releases of the data set and from files derived
+ * from them.
+ */
+const COLUMN_NAMES = {
+  invoice: ['InvoiceNo', 'Invoice', 'InvoiceNumber'],
+  stockCode: ['StockCode'],
+  quantity: ['Quantity'],
+  price: ['UnitPrice', 'Price'],
+} as const;
+
+export type Column = keyof typeof COLUMN_NAMES;
+
+const columns = Object.keys(COLUMN_NAMES) as Column[];
+
+/**
+ * The number of characters of a line that are searched for column names. The lines before the
+ * header can have any length.
+ */
+const HEADER_LENGTH_MAX = 10_000;
+
+const SEPARATORS = [',', ';', '\t', '|'] as const;
+
+export interface InvoiceColumns {
+  readonly separator: string;
+  /** The number of columns in the header. */
+  readonly count: number;
+  /** The index of each column that a cart needs. */
+  readonly indexes: Readonly<Record<Column, number>>;
+}
+
+/**
+ * Tries to parse a line as the header, with each supported separator.
+ * @returns `null` if the line is not a header
+ * @throws {InputError} if a required column appears twice
+ */
+export function findColumns(line: string): InvoiceColumns | null {
+  for (const separator of SEPARATORS) {
+    const fields = fieldsOf(line, separator);
+    const indexes = columns.map((column) => positionOf(column, fields));
+    if (indexes.includes(-1)) continue;
+    for (const position of indexes) {
+      if (fields.lastIndexOf(fields[position]!) === position) continue;
+      throw new InputError(
+        `The header contains the column ${show(fields[position])} twice. Remove or rename one of them.`,
+      );
+    }
+    const count = fields.findLastIndex((field) => field !== '') + 1;
+    const [invoice, stockCode, quantity, price] = indexes as [number, number, number, number];
+    return { separator, count, indexes: { invoice, stockCode, quantity, price } };
+  }
+  return null;
+}
+
+/**
+ * Returns an explanation that names the columns missing from the line that most resembles a header.
+ */
+export function missingColumns(lines: readonly { line: number; text: string }[]): string {
+  const candidates = lines.flatMap(({ line, text }) =>
+    SEPARATORS.map((separator) => {
+      const fields = fieldsOf(text, separator);
+      return { line, text, missing: columns.filter((column) => positionOf(column, fields) < 0) };
+    }),
+  );
+  const nearest = candidates.reduce((best, other) =>
+    other.missing.length < best.missing.length ? other : best,
+  );
+  const names = nearest.missing.map((column) => COLUMN_NAMES[column].slice(0, 2).join(' or '));
+  return `the closest match, line ${nearest.line} (${show(nearest.text)}), has no column ${names.join(', ')}`;
+}
+
+/** Splits a line into column names, normalized to ignore case, spaces and punctuation. */
+function fieldsOf(line: string, separator: string): string[] {
+  const fields = splitFields(line.slice(0, HEADER_LENGTH_MAX), separator);
+  return typeof fields === 'string' ? [] : fields.map(plain);
+}
+
+function plain(name: string): string {
+  return name
+    .normalize('NFKC')
+    .toLowerCase()
+    .replace(/[^\p{L}\p{N}]/gu, '');
+}
+
+/**
+ * Returns the index of a column, or -1. Earlier names in {@link COLUMN_NAMES} are preferred,
+ * because in a file that has `UnitPrice`, `Price` may be the line's total.
+ */
+function positionOf(column: Column, fields: readonly string[]): number {
+  const found = COLUMN_NAMES[column].map((name) => fields.indexOf(plain(name)));
+  return found.find((position) => position >= 0) ?? -1;
+}

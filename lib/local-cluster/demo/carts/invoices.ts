@@ -1,0 +1,235 @@
+/**
+ * Reads a shop's invoices from a CSV file. It supports both releases of the UCI "Online Retail"
+ * data set, including files that were saved again by other programs. Each invoice line stands for
+ * one product that was added to a cart.
+ */
+import { show } from '../../../core/base/check.ts';
+import { InputError } from '../../../terminal/exit.ts';
+import { type CsvItem, CsvParser, type CsvProblem } from '../../../text/csv.ts';
+import {
+  type DecimalMark,
+  decimalMarkOf,
+  type NoDecimal,
+  readDecimal,
+} from '../../../text/decimals.ts';
+import { openText, type TextFormat, textOf } from '../../../text/text-input.ts';
+import type { CartLine } from './cart.ts';
+import {
+  type Column,
+  findColumns,
+  type InvoiceColumns,
+  missingColumns,
+} from './invoice-columns.ts';
+
+/** One valid line of the file. Its line number is the ID of the cart line. */
+export interface InvoiceLine {
+  readonly invoice: string;
+  readonly cartLine: CartLine;
+}
+
+/** The result of a first pass over the file, which the second pass needs to parse the lines. */
+export interface InvoiceSurvey {
+  /** The number of lines below the header, including invalid ones. */
+  readonly lineCount: number;
+  readonly decimalMark: DecimalMark | null;
+}
+
+const FORM: TextFormat = { what: 'the file', advice: 'Save it as CSV.', lineBytesMax: 2 ** 20 };
+
+/** The number of non-blank lines at the start of the file that are searched for the header. */
+const HEADER_LINES_MAX = 100;
+
+/** The maximum number of line breaks within the header. */
+const HEADER_BREAKS_MAX = 10;
+
+/** The maximum length of an invoice number or a stock code, in characters. */
+const NAME_LENGTH_MAX = 200;
+
+/**
+ * Reads up to `lineMax` invoice lines, to count them and to detect the file's decimal mark.
+ * @throws {InputError} if none of the lines is valid
+ */
+export async function surveyInvoices(
+  file: string,
+  lineMax: number,
+  signal: AbortSignal,
+): Promise<InvoiceSurvey> {
+  const marks = new Set<DecimalMark>();
+  let lineCount = 0;
+  let problem: CsvProblem | null = null;
+  let hasUsable = false;
+  for await (const { columns, items } of readRecords(file)) {
+    signal.throwIfAborted();
+    // In a comma-separated file, the decimal mark is assumed to be a point unless a number proves
+    // otherwise.
+    const usual = columns.separator === ',' ? '.' : null;
+    for (const item of items.slice(0, lineMax - lineCount)) {
+      lineCount += 1;
+      if ('fields' in item) {
+        for (const index of [columns.indexes.quantity, columns.indexes.price]) {
+          const mark = decimalMarkOf(item.fields[index]!, usual);
+          if (mark !== null) marks.add(mark);
+        }
+      }
+      if (hasUsable) continue;
+      const readings = (['.', ','] as const).map((mark) => invoiceLineOf(item, columns, mark));
+      hasUsable = readings.some((reading) => 'invoice' in reading);
+      problem ??= readings.find((reading) => 'problem' in reading) ?? null;
+    }
+    if (lineCount === lineMax) break;
+  }
+  if (lineCount === 0) throw new InputError(`${file} has a header but no invoice lines.`);
+  if (!hasUsable) {
+    const { line, problem: reason } = problem!;
+    throw new InputError(
+      `${file} has no valid invoice lines. The first problem is on line ${line}: ${reason}.`,
+    );
+  }
+  return { lineCount, decimalMark: marks.size === 1 ? [...marks][0]! : null };
+}
+
+/**
+ * Yields the invoice lines of a file in order and in batches. An invalid line is yielded as a
+ * {@link CsvProblem}.
+ * @param decimalMark The mark that {@link surveyInvoices} has detected.
+ * @throws {InputError} if the file cannot be read or has no header with the invoice columns
+ */
+export async function* readInvoices(
+  file: string,
+  decimalMark: DecimalMark | null,
+): AsyncGenerator<(InvoiceLine | CsvProblem)[]> {
+  for await (const { columns, items } of readRecords(file)) {
+    yield items.map((item) => invoiceLineOf(item, columns, decimalMark));
+  }
+}
+
+interface Records {
+  readonly columns: InvoiceColumns;
+  readonly items: readonly CsvItem[];
+}
+
+/** Yields the CSV records below the header, in batches. */
+async function* readRecords(file: string): AsyncGenerator<Records> {
+  const input = await openText(file, FORM);
+  try {
+    if (input.size === null) {
+      throw new InputError(
+        `${file} is a pipe, but the input must be read twice. Save it to a file first.`,
+      );
+    }
+    const table = new InvoiceTable();
+    for await (const lines of input.lines) {
+      const items = lines.flatMap((line) => table.push(textOf(line)));
+      if (table.columns !== null) yield { columns: table.columns, items };
+      else if (table.hasGivenUp) break;
+    }
+    if (table.columns === null)
+      throw new InputError(
+        `Cannot find a header in ${file}: ${table.explainMissingHeader()}. Pass a CSV file with the columns InvoiceNo, StockCode, Quantity and UnitPrice.`,
+      );
+    yield { columns: table.columns, items: table.end() };
+  } finally {
+    input.close();
+  }
+}
+
+/** An incremental parser that first searches for the header and then parses the lines below it. */
+class InvoiceTable {
+  columns: InvoiceColumns | null = null;
+  private parser: CsvParser | null = null;
+  private lineCount = 0;
+  /** The non-blank lines before the header, such as titles. */
+  private readonly above: { readonly line: number; readonly text: string }[] = [];
+
+  /** True if the first {@link HEADER_LINES_MAX} lines had no header. */
+  get hasGivenUp(): boolean {
+    return this.above.length >= HEADER_LINES_MAX;
+  }
+
+  push(text: string): CsvItem[] {
+    this.lineCount += 1;
+    if (this.parser !== null) return this.parser.push(text);
+    if (this.hasGivenUp || text.trim() === '') return [];
+    this.columns = findColumns(text) ?? this.findMultilineHeader(text);
+    if (this.columns === null) {
+      this.above.push({ line: this.lineCount, text });
+    } else {
+      const { count, separator } = this.columns;
+      this.parser = new CsvParser(count, separator, this.lineCount + 1);
+    }
+    return [];
+  }
+
+  /**
+   * Looks for a header that ends with this line but began on an earlier one. Quoted column names
+   * can contain line breaks, so such a header begins at a line with an unclosed quote.
+   */
+  private findMultilineHeader(text: string): InvoiceColumns | null {
+    const lines = this.above.slice(-HEADER_BREAKS_MAX).map((line) => line.text);
+    for (const [index, first] of lines.entries()) {
+      if (first.split('"').length % 2 === 1) continue;
+      const columns = findColumns([...lines.slice(index), text].join('\n'));
+      if (columns !== null) return columns;
+    }
+    return null;
+  }
+
+  end(): CsvItem[] {
+    return this.parser?.end() ?? [];
+  }
+
+  /** Returns the reason why no header was found, for an error message. */
+  explainMissingHeader(): string {
+    return this.above.length === 0 ? 'the file is empty' : missingColumns(this.above);
+  }
+}
+
+const NUMBER_PROBLEMS: Readonly<Record<NoDecimal, string>> = {
+  'no number': 'is not a number',
+  ambiguous: 'is ambiguous (write it without a thousands separator)',
+  'too precise': 'has more than three decimal places',
+  'too large': 'is too large',
+};
+
+const COLUMN_LABELS: Readonly<Record<Column, string>> = {
+  invoice: 'InvoiceNo',
+  stockCode: 'StockCode',
+  quantity: 'Quantity',
+  price: 'UnitPrice',
+};
+
+function invoiceLineOf(
+  item: CsvItem,
+  { indexes }: InvoiceColumns,
+  mark: DecimalMark | null,
+): InvoiceLine | CsvProblem {
+  if ('problem' in item) return item;
+  const { line, fields } = item;
+  const reject = (column: Column, problem: string): CsvProblem => {
+    return {
+      line,
+      problem: `${COLUMN_LABELS[column]} ${show(fields[indexes[column]])} ${problem}`,
+    };
+  };
+  // Unicode has two encodings for an accented letter. Names are normalized, so that those that look
+  // the same are equal.
+  const invoice = fields[indexes.invoice]!.trim().normalize();
+  const invoiceProblem = nameProblemOf(invoice);
+  if (invoiceProblem !== null) return reject('invoice', invoiceProblem);
+  const stockCode = fields[indexes.stockCode]!.trim().normalize();
+  const codeProblem = nameProblemOf(stockCode);
+  if (codeProblem !== null) return reject('stockCode', codeProblem);
+  const quantity = readDecimal(fields[indexes.quantity]!, 0, mark);
+  if (quantity === 'too precise') return reject('quantity', 'is not an integer');
+  if (typeof quantity === 'string') return reject('quantity', NUMBER_PROBLEMS[quantity]);
+  const priceThousandths = readDecimal(fields[indexes.price]!, 3, mark);
+  if (typeof priceThousandths === 'string') {
+    return reject('price', NUMBER_PROBLEMS[priceThousandths]);
+  }
+  return { invoice, cartLine: { id: line, stockCode, quantity, priceThousandths } };
+}
+
+function nameProblemOf(text: string): string | null {
+  if (text === '' || text.length > NAME_LENGTH_MAX) return 'is empty or too long';
+  return text.includes('\ufffd') ? 'is not valid UTF-8 (save the file as UTF-8)' : null;
+}

@@ -1,0 +1,90 @@
+/** Adapts a running cluster to the interface that the REPL commands use. */
+import { hostOf, inspectKey, isHandingOver, type KeyReport } from '../../../workers/internal.ts';
+import type { Codec } from '../../core/base/codec.ts';
+import { bytes, string } from '../../core/base/codecs.ts';
+import { withoutTypeTags } from '../../core/base/json-types.ts';
+import { clusterQuorums, listingQuorum } from '../../core/config/replication.ts';
+import type { Cluster } from '../../index.ts';
+import type { ClientSettings, CollectionRef, ReplTarget } from './command.ts';
+import { itemOfName, mapEntries } from './map-entries.ts';
+import { shownBytes, shownValue } from './map-values.ts';
+
+/** The codec for the values of buckets, which an application may have written as JSON. */
+const shownText: Codec<string> = {
+  ...string,
+  decode: (encoded) => withoutTypeTags(string.decode(encoded)),
+};
+
+/**
+ * Returns the REPL's view of a cluster.
+ * @param collection The map or bucket that is selected when the REPL starts.
+ * @param location The zone or node at which the REPL starts.
+ */
+export function replTargetOf(
+  cluster: Cluster,
+  collection: CollectionRef,
+  location: string | null = cluster.config.location,
+): ReplTarget {
+  // Listing with a quorum of R is enough to see the REPL's own writes. Reading all replicas would
+  // fail while a node is down.
+  const listing = () => ({ r: listingQuorum(cluster), location: null });
+  const open = ({ kind, name }: CollectionRef, settings: ClientSettings) =>
+    kind === 'bucket'
+      ? cluster.bucket(name, {
+          codec: shownText,
+          location: settings.location,
+          replication: settings.quorums,
+        })
+      : mapEntries(cluster.map(name, { codec: bytes, location: settings.location }));
+  return {
+    collection,
+    zoneLatencyMs: cluster.config.zoneLatencyMs,
+    zoneLatencies: cluster.config.zoneLatencies,
+    location,
+    replication: clusterQuorums(cluster.config),
+    entries: open(collection, { location, quorums: {} }),
+    open,
+    get nodeIds() {
+      return cluster.nodeIds;
+    },
+    buckets: (options) => cluster.buckets({ ...listing(), ...options }),
+    maps: (options) => cluster.maps({ ...listing(), ...options }),
+    replicas: (selected, key) => readReplicas(cluster, selected, key),
+    queuesAt: (from) => ({
+      map: (name, options) => cluster.map(name, { ...options, location: from }),
+      maps: () => cluster.maps({ location: from }),
+      transaction: cluster.transaction.bind(cluster),
+    }),
+    events: cluster.events,
+    network: cluster.network,
+    node: (id) => cluster.node(id),
+    plan: () => cluster.plan(),
+    ring: () => cluster.ring(),
+    transition: () => cluster.transition(),
+    isHandingOver: () => isHandingOver(hostOf(cluster)),
+    memoryBudgetBytes: cluster.config.limits.memoryBytesMax,
+    stats: () => cluster.stats(),
+    verify: (options) => cluster.verify(options),
+    repair: (options) => cluster.repair(options),
+    trace: (work) => cluster.trace(work),
+    backup: (directory) => cluster.backup(directory),
+  };
+}
+
+async function readReplicas(
+  cluster: Cluster,
+  { kind, name }: CollectionRef,
+  key: string,
+): Promise<KeyReport<string>> {
+  const report = await inspectKey(
+    cluster,
+    kind === 'map' ? { kind, name, key: itemOfName(key) } : { kind, name, key },
+    Date.now(),
+  );
+  const show = kind === 'map' ? shownValue : shownBytes;
+  const holders = report.holders.map((holder) => ({
+    ...holder,
+    values: holder.values.map((value) => (value === null ? null : show(value))),
+  }));
+  return { ...report, holders };
+}

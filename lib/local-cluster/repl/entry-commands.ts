@@ -1,0 +1,200 @@
+/**
+ * The REPL commands that read and write keys. They remember the context of each key that was read
+ * or written, and the next `put` of that key uses it.
+ */
+
+import type { Key } from '../../core/base/key.ts';
+import { InputError } from '../../terminal/exit.ts';
+import {
+  type CollectionRef,
+  type CommandOutput,
+  done,
+  type ReplCommand,
+  type ReplCommands,
+  type ReplTarget,
+  type Screen,
+  type WatchedChange,
+} from './command.ts';
+import { resolveCollection } from './resolve-collection.ts';
+import type { Selection } from './selection.ts';
+
+/** The maximum number of keys that `keys` and `find` list. */
+const KEY_COUNT_MAX = 1000;
+
+/** The number of most recent changes that `watch` displays. */
+const CHANGE_COUNT = 10;
+
+/**
+ * Creates the commands `set`, `get`, `put`, `delete`, `keys`, `find`, `watch`, `use`, `drop`,
+ * `buckets` and `maps`.
+ */
+export function entryCommands(
+  target: ReplTarget,
+  screen: Screen | null,
+  selection: Selection,
+): ReplCommands {
+  const { buckets, maps } = target;
+  const usedKinds = new Map<string, CollectionRef['kind']>();
+  return {
+    set: {
+      usage: 'KEY VALUE',
+      about: 'write a value, replacing whatever the key has',
+      async run(key, value) {
+        const { context } = await selection.entries.set(key!, value!);
+        selection.remember(key!, context);
+        return { text: ['stored'], result: { stored: true, hasSiblings: false } };
+      },
+    },
+    get: {
+      usage: 'KEY',
+      about: 'read a key; in a bucket, concurrent values (siblings) are printed one per line',
+      async run(key) {
+        const { siblings, context } = await selection.entries.get(key!);
+        selection.remember(key!, context);
+        return { text: siblings.length === 0 ? ['(nothing)'] : siblings, result: siblings };
+      },
+    },
+    put: {
+      usage: 'KEY VALUE',
+      about:
+        'like set, but detects conflicts: if another client has changed the key since you last read or wrote it, a map rejects the write and a bucket keeps both values as siblings',
+      async run(key, value) {
+        const { context } = await selection.entries.put(key!, value!, {
+          context: selection.contextOf(key!),
+        });
+        selection.remember(key!, context);
+        const hasSiblings = context === undefined;
+        return {
+          text: [
+            hasSiblings
+              ? 'stored; the key also has concurrent values (siblings), which `get` shows'
+              : 'stored',
+          ],
+          result: { stored: true, hasSiblings },
+        };
+      },
+    },
+    delete: {
+      usage: 'KEY',
+      about: 'delete a key',
+      async run(key) {
+        await selection.entries.delete(key!);
+        selection.remember(key!, undefined);
+        return done('deleted');
+      },
+    },
+    keys: {
+      usage: '[PREFIX]',
+      about: 'list up to 1,000 keys, optionally only those with a prefix',
+      async run(prefix = '') {
+        const keys = selection.entries.keys({ prefix, limit: KEY_COUNT_MAX + 1 });
+        return list(keys, '(more keys not shown; use `keys PREFIX` to narrow the list)');
+      },
+    },
+    find: {
+      usage: 'INDEX [VALUE]',
+      about:
+        'list the keys of a map in the order of a secondary index, optionally only those with this index value',
+      async run(index, value) {
+        const { entries } = selection;
+        if (entries.find === undefined)
+          throw new InputError('Buckets have no indexes. Switch to a map with `use map NAME`.');
+        return list(entries.find(index!, value, KEY_COUNT_MAX + 1), '(more keys not shown)');
+      },
+    },
+    watch: {
+      usage: '[PREFIX]',
+      about: 'show changes to a map live, until you press Enter',
+      async run(prefix = '') {
+        const { entries } = selection;
+        if (entries.watch === undefined)
+          throw new InputError('Buckets cannot be watched. Switch to a map with `use map NAME`.');
+        if (screen === null)
+          throw new InputError(
+            '`watch` needs an interactive terminal, so it cannot be used in a script or with --json.',
+          );
+        return showChanges(entries.watch(prefix), screen);
+      },
+    },
+    use: {
+      usage: '[map|bucket] NAME',
+      about: 'switch to another map or bucket',
+      async run(first = '', second) {
+        usedKinds.set(selection.collection.name, selection.collection.kind);
+        const { collection, note } = await resolveCollection([first, second], target, usedKinds);
+        selection.use(collection);
+        const text = `${collection.kind} ${collection.name}${note === null ? '' : ` (${note})`}`;
+        return { text: [text], result: collection };
+      },
+    },
+    drop: {
+      usage: 'NAME',
+      about: 'permanently delete a map with all its items and indexes',
+      async run(name = '') {
+        const map: CollectionRef = { kind: 'map', name };
+        const result = await target.open(map, selection.settings).drop!();
+        const { collection } = selection;
+        if (collection.kind === 'map' && collection.name === name) selection.use(map);
+        const { items, indexes } = result;
+        if (items + indexes > 0)
+          return { text: [`dropped map ${name} (items: ${items}, indexes: ${indexes})`], result };
+        if ((await buckets()).includes(name))
+          throw new InputError(`\`${name}\` is a bucket, and only maps can be dropped.`);
+        return { text: [`nothing to drop: map ${name} has no items or indexes`], result };
+      },
+    },
+    maps: listing('list the maps that are not empty', maps),
+    buckets: listing('list the buckets that are not empty', buckets),
+  };
+}
+
+/** Displays the most recent changes live, until the user stops the view. */
+async function showChanges(
+  changes: AsyncGenerator<WatchedChange, void, void>,
+  screen: Screen,
+): Promise<CommandOutput> {
+  const seen: WatchedChange[] = [];
+  const textOf = () =>
+    seen.length === 0
+      ? ['(no changes yet)']
+      : seen.map(({ key, value }) => `${key} ${value ?? '(deleted)'}`);
+  let failure: unknown = null;
+  const read = async () => {
+    for await (const change of changes) {
+      seen.push(change);
+      if (seen.length > CHANGE_COUNT) seen.shift();
+    }
+  };
+  read().catch((error: unknown) => {
+    failure = error;
+  });
+  while (failure === null && (await screen.show(textOf())));
+  screen.clear();
+  void changes.return();
+  if (failure !== null) throw failure;
+  return { text: textOf(), result: seen };
+}
+
+/**
+ * Returns the output for a list of keys.
+ * @param more The line that is appended if the list is truncated.
+ */
+async function list(found: AsyncIterable<Key>, more: string): Promise<CommandOutput> {
+  const keys: string[] = [];
+  for await (const key of found) {
+    keys.push(typeof key === 'string' ? key : `${Buffer.from(key).toString('hex')} (hex)`);
+  }
+  const shown = keys.slice(0, KEY_COUNT_MAX);
+  const text = keys.length > shown.length ? [...shown, more] : shown;
+  return { text: keys.length === 0 ? ['(none)'] : text, result: shown };
+}
+
+function listing(about: string, list: () => Promise<readonly string[]>): ReplCommand {
+  return {
+    about,
+    async run() {
+      const names = await list();
+      return { text: names.length === 0 ? ['(none)'] : names, result: names };
+    },
+  };
+}

@@ -1,0 +1,66 @@
+/** The REPL commands that print the event log: `events`, and `corrupt` for the repair that it causes. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { LoggedEvent } from '../../sim/internal.ts';
+import { describeEvent } from '../web-ui/event-text.ts';
+import type { ReplCommand, ReplTarget } from './command.ts';
+import { topologyOf } from './node-selection.ts';
+
+const SHOWN_COUNT_MAX = 50;
+
+/** How long `corrupt` waits for the repair of each node. */
+const REPAIR_WAIT_MS = 10_000;
+const POLL_MS = 20;
+
+export function eventsCommand(target: ReplTarget): ReplCommand {
+  return {
+    about: 'show the latest entries of the event log',
+    async run() {
+      const { earlier, stop } = target.events.follow(() => {});
+      stop();
+      const lines = formatEvents(earlier).slice(-SHOWN_COUNT_MAX);
+      return { text: lines.length > 0 ? lines : ['No events in this session.'], result: lines };
+    },
+  };
+}
+
+export function corruptCommand(target: ReplTarget): ReplCommand {
+  return {
+    usage: 'NODES',
+    about: "destroy a page of each node's file, and show the salvage and repair",
+    async run(nodes) {
+      const ids = topologyOf(target).select(nodes!);
+      const text: string[] = [];
+      for (const id of ids) text.push(...(await corruptNode(target, id)));
+      return { text, result: `${ids.join(', ')} corrupted` };
+    },
+  };
+}
+
+/** Corrupts a node, waits for its repair, and returns the lines that describe what happened. */
+async function corruptNode(target: ReplTarget, id: string): Promise<string[]> {
+  const events: LoggedEvent[] = [];
+  const { stop } = target.events.follow((event) => {
+    if ('node' in event && event.node === id) events.push(event);
+  });
+  const node = target.node(id);
+  const isSettled = () => ['repaired', 'records-lost'].includes(events.at(-1)?.type ?? '');
+  try {
+    await node.corrupt();
+    const endMs = performance.now() + REPAIR_WAIT_MS;
+    do await sleep(POLL_MS);
+    while (node.isUp && !isSettled() && performance.now() < endMs);
+  } finally {
+    stop();
+  }
+  if (isSettled()) return formatEvents(events);
+  const outlook = node.isUp
+    ? `Node ${id} is not repaired yet. Check that the other nodes are up and reachable.`
+    : `Use \`restart ${id}\` to salvage the file, and \`events\` to see the repair.`;
+  return [...formatEvents(events), outlook];
+}
+
+function formatEvents(events: readonly LoggedEvent[]): string[] {
+  return events
+    .filter((event) => event.type !== 'store' || event.detail !== '')
+    .map((event) => describeEvent(event, []));
+}

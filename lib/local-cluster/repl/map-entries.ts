@@ -1,0 +1,110 @@
+/** Adapts a map to the bucket-like interface through which the REPL reads and writes. */
+
+import { formatItemKey, parseIndexValue, parseItemKey } from '../../core/base/json-form.ts';
+import { checkJsonLimits } from '../../core/base/json-limits.ts';
+import type { ItemKey } from '../../core/base/key.ts';
+import { isRingletError } from '../../core/errors.ts';
+import type { ClusterMap } from '../../index.ts';
+import { InputError } from '../../terminal/exit.ts';
+import type { Entries } from './command.ts';
+import { bytesOfTyped, isJsonValue, shownValue } from './map-values.ts';
+
+/** The number of items that are sampled to detect whether the map stores JSON or plain text. */
+const SAMPLE_COUNT = 8;
+
+/**
+ * Wraps a map for the REPL.
+ * @param map A map that was opened with the `bytes` codec.
+ */
+export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
+  let isPlain: Promise<boolean> | null = null;
+  const detectPlainText = (): Promise<boolean> => {
+    isPlain ??= hasPlainText(map);
+    return isPlain;
+  };
+  const encode = async (text: string) => bytesOfTyped(text, await detectPlainText());
+  return {
+    normalize: (text) => shownValue(bytesOfTyped(text, false)),
+    prepareWrites: detectPlainText,
+    async get(name) {
+      const { value, version } = await map.entry(itemOfName(name));
+      return { siblings: value === undefined ? [] : [shownValue(value)], context: version };
+    },
+    async set(name, text) {
+      const key = itemOfName(name);
+      return { context: await map.set(key, await encode(text)) };
+    },
+    /**
+     * Writes with compare-and-set. A map has no siblings, so the write is rejected if it would
+     * replace a value that this session has not read.
+     */
+    async put(name, text, { context }) {
+      const key = itemOfName(name);
+      const { value: present, version } = await map.entry(key);
+      if (context === undefined && present !== undefined) {
+        throw new InputError(
+          'The key has a value that this session has not read. Read it with `get` before you `put`, or overwrite it with `set`.',
+        );
+      }
+      const value = await encode(text);
+      return { context: await map.set(key, value, { ifVersion: context ?? version }) };
+    },
+    async delete(name) {
+      await map.delete(itemOfName(name));
+    },
+    async *keys(options) {
+      for await (const key of map.keys(options)) yield nameOfItem(key);
+    },
+    async *find(index, value, limit) {
+      const wanted = value === undefined ? {} : { equals: parseIndexValue(value) };
+      for await (const key of map.keys({ index, ...wanted, limit })) yield nameOfItem(key);
+    },
+    async drop() {
+      const indexes = (await map.indexNames()).length;
+      return { items: await map.drop(), indexes };
+    },
+    async *watch(prefix) {
+      for await (const { key, value } of map.watch({ prefix, latestOnly: true })) {
+        yield { key: nameOfItem(key), value: value === undefined ? null : shownValue(value) };
+      }
+    },
+  };
+}
+
+/**
+ * True if a sample of the map's values contains one that is not JSON. If the items cannot be read,
+ * JSON is assumed.
+ */
+async function hasPlainText(map: ClusterMap<Uint8Array>): Promise<boolean> {
+  try {
+    for await (const value of map.values({ limit: SAMPLE_COUNT })) {
+      if (!isJsonValue(value)) return true;
+    }
+  } catch (error) {
+    if (!isRingletError(error)) throw error;
+  }
+  return false;
+}
+
+/**
+ * Formats a key as one word: either its plain text, or JSON as in an export, such as
+ * `["ann","order:7"]` for a key in a group.
+ */
+export function nameOfItem(key: ItemKey): string {
+  if (typeof key === 'string' && !/^[[{"]|\s/.test(key)) return key;
+  const escaped = (space: string) => `\\u${space.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return formatItemKey(key).replace(/\s/g, escaped);
+}
+
+/** Parses a key in the format of {@link nameOfItem}. */
+export function itemOfName(name: string): ItemKey {
+  if (!/^[[{"]/.test(name)) return name;
+  try {
+    checkJsonLimits('The key', name);
+    return parseItemKey(JSON.parse(name));
+  } catch {
+    throw new InputError(
+      `The key \`${name}\` starts like JSON but is not a valid JSON key. Check for a missing quote or bracket, and put single quotes around a key that contains spaces.`,
+    );
+  }
+}

@@ -1,0 +1,132 @@
+/**
+ * Resolves the node arguments of REPL commands and timeline events, such as `a`, `zone-1` and
+ * `a,zone-2`, to node IDs.
+ *
+ * Invariants: a node ID takes precedence over a zone of the same name. A command resolves all of its
+ * arguments before it acts, so an unknown name changes nothing.
+ */
+import { show } from '../../core/base/check.ts';
+import { suggestion } from '../../core/base/suggestion.ts';
+import { isZone, zonesOf } from '../../core/config/zones.ts';
+import { InputError } from '../../terminal/exit.ts';
+import type { ReplTarget } from './command.ts';
+
+export interface PlacedNode {
+  readonly id: string;
+  readonly rack: string | null;
+  readonly isLeaving: boolean;
+}
+
+/** The names that select nodes at one moment. */
+export class Topology {
+  readonly nodeIds: readonly string[];
+  /** The nodes of each zone. A node that is leaving is still there, so faults affect it. */
+  readonly zones: ReadonlyMap<string, readonly string[]>;
+  private readonly nodes: readonly PlacedNode[];
+  private readonly when: string;
+
+  /** @param when Qualifies the error for an unknown name, as in ` at that time`. */
+  constructor(nodes: readonly PlacedNode[], when = '') {
+    this.nodes = nodes;
+    this.when = when;
+    this.nodeIds = nodes.map(({ id }) => id);
+    const weighted = nodes.map((node) => ({ ...node, weight: 1 }));
+    // A node outside the zones must not hide the zones of the other nodes.
+    this.zones = zonesOf(weighted.filter((node) => isZone(node.rack)));
+  }
+
+  /** All node IDs and zone names. */
+  get names(): string[] {
+    return [...new Set([...this.nodeIds, ...this.zones.keys()])];
+  }
+
+  /**
+   * Resolves a comma-separated list of nodes and zones. The result is not empty and has no duplicates.
+   * @throws {InputError} if a name is unknown
+   */
+  select(text: string): string[] {
+    return [...new Set(splitNames(text).flatMap((name) => this.nodesNamed(name)))];
+  }
+
+  /**
+   * Like {@link select}, but omits the nodes of a zone that are leaving, because a new weight or rack
+   * would cancel their departure.
+   */
+  selectStaying(text: string): string[] {
+    const named = splitNames(text);
+    const isLeaving = (id: string) => this.nodes.some((node) => node.id === id && node.isLeaving);
+    const ids = this.select(text).filter((id) => named.includes(id) || !isLeaving(id));
+    if (ids.length === 0) throw new InputError(`All nodes of ${text} are already leaving.`);
+    return ids;
+  }
+
+  /** Resolves the argument of `partition`, such as `zone-1|b,c`. */
+  selectGroups(text: string): string[][] {
+    const lists = text.split('|');
+    if (lists.some((list) => /[^\s,]\s+[^\s,]/.test(list))) {
+      throw new InputError(
+        'Separate the nodes of a group with commas and the groups with `|`, as in `partition a,b|c`.',
+      );
+    }
+    const groups = lists.map((list) => this.select(list));
+    const twice = groups.flat().find((id, index, all) => all.indexOf(id) !== index);
+    if (twice === undefined) return groups;
+    throw new InputError(`Node ${twice} appears twice. Put it in only one group.`);
+  }
+
+  /** Resolves the argument of `isolate`, which must leave a node on the other side. */
+  selectIsolated(text: string): string[] {
+    const ids = this.select(text);
+    if (ids.length < this.nodeIds.length) return ids;
+    throw new InputError(
+      'These are all nodes of the cluster, so there is nothing to isolate them from. To separate them from each other, use `partition`.',
+    );
+  }
+
+  /** Returns the link from each node of `from` to each other node of `to`. */
+  selectLinks(from: string, to: string): (readonly [from: string, to: string])[] {
+    const [sources, targets] = [this.select(from), this.select(to)];
+    const links = sources.flatMap((source) => targets.map((id) => [source, id] as const));
+    // A single link from a node to itself is kept, so that the network rejects it.
+    return links.length === 1 ? links : links.filter(([source, id]) => source !== id);
+  }
+
+  /** @throws {InputError} if no node or zone has this name */
+  private nodesNamed(name: string): readonly string[] {
+    const ids = this.nodeIds.includes(name) ? [name] : this.zones.get(name);
+    if (ids !== undefined) return ids;
+    const zones = [...this.zones.keys()];
+    const sentences = [
+      `The cluster has no node ${zones.length > 0 ? 'or zone ' : ''}${show(name)}${this.when}.`,
+      suggestion(name, this.nodeIds),
+      `Its nodes are ${this.nodeIds.join(', ')},`,
+      zones.length > 0 ? `and its zones are ${zones.join(', ')}.` : 'and it has no zones.',
+    ];
+    throw new InputError(sentences.filter((sentence) => sentence !== '').join(' '));
+  }
+}
+
+/** Returns the current nodes of a cluster with their racks. A removed node is in no rack. */
+export function placedNodesOf(target: ReplTarget): PlacedNode[] {
+  const members = target.ring().members.filter(({ status }) => status !== 'removed');
+  return target.nodeIds.map((id) => {
+    const member = members.find((one) => one.id === id);
+    return { id, rack: member?.rack ?? null, isLeaving: member?.status === 'leaving' };
+  });
+}
+
+export function topologyOf(target: ReplTarget): Topology {
+  return new Topology(placedNodesOf(target));
+}
+
+/**
+ * Splits a comma-separated list.
+ * @throws {InputError} if a name is empty, or if names are separated by spaces
+ */
+export function splitNames(text: string): string[] {
+  const names = text.split(',').map((name) => name.trim());
+  if (names.every((name) => /^\S+$/.test(name))) return names;
+  throw new InputError(
+    `Invalid list of nodes ${show(text)}. Separate the names with commas and no spaces, as in a,b.`,
+  );
+}

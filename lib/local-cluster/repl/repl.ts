@@ -1,0 +1,191 @@
+/**
+ * The command interpreter of the REPL. It looks up the command of an input line, validates the
+ * arguments and runs it. Reading from the terminal is left to `lib/local-cluster/repl/session.ts`.
+ */
+import { isRingletError, messageOf } from '../../core/errors.ts';
+import type { RingTransition } from '../../index.ts';
+import { InputError } from '../../terminal/exit.ts';
+import { assertCommands } from './assert-commands.ts';
+import { clientCommands } from './client-commands.ts';
+import type {
+  CommandOutput,
+  Quorums,
+  ReplCommand,
+  ReplCommands,
+  ReplTarget,
+  Screen,
+} from './command.ts';
+import { type Completion, completeLine } from './completion.ts';
+import { ConvergenceCheck } from './convergence.ts';
+import { entryCommands } from './entry-commands.ts';
+import { corruptCommand, eventsCommand } from './event-commands.ts';
+import { faultCommands, freezeCommands } from './fault-commands.ts';
+import { formatHelp } from './help.ts';
+import { jobCommands } from './job-commands.ts';
+import { topologyOf } from './node-selection.ts';
+import { type ParsedCommand, parseLine } from './parse.ts';
+import { planCommands } from './plan-commands.ts';
+import { replicasCommand } from './replicas-command.ts';
+import { changeCommands } from './ring-commands.ts';
+import { Selection } from './selection.ts';
+import { statusCommand } from './status-command.ts';
+import { viewCommands } from './view-commands.ts';
+import { waitCommands } from './wait-commands.ts';
+
+export interface OpenPlan {
+  readonly changeCount: number;
+  /** True if the latest command previewed the plan or tried to commit it, so it was not forgotten. */
+  readonly isReviewed: boolean;
+}
+
+export interface Repl {
+  /** The plan whose changes are waiting for `commit`, or `null` if there are no such changes. */
+  readonly openPlan: OpenPlan | null;
+  /** The prompt, which names the current map or bucket, and the location if there is one. */
+  readonly prompt: string;
+  /** The settings that `quorum` has changed. */
+  readonly quorums: Quorums;
+  /**
+   * Runs one input line.
+   * @throws {InputError} if the command is unknown or its arguments are invalid
+   * @throws {RingletError} if the cluster rejects or fails the operation
+   * @throws {CheckError} if an assertion fails or `converge` times out
+   */
+  execute(line: string): Promise<CommandOutput>;
+  /**
+   * Parses one input line without running it.
+   * @throws {InputError} if the command is unknown or has the wrong number of arguments
+   */
+  parse(line: string): ParsedCommand;
+  /**
+   * Completes the last word of a line for readline. Returns the candidates, each with a trailing
+   * space, and that word.
+   */
+  complete(line: string): Completion;
+}
+
+/**
+ * Creates a REPL interpreter for a cluster. It remembers the context of each key that was read, for
+ * the next `put`.
+ * @param screen The live view for `transfers`, `wait` and `ring watch`. Without one, these commands
+ * print their output once.
+ * @param signal Interrupts `sleep` and `converge`.
+ */
+export function createRepl(
+  target: ReplTarget,
+  screen: Screen | null = null,
+  signal: AbortSignal = new AbortController().signal,
+): Repl {
+  let committed: RingTransition | null = null;
+  /**
+   * Returns the latest ring change that this session started, or else the one that the cluster
+   * reports as in progress.
+   */
+  const lastChange = () => committed ?? target.transition();
+  const trace: ReplCommand = {
+    usage: 'COMMAND',
+    about: 'run set, get, put or delete, and show the requests that it sends between nodes',
+    async run(line) {
+      // The scan that detects a map's codec is not part of the write, and would fill its trace.
+      if (['set', 'put'].includes(repl.parse(line!).name))
+        await selection.entries.prepareWrites?.();
+      const trace = await target.trace(() => repl.execute(line!));
+      // If the command sent no request, there is no trace to show, so its own output or error is
+      // passed on.
+      if (trace.spans.length === 0) return trace.result;
+      const [text, result] = [String(trace).split('\n'), trace.spans];
+      try {
+        // Reading `trace.result` throws if the traced command failed.
+        const { error } = trace.result;
+        return error === undefined ? { text, result } : { text: [...text, error], result, error };
+      } catch (error) {
+        return { text: [...text, messageOf(error)], result, error: messageOf(error) };
+      }
+    },
+  };
+  const help: ReplCommand = {
+    about: 'show this list',
+    run: async () => formatHelp(sections),
+  };
+  // A plain `quit` never reaches the interpreter. This entry exists for `help`, tab completion and
+  // `trace quit`.
+  const quit: ReplCommand = {
+    about: 'close the cluster and exit',
+    run: () => Promise.reject(new InputError('`quit` must be on a line of its own.')),
+  };
+  const selection = new Selection(target);
+  const check = new ConvergenceCheck(target, lastChange);
+  const planner = planCommands(target, (change) => {
+    committed = change;
+    // A blocked change continues once its cause is fixed, and then needs a new handle.
+    change.done.catch((error: unknown) => {
+      if (committed === change && !isRingletError(error, 'RINGLET_RING_CHANGE')) committed = null;
+    });
+  });
+  let lastName = '';
+  const sections: Record<string, ReplCommands> = {
+    'Read and write': {
+      ...entryCommands(target, screen, selection),
+      ...clientCommands(target, selection),
+    },
+    'Job queues': jobCommands(target, selection),
+    'Fault injection': {
+      ...faultCommands(target),
+      ...freezeCommands(target),
+      corrupt: corruptCommand(target),
+    },
+    'Add and remove nodes (ring changes)': planner.commands,
+    'Monitor and control ring changes': changeCommands(target, screen, lastChange),
+    'Diagnostics and maintenance': {
+      status: statusCommand(target),
+      events: eventsCommand(target),
+      replicas: replicasCommand(target, selection),
+      ...viewCommands(target),
+      trace,
+    },
+    Scripts: {
+      ...waitCommands(target, check, screen, signal),
+      ...assertCommands({
+        target,
+        selection,
+        check,
+        signal,
+        execute: (line) => repl.execute(line),
+      }),
+    },
+    Session: { help, quit },
+  };
+  const commands: ReplCommands = Object.assign({}, ...Object.values(sections));
+  const repl: Repl = {
+    get prompt() {
+      const { kind, name } = selection.collection;
+      const { location } = selection.settings;
+      return `${kind} ${name}${location === null ? '' : ` @${location}`}> `;
+    },
+    get openPlan() {
+      const changeCount = planner.countPlanned();
+      const isReviewed = ['preview', 'plan', 'commit'].includes(lastName);
+      return changeCount === 0 ? null : { changeCount, isReviewed };
+    },
+    get quorums() {
+      return selection.settings.quorums;
+    },
+    complete: (line) => completeLine(line, commands, topologyOf(target).names),
+    parse: (line) => parseLine(line, commands),
+    async execute(line) {
+      const { name, words } = parseLine(line, commands, selection.collection.kind === 'map');
+      lastName = name;
+      return commands[name]!.run(...words);
+    },
+  };
+  return repl;
+}
+
+/**
+ * Checks the command name and the number of arguments of a line, without a cluster.
+ * @throws {InputError} if the command is unknown or has the wrong number of arguments
+ */
+export function parseCommand(line: string): ParsedCommand {
+  // Commands use their target only when they run, so parsing needs none.
+  return createRepl({} as ReplTarget).parse(line);
+}

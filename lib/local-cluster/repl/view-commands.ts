@@ -1,0 +1,129 @@
+/**
+ * The REPL commands for diagnostics and maintenance, which show the cluster's state and verify,
+ * repair or back up its data.
+ */
+
+import { describeMemoryUse } from '../../core/base/memory-use.ts';
+import type { RepairResult } from '../../index.ts';
+import { formatTable, plural, round } from '../../terminal/output.ts';
+import type { ReplCommand, ReplCommands, ReplTarget } from './command.ts';
+import { nameOfItem } from './map-entries.ts';
+import { topologyOf } from './node-selection.ts';
+
+/** The maximum number of corrupt keys that `repair` lists. The rest are only counted. */
+const NAMED_COUNT_MAX = 20;
+
+const VERIFY_NOTE = [
+  'keyCount includes deleted keys and the internal records of maps. divergedCount',
+  'counts keys whose replicas differ, missingCount counts replicas that a node',
+  'lacks, and strayCount counts records on nodes that should not store them. In a',
+  'healthy, idle cluster, only keyCount is above 0.',
+];
+
+const REPAIR_NOTE = [
+  'comparedCount counts the keys in ranges that differed between replicas, and',
+  'sentCount and receivedCount count the records that were copied. isComplete is',
+  'true if all nodes are up and all replicas are now intact and identical.',
+];
+
+/** Creates the commands `verify`, `repair`, `backup` and `stats`. */
+export function viewCommands(target: ReplTarget): ReplCommands {
+  const report = <Result extends object>(
+    about: string,
+    create: () => Promise<Result>,
+    format: (result: Result) => string[],
+  ): ReplCommand => ({
+    about,
+    async run() {
+      const result = await create();
+      return { text: format(result), result };
+    },
+  });
+  return {
+    verify: report(
+      'compare the replicas of every key and count the differences',
+      () => target.verify(),
+      (counts) => [...formatCounts(counts), '', ...VERIFY_NOTE],
+    ),
+    repair: report(
+      'run anti-entropy now, which repairs stale and missing replicas',
+      () => target.repair(),
+      formatRepair,
+    ),
+    backup: {
+      usage: 'DIR',
+      about: 'back up the cluster to a new directory',
+      async run(directory) {
+        const result = await target.backup(directory!);
+        return { text: [`Backed up to ${result.path} (${plural(result.bytes, 'byte')}).`], result };
+      },
+    },
+    stats: {
+      usage: '[NODES]',
+      about: 'show the nonzero counters of all nodes, or of some',
+      async run(names) {
+        if (names === undefined) {
+          const result = await target.stats();
+          const table = formatStats(result.flatMap(({ nodes }) => nodes));
+          const memory = describeMemoryUse(result, target.memoryBudgetBytes);
+          return { text: memory === null ? table : [...table, `Memory: ${memory}`], result };
+        }
+        const ids = topologyOf(target).select(names);
+        const all = await Promise.all(ids.map((id) => target.node(id).stats()));
+        const up = all.filter((stats) => stats !== null);
+        const down = ids.filter((_, index) => all[index] === null).map((id) => `${id} is down`);
+        const byId = Object.fromEntries(ids.map((id, index) => [id, all[index]]));
+        return {
+          text: [...(up.length > 0 ? formatStats(up) : []), ...down],
+          result: names === ids[0] ? all[0] : byId,
+        };
+      },
+    },
+  };
+}
+
+function formatCounts(counts: object): string[] {
+  return formatTable(Object.entries(counts).map(([name, value]) => [name, String(value)]));
+}
+
+function formatRepair({ damagedKeys, damagedItems, ...counts }: RepairResult): string[] {
+  const damaged = [
+    ...damagedKeys.map(({ bucket, key }) => {
+      const name = typeof key === 'string' ? key : `${Buffer.from(key).toString('hex')} (hex)`;
+      return `${bucket} ${name}`;
+    }),
+    ...damagedItems.map(({ map, key }) => `map ${map} ${nameOfItem(key)}`),
+  ];
+  const names = damaged
+    .slice(0, NAMED_COUNT_MAX)
+    .map((name) => `corrupt, with no intact replica: ${name}`);
+  const leftCount = damaged.length - names.length;
+  const rest = leftCount === 0 ? [] : [`and ${plural(leftCount, 'more key')}`];
+  return [...formatCounts(counts), ...names, ...rest, '', ...REPAIR_NOTE];
+}
+
+/**
+ * Formats a table with one row for each nonzero counter and one column for each node. Arrays appear
+ * only in `--json`.
+ */
+function formatStats(nodes: readonly object[]): string[] {
+  const columns = nodes
+    .map((node) => new Map(countersOf(node, '')))
+    .sort((a, b) => Number(a.get('address')) - Number(b.get('address')));
+  const names = [...new Set(columns.flatMap((column) => [...column.keys()]))];
+  const rows = names.map((name) => [name, ...columns.map((column) => column.get(name) ?? '0')]);
+  const isNothing = (cell: string) => cell === '0' || cell === 'false';
+  return formatTable(rows.filter(([, ...cells]) => !cells.every(isNothing)));
+}
+
+/**
+ * Flattens an object into pairs of name and value. Nested values get dotted names, such as
+ * `store.putCount`.
+ */
+function countersOf(part: object, prefix: string): [name: string, value: string][] {
+  return Object.entries(part).flatMap(([name, value]): [string, string][] => {
+    if (Array.isArray(value)) return [];
+    if (typeof value === 'object' && value !== null) return countersOf(value, `${prefix}${name}.`);
+    return [[prefix + name, typeof value === 'number' ? String(round(value, 2)) : String(value)]];
+  });
+}

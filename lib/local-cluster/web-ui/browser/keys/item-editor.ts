@@ -1,0 +1,232 @@
+/** The editor that adds, changes and deletes an item, with a preview of the equivalent code. */
+import { messageOf } from '../../../../core/errors.ts';
+import { codeOfChange } from '../../items/change-code.ts';
+import { convertValue } from '../../items/convert-value.ts';
+import type {
+  ItemView,
+  StoreKind,
+  StoreName,
+  ValueFormat,
+  ValueText,
+} from '../../items/item-view.ts';
+import { conflictMessages } from '../../items/store.ts';
+import type { ViewSource } from '../../view.ts';
+import { createButton, html, setText } from '../dom.ts';
+
+const formatNames: Readonly<Record<ValueFormat, string>> = {
+  json: 'JSON',
+  text: 'Text',
+  base64: 'Binary (Base64)',
+  hash: 'Hash',
+  dynamodb: 'DynamoDB JSON',
+};
+
+const formats: Readonly<Record<StoreKind, readonly ValueFormat[]>> = {
+  bucket: ['json', 'text', 'base64'],
+  map: ['json', 'text', 'base64'],
+  table: ['json', 'dynamodb'],
+  redis: ['text', 'json', 'hash', 'base64'],
+};
+
+/** The maximum height of the text area in rows. Longer text scrolls. */
+const ROW_COUNT_MAX = 16;
+/** The approximate number of characters that fit in a row of the text area. */
+const LINE_LENGTH = 80;
+
+interface EditorOptions {
+  readonly store: StoreName;
+  /** The item to edit, or `null` to add a new item. */
+  readonly item: ItemView | null;
+  /** The names of the key attributes of a new table item. */
+  readonly keyNames: readonly string[];
+  /** The initial format of a new item's value. */
+  readonly format?: ValueFormat;
+  readonly close: () => void;
+  readonly onSaved: () => void;
+  /**
+   * Called after the item was deleted.
+   *
+   * @param removal The ID to pass to `restoreItem` to undo the deletion.
+   */
+  readonly onRemoved?: (removal: number, code: string) => void;
+  /** Reloads the item after a save conflicted with a concurrent change. */
+  readonly readAgain?: () => void;
+}
+
+export function createItemEditor(
+  source: ViewSource,
+  { store, item, keyNames, close, onSaved, onRemoved, readAgain, ...given }: EditorOptions,
+): HTMLElement {
+  const values = item?.values ?? [emptyValue(store.kind, keyNames, given.format)];
+  const keyInputs = item === null && store.kind !== 'table' ? createKeyInputs(store.kind) : [];
+  const text = html('textarea', {
+    'aria-label': 'Value',
+    placeholder: 'Value',
+    spellcheck: 'false',
+  });
+  const format = html(
+    'select',
+    { 'aria-label': 'Format' },
+    ...formats[store.kind].map((name) => html('option', { value: name }, formatNames[name])),
+  );
+  const ttl = html('input', {
+    type: 'number',
+    min: 1,
+    placeholder: 'none',
+    'aria-label': 'TTL (seconds until the item expires)',
+  });
+  const endMs = item?.expiresMs ?? null;
+  if (endMs !== null) ttl.value = String(Math.max(1, Math.round((endMs - Date.now()) / 1000)));
+  const ttlBefore = ttl.value;
+  const code = html('code');
+  const problem = html('p', { role: 'alert' });
+  const lock = item?.lock ?? null;
+  const valueNow = (): ValueText => ({ format: format.value as ValueFormat, text: text.value });
+  let formatBefore = values[0]!.format;
+
+  const keyNow = (): unknown => {
+    if (item !== null) return item.key;
+    const parts = keyInputs.map((input) => input.value).filter((part) => part !== '');
+    return parts.length > 1 ? parts : (parts[0] ?? null);
+  };
+  const ttlNow = () => (ttl.value === '' ? null : Number(ttl.value) * 1000);
+  const showCode = (value: ValueText | null): void => {
+    const key = keyNow();
+    const ttlMs = ttlNow();
+    const isNamed = key !== null || store.kind === 'table';
+    setText(code, isNamed ? codeOfChange({ store, key, value, isNew: item === null, ttlMs }) : '');
+  };
+  const showSaved = () => (lock === null ? showCode(valueNow()) : setText(code, ''));
+  const show = (value: ValueText): void => {
+    formatBefore = value.format;
+    format.value = value.format;
+    text.value = value.text;
+    text.setSelectionRange(0, 0);
+    const lines = value.text.slice(0, ROW_COUNT_MAX * LINE_LENGTH).split('\n');
+    const rowCount = lines.reduce((sum, line) => sum + 1 + line.length / LINE_LENGTH, 0);
+    text.rows = Math.min(ROW_COUNT_MAX, Math.ceil(rowCount) + 1);
+    showSaved();
+  };
+  const change = async (run: (shown: string) => Promise<void>): Promise<void> => {
+    if (editor.ariaBusy === 'true') return;
+    editor.ariaBusy = 'true';
+    const shown = code.textContent;
+    problem.replaceChildren();
+    try {
+      await run(shown);
+    } catch (error) {
+      problem.replaceChildren(messageOf(error));
+      const isOld = messageOf(error) === conflictMessages.changed;
+      editor.ariaBusy = 'false';
+      if (isOld && readAgain !== undefined) problem.append(' ', createButton('Reload', readAgain));
+    }
+  };
+  const save = (): void => {
+    if (lock !== null) return;
+    const keyInput = keyInputs.at(-1);
+    if (keyInput?.value === '') {
+      problem.replaceChildren('Enter a key.');
+      keyInput.focus();
+      return;
+    }
+    showSaved();
+    const request = {
+      store,
+      key: keyNow(),
+      version: item?.version ?? null,
+      value: valueNow(),
+      // An unedited TTL is omitted so that the item keeps its exact expiry time.
+      ...(ttl.value === ttlBefore ? {} : { ttlMs: ttlNow() }),
+    };
+    void change(async (shown) => {
+      await source.call('saveItem', request, shown);
+      onSaved();
+    });
+  };
+  const remove = (): void => {
+    showCode(null);
+    void change(async (shown) => {
+      const { key, version } = item!;
+      const removal = await source.call('removeItem', { store, key, version }, shown);
+      onRemoved?.(removal, shown);
+    });
+  };
+
+  const saveButton = createButton('Save', save);
+  const removeButton = createButton('Delete', remove);
+  removeButton.className = 'remove';
+  for (const control of [format, ttl, saveButton]) control.disabled = lock !== null;
+  for (const type of ['pointerenter', 'focus']) {
+    removeButton.addEventListener(type, () => showCode(null));
+    saveButton.addEventListener(type, showSaved);
+  }
+  removeButton.addEventListener('pointerleave', showSaved);
+  removeButton.addEventListener('blur', showSaved);
+  text.readOnly = lock !== null;
+  format.addEventListener('change', () => {
+    const next = format.value as ValueFormat;
+    show({ format: next, text: convertValue({ format: formatBefore, text: text.value }, next) });
+  });
+  const editor = html(
+    'div',
+    { class: 'editor' },
+    ...keyInputs,
+    ...(values.length > 1 ? [createSiblings(values, show)] : []),
+    text,
+    ...(lock === null ? [] : [html('p', {}, lock)]),
+    html(
+      'div',
+      { class: 'buttons' },
+      ...[
+        saveButton,
+        ...(item === null ? [] : [removeButton]),
+        createButton('Close', close),
+        format,
+        ...(store.kind === 'table' ? [] : [html('label', {}, 'TTL (seconds) ', ttl)]),
+      ],
+    ),
+    ...[problem, code],
+  );
+  editor.addEventListener('input', showSaved);
+  editor.addEventListener('keydown', (event) => {
+    if (event.key === 'Escape') close();
+    else if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) save();
+  });
+  show(values[0]!);
+  return editor;
+}
+
+/**
+ * Creates the buttons that switch between siblings (concurrent values). Saving one replaces all of
+ * them.
+ */
+function createSiblings(
+  values: readonly ValueText[],
+  show: (value: ValueText) => void,
+): HTMLElement {
+  const buttons = values.map((value, index) =>
+    createButton(`Sibling ${index + 1}`, () => choose(value, index)),
+  );
+  const choose = (value: ValueText, chosen: number): void => {
+    for (const [index, button] of buttons.entries()) button.ariaPressed = String(index === chosen);
+    show(value);
+  };
+  buttons[0]!.ariaPressed = 'true';
+  const note = html('span', {}, 'Saving replaces all siblings with the value shown.');
+  return html('div', { class: 'buttons' }, ...buttons, note);
+}
+
+function createKeyInputs(kind: StoreKind): HTMLInputElement[] {
+  const names = kind === 'map' ? ['Group (optional)', 'Key'] : ['Key'];
+  return names.map((name) => html('input', { placeholder: name, 'aria-label': name }));
+}
+
+function emptyValue(
+  kind: StoreKind,
+  keyNames: readonly string[],
+  format: ValueFormat = 'text',
+): ValueText {
+  if (kind !== 'table') return { format, text: '' };
+  const members = Object.fromEntries(keyNames.map((name) => [name, '']));
+  return { format: 'json', text: JSON.stringify(members, null, 2) };
+}

@@ -1,0 +1,102 @@
+/**
+ * The remote procedure calls that the web UI can make to a cluster. With a server, each call is a
+ * POST request. With the in-browser simulator, it is a plain function call.
+ */
+
+import type { Clocks } from '../../core/base/time.ts';
+import { RingletError } from '../../core/errors.ts';
+import type { LoggedEvent } from '../../sim/internal.ts';
+import { type Action, type ActionTarget, isAction, isEffectOf, runAction } from './actions.ts';
+import {
+  createFaultCalls,
+  type FaultCalls,
+  type FaultInjectingServer,
+} from './faults/fault-calls.ts';
+import {
+  createItemCalls,
+  type ItemCalls,
+  type ItemTarget,
+  type ServedStores,
+} from './items/item-calls.ts';
+import type { JobCalls } from './jobs/job-view.ts';
+import {
+  createRequestCalls,
+  type RequestCalls,
+  type RequestTarget,
+} from './requests/request-calls.ts';
+
+/** All calls of the web UI. Their arguments and results must be JSON-serializable. */
+export interface Calls extends ItemCalls, RequestCalls, FaultCalls, JobCalls {
+  /** Applies an action to nodes, links or the ring. */
+  act(action: Action): Promise<void>;
+  /** Starts or stops the sample load. The load pauses while no browser is connected. */
+  load(isOn: boolean): Promise<void>;
+}
+
+export type CallName = keyof Calls;
+
+/** The subset of a real or simulated cluster that the calls use. */
+export type CallTarget = ActionTarget & ItemTarget & RequestTarget;
+
+/** Starts and stops the web UI's load generator. */
+interface LoadSwitch {
+  switch(isOn: boolean): void;
+}
+
+interface CallOptions {
+  readonly served?: ServedStores;
+  readonly load?: LoadSwitch;
+  /** The job queue calls. Missing in the browser's simulator, because queues need Node.js. */
+  readonly jobs?: JobCalls;
+  /** The cluster's DynamoDB and Redis server, or `null` if it has none. */
+  readonly server?: FaultInjectingServer | null;
+}
+
+const rejectJobs = () =>
+  Promise.reject(invalidInput('A simulated cluster does not support job queues'));
+const noJobs: JobCalls = { listQueues: rejectJobs, readQueue: rejectJobs, changeJobs: rejectJobs };
+
+/**
+ * Creates the call handlers. Each validates its argument, because any local process can send
+ * requests.
+ */
+export function createCalls(
+  cluster: CallTarget,
+  time: Clocks,
+  { served, load, jobs = noJobs, server = null }: CallOptions = {},
+): Calls {
+  return {
+    ...createItemCalls(cluster, time, served),
+    ...createRequestCalls(cluster),
+    ...createFaultCalls(server, time),
+    ...jobs,
+    async act(action) {
+      if (!isAction(action)) {
+        throw invalidInput(
+          'Invalid action: expected an object such as {"type":"kill","nodes":["a"]}',
+        );
+      }
+      await runAction(cluster, action);
+    },
+    async load(isOn) {
+      if (load === undefined) {
+        throw invalidInput(
+          'A simulated cluster generates its own load, which cannot be started or stopped',
+        );
+      }
+      load.switch(isOn === true);
+    },
+  };
+}
+
+/** Returns a function that recognizes the events that a call causes, for the activity log. */
+export function effectsOf(name: string, argument: unknown): (event: LoggedEvent) => boolean {
+  if (name === 'act' && isAction(argument)) return (event) => isEffectOf(argument, event);
+  // A server's faults include network faults, kills and restarts.
+  return (event) =>
+    name === 'setFaults' && (!('node' in event) || event.type === 'down' || event.type === 'up');
+}
+
+function invalidInput(problem: string): RingletError {
+  return new RingletError('RINGLET_OPTION_INVALID', problem);
+}

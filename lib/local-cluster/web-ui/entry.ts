@@ -1,0 +1,57 @@
+/** The `ringlet/page` entry point, which serves a web UI for a running cluster on localhost. */
+import { checkInteger, invalidOption, readOptions } from '../../core/base/check.ts';
+import type { Cluster } from '../../index.ts';
+import type { ServedCluster } from '../../testing/serve/serve.ts';
+import { PageServer } from './server.ts';
+
+/** Options for {@link openPage}. */
+export interface PageOptions {
+  /**
+   * The TCP port that the web UI listens on, from 0 to 65535. Port 0 selects a free port.
+   *
+   * @default 0
+   */
+  readonly port?: number | undefined;
+  /**
+   * The cluster's DynamoDB and Redis server, as returned by `serve()` from `ringlet/serve`. Passing
+   * it adds the Faults tab, where you can inject faults and see which requests they affected.
+   */
+  readonly server?: ServedCluster | undefined;
+}
+
+/** A running web UI server, as returned by {@link openPage}. */
+export interface ClusterPage {
+  /** The URL to open in a browser, such as `http://127.0.0.1:40123/`. */
+  readonly url: string;
+  /** Stops the web UI server and closes its connections. The cluster stays open. */
+  close(): Promise<void>;
+  /** Calls {@link close} at the end of an `await using` scope. */
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+/**
+ * Starts a web UI on localhost for monitoring the cluster, editing its data and injecting faults.
+ * It is the same UI that `ringlet start --page` opens.
+ *
+ * The web UI has no authentication, so every user and process on this machine can use it. Other
+ * machines cannot connect to it, and requests from other websites are rejected.
+ *
+ * @throws {RingletError} RINGLET_OPTION_INVALID or RINGLET_OPTION_UNKNOWN if an option is invalid
+ * or unknown.
+ * @throws {Error} The Node.js error, such as EADDRINUSE, if the port cannot be opened.
+ * @example console.log((await openPage(cluster)).url);
+ */
+export async function openPage(cluster: Cluster, options: PageOptions = {}): Promise<ClusterPage> {
+  const { port = 0, server } = readOptions('openPage() option', options, {
+    port: true,
+    server: true,
+  });
+  if (typeof Object(cluster).events?.on !== 'function') {
+    throw invalidOption('cluster', cluster, 'the cluster that Cluster.open() resolves to');
+  }
+  checkInteger('port', port, 0, 65_535);
+  if (server !== undefined && typeof Object(server).faultsMet !== 'function') {
+    throw invalidOption('server', server, 'the server object that serve() returns');
+  }
+  return PageServer.open(cluster, { port, server: server ?? null });
+}
