@@ -54,7 +54,12 @@ const entryFiles = Object.values(entries)
   .map((entry) => entry.default?.replace('./dist/', ''))
   .filter((file) => file !== undefined && file !== TESTING);
 await bundle(
-  [...entryFiles, 'lib/cli/main.js', 'lib/sweep/worker.js', 'lib/testing/setup/test-thread.js'],
+  [
+    ...entryFiles,
+    'lib/cli/main.js',
+    'lib/cli/seed-runner/worker.js',
+    'lib/testing/setup/test-thread.js',
+  ],
   await chunkGroups(),
 );
 await bundle(['workers/thread/thread-entry.js']);

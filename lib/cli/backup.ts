@@ -18,7 +18,6 @@ import {
   removeIfEmpty,
   unrepairedLossError,
 } from '../../workers/internal.ts';
-import { follow } from '../backup/follow.ts';
 import { surveyDataDirectory } from '../terminal/data-directory-survey.ts';
 import { ExitStatus, errorLine, InputError } from '../terminal/exit.ts';
 import { plural } from '../terminal/output.ts';
@@ -26,6 +25,7 @@ import { showProgress } from '../terminal/progress.ts';
 import { waitForHints } from '../terminal/repair.ts';
 import { useOrCopy } from '../terminal/use-or-copy.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
+import { follow } from './continuous-backup/follow.ts';
 
 /** The options of `ringlet backup`, as parsed by Commander. */
 export interface BackupArguments {

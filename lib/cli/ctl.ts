@@ -10,10 +10,10 @@ import { parseCommand } from '../local-cluster/repl/repl.ts';
 import { runLiveCommand, runSession } from '../local-cluster/repl/session.ts';
 import { lineOfArguments } from '../local-cluster/repl/shell-arguments.ts';
 import { type ExitStatus, InputError } from '../terminal/exit.ts';
+import { scriptOf } from '../terminal/input/script.ts';
 import type { Output } from '../terminal/output.ts';
 import { connectToHost } from '../terminal/running-host.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
-import { scriptOf } from '../text/script.ts';
 
 /** The options of `ringlet ctl`, as parsed by Commander. */
 interface CtlArguments {

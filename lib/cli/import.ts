@@ -10,6 +10,8 @@ import { type Limits, limitRanges } from '../core/config/limits.ts';
 import { adviceOf, isRingletError, problemOf, RingletError } from '../core/errors.ts';
 import type { Cluster } from '../index.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
+import { BadLines } from '../terminal/input/bad-lines.ts';
+import { openText, type TextFormat, type TextInput } from '../terminal/input/text-input.ts';
 import { recordQuorums } from '../terminal/last-run.ts';
 import { type ClusterArguments, clusterOptionsOf } from '../terminal/options.ts';
 import { formatCount, plural } from '../terminal/output.ts';
@@ -18,8 +20,6 @@ import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 import { itemCodec } from '../testing/serve/dynamo/tables/item-codec.ts';
 import { contentOf } from '../testing/table-import/exported-items.ts';
 import { importTables } from '../testing/table-import/table-import.ts';
-import { BadLines } from '../text/bad-lines.ts';
-import { openText, type TextFormat, type TextInput } from '../text/text-input.ts';
 
 /** The options of `ringlet import`, as parsed by Commander. */
 export interface ImportArguments extends ClusterArguments {

@@ -8,10 +8,10 @@ import { drawChart } from '../charts/line-chart.ts';
 import { quote } from '../core/errors.ts';
 import type { Experiment, ExperimentReport } from '../paper/experiment.ts';
 import { asInput, ExitStatus } from '../terminal/exit.ts';
+import { formatCsv } from '../terminal/input/csv.ts';
 import { formatTable } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
-import { formatCsv } from '../text/csv.ts';
 
 /** The options of `ringlet paper`, as parsed by Commander. */
 export interface PaperArguments {

@@ -1,7 +1,7 @@
 /**
  * `ringlet sim`: validates the options and runs the deterministic simulator. By default, it runs
- * many seeds on all cores (`lib/sweep/sweep.ts`), and `--seed` runs one seed in detail
- * (`lib/sweep/replay.ts`).
+ * many seeds on all cores (`lib/cli/seed-runner/sweep.ts`), and `--seed` runs one seed in detail
+ * (`lib/cli/seed-runner/replay.ts`).
  */
 import { availableParallelism } from 'node:os';
 import { parseChanges, planOf } from '../sim/internal.ts';
@@ -35,7 +35,7 @@ export async function sim(given: SimArguments, terminal: Terminal): Promise<Exit
   if (given.seed !== undefined) {
     if (given.seeds !== undefined) throw new InputError('Pass either --seed or --seeds, not both.');
     rejectOptions(given, sweepOptions, '--seeds');
-    const { replay } = await import('../sweep/replay.ts');
+    const { replay } = await import('./seed-runner/replay.ts');
     const { trace, breakAtStep, shrink } = given;
     const options = {
       plan: planOf(given.seed, changes),
@@ -62,7 +62,7 @@ export async function sim(given: SimArguments, terminal: Terminal): Promise<Exit
       `Running a short sweep of ${seeds} seeds. Pass --seeds 200 for a thorough search.`,
     );
   }
-  const { sweep } = await import('../sweep/sweep.ts');
+  const { sweep } = await import('./seed-runner/sweep.ts');
   return sweep({ seeds, from, jobs: Math.min(jobs, seeds), changes, lastWriterWins }, terminal);
 }
 

@@ -9,9 +9,9 @@ import { isInteger, isNumber } from '../../core/base/check.ts';
 import { checkJsonLimits } from '../../core/base/json-limits.ts';
 import { quote } from '../../core/errors.ts';
 import { asInput, InputError } from '../../terminal/exit.ts';
+import { kindOf } from '../../terminal/input/file-kind.ts';
+import { readText } from '../../terminal/input/text-input.ts';
 import { checkOutputFile, writeOutputFile } from '../../terminal/output-file.ts';
-import { kindOf } from '../../text/file-kind.ts';
-import { readText } from '../../text/text-input.ts';
 import { type ErrorCounts, errorMetricsOf, type Metric, metricLabels } from './metric.ts';
 
 /** Format 2 added the metrics `errorShare` and `stall`, and the setting `arrivals`. */

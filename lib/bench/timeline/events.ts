@@ -5,8 +5,8 @@ import { messageOf, quote } from '../../core/errors.ts';
 import { type ParsedCommand, withoutComment } from '../../local-cluster/repl/parse.ts';
 import { parseCommand } from '../../local-cluster/repl/repl.ts';
 import { InputError } from '../../terminal/exit.ts';
+import { readText, type TextFormat } from '../../terminal/input/text-input.ts';
 import { formatCount } from '../../terminal/output.ts';
-import { readText, type TextFormat } from '../../text/text-input.ts';
 import { benchDefaults, parseSeconds } from '../defaults.ts';
 
 export interface TimelineEvent extends ParsedCommand {

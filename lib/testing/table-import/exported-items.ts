@@ -14,7 +14,7 @@ import {
   type TextInput,
   textOf,
   textProblemOf,
-} from '../../text/text-input.ts';
+} from '../../terminal/input/text-input.ts';
 
 const FORM: TextFormat = {
   what: 'the file',

@@ -2,8 +2,8 @@
 import fs from 'node:fs';
 import { quote } from '../../core/errors.ts';
 import { InputError } from '../../terminal/exit.ts';
+import { readText } from '../../terminal/input/text-input.ts';
 import { checkOutputFile } from '../../terminal/output-file.ts';
-import { readText } from '../../text/text-input.ts';
 import { type BaselineEntry, parseBaseline } from './findings/baseline.ts';
 
 const BASELINE_BYTES_MAX = 16 * 1024 * 1024;

@@ -6,7 +6,7 @@ import { boundedEncodeOf, type Codec } from '../../../lib/core/base/codec.ts';
 import { string } from '../../../lib/core/base/codecs.ts';
 import { json } from '../../../lib/core/base/json.ts';
 import { findExceededLimit } from '../../../lib/core/base/json-limits.ts';
-import { JsonArraySplitter } from '../../../lib/text/json-array.ts';
+import { JsonArraySplitter } from '../../../lib/terminal/input/json-array.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const runs = { numRuns: 500 };

@@ -1,7 +1,7 @@
 /** Tests that the CSV parser reads valid records and recovers after malformed lines. */
 import test from 'ava';
 import fc from 'fast-check';
-import { type CsvItem, CsvParser, formatCsv } from '../../../lib/text/csv.ts';
+import { type CsvItem, CsvParser, formatCsv } from '../../../lib/terminal/input/csv.ts';
 import '../../helpers/runner/same-cases.ts';
 
 function parse(text: string, columnCount: number, separator = ','): CsvItem[] {

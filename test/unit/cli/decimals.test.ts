@@ -6,7 +6,7 @@ import {
   decimalMarkOf,
   type NoDecimal,
   readDecimal,
-} from '../../../lib/text/decimals.ts';
+} from '../../../lib/terminal/input/decimals.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const thousandths: [text: string, mark: DecimalMark | null, expected: number | NoDecimal][] = [

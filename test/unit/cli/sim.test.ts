@@ -1,6 +1,15 @@
 /** Tests the plans, totals, sweeps and replays of `ringlet sim`, using fake simulation runs. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
+import { replay } from '../../../lib/cli/seed-runner/replay.ts';
+import {
+  pageLine,
+  RunTotals,
+  type SeedFailure,
+  wrapWords,
+} from '../../../lib/cli/seed-runner/report.ts';
+import { type Runner, sweep } from '../../../lib/cli/seed-runner/sweep.ts';
+import run, { type SeedRunner } from '../../../lib/cli/seed-runner/worker.ts';
 import { storyLink } from '../../../lib/local-cluster/web-ui/story-link.ts';
 import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
 import { faultKinds, type Plan } from '../../../lib/sim/plan/plan.ts';
@@ -13,10 +22,6 @@ import {
 } from '../../../lib/sim/plan/plan-changes.ts';
 import type { SeedReport, Violation } from '../../../lib/sim/swarm/run-seed.ts';
 import { FULL_SWEEP_SEED_COUNT, requiredSometimes } from '../../../lib/sim/swarm/sometimes.ts';
-import { replay } from '../../../lib/sweep/replay.ts';
-import { pageLine, RunTotals, type SeedFailure, wrapWords } from '../../../lib/sweep/report.ts';
-import { type Runner, sweep } from '../../../lib/sweep/sweep.ts';
-import run, { type SeedRunner } from '../../../lib/sweep/worker.ts';
 import { ExitStatus, InputError, InterruptedError } from '../../../lib/terminal/exit.ts';
 import type { Output } from '../../../lib/terminal/output.ts';
 import { fitParts } from '../../../lib/terminal/progress.ts';

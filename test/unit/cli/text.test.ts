@@ -11,7 +11,7 @@ import {
   type TextFormat,
   textOf,
   textProblemOf,
-} from '../../../lib/text/text-input.ts';
+} from '../../../lib/terminal/input/text-input.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const form: TextFormat = { what: 'the file', advice: 'Save it as CSV.', lineBytesMax: 2 ** 20 };

@@ -5,7 +5,7 @@
 
 import { show } from '../../../core/base/check.ts';
 import { InputError } from '../../../terminal/exit.ts';
-import { splitFields } from '../../../text/csv.ts';
+import { splitFields } from '../../../terminal/input/csv.ts';
 
 /**
  * The accepted names of each column, taken from the releases of the data set and from files derived

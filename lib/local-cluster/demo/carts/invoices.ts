@@ -5,14 +5,14 @@
  */
 import { show } from '../../../core/base/check.ts';
 import { InputError } from '../../../terminal/exit.ts';
-import { type CsvItem, CsvParser, type CsvProblem } from '../../../text/csv.ts';
+import { type CsvItem, CsvParser, type CsvProblem } from '../../../terminal/input/csv.ts';
 import {
   type DecimalMark,
   decimalMarkOf,
   type NoDecimal,
   readDecimal,
-} from '../../../text/decimals.ts';
-import { openText, type TextFormat, textOf } from '../../../text/text-input.ts';
+} from '../../../terminal/input/decimals.ts';
+import { openText, type TextFormat, textOf } from '../../../terminal/input/text-input.ts';
 import type { CartLine } from './cart.ts';
 import {
   type Column,

@@ -3,7 +3,7 @@
  * replicas of the most recently used keys.
  */
 
-import type { ActorAddress, PartitionId, RecordKey } from '../core/base/address.ts';
+import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
 import {
   CORRUPT,
   describeAddress,
@@ -12,9 +12,9 @@ import {
   type ObservedEnvelope,
   type StoredRecord,
   type WorldObserver,
-} from '../sim/internal.ts';
-import type { World } from '../simulator.ts';
-import { formatTable } from '../terminal/output.ts';
+} from '../../sim/internal.ts';
+import type { World } from '../../simulator.ts';
+import { formatTable } from '../../terminal/output.ts';
 
 interface KeyLocation {
   readonly partition: PartitionId;

@@ -7,7 +7,7 @@
  */
 
 import { setImmediate } from 'node:timers/promises';
-import { storyLink } from '../local-cluster/web-ui/story-link.ts';
+import { storyLink } from '../../local-cluster/web-ui/story-link.ts';
 import {
   createTraceFilter,
   joinObservers,
@@ -16,12 +16,12 @@ import {
   reproduceCommand,
   type ShrinkProgress,
   shrinking,
-} from '../sim/internal.ts';
-import type { Plan, SeedReport, World } from '../simulator.ts';
-import { ExitStatus, restoreDefaultSignalHandling } from '../terminal/exit.ts';
-import { formatCount, formatTable, type Output, plural } from '../terminal/output.ts';
-import { showProgress } from '../terminal/progress.ts';
-import type { Terminal } from '../terminal/with-cluster.ts';
+} from '../../sim/internal.ts';
+import type { Plan, SeedReport, World } from '../../simulator.ts';
+import { ExitStatus, restoreDefaultSignalHandling } from '../../terminal/exit.ts';
+import { formatCount, formatTable, type Output, plural } from '../../terminal/output.ts';
+import { showProgress } from '../../terminal/progress.ts';
+import type { Terminal } from '../../terminal/with-cluster.ts';
 import { failureOf, pageLine, RunTotals, remarkFailure, sayFaults, wrapWords } from './report.ts';
 import run, { type RunResult, type SeedRunner, seedRunner } from './worker.ts';
 import { describeWorld, RecentKeys } from './world-dump.ts';

@@ -4,7 +4,7 @@
  *
  * Invariant: memory use is bounded by one chunk and one element.
  */
-import { JsonCode } from '../core/base/json-limits.ts';
+import { JsonCode } from '../../core/base/json-limits.ts';
 
 /**
  * Returns whether a text starts with an array of objects, or `null` if it is too short to decide.

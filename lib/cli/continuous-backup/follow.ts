@@ -12,12 +12,12 @@ import {
   type FollowerEvent,
   listWithoutSystemEntries,
   UNFINISHED_FILE,
-} from '../../workers/internal.ts';
-import { asSentence, codeOf, isRingletError, problemOf, quote } from '../core/errors.ts';
-import { surveyDataDirectory } from '../terminal/data-directory-survey.ts';
-import { ExitStatus, InputError } from '../terminal/exit.ts';
-import type { Output } from '../terminal/output.ts';
-import type { Terminal } from '../terminal/with-cluster.ts';
+} from '../../../workers/internal.ts';
+import { asSentence, codeOf, isRingletError, problemOf, quote } from '../../core/errors.ts';
+import { surveyDataDirectory } from '../../terminal/data-directory-survey.ts';
+import { ExitStatus, InputError } from '../../terminal/exit.ts';
+import type { Output } from '../../terminal/output.ts';
+import type { Terminal } from '../../terminal/with-cluster.ts';
 import { type RestorePointEvent, RestorePoints } from './restore-points.ts';
 
 /**

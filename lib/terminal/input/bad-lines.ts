@@ -2,8 +2,8 @@
  * Handles the invalid lines of an import. The first one aborts the import, unless `--skip-bad` is
  * set, in which case they are skipped and counted.
  */
-import { problemOf } from '../core/errors.ts';
-import type { Output } from '../terminal/output.ts';
+import { problemOf } from '../../core/errors.ts';
+import type { Output } from '../output.ts';
 
 /** The maximum number of invalid lines that are printed. The rest are only counted. */
 const NAMED_COUNT_MAX = 20;

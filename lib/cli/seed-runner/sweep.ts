@@ -5,9 +5,9 @@
  * runs it.
  */
 import { Piscina } from 'piscina';
-import { threadOptions } from '../../workers/system/node-options.ts';
-import { inParallel } from '../core/base/parallel.ts';
-import { messageOf } from '../core/errors.ts';
+import { threadOptions } from '../../../workers/system/node-options.ts';
+import { inParallel } from '../../core/base/parallel.ts';
+import { messageOf } from '../../core/errors.ts';
 import {
   FULL_SWEEP_SEED_COUNT,
   type PlanChanges,
@@ -15,12 +15,12 @@ import {
   requiredSometimes,
   withLastWriterWins,
   withSiblings,
-} from '../sim/internal.ts';
-import type { Plan } from '../simulator.ts';
-import { ExitStatus, InputError } from '../terminal/exit.ts';
-import { formatCount, formatTable, type Output, plural, round } from '../terminal/output.ts';
-import { showProgress } from '../terminal/progress.ts';
-import type { Terminal } from '../terminal/with-cluster.ts';
+} from '../../sim/internal.ts';
+import type { Plan } from '../../simulator.ts';
+import { ExitStatus, InputError } from '../../terminal/exit.ts';
+import { formatCount, formatTable, type Output, plural, round } from '../../terminal/output.ts';
+import { showProgress } from '../../terminal/progress.ts';
+import type { Terminal } from '../../terminal/with-cluster.ts';
 import {
   failureOf,
   LOST_IN_VIOLATION,

@@ -18,10 +18,10 @@ import {
   timedNames,
   timeOfName,
   unrepairedLossError,
-} from '../../workers/internal.ts';
-import { renameFile } from '../../workers/system/rename-file.ts';
-import { createPrivateFile, syncDirectory } from '../../workers/system/sync-files.ts';
-import { messageOf, quote } from '../core/errors.ts';
+} from '../../../workers/internal.ts';
+import { renameFile } from '../../../workers/system/rename-file.ts';
+import { createPrivateFile, syncDirectory } from '../../../workers/system/sync-files.ts';
+import { messageOf, quote } from '../../core/errors.ts';
 
 /** The delay before a failed restore point is retried, unless the regular interval is shorter. */
 const RETRY_MS = 600_000;

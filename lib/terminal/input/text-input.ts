@@ -15,8 +15,8 @@ import { fstatSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { pipeline, Readable } from 'node:stream';
 import { createGunzip } from 'node:zlib';
-import { codeOf } from '../core/errors.ts';
-import { InputError, inputErrorOf } from '../terminal/exit.ts';
+import { codeOf } from '../../core/errors.ts';
+import { InputError, inputErrorOf } from '../exit.ts';
 import { type Encoding, KIND_BYTES_MIN, kindOf, type Remedy } from './file-kind.ts';
 import { JsonArraySplitter, startsObjectArray } from './json-array.ts';
 

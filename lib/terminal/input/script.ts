@@ -2,7 +2,7 @@
  * Reads a script of REPL commands from stdin, one command per line. Empty lines and lines that
  * begin with `#` are skipped.
  */
-import { InputError } from '../terminal/exit.ts';
+import { InputError } from '../exit.ts';
 import { openText, type TextFormat, type TextInput, textOf, textProblemOf } from './text-input.ts';
 
 interface ScriptLine {

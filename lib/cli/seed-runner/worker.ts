@@ -6,9 +6,9 @@
  * fraction of a second. Single runs keep the progress bar smooth and all threads busy until the
  * end.
  */
-import { runSeedTwice } from '../sim/internal.ts';
-import type { Plan, SeedReport } from '../simulator.ts';
-import { runSeed } from '../simulator.ts';
+import { runSeedTwice } from '../../sim/internal.ts';
+import type { Plan, SeedReport } from '../../simulator.ts';
+import { runSeed } from '../../simulator.ts';
 
 export interface RunResult {
   readonly report: SeedReport;

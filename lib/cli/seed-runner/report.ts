@@ -2,11 +2,11 @@
  * Aggregates and prints the results of simulations: totals over many runs, and the timeline of a
  * failure.
  */
-import { storyLink } from '../local-cluster/web-ui/story-link.ts';
-import { reproduceCommand } from '../sim/internal.ts';
-import type { FaultKind, Plan, SeedReport, Violation } from '../simulator.ts';
-import { faultKinds } from '../simulator.ts';
-import { formatCount, type Output, round } from '../terminal/output.ts';
+import { storyLink } from '../../local-cluster/web-ui/story-link.ts';
+import { reproduceCommand } from '../../sim/internal.ts';
+import type { FaultKind, Plan, SeedReport, Violation } from '../../simulator.ts';
+import { faultKinds } from '../../simulator.ts';
+import { formatCount, type Output, round } from '../../terminal/output.ts';
 import type { RunResult } from './worker.ts';
 
 /**
