@@ -366,7 +366,7 @@ function buildExamples() {
         .replace(/['"]\.\.\/lib\/adapters\/jobs\.[jt]s['"];.*/, "'ringlet/jobs';")
         .replace(/['"]\.\.\/lib\/adapters\/session\.[jt]s['"];.*/, "'ringlet/session';")
         .replace(/['"]\.\.\/lib\/table\/table-store\.[jt]s['"];.*/, "'ringlet/dynamodb';")
-        .replace(/['"]\.\.\/lib\/adapters\/bench\.[jt]s['"];.*/, "'ringlet/bench';")
+        .replace(/['"]\.\.\/lib\/benchmarking\/define-workload\.[jt]s['"];.*/, "'ringlet/bench';")
         .replace(`--workload examples/${source}`, `--workload node_modules/ringlet/${program}`)
         .replace(`npx node examples/${source}`, `node node_modules/ringlet/${program}`);
       write(`dist/examples/${path.basename(file)}`, text);

@@ -8,8 +8,8 @@
  */
 import fs from 'node:fs';
 import { Command } from 'commander';
-import { type Axis, drawChart, type Point } from '../lib/charts/line-chart.ts';
-import { Markup, markup } from '../lib/charts/markup.ts';
+import { type Axis, drawChart, type Point } from '../lib/benchmarking/charts/line-chart.ts';
+import { Markup, markup } from '../lib/benchmarking/charts/markup.ts';
 import { messageOf } from '../lib/core/errors.ts';
 import { InputError } from '../lib/terminal/exit.ts';
 import { exitStatuses } from '../lib/terminal/help-format.ts';

@@ -5,8 +5,8 @@
  *     npx ringlet bench --workload examples/bank-workload.ts
  */
 
-import { defineWorkload } from '../lib/adapters/bench.ts'; // In your application, import from 'ringlet/bench'.
 import { JobQueue } from '../lib/adapters/jobs.ts'; // In your application, import from 'ringlet/jobs'.
+import { defineWorkload } from '../lib/benchmarking/define-workload.ts'; // In your application, import from 'ringlet/bench'.
 
 type Account = { branch: number; balance: number };
 

@@ -22,7 +22,7 @@ import { phases as resiliencePhases } from '../bench/resilience/phases.ts';
 import { phases as scalePhases } from '../bench/scale/workload.ts';
 import { fullSize, stores } from '../bench/ycsb/catalog.ts';
 import type { Run } from '../bench/ycsb/runs.ts';
-import { Measurement } from '../lib/bench/run/measurement.ts';
+import { Measurement } from '../lib/benchmarking/engine/run/measurement.ts';
 import { commitSeed } from './helpers/runner/swarm.ts';
 
 async function run(file: string, ...parameters: string[]): Promise<string> {

@@ -2,8 +2,8 @@
  * Runs the phases of a scenario on the engine of `ringlet bench`, and adds the figures that only
  * these benchmarks report: the CPU time of other processes, and thread wakeups.
  */
-import { runPhase } from '../../lib/bench/run/phase.ts';
-import { StoreError } from '../../lib/bench/targets/store.ts';
+import { runPhase } from '../../lib/benchmarking/engine/run/phase.ts';
+import { StoreError } from '../../lib/benchmarking/engine/targets/store.ts';
 import { runOperations } from '../../lib/core/base/runner.ts';
 import { isRingletError, messageOf } from '../../lib/core/errors.ts';
 import { round } from '../../lib/terminal/output.ts';

@@ -2,8 +2,8 @@
  * Measures p99.9 write latency with and without the Dynamo paper's object buffer, using the
  * experiment of `ringlet paper fig5`.
  */
-import { fig5 } from '../../lib/paper/fig5.ts';
-import type { DayScale } from '../../lib/paper/measure/load-day.ts';
+import { fig5 } from '../../lib/benchmarking/paper/fig5.ts';
+import type { DayScale } from '../../lib/benchmarking/paper/measure/load-day.ts';
 import { runAsTrial } from '../harness/trial.ts';
 
 const smokeScale: DayScale = { partCount: 2, partMs: 20, recordCount: 20 };

@@ -4,11 +4,14 @@
  * no context and the client keeps no state per key.
  */
 
-import { type BenchStore, bucketStore } from '../../lib/bench/targets/store.ts';
-import { CoreWorkload, type Operation } from '../../lib/bench/workload/core-workload.ts';
-import type { Properties } from '../../lib/bench/workload/properties.ts';
-import { resolveWorkload } from '../../lib/bench/workload/settings.ts';
-import { standardWorkloads } from '../../lib/bench/workload/standard-workloads.ts';
+import { type BenchStore, bucketStore } from '../../lib/benchmarking/engine/targets/store.ts';
+import {
+  CoreWorkload,
+  type Operation,
+} from '../../lib/benchmarking/engine/workload/core-workload.ts';
+import type { Properties } from '../../lib/benchmarking/engine/workload/properties.ts';
+import { resolveWorkload } from '../../lib/benchmarking/engine/workload/settings.ts';
+import { standardWorkloads } from '../../lib/benchmarking/engine/workload/standard-workloads.ts';
 import type { Cluster, Durability } from '../../lib/index.ts';
 import { round } from '../../lib/terminal/output.ts';
 import type { Point } from '../harness/matrix.ts';

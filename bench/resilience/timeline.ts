@@ -1,8 +1,8 @@
 /** Draws the latency of one continuous run through a slow disk, a kill, a restart and a join. */
 
-import { type ChartEvent, timelineChartOf } from '../../lib/bench/timeline/chart.ts';
-import { Series } from '../../lib/bench/timeline/series.ts';
-import { drawChart } from '../../lib/charts/line-chart.ts';
+import { drawChart } from '../../lib/benchmarking/charts/line-chart.ts';
+import { type ChartEvent, timelineChartOf } from '../../lib/benchmarking/engine/timeline/chart.ts';
+import { Series } from '../../lib/benchmarking/engine/timeline/series.ts';
 import { formatCount } from '../../lib/terminal/output.ts';
 import { observeFlush, prepareFlush } from './flushes.ts';
 import { DISK_DELAY_MS, FAULTY_NODE } from './phases.ts';

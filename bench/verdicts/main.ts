@@ -6,8 +6,11 @@ import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 import { Command } from 'commander';
-import { compareWithBaseline, describeCheck } from '../../lib/bench/baseline/check.ts';
-import { type Baseline, readBaseline } from '../../lib/bench/baseline/file.ts';
+import {
+  compareWithBaseline,
+  describeCheck,
+} from '../../lib/benchmarking/engine/baseline/check.ts';
+import { type Baseline, readBaseline } from '../../lib/benchmarking/engine/baseline/file.ts';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
 import { integer } from '../../lib/terminal/options.ts';
 import { formatTable } from '../../lib/terminal/output.ts';

@@ -1,6 +1,10 @@
 /** A workload of map reads and updates, with the regression that the environment selects. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { defineWorkload, type Workload, type WorkloadRandom } from '../../lib/adapters/bench.ts';
+import {
+  defineWorkload,
+  type Workload,
+  type WorkloadRandom,
+} from '../../lib/benchmarking/define-workload.ts';
 import { type ClusterMap, RingletError } from '../../lib/index.ts';
 
 type Request = () => Promise<unknown>;

@@ -3,12 +3,12 @@ import { randomInt } from 'node:crypto';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import type { BenchArguments } from '../../lib/bench/arguments.ts';
-import { compareSessions } from '../../lib/bench/comparison/comparison.ts';
-import type { BenchPlan } from '../../lib/bench/plan.ts';
-import { createSessions, Session } from '../../lib/bench/run/session.ts';
-import { openSqlite } from '../../lib/bench/targets/sqlite.ts';
-import type { Target } from '../../lib/bench/targets/target.ts';
+import type { BenchArguments } from '../../lib/benchmarking/engine/arguments.ts';
+import { compareSessions } from '../../lib/benchmarking/engine/comparison/comparison.ts';
+import type { BenchPlan } from '../../lib/benchmarking/engine/plan.ts';
+import { createSessions, Session } from '../../lib/benchmarking/engine/run/session.ts';
+import { openSqlite } from '../../lib/benchmarking/engine/targets/sqlite.ts';
+import type { Target } from '../../lib/benchmarking/engine/targets/target.ts';
 import { cacheFiles } from '../harness/page-cache.ts';
 import {
   CLIENT_COUNT,

@@ -2,11 +2,11 @@
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import Database from 'better-sqlite3';
-import type { BenchPlan } from '../../lib/bench/plan.ts';
-import { uncachedOptions } from '../../lib/bench/probes/read-cache.ts';
-import { ringletTarget } from '../../lib/bench/targets/ringlet.ts';
-import { openSqlite } from '../../lib/bench/targets/sqlite.ts';
-import type { Target } from '../../lib/bench/targets/target.ts';
+import type { BenchPlan } from '../../lib/benchmarking/engine/plan.ts';
+import { uncachedOptions } from '../../lib/benchmarking/engine/probes/read-cache.ts';
+import { ringletTarget } from '../../lib/benchmarking/engine/targets/ringlet.ts';
+import { openSqlite } from '../../lib/benchmarking/engine/targets/sqlite.ts';
+import type { Target } from '../../lib/benchmarking/engine/targets/target.ts';
 import { Cluster, type ClusterOptions } from '../../lib/index.ts';
 import { findProgram } from '../peers/servers.ts';
 import type { StoreName } from './catalog.ts';

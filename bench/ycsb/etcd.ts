@@ -4,8 +4,8 @@
  */
 import os from 'node:os';
 import path from 'node:path';
-import { type BenchStore, StoreError } from '../../lib/bench/targets/store.ts';
-import type { Target } from '../../lib/bench/targets/target.ts';
+import { type BenchStore, StoreError } from '../../lib/benchmarking/engine/targets/store.ts';
+import type { Target } from '../../lib/benchmarking/engine/targets/target.ts';
 import { messageOf } from '../../lib/core/errors.ts';
 import { importClient } from '../peers/client.ts';
 import { freePorts, retryUntilSuccess, startServer } from '../peers/servers.ts';

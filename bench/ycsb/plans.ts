@@ -1,8 +1,8 @@
 /** Calls the engine of `ringlet bench` from the process of a trial. */
-import type { BenchArguments } from '../../lib/bench/arguments.ts';
-import { type BenchPlan, createPlan } from '../../lib/bench/plan.ts';
-import type { PhaseReport } from '../../lib/bench/run/measurement.ts';
-import { failureOf, type Session } from '../../lib/bench/run/session.ts';
+import type { BenchArguments } from '../../lib/benchmarking/engine/arguments.ts';
+import { type BenchPlan, createPlan } from '../../lib/benchmarking/engine/plan.ts';
+import type { PhaseReport } from '../../lib/benchmarking/engine/run/measurement.ts';
+import { failureOf, type Session } from '../../lib/benchmarking/engine/run/session.ts';
 import { createOutput } from '../../lib/terminal/output.ts';
 import type { Terminal } from '../../lib/terminal/with-cluster.ts';
 import type { WorkloadName } from './catalog.ts';

@@ -3,10 +3,10 @@
  * append-only file on every write, which is the closest match to Ringlet's durability `full`.
  */
 
-import { openRedis } from '../../lib/bench/targets/redis.ts';
-import { RedisConnection } from '../../lib/bench/targets/redis-connection.ts';
-import type { RedisLoad } from '../../lib/bench/targets/redis-memory.ts';
-import type { Target } from '../../lib/bench/targets/target.ts';
+import { openRedis } from '../../lib/benchmarking/engine/targets/redis.ts';
+import { RedisConnection } from '../../lib/benchmarking/engine/targets/redis-connection.ts';
+import type { RedisLoad } from '../../lib/benchmarking/engine/targets/redis-memory.ts';
+import type { Target } from '../../lib/benchmarking/engine/targets/target.ts';
 import { freePorts, retryUntilSuccess, startRedis } from '../peers/servers.ts';
 
 const REPLICA_COUNT = 2;

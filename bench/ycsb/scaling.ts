@@ -1,6 +1,6 @@
 /** Compares clusters of several sizes whose nodes have a modeled capacity. */
-import { createSessions } from '../../lib/bench/run/session.ts';
-import { withRingletTargets } from '../../lib/bench/targets/ringlet.ts';
+import { createSessions } from '../../lib/benchmarking/engine/run/session.ts';
+import { withRingletTargets } from '../../lib/benchmarking/engine/targets/ringlet.ts';
 import { formatCount } from '../../lib/terminal/output.ts';
 import { LONG_RUN_FACTOR, NODE_CAPACITY, type Size } from './catalog.ts';
 import {

@@ -4,8 +4,8 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { InvalidArgumentError, type Option } from 'commander';
-import type { ComparedSetting, OptionName } from '../bench/arguments.ts';
-import { DEFAULT_SETTING } from '../bench/comparison/compared-settings.ts';
+import type { ComparedSetting, OptionName } from '../benchmarking/engine/arguments.ts';
+import { DEFAULT_SETTING } from '../benchmarking/engine/comparison/compared-settings.ts';
 import { intendedName } from '../core/base/suggestion.ts';
 import { messageOf } from '../core/errors.ts';
 

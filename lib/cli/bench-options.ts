@@ -3,9 +3,9 @@
  * benchmark's implementation.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import type { ComparedSetting } from '../bench/arguments.ts';
-import { benchDefaults, parseSeconds } from '../bench/defaults.ts';
-import { parseSlo } from '../bench/slo/objective.ts';
+import type { ComparedSetting } from '../benchmarking/engine/arguments.ts';
+import { benchDefaults, parseSeconds } from '../benchmarking/engine/defaults.ts';
+import { parseSlo } from '../benchmarking/engine/slo/objective.ts';
 import { durationSeconds } from '../terminal/duration.ts';
 import { addValue, integer } from '../terminal/options.ts';
 import { parseComparison } from './bench-compare.ts';

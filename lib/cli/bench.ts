@@ -1,6 +1,6 @@
-/** `ringlet bench`: measures throughput and latency with the engine in `lib/bench/`. */
-import type { BenchArguments } from '../bench/arguments.ts';
-import { runBenchmark } from '../bench/benchmark.ts';
+/** `ringlet bench`: measures throughput and latency with the engine in `lib/benchmarking/engine/`. */
+import type { BenchArguments } from '../benchmarking/engine/arguments.ts';
+import { runBenchmark } from '../benchmarking/engine/benchmark.ts';
 import type { ExitStatus } from '../terminal/exit.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 

@@ -4,7 +4,7 @@
  * Invariant: no line of a help screen is longer than 80 columns.
  */
 
-import type { Experiment } from '../paper/experiment.ts';
+import type { Experiment } from '../benchmarking/paper/experiment.ts';
 import { exitStatuses } from '../terminal/help-format.ts';
 
 export interface CommandHelp {

@@ -4,9 +4,9 @@
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { drawChart } from '../charts/line-chart.ts';
+import { drawChart } from '../benchmarking/charts/line-chart.ts';
+import type { Experiment, ExperimentReport } from '../benchmarking/paper/experiment.ts';
 import { quote } from '../core/errors.ts';
-import type { Experiment, ExperimentReport } from '../paper/experiment.ts';
 import { asInput, ExitStatus } from '../terminal/exit.ts';
 import { formatCsv } from '../terminal/input/csv.ts';
 import { formatTable } from '../terminal/output.ts';

@@ -7,8 +7,8 @@
 import { type Command, CommanderError, Help, Option } from 'commander';
 import { applyHeapLimit } from '../../workers/system/heap-limit.ts';
 import { packageVersion } from '../../workers/system/version.ts';
+import { experiments } from '../benchmarking/paper/experiments.ts';
 import { isRingletError, stacksOf } from '../core/errors.ts';
-import { experiments } from '../paper/experiments.ts';
 import { durationMs, durationSeconds } from '../terminal/duration.ts';
 import {
   continueWithoutStdout,

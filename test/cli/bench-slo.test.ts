@@ -5,9 +5,9 @@ import os from 'node:os';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
-import { parseSlo } from '../../lib/bench/slo/objective.ts';
-import { runStep, settle } from '../../lib/bench/slo/step.ts';
-import { StoreError } from '../../lib/bench/targets/store.ts';
+import { parseSlo } from '../../lib/benchmarking/engine/slo/objective.ts';
+import { runStep, settle } from '../../lib/benchmarking/engine/slo/step.ts';
+import { StoreError } from '../../lib/benchmarking/engine/targets/store.ts';
 import { runBriefly, runCommand } from '../helpers/command/command.ts';
 import { sessionOf, storeOf } from '../helpers/load/bench-session.ts';
 

@@ -3,8 +3,8 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
+import { experiments } from '../../lib/benchmarking/paper/experiments.ts';
 import { Cluster } from '../../lib/index.ts';
-import { experiments } from '../../lib/paper/experiments.ts';
 import { runBriefly, runCommand } from '../helpers/command/command.ts';
 
 /**

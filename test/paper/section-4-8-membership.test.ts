@@ -3,7 +3,7 @@
  * convergence` with fewer runs.
  */
 import test from 'ava';
-import { convergence } from '../../lib/paper/convergence.ts';
+import { convergence } from '../../lib/benchmarking/paper/convergence.ts';
 
 interface Times {
   readonly count: number;

@@ -3,8 +3,8 @@
  * fewer rings.
  */
 import test from 'ava';
-import type { ExperimentReport } from '../../lib/paper/experiment.ts';
-import { fig8 } from '../../lib/paper/fig8.ts';
+import type { ExperimentReport } from '../../lib/benchmarking/paper/experiment.ts';
+import { fig8 } from '../../lib/benchmarking/paper/fig8.ts';
 
 interface Point {
   readonly metadata: number;

@@ -3,8 +3,8 @@
  * requests.
  */
 import test from 'ava';
-import type { ExperimentReport } from '../../lib/paper/experiment.ts';
-import { fig6 } from '../../lib/paper/fig6.ts';
+import type { ExperimentReport } from '../../lib/benchmarking/paper/experiment.ts';
+import { fig6 } from '../../lib/benchmarking/paper/fig6.ts';
 
 interface Balance {
   readonly outOfBalance: number;

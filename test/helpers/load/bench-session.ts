@@ -1,8 +1,8 @@
 /** Plans and sessions of the benchmark engine, on stores with a known behavior. */
-import type { BenchArguments } from '../../../lib/bench/arguments.ts';
-import { createPlan } from '../../../lib/bench/plan.ts';
-import { Session } from '../../../lib/bench/run/session.ts';
-import type { BenchStore } from '../../../lib/bench/targets/store.ts';
+import type { BenchArguments } from '../../../lib/benchmarking/engine/arguments.ts';
+import { createPlan } from '../../../lib/benchmarking/engine/plan.ts';
+import { Session } from '../../../lib/benchmarking/engine/run/session.ts';
+import type { BenchStore } from '../../../lib/benchmarking/engine/targets/store.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 
 export function planOf(given: Partial<BenchArguments>) {

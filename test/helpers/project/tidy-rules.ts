@@ -20,7 +20,7 @@ const entries: Readonly<Record<string, string>> = {
   'lib/table/table-store.ts': 'package.json',
   'lib/testing/serve/serve.ts': 'package.json',
   'lib/testing/setup/testing.ts': 'package.json',
-  'lib/adapters/bench.ts': 'package.json',
+  'lib/benchmarking/define-workload.ts': 'package.json',
   'lib/local-cluster/web-ui/entry.ts': 'package.json',
   'lib/testing/setup/test-thread.ts':
     'lib/testing/setup/test-server.ts, by an address that it puts together',

@@ -4,7 +4,11 @@
  */
 import test from 'ava';
 import fc from 'fast-check';
-import { fnv64, fnvDecimal, fnvModulo } from '../../../lib/bench/workload/fnv-hash.ts';
+import {
+  fnv64,
+  fnvDecimal,
+  fnvModulo,
+} from '../../../lib/benchmarking/engine/workload/fnv-hash.ts';
 import {
   exponential,
   hotspot,
@@ -16,8 +20,8 @@ import {
   ZIPFIAN_CONSTANT,
   ZipfianGenerator,
   zeta,
-} from '../../../lib/bench/workload/generators.ts';
-import { parseProperties } from '../../../lib/bench/workload/properties.ts';
+} from '../../../lib/benchmarking/engine/workload/generators.ts';
+import { parseProperties } from '../../../lib/benchmarking/engine/workload/properties.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import '../../helpers/runner/same-cases.ts';
 

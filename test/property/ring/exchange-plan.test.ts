@@ -4,13 +4,13 @@
  */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
+import { planExchange } from '../../../lib/benchmarking/paper/fig6-balancer.ts';
 import { nodeAddress } from '../../../lib/core/base/address.ts';
 import { createHashSeed } from '../../../lib/core/base/hash.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { createRing, type Ring } from '../../../lib/core/ring/ring.ts';
 import { applyChanges } from '../../../lib/core/ring/ring-change.ts';
 import { countCrowded } from '../../../lib/core/ring/spacing.ts';
-import { planExchange } from '../../../lib/paper/fig6-balancer.ts';
 import { equalMembers } from '../../helpers/protocol/ring-members.ts';
 import '../../helpers/runner/same-cases.ts';
 

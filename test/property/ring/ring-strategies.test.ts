@@ -4,7 +4,6 @@
  */
 import test from 'ava';
 import fc from 'fast-check';
-import { placePartitions } from '../../../lib/core/ring/placement.ts';
 import {
   drawOwners,
   nodesOf,
@@ -13,7 +12,8 @@ import {
   partitionByTokens,
   partitionEvenly,
   storedFractions,
-} from '../../../lib/paper/strategies.ts';
+} from '../../../lib/benchmarking/paper/strategies.ts';
+import { placePartitions } from '../../../lib/core/ring/placement.ts';
 import '../../helpers/runner/same-cases.ts';
 
 interface Options {

@@ -1,5 +1,9 @@
 /** The modeled capacity and the load counters of a real cluster. */
-import { NodeLoad, sampleNodes, setNodeCapacity } from '../../../lib/bench/probes/node-load.ts';
+import {
+  NodeLoad,
+  sampleNodes,
+  setNodeCapacity,
+} from '../../../lib/benchmarking/engine/probes/node-load.ts';
 import { type Cluster, string } from '../../../lib/index.ts';
 import { openThreads } from '../../helpers/cluster/cluster-threads.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';

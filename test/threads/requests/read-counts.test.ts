@@ -1,7 +1,10 @@
 /** Compares the counts of cache hits and the option `readCache` with the messages that nodes receive. */
 import type { ExecutionContext } from 'ava';
 import { Node } from '../../../actors/node.ts';
-import { readCountsOf, uncachedOptions } from '../../../lib/bench/probes/read-cache.ts';
+import {
+  readCountsOf,
+  uncachedOptions,
+} from '../../../lib/benchmarking/engine/probes/read-cache.ts';
 import { MessageKind } from '../../../lib/core/protocol/messages.ts';
 import { Cluster, type ClusterOptions, json } from '../../../lib/index.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';

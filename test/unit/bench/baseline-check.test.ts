@@ -4,9 +4,9 @@ import {
   baselineWarningOf,
   compareWithBaseline,
   describeCheck,
-} from '../../../lib/bench/baseline/check.ts';
-import { environmentOf } from '../../../lib/bench/baseline/environment.ts';
-import { type Metric, stallMetricsOf } from '../../../lib/bench/baseline/metric.ts';
+} from '../../../lib/benchmarking/engine/baseline/check.ts';
+import { environmentOf } from '../../../lib/benchmarking/engine/baseline/environment.ts';
+import { type Metric, stallMetricsOf } from '../../../lib/benchmarking/engine/baseline/metric.ts';
 
 const steady = [0.9, 0.95, 1, 1, 1, 1, 1, 1, 1.05, 1.1];
 const noisy = [0.4, 0.5, 0.6, 1, 1, 1, 1, 1.4, 1.5, 1.6];

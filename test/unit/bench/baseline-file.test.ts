@@ -6,8 +6,8 @@ import {
   checkSameSettings,
   compareWithBaseline,
   describeCheck,
-} from '../../../lib/bench/baseline/check.ts';
-import { readBaseline, saveBaseline } from '../../../lib/bench/baseline/file.ts';
+} from '../../../lib/benchmarking/engine/baseline/check.ts';
+import { readBaseline, saveBaseline } from '../../../lib/benchmarking/engine/baseline/file.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { InputError } from '../../../lib/terminal/exit.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';

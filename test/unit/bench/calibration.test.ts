@@ -1,12 +1,12 @@
 /** Calibrates the benchmark engine in virtual time, against targets whose figures are known. */
 import test, { type ExecutionContext } from 'ava';
-import type { BenchArguments } from '../../../lib/bench/arguments.ts';
-import { compareSessions } from '../../../lib/bench/comparison/comparison.ts';
-import type { PhaseReport } from '../../../lib/bench/run/measurement.ts';
-import { parseSlo } from '../../../lib/bench/slo/objective.ts';
-import { searchRate } from '../../../lib/bench/slo/search.ts';
-import { runStep, type Step } from '../../../lib/bench/slo/step.ts';
-import { type BenchStore, StoreError } from '../../../lib/bench/targets/store.ts';
+import type { BenchArguments } from '../../../lib/benchmarking/engine/arguments.ts';
+import { compareSessions } from '../../../lib/benchmarking/engine/comparison/comparison.ts';
+import type { PhaseReport } from '../../../lib/benchmarking/engine/run/measurement.ts';
+import { parseSlo } from '../../../lib/benchmarking/engine/slo/objective.ts';
+import { searchRate } from '../../../lib/benchmarking/engine/slo/search.ts';
+import { runStep, type Step } from '../../../lib/benchmarking/engine/slo/step.ts';
+import { type BenchStore, StoreError } from '../../../lib/benchmarking/engine/targets/store.ts';
 import { planOf, runOf, sessionOf, storeOf } from '../../helpers/load/bench-session.ts';
 import { delay, inVirtualTime, queueOf } from '../../helpers/load/virtual-bench.ts';
 

@@ -1,9 +1,9 @@
 /** The percentiles and the throughput of benchmark rounds, and the retries of the load phase. */
 import test from 'ava';
-import { figuresOf } from '../../../lib/bench/comparison/figures.ts';
-import { closedLoopLoad, openLoopLoad } from '../../../lib/bench/run/full-load.ts';
-import { Measurement } from '../../../lib/bench/run/measurement.ts';
-import { StoreError } from '../../../lib/bench/targets/store.ts';
+import { figuresOf } from '../../../lib/benchmarking/engine/comparison/figures.ts';
+import { closedLoopLoad, openLoopLoad } from '../../../lib/benchmarking/engine/run/full-load.ts';
+import { Measurement } from '../../../lib/benchmarking/engine/run/measurement.ts';
+import { StoreError } from '../../../lib/benchmarking/engine/targets/store.ts';
 import { sessionOf, storeOf } from '../../helpers/load/bench-session.ts';
 
 test('a stall in one of 21 short rounds appears in the p99 of a comparison', async (t) => {

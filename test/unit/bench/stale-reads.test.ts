@@ -1,7 +1,10 @@
 /** The benchmark's detection of stale reads, compared with a model that keeps every write. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import { type StoredRecord, WriteTracker } from '../../../lib/bench/consistency/write-tracker.ts';
+import {
+  type StoredRecord,
+  WriteTracker,
+} from '../../../lib/benchmarking/engine/consistency/write-tracker.ts';
 import '../../helpers/runner/same-cases.ts';
 
 /** Returns a time that is later than every earlier event, and earlier than every later one. */

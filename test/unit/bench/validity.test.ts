@@ -1,16 +1,16 @@
 /** Work that did not happen never counts as a valid benchmark result. */
 import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import { complete } from '../../../lib/bench/module/completion.ts';
-import { createPlan } from '../../../lib/bench/plan.ts';
-import { createSessions, type Session } from '../../../lib/bench/run/session.ts';
-import { openSqlite } from '../../../lib/bench/targets/sqlite.ts';
-import { type BenchStore, StoreError } from '../../../lib/bench/targets/store.ts';
+import { complete } from '../../../lib/benchmarking/engine/module/completion.ts';
+import { createPlan } from '../../../lib/benchmarking/engine/plan.ts';
+import { createSessions, type Session } from '../../../lib/benchmarking/engine/run/session.ts';
+import { openSqlite } from '../../../lib/benchmarking/engine/targets/sqlite.ts';
+import { type BenchStore, StoreError } from '../../../lib/benchmarking/engine/targets/store.ts';
 import {
   checkLoadedRecords,
   invalidityOf,
   validityNoticesOf,
-} from '../../../lib/bench/validity.ts';
+} from '../../../lib/benchmarking/engine/validity.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 
 async function sessionOf(

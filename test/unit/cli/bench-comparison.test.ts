@@ -1,18 +1,18 @@
 /** The comparison driver of `ringlet bench`, and the parts of `--against` that need no server. */
 
 import test from 'ava';
-import { ROUND_COUNT } from '../../../lib/bench/comparison/comparison.ts';
-import { runComparison } from '../../../lib/bench/comparison/comparison-run.ts';
-import type { SettingFigures } from '../../../lib/bench/comparison/figures.ts';
-import type { BenchPlan } from '../../../lib/bench/plan.ts';
-import { createPlan } from '../../../lib/bench/plan.ts';
-import { createSessions, failureOf } from '../../../lib/bench/run/session.ts';
-import { parseTargets } from '../../../lib/bench/targets/addresses.ts';
-import { parseReply } from '../../../lib/bench/targets/redis-connection.ts';
-import { openSqlite } from '../../../lib/bench/targets/sqlite.ts';
-import { StoreError } from '../../../lib/bench/targets/store.ts';
-import type { Target } from '../../../lib/bench/targets/target.ts';
-import { WriteBatcher } from '../../../lib/bench/targets/write-batcher.ts';
+import { ROUND_COUNT } from '../../../lib/benchmarking/engine/comparison/comparison.ts';
+import { runComparison } from '../../../lib/benchmarking/engine/comparison/comparison-run.ts';
+import type { SettingFigures } from '../../../lib/benchmarking/engine/comparison/figures.ts';
+import type { BenchPlan } from '../../../lib/benchmarking/engine/plan.ts';
+import { createPlan } from '../../../lib/benchmarking/engine/plan.ts';
+import { createSessions, failureOf } from '../../../lib/benchmarking/engine/run/session.ts';
+import { parseTargets } from '../../../lib/benchmarking/engine/targets/addresses.ts';
+import { parseReply } from '../../../lib/benchmarking/engine/targets/redis-connection.ts';
+import { openSqlite } from '../../../lib/benchmarking/engine/targets/sqlite.ts';
+import { StoreError } from '../../../lib/benchmarking/engine/targets/store.ts';
+import type { Target } from '../../../lib/benchmarking/engine/targets/target.ts';
+import { WriteBatcher } from '../../../lib/benchmarking/engine/targets/write-batcher.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 
 const never = { signal: new AbortController().signal };

@@ -2,17 +2,20 @@
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import { Command, InvalidArgumentError } from 'commander';
-import type { BenchArguments } from '../../../lib/bench/arguments.ts';
-import { settingText, sideArguments } from '../../../lib/bench/comparison/compared-settings.ts';
-import { checkSides } from '../../../lib/bench/comparison/side-checks.ts';
-import { reproducingCommand } from '../../../lib/bench/report/command.ts';
+import type { BenchArguments } from '../../../lib/benchmarking/engine/arguments.ts';
+import {
+  settingText,
+  sideArguments,
+} from '../../../lib/benchmarking/engine/comparison/compared-settings.ts';
+import { checkSides } from '../../../lib/benchmarking/engine/comparison/side-checks.ts';
+import { reproducingCommand } from '../../../lib/benchmarking/engine/report/command.ts';
 import {
   describeClients,
   describeRecords,
   sharesOf,
-} from '../../../lib/bench/report/descriptions.ts';
-import { createSessions } from '../../../lib/bench/run/session.ts';
-import { withRingletTargets } from '../../../lib/bench/targets/ringlet.ts';
+} from '../../../lib/benchmarking/engine/report/descriptions.ts';
+import { createSessions } from '../../../lib/benchmarking/engine/run/session.ts';
+import { withRingletTargets } from '../../../lib/benchmarking/engine/targets/ringlet.ts';
 import { parseComparison as parseWith } from '../../../lib/cli/bench-compare.ts';
 import { addBenchOptions } from '../../../lib/cli/bench-options.ts';
 import { addClusterOptions } from '../../../lib/terminal/options.ts';

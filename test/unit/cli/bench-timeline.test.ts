@@ -7,12 +7,18 @@ import test from 'ava';
 import {
   FAILED_RANGE_COUNT_MAX,
   WriteHistory,
-} from '../../../lib/bench/consistency/write-history.ts';
-import { type StoredRecord, WriteTracker } from '../../../lib/bench/consistency/write-tracker.ts';
-import { drawTimelineChart } from '../../../lib/bench/timeline/chart.ts';
-import { defaultDurationOf, readTimeline } from '../../../lib/bench/timeline/events.ts';
-import { delayOf, Player } from '../../../lib/bench/timeline/player.ts';
-import { Series } from '../../../lib/bench/timeline/series.ts';
+} from '../../../lib/benchmarking/engine/consistency/write-history.ts';
+import {
+  type StoredRecord,
+  WriteTracker,
+} from '../../../lib/benchmarking/engine/consistency/write-tracker.ts';
+import { drawTimelineChart } from '../../../lib/benchmarking/engine/timeline/chart.ts';
+import {
+  defaultDurationOf,
+  readTimeline,
+} from '../../../lib/benchmarking/engine/timeline/events.ts';
+import { delayOf, Player } from '../../../lib/benchmarking/engine/timeline/player.ts';
+import { Series } from '../../../lib/benchmarking/engine/timeline/series.ts';
 import '../../helpers/runner/same-cases.ts';
 
 interface Write {

@@ -1,8 +1,11 @@
 /** `ringlet bench`, on a store in memory. */
 
 import test from 'ava';
-import { compare, describeDifference } from '../../../lib/bench/comparison/figures.ts';
-import { bucketStore } from '../../../lib/bench/targets/store.ts';
+import {
+  compare,
+  describeDifference,
+} from '../../../lib/benchmarking/engine/comparison/figures.ts';
+import { bucketStore } from '../../../lib/benchmarking/engine/targets/store.ts';
 import { SiblingStore } from '../../helpers/cluster/sibling-store.ts';
 import { runOf, sessionOf } from '../../helpers/load/bench-session.ts';
 

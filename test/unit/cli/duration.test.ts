@@ -1,7 +1,7 @@
 /** Options, the REPL and timelines accept the same forms of a duration. */
 import test from 'ava';
-import { parseSlo } from '../../../lib/bench/slo/objective.ts';
-import { readTimeline } from '../../../lib/bench/timeline/events.ts';
+import { parseSlo } from '../../../lib/benchmarking/engine/slo/objective.ts';
+import { readTimeline } from '../../../lib/benchmarking/engine/timeline/events.ts';
 import { parseSettings } from '../../../lib/local-cluster/repl/settings.ts';
 import { durationMs, durationSeconds, parseDurationMs } from '../../../lib/terminal/duration.ts';
 

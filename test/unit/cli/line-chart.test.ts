@@ -1,15 +1,15 @@
 /** Tests the line charts of SVG files and HTML reports. */
 import test from 'ava';
-import { drawLineChart } from '../../../lib/bench/report/line-chart.ts';
-import { timelineChartOf } from '../../../lib/bench/timeline/chart.ts';
-import type { SeriesPoint } from '../../../lib/bench/timeline/series.ts';
 import {
   type Chart,
   drawChart,
   drawFigure,
   type Panel,
   type Point,
-} from '../../../lib/charts/line-chart.ts';
+} from '../../../lib/benchmarking/charts/line-chart.ts';
+import { drawLineChart } from '../../../lib/benchmarking/engine/report/line-chart.ts';
+import { timelineChartOf } from '../../../lib/benchmarking/engine/timeline/chart.ts';
+import type { SeriesPoint } from '../../../lib/benchmarking/engine/timeline/series.ts';
 
 const panel: Panel = {
   y: { label: 'Latency (ms)', scale: 'logarithmic' },

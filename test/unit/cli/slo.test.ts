@@ -2,18 +2,22 @@
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import { InvalidArgumentError } from 'commander';
-import { NodeLoad } from '../../../lib/bench/probes/node-load.ts';
-import type { Arrivals } from '../../../lib/bench/run/arrivals.ts';
-import { Measurement } from '../../../lib/bench/run/measurement.ts';
-import { describeSlo, parseSlo, resolveObjectives } from '../../../lib/bench/slo/objective.ts';
-import { notesOf } from '../../../lib/bench/slo/outcome.ts';
-import { PRECISION, STEPS_MAX, searchRate } from '../../../lib/bench/slo/search.ts';
-import { prepareStep } from '../../../lib/bench/slo/step.ts';
+import { NodeLoad } from '../../../lib/benchmarking/engine/probes/node-load.ts';
+import type { Arrivals } from '../../../lib/benchmarking/engine/run/arrivals.ts';
+import { Measurement } from '../../../lib/benchmarking/engine/run/measurement.ts';
+import {
+  describeSlo,
+  parseSlo,
+  resolveObjectives,
+} from '../../../lib/benchmarking/engine/slo/objective.ts';
+import { notesOf } from '../../../lib/benchmarking/engine/slo/outcome.ts';
+import { PRECISION, STEPS_MAX, searchRate } from '../../../lib/benchmarking/engine/slo/search.ts';
+import { prepareStep } from '../../../lib/benchmarking/engine/slo/step.ts';
 import {
   type Failure,
   operationsNeeded,
   StepRecorder,
-} from '../../../lib/bench/slo/step-recorder.ts';
+} from '../../../lib/benchmarking/engine/slo/step-recorder.ts';
 import { planOf } from '../../helpers/load/bench-session.ts';
 import '../../helpers/runner/same-cases.ts';
 

@@ -3,13 +3,16 @@ import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
-import { parseOverride, parseProperties } from '../../../lib/bench/workload/properties.ts';
+import {
+  parseOverride,
+  parseProperties,
+} from '../../../lib/benchmarking/engine/workload/properties.ts';
 import {
   remarksOf,
   resolveWorkload,
   separateForeign,
-} from '../../../lib/bench/workload/settings.ts';
-import { standardWorkloads } from '../../../lib/bench/workload/standard-workloads.ts';
+} from '../../../lib/benchmarking/engine/workload/settings.ts';
+import { standardWorkloads } from '../../../lib/benchmarking/engine/workload/standard-workloads.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
 
 const texts: [title: string, text: string, expected: [string, string][]][] = [

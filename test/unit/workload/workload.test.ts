@@ -1,8 +1,14 @@
 /** The operations of a workload, and the runner that performs them. */
 import test from 'ava';
-import { CoreWorkload, type Operation } from '../../../lib/bench/workload/core-workload.ts';
-import { RecordValues, recordName } from '../../../lib/bench/workload/records.ts';
-import { resolveWorkload, type WorkloadSettings } from '../../../lib/bench/workload/settings.ts';
+import {
+  CoreWorkload,
+  type Operation,
+} from '../../../lib/benchmarking/engine/workload/core-workload.ts';
+import { RecordValues, recordName } from '../../../lib/benchmarking/engine/workload/records.ts';
+import {
+  resolveWorkload,
+  type WorkloadSettings,
+} from '../../../lib/benchmarking/engine/workload/settings.ts';
 import { ByteReader } from '../../../lib/core/base/bytes.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { runOperations } from '../../../lib/core/base/runner.ts';

@@ -1,6 +1,6 @@
 /** The ledger that finds lost writes. */
 import test from 'ava';
-import { WriteLedger } from '../../../lib/bench/workload/write-ledger.ts';
+import { WriteLedger } from '../../../lib/benchmarking/engine/workload/write-ledger.ts';
 
 test('the write ledger reports a write as lost if neither it nor a successor is found', (t) => {
   const ledger = new WriteLedger();

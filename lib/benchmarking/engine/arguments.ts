@@ -1,0 +1,111 @@
+/** The options of a benchmark, and the combinations of them that have no meaning. */
+import { resolve } from 'node:path';
+import { InputError } from '../../terminal/exit.ts';
+import type { ClusterArguments } from '../../terminal/options.ts';
+import type { Arrivals } from './run/arrivals.ts';
+import type { Objective } from './slo/objective.ts';
+import { ALL_ZONES } from './targets/zone-clients.ts';
+
+/** The options of `ringlet bench`, as parsed by Commander. */
+export interface BenchArguments extends ClusterArguments {
+  /** Property files or names of built-in workloads. Later entries override earlier ones. */
+  readonly properties: readonly string[];
+  /** Single properties in the form `name=value`, which override the property files. */
+  readonly property: readonly string[];
+  /** The duration of the measured run, in seconds. */
+  readonly duration?: number;
+  /** The duration of the warm-up, in seconds. */
+  readonly warmup?: number;
+  readonly records?: number;
+  readonly api?: 'bucket' | 'map';
+  readonly clients?: number;
+  readonly target?: number;
+  readonly arrivals?: Arrivals;
+  /** True if the load phase runs, which is the case unless `--no-load` is given. */
+  readonly load: boolean;
+  readonly loadOnly?: boolean;
+  readonly versioned?: boolean;
+  readonly strict?: boolean;
+  readonly compare?: readonly ComparedSetting[];
+  /** The other stores to compare with: `sqlite`, or the URLs of servers. */
+  readonly against?: readonly string[];
+  /** The latency objectives for which to find the highest rate. */
+  readonly slo?: readonly Objective[];
+  /** The events of a timeline, such as `10s kill b`. */
+  readonly at?: readonly string[];
+  /** The path of a file with more events. */
+  readonly timeline?: string;
+  /** The path of a workload module, which replaces the YCSB workload. */
+  readonly workload?: string;
+  /** False if `--no-cache` is given. */
+  readonly cache?: boolean;
+  /** The modeled limit of each node, in operations per second. */
+  readonly nodeCapacity?: number;
+  /** The path of a saved result to compare with. */
+  readonly baseline?: string;
+  readonly saveBaseline?: string;
+  /** The smallest slowdown that is a regression. Like the next two limits, it is a fraction. */
+  readonly threshold?: number;
+  readonly maxErrors?: number;
+  readonly maxStale?: number;
+  /** The path of the HTML report. */
+  readonly out?: string;
+}
+
+export type OptionName = keyof BenchArguments;
+
+/** The options of one side of a comparison. The command's flags supply those that it omits. */
+export interface ComparedSetting extends Partial<BenchArguments> {
+  /** Each option as the user wrote it, such as `memory-budget=256MiB`. */
+  readonly texts?: Readonly<Partial<Record<OptionName, string>>>;
+}
+
+/** @throws {InputError} if options contradict each other */
+export function checkArguments(given: BenchArguments): void {
+  const { workload, against, out, saveBaseline } = given;
+  const hasYcsbOptions =
+    given.properties.length + given.property.length > 0 || given.api === 'map' || given.versioned;
+  const rules: [isViolated: boolean | undefined, message: string][] = [
+    [
+      given.api === 'map' && given.versioned,
+      '--versioned applies only to buckets, because a map has no siblings. Remove --versioned or --api map.',
+    ],
+    [
+      !given.load && given.data === undefined,
+      '--no-load needs --data. Pass a data directory that an earlier run has loaded, for example with --load-only.',
+    ],
+    [
+      given.compare?.length === 1 && !against,
+      '--compare needs at least two settings, such as "3,1,1 3,2,2". To benchmark a single setting, use its flag, such as --replication. To compare it with the defaults, add the setting "default".',
+    ],
+    [
+      against && (given.at ?? given.timeline) !== undefined,
+      'A timeline cannot be used with --against, because the benchmark cannot inject faults into other stores. Remove one of them.',
+    ],
+    [
+      against && given.nodeCapacity !== undefined,
+      '--node-capacity cannot be used with --against, because it would limit only Ringlet. Remove one of them.',
+    ],
+    [
+      against && workload !== undefined,
+      "--workload cannot be used with --against, because a workload module calls Ringlet's API. Remove one of them.",
+    ],
+    [
+      workload !== undefined && hasYcsbOptions,
+      '--workload cannot be used with -P, -p, --api or --versioned, which describe a YCSB workload. Remove those options.',
+    ],
+    [
+      workload !== undefined && given.location === ALL_ZONES,
+      '--location all cannot be used with --workload, because a module opens its own maps and buckets. Name one zone, or give them a `location` in the module.',
+    ],
+    [
+      given.threshold !== undefined && given.baseline === undefined,
+      '--threshold needs --baseline. Pass a result that --save-baseline has saved.',
+    ],
+    [
+      out !== undefined && saveBaseline !== undefined && resolve(out) === resolve(saveBaseline),
+      '--out and --save-baseline name the same file. Give each its own file.',
+    ],
+  ];
+  for (const [isViolated, message] of rules) if (isViolated) throw new InputError(message);
+}

@@ -1,0 +1,167 @@
+/**
+ * Reads and saves baselines. A baseline is the JSON result of a benchmark.
+ *
+ * Invariant: saving replaces only an empty file or another result, and only with a usable baseline.
+ */
+
+import fs from 'node:fs';
+import { isInteger, isNumber } from '../../../core/base/check.ts';
+import { checkJsonLimits } from '../../../core/base/json-limits.ts';
+import { quote } from '../../../core/errors.ts';
+import { asInput, InputError } from '../../../terminal/exit.ts';
+import { kindOf } from '../../../terminal/input/file-kind.ts';
+import { readText } from '../../../terminal/input/text-input.ts';
+import { checkOutputFile, writeOutputFile } from '../../../terminal/output-file.ts';
+import { type ErrorCounts, errorMetricsOf, type Metric, metricLabels } from './metric.ts';
+
+/** Format 2 added the metrics `errorShare` and `stall`, and the setting `arrivals`. */
+export const RESULT_FORMAT = 2;
+
+type Fields = Readonly<Record<string, unknown>>;
+
+export interface Baseline {
+  readonly file: string;
+  readonly environment: Fields;
+  readonly settings: Fields;
+  readonly metrics: readonly Metric[];
+}
+
+const BYTES_MAX = 64 * 1024 * 1024;
+const ADVICE = 'Create a baseline with --save-baseline.';
+const TEXT_FORMAT = { what: 'the baseline', advice: ADVICE, lineBytesMax: BYTES_MAX };
+
+/** @throws {InputError} unless the file holds the result of a complete run */
+export async function readBaseline(file: string): Promise<Baseline> {
+  if (!fs.existsSync(file)) {
+    throw new InputError(`The baseline ${quote(file)} does not exist. ${ADVICE}`);
+  }
+  const text = await readText(file, TEXT_FORMAT, BYTES_MAX);
+  return { file, ...asInput(`Cannot use the baseline ${quote(file)}`, () => parse(text), ADVICE) };
+}
+
+/**
+ * Checks that a baseline can be saved, and creates its directory. Call this before the benchmark.
+ * @throws {InputError} if the path is not writable, or names a file that is not a benchmark result
+ */
+export function checkBaselineTarget(file: string): void {
+  checkOutputFile(file);
+  asInput(
+    `Cannot save the baseline to ${quote(file)}`,
+    () => {
+      const found = fs.statSync(file, { throwIfNoEntry: false });
+      if (found?.isFile() !== true || found.size === 0) return;
+      fs.accessSync(file, fs.constants.W_OK);
+      if (found.size > BYTES_MAX || !holdsResult(file)) {
+        throw new Error('the file exists and is not an intact benchmark result');
+      }
+    },
+    'Choose another name, or delete the file first.',
+  );
+}
+
+/** @throws {InputError} if the result is incomplete, or the file cannot be replaced */
+export function saveBaseline(file: string, result: object): void {
+  const text = `${JSON.stringify(result, null, 2)}\n`;
+  asInput(`Cannot save the baseline to ${quote(file)}`, () => parse(text));
+  checkBaselineTarget(file);
+  writeOutputFile(file, text);
+}
+
+function holdsResult(file: string): boolean {
+  const bytes = fs.readFileSync(file);
+  const kind = kindOf(bytes, file);
+  return kind.type === 'text' && isResult(jsonOf(new TextDecoder(kind.encoding).decode(bytes)));
+}
+
+function parse(text: string): Omit<Baseline, 'file'> {
+  if (text.trim() === '') throw new Error('the file is empty');
+  const result = jsonOf(text);
+  if (result === undefined) throw new Error('the file is not JSON, or is truncated or damaged');
+  if (!isResult(result)) throw new Error('the file is not a result of "ringlet bench"');
+  const { format, environment, settings, metrics = [], interrupted } = result;
+  if (format === undefined)
+    throw new Error('it is from an earlier release, which recorded no samples');
+  if (isInteger(format, RESULT_FORMAT + 1, Number.MAX_SAFE_INTEGER)) {
+    throw new Error(`it has format ${format}, which requires a newer release of Ringlet`);
+  }
+  if (!isInteger(format, 1, RESULT_FORMAT)) throw invalidField('format');
+  if (interrupted === true) throw new Error('the run was interrupted');
+  if (typeof result.failure === 'string')
+    throw new Error('the run failed, so its results are invalid');
+  if (!isFields(environment)) throw invalidField('environment');
+  if (!isFields(settings)) throw invalidField('settings');
+  if (!Array.isArray(metrics) || !metrics.every(isMetric)) throw invalidField('metrics');
+  if (!metrics.some(({ value }) => value > 0)) throw new Error('the run has no measurements');
+  if (format > 1) return { environment, settings, metrics };
+  const hasFixedRate = typeof settings.target === 'number';
+  const isOpenLoop = hasFixedRate || settings.slo !== undefined;
+  return {
+    environment,
+    settings: isOpenLoop ? { arrivals: 'uniform', ...settings } : settings,
+    metrics: [...metrics, ...errorMetricsIn(result, hasFixedRate)],
+  };
+}
+
+/** Derives the error rates of a result of format 1 from its counts of operations. */
+function errorMetricsIn(result: Fields, hasFixedRate: boolean): Metric[] {
+  const sides = result.comparison ?? result.sides;
+  return (Array.isArray(sides) ? sides : [result])
+    .filter(isFields)
+    .flatMap(({ label = '', byOperation, slo }) => {
+      const steps = hasFixedRate && isFields(slo) && Array.isArray(slo.steps) ? slo.steps : [];
+      const counts = byOperation ?? steps.findLast(isFields)?.byOperation;
+      return typeof label === 'string' && hasErrorCounts(counts)
+        ? errorMetricsOf(label, counts)
+        : [];
+    });
+}
+
+function hasErrorCounts(byOperation: unknown): byOperation is Record<string, ErrorCounts> {
+  const isCount = (value: unknown) => isInteger(value, 0, Number.MAX_SAFE_INTEGER);
+  return (
+    isFields(byOperation) &&
+    Object.values(byOperation).every(
+      (one) => isFields(one) && isCount(one.operations) && isCount(one.errors),
+    )
+  );
+}
+
+function invalidField(name: string): Error {
+  return new Error(`the field "${name}" is missing or damaged`);
+}
+
+function jsonOf(text: string): unknown {
+  checkJsonLimits('the file', text);
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Recognizes the results of all releases, including those that had no `format`. */
+function isResult(value: unknown): value is Fields {
+  if (!isFields(value)) return false;
+  const { environment, settings } = value;
+  if ('format' in value && isFields(environment) && 'ringlet' in environment) return true;
+  return (
+    isFields(settings) && ['workload', 'recordcount', 'clients'].every((name) => name in settings)
+  );
+}
+
+function isMetric(metric: unknown): metric is Metric {
+  if (!isFields(metric)) return false;
+  const { side, operation, name, value, operations, samples } = metric;
+  return (
+    typeof side === 'string' &&
+    (operation === null || typeof operation === 'string') &&
+    typeof name === 'string' &&
+    Object.hasOwn(metricLabels, name) &&
+    Array.isArray(samples) &&
+    [value, operations, ...samples].every((number) => isNumber(number, 0, Number.MAX_SAFE_INTEGER))
+  );
+}
+
+export function isFields(value: unknown): value is Fields {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}

@@ -1,0 +1,70 @@
+/**
+ * The entry point of the benchmark engine. A run is a workload, a target, a load and an optional
+ * timeline. A comparison repeats runs on several targets, and an SLO search repeats them at several
+ * rates.
+ *
+ * Invariant: the options, the files and the baseline are checked before any record is loaded.
+ */
+import type { ExitStatus } from '../../terminal/exit.ts';
+import type { Output } from '../../terminal/output.ts';
+import type { Terminal } from '../../terminal/with-cluster.ts';
+import type { BenchArguments } from './arguments.ts';
+import { checkSameSettings } from './baseline/check.ts';
+import { checkBaselineTarget, readBaseline } from './baseline/file.ts';
+import { inheritOptions } from './baseline/inherited-options.ts';
+import { runComparison } from './comparison/comparison-run.ts';
+import { type BenchPlan, createPlan } from './plan.ts';
+import { settingsOf } from './report/descriptions.ts';
+import { checkReportFile } from './report/file.ts';
+import { publish } from './report/publish.ts';
+import { announce } from './report/summary.ts';
+import type { Results } from './results.ts';
+import { createSessions, type Session } from './run/session.ts';
+import { runOnce } from './single-run.ts';
+import { runSlo } from './slo/run-slo.ts';
+import { withTargets } from './targets/with-targets.ts';
+import { runTimelines } from './timeline/timeline-run.ts';
+import { checkTimeline } from './timeline/validation.ts';
+import { checkLoadedRecords } from './validity.ts';
+
+export async function runBenchmark(
+  options: BenchArguments,
+  terminal: Terminal,
+): Promise<ExitStatus> {
+  const { output, signal } = terminal;
+  const baseline = options.baseline === undefined ? null : await readBaseline(options.baseline);
+  const given = baseline === null ? options : inheritOptions(options, baseline);
+  const plan = await createPlan(given, output, signal);
+  if (given.out !== undefined) checkReportFile(given.out);
+  if (given.saveBaseline !== undefined) checkBaselineTarget(given.saveBaseline);
+  return withTargets(plan, given, terminal, async (targets) => {
+    const { config } = targets[0]!.ringlet!;
+    if (baseline !== null) checkSameSettings(baseline, settingsOf(plan, config));
+    if (plan.events !== null)
+      for (const target of targets) await checkTimeline(target.plan!, target.ringlet!);
+    announce(plan, config, targets, output);
+    const sessions = createSessions(plan, targets, config.seed, signal);
+    for (const session of sessions) await checkLoadedRecords(session);
+    const closeAll = () => Promise.allSettled(sessions.map((session) => session.close()));
+    let status: ExitStatus;
+    try {
+      const results = await runMode(plan, sessions, output);
+      status = await publish({ plan, given, config, sessions, baseline }, results, terminal);
+    } catch (error) {
+      await closeAll();
+      throw error;
+    }
+    const failure = (await closeAll()).find((result) => result.status === 'rejected');
+    if (failure !== undefined) throw failure.reason;
+    return status;
+  });
+}
+
+function runMode(plan: BenchPlan, sessions: readonly Session[], output: Output): Promise<Results> {
+  const isSearch = plan.objectives !== null && plan.targetPerSecond === null;
+  if (plan.events !== null && !isSearch) return runTimelines(plan, sessions, output);
+  if (plan.objectives !== null) return runSlo(sessions, output);
+  return sessions.length > 1
+    ? runComparison(plan, sessions, output)
+    : runOnce(sessions[0]!, output);
+}

@@ -1,0 +1,85 @@
+/**
+ * Measures several sessions in interleaved rounds, for `ringlet bench --compare` and `--against`.
+ *
+ * In each round, every target runs the same workload for a short time, so changes in the machine's
+ * load affect all targets alike. Every other round reverses the order, so that the background work
+ * left by one target does not always slow down the same successor.
+ *
+ * Invariant: the results contain only rounds that every target has completed, or only complete runs
+ * if the comparison is sequential.
+ */
+import { showProgress } from '../../../terminal/progress.ts';
+import { arrivalsOf, type BenchPlan, hasCapacity } from '../plan.ts';
+import { Measurement } from '../run/measurement.ts';
+import { failureOf, type Session } from '../run/session.ts';
+import { varies } from './compared-settings.ts';
+
+export const ROUND_COUNT = 21;
+
+/** Queues take longer rounds to reach a steady state. They decide the result with a capacity or several rates. */
+const QUEUEING_ROUND_COUNT = 9;
+
+export function roundCountOf(plan: BenchPlan): number {
+  const hasQueues = hasCapacity(plan) || varies(plan, 'target');
+  return hasQueues ? QUEUEING_ROUND_COUNT : ROUND_COUNT;
+}
+
+/**
+ * Returns true if each side runs without a break, and its rounds are consecutive periods of that run.
+ * A break would empty the queues, which build up slowly near saturation. That would flatten the curve
+ * of several rates, and hide the effect of random arrivals on modeled nodes.
+ */
+export function isSequential(plan: BenchPlan): boolean {
+  if (varies(plan, 'target')) return true;
+  return hasCapacity(plan) && plan.sides.some((side) => arrivalsOf(side) === 'poisson');
+}
+
+/**
+ * Prepares each session, warms it up, and divides the plan's run evenly into rounds. It stops early
+ * if the command is interrupted or a target fails.
+ * @returns the measurement of each session, whose `parts` are its rounds
+ */
+export async function compareSessions(sessions: readonly Session[]): Promise<Measurement[]> {
+  const { plan, signal } = sessions[0]!;
+  const roundCount = roundCountOf(plan);
+  const { operationCount, secondsMax } = plan.workload;
+  const round = {
+    count: Math.ceil(operationCount / roundCount),
+    secondsMax: secondsMax && secondsMax / roundCount,
+  };
+  const totals = sessions.map(() => new Measurement());
+  for (const session of sessions) {
+    await session.prepare();
+    if (signal.aborted || failureOf(sessions) !== null) return totals;
+  }
+  let doneCount = 0;
+  using _progress = showProgress('compare', (roundCount + 1) * sessions.length, () => doneCount);
+  for (const session of sessions) {
+    // Without a warm-up period, one discarded round warms up the JIT compiler.
+    await (plan.warmupSeconds > 0 ? session.warmUp() : session.measure(round));
+    doneCount++;
+  }
+  if (isSequential(plan)) {
+    for (const [index, session] of sessions.entries()) {
+      const run = await session.measure({ partCount: roundCount });
+      if (signal.aborted) break;
+      totals[index] = run;
+      doneCount += roundCount;
+    }
+    return totals;
+  }
+  const entries = [...sessions.entries()];
+  for (let number = 0; number < roundCount; number++) {
+    const parts: Measurement[] = [];
+    for (const [index, session] of number % 2 === 0 ? entries.toReversed() : entries) {
+      const part = await session.measure(round);
+      if (signal.aborted) return totals;
+      // A server's CPU time is not visible here, and an open loop spends CPU time polling its clock.
+      if (!session.target.isInProcess || plan.targetPerSecond !== null) part.cpuMicros = 0;
+      parts[index] = part;
+      doneCount++;
+    }
+    for (const [index, part] of parts.entries()) totals[index]!.merge(part);
+  }
+  return totals;
+}

@@ -1,0 +1,116 @@
+/** States the result of a single run or of a comparison. It names only significant differences. */
+import { formatCount, formatMs } from '../../../terminal/output.ts';
+import type { BenchPlan } from '../plan.ts';
+import { formatList, formatShare } from '../report/descriptions.ts';
+import { summariesOf } from '../results.ts';
+import { describeDifference, measureOf, type SettingFigures } from './figures.ts';
+
+export interface Finding {
+  readonly headline: string;
+  /** The operation whose latency the headline compares, if any. */
+  readonly kind?: string;
+}
+
+export function describeRun(run: SettingFigures): string {
+  const latency = run.p99 ? `, with a p99 latency of ${formatMs(run.p99.median)} ms` : '';
+  return `Throughput is ${formatCount(run.opsPerSecond.median)} ops/s${latency}${describeFlaws([run], false)}`;
+}
+
+/** Finds the largest significant difference from the first side. Throughput takes precedence. */
+export function describeComparison(plan: BenchPlan, settings: readonly SettingFigures[]): Finding {
+  const [first, ...others] = settings;
+  const isClosedLoop = measureOf(plan) === 'opsPerSecond';
+  const [side] = isClosedLoop ? largestFirst(others) : [];
+  if (side !== undefined) {
+    const difference = describeDifference(side.difference, 'opsPerSecond');
+    return {
+      headline: `${side.label} has ${difference} than ${first!.label}${describeFlaws([side, first!])}`,
+    };
+  }
+  const finding = describeLatency(plan, first!, others);
+  if (finding !== null) return finding;
+  if (others.every(({ difference }) => difference === null)) {
+    return { headline: 'There are too few measurements to compare the sides' };
+  }
+  const measures = isClosedLoop ? 'throughput or latency' : 'the latency of any operation';
+  return {
+    headline: `The sides show no clear difference in ${measures}${describeFlaws(settings)}`,
+  };
+}
+
+/**
+ * Compares single operations, because the median of a mix can jump from one operation to another.
+ * The largest change in milliseconds wins, so that cache hits of microseconds do not dominate.
+ */
+function describeLatency(
+  plan: BenchPlan,
+  first: SettingFigures,
+  others: readonly SettingFigures[],
+): Finding | null {
+  const changes = others
+    .flatMap((side) => latencyChangesOf(first, side))
+    .sort((a, b) => Math.abs(b.changeMs) - Math.abs(a.changeMs));
+  const [most] = changes;
+  if (most === undefined) return null;
+  const { side, kind } = most;
+  const describe = (change: LatencyChange): string =>
+    `${change.changeMs > 0 ? 'raises' : 'lowers'} the ${change.name} of ${pluralOf(plan, change.kind)} from ${change.text}`;
+  const opposite = changes.find((one) => one.side === side && one.changeMs * most.changeMs < 0);
+  const tradeOff = opposite ? `, but ${describe(opposite)}` : '';
+  return {
+    headline: `Changing from ${first.label} to ${side.label} ${describe(most)}${tradeOff}${describeFlaws([side, first])}`,
+    kind,
+  };
+}
+
+interface LatencyChange {
+  readonly side: SettingFigures;
+  readonly kind: string;
+  readonly name: 'p50' | 'p99';
+  readonly changeMs: number;
+  readonly text: string;
+}
+
+/** The factor by which the interquartile ranges of two p99 latencies must be apart. */
+const TAIL_GAP_MIN = 1.1;
+
+/** Returns the significant changes. A single stall can move a p99, but not its quartiles over the rounds. */
+function latencyChangesOf(first: SettingFigures, side: SettingFigures): LatencyChange[] {
+  return Object.entries(side.byOperation).flatMap(([kind, figures]) =>
+    (['p50', 'p99'] as const).flatMap((name) => {
+      const [before, after] = [summariesOf(first, kind)[0]?.[name], figures[name]];
+      if (side.difference === null || !before || !after) return [];
+      const isApart = Math.max(after.q1 / before.q3, before.q1 / after.q3) > TAIL_GAP_MIN;
+      if (!(name === 'p50' ? figures.difference?.isClear : isApart)) return [];
+      const text = `${formatMs(before.median)} to ${formatMs(after.median)} ms`;
+      return { side, kind, name, text, changeMs: after.median - before.median };
+    }),
+  );
+}
+
+function largestFirst(settings: readonly SettingFigures[]): SettingFigures[] {
+  const sizeOf = ({ difference }: SettingFigures): number => Math.abs(Math.log(difference!.ratio));
+  return settings
+    .filter(({ difference }) => difference?.isClear)
+    .sort((a, b) => sizeOf(b) - sizeOf(a));
+}
+
+/** Returns a parenthesis with the highest rates of errors and stale reads, or `''` without any. */
+export function describeFlaws(settings: readonly SettingFigures[], hasLabels = true): string {
+  const worst = (name: string, shareOf: (side: SettingFigures) => number): string[] => {
+    const flawed = settings.filter((side) => shareOf(side) > 0);
+    if (flawed.length === 0) return [];
+    const text = `${formatShare(Math.max(...flawed.map(shareOf)))} ${name}`;
+    if (flawed.length > 1) return [`up to ${text}`];
+    return [hasLabels ? `${text} with ${flawed[0]!.label}` : text];
+  };
+  const flaws = [
+    ...worst('errors', ({ errors, operations }) => errors / operations),
+    ...worst('stale reads', ({ consistency }) => consistency?.staleShare ?? 0),
+  ];
+  return flaws.length === 0 ? '' : ` (${formatList(flaws)})`;
+}
+
+export function pluralOf({ module }: BenchPlan, kind: string): string {
+  return module === null ? `${kind.toLowerCase()}s` : kind;
+}

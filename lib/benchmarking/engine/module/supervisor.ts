@@ -1,0 +1,129 @@
+/**
+ * Calls the code of a workload module, and turns its hangs and uncaught errors into input errors.
+ * It stays active until the process exits, because the module's timers may do so too.
+ *
+ * Invariant: every call settles, or the process exits with a message. All calls share one timer.
+ */
+import { asSentence, isRingletError } from '../../../core/errors.ts';
+import { InputError } from '../../../terminal/exit.ts';
+import { defaultTimeouts } from './definition.ts';
+import type { WorkloadSource } from './source.ts';
+import { startWatchdog, TICK_MS } from './watchdog.ts';
+
+const IMPORT_TIMEOUT_MS = 30_000;
+
+/** A part of the module that can be called. */
+export interface Step {
+  /** The subject of messages, such as `setup()`. */
+  readonly label: string;
+  /** The member that sets the time limit. It is `null` for the import, whose limit is fixed. */
+  readonly limit: keyof typeof defaultTimeouts | null;
+}
+
+interface Call {
+  readonly step: Step;
+  readonly reject: (error: InputError) => void;
+  tickCount: number;
+}
+
+export class Supervisor {
+  timeouts = defaultTimeouts;
+  /** The first error that ends the benchmark. */
+  failure: InputError | null = null;
+  /** True once a call has been rejected with {@link failure}. */
+  isFailureReported = false;
+  readonly source: WorkloadSource;
+  private readonly name: string;
+  private readonly calls = new Set<Call>();
+
+  constructor(name: string, source: WorkloadSource) {
+    this.name = name;
+    this.source = source;
+    // This timer also keeps the process alive while it waits for a promise that never settles.
+    setInterval(() => this.tick(), TICK_MS);
+    startWatchdog((blockedMs) => this.checkBlocked(blockedMs));
+    process.on('unhandledRejection', (error) => this.onStray('an unawaited promise', error));
+    process.on('uncaughtException', (error) => this.onStray('a callback', error));
+  }
+
+  /**
+   * Settles as `work` does, unless the workload fails first.
+   * @param expectedOf Returns the error to reject with if the benchmark can continue, or else `null`.
+   */
+  call<T>(
+    step: Step,
+    work: () => T,
+    expectedOf?: (error: unknown) => Error | null,
+  ): Promise<Awaited<T>> {
+    const { promise, resolve, reject } = Promise.withResolvers<Awaited<T>>();
+    const call = { step, reject, tickCount: 0 };
+    this.calls.add(call);
+    void (async () => {
+      try {
+        resolve(await work());
+      } catch (error) {
+        reject(expectedOf?.(error) ?? this.failWith(step.label, error));
+      }
+      this.calls.delete(call);
+    })();
+    return promise;
+  }
+
+  throwIfFailed(): void {
+    if (this.failure === null) return;
+    this.isFailureReported = true;
+    throw this.failure;
+  }
+
+  private failWith(label: string, error: unknown): InputError {
+    // Later errors are ignored, so that they do not interrupt the teardown.
+    return this.failure ?? this.fail(`${label} failed${this.source.describe(error)}`);
+  }
+
+  private fail(problem: string): InputError {
+    this.failure ??= this.errorOf(problem);
+    this.isFailureReported ||= this.calls.size > 0;
+    for (const call of this.calls) call.reject(this.failure);
+    this.calls.clear();
+    return this.failure;
+  }
+
+  private onStray(label: string, error: unknown): void {
+    // A timer that the module has left running may use a cluster whose benchmark is over.
+    if (!isRingletError(error, 'RINGLET_CLOSED')) this.failWith(label, error);
+  }
+
+  private tick(): void {
+    for (const call of this.calls) {
+      const { label, limit } = call.step;
+      const limitMs = this.limitMsOf(limit);
+      if (call.tickCount++ * TICK_MS < limitMs) continue;
+      this.fail(`${label} did not finish within ${limitMs} ms. ${adviceFor(limit)}`);
+    }
+  }
+
+  private checkBlocked(blockedMs: number): InputError | null {
+    const position = this.source.positionOf(new Error());
+    const latest = [...this.calls].at(-1);
+    if (latest === undefined && position === '') return null;
+    const limit = latest === undefined ? 'operationTimeoutMs' : latest.step.limit;
+    const limitMs = this.limitMsOf(limit);
+    if (blockedMs <= limitMs) return null;
+    return this.errorOf(
+      `the code${position} blocked the event loop for more than ${limitMs} ms. Check for an endless loop. ${adviceFor(limit)}`,
+    );
+  }
+
+  private limitMsOf(limit: Step['limit']): number {
+    return limit === null ? IMPORT_TIMEOUT_MS : this.timeouts[limit];
+  }
+
+  private errorOf(problem: string): InputError {
+    return new InputError(asSentence(`Workload ${this.name}: ${problem}`));
+  }
+}
+
+function adviceFor(limit: Step['limit']): string {
+  if (limit === null) return 'Move slow work into setup().';
+  return `If it needs more time, raise \`${limit}\` in the workload.`;
+}

@@ -1,0 +1,251 @@
+/** Builds the plan of a benchmark from its options: the workload, the sides, the load and the timeline. */
+import { basename, isAbsolute } from 'node:path';
+import { MAJORITY, quorumSize } from '../../core/base/quorum-size.ts';
+import type { Replication } from '../../index.ts';
+import { InputError } from '../../terminal/exit.ts';
+import type { Output } from '../../terminal/output.ts';
+import { type BenchArguments, type ComparedSetting, checkArguments } from './arguments.ts';
+import { sideArguments, varies } from './comparison/compared-settings.ts';
+import { benchDefaults } from './defaults.ts';
+import { loadWorkloadModule, type WorkloadModule } from './module/load.ts';
+import type { Arrivals } from './run/arrivals.ts';
+import { runLengthOf } from './run-length.ts';
+import { type Objective, resolveObjectives } from './slo/objective.ts';
+import { parseTargets, type TargetAddress } from './targets/addresses.ts';
+import { ALL_ZONES, NO_LOCATION } from './targets/zone-clients.ts';
+import {
+  checkTimes,
+  defaultDurationOf,
+  readTimeline,
+  type TimelineEvent,
+} from './timeline/events.ts';
+import { type GivenProperties, readProperties } from './workload/property-files.ts';
+import {
+  remarksOf,
+  resolveWorkload,
+  usedProperties,
+  type WorkloadSettings,
+} from './workload/settings.ts';
+
+export interface BenchPlan {
+  readonly name: string;
+  /** The origins of the `-P` workloads, or `null` without `-P`. */
+  readonly source: string | null;
+  /** The YCSB workload. With a module, only its number of records and its length apply. */
+  readonly workload: WorkloadSettings;
+  /** The user's own workload, or `null` for a YCSB workload. */
+  readonly module: WorkloadModule | null;
+  /** The properties that the user has set and that no flag replaces. */
+  readonly properties: readonly (readonly [name: string, value: string])[];
+  /** The command-line options that reproduce the workload without its property files. */
+  readonly workloadOptions: readonly string[];
+  /** The kind of collection that holds the records. */
+  readonly api: 'bucket' | 'map';
+  readonly isVersioned: boolean;
+  readonly isLoadOnly: boolean;
+
+  /** The settings of `--compare`. */
+  readonly compared: readonly ComparedSetting[];
+  /** The plan of each setting of `--compare`, or this plan alone if there are none. */
+  readonly sides: readonly BenchPlan[];
+  /** The stores of `--against`. */
+  readonly others: readonly TargetAddress[];
+  readonly hasCache: boolean;
+  readonly nodeCapacity: number | null;
+
+  /** The duration of the unmeasured run that precedes the measured run, or 0 for none. */
+  readonly warmupSeconds: number;
+  /** The zone or node of the clients, {@link ALL_ZONES} or {@link NO_LOCATION}. */
+  readonly location: string;
+  readonly clients: number;
+  /** If it is set, this replaces `clients`, so that the load grows with the cluster. */
+  readonly clientsPerNode: number | null;
+  /** True if `--clients` is given. Only then does `clients` limit the steps of an SLO. */
+  readonly hasClientsFlag: boolean;
+  readonly targetPerSecond: number | null;
+  /** The spacing of operations in an open loop. A closed loop ignores it. */
+  readonly arrivals: Arrivals;
+  readonly events: readonly TimelineEvent[] | null;
+
+  readonly objectives: readonly Objective[] | null;
+  readonly errorShareMax: number | null;
+  readonly staleShareMax: number | null;
+}
+
+const CLIENTS_DEFAULT = 64;
+
+/** With a capacity, each node gets enough clients to keep it busy, but too few to cause timeouts. */
+const CLIENTS_PER_NODE_MAX = 32;
+const CAPACITY_PER_CLIENT = 10;
+
+/**
+ * Reads the workload and the timeline, and returns the plan. With `--compare`, it is the plan of the
+ * first side.
+ * @throws {InputError} or a RingletError if an option, a property or a file is invalid
+ */
+export async function createPlan(
+  given: BenchArguments,
+  output: Output,
+  signal: AbortSignal = new AbortController().signal,
+): Promise<BenchPlan> {
+  const all = (given.compare ?? [{}]).map((setting) => sideArguments(given, setting));
+  for (const own of all) checkArguments(own);
+  const events = await readTimeline(given);
+  const module =
+    given.workload === undefined ? null : await loadWorkloadModule(given.workload, signal);
+  const read = async (own: BenchArguments): Promise<GivenProperties> => {
+    const properties = await readProperties(own.properties, own.property, output);
+    for (const remark of remarksOf(properties.all)) output.remark(remark);
+    return properties;
+  };
+  // A workload that all sides share is read only once, because its file may be a pipe.
+  const isShared = !varies({ compared: given.compare ?? [] }, 'properties', 'property');
+  const shared = isShared ? await read(given) : null;
+  const sides: BenchPlan[] = [];
+  const plans: BenchPlan[] = [];
+  for (const own of all)
+    plans.push(planSide(own, shared ?? (await read(own)), { events, module, sides }));
+  sides.push(...plans);
+  return sides[0]!;
+}
+
+function planSide(
+  given: BenchArguments,
+  properties: GivenProperties,
+  { events, module, sides }: Pick<BenchPlan, 'events' | 'module' | 'sides'>,
+): BenchPlan {
+  const { nodeCapacity = null, slo: objectives = null } = given;
+  const timedSeconds = events
+    ? defaultDurationOf(events)
+    : objectives && benchDefaults.durationSeconds;
+  const ycsb = planWorkload(given, properties, timedSeconds);
+  const { workload } = ycsb;
+  if (events !== null) checkTimes(events, workload.secondsMax!);
+  checkWorkload(given, workload);
+  // All sides get the same default arrivals, even if only some of them have a capacity.
+  const isModeled =
+    nodeCapacity !== null || varies({ compared: given.compare ?? [] }, 'nodeCapacity');
+  const clients = given.clients ?? workload.clients;
+  return {
+    ...ycsb,
+    name: module?.name ?? (given.properties.map((file) => basename(file)).join('+') || 'defaults'),
+    module,
+    api: given.api ?? 'bucket',
+    isVersioned: given.versioned ?? false,
+    isLoadOnly: given.loadOnly ?? workload.isLoadOnly,
+    compared: given.compare ?? [],
+    sides,
+    location: given.location ?? (module === null ? ALL_ZONES : NO_LOCATION),
+    others: parseTargets(given.against ?? [], ycsb),
+    // Clients on other machines could not read the nodes' memory, so a capacity turns the cache off.
+    hasCache: given.cache !== false && nodeCapacity === null,
+    nodeCapacity,
+    clients: clients ?? CLIENTS_DEFAULT,
+    clientsPerNode:
+      clients === null && nodeCapacity !== null
+        ? Math.min(CLIENTS_PER_NODE_MAX, Math.ceil(nodeCapacity / CAPACITY_PER_CLIENT))
+        : null,
+    hasClientsFlag: given.clients !== undefined,
+    // Only the flag turns an SLO search into the check of one rate.
+    targetPerSecond: given.target ?? (objectives === null ? workload.targetPerSecond : null),
+    arrivals: given.arrivals ?? (objectives || isModeled ? 'poisson' : 'uniform'),
+    events,
+    objectives:
+      objectives &&
+      resolveObjectives(
+        objectives,
+        module?.shares ?? new Map(Object.entries(workload.proportions)),
+      ),
+    errorShareMax: given.maxErrors ?? null,
+    staleShareMax: given.maxStale ?? null,
+  };
+}
+
+/** @param timedSeconds The default duration of a run that ignores `operationcount`, or `null`. */
+function planWorkload(
+  given: BenchArguments,
+  { all, chosen, hasFiles, source }: GivenProperties,
+  timedSeconds: number | null,
+): Pick<BenchPlan, 'source' | 'workload' | 'warmupSeconds' | 'properties' | 'workloadOptions'> {
+  const records = given.records ?? (chosen.has('recordcount') ? null : benchDefaults.records);
+  const recordProperty = records === null ? [] : [['recordcount', String(records)] as const];
+  const resolved = resolveWorkload(new Map([...all, ...recordProperty]));
+  const lengthOptions = { loadOnly: resolved.isLoadOnly, ...given };
+  const { warmupSeconds, ...length } = runLengthOf(
+    lengthOptions,
+    resolved,
+    chosen.has('operationcount'),
+    timedSeconds,
+  );
+  const isTimed = !Number.isFinite(length.operationCount);
+  const hasRun = given.loadOnly !== true && !resolved.isLoadOnly;
+  // The reproducing command states these properties as flags instead.
+  const replaced = [
+    ...(records === null ? [] : ['recordcount']),
+    ...(isTimed ? ['operationcount', 'maxexecutiontime'] : []),
+  ];
+  const properties = usedProperties(hasFiles ? all : chosen).filter(
+    ([name]) => !replaced.includes(name),
+  );
+  const module = given.workload;
+  const workloadOptions = [
+    ...(module === undefined ? [] : ['--workload', isAbsolute(module) ? basename(module) : module]),
+    ...(hasFiles ? [] : given.properties.flatMap((name) => ['-P', name])),
+    ...properties.flatMap((pair) => ['-p', pair.join('=')]),
+    ...(records === null ? [] : ['--records', String(records)]),
+    ...(hasRun && (isTimed || warmupSeconds > 0) ? ['--warmup', `${warmupSeconds}s`] : []),
+    ...(hasRun && isTimed ? ['--duration', `${length.secondsMax}s`] : []),
+    ...(given.api === 'map' ? ['--api', 'map'] : []),
+  ];
+  return {
+    source,
+    workload: { ...resolved, ...length },
+    warmupSeconds,
+    properties,
+    workloadOptions,
+  };
+}
+
+/** @throws {InputError} if an option needs something that the workload does not do */
+function checkWorkload(
+  given: BenchArguments,
+  { isLoadOnly, proportions, targetPerSecond }: WorkloadSettings,
+): void {
+  const { compare, against, slo, at, timeline, out, baseline, saveBaseline } = given;
+  if (
+    isLoadOnly &&
+    (compare ?? against ?? slo ?? at ?? timeline ?? out ?? baseline ?? saveBaseline)
+  ) {
+    throw new InputError(
+      'dotransactions=false only loads the records, but the other options need a measured run. Add -p dotransactions=true.',
+    );
+  }
+  if (given.arrivals !== undefined && !(slo ?? given.target ?? targetPerSecond)) {
+    throw new InputError(
+      '--arrivals needs --target or --slo, because a closed loop starts each operation when the previous one ends. Add a rate, such as --target 1000.',
+    );
+  }
+  if (given.maxStale !== undefined && (given.workload !== undefined || proportions.READ === 0)) {
+    throw new InputError(
+      '--max-stale needs a YCSB workload with reads, because only those reads are checked for staleness. Remove the option.',
+    );
+  }
+}
+
+/** Returns the arrivals of the plan's open loop, or `null` if it measures a closed loop. */
+export function arrivalsOf({ arrivals, objectives, targetPerSecond }: BenchPlan): Arrivals | null {
+  return objectives === null && targetPerSecond === null ? null : arrivals;
+}
+
+/** Returns true if the nodes of any side have a modeled capacity. */
+export function hasCapacity(plan: BenchPlan): boolean {
+  return plan.nodeCapacity !== null || varies(plan, 'nodeCapacity');
+}
+
+/** Returns the quorums that the plan's operations use. A map uses majorities, regardless of R and W. */
+export function quorumsOf({ api }: Pick<BenchPlan, 'api'>, replication: Replication): Replication {
+  if (api === 'bucket') return replication;
+  const majority = quorumSize(MAJORITY, replication.n);
+  const { local: _, ...clusterWide } = replication;
+  return { ...clusterWide, r: majority, w: majority };
+}

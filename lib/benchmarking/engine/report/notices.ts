@@ -1,0 +1,131 @@
+/** Warnings about a benchmark run whose figures could be misread. */
+import { formatCount, plural, round } from '../../../terminal/output.ts';
+import { type BenchPlan, hasCapacity } from '../plan.ts';
+import type { PhaseReport } from '../run/measurement.ts';
+import type { Side, Target } from '../targets/target.ts';
+import { hasSeveralZones, NO_LOCATION } from '../targets/zone-clients.ts';
+
+export interface Notice {
+  readonly code:
+    | 'interrupted'
+    | 'too-short'
+    | 'behind-schedule'
+    | 'machine-bound'
+    | 'no-capacity'
+    | 'no-work'
+    | 'not-found'
+    | 'no-location'
+    | 'update-reads'
+    | 'map-quorums';
+  readonly message: string;
+}
+
+/** The shortest meaningful run after a warm-up. */
+export const WARM_SECONDS_MIN = 5;
+
+/** The shortest meaningful run without a warm-up, whose first seconds are slower than the rest. */
+const COLD_SECONDS_MIN = 20;
+
+/** With fewer operations than this, p99.9 is only the maximum. */
+const OPERATIONS_MIN = 1000;
+
+/**
+ * Returns the notices for a run.
+ * @param run The results of the run phase, or `null` if it did not start.
+ */
+export function noticesOf(
+  run: Pick<PhaseReport, 'seconds' | 'operations' | 'notStarted'> | null,
+  warmupSeconds: number,
+  isInterrupted: boolean,
+): Notice[] {
+  const notices: Notice[] = [];
+  if (isInterrupted) {
+    const message =
+      run === null
+        ? 'The benchmark was interrupted before the measured run started.'
+        : 'The run was interrupted, so these results are partial.';
+    notices.push({ code: 'interrupted', message });
+  }
+  if (run === null) return notices;
+  const { seconds, operations, notStarted } = run;
+  const isWarm = warmupSeconds > 0;
+  if (seconds < (isWarm ? WARM_SECONDS_MIN : COLD_SECONDS_MIN) || operations < OPERATIONS_MIN) {
+    const measured = `${plural(operations, 'operation')} in ${round(seconds, 2)} s${isWarm ? '' : ' without a warm-up'}`;
+    notices.push({
+      code: 'too-short',
+      message: `This run is too short to be meaningful: it measured ${measured}. Measure at least ${WARM_SECONDS_MIN} s and ${formatCount(OPERATIONS_MIN)} operations after a warm-up, for example with --warmup 5s --duration 30s.`,
+    });
+  }
+  if (notStarted > 0) {
+    notices.push({
+      code: 'behind-schedule',
+      message: `The run fell behind the target rate and ended with ${plural(notStarted, 'operation')} due but not started. The latencies exclude these operations, so they are too low. Lower --target or raise --clients.`,
+    });
+  }
+  return notices;
+}
+
+/** An open loop has missed its target if it completes less than this share of the rate. */
+const SUSTAINED_SHARE_MIN = 0.9;
+
+type Throughput = Pick<PhaseReport, 'operations' | 'errors' | 'opsPerSecond'>;
+
+/** Returns true for a closed loop, and for an open loop that could not keep up with its rate. */
+export function isSaturated(
+  { targetPerSecond }: BenchPlan,
+  { operations, errors, opsPerSecond }: Throughput,
+): boolean {
+  if (targetPerSecond === null) return true;
+  return opsPerSecond < SUSTAINED_SHARE_MIN * targetPerSecond * (1 - errors / operations);
+}
+
+export function hasFallenBehind(plan: BenchPlan, run: Throughput): boolean {
+  return plan.targetPerSecond !== null && isSaturated(plan, run);
+}
+
+export function workloadNoticesOf({ sides, module, compared }: BenchPlan): Notice[] {
+  if (module !== null && compared.some(({ replication }) => replication)) {
+    const message =
+      "R and W affect only the module's buckets. Maps, transactions and jobs always use a majority of N.";
+    return [{ code: 'map-quorums', message }];
+  }
+  if (!sides.some(({ workload }) => workload.writesOneField && workload.proportions.UPDATE > 0))
+    return [];
+  const message =
+    'A record is stored as one value. With writeallfields=false, each update therefore reads it first, and its latency includes that read.';
+  return [{ code: 'update-reads', message }];
+}
+
+/** Returns a notice if a cluster has zones, but its clients are in none of them. */
+export function locationNoticesOf({ module }: BenchPlan, sides: readonly Target[]): Notice[] {
+  const isUnplaced = ({ plan, ringlet }: Target) =>
+    plan?.location === NO_LOCATION && hasSeveralZones(ringlet!.config);
+  if (!sides.some(isUnplaced)) return [];
+  const advice =
+    module === null
+      ? 'Use --location all for clients in every zone.'
+      : "Pass a zone to --location, or give the module's maps and buckets a `location`.";
+  const message = `Clients without a location send each request directly to a zone that has its key, so they see lower latencies and fewer stale reads than clients in the zones would. ${advice}`;
+  return [{ code: 'no-location', message }];
+}
+
+/** Returns the notices for results that reflect this machine's limits instead of the nodes' capacity. */
+export function capacityNoticesOf(
+  plan: BenchPlan,
+  sides: readonly Target[],
+  runs: readonly (Throughput & Pick<PhaseReport, 'nodeLoad'> & Pick<Side, 'label'>)[],
+): Notice[] {
+  if (hasCapacity(plan)) {
+    const planOf = (label: string) => sides.find((side) => side.label === label)?.plan ?? plan;
+    return runs
+      .filter((run) => run.nodeLoad?.isMachineBound && isSaturated(planOf(run.label), run))
+      .map(({ label }) => ({
+        code: 'machine-bound',
+        message: `${label}: this machine was the bottleneck instead of the modeled capacity, so separate machines would do better. Lower --node-capacity.`,
+      }));
+  }
+  if (new Set(sides.flatMap(({ cluster }) => cluster?.nodes ?? [])).size < 2) return [];
+  const message =
+    'This comparison cannot show scaling: all nodes share the cores and the disk of this machine, so more nodes only add overhead. To model a separate machine for each node, add an option such as --node-capacity 500.';
+  return [{ code: 'no-capacity', message }];
+}

@@ -1,0 +1,145 @@
+/**
+ * The last step of every mode. It applies the limits and the baseline check to the results, and
+ * writes them to the terminal, the JSON output, the HTML report and a new baseline.
+ */
+import { basename, resolve } from 'node:path';
+import type { ClusterConfig } from '../../../index.ts';
+import { ExitStatus } from '../../../terminal/exit.ts';
+import type { Terminal } from '../../../terminal/with-cluster.ts';
+import type { BenchArguments } from '../arguments.ts';
+import { baselineWarningOf, compareWithBaseline, describeCheck } from '../baseline/check.ts';
+import { environmentOf } from '../baseline/environment.ts';
+import { type Baseline, RESULT_FORMAT, saveBaseline } from '../baseline/file.ts';
+import { type Violation, violationsOf } from '../limits.ts';
+import type { BenchPlan } from '../plan.ts';
+import type { Results } from '../results.ts';
+import { failureOf, type Session } from '../run/session.ts';
+import { invalidityOf, validityNoticesOf } from '../validity.ts';
+import { answerOf } from './answer.ts';
+import { reproducingCommand } from './command.ts';
+import { conditionsOf, settingsOf } from './descriptions.ts';
+import { writeReportFile } from './file.ts';
+import { capacityNoticesOf, locationNoticesOf, workloadNoticesOf } from './notices.ts';
+import { observationsOf } from './observations.ts';
+import { drawPage, drawTable, drawTables, type TableSection } from './page.ts';
+import { resultTableOf } from './side-result.ts';
+import { printSection } from './summary.ts';
+
+interface Setup {
+  readonly plan: BenchPlan;
+  readonly given: BenchArguments;
+  /** The configuration of the first side's cluster. */
+  readonly config: ClusterConfig;
+  readonly sessions: readonly Session[];
+  readonly baseline: Baseline | null;
+}
+
+export async function publish(
+  setup: Setup,
+  results: Results,
+  terminal: Terminal,
+): Promise<ExitStatus> {
+  const { plan, given, config, sessions, baseline } = setup;
+  const { output, signal } = terminal;
+  const { runs, metrics, page } = results;
+  const sides = sessions.map(({ target }) => target);
+  const failure = sessions.flatMap((session) => invalidityOf(session) ?? []).join(' ') || null;
+  const violated = await findViolations(setup, results);
+  const violations = violated.map(({ label, message }) => `${label}: ${message}`);
+  const notices = [
+    ...sessions.flatMap(validityNoticesOf),
+    ...results.notices,
+    ...workloadNoticesOf(plan),
+    ...locationNoticesOf(plan, sides),
+    ...capacityNoticesOf(plan, sides, runs),
+  ];
+  const isComplete = failureOf(sessions) === null && !signal.aborted;
+  const compared =
+    baseline && isComplete ? compareWithBaseline(baseline, metrics, given.threshold) : null;
+  // An invalid run can fail a baseline check, but it cannot pass one.
+  const check = failure !== null && compared?.passed ? null : compared;
+  const hasPassed =
+    results.hasPassed &&
+    isComplete &&
+    failure === null &&
+    violations.length === 0 &&
+    check?.passed !== false;
+  const problems = [...violations, ...results.problems, ...notices.map(({ message }) => message)];
+  const observations = observationsOf(plan, runs);
+  const verdict = check && describeCheck(check);
+  const verdicts: TableSection[] = verdict
+    ? [
+        {
+          title: `Baseline: ${basename(given.baseline!)}`,
+          tables: [verdict.table],
+          notes: verdict.notes,
+        },
+      ]
+    : [];
+  const answer = answerOf(page, {
+    sessions,
+    failure,
+    violations: violated,
+    notices,
+    check,
+    hasPassed,
+  });
+  const resultTables = answer?.sides.length ? [resultTableOf(answer.sides)] : [];
+  const command = reproducingCommand(plan, given, config);
+
+  for (const section of [...observations, ...verdicts]) printSection(section, output);
+  for (const problem of problems) output.say(`\n${problem}`);
+  printSection({ tables: resultTables }, output);
+  if (answer !== null && failure === null) output.say(`\n${answer.sentence}`);
+  const json = {
+    ...results.json,
+    ...{ notices, failure, violations, baseline: check, passed: hasPassed },
+    interrupted: signal.aborted,
+    workload: plan.name,
+    settings: settingsOf(plan, config),
+    command: command.join(' '),
+    ...{ format: RESULT_FORMAT, environment: environmentOf(), metrics },
+  };
+  output.result(json);
+  if (failure !== null) output.remark(`ringlet: ${failure}`);
+  if (given.saveBaseline !== undefined) {
+    if (hasPassed) {
+      saveBaseline(given.saveBaseline, json);
+      const warning = baselineWarningOf(metrics);
+      if (warning !== null) output.remark(`Warning: ${warning}`);
+      output.say(`\nbaseline  ${resolve(given.saveBaseline)}`);
+    } else output.remark('The baseline was not saved, because the run failed or was interrupted.');
+  }
+  if (given.out !== undefined && answer !== null) {
+    const draw = ({ title, tables, notes }: TableSection) => drawTables(title, tables, notes);
+    const html = drawPage({
+      name: plan.name,
+      headline: answer.sentence,
+      answer: [answer.chart ?? [], resultTables.map(drawTable)].flat(),
+      problems,
+      details: [
+        ...verdicts.map(draw),
+        ...(page?.chart && page.chart !== answer.chart ? [page.chart] : []),
+        ...(page?.details ?? []),
+        ...observations.map(draw),
+      ],
+      conditions: conditionsOf(plan, config, sides, page?.conditions ?? []),
+      command,
+    });
+    writeReportFile(given.out, html);
+    output.say(`\nreport  ${resolve(given.out)}`);
+  }
+  return hasPassed ? ExitStatus.Ok : ExitStatus.Failed;
+}
+
+/** Returns a violation for each limit that a side exceeds, and for each failed check of a module. */
+async function findViolations({ plan, sessions }: Setup, { runs }: Results): Promise<Violation[]> {
+  // With an SLO, the limits decide which steps and sides pass instead.
+  const violations = plan.objectives === null ? runs.flatMap((run) => violationsOf(plan, run)) : [];
+  for (const session of sessions) {
+    const message = await session.verify();
+    if (message !== null)
+      violations.push({ label: session.target.label, reason: 'verification', message });
+  }
+  return violations;
+}

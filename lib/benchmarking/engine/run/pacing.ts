@@ -1,0 +1,52 @@
+/** The clocks of the benchmark's load generator, and its pauses for the event loop. */
+import { setImmediate, setTimeout } from 'node:timers/promises';
+import type { Timing } from '../../../core/base/time.ts';
+
+/** The time by which a Node.js timer can fire late. */
+const TIMER_MS = 2;
+
+/**
+ * A clock that polls at the end of each sleep, so that it wakes on time. With timers alone, every
+ * latency of an open-loop run would be up to a millisecond too high.
+ */
+export const exactClock: Timing = {
+  get nowMs() {
+    return performance.now();
+  },
+  async sleep(durationMs) {
+    const endMs = performance.now() + durationMs;
+    for (let left = durationMs; left > 0; left = endMs - performance.now()) {
+      await (left > TIMER_MS ? setTimeout(left - TIMER_MS) : setImmediate());
+    }
+  },
+};
+
+/** A clock that uses no CPU time while it sleeps, for a closed loop, which has no schedule. */
+export const timerClock: Timing = {
+  get nowMs() {
+    return performance.now();
+  },
+  sleep: (durationMs) => setTimeout(Math.max(0, durationMs)),
+};
+
+/** The longest time for which the load generator starts operations without yielding. */
+const BUSY_MS_MAX = 10;
+
+/**
+ * Returns a function that makes the load generator yield to the event loop at regular intervals.
+ * Operations that complete without I/O, such as cached reads, would otherwise starve timers and
+ * signal handlers. The function returns a promise to wait for, or `null` if no pause is due.
+ */
+export function createEventLoopPause(): () => Promise<void> | null {
+  let dueMs = performance.now() + BUSY_MS_MAX;
+  let pause: Promise<void> | null = null;
+  return () => {
+    if (pause === null && performance.now() >= dueMs) {
+      pause = setImmediate().then(() => {
+        pause = null;
+        dueMs = performance.now() + BUSY_MS_MAX;
+      });
+    }
+    return pause;
+  };
+}

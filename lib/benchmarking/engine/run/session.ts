@@ -1,0 +1,162 @@
+/**
+ * A workload on one target. Every mode of the benchmark prepares a session for each side, and then
+ * measures it one or more times: once, in rounds, at several rates, or during a timeline.
+ */
+import { Prng } from '../../../core/base/prng.ts';
+import { asSentence, messageOf } from '../../../core/errors.ts';
+import { plural } from '../../../terminal/output.ts';
+import { WriteTracker } from '../consistency/write-tracker.ts';
+import type { RunningWorkload } from '../module/load.ts';
+import type { BenchPlan } from '../plan.ts';
+import { setNodeCapacity } from '../probes/node-load.ts';
+import type { Target } from '../targets/target.ts';
+import { CoreWorkload } from '../workload/core-workload.ts';
+import { Measurement, type PhaseReport, sampleCluster } from './measurement.ts';
+import { type Phase, runPhase } from './phase.ts';
+import { YcsbTasks } from './ycsb-tasks.ts';
+
+/** The number of periods into which a run is divided to measure its noise. */
+export const PART_COUNT = 10;
+
+/**
+ * Returns a session for each target. All of them stop if one target fails.
+ * @param seed The seed of the workload, which is the same for all targets.
+ */
+export function createSessions(
+  plan: BenchPlan,
+  targets: readonly Target[],
+  seed: number,
+  signal: AbortSignal,
+): Session[] {
+  const stopped = AbortSignal.any([signal, ...targets.flatMap(({ failed }) => failed ?? [])]);
+  return targets.map((target) => new Session(target.plan ?? plan, target, seed, stopped));
+}
+
+/** Returns a sentence that says which target stopped or did not load its records, or `null`. */
+export function failureOf(sessions: readonly Session[]): string | null {
+  for (const { target, load } of sessions) {
+    const { label, failed } = target;
+    if (failed?.aborted) return asSentence(`${label} failed: ${messageOf(failed.reason)}`);
+    if (load === null || load.errors === 0) continue;
+    const codes = Object.keys(load.errorsByCode).join(', ');
+    return `${label} failed to load ${plural(load.errors, 'record')} (${codes}). Try fewer or smaller records, or fewer --clients.`;
+  }
+  return null;
+}
+
+export class Session {
+  readonly plan: BenchPlan;
+  readonly target: Target;
+  readonly signal: AbortSignal;
+  /** The default limit on operations in flight. */
+  readonly clients: number;
+  /** The tasks of a YCSB workload, or `null` for a workload module. */
+  readonly ycsb: YcsbTasks | null = null;
+  load: PhaseReport | null = null;
+  warmup: PhaseReport | null = null;
+  /** All operations after the warm-up, which decide whether the results are valid. */
+  measured: Measurement = new Measurement();
+  private readonly seed: number;
+  private readonly arrivalRandom: Prng | null;
+  private module: RunningWorkload | null = null;
+  private nodeCapacity: number | null = null;
+
+  constructor(plan: BenchPlan, target: Target, seed: number, signal: AbortSignal) {
+    this.plan = plan;
+    this.target = target;
+    this.seed = seed;
+    this.signal = signal;
+    this.arrivalRandom = plan.arrivals === 'poisson' ? new Prng(seed).split('arrivals') : null;
+    const { clientsPerNode, workload } = plan;
+    this.clients =
+      clientsPerNode && target.cluster ? clientsPerNode * target.cluster.nodes : plan.clients;
+    if (plan.module !== null) return;
+    // A timeline ends with a loss check, which needs the history of every loaded record.
+    const tracker = new WriteTracker(plan.events ? workload.insertCount : 0);
+    this.ycsb = new YcsbTasks(new CoreWorkload(workload, seed), target.store, tracker);
+  }
+
+  /** Loads the records or runs the module's setup. The target rate and the capacity do not apply. */
+  async prepare(): Promise<void> {
+    const { plan, target, seed, signal, ycsb } = this;
+    const { isLoaded = false } = target;
+    const count = plan.workload.insertCount;
+    if (ycsb === null) {
+      this.module = await plan.module!.start(target.ringlet!, {
+        seed,
+        records: count,
+        isLoaded,
+        signal,
+      });
+    } else if (!isLoaded) {
+      const phase = {
+        label: 'load',
+        clients: plan.clients,
+        targetPerSecond: null,
+        count,
+        secondsMax: null,
+      };
+      this.load = (await runPhase(phase, () => ycsb.nextLoad(signal), signal)).report();
+    }
+  }
+
+  /** Runs the workload for the plan's warm-up period, to warm up the JIT compiler and the caches. */
+  async warmUp(): Promise<void> {
+    const secondsMax = this.plan.warmupSeconds;
+    if (secondsMax === 0 || this.signal.aborted) return;
+    const phase = { label: 'warm-up', count: Number.POSITIVE_INFINITY, secondsMax };
+    this.warmup = (await this.measure(phase)).report();
+    this.measured = new Measurement();
+  }
+
+  /**
+   * Runs the workload, continuing its sequence of operations.
+   * @param changes The differences from the load and the length of the plan.
+   */
+  async measure(changes: Partial<Phase> = {}): Promise<Measurement> {
+    const { plan, clients, signal, arrivalRandom } = this;
+    const { targetPerSecond, nodeCapacity } = plan;
+    const { operationCount: count, secondsMax } = plan.workload;
+    const phase = {
+      label: 'run',
+      clients,
+      targetPerSecond,
+      arrivalRandom,
+      count,
+      secondsMax,
+      ...changes,
+    };
+    const tasks = this.ycsb ?? this.module!;
+    const { ringlet } = this.target;
+    await this.setCapacity(nodeCapacity);
+    const before = ringlet && (await sampleCluster(ringlet));
+    const measurement = await runPhase(phase, () => tasks.next(), signal);
+    if (before) measurement.recordCluster(before, await sampleCluster(ringlet), nodeCapacity);
+    this.measured.merge(measurement);
+    return measurement;
+  }
+
+  /** Returns the names of a module's operations that have never waited for a request. */
+  idleOperations(): string[] {
+    return this.module?.idleOperations() ?? [];
+  }
+
+  /** Sets the capacity of the nodes. The next measurement restores that of the plan. */
+  async setCapacity(opsPerSecond: number | null): Promise<void> {
+    const { ringlet } = this.target;
+    if (ringlet === undefined || opsPerSecond === this.nodeCapacity) return;
+    this.nodeCapacity = opsPerSecond;
+    await setNodeCapacity(ringlet, opsPerSecond);
+  }
+
+  /** Runs the check of a workload module, and returns the problem that it found, or `null`. */
+  async verify(): Promise<string | null> {
+    await this.setCapacity(null);
+    return this.signal.aborted ? null : ((await this.module?.verify?.()) ?? null);
+  }
+
+  /** Stops a workload module. The target stays open. */
+  async close(): Promise<void> {
+    await this.setCapacity(null).finally(() => this.module?.close());
+  }
+}

@@ -1,0 +1,139 @@
+/**
+ * Runs the steps of the SLO search. A step is an open-loop run at one rate, with the plan's timeline.
+ *
+ * Invariant: a step ends only when all of its operations have completed, unless it is interrupted.
+ */
+import { formatCount } from '../../../terminal/output.ts';
+import type { BenchPlan } from '../plan.ts';
+import { burstCountOf } from '../run/arrivals.ts';
+import type { Observations, PhaseReport } from '../run/measurement.ts';
+import type { Phase } from '../run/phase.ts';
+import type { Session } from '../run/session.ts';
+import { failuresOf } from '../timeline/results.ts';
+import { Timeline } from '../timeline/timeline.ts';
+import { invalidityOf } from '../validity.ts';
+import { type Failure, StepRecorder, type Verdict } from './step-recorder.ts';
+
+export interface Step
+  extends Verdict,
+    Observations,
+    Pick<PhaseReport, 'operations' | 'errors' | 'errorsByCode' | 'notStarted' | 'byOperation'> {
+  readonly targetPerSecond: number;
+  /** The limit on operations in flight. */
+  readonly clients: number;
+  /** True if that limit delayed operations, and a higher limit might have changed the outcome. */
+  readonly throttled: boolean;
+  /** A sentence for each check of the timeline that failed, such as the loss check. */
+  readonly timelineFailures?: readonly string[];
+}
+
+/** The range of the derived limit on operations in flight. */
+const CLIENTS_MIN = 1024;
+const CLIENTS_MAX = 65_536;
+
+/** The light load that probes for the end of a backlog, and the limit on the number of probes. */
+const PROBE = { targetPerSecond: 200, secondsMax: 0.25, countMax: 40 } as const;
+
+/** A node below this utilization never counts as saturated, however short the step is. */
+const SATURATION_MIN = 0.8;
+
+/** Returns the load of a step, and a function that judges the run with that load. */
+export function prepareStep(
+  plan: BenchPlan,
+  rate: number,
+): { phase: Partial<Phase>; judge(run: PhaseReport): Step } {
+  const objectives = plan.objectives!;
+  // By Little's law, a store with this many operations in flight takes twice as long as the SLO
+  // allows. A limit of that size therefore delays operations only in a step that is already too slow.
+  const limitMs = Math.max(...objectives.map((objective) => objective.limitMs));
+  const clientsNeeded = Math.ceil((2 * rate * limitMs) / 1000);
+  const clients = plan.hasClientsFlag
+    ? plan.clients
+    : Math.min(CLIENTS_MAX, Math.max(CLIENTS_MIN, clientsNeeded));
+  const recorder = new StepRecorder(objectives, rate);
+  let hasReachedLimit = false;
+  return {
+    phase: {
+      label: `${formatCount(rate)} ops/s`,
+      clients,
+      targetPerSecond: rate,
+      onFinished(sample, inFlightCount) {
+        hasReachedLimit ||= inFlightCount === clients;
+        recorder.record(sample);
+      },
+    },
+    judge(run) {
+      const { byOperation, operations, errors, errorsByCode, notStarted } = run;
+      const { cache, consistency, nodeLoad } = run;
+      const failures: Failure[] = [];
+      if ((consistency?.staleShare ?? 0) > (plan.staleShareMax ?? 1)) failures.push('stale');
+      if (hasSaturatedNode(plan, run)) failures.push('saturated');
+      return {
+        targetPerSecond: rate,
+        ...recorder.verdict(run, plan.errorShareMax, failures),
+        ...{ operations, errors, errorsByCode, notStarted, clients, cache, consistency, nodeLoad },
+        byOperation,
+        throttled: hasReachedLimit && clients < clientsNeeded,
+      };
+    },
+  };
+}
+
+/**
+ * Returns true if a node's spare capacity in a step was smaller than a random burst. The queue of such
+ * a node takes longer than the step to build up, so the step's latencies are too low.
+ */
+function hasSaturatedNode(plan: BenchPlan, { nodeLoad, seconds }: PhaseReport): boolean {
+  // The transfers and repairs of a timeline use up spare capacity without a queue of requests.
+  if (plan.nodeCapacity === null || plan.arrivals !== 'poisson' || plan.events !== null)
+    return false;
+  const capacity = plan.nodeCapacity * plan.workload.secondsMax!;
+  const countMax = Math.max(SATURATION_MIN * capacity, capacity - burstCountOf(capacity));
+  return nodeLoad?.nodes.some(({ opsPerSecond }) => opsPerSecond * seconds > countMax) === true;
+}
+
+/** Fails the step of a side whose results are invalid, however fast it responded. */
+export function failIfInvalid(session: Session, step: Step): Step {
+  if (invalidityOf(session) === null) return step;
+  return { ...step, passed: false, failures: [...step.failures, 'invalid'] };
+}
+
+/** Runs one step, and resolves to `null` if it is interrupted. */
+export async function runStep(session: Session, rate: number): Promise<Step | null> {
+  const { plan, signal } = session;
+  if (signal.aborted) return null;
+  const { phase, judge } = prepareStep(plan, rate);
+  const timeline = plan.events && new Timeline(session);
+  const step = failIfInvalid(session, judge((await (timeline ?? session).measure(phase)).report()));
+  const results = await timeline?.finish();
+  if (signal.aborted) return null;
+  return results === undefined ? step : { ...step, timelineFailures: failuresOf(results) };
+}
+
+/**
+ * Waits until the store has recovered from an overload. Nodes can still have queued work after the
+ * last response, such as requests that timed out and writes to the remaining replicas. The function
+ * probes with a light load until its errors and its latency stop falling.
+ * @param opsPerSecond A rate that the store has reached. The probes stay well below it.
+ */
+export async function settle(
+  session: Session,
+  opsPerSecond = Number.POSITIVE_INFINITY,
+): Promise<void> {
+  const secondsMax = Math.min(PROBE.secondsMax, session.plan.workload.secondsMax! / 4);
+  const phase = {
+    label: 'settle',
+    clients: CLIENTS_MIN,
+    targetPerSecond: Math.min(PROBE.targetPerSecond, 1 + opsPerSecond / 4),
+    arrivalRandom: null,
+    secondsMax,
+  };
+  let previous: PhaseReport | null = null;
+  for (let count = 0; count < PROBE.countMax && !session.signal.aborted; count++) {
+    const probe = (await session.measure(phase)).report();
+    if (previous !== null && probe.errors >= previous.errors && probe.mean >= previous.mean / 2) {
+      return;
+    }
+    previous = probe;
+  }
+}

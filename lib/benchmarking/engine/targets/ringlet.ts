@@ -1,0 +1,175 @@
+/**
+ * The Ringlet targets of a benchmark. Where possible, settings that differ only in N, R and W are
+ * buckets of one cluster. Other settings have their own clusters, which stay open for the whole run.
+ */
+
+import { existsSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { quote } from '../../../core/errors.ts';
+import type { Cluster, ClusterOptions, Durability } from '../../../index.ts';
+import { InputError } from '../../../terminal/exit.ts';
+import { clusterOptionsOf, replicationText } from '../../../terminal/options.ts';
+import { plural } from '../../../terminal/output.ts';
+import { type Terminal, withCluster } from '../../../terminal/with-cluster.ts';
+import type { BenchArguments, ComparedSetting } from '../arguments.ts';
+import {
+  DEFAULT_SETTING,
+  namedPartsOf,
+  settingText,
+  sideArguments,
+} from '../comparison/compared-settings.ts';
+import { type BenchPlan, quorumsOf } from '../plan.ts';
+import { uncachedOptions } from '../probes/read-cache.ts';
+import { describeNodes, describeZones } from '../report/descriptions.ts';
+import { storeOf } from './store.ts';
+import type { Target } from './target.ts';
+import { ALL_ZONES, NO_LOCATION } from './zone-clients.ts';
+
+const durabilityTexts: Readonly<Record<Durability, string>> = {
+  full: 'fsync before each acknowledgment (full)',
+  normal: 'no fsync before an acknowledgment (normal)',
+  memory: 'none (memory)',
+};
+
+/**
+ * Returns the target for a bucket or map of an open cluster. Closing it leaves the cluster open.
+ * @param setting Its N, R and W apply to the bucket.
+ */
+export function ringletTarget(
+  cluster: Cluster,
+  plan: BenchPlan,
+  label = 'Ringlet',
+  setting: ComparedSetting = {},
+): Target {
+  const { strict } = cluster.config.replication;
+  const replication = setting.replication && { ...setting.replication, strict };
+  const { nodes, threads, durability } = cluster.config;
+  const zones = describeZones(plan, cluster.config);
+  const { n, r, w, local } = quorumsOf(plan, replication ?? cluster.config.replication);
+  const quorums = { n, r, w, ...(local && { local }) };
+  return {
+    label,
+    durability: durabilityTexts[durability],
+    replicas: n === 1 ? '1' : `${n}; a write waits for ${w}`,
+    method: `${plan.module === null ? `a ${plan.api} with ` : ''}${replicationText(quorums)}; ${describeNodes(cluster.config)}${zones === null ? '' : `, ${zones}`}`,
+    isInProcess: true,
+    replication: quorums,
+    cluster: { nodes: nodes.length, threads, durability },
+    store: storeOf(cluster, plan, collectionName(plan, setting), replication),
+    ringlet: cluster,
+    close: async () => {},
+  };
+}
+
+function collectionName({ workload, events }: BenchPlan, { replication }: ComparedSetting): string {
+  if (replication === undefined || events !== null) return workload.table;
+  return `${workload.table} ${settingText({ replication })}`;
+}
+
+/**
+ * Returns the part of a setting that applies to its cluster. Maps and modules take their quorums from
+ * the cluster, and a timeline changes its cluster, so their sides cannot share one.
+ */
+function clusterSettingOf(setting: ComparedSetting, plan: BenchPlan): ComparedSetting {
+  const { replication: _, ...rest } = setting;
+  return plan.api === 'map' || plan.module !== null || plan.events !== null ? setting : rest;
+}
+
+/** Returns the options with which to open the cluster of a side. */
+function optionsOf(given: BenchArguments, { hasCache, location }: BenchPlan): ClusterOptions {
+  const isPlaced = location !== ALL_ZONES && location !== NO_LOCATION;
+  return {
+    ...clusterOptionsOf({ ...given, location: isPlaced ? location : undefined }),
+    ...(given.strict && { replication: { ...given.replication, strict: true } }),
+    ...(!hasCache && uncachedOptions),
+  };
+}
+
+/**
+ * Opens the clusters for the settings of `--compare`, or the one cluster that the options describe,
+ * runs `work` with one target for each setting, and closes the clusters.
+ */
+export async function withRingletTargets<T>(
+  plan: BenchPlan,
+  given: BenchArguments,
+  terminal: Terminal,
+  work: (targets: readonly Target[]) => Promise<T>,
+): Promise<T> {
+  const settings = given.compare ?? [{}];
+  const owns = settings.map((setting, index) => clusterSettingOf(setting, plan.sides[index]!));
+  const isShared = owns.every((own) => settingText(own) === DEFAULT_SETTING);
+  if (!isShared && given.data !== undefined && existsSync(join(given.data, 'cluster.json'))) {
+    throw new InputError(
+      `These settings need separate clusters, but ${quote(given.data)} is the data directory of one cluster. Pass a new directory to --data.`,
+    );
+  }
+  const clusters = new Map<string, Cluster>();
+  const targets: Target[] = [];
+  const openRest = async (): Promise<T> => {
+    const [first] = clusters.values();
+    const setting = settings[targets.length];
+    if (setting === undefined) return work(targets);
+    const [own, side] = [owns[targets.length]!, plan.sides[targets.length]!];
+    const key = settingText(own);
+    const cluster = clusters.get(key);
+    if (cluster !== undefined) {
+      targets.push(await targetOf(setting, cluster, side, given));
+      return openRest();
+    }
+    const flags = {
+      ...sideArguments(given, own),
+      ...(first !== undefined && { seed: first.config.seed }),
+      ...(given.data !== undefined &&
+        !isShared && { data: resolve(given.data, key.replace(/\W/g, '-')) }),
+    };
+    if (!given.load) checkStoredCluster(flags.data!);
+    const { memoryBudget = terminal.memoryBudget } = flags;
+    return withCluster(optionsOf(flags, side), { ...terminal, memoryBudget }, (opened) => {
+      clusters.set(key, opened);
+      return openRest();
+    });
+  };
+  return openRest();
+}
+
+/** Keeps `--no-load` from creating an empty cluster in a mistyped directory. */
+function checkStoredCluster(dataDir: string): void {
+  if (existsSync(join(dataDir, 'cluster.json'))) return;
+  throw new InputError(
+    `--no-load needs the data of an earlier run, but ${quote(dataDir)} has no cluster. Check --data, or run the benchmark once without --no-load.`,
+  );
+}
+
+async function targetOf(
+  setting: ComparedSetting,
+  cluster: Cluster,
+  plan: BenchPlan,
+  given: BenchArguments,
+): Promise<Target> {
+  const { replication } = setting;
+  const nodeCount = cluster.config.nodes.length;
+  if (replication !== undefined && replication.n > nodeCount) {
+    throw new InputError(
+      `--compare has a setting with N=${replication.n}, but the cluster has only ${plural(nodeCount, 'node')}. Lower N or raise --nodes.`,
+    );
+  }
+  const label = [
+    ...(given.against === undefined ? [] : ['Ringlet']),
+    ...(replication === undefined ? [] : [replicationText(replication)]),
+    ...namedPartsOf(setting),
+    ...(given.compare && settingText(setting) === DEFAULT_SETTING ? [DEFAULT_SETTING] : []),
+  ].join(' ');
+  const target = ringletTarget(
+    cluster,
+    plan,
+    label || replicationText(quorumsOf(plan, cluster.config.replication)),
+    setting,
+  );
+  const needsRecords = plan.module === null && plan.workload.proportions.INSERT < 1;
+  if (!given.load && needsRecords && (await target.store.scan('\0', 1)) === 0) {
+    throw new InputError(
+      `--no-load needs records in the ${plan.api} ${quote(collectionName(plan, setting))}, but it is empty. Run the same benchmark once without --no-load.`,
+    );
+  }
+  return { ...target, plan, isLoaded: !given.load };
+}

@@ -1,0 +1,145 @@
+/**
+ * The interface through which a benchmark runs its operations, and its implementations for Ringlet's
+ * buckets and maps.
+ *
+ * A record is stored as one value. An update overwrites the whole record without reading it, as in
+ * YCSB's bindings for key-value stores.
+ */
+import { bytes, type Cluster, type ClusterMap, type Replication } from '../../../index.ts';
+import { InputError } from '../../../terminal/exit.ts';
+import type { WorkloadStore } from '../workload/store.ts';
+import { usesAllZones, zoneClients } from './zone-clients.ts';
+
+/**
+ * A store that a workload runs on. A failed operation rejects with a RingletError or a
+ * {@link StoreError}. Any other error is a bug and ends the run.
+ */
+export interface BenchStore {
+  read(key: string): Promise<Uint8Array | undefined>;
+  /** Reads all values of a record. Only a store that can keep siblings has this method. */
+  readSiblings?(key: string): Promise<readonly Uint8Array[]>;
+  insert(key: string, value: Uint8Array): Promise<unknown>;
+  update(key: string, value: Uint8Array): Promise<unknown>;
+  /** Resolves to false if the record did not exist. */
+  readModifyWrite(key: string, value: Uint8Array): Promise<boolean>;
+  /** Resolves to the number of records that were read. */
+  scan(startKey: string, limit: number): Promise<number>;
+  /** Returns the store through which the next operation runs, if the clients are in several zones. */
+  nextClient?(): BenchStore | undefined;
+}
+
+/** A failed operation of a store other than Ringlet. The results count failures by `code`. */
+export class StoreError extends Error {
+  override readonly name = 'StoreError';
+  readonly code: string;
+  /** True if the failure is transient, such as throttling. Only the load phase retries it. */
+  readonly isRetryable: boolean;
+
+  constructor(code: string, message: string, options?: ErrorOptions & { isRetryable?: boolean }) {
+    super(message, options);
+    this.code = code;
+    this.isRetryable = options?.isRetryable ?? false;
+  }
+}
+
+/** The part of the bucket API that a benchmark uses. */
+interface RecordBucket extends WorkloadStore<Uint8Array> {
+  entries(range: { readonly gte: string; readonly limit: number }): AsyncIterable<unknown>;
+}
+
+/**
+ * Returns a store that runs on a bucket.
+ * @param isVersioned True if the bucket keeps siblings. An update then reads the record first to get
+ * its context.
+ */
+export function bucketStore(bucket: RecordBucket, isVersioned = false): BenchStore {
+  const put = (key: string, value: Uint8Array) => bucket.put(key, value);
+  const readModifyWrite = async (key: string, value: Uint8Array) => {
+    const { context, siblings } = await bucket.get(key);
+    await bucket.put(key, value, { context });
+    return siblings.length > 0;
+  };
+  return {
+    // Reading `value` would throw if the record has siblings, because the bucket has no resolver.
+    read: async (key) => (await bucket.get(key)).siblings[0],
+    readSiblings: async (key) => (await bucket.get(key)).siblings,
+    insert: put,
+    update: isVersioned ? readModifyWrite : put,
+    readModifyWrite,
+    scan: (gte, limit) => countOf(bucket.entries({ gte, limit })),
+  };
+}
+
+/** Returns a store that runs on a map. Its read-modify-write is atomic. */
+export function mapStore(map: ClusterMap<Uint8Array>): BenchStore {
+  const set = (key: string, value: Uint8Array) => map.set(key, value);
+  return {
+    read: (key) => map.get(key),
+    insert: set,
+    update: set,
+    async readModifyWrite(key, value) {
+      let isFound = false;
+      await map.update(key, (current) => {
+        isFound = current !== undefined;
+        return value;
+      });
+      return isFound;
+    },
+    scan: (gte, limit) => countOf(map.entries({ gte, limit })),
+  };
+}
+
+/** The part of a benchmark's plan that selects its bucket or map. */
+interface CollectionChoice {
+  readonly api: 'bucket' | 'map';
+  readonly isVersioned: boolean;
+  readonly location: string;
+  readonly workload: { readonly table: string };
+}
+
+/**
+ * Opens the bucket or map that the plan selects.
+ * @param replication The N, R and W of a bucket. A map always uses the cluster's N and majority
+ * quorums.
+ * @throws {InputError} if `replication` differs from the cluster's and the plan selects a map
+ */
+export function storeOf(
+  cluster: Cluster,
+  plan: CollectionChoice,
+  name: string = plan.workload.table,
+  replication?: Partial<Replication>,
+): BenchStore {
+  const openAt = (location: string | null) => storeAt(location, cluster, plan, name, replication);
+  const store = openAt(cluster.config.location);
+  if (!usesAllZones(plan, cluster.config)) return store;
+  return { ...store, nextClient: zoneClients(cluster, openAt) };
+}
+
+function storeAt(
+  location: string | null,
+  cluster: Cluster,
+  plan: CollectionChoice,
+  name: string,
+  replication: Partial<Replication> | undefined,
+): BenchStore {
+  if (plan.api === 'bucket') {
+    // A resolved setting omits `local` if it is false, and the bucket would then inherit the cluster's.
+    const quorums = replication && { replication: { local: false, ...replication } };
+    const options = { lastWriterWins: !plan.isVersioned, location, ...quorums };
+    return bucketStore(cluster.bucket<Uint8Array>(name, options), plan.isVersioned);
+  }
+  const own = cluster.config.replication;
+  const { n, r, w } = replication ?? own;
+  if (n !== own.n || r !== own.r || w !== own.w) {
+    throw new InputError(
+      "A map cannot have its own N, R and W, because it uses the cluster's N and majority quorums. Use --api bucket to compare replication settings.",
+    );
+  }
+  return mapStore(cluster.map<Uint8Array>(name, { codec: bytes, location }));
+}
+
+async function countOf(entries: AsyncIterable<unknown>): Promise<number> {
+  let count = 0;
+  for await (const _ of entries) count++;
+  return count;
+}

@@ -1,0 +1,158 @@
+/** The answer, the charts and the tables of a timeline. */
+
+import { summaryHead, summaryRow } from '../../../terminal/latencies.ts';
+import { formatCount, formatMs, plural } from '../../../terminal/output.ts';
+import { type Markup, markup } from '../../charts/markup.ts';
+import type { BenchPlan } from '../plan.ts';
+import { formatList, UNKNOWN } from '../report/descriptions.ts';
+import { formatStaleShare, nodeLoadTable } from '../report/observations.ts';
+import { type Condition, drawTables, drawTerms, type ReportTable } from '../report/page.ts';
+import { columnsOf, warningsOf } from '../report/side-result.ts';
+import { totalsOf } from '../report/summary.ts';
+import type { ModeReport, SideResult } from '../results.ts';
+import type { PhaseReport } from '../run/measurement.ts';
+import { describeSlo } from '../slo/objective.ts';
+import { missesOf, verdictOf } from '../slo/outcome.ts';
+import type { Step } from '../slo/step.ts';
+import { drawComparedTimelines, drawTimelineChart } from './chart.ts';
+import type { EventReport } from './player.ts';
+import { outcomesOf, SERIES_HEAD, seriesRow, type TimelineResults } from './results.ts';
+
+export interface TimelineSide {
+  readonly label: string;
+  readonly plan: BenchPlan;
+  readonly run: PhaseReport;
+  readonly results: TimelineResults;
+  /** The verdict on the SLO, or `null` without one. */
+  readonly step: Step | null;
+}
+
+/** Returns the summary of each phase, and with a node capacity also the load of the nodes in it. */
+export function phaseTablesOf(plan: BenchPlan, { phases }: TimelineResults): ReportTable[] {
+  const runs = phases.map((phase) => ({ ...phase, label: `${phase.atSeconds}s ${phase.label}` }));
+  const rows = runs.map((run) => [...summaryRow(run.label, run), formatStaleShare(run)]);
+  return [
+    [[...summaryHead('phase'), 'stale'], ...rows],
+    ...(plan.nodeCapacity === null ? [] : [nodeLoadTable(runs)]),
+  ];
+}
+
+function resultOf({ label, plan, run, results, step }: TimelineSide): SideResult {
+  const { loss, events, convergence, error } = results;
+  const checks = {
+    'lost writes': (loss?.lostWrites ?? 0) > 0,
+    'incomplete events': events.some((one) => one.error !== null || one.startedSeconds === null),
+    'no convergence': convergence?.isConverged === false,
+    'incomplete checks': error !== null || convergence === null,
+  };
+  return {
+    label,
+    figures: {
+      ...columnsOf({ ...run, label }, step?.latenciesMs ?? { p50: run.p50, p99: run.p99 }),
+      'lost writes': loss === null ? UNKNOWN : formatCount(loss.lostWrites),
+    },
+    misses: step === null ? [] : missesOf(step),
+    failures: Object.entries(checks).flatMap(([reason, hasFailed]) => (hasFailed ? reason : [])),
+    warnings: step === null ? warningsOf(plan, { ...run, label }) : [],
+  };
+}
+
+export function outcomesOfSide(
+  plan: BenchPlan,
+  { results, step }: Pick<TimelineSide, 'results' | 'step'>,
+): Condition[] {
+  const slo: Condition[] = step
+    ? [['SLO', `${verdictOf(step)} (${describeSlo(plan.objectives!)})`]]
+    : [];
+  const outcomes = outcomesOf(results);
+  if (plan.module !== null)
+    outcomes.at(-1)![1] = "left to the module's verify function, if it has one";
+  return [...outcomes, ...slo];
+}
+
+export function drawTimelines(sides: readonly TimelineSide[]): ModeReport {
+  const isComparison = sides.length > 1;
+  return {
+    headline: headlineOf(sides),
+    chart: isComparison
+      ? markup`<figure class="wide">${drawComparedTimelines(sides, CHART_TITLE)}</figure>`
+      : drawChart(sides[0]!, ''),
+    sides: sides.map(resultOf),
+    details: sides.flatMap((side) => {
+      const suffix = `: ${side.label}`;
+      return isComparison
+        ? [drawChart(side, suffix), ...drawSide(side, suffix)]
+        : drawSide(side, '');
+    }),
+    conditions: [],
+  };
+}
+
+const CHART_TITLE = 'Throughput, latency and errors over time';
+
+function drawChart({ results }: TimelineSide, suffix: string): Markup {
+  return markup`<figure class="wide">${drawTimelineChart(results, CHART_TITLE + suffix)}</figure>`;
+}
+
+/** @param suffix The text that follows each title. */
+function drawSide(side: TimelineSide, suffix: string): Markup[] {
+  const { plan, run, results } = side;
+  const { series, events } = results;
+  const isMerged = series.some(({ atSeconds }, index) => atSeconds !== index);
+  const seriesTitle = isMerged ? 'Intervals, with the latencies of their worst second' : 'Seconds';
+  return [
+    ...phaseTablesOf(plan, results).map((table, index) =>
+      drawTables(`${index === 0 ? 'Phases' : 'Node load in each phase'}${suffix}`, [table]),
+    ),
+    markup`<section class="wide">${drawTerms(`After the run${suffix}`, outcomesOfSide(plan, side))}</section>`,
+    markup`<details class="wide"><summary>Show the totals, the events and each second</summary>
+${drawTables('Totals', [totalsOf(plan, run)])}
+${drawTables('Events', [[['command', 'scheduled', 'started', 'took'], ...events.map(eventRow)]])}
+${drawTables(seriesTitle, [[SERIES_HEAD, ...series.map((point) => seriesRow(point, results))]])}
+</details>`,
+  ];
+}
+
+function headlineOf(sides: readonly TimelineSide[]): string {
+  const subjectOf = (some: readonly TimelineSide[], preposition = 'with'): string =>
+    sides.length > 1 ? ` ${preposition} ${formatList(some.map(({ label }) => label))}` : '';
+  const failing = sides.filter(({ run }) => run.errors > 0);
+  const errorCount = failing.reduce((sum, { run }) => sum + run.errors, 0);
+  const clauses = [
+    describeLosses(sides),
+    errorCount === 0
+      ? 'no operations failed'
+      : `${plural(errorCount, 'operation')} failed${subjectOf(failing)}`,
+  ];
+  const peakOf = ({ results }: TimelineSide): number =>
+    Math.max(0, ...results.series.map(({ p99 }) => p99 ?? 0));
+  const slowest = sides.toSorted((a, b) => peakOf(b) - peakOf(a))[0]!;
+  if (sides[0]!.step !== null) {
+    const met = sides.filter(({ step }) => step?.passed);
+    clauses.push(`the SLO was ${met.length === 0 ? 'missed' : `met${subjectOf(met, 'by')}`}`);
+  } else if (errorCount === 0 && peakOf(slowest) > 0) {
+    clauses.push(
+      `the p99 latency peaked at ${formatMs(peakOf(slowest))} ms${subjectOf([slowest])}`,
+    );
+  }
+  return formatList(clauses);
+}
+
+function describeLosses(sides: readonly TimelineSide[]): string {
+  const losses = sides.map(({ results }) => results.loss);
+  const count = losses.reduce((sum, loss) => sum + (loss?.lostWrites ?? 0), 0);
+  if (count > 0)
+    return `${plural(count, 'acknowledged write')} ${count === 1 ? 'was' : 'were'} lost`;
+  if (losses.includes(null)) return 'Lost writes were not checked';
+  return `No ${losses.every((loss) => loss!.isComplete) ? 'acknowledged' : 'checked'} writes were lost`;
+}
+
+function eventRow(event: EventReport): string[] {
+  const { command, atSeconds, startedSeconds: start, finishedSeconds: end, error } = event;
+  return [
+    error === null ? command : `${command} (failed)`,
+    `${atSeconds} s`,
+    start === null ? 'never' : `${start.toFixed(2)} s`,
+    start === null || end === null ? '-' : `${Math.round((end - start) * 1000)} ms`,
+  ];
+}

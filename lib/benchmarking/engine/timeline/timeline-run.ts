@@ -1,0 +1,85 @@
+/** The timeline mode of the benchmark, which runs the timeline on each side in turn and prints each second. */
+import type { Output } from '../../../terminal/output.ts';
+import type { BenchPlan } from '../plan.ts';
+import { noticesOf } from '../report/notices.ts';
+import { describeCpu, printPhases, printSection } from '../report/summary.ts';
+import { jsonOfSides, metricsOf, type Results } from '../results.ts';
+import { PART_COUNT, type Session } from '../run/session.ts';
+import { failIfInvalid, prepareStep } from '../slo/step.ts';
+import { drawTimelines, outcomesOfSide, phaseTablesOf, type TimelineSide } from './report.ts';
+import { hasPassed, problemsOf, SERIES_HEAD } from './results.ts';
+import { expectStoredRecords, Timeline } from './timeline.ts';
+
+/** The widths of the numeric columns. They are fixed, because rows are printed as they happen. */
+const COLUMN_WIDTHS = [6, 9, 7, 7, 8, 7];
+
+export async function runTimelines(
+  plan: BenchPlan,
+  sessions: readonly Session[],
+  output: Output,
+): Promise<Results> {
+  const { signal } = sessions[0]!;
+  const isComparison = sessions.length > 1;
+  const all: Awaited<ReturnType<typeof runSide>>[] = [];
+  for (const session of sessions) {
+    if (isComparison) output.say(`${all.length > 0 ? '\n' : ''}${session.target.label}\n`);
+    all.push(await runSide(session, isComparison ? session.target.label : '', output));
+    if (signal.aborted) break;
+  }
+  const sides = all.flatMap(({ run, ...side }): TimelineSide[] => (run ? [{ ...side, run }] : []));
+  const about = (label: string, text: string) => (isComparison ? `${label}: ${text}` : text);
+  return {
+    json: jsonOfSides(
+      sessions,
+      all.map(({ run, results, step }) => ({
+        ...run,
+        timeline: results,
+        ...(step && { slo: { objectives: plan.objectives, met: step.passed, steps: [step] } }),
+      })),
+    ),
+    page: sides.length === 0 ? null : drawTimelines(sides),
+    runs: sides.map(({ label, run }) => ({ ...run, label })),
+    metrics: all.flatMap(({ metrics }) => metrics),
+    notices: all.flatMap(({ label, notices }) =>
+      notices.map(({ code, message }) => ({ code, message: about(label, message) })),
+    ),
+    problems: all.flatMap(({ label, results }) =>
+      problemsOf(results, signal.aborted).map((text) => about(label, text)),
+    ),
+    hasPassed:
+      sides.every(({ results }) => hasPassed(results)) &&
+      sides.some(({ step }) => step?.passed !== false),
+  };
+}
+
+async function runSide(session: Session, metricSide: string, output: Output) {
+  const { plan, signal } = session;
+  const printRow = (cells: readonly string[]): void => {
+    const padded = cells.map((cell, column) => cell.padStart(COLUMN_WIDTHS[column] ?? 0));
+    output.say(padded.join('  ').trimEnd());
+  };
+  await expectStoredRecords(session);
+  await session.prepare();
+  await session.warmUp();
+  const timeline = new Timeline(session, printRow);
+  const slo = plan.objectives && prepareStep(plan, plan.targetPerSecond!);
+  if (!signal.aborted) printRow(SERIES_HEAD);
+  const measurement = signal.aborted
+    ? null
+    : await timeline.measure({ ...slo?.phase, partCount: PART_COUNT });
+  const run = measurement?.report() ?? null;
+  const step = slo && run && !signal.aborted ? failIfInvalid(session, slo.judge(run)) : null;
+  output.say();
+  printPhases(plan, session.load, run, output);
+
+  const results = await timeline.finish();
+  if (run !== null) printSection({ tables: phaseTablesOf(plan, results) }, output);
+  output.say();
+  const cpu = run && describeCpu(plan, run);
+  if (cpu !== null) output.say(`CPU time     ${cpu}`);
+  for (const [name, text] of outcomesOfSide(plan, { results, step }))
+    output.say(`${name.padEnd(12)} ${text}`);
+  const notices = noticesOf(run, plan.warmupSeconds, signal.aborted);
+  const metrics = measurement === null ? [] : metricsOf(metricSide, measurement);
+  return { label: session.target.label, plan, run, results, step, notices, metrics };
+}

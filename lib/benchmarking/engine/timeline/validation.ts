@@ -1,0 +1,139 @@
+/** Checks a timeline against a cluster before the run, without changing the cluster. */
+
+import { resolveCommand } from '../../../../workers/internal.ts';
+import type { ActorAddress } from '../../../core/base/address.ts';
+import { checkDiskDelay } from '../../../core/config/disk-delay.ts';
+import type { Durability } from '../../../core/config/durability.ts';
+import { zoneChangeProblems } from '../../../core/config/zones.ts';
+import type { Cluster } from '../../../index.ts';
+import { MAP_QUORUM_PROBLEM } from '../../../local-cluster/repl/client-commands.ts';
+import { replTargetOf } from '../../../local-cluster/repl/cluster-target.ts';
+import type { ReplTarget } from '../../../local-cluster/repl/command.ts';
+import { placedNodesOf, type Topology } from '../../../local-cluster/repl/node-selection.ts';
+import { parseDiskDelay } from '../../../local-cluster/repl/parse.ts';
+import { createRepl, type Repl } from '../../../local-cluster/repl/repl.ts';
+import { parseSettings } from '../../../local-cluster/repl/settings.ts';
+import { InputError } from '../../../terminal/exit.ts';
+import { checkLocalPath } from '../../../terminal/local-paths.ts';
+import type { BenchPlan } from '../plan.ts';
+import { actionOf, ClusterState, isRingChange, newIdsOf, selectedIdsOf } from './cluster-state.ts';
+import { eventError, type TimelineEvent } from './events.ts';
+
+/** @throws {InputError} if the plan's timeline cannot run on the cluster, or with the other options */
+export async function checkTimeline(plan: BenchPlan, cluster: Cluster): Promise<void> {
+  const isSearch = plan.objectives !== null && plan.targetPerSecond === null;
+  for (const event of plan.events!) {
+    const { name, origin } = event;
+    if (isSearch && (isRingChange(event) || name === 'backup')) {
+      throw new InputError(
+        `${origin}: An SLO search repeats the timeline in every step, but \`${name}\` can run only once. Add --target to check the SLO at one rate.`,
+      );
+    }
+    if (name === 'backup' && plan.compared.length > 1) {
+      throw new InputError(
+        `${origin}: All sides would write their backup to the same directory. Remove the event or --compare.`,
+      );
+    }
+    if (name === 'quorum' && plan.module !== null) {
+      throw new InputError(`${origin}: A workload module sets its own quorums. Remove the event.`);
+    }
+  }
+  const target = replTargetOf(cluster, { kind: plan.api, name: plan.workload.table });
+  await checkEvents(plan.events!, target, cluster.config.durability);
+}
+
+/** @throws {InputError} if an event names an unknown node, has invalid settings, or cannot succeed */
+export async function checkEvents(
+  events: readonly TimelineEvent[],
+  target: ReplTarget,
+  durability: Durability,
+): Promise<void> {
+  const state = new ClusterState(placedNodesOf(target));
+  // While a plan is open, the REPL validates ring changes without starting them.
+  const planner = createRepl(target);
+  await planner.execute('plan');
+  let committed = state.members;
+  for (const event of events) {
+    try {
+      const { topology } = state;
+      const ids = selectedIdsOf(event, topology);
+      checkOrder(event, ids, state);
+      if (event.name === 'quorum') await checkQuorum(event, target, planner);
+      if (event.name === 'backup') checkLocalPath(event.words[0]!);
+      if (event.name === 'slow-disk') checkDiskDelay(parseDiskDelay(event.words[1]!), durability);
+      checkNetworkFault(event, topology);
+      // The planner sees the cluster as it is now, so it would reject removing a node that an
+      // earlier event kills, or adding a node again after it has left.
+      const isRejoin = newIdsOf(event).some((id) => state.isDeparting(id));
+      if (isRingChange(event) && event.name !== 'remove' && !isRejoin) {
+        const words = ids.length > 0 ? event.words.with(0, ids.join(',')) : event.words;
+        await planner.execute([event.name, ...words].join(' '));
+      }
+      state.apply(event, ids);
+      if (state.isPlanOpen) continue;
+      const [problem] = zoneChangeProblems(committed, state.members);
+      if (problem !== undefined) throw new InputError(`After this event, ${problem}.`);
+      committed = state.members;
+    } catch (error) {
+      throw eventError(event.origin, error);
+    }
+  }
+  if (state.isPlanOpen) {
+    const { origin } = events.findLast(({ name }) => name === 'plan')!;
+    throw new InputError(`${origin}: The plan is never committed. Add a \`commit\` event.`);
+  }
+}
+
+async function checkQuorum(event: TimelineEvent, target: ReplTarget, planner: Repl): Promise<void> {
+  if (target.collection.kind === 'map') {
+    throw new InputError(`${MAP_QUORUM_PROBLEM} Use --api bucket, or remove the event.`);
+  }
+  if (event.words.length === 0) {
+    throw new InputError('The event sets no quorum. Add a setting, as in `quorum r=1 w=1`.');
+  }
+  await planner.execute(event.command);
+}
+
+/** Rejects a command that depends on an earlier event which the timeline does not have. */
+function checkOrder(event: TimelineEvent, ids: readonly string[], state: ClusterState): void {
+  const name = actionOf(event);
+  const [nodes] = event.words;
+  if ((name === 'freeze' || name === 'thaw') && ids.every((id) => state.down.has(id))) {
+    throw new InputError(
+      `Node ${ids[0]} is down at that time. Add an earlier \`restart ${nodes}\`.`,
+    );
+  }
+  const running = ids.find((id) => !state.down.has(id));
+  if (name === 'remove' && running !== undefined) {
+    throw new InputError(
+      `Node ${running} is running at that time. Add an earlier \`kill ${nodes}\`, or use \`leave ${nodes}\`.`,
+    );
+  }
+  if (name === 'commit' && !state.isPlanOpen) {
+    throw new InputError('There is no plan at that time. Add an earlier `plan` event.');
+  }
+  if (!['pause', 'resume', 'cancel'].includes(name)) return;
+  if (event.words.length > 0) {
+    throw new InputError(
+      `A timeline cannot control single transfers. Use \`${name}\` without arguments for the whole ring change.`,
+    );
+  }
+  if (!state.hasRingChange) {
+    throw new InputError(
+      `There is no ring change to ${name} at that time. Add an earlier event such as \`join f\`.`,
+    );
+  }
+}
+
+function checkNetworkFault({ name, words }: TimelineEvent, topology: Topology): void {
+  if (name === 'partition') topology.selectGroups(words[0]!);
+  else if (name === 'isolate') topology.selectIsolated(words[0]!);
+  else if (name === 'link') {
+    const { nodeIds } = topology;
+    const addressOf = (id: string) => nodeIds.indexOf(id) as ActorAddress;
+    const [from, to] = topology.selectLinks(words[0]!, words[1]!)[0]!;
+    const [source, target] = [addressOf(from), addressOf(to)];
+    const settings = parseSettings(words[2]!);
+    resolveCommand({ type: 'set-link', source, target, settings }, nodeIds.length);
+  }
+}

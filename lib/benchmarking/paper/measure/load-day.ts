@@ -1,0 +1,157 @@
+/**
+ * Runs a compressed day of load on clusters with real threads and files, and measures the read and
+ * write latency in each part of the day.
+ *
+ * Each part runs on all clusters in turn, so that other processes on the machine affect them alike.
+ * The load is open-loop: requests are sent on schedule without waiting for earlier responses, and
+ * latency is measured from the scheduled time.
+ */
+
+import type { OpenedHost } from '../../../../workers/internal.ts';
+import { hostTime } from '../../../../workers/system/host-time.ts';
+import { bucketPrefix, recordKey } from '../../../core/base/address.ts';
+import { inParallel } from '../../../core/base/parallel.ts';
+import { Prng } from '../../../core/base/prng.ts';
+import { partitionOf, type RequestSettings, type Ring } from '../../../sim/internal.ts';
+import type { ExperimentOptions } from '../experiment.ts';
+import { loadFractionAt } from './day.ts';
+
+export interface DayScale {
+  /** The number of parts into which the day is divided. */
+  readonly partCount: number;
+  /** The time for which each cluster runs one part of the day. */
+  readonly partMs: number;
+  /** The number of records that are written before the day begins. */
+  readonly recordCount: number;
+}
+
+/** The latencies of one cluster in one part of the day, in milliseconds. */
+export interface DayPart {
+  readonly hour: number;
+  readonly requestsPerSecond: number;
+  readonly reads: readonly number[];
+  readonly writes: readonly number[];
+}
+
+const VALUE = new Uint8Array(1000);
+/** The number of concurrent writes while the initial records are loaded. */
+const FILL_COUNT = 64;
+/**
+ * The peak load, as a fraction of the rate at which the slowest cluster loaded the initial records.
+ */
+const PEAK_FRACTION = 0.5;
+/** Requests are sent in batches at this interval, because timers are not more precise. */
+const TICK_MS = 2;
+
+/**
+ * Opens the clusters, loads them, and runs the day on each.
+ * @returns the latencies in each part of the day, for each cluster
+ */
+export async function runDay(
+  openings: readonly (() => Promise<OpenedHost>)[],
+  { partCount, partMs, recordCount }: DayScale,
+  { seed, signal, onProgress }: ExperimentOptions,
+): Promise<DayPart[][]> {
+  const clusters: LoadedCluster[] = [];
+  try {
+    for (const open of openings) clusters.push(new LoadedCluster(await open(), recordCount));
+    const rates: number[] = [];
+    for (const cluster of clusters) rates.push(await cluster.fill(signal));
+    const peakPerSecond = PEAK_FRACTION * Math.min(...rates);
+    const days = clusters.map((): DayPart[] => []);
+    for (let part = 0; part < partCount; part++) {
+      const hour = (24 * part) / partCount;
+      const requestsPerSecond = Math.round(peakPerSecond * loadFractionAt(hour));
+      for (const [index, cluster] of clusters.entries()) {
+        const random = new Prng(seed).split(`part ${part}`);
+        const latencies = await cluster.runPart(requestsPerSecond, partMs, random, signal);
+        days[index]!.push({ hour, requestsPerSecond, ...latencies });
+        onProgress((part + (index + 1) / clusters.length) / partCount);
+      }
+    }
+    return days;
+  } finally {
+    for (const cluster of clusters) await cluster.close();
+  }
+}
+
+class LoadedCluster {
+  private readonly opened: OpenedHost;
+  private readonly recordCount: number;
+  private readonly ring: Ring;
+  private readonly settings: RequestSettings;
+
+  constructor(opened: OpenedHost, recordCount: number) {
+    this.opened = opened;
+    this.recordCount = recordCount;
+    const { ring, replication, requestTimeoutMs } = opened.environment;
+    this.ring = ring;
+    this.settings = { replication, timeoutMs: requestTimeoutMs, signal: null, required: [] };
+  }
+
+  /** Writes all initial records, and returns the throughput in records per second. */
+  async fill(signal: AbortSignal): Promise<number> {
+    const startMs = performance.now();
+    await inParallel(new Array(this.recordCount).keys(), FILL_COUNT, (index) => {
+      signal.throwIfAborted();
+      return this.write(index);
+    });
+    return (1000 * this.recordCount) / (performance.now() - startMs);
+  }
+
+  /**
+   * Sends writes and reads alternately at a fixed rate, starting with a write, and waits for all
+   * responses.
+   */
+  async runPart(
+    requestsPerSecond: number,
+    durationMs: number,
+    random: Prng,
+    signal: AbortSignal,
+  ): Promise<Pick<DayPart, 'reads' | 'writes'>> {
+    const latencies = { reads: [] as number[], writes: [] as number[] };
+    const inFlight: Promise<void>[] = [];
+    const startMs = performance.now();
+    const failures: unknown[] = [];
+    for (let dueMs = 0; dueMs < durationMs && !signal.aborted; dueMs += TICK_MS) {
+      const aheadMs = startMs + dueMs - performance.now();
+      if (aheadMs > 0) await hostTime.sleep(aheadMs);
+      const dueCount = Math.ceil(((dueMs + TICK_MS) * requestsPerSecond) / 1000);
+      while (inFlight.length < dueCount) {
+        const index = random.int(this.recordCount);
+        const kind = inFlight.length % 2 === 0 ? 'writes' : 'reads';
+        const request = kind === 'reads' ? this.read(index) : this.write(index);
+        inFlight.push(
+          request.then(
+            () => void latencies[kind].push(performance.now() - startMs - dueMs),
+            (error: unknown) => void failures.push(error),
+          ),
+        );
+      }
+    }
+    await Promise.all(inFlight);
+    signal.throwIfAborted();
+    if (failures.length > 0) throw failures[0];
+    return latencies;
+  }
+
+  close(): Promise<void> {
+    return this.opened.host.close();
+  }
+
+  private async read(index: number): Promise<void> {
+    const { partition, key } = this.locate(index);
+    await this.opened.environment.client.get(partition, key, 'quorum', this.settings);
+  }
+
+  private async write(index: number): Promise<void> {
+    const { partition, key } = this.locate(index);
+    const write = { value: VALUE, context: [], preferred: null, lastWriterWins: true };
+    await this.opened.environment.client.put(partition, key, write, this.settings);
+  }
+
+  private locate(index: number) {
+    const key = recordKey(bucketPrefix('day'), `${index}`);
+    return { key, partition: partitionOf(this.ring, key) };
+  }
+}
