@@ -363,9 +363,12 @@ function buildExamples() {
         .replace(/['"]\.\.\/lib\/index\.[jt]s['"];.*/, "'ringlet';")
         .replace(/['"]\.\.\/lib\/simulator\.[jt]s['"];.*/, "'ringlet/simulator';")
         .replace(/['"]\.\.\/lib\/testing\/serve\/serve\.[jt]s['"];.*/, "'ringlet/serve';")
-        .replace(/['"]\.\.\/lib\/adapters\/jobs\.[jt]s['"];.*/, "'ringlet/jobs';")
-        .replace(/['"]\.\.\/lib\/adapters\/session\.[jt]s['"];.*/, "'ringlet/session';")
-        .replace(/['"]\.\.\/lib\/table\/table-store\.[jt]s['"];.*/, "'ringlet/dynamodb';")
+        .replace(/['"]\.\.\/lib\/embedding\/adapters\/jobs\.[jt]s['"];.*/, "'ringlet/jobs';")
+        .replace(/['"]\.\.\/lib\/embedding\/adapters\/session\.[jt]s['"];.*/, "'ringlet/session';")
+        .replace(
+          /['"]\.\.\/lib\/embedding\/dynamodb-maps\/table-store\.[jt]s['"];.*/,
+          "'ringlet/dynamodb';",
+        )
         .replace(/['"]\.\.\/lib\/benchmarking\/define-workload\.[jt]s['"];.*/, "'ringlet/bench';")
         .replace(`--workload examples/${source}`, `--workload node_modules/ringlet/${program}`)
         .replace(`npx node examples/${source}`, `node node_modules/ringlet/${program}`);

@@ -9,9 +9,9 @@
  * `AWS_ENDPOINT_URL` as well to use a local server such as `npx ringlet serve` instead of AWS.
  */
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
-import { JobQueue } from '../lib/adapters/jobs.ts'; // In your application, import from 'ringlet/jobs'.
+import { JobQueue } from '../lib/embedding/adapters/jobs.ts'; // In your application, import from 'ringlet/jobs'.
+import { openTable } from '../lib/embedding/dynamodb-maps/table-store.ts'; // In your application, import from 'ringlet/dynamodb'.
 import { Cluster, type MapStore } from '../lib/index.ts'; // In your application, import from 'ringlet'.
-import { openTable } from '../lib/table/table-store.ts'; // In your application, import from 'ringlet/dynamodb'.
 
 const table = process.env.TABLE;
 const store: MapStore = table

@@ -160,7 +160,10 @@ export type { StoreStats } from './core/store/partition-store.ts';
 enableAsyncContext(AsyncResource);
 
 // Other threads and processes may use job queues even if this thread never imports `ringlet/jobs`.
-registerService('jobs', async () => (await import('./jobs/dispatch/service.ts')).dispatchService);
+registerService(
+  'jobs',
+  async () => (await import('./embedding/jobs/dispatch/service.ts')).dispatchService,
+);
 
 type HostModule = typeof import('../workers/host/open-host.ts');
 

@@ -1,6 +1,6 @@
 /** Imports Ringlet's public entry points from either the built package or the sources. */
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import type * as Jobs from '../../lib/adapters/jobs.ts';
+import type * as Jobs from '../../lib/embedding/adapters/jobs.ts';
 import type * as Ringlet from '../../lib/index.ts';
 
 /** The root directory of the checkout that contains this file. */
@@ -18,7 +18,7 @@ export function importPackage(isBuilt: boolean, checkout = OWN_CHECKOUT): Promis
 
 /** Imports the entry point `ringlet/jobs`, for use with a cluster from {@link importPackage}. */
 export function importJobs(isBuilt: boolean, checkout = OWN_CHECKOUT): Promise<typeof Jobs> {
-  return importEntry('lib/adapters/jobs', isBuilt, checkout);
+  return importEntry('lib/embedding/adapters/jobs', isBuilt, checkout);
 }
 
 function importEntry<Entry>(name: string, isBuilt: boolean, checkout: string): Promise<Entry> {

@@ -11,9 +11,9 @@ import { formatItemKey } from '../../lib/core/base/json-form.ts';
 import type { ItemKey } from '../../lib/core/base/key.ts';
 import { inParallel } from '../../lib/core/base/parallel.ts';
 import type { Prng } from '../../lib/core/base/prng.ts';
+import { openTable } from '../../lib/embedding/dynamodb-maps/table-store.ts';
+import { DIGEST_BYTES } from '../../lib/embedding/move/written-items.ts';
 import { Cluster, type MapStore } from '../../lib/index.ts';
-import { DIGEST_BYTES } from '../../lib/move/written-items.ts';
-import { openTable } from '../../lib/table/table-store.ts';
 import type { KilledMoves, Trip } from './killed-moves.ts';
 
 const MAP_COUNT = 10;

@@ -6,11 +6,11 @@
 import { open, rm } from 'node:fs/promises';
 import { kindOfExportedLine } from '../../workers/internal.ts';
 import { codeOf } from '../core/errors.ts';
+import { writeImportFiles } from '../embedding/move/import-files.ts';
+import type { Item } from '../embedding/move/items.ts';
+import { listTables } from '../embedding/move/move.ts';
+import { findTable } from '../embedding/move/table-settings.ts';
 import type { Replication } from '../index.ts';
-import { writeImportFiles } from '../move/import-files.ts';
-import type { Item } from '../move/items.ts';
-import { listTables } from '../move/move.ts';
-import { findTable } from '../move/table-settings.ts';
 import { surveyDataDirectory } from '../terminal/data-directory-survey.ts';
 import { ExitStatus, InputError, inputErrorOf } from '../terminal/exit.ts';
 import { remarkOnLostData } from '../terminal/lost-data.ts';

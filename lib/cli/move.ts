@@ -6,16 +6,21 @@
 import { realpathSync } from 'node:fs';
 import { untilAborted } from '../core/base/until-aborted.ts';
 import { quote } from '../core/errors.ts';
-import { ApiClient, ApiError, UnreachableError } from '../move/api-client.ts';
-import type { MoveArguments } from '../move/command/arguments.ts';
-import { moveBetween } from '../move/command/maps.ts';
-import { copiedMessage, problemLabels, sayOutcome } from '../move/command/outcome.ts';
-import { isSameLocation, parseLocation } from '../move/command/store-location.ts';
-import { environmentOptions } from '../move/environment.ts';
-import { showKey } from '../move/items.ts';
-import { listTables, type MoveOptions, moveTables, type TableResult } from '../move/move.ts';
-import { ProgressFile, ProgressFileError } from '../move/progress-file.ts';
-import { MoveRejectedError, type TableMove } from '../move/table-move.ts';
+import { ApiClient, ApiError, UnreachableError } from '../embedding/move/api-client.ts';
+import type { MoveArguments } from '../embedding/move/command/arguments.ts';
+import { moveBetween } from '../embedding/move/command/maps.ts';
+import { copiedMessage, problemLabels, sayOutcome } from '../embedding/move/command/outcome.ts';
+import { isSameLocation, parseLocation } from '../embedding/move/command/store-location.ts';
+import { environmentOptions } from '../embedding/move/environment.ts';
+import { showKey } from '../embedding/move/items.ts';
+import {
+  listTables,
+  type MoveOptions,
+  moveTables,
+  type TableResult,
+} from '../embedding/move/move.ts';
+import { ProgressFile, ProgressFileError } from '../embedding/move/progress-file.ts';
+import { MoveRejectedError, type TableMove } from '../embedding/move/table-move.ts';
 import { surveyDataDirectory } from '../terminal/data-directory-survey.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
 import { remarkOnLostData } from '../terminal/lost-data.ts';

@@ -1,8 +1,8 @@
 /** Tests the final report of `ringlet move --maps` about its source directory. */
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
+import { openLocation } from '../../lib/embedding/move/command/store-location.ts';
 import { Cluster } from '../../lib/index.ts';
-import { openLocation } from '../../lib/move/command/store-location.ts';
 import test from '../helpers/runner/serial.ts';
 import { SharedProcess, sharedOptions } from '../helpers/shared/shared-process.ts';
 import { temporaryFolder } from '../helpers/store/store-fixture.ts';

@@ -13,8 +13,8 @@ import {
   splitRecordKey,
 } from '../../lib/core/base/address.ts';
 import { entirePartitionGap, writeGap } from '../../lib/core/store/gaps.ts';
+import { JobQueue } from '../../lib/embedding/jobs/job-queue.ts';
 import { Cluster } from '../../lib/index.ts';
-import { JobQueue } from '../../lib/jobs/job-queue.ts';
 import { findCluster } from '../../workers/directory/cluster-file.ts';
 import { storeFilesIn } from '../../workers/directory/directory-names.ts';
 import type { LostRecords } from '../../workers/inspect/lost-records.ts';

@@ -1,6 +1,6 @@
 /** A method that affects everything rejects an argument that is meant to restrict it. */
 import test from 'ava';
-import { JobQueue } from '../../lib/adapters/jobs.ts';
+import { JobQueue } from '../../lib/embedding/adapters/jobs.ts';
 import { Cluster } from '../../lib/index.ts';
 
 const invalid = { code: 'RINGLET_OPTION_INVALID' };

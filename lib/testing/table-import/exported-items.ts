@@ -6,8 +6,8 @@
  */
 import { findExceededLimit } from '../../core/base/json-limits.ts';
 import { findJsonLoss } from '../../core/base/json-loss.ts';
-import type { Item } from '../../move/items.ts';
-import type { Write } from '../../move/table-access.ts';
+import type { Item } from '../../embedding/move/items.ts';
+import type { Write } from '../../embedding/move/table-access.ts';
 import {
   openText,
   type TextFormat,

@@ -1,7 +1,7 @@
 /** Calls DynamoDB API operations directly on a cluster in this process, without an HTTP server. */
 
 import { untilAborted } from '../../core/base/until-aborted.ts';
-import { type ApiCaller, ApiError } from '../../move/api-client.ts';
+import { type ApiCaller, ApiError } from '../../embedding/move/api-client.ts';
 import { DynamoError } from '../serve/dynamo/errors.ts';
 import type { DynamoService } from '../serve/dynamo/service.ts';
 

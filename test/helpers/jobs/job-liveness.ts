@@ -7,9 +7,10 @@
  * new job or a new worker. By then `drain()` and `result()` have returned, and only live workers
  * have leases.
  */
-import { JobQueue } from '../../../lib/adapters/jobs.ts';
+
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
+import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
 import { type SimulatedCluster, type SimulateReport, simulate } from '../../../lib/simulator.ts';
 import { replaceSequencer } from '../cluster/replace-sequencer.ts';
 import { listed, range, SimulatedProcess } from './simulated-process.ts';

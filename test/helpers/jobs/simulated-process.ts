@@ -3,12 +3,7 @@
  * has its own wall clock. Its calls of the dispatch service go to a simulated host process, through
  * the encoding that real processes use.
  */
-import {
-  JobQueue,
-  type JobQueueOptions,
-  type RunningJob,
-  type WorkOptions,
-} from '../../../lib/adapters/jobs.ts';
+
 import { environmentOfMap } from '../../../lib/api/map/cluster-map.ts';
 import type { ItemAccess, OwnItems } from '../../../lib/api/map/item-access.ts';
 import type { Decide, Decision } from '../../../lib/api/map/item-change.ts';
@@ -23,6 +18,12 @@ import {
 } from '../../../lib/api/map/services.ts';
 import type { HostTime } from '../../../lib/core/base/time.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
+import {
+  JobQueue,
+  type JobQueueOptions,
+  type RunningJob,
+  type WorkOptions,
+} from '../../../lib/embedding/adapters/jobs.ts';
 import { SimulatedCluster, type SimulatedClusterOptions } from '../../../lib/simulator.ts';
 
 /** The process that runs the services of each sequencer. */

@@ -75,7 +75,7 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
     ['workers/shared/', 'Sharing a data directory between processes, with failover'],
   ],
   [['workers/recover/', 'Offline repair after an accepted data loss']],
-  [['lib/jobs/', 'The job queue']],
+  [['lib/embedding/jobs/', 'The job queue']],
   [
     ['lib/index.ts', 'The entry point `ringlet`'],
     ['lib/simulator.ts', 'The entry point `ringlet/simulator`'],
@@ -84,12 +84,15 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
   [
     ['lib/benchmarking/charts/', 'SVG charts'],
     ['lib/testing/serve/', 'The DynamoDB and Redis servers'],
-    ['lib/table/', 'The entry point `ringlet/dynamodb`: maps on a DynamoDB table'],
-    ['lib/move/', '`ringlet move`, which migrates tables and maps'],
+    [
+      'lib/embedding/dynamodb-maps/',
+      'The entry point `ringlet/dynamodb`: maps on a DynamoDB table',
+    ],
+    ['lib/embedding/move/', '`ringlet move`, which migrates tables and maps'],
   ],
   [
     [
-      'lib/adapters/',
+      'lib/embedding/adapters/',
       'The entry points for sessions, Keyv, abstract-level, OpenTelemetry, jobs and the structured codec',
     ],
     ['lib/local-cluster/web-ui/', 'The web UI: its server, and the front end in `browser/`'],
@@ -126,7 +129,7 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
       'lib/local-cluster/demo/',
       'The workloads and faults of `ringlet tour` and `ringlet replay carts`',
     ],
-    ['lib/move/command/', 'The sources, targets and report of `ringlet move`'],
+    ['lib/embedding/move/command/', 'The sources, targets and report of `ringlet move`'],
     ['lib/testing/table-import/', 'The import of DynamoDB exports'],
   ],
   [['lib/cli/', 'The `ringlet` command, with one file for each subcommand']],
@@ -226,7 +229,7 @@ const refusals: readonly Refusal[] = [
     rule: 'no `workers/`: the page runs in browsers, with a simulated cluster too',
   },
   {
-    paths: ['lib/adapters/', 'lib/testing/serve/dynamo/', 'lib/testing/serve/redis/'],
+    paths: ['lib/embedding/adapters/', 'lib/testing/serve/dynamo/', 'lib/testing/serve/redis/'],
     imports: ['workers/internal.ts', 'lib/sim/'],
     names: [],
     rule: 'no inner entries of `workers/` and `lib/sim/`: they use what every application can',
@@ -235,10 +238,10 @@ const refusals: readonly Refusal[] = [
 
 /** The product directories, which use the library through its entry points, as applications do. */
 const guests = [
-  'lib/adapters/',
-  'lib/jobs/',
+  'lib/embedding/adapters/',
+  'lib/embedding/jobs/',
   'lib/testing/serve/',
-  'lib/move/',
+  'lib/embedding/move/',
   'lib/local-cluster/web-ui/',
   'lib/terminal/',
   'lib/testing/try/',
@@ -260,7 +263,7 @@ const guests = [
 const guestImports = [
   'lib/index.ts',
   'lib/simulator.ts',
-  'lib/table/table-store.ts',
+  'lib/embedding/dynamodb-maps/table-store.ts',
   'lib/core/config/',
   'lib/core/error-codes.ts',
   'lib/core/errors.ts',
@@ -320,7 +323,7 @@ export function isWithin(file: string, path: string): boolean {
  * Directories that get a single row in the table. Their sublayers have self-explanatory names and
  * are omitted.
  */
-const unlisted = ['lib/move/', 'lib/local-cluster/web-ui/', 'lib/sim/'];
+const unlisted = ['lib/embedding/move/', 'lib/local-cluster/web-ui/', 'lib/sim/'];
 
 /** The row of `lib/core/errors.ts` also stands for these files. */
 const unlistedFiles = ['lib/core/error-codes.ts', 'lib/core/error-serialization.ts'];

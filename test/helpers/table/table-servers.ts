@@ -4,8 +4,12 @@ import type { Server } from 'node:http';
 import { createRequire } from 'node:module';
 import type { AddressInfo } from 'node:net';
 import { DynamoDBClient, type DynamoDBClientConfig } from '@aws-sdk/client-dynamodb';
+import {
+  openTable,
+  type TableOptions,
+  type TableStore,
+} from '../../../lib/embedding/dynamodb-maps/table-store.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { openTable, type TableOptions, type TableStore } from '../../../lib/table/table-store.ts';
 import { type ServedCluster, type ServeOptions, serve } from '../../../lib/testing/serve/serve.ts';
 import { settingsOf } from '../serve/client-settings.ts';
 

@@ -14,7 +14,7 @@ export const jobMutants: readonly Mutant[] = [
     bug: 'A dispatcher does not look for jobs that appear when in-doubt writes are resolved.',
     changes: [
       {
-        file: 'lib/jobs/dispatch/backlog.ts',
+        file: 'lib/embedding/jobs/dispatch/backlog.ts',
         replace: 'scan: () => this.findInDoubtJobs(),',
         by: 'scan: async () => {},',
       },
@@ -36,6 +36,8 @@ export const jobMutants: readonly Mutant[] = [
     ...liveness,
     id: 'handler-shares-task',
     bug: 'A handler can modify the task that is stored with its result.',
-    changes: [{ file: 'lib/jobs/attempt.ts', replace: 'copyOf(job.task)', by: 'job.task' }],
+    changes: [
+      { file: 'lib/embedding/jobs/attempt.ts', replace: 'copyOf(job.task)', by: 'job.task' },
+    ],
   },
 ];

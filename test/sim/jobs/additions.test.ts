@@ -1,7 +1,7 @@
 /** Batches of added jobs, their IDs, and replacing a job. These tests use virtual time. */
 import test from 'ava';
 import { RingletError } from '../../../lib/core/errors.ts';
-import type { AddRequest } from '../../../lib/jobs/dispatch/protocol.ts';
+import type { AddRequest } from '../../../lib/embedding/jobs/dispatch/protocol.ts';
 import { never, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 
 const replace = { id: 'a', replace: true } as const;

@@ -1,7 +1,7 @@
 /** Tests indexes that are declared on a map with existing items, failed indexes, and removals. */
 
-import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
+import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
 import { json, string } from '../../../lib/index.ts';
 import { itemCodec } from '../../../lib/testing/serve/dynamo/tables/item-codec.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';

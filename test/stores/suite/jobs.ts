@@ -1,6 +1,11 @@
 /** `ringlet/jobs` on every kind of store. The job queue uses only maps and transactions. */
-import { type JobHandler, JobQueue, NonRetryableError } from '../../../lib/adapters/jobs.ts';
+
 import type { RingletError } from '../../../lib/core/errors.ts';
+import {
+  type JobHandler,
+  JobQueue,
+  NonRetryableError,
+} from '../../../lib/embedding/adapters/jobs.ts';
 import { askUntil, within } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { type Suite, upTo } from './fixture.ts';

@@ -14,7 +14,7 @@ import {
   TracerProvider,
 } from '@opentelemetry/sdk-trace';
 import test from 'ava';
-import { observeCluster, recordTrace } from '../../../lib/adapters/opentelemetry.ts';
+import { observeCluster, recordTrace } from '../../../lib/embedding/adapters/opentelemetry.ts';
 import { Cluster, connect, string, type Trace } from '../../../lib/index.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';

@@ -6,7 +6,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import path from 'node:path';
-import { JobQueue } from '../../../lib/adapters/jobs.ts';
+import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
 import { Cluster, json, type RingletError } from '../../../lib/index.ts';
 import { findOwner } from '../../../workers/directory/directory-lock.ts';
 import { SOCKET_FILE } from '../../../workers/directory/socket-path.ts';

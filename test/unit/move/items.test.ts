@@ -4,15 +4,15 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { DynamoDBClient, ListTablesCommand } from '@aws-sdk/client-dynamodb';
 import test from 'ava';
-import { endpointOf } from '../../../lib/move/api-client.ts';
-import { writeImportFiles } from '../../../lib/move/import-files.ts';
-import { canonicalText, type Item, showKey } from '../../../lib/move/items.ts';
-import { signedHeaders } from '../../../lib/move/request-signing.ts';
+import { endpointOf } from '../../../lib/embedding/move/api-client.ts';
+import { writeImportFiles } from '../../../lib/embedding/move/import-files.ts';
+import { canonicalText, type Item, showKey } from '../../../lib/embedding/move/items.ts';
+import { signedHeaders } from '../../../lib/embedding/move/request-signing.ts';
 import {
   creationOf,
   definitionDifferences,
   type TableDescription,
-} from '../../../lib/move/table-definition.ts';
+} from '../../../lib/embedding/move/table-definition.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 test('migration: item comparison ignores attribute order, set order and number formatting', (t) => {

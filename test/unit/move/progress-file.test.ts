@@ -3,7 +3,7 @@ import fs, { mkdirSync, rmSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import path from 'node:path';
 import test from 'ava';
-import { ProgressFile } from '../../../lib/move/progress-file.ts';
+import { ProgressFile } from '../../../lib/embedding/move/progress-file.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 test('a finished migration does not fail because its progress file cannot be saved', async (t) => {

@@ -15,8 +15,8 @@ import {
   isApiError,
   RetryBackoff,
   UnreachableError,
-} from '../../../move/api-client.ts';
-import { environmentOptions } from '../../../move/environment.ts';
+} from '../../../embedding/move/api-client.ts';
+import { environmentOptions } from '../../../embedding/move/environment.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { type BenchStore, StoreError } from './store.ts';
 import type { Target } from './target.ts';

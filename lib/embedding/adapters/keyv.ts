@@ -1,0 +1,251 @@
+/**
+ * The entry point `ringlet/keyv`: a storage adapter for Keyv and its fork `@keyvhq/core`. It
+ * imports neither package.
+ */
+import { checkBoolean, invalidOption, noOptions, readOptions } from '../../core/base/check.ts';
+import { string } from '../../core/base/codecs.ts';
+import { requestEach } from '../../core/base/lists.ts';
+import { TTL_MS_MAX } from '../../core/config/durations.ts';
+import { indefinite, RingletError } from '../../core/errors.ts';
+import type { BucketSource, MapStore } from '../../index.ts';
+import { deleteRange, lastValues } from './last-values.ts';
+
+export type { BucketSource } from '../../index.ts';
+
+/** An entry that Keyv passes to {@link RingletStore.setMany}. */
+export interface StoreEntry {
+  /** The full key, including Keyv's namespace prefix. */
+  readonly key: string;
+  /** The value, already serialized by Keyv. */
+  readonly value: string;
+  /** The value's time to live in milliseconds. @default no expiry */
+  readonly ttl?: number | null | undefined;
+}
+
+/** The options of the {@link RingletStore} constructor. */
+export interface RingletStoreOptions {
+  /**
+   * Whether to store the values in a map instead of a bucket. A map can be migrated to a DynamoDB
+   * table with `ringlet move --maps`. It does not contain values that were stored in the bucket of
+   * the same name.
+   *
+   * @default false, or true for a `ringlet/dynamodb` table, which has no buckets
+   */
+  readonly inMap?: boolean | undefined;
+}
+
+/**
+ * A Keyv storage adapter that keeps its values in a Ringlet bucket or map. For concurrent writes to
+ * a key, the last writer wins. `keyv.disconnect()` does not close the cluster.
+ *
+ * Reads reject with the errors of `bucket.get()`, and writes with those of `bucket.put()`. Keyv
+ * catches these errors and emits them as `error` events.
+ *
+ * @example const sessions = new Keyv({ store: new RingletStore(cluster, 'sessions') });
+ */
+export class RingletStore {
+  private readonly values: KeyvValues;
+  /** Every value that {@link namespace} has had. */
+  private readonly namespaces = new Set<string | undefined>();
+  private latestNamespace: string | undefined;
+  /** True once Keyv 6 has detected {@link setMany}, which it then calls without checking again. */
+  private isSetManyKnown = false;
+
+  /**
+   * Creates an adapter for the bucket or map called `name`.
+   *
+   * @throws {RingletError} RINGLET_OPTION_INVALID if `name` is not a valid bucket or map name.
+   */
+  constructor(
+    cluster: BucketSource | Pick<MapStore, 'map'>,
+    name: string,
+    options: RingletStoreOptions = noOptions,
+  ) {
+    const source = cluster as BucketSource & Pick<MapStore, 'map'>;
+    const given = readOptions('store option', options, { inMap: true });
+    const isInMap = checkBoolean('inMap', given.inMap ?? source?.bucket === undefined);
+    if (typeof (isInMap ? source?.map : source?.bucket) !== 'function') {
+      throw invalidOption(
+        'cluster',
+        cluster,
+        `a cluster or store with ${isInMap ? 'maps' : 'buckets'}`,
+      );
+    }
+    this.values = isInMap ? valuesInMap(source, name) : valuesInBucket(source, name);
+  }
+
+  /**
+   * The namespace that `clear()` deletes by default. Keyv 4 and 5 set this property and prefix
+   * their keys with it. Later versions add the prefix without setting it.
+   *
+   * If it has been set to different values, several Keyv instances share this store, and `clear()`
+   * without a namespace is rejected.
+   */
+  get namespace(): string | undefined {
+    return this.latestNamespace;
+  }
+
+  set namespace(namespace: string | undefined) {
+    this.namespaces.add(namespace);
+    this.latestNamespace = namespace;
+    // `setMany` is hidden, because Keyv 5.3.0 to 5.5.2 call it with keys that lack the namespace.
+    // Keyv 5 then calls `set` for each entry. It stays visible once Keyv 6 has detected it, because
+    // Keyv 6 would otherwise store nothing and report success.
+    if (!this.isSetManyKnown) Object.defineProperty(this, 'setMany', { value: undefined });
+  }
+
+  /**
+   * Always `undefined`. The getter exists only so that the adapter can detect Keyv 6, which is the
+   * only version of Keyv that reads it.
+   */
+  get capabilities(): undefined {
+    this.isSetManyKnown ||= this.namespaces.size === 0;
+    return undefined;
+  }
+
+  /** Returns the value of a key, or `undefined` if the key does not exist. */
+  async get(key: string): Promise<string | undefined> {
+    return this.values.get(key);
+  }
+
+  /** Returns the values of several keys in the same order, with `undefined` for missing keys. */
+  async getMany(keys: readonly string[]): Promise<(string | undefined)[]> {
+    return this.values.getMany(keys);
+  }
+
+  /** Returns whether a key exists. */
+  async has(key: string): Promise<boolean> {
+    return this.values.has(key);
+  }
+
+  /**
+   * Stores a value and returns `true`.
+   *
+   * @param ttl The time to live in milliseconds. With 0 or less, the value expires immediately. If
+   * it is omitted, `null` or more than 20 years, the value never expires.
+   */
+  async set(key: string, value: string, ttl?: number | null): Promise<boolean> {
+    const isLasting = ttl == null || ttl > TTL_MS_MAX;
+    const ttlMs = isLasting ? Number.POSITIVE_INFINITY : Math.max(ttl, 1);
+    await this.values.set(key, value, { ttlMs });
+    return true;
+  }
+
+  /**
+   * Stores several values. If a key appears more than once, its last entry wins.
+   *
+   * Setting {@link namespace} removes this method, because some Keyv 5 releases call it with
+   * unprefixed keys. It remains if the store was passed to Keyv 6 first.
+   *
+   * @throws {RingletError} RINGLET_OPTION_INVALID if different Keyv versions share the store, and a
+   * key is in none of its namespaces.
+   */
+  async setMany(entries: readonly StoreEntry[]): Promise<boolean[]> {
+    this.checkNamespaces(entries);
+    const last = [...new Map(entries.map((entry) => [entry.key, entry])).values()];
+    try {
+      await requestEach('entries', last, ({ key, value, ttl }) => this.set(key, value, ttl));
+    } catch (error) {
+      throw indefinite(error);
+    }
+    return entries.map(() => true);
+  }
+
+  /**
+   * Rejects a key outside the known namespaces. It is ambiguous, since Keyv 6 passes complete keys
+   * but some Keyv 5 releases omit the prefix.
+   */
+  private checkNamespaces(entries: readonly StoreEntry[]): void {
+    const prefixes = [...this.namespaces].map(prefixOf);
+    if (prefixes.length === 0) return;
+    const stray = entries.find(({ key }) => !prefixes.some((prefix) => key.startsWith(prefix)));
+    if (stray === undefined) return;
+    const names = [...this.namespaces].join(', ');
+    const problem = `setMany(): the key ${JSON.stringify(stray.key)} is in none of this store's namespaces (${names})`;
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice: ONE_STORE_EACH });
+  }
+
+  /** Deletes a key and returns whether it existed. */
+  async delete(key: string | undefined): Promise<boolean> {
+    // `@keyvhq/core` forwards its argument unchecked, so the key can be `undefined`.
+    return key !== undefined && this.values.delete(key);
+  }
+
+  /** Deletes several keys and returns whether each one existed, in the same order. */
+  async deleteMany(keys: readonly string[]): Promise<boolean[]> {
+    try {
+      return await requestEach('keys', keys, (key) => this.delete(key));
+    } catch (error) {
+      throw indefinite(error);
+    }
+  }
+
+  /**
+   * Deletes all keys, or all keys in a namespace.
+   *
+   * @throws {RingletError} RINGLET_OPTION_INVALID if no namespace is given and several Keyv 4 or 5
+   * instances share the store, because the store cannot tell which one is calling.
+   */
+  async clear(namespace?: string | null): Promise<void> {
+    if (namespace == null && this.namespaces.size > 1) {
+      const names = [...this.namespaces].map((name) => name ?? 'none').join(', ');
+      const problem = `clear(): several Keyv namespaces share this store (${names}), and the call does not say which one to clear`;
+      throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice: ONE_STORE_EACH });
+    }
+    await this.values.clear({ prefix: prefixOf(namespace ?? this.namespace) });
+  }
+
+  /** Iterates over all `[key, value]` pairs, or those in a namespace, in key order. */
+  async *iterator(
+    namespace?: string | null,
+  ): AsyncGenerator<[key: string, value: string], void, void> {
+    for await (const [key, value] of this.values.entries({ prefix: prefixOf(namespace) })) {
+      yield [key as string, value];
+    }
+  }
+}
+
+const ONE_STORE_EACH = 'Create a separate RingletStore for each Keyv instance.';
+
+function prefixOf(namespace: string | null | undefined): string {
+  return namespace == null ? '' : `${namespace}:`;
+}
+
+// The storage behind the adapter, which is either a bucket or a map.
+
+interface KeyvValues {
+  get(key: string): Promise<string | undefined>;
+  getMany(keys: readonly string[]): Promise<(string | undefined)[]>;
+  has(key: string): Promise<boolean>;
+  set(key: string, value: string, options: { readonly ttlMs: number }): Promise<unknown>;
+  /** Deletes a key, and returns whether it existed. */
+  delete(key: string): Promise<boolean>;
+  clear(range: { readonly prefix: string }): Promise<unknown>;
+  entries(range: {
+    readonly prefix: string;
+  }): AsyncIterable<readonly [key: unknown, value: string]>;
+}
+
+function valuesInMap(store: Pick<MapStore, 'map'>, name: string): KeyvValues {
+  return store.map(name, { codec: string });
+}
+
+function valuesInBucket(cluster: BucketSource, name: string): KeyvValues {
+  const bucket = lastValues(cluster, name, string);
+  return {
+    get: async (key) => (await bucket.get(key)).value,
+    getMany: async (keys) => (await bucket.getMany(keys)).map(({ value }) => value),
+    has: (key) => bucket.has(key),
+    set: (key, value, options) => bucket.put(key, value, options),
+    async delete(key) {
+      const { siblings, context } = await bucket.get(key);
+      if (siblings.length === 0) return false;
+      await bucket.delete(key, { context });
+      return true;
+    },
+    clear: (range) => deleteRange(bucket, range),
+    async *entries(range) {
+      for await (const [key, { value }] of bucket.entries(range)) yield [key, value as string];
+    },
+  };
+}

@@ -1,0 +1,291 @@
+/**
+ * The entry point `ringlet/session`: a session store for `express-session` and `@fastify/session`.
+ *
+ * - Each session is one map item. A destroyed session is replaced with `null` for a day, and no
+ *   write replaces that marker, so a request that was in flight during a logout cannot undo it.
+ * - Neither framework appears in the type declarations. `express-session` is loaded only if it uses
+ *   the store, and Fastify never is.
+ */
+
+import { EventEmitter } from 'node:events';
+import type { Store } from 'express-session';
+import { hostTime } from '../../../workers/system/host-time.ts';
+import { environmentOf } from '../../api/map/internal.ts';
+import { invalidOption, noOptions, readOptions } from '../../core/base/check.ts';
+import { valueTooLarge } from '../../core/base/codec.ts';
+import { rejectRestriction } from '../../core/base/ignored-arguments.ts';
+import { requestEach } from '../../core/base/lists.ts';
+import { isRingletError, messageOf, RingletError } from '../../core/errors.ts';
+import type { ClusterMap, MapStore } from '../../index.ts';
+
+/** A session as the store holds it: the cookie's attributes, plus your application's fields. */
+export interface StoredSession {
+  /** The attributes of the session cookie. */
+  readonly cookie: {
+    /** When the cookie expires. It is a string in a session that was read from the store. */
+    readonly expires?: Date | string | null | undefined;
+  };
+}
+
+/** The options of the {@link SessionStore} constructor. */
+export interface SessionStoreOptions {
+  /**
+   * How long a session lives after its last request if its cookie has no expiry, in milliseconds.
+   *
+   * @default 86400000 (one day)
+   */
+  readonly ttlMs?: number | undefined;
+}
+
+const DAY_MS = 86_400_000;
+
+/** The value that marks a session as destroyed. */
+const DESTROYED = null;
+
+type SessionItem = StoredSession | typeof DESTROYED;
+
+/** Thrown by the callback of `update()` to leave the item unchanged. */
+const skipWrite = new Error('The session no longer exists');
+
+/**
+ * A session store for `express-session` and `@fastify/session` that keeps its sessions in a map of
+ * a cluster or DynamoDB table. A session expires together with its cookie.
+ *
+ * The methods report the errors of `map.get()` and `map.update()` to their callbacks, except for
+ * {@link touch}.
+ *
+ * @example app.use(session({ store: new SessionStore(cluster), secret, resave: false }));
+ */
+export class SessionStore extends EventEmitter {
+  private readonly sessions: ClusterMap<SessionItem>;
+  /** Added by `express-session`, to give a request a new session. */
+  declare private readonly generate?: (request: object) => void;
+  /** The methods that `express-session` expects its stores to inherit, once they are loaded. */
+  private expressMethods: Pick<Store, 'createSession'> | undefined;
+
+  /**
+   * Creates a store that keeps its sessions in the map called `name`.
+   *
+   * @param store A cluster, a client or a `ringlet/dynamodb` table.
+   * @param name The map's name. The default is `sessions`.
+   * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN
+   */
+  constructor(
+    store: Pick<MapStore, 'map'>,
+    name = 'sessions',
+    options: SessionStoreOptions = noOptions,
+  ) {
+    super();
+    if (typeof store?.map !== 'function') {
+      throw invalidOption('store', store, 'an open cluster, client or table');
+    }
+    const { ttlMs = DAY_MS } = readOptions('session store option', options, { ttlMs: true });
+    this.sessions = store.map(name, { ttlMs });
+  }
+
+  /** Reads a session. The result is `null` if it does not exist, has expired or was destroyed. */
+  get<Session extends StoredSession = StoredSession>(
+    id: string,
+    callback: (error: unknown, session?: Session | null) => void,
+  ): void {
+    respond(callback, async () => {
+      // The methods of `express-session` are loaded now, because Express passes the result to
+      // `createSession()`, which needs them and is synchronous.
+      if (this.generate !== undefined) await this.loadExpressMethods();
+      return ((await this.sessions.get(id)) ?? null) as Session | null;
+    });
+  }
+
+  /**
+   * Saves a session as JSON. If two requests save it concurrently, the last write wins. Saving a
+   * session that was destroyed within the last 24 hours succeeds but has no effect.
+   */
+  set(id: string, session: StoredSession, callback?: (error?: unknown) => void): void {
+    respond(callback, () => {
+      const data = dataOf(session, this.sessions);
+      return this.write(id, data, (current) => (current === DESTROYED ? undefined : data));
+    });
+  }
+
+  /**
+   * Updates the cookie and the expiry of a session, and leaves its data unchanged. It has no effect
+   * if the session no longer exists.
+   *
+   * A failure is not passed to the callback, because Express would abort a response that is
+   * otherwise complete. The store emits it as a `touchError` event instead.
+   */
+  touch(id: string, session: StoredSession, callback?: () => void): void {
+    const onDone = (error: unknown) => {
+      callback?.();
+      if (error !== null) this.emit('touchError', error);
+    };
+    respond(onDone, () => {
+      const renewed = dataOf({ cookie: session.cookie }, this.sessions);
+      return this.write(id, renewed, (current) =>
+        current ? { ...current, ...renewed } : undefined,
+      );
+    });
+  }
+
+  /** Destroys a session. Requests that are still in flight cannot save it again. */
+  destroy(id: string, callback?: (error?: unknown) => void): void {
+    respond(callback, () => this.markDestroyed(id));
+  }
+
+  /** Reads all sessions into an array, and adds the `id` to each. It scans the whole map. */
+  all<Session extends StoredSession = StoredSession>(
+    callback: (error: unknown, sessions?: (Session & { id: string })[]) => void,
+  ): void {
+    respond(callback, async () => {
+      const sessions: (Session & { id: string })[] = [];
+      for await (const [id, session] of this.entries()) {
+        sessions.push({ ...(session as Session), id });
+      }
+      return sessions;
+    });
+  }
+
+  /** Counts the sessions. It scans the whole map. */
+  length(callback: (error: unknown, count?: number) => void): void {
+    respond(callback, async () => {
+      let count = 0;
+      for await (const _ of this.entries()) count++;
+      return count;
+    });
+  }
+
+  /** Destroys all sessions. It is not atomic, so a session that is created concurrently may remain. */
+  clear(callback?: (error?: unknown) => void): void {
+    rejectRestriction('clear', 'destroys all sessions', [callback]);
+    respond(callback, async () => {
+      const ids: string[] = [];
+      for await (const [id] of this.entries()) ids.push(id);
+      await requestEach('sessions', ids, (id) => this.markDestroyed(id));
+    });
+  }
+
+  /** Replaces the session of a request with a new one. Express calls it for `regenerate()`. */
+  regenerate(request: { readonly sessionID: string }, callback: (error?: unknown) => void): void {
+    this.destroy(request.sessionID, (error) => {
+      this.generate?.(request);
+      callback(error);
+    });
+  }
+
+  /** Reads a session like {@link get}, but as a `Session` object of `express-session`. */
+  load<Session extends StoredSession = StoredSession>(
+    id: string,
+    callback: (error: unknown, session?: Session) => void,
+  ): void {
+    respond(callback, async () => {
+      await this.loadExpressMethods();
+      const data = await this.sessions.get(id);
+      if (!data) return undefined;
+      return this.createSession<Session>({ sessionID: id, sessionStore: this }, data);
+    });
+  }
+
+  /**
+   * Converts the result of {@link get} into the `Session` object of a request. Express calls it.
+   *
+   * @throws {RingletError} RINGLET_OPTION_INVALID if Express has not read from this store yet.
+   */
+  createSession<Session extends StoredSession>(request: object, data: StoredSession): Session {
+    if (this.expressMethods === undefined) {
+      const problem = 'createSession(): express-session has not read from this store yet';
+      throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice: 'Use load() instead.' });
+    }
+    return Reflect.apply(this.expressMethods.createSession, this, [request, data]);
+  }
+
+  private async loadExpressMethods(): Promise<void> {
+    if (this.expressMethods !== undefined) return;
+    // Inside `try`, bundlers accept an import of a package that is not installed.
+    try {
+      this.expressMethods = (await import('express-session')).default.Store.prototype;
+    } catch (cause) {
+      const problem = `The session store cannot load express-session: ${messageOf(cause)}`;
+      const advice = 'Install express-session in the same project as ringlet.';
+      throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice, cause });
+    }
+  }
+
+  /**
+   * Atomically writes the result of `change`, unless it is `undefined`. The item expires with
+   * `cookie`, which must have passed through {@link dataOf}.
+   */
+  private async write(
+    id: string,
+    { cookie }: StoredSession,
+    change: (current: SessionItem | undefined) => StoredSession | undefined,
+  ): Promise<void> {
+    // A map rejects times before 2001, and `new Date(0)` is a common way to expire a cookie.
+    const expiry = cookie?.expires
+      ? { expiresMs: Math.max(hostTime.wallMs, Date.parse(cookie.expires as string)) }
+      : noOptions;
+    const changeOrSkip = (current: SessionItem | undefined) => {
+      const next = change(current);
+      if (next === undefined) throw skipWrite;
+      return next;
+    };
+    try {
+      await this.sessions.update(id, changeOrSkip, expiry);
+    } catch (error) {
+      if (error !== skipWrite) throw error;
+    }
+  }
+
+  private async markDestroyed(id: string): Promise<void> {
+    await this.sessions.set(id, DESTROYED, { ttlMs: DAY_MS });
+  }
+
+  private async *entries(): AsyncGenerator<[id: string, session: StoredSession], void, void> {
+    for await (const [id, session] of this.sessions.entries()) {
+      if (session !== DESTROYED) yield [id as string, session];
+    }
+  }
+}
+
+/**
+ * Runs an idempotent operation and passes its outcome to a Node.js-style callback. It retries once
+ * after a failover, which fails the requests that are in flight.
+ */
+function respond<Result>(
+  callback: ((error: unknown, result?: Result) => void) | undefined,
+  operation: () => Promise<Result | undefined>,
+): void {
+  const attempt = async () => operation();
+  attempt()
+    .catch((error: unknown) => {
+      if (!isRingletError(error, 'RINGLET_NODE_STOPPED')) throw error;
+      return attempt();
+    })
+    .then(
+      (result) => callback?.(null, result),
+      (error: unknown) => callback?.(error),
+    );
+}
+
+/** A session of up to this size is cheap to copy, so only the write checks its size. */
+const UNCHECKED_BYTES_MAX = 2 ** 20;
+
+/** Copies the data of a session. The frameworks pass class instances, which the JSON codec rejects. */
+function dataOf(session: StoredSession, sessions: ClusterMap<SessionItem>): StoredSession {
+  let bytes = 0;
+  const count = (_name: string, value: unknown): unknown => {
+    if (typeof value === 'string') bytes += value.length + 2;
+    else if (typeof value === 'object' || typeof value === 'number') bytes++;
+    if (bytes <= UNCHECKED_BYTES_MAX) return value;
+    const { valueBytesMax } = environmentOf(sessions).limits;
+    if (bytes > valueBytesMax) throw valueTooLarge(`at least ${bytes}`, valueBytesMax);
+    return value;
+  };
+  try {
+    return JSON.parse(JSON.stringify(session, count));
+  } catch (cause) {
+    if (isRingletError(cause, 'RINGLET_VALUE_TOO_LARGE')) throw cause;
+    const problem = `The session cannot be saved as JSON: ${messageOf(cause)}`;
+    const advice = 'Keep only JSON data in a session, without BigInts or circular references.';
+    throw new RingletError('RINGLET_VALUE_TYPE', problem, { advice, cause });
+  }
+}

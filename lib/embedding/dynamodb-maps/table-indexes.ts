@@ -1,0 +1,109 @@
+/**
+ * Declares, backfills and removes the secondary indexes of maps in a table.
+ *
+ * Processes cache the catalog, so they learn of a new index with a delay. A backfill therefore
+ * waits for two cache leases: after the first, all writers know the index, and the second lets
+ * writes in flight finish. A writer whose response arrives even later checks for new indexes itself
+ * (see `TableItems.catchUp`).
+ */
+
+import type { RequestSettings } from '../../api/client/client.ts';
+import type { IndexAccess } from '../../api/map/index/index-access.ts';
+import {
+  indexesNamed,
+  listIndexes,
+  pendingIds,
+  replacedIds,
+  withCompleteIndexes,
+  withIndexes,
+  withoutIndex,
+  withRebuiltIndex,
+} from '../../api/map/index/map-index.ts';
+import type { ItemLocation } from '../../api/map/item-requests.ts';
+import { splitRecordKey } from '../../core/base/address.ts';
+import { isTransient } from '../../core/base/transient.ts';
+import type { IndexEntries } from './index-entries.ts';
+import { type MapCatalog, type MapRecord, NO_MAP } from './map-catalog.ts';
+import { callOf, type TableRequests } from './table-requests.ts';
+
+/**
+ * The maximum number of attempts to backfill one item. A failed backfill restarts from the
+ * beginning, so without retries it might never finish on a busy table.
+ */
+const FILL_ATTEMPT_COUNT_MAX = 12;
+
+export function openTableIndexes(
+  requests: TableRequests,
+  catalog: MapCatalog,
+  entries: IndexEntries,
+): IndexAccess {
+  const change = async (
+    name: string,
+    settings: RequestSettings,
+    next: (map: MapRecord) => MapRecord,
+  ) => (await catalog.change(name, callOf('map', settings), next)).map;
+  const indexesOf = async ({ recordKey }: ItemLocation, settings: RequestSettings) => {
+    const { name } = splitRecordKey(recordKey);
+    const { map } = catalog.recent(name) ?? (await catalog.read(name, callOf('map', settings)));
+    return map.indexes;
+  };
+  const awaitWriters = (settings: RequestSettings) =>
+    requests.sleep(2 * catalog.leaseMs, callOf('map', settings));
+  return {
+    async define(name, wanted, settings, asked) {
+      const { indexes = [] } = catalog.recent(name)?.map ?? {};
+      const isKnown = indexes.some((index) => index.name === asked && index.isWhole);
+      if (isKnown && wanted.length === 0) return indexes;
+      const defined = await change(name, settings, (map) => {
+        const next = withIndexes(map, wanted);
+        const ids = next.indexes.map(({ id }) => id);
+        return map === NO_MAP && next !== map ? withCompleteIndexes(next, ids) : next;
+      });
+      return listIndexes(defined);
+    },
+    async drop(name, index, settings) {
+      const map = await change(name, settings, (found) => withoutIndex(found, index));
+      const dropped = indexesNamed(map.dropped, index);
+      if (dropped.length > 0) await awaitWriters(settings);
+      return dropped;
+    },
+    async rebuild(name, id, settings) {
+      await change(name, settings, (map) => withRebuiltIndex(map, id));
+    },
+    async forget(name, id, settings) {
+      await change(name, settings, (map) => ({
+        ...map,
+        dropped: map.dropped.filter((index) => index.id !== id),
+      }));
+    },
+    async beginFill(name, settings) {
+      const read = async () => (await catalog.read(name, callOf('map', settings))).map;
+      const map = await read();
+      const ids = pendingIds(map.indexes);
+      if (ids.length === 0) return null;
+      await awaitWriters(settings);
+      // Another process may have completed the backfill during the wait.
+      if (pendingIds((await read()).indexes).length === 0) return null;
+      return { ids, replacedIds: replacedIds(map), unknownCount: 0 };
+    },
+    async fill(item, indexer, settings) {
+      for (let count = 1; ; count++) {
+        try {
+          const lacking = (await indexesOf(item, settings)).filter(({ isWhole }) => !isWhole);
+          if (lacking.length > 0)
+            await entries.fill(item, lacking, indexer, callOf('map', settings));
+          return pendingIds(lacking);
+        } catch (error) {
+          if (!isTransient(error) || count === FILL_ATTEMPT_COUNT_MAX) throw error;
+        }
+      }
+    },
+    async endFill(name, { ids }, settings) {
+      await change(name, settings, (map) => withCompleteIndexes(map, ids));
+    },
+    async check(item, entry, indexer, settings) {
+      const indexes = await indexesOf(item, settings);
+      await entries.check(item, entry, indexes, indexer, callOf('map', settings));
+    },
+  };
+}

@@ -1,0 +1,404 @@
+/**
+ * Changes map items in a table with optimistic concurrency control. Unlike a cluster, a table has
+ * no sequencer. A change reads its items, calls the `decide` callback, and writes on the condition
+ * that their etags are unchanged. If the condition fails, the change is retried.
+ *
+ * Invariants:
+ *
+ * 1. The callback receives a consistent snapshot of its items.
+ * 2. Its result counts only if that snapshot was current at some time during the call. Either the
+ *    items were read during the call, or a condition has verified them.
+ * 3. One store's changes to an item are serialized.
+ */
+import { hostTime } from '../../../workers/system/host-time.ts';
+import type { RequestSettings } from '../../api/client/client.ts';
+import type { Indexer } from '../../api/map/index/item-indexes.ts';
+import type { Item } from '../../api/map/item.ts';
+import type { Decide, Decision, NewValue } from '../../api/map/item-change.ts';
+import type { ItemLocation } from '../../api/map/item-requests.ts';
+import {
+  type BulkWindow,
+  type ItemWriter,
+  type PlannedWrite,
+  writeMany,
+} from '../../api/map/many-writes.ts';
+import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
+import { withOwnBuffer } from '../../core/base/bytes.ts';
+import { KeyQueue } from '../../core/base/key-queue.ts';
+import { NO_EXPIRY } from '../../core/clock/version-set.ts';
+import { indefinite, isRingletError, RingletError } from '../../core/errors.ts';
+import { type IndexEntries, NO_ENTRIES } from './index-entries.ts';
+import type { CachedMap, MapCatalog } from './map-catalog.ts';
+import { checkFits, NO_RECORD, recordAt, type TableRecord } from './table-format.ts';
+import {
+  type FoundRecord,
+  isWithinLimits,
+  RECORD_COUNT_MAX,
+  type RecordWrite,
+  type TableRecords,
+} from './table-records.ts';
+import { type Call, callOf, type TableRequests } from './table-requests.ts';
+import { mayArchive, type TombstoneArchive } from './tombstone-archive.ts';
+
+interface TableItemsOptions {
+  readonly requests: TableRequests;
+  readonly records: TableRecords;
+  readonly catalog: MapCatalog;
+  readonly entries: IndexEntries;
+  readonly archive: TombstoneArchive;
+  /** Called for each write that was applied. */
+  readonly onWrite: (write: RecordWrite) => void;
+  /** The memory limit for values that are queued behind other changes of their key. */
+  readonly heldBytesMax: number;
+  /**
+   * Waits until newly opened watches of an item have started, so that they receive its next change.
+   */
+  readonly awaitWatches: (key: RecordKey, call: Call) => Promise<void> | null;
+}
+
+/** The state of a change across all of its attempts. */
+interface Change {
+  readonly locations: readonly ItemLocation[];
+  readonly decide: Decide;
+  readonly call: Call;
+  /**
+   * The presumed current record of a single-item change. The next attempt uses it instead of a
+   * read.
+   */
+  guess: TableRecord | undefined;
+  /** The index entries that attempts have added outside of a transaction, by item. */
+  readonly orphanedEntries: Map<RecordKey, ItemLocation[]>;
+}
+
+interface IndexedWrite extends RecordWrite {
+  /** Computes the record's index entries. It is `undefined` for records that are never indexed. */
+  readonly indexer: Indexer | undefined;
+}
+
+/**
+ * The window of bulk writes to a table. BatchWriteItem is not used, because it does not
+ * support conditions.
+ */
+export const TABLE_WINDOW: BulkWindow = { countMax: 64, bytesMax: 8 * 1024 * 1024 };
+
+/** The limits of the write cache: the number of items, and the size of the largest cached value. */
+const WRITTEN_COUNT_MAX = 10_000;
+const WRITTEN_BYTES_MAX = 2048;
+
+export class TableItems {
+  private readonly options: TableItemsOptions;
+  private readonly queue: KeyQueue;
+  /** A cache of the items that this store has written, with the oldest first. */
+  private readonly written = new Map<RecordKey, TableRecord>();
+
+  constructor(options: TableItemsOptions) {
+    const { heldBytesMax: bytesMax } = options;
+    this.options = options;
+    this.queue = new KeyQueue({ time: hostTime, bytesMax });
+  }
+
+  /** Writes an item unconditionally. See `ItemAccess.set`. */
+  async set(
+    operation: string,
+    location: ItemLocation,
+    next: NewValue,
+    settings: RequestSettings,
+  ): Promise<number> {
+    // A table cannot confirm an item more cheaply than the caller can read it.
+    if (next.ifConfirmed === true) return 0;
+    const bytes = next.value?.length;
+    const [etag] = await this.change(operation, [location], () => [next], settings, { bytes });
+    return etag!;
+  }
+
+  /**
+   * Writes many items. As long as items turn out to be new, it writes the next ones without reading
+   * them first.
+   */
+  setMany(
+    writes: Iterable<PlannedWrite>,
+    settings: RequestSettings,
+    firstIndex = 0,
+  ): Promise<void> {
+    let areNew = true;
+    const begin: ItemWriter['begin'] = ({ location, next }, onStored, onFailed) => {
+      const decide: Decide = ([item]) => {
+        areNew = item!.ticket === 0;
+        return [next];
+      };
+      const hints = { bytes: next.value?.length, guess: areNew ? NO_RECORD : undefined };
+      this.change('setMany', [location], decide, settings, hints).then(onStored, onFailed);
+    };
+    return writeMany({ window: TABLE_WINDOW, begin }, writes, firstIndex);
+  }
+
+  /**
+   * Deletes an item if it has expired, so that the stream reports the expiry.
+   *
+   * @returns The item as it was read.
+   */
+  async expire(location: ItemLocation, settings: RequestSettings): Promise<Item> {
+    let found!: Item;
+    const decide: Decide = ([item]) => {
+      found = item!;
+      const hasExpired = found.value === null && found.expiresMs > 0;
+      return [hasExpired ? { value: null, ttlMs: 0, expiresMs: 0 } : null];
+    };
+    await this.change('watch', [location], decide, settings);
+    return found;
+  }
+
+  /** Reads items, calls `decide`, and writes the result atomically. See `ItemAccess.change`. */
+  async change(
+    operation: string,
+    locations: readonly ItemLocation[],
+    decide: Decide,
+    settings: RequestSettings,
+    { bytes = 0, guess }: { bytes?: number | undefined; guess?: TableRecord | undefined } = {},
+  ): Promise<readonly number[]> {
+    const { requests, awaitWatches } = this.options;
+    if (locations.length > RECORD_COUNT_MAX) {
+      const problem = `The transaction has ${locations.length} items, but the limit in a DynamoDB table is ${RECORD_COUNT_MAX}`;
+      const advice = 'Split it into smaller transactions.';
+      throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
+    }
+    for (const location of locations) checkFits(location);
+    const call = callOf(operation, settings);
+    const keys = locations.map(({ recordKey }) => recordKey);
+    requests.checkNotInterrupted(call);
+    return this.queue.run(keys, { ...call, bytes }, async () => {
+      for (const key of keys) await awaitWatches(key, call);
+      const own = keys.length === 1 ? (this.written.get(keys[0]!) ?? guess) : undefined;
+      for (const key of keys) this.written.delete(key);
+      return this.retryOnConflict({
+        locations,
+        decide,
+        call,
+        guess: own,
+        orphanedEntries: new Map(),
+      });
+    });
+  }
+
+  private async retryOnConflict(change: Change): Promise<readonly number[]> {
+    const { call } = change;
+    for (let count = 0; ; count++) {
+      const etags = await this.attempt(change);
+      if (etags !== null) return etags;
+      // The first attempts may have failed only because they assumed the item's state instead of
+      // reading it, so they need no backoff.
+      if (count >= 2) {
+        change.guess = undefined;
+        await this.options.requests.pause(count, call);
+      }
+      if (hostTime.nowMs < call.endMs) continue;
+      const problem = `${call.operation}(): timed out after ${count + 1} attempts, each of which conflicted with a concurrent write`;
+      const advice = 'Increase the timeout, or spread the writes over several keys.';
+      throw new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice });
+    }
+  }
+
+  /**
+   * Makes one attempt at a change.
+   *
+   * @returns The etags of the items, or `null` if the change must be retried.
+   */
+  private async attempt(change: Change): Promise<readonly number[] | null> {
+    const { records } = this.options;
+    const { locations, call, guess } = change;
+    change.guess = undefined;
+    const found = guess === undefined ? await records.getSnapshot(locations, call) : [guess];
+    const { wallMs } = hostTime;
+    // Verifies that `decide` saw the item's current state. A write's condition normally does that,
+    // so this check is for changes that write nothing. A single item may have to be read again if
+    // its state was only assumed, or was read outside of a transaction.
+    const isConfirmed = async () => {
+      if (locations.length === 1 && call.operation === 'transaction') {
+        // The item is reread in isolation from transactions. The caller may already have seen part
+        // of a transaction, and a plain GetItem could still miss that transaction's write to this
+        // item.
+        return (await records.getIsolated(locations, call))[0]!.etag === found[0]!.etag;
+      }
+      return guess === undefined || (await records.get(locations[0]!, call)).etag === guess.etag;
+    };
+    let decision: Decision;
+    try {
+      decision = await change.decide(found.map((record) => itemOf(record, wallMs)));
+    } catch (error) {
+      if (await isConfirmed()) throw error;
+      return null;
+    }
+    const etag = records.newEtag();
+    const etags = found.map((record, at) => (decision[at] === null ? record.etag : etag));
+    const writes: IndexedWrite[] = [];
+    const checks: FoundRecord[] = [];
+    for (const [at, next] of decision.entries()) {
+      const item = { location: locations[at]!, before: found[at]! };
+      if (next === null) checks.push(item);
+      else writes.push(this.writeOf(item, next, etag, wallMs));
+    }
+    try {
+      if (writes.length > 0) return (await this.store(change, writes, checks)) ? etags : null;
+    } catch (error) {
+      // The invalid key or value may have been computed from an assumed state of the item that was
+      // wrong. In that case, the change is retried.
+      const isOfValue =
+        isRingletError(error) && error.definite && /_(?:KEY|VALUE)_/.test(error.code);
+      if (!isOfValue || (await isConfirmed())) throw error;
+    }
+    return writes.length === 0 && (await isConfirmed()) ? etags : null;
+  }
+
+  private writeOf(item: FoundRecord, next: NewValue, etag: number, wallMs: number): IndexedWrite {
+    const { before } = item;
+    const expiryMs = Math.ceil(Math.min(next.expiresMs, wallMs + next.ttlMs));
+    const isGone = next.value === null || expiryMs <= wallMs;
+    const value = isGone
+      ? { value: null, expiresMs: 0 }
+      : { value: next.value, expiresMs: expiryMs };
+    const replacesExpired = before.value !== null && before.expiresMs <= wallMs;
+    const record = {
+      ...this.options.records.next(before, value, etag),
+      replacesExpired,
+    };
+    return { ...item, record, indexer: next.indexer };
+  }
+
+  /**
+   * Writes items together with their index entries.
+   *
+   * @returns `false` if the change must be retried.
+   */
+  private async store(
+    change: Change,
+    wanted: readonly IndexedWrite[],
+    unchanged: readonly FoundRecord[],
+  ): Promise<boolean> {
+    const { records, entries, archive, onWrite } = this.options;
+    const { call } = change;
+    if (wanted.length + unchanged.length > 1 && !records.hasTransactions) {
+      const problem = `${call.operation}(): the server does not support transactions, so it cannot write several items atomically`;
+      const advice =
+        'Use a server that supports transactions, such as DynamoDB, or keep the data in one item.';
+      throw new RingletError('RINGLET_UNSUPPORTED', problem, { advice });
+    }
+    const maps = await Promise.all(wanted.map((write) => this.mapOf(write, call)));
+    const guarded = await archive.guard(
+      wanted,
+      unchanged,
+      maps.map((known) => known?.map),
+      call,
+    );
+    if (guarded === null) return false;
+    const { writes, checks } = guarded;
+    const isSingle = writes.length + checks.length === 1;
+    const each = await Promise.all(
+      writes.map((write, at) => this.entriesOf(change, write, maps[at]!)),
+    );
+    const added = each.flatMap((changes) => changes.added);
+    const removed = each.flatMap((changes) => changes.removed);
+    const hasEntries = added.length + removed.length > 0;
+    const transaction = { writes, checks, added, removed };
+    let isStored: boolean;
+    if (hasEntries && records.hasTransactions && isWithinLimits(transaction)) {
+      isStored = await records.transact(transaction, call);
+    } else {
+      const removeEntries = hasEntries ? await entries.addSeparately(transaction, call) : null;
+      for (const [at, { location }] of writes.entries()) {
+        const { recordKey } = location;
+        const own = each[at]!.added.map((entry) => entry.location);
+        if (own.length > 0)
+          change.orphanedEntries.set(recordKey, [
+            ...(change.orphanedEntries.get(recordKey) ?? []),
+            ...own,
+          ]);
+      }
+      if (isSingle) change.guess = (await records.put(writes[0]!, call)) ?? undefined;
+      isStored = isSingle
+        ? change.guess === undefined
+        : await records.transact({ writes, checks, ...NO_ENTRIES }, call);
+      if (isStored) await removeEntries?.();
+    }
+    if (!isStored) return false;
+    for (const write of writes) onWrite(write);
+    await Promise.all(writes.map((write, at) => this.cacheOrArchive(write, maps[at]!, call)));
+    await Promise.all(writes.map((write, at) => this.catchUp(write, maps[at]!, call)));
+    return true;
+  }
+
+  /**
+   * Prepares the catalog record of a write's map. Returns `null` if the write does not need one.
+   */
+  private mapOf(
+    { location, record, indexer }: IndexedWrite,
+    call: Call,
+  ): Promise<CachedMap> | null {
+    if (indexer === undefined) return null;
+    const hasExpiry = record.value !== null && record.expiresMs !== NO_EXPIRY;
+    return this.options.catalog.prepare(splitRecordKey(location.recordKey).name, hasExpiry, call);
+  }
+
+  private entriesOf(
+    { orphanedEntries, call }: Change,
+    write: IndexedWrite,
+    known: CachedMap | null,
+  ) {
+    if (known === null || known.map.indexes.length === 0) return NO_ENTRIES;
+    const own = orphanedEntries.get(write.location.recordKey) ?? [];
+    return this.options.entries.changesOf(write, known.map.indexes, write.indexer!, own, call);
+  }
+
+  /**
+   * Adds an item's entries to any index that was created during a slow write of the item. The
+   * backfill of such an index may have missed the item.
+   */
+  private async catchUp(write: IndexedWrite, known: CachedMap | null, call: Call): Promise<void> {
+    const { catalog, entries } = this.options;
+    const { location, record, indexer } = write;
+    if (known === null || record.value === null) return;
+    if (hostTime.nowMs < known.untilMs + catalog.leaseMs) return;
+    try {
+      const { map } = await catalog.read(splitRecordKey(location.recordKey).name, call);
+      const added = map.indexes.filter(({ id }) => !known.map.indexes.some((one) => one.id === id));
+      if (added.length > 0) await entries.fill(location, added, indexer!, call);
+    } catch (error) {
+      throw indefinite(error);
+    }
+  }
+
+  /**
+   * After a delete, moves the item's tombstone to the archive so that scans no longer read it. If
+   * the write is not a delete or the map does not allow archiving, the written record is cached
+   * instead.
+   */
+  private cacheOrArchive(
+    write: RecordWrite,
+    known: CachedMap | null,
+    call: Call,
+  ): Promise<void> | void {
+    const { location, record } = write;
+    const isArchivable = record.value === null && record.isGuarded === true;
+    if (!isArchivable || known === null || !mayArchive(known.map)) return this.remember(write);
+    // The item has already been deleted, so a failure to archive its tombstone is ignored. A later
+    // scan archives it.
+    return this.options.archive.move(location, record, call).catch(() => {});
+  }
+
+  private remember({ location, record }: RecordWrite): void {
+    const { value } = record;
+    if (value !== null && value.length > WRITTEN_BYTES_MAX) return;
+    this.written.set(location.recordKey, { ...record, value: value && withOwnBuffer(value) });
+    if (this.written.size <= WRITTEN_COUNT_MAX) return;
+    const [oldest] = this.written.keys();
+    this.written.delete(oldest!);
+  }
+}
+
+/**
+ * Returns a record as an item with a copy of its value. The application may mutate those bytes, and
+ * the original is needed later to find the old index entries.
+ */
+function itemOf(record: TableRecord, wallMs: number): Item {
+  const item = recordAt(record, wallMs);
+  return { ...item, value: item.value && Uint8Array.from(item.value) };
+}
