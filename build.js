@@ -360,22 +360,22 @@ function buildExamples() {
     for (const file of [`examples/${source}`, program]) {
       const text = fs
         .readFileSync(file, 'utf8')
-        .replace(/['"]\.\.\/lib\/index\.[jt]s['"];.*/, "'ringlet';")
-        .replace(/['"]\.\.\/lib\/simulator\.[jt]s['"];.*/, "'ringlet/simulator';")
-        .replace(/['"]\.\.\/lib\/testing\/serve\/serve\.[jt]s['"];.*/, "'ringlet/serve';")
-        .replace(/['"]\.\.\/lib\/embedding\/adapters\/jobs\.[jt]s['"];.*/, "'ringlet/jobs';")
-        .replace(/['"]\.\.\/lib\/embedding\/adapters\/session\.[jt]s['"];.*/, "'ringlet/session';")
-        .replace(
-          /['"]\.\.\/lib\/embedding\/dynamodb-maps\/table-store\.[jt]s['"];.*/,
-          "'ringlet/dynamodb';",
-        )
-        .replace(/['"]\.\.\/lib\/benchmarking\/define-workload\.[jt]s['"];.*/, "'ringlet/bench';")
+        .replace(/['"]\.\.\/(lib\/.*?)\.[jt]s['"];.*/g, (_, module) => `'${entryNameOf(module)}';`)
         .replace(`--workload examples/${source}`, `--workload node_modules/ringlet/${program}`)
         .replace(`npx node examples/${source}`, `node node_modules/ringlet/${program}`);
       write(`dist/examples/${path.basename(file)}`, text);
     }
     fs.rmSync(`dist/examples/${name}.d.ts`);
   }
+}
+
+/** Returns the name under which the package exports a module, such as `ringlet/jobs`. */
+function entryNameOf(module) {
+  const subpath = Object.keys(entries).find(
+    (key) => entries[key].default === `./dist/${module}.js`,
+  );
+  if (subpath === undefined) throw new Error(`The package does not export ${module}.ts.`);
+  return subpath.replace('.', 'ringlet');
 }
 
 function write(file, text) {

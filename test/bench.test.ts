@@ -155,7 +155,7 @@ function createCheckout(patch: string): string {
       },
     };`;
   const jobs = `
-    import { JobQueue as Original } from ${source('adapters/jobs.ts')};
+    import { JobQueue as Original } from ${source('embedding/adapters/jobs.ts')};
     export function JobQueue(...given) {
       const store = new Original(...given);
       ${patch};
@@ -163,7 +163,10 @@ function createCheckout(patch: string): string {
     }`;
   const write = (file: string, text: string) => fs.writeFileSync(path.join(directory, file), text);
   fs.mkdirSync(path.join(directory, 'dist/lib/embedding/adapters'), { recursive: true });
-  write('package.json', '{ "type": "module" }');
+  fs.copyFileSync(
+    new URL('../package.json', import.meta.url),
+    path.join(directory, 'package.json'),
+  );
   write('dist/lib/index.js', library);
   write('dist/lib/embedding/adapters/jobs.js', jobs);
   return directory;

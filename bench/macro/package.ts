@@ -1,4 +1,5 @@
 /** Imports Ringlet's public entry points from either the built package or the sources. */
+import fs from 'node:fs';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import type * as Jobs from '../../lib/embedding/adapters/jobs.ts';
 import type * as Ringlet from '../../lib/index.ts';
@@ -13,15 +14,18 @@ export const OWN_CHECKOUT = fileURLToPath(new URL('../../', import.meta.url));
  * @param checkout The root directory of the checkout to import from.
  */
 export function importPackage(isBuilt: boolean, checkout = OWN_CHECKOUT): Promise<typeof Ringlet> {
-  return importEntry('lib/index', isBuilt, checkout);
+  return importEntry('.', isBuilt, checkout);
 }
 
 /** Imports the entry point `ringlet/jobs`, for use with a cluster from {@link importPackage}. */
 export function importJobs(isBuilt: boolean, checkout = OWN_CHECKOUT): Promise<typeof Jobs> {
-  return importEntry('lib/embedding/adapters/jobs', isBuilt, checkout);
+  return importEntry('./jobs', isBuilt, checkout);
 }
 
-function importEntry<Entry>(name: string, isBuilt: boolean, checkout: string): Promise<Entry> {
-  const file = isBuilt ? `dist/${name}.js` : `${name}.ts`;
+/** Finds the file in the checkout's `exports`, because another commit may have another layout. */
+function importEntry<Entry>(subpath: string, isBuilt: boolean, checkout: string): Promise<Entry> {
+  const { exports } = JSON.parse(fs.readFileSync(`${checkout}/package.json`, 'utf8'));
+  const built: string = exports[subpath].default;
+  const file = isBuilt ? built : built.replace(/dist\/(.*)js$/, '$1ts');
   return import(pathToFileURL(`${checkout}/${file}`).href);
 }

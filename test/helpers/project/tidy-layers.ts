@@ -95,6 +95,7 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
       'lib/embedding/adapters/',
       'The entry points for sessions, Keyv, abstract-level, OpenTelemetry, jobs and the structured codec',
     ],
+    ['lib/benchmarking/define-workload.ts', 'The entry point `ringlet/bench`'],
     ['lib/local-cluster/web-ui/', 'The web UI: its server, and the front end in `browser/`'],
   ],
   [
@@ -240,22 +241,11 @@ const refusals: readonly Refusal[] = [
 const guests = [
   'lib/embedding/adapters/',
   'lib/embedding/jobs/',
-  'lib/testing/serve/',
   'lib/embedding/move/',
-  'lib/local-cluster/web-ui/',
+  'lib/local-cluster/',
+  'lib/benchmarking/',
+  'lib/testing/',
   'lib/terminal/',
-  'lib/testing/try/',
-  'lib/testing/setup/',
-  'lib/benchmarking/charts/',
-  'lib/terminal/input/',
-  'lib/local-cluster/repl/',
-  'lib/benchmarking/engine/',
-  'lib/local-cluster/daemon/',
-  'lib/cli/continuous-backup/',
-  'lib/cli/seed-runner/',
-  'lib/benchmarking/paper/',
-  'lib/local-cluster/demo/',
-  'lib/testing/table-import/',
   'lib/cli/',
 ];
 

@@ -10,7 +10,7 @@ import { isError, messageOf, quote, stacksOf } from '../../../core/errors.ts';
 import { asInput, InputError } from '../../../terminal/exit.ts';
 
 const isCheckout = import.meta.url.endsWith('.ts');
-const libraryUrl = new URL('../../', import.meta.url);
+const libraryUrl = new URL('../../../', import.meta.url);
 const packageUrl = new URL(isCheckout ? '../' : '../../', libraryUrl);
 
 export class WorkloadSource {
