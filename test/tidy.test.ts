@@ -66,7 +66,10 @@ const fileRules: readonly FileRule[] = [
       ['lib/sim/sim.ts', "const load = () => import('../../workers/host/thread-host.ts');"],
       ['workers/host/host.ts', "type Sim = import('../../lib/sim/world/world.ts').World;"],
       ['lib/index.ts', "export { simulate } from './simulator.ts';"],
-      ['lib/embedding/adapters/keyv.ts', "import { openHost } from '../../workers/internal.ts';"],
+      [
+        'lib/embedding/adapters/keyv.ts',
+        "import { openHost } from '../../../workers/internal.ts';",
+      ],
       ['lib/simulator.ts', "import { openHost } from '../workers/host/open-host.ts';"],
       ['lib/new.ts', 'export {};'],
     ],
@@ -96,10 +99,16 @@ const fileRules: readonly FileRule[] = [
     title: 'servers, the web UI, commands and adapters use only the entry points of the library',
     check: checkGuests,
     bad: [
-      ['lib/testing/serve/dynamo/service.ts', "import { findItem } from '../../api/map/item.ts';"],
-      ['lib/local-cluster/web-ui/server.ts', "import type { World } from '../sim/world/world.ts';"],
+      [
+        'lib/testing/serve/dynamo/service.ts',
+        "import { findItem } from '../../../api/map/item.ts';",
+      ],
+      [
+        'lib/local-cluster/web-ui/server.ts',
+        "import type { World } from '../../sim/world/world.ts';",
+      ],
       ['lib/cli/inspect.ts', "import { quote } from '../../workers/store/store-file.ts';"],
-      ['lib/embedding/adapters/keyv.ts', "export { Bucket } from '../api/bucket/bucket.ts';"],
+      ['lib/embedding/adapters/keyv.ts', "export { Bucket } from '../../api/bucket/bucket.ts';"],
     ],
   },
   {
