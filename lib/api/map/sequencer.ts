@@ -34,95 +34,32 @@
  * 3. A read returns only a write that a majority of the replicas holds, so later reads see that
  *    write or a newer one.
  * 4. Once an item has been read, only the writes of this process change it (see
- *    {@link InDoubtWrites}).
+ *    `in-doubt-writes.ts`).
  */
 
-import { INTENT_PREFIX, type RecordKey } from '../../core/base/address.ts';
+import type { RecordKey } from '../../core/base/address.ts';
 import { callName } from '../../core/base/check.ts';
-import { bytes } from '../../core/base/codecs.ts';
-import { KeyQueue } from '../../core/base/key-queue.ts';
 import { mapList } from '../../core/base/map-list.ts';
-import type { StepTime } from '../../core/base/time.ts';
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
-import type { Limits } from '../../core/config/limits.ts';
-import type { Replication } from '../../core/config/replication.ts';
-import { asDefinite, type ErrorCode, isRingletError, RingletError } from '../../core/errors.ts';
-import { partitionOf, type Ring } from '../../core/ring/ring.ts';
-import type { Client, RequestSettings } from '../client/client.ts';
+import { type ErrorCode, RingletError } from '../../core/errors.ts';
+import type { RequestSettings } from '../client/client.ts';
 import { closedError, TIMEOUT_ADVICE } from '../client/request-errors.ts';
-import { AppliedIntents } from './applied-intents.ts';
 import type { CacheSupport } from './cache-support.ts';
-import { ChangeWriter } from './change-writer.ts';
-import { ChangeCombiner } from './combining/change-combiner.ts';
-import { InDoubtReadQueue } from './in-doubt-read-queue.ts';
-import { InDoubtWrites } from './in-doubt-writes.ts';
-import { type Indexer, ItemIndexes } from './index/item-indexes.ts';
-import { indexerOf } from './index/value-indexer.ts';
-import { IntentRecords } from './intent-records.ts';
+import type { ItemIndexes } from './index/item-indexes.ts';
 import { type FoundItem, type Item, itemAt, NO_ITEM, removalWith, writeAsItem } from './item.ts';
 import { BULK_UPDATE, type Decide, type Decision, type NewValue, writeOf } from './item-change.ts';
-import { type ItemLocation, ItemRequests, type TimedSettings } from './item-requests.ts';
-import { LatestWrites } from './latest-writes.ts';
-import { LinearizableReads } from './linearizable-reads.ts';
-import { OutageTracker } from './outage-tracker.ts';
+import type { ItemLocation, TimedSettings } from './item-requests.ts';
+import type { LinearizableReads } from './linearizable-reads.ts';
 import { majorityOf } from './quorum.ts';
-import { Recovery } from './recovery.ts';
-import { SequenceNumbers } from './sequence-numbers.ts';
-import { all, awaited, type Scope, type Steps, wait } from './steps.ts';
+import {
+  createSequencerParts,
+  type SequencerEnvironment,
+  type SequencerParts,
+} from './sequencer-parts.ts';
+import { all, awaited, type Steps, wait } from './steps.ts';
 import type { LocatedWrite } from './transaction.ts';
-import { UnfinishedChanges } from './unfinished-changes.ts';
-import { ChangeFeed, type WrittenItem } from './watch/change-feed.ts';
-
-export interface SequencerEnvironment {
-  /**
-   * The client that sends requests to the nodes. Its `recall` checks whether a read may be served
-   * from the sequencer's cache of latest writes. Without that method, reads never use the cache.
-   */
-  readonly client: Pick<
-    Client,
-    | 'startGet'
-    | 'startPut'
-    | 'startScan'
-    | 'startRepair'
-    | 'ring'
-    | 'outageCount'
-    | 'lastOutageOf'
-    | 'minorityError'
-  > &
-    Partial<
-      Pick<
-        Client,
-        | 'recall'
-        | 'readCounts'
-        | 'mayRecall'
-        | 'drainWrites'
-        | 'collectedExpiryMs'
-        | 'takeCollectedExpiryMs'
-        | 'zoneRoundTripMs'
-      >
-    >;
-  readonly time: StepTime;
-  readonly ring: Ring;
-  readonly replication: Replication;
-  readonly limits: Pick<
-    Limits,
-    'clientHeldCountMax' | 'clientHeldBytesMax' | 'keyBytesMax' | 'watchBytesMax'
-  >;
-  /** False if neither the sequencer nor other processes may cache items. @default true */
-  readonly readCache?: boolean;
-  /** The size of the cache of latest writes, and the idle time after which a full one is released. */
-  readonly itemCache?: { readonly bytesMax: number; readonly idleMs: number };
-  /** The async context that identifies the trace of the running code. */
-  readonly traceScope?: Scope<unknown>;
-  /** Checks whether a map has items from before a sequence number. Without it, every map does. */
-  readonly hasOlderItems?: (
-    map: string,
-    sequenceNumber: number,
-    settings: RequestSettings,
-  ) => Promise<boolean>;
-  /** Lets the simulator count the writes that store several changes. */
-  readonly onCombinedWrite?: (itemCount: number) => void;
-}
+import type { UnfinishedChanges } from './unfinished-changes.ts';
+import type { ChangeFeed, WrittenItem } from './watch/change-feed.ts';
 
 type DecidedWrite = WrittenItem & Pick<NewValue, 'indexer'>;
 
@@ -139,143 +76,32 @@ const UNFINISHED_COUNT_MAX = 10_000;
 
 export class Sequencer {
   private readonly environment: SequencerEnvironment;
-  private readonly queue: KeyQueue;
-  private readonly requests: ItemRequests;
-  private readonly sequenceNumbers: SequenceNumbers;
-  private readonly appliedIntents: AppliedIntents;
+  private readonly parts: SequencerParts;
   /** Publishes each change to watches after it has taken effect. */
-  readonly changes = new ChangeFeed();
+  readonly changes: ChangeFeed;
   /**
    * The changes that are not known to be completely stored, by item key. Clients in other threads
    * can check through shared memory whether a key is among them.
    */
   readonly unfinished: UnfinishedChanges;
-  private readonly writer: ChangeWriter;
-  private readonly combiner: ChangeCombiner;
-  private readonly latest: LatestWrites;
-  private readonly inDoubtWrites: InDoubtWrites;
-  private readonly recovery: Recovery;
   readonly reads: LinearizableReads;
   readonly indexes: ItemIndexes;
-  /** The indexer for writes that do not provide one, such as writes of raw bytes. */
-  private readonly bytesIndexer: Indexer;
   isClosed = false;
 
   constructor(environment: SequencerEnvironment) {
-    const { client, time, ring, replication, limits, itemCache } = environment;
     this.environment = environment;
-    this.queue = new KeyQueue({ time, bytesMax: limits.clientHeldBytesMax });
-    this.latest = new LatestWrites(client, {
-      outages: new OutageTracker(client, replication.n),
-      bytesMax: environment.readCache === false ? 0 : itemCache?.bytesMax,
-      awaitIdleTimeout: itemCache && (() => time.sleep(itemCache.idleMs, true)),
-    });
-    this.bytesIndexer = indexerOf(bytes, limits.keyBytesMax);
-    this.requests = new ItemRequests(client, time);
-    const partition = partitionOf(ring, INTENT_PREFIX);
-    const intents = new IntentRecords(client, this.requests, partition);
-    const settings = () => this.backgroundSettings(BACKGROUND_TIMEOUT_MS);
-    const { requests } = this;
-    this.unfinished = new UnfinishedChanges({
-      time,
-      finish: (location) => this.changeByDeadline([location], () => [null], settings()),
-    });
-    this.sequenceNumbers = new SequenceNumbers({
-      requests,
-      time,
-      partition,
-      replicationFactor: replication.n,
-      settings,
-    });
-    this.appliedIntents = new AppliedIntents({
-      time,
-      requests,
-      sequenceNumbers: this.sequenceNumbers,
-      records: intents,
-      settings,
-      retry: (location, complete) => this.unfinished.completeLater({ location, complete }),
-    });
-    this.writer = new ChangeWriter({
-      client,
-      lock: (keys, settings) => this.waitForLocks(keys, settings),
-      unlock: (keys) => this.queue.release(keys),
-      requests,
-      sequenceNumbers: this.sequenceNumbers,
-      intents,
-      appliedIntents: this.appliedIntents,
-      unfinished: this.unfinished,
-      latest: this.latest,
-      changes: this.changes,
-    });
-    const nextSequenceNumber = (above: number, settings: TimedSettings) =>
-      this.nextSequenceNumber(above, settings);
-    this.inDoubtWrites = new InDoubtWrites({
-      client,
-      requests,
-      time,
-      ring,
-      replication,
-      nextSequenceNumber,
-      settings,
-      onResolved: () => this.indexes.onInDoubtResolved(),
-    });
-    this.indexes = new ItemIndexes({
-      hasOlderItems: async (map, sequenceNumber, timed) =>
-        environment.hasOlderItems?.(map, sequenceNumber, requests.remaining(timed)) ?? true,
-      collectedExpiryMs: () => this.environment.client.collectedExpiryMs ?? 0,
-      takeCollectedExpiryMs: () => this.environment.client.takeCollectedExpiryMs?.() ?? 0,
+    this.parts = createSequencerParts(environment, {
+      change: this.changeByDeadline.bind(this),
+      lock: this.waitForLocks.bind(this),
+      nextSequenceNumber: this.nextSequenceNumber.bind(this),
+      withDeadline: this.withDeadline.bind(this),
+      backgroundSettings: () => this.backgroundSettings(BACKGROUND_TIMEOUT_MS),
       isSettled: () => this.isSettled,
-      requests,
-      ring,
-      time,
-      partition,
-      nextSequenceNumber,
-      lock: (key, settings) => this.waitForLocks([key], settings),
-      unlock: (key) => this.queue.release([key]),
     });
-    this.combiner = new ChangeCombiner({
-      time,
-      requests,
-      queue: this.queue,
-      writer: this.writer,
-      appliedIntents: this.appliedIntents,
-      intentPartition: partition,
-      isHealthy: (partition, settings) => client.mayRecall?.(partition, settings) === true,
-      mayBeInDoubt: (location) =>
-        this.unfinished.has(location.recordKey) || this.inDoubtWrites.mayBeIn(location.partition),
-      latest: this.latest,
-      indexes: this.indexes,
-      changes: this.changes,
-      unfinished: this.unfinished,
-      sequenceNumbers: this.sequenceNumbers,
-      bytesIndexer: this.bytesIndexer,
-      current: (location, settings) => this.current(location, settings),
-      nextSequenceNumber,
-      watchBytesMax: limits.watchBytesMax,
-      traceScope: environment.traceScope,
-      onCombinedWrite: environment.onCombinedWrite,
-    });
-    this.recovery = new Recovery({
-      time,
-      requests,
-      indexes: this.indexes,
-      sequenceNumbers: this.sequenceNumbers,
-      intents,
-      inDoubtWrites: this.inDoubtWrites,
-      settings,
-    });
-    this.reads = new LinearizableReads({
-      client,
-      time,
-      requests,
-      latest: this.latest,
-      unfinished: this.unfinished,
-      inDoubtWrites: this.inDoubtWrites,
-      inDoubtReads: new InDoubtReadQueue(time, limits.clientHeldCountMax),
-      recovery: this.recovery,
-      withDeadline: (settings) => this.withDeadline('get', settings, settings.countsWaiting),
-      change: (location, ...request) => this.changeByDeadline([location], ...request),
-    });
+    this.changes = this.parts.changes;
+    this.unfinished = this.parts.unfinished;
+    this.reads = this.parts.reads;
+    this.indexes = this.parts.indexes;
   }
 
   /**
@@ -302,6 +128,7 @@ export class Sequencer {
     settings: RequestSettings,
     shouldCache = true,
   ): Steps<number> {
+    const { combiner, latest, lockedReads, bytesIndexer, writer, queue } = this.parts;
     const { recordKey } = location;
     if (settings.location !== undefined) this.checkReachable(operation, location, settings);
     const keys = [recordKey];
@@ -316,7 +143,7 @@ export class Sequencer {
         settings: timed,
         skipsQueue: false,
       };
-      const combined = yield* this.combiner.lockOrApply(request);
+      const combined = yield* combiner.lockOrApply(request);
       if (combined !== null) return combined[0]!;
     }
     try {
@@ -327,11 +154,12 @@ export class Sequencer {
       const needsOldValue = indexed !== null || this.changes.isWatched(recordKey);
       let found = next.isNew === true ? NO_ITEM : null;
       if (found === null && needsOldValue)
-        found = this.latest.take(recordKey) ?? (yield* this.currentUnlessCorrupt(location, timed));
-      if (next.ifConfirmed === true && !(yield* this.confirmExists(location, found, timed)))
+        found =
+          latest.take(recordKey) ?? (yield* lockedReads.currentUnlessCorrupt(location, timed));
+      if (next.ifConfirmed === true && !(yield* lockedReads.confirmExists(location, found, timed)))
         return 0;
       const seenMs = this.environment.time.wallMs;
-      this.latest.forget(recordKey);
+      latest.forget(recordKey);
       for (let above = found?.sequenceNumber ?? 0; ; ) {
         // 4. Assign a sequence number greater than all earlier ones, which makes this the newest
         //    write.
@@ -339,23 +167,17 @@ export class Sequencer {
         // 5. Store the write on a majority.
         const removeObsolete =
           indexed &&
-          (yield* this.indexes.add(
-            location,
-            found,
-            write,
-            next.indexer ?? this.bytesIndexer,
-            timed,
-          ));
-        above = yield* this.writer.store({ location, write, before: found, seenMs }, timed);
+          (yield* this.indexes.add(location, found, write, next.indexer ?? bytesIndexer, timed));
+        above = yield* writer.store({ location, write, before: found, seenMs }, timed);
         // The item can have a higher number if the record of reserved numbers was lost.
         if (above > write.sequenceNumber) continue;
-        if (shouldCache) this.latest.put(location, write);
+        if (shouldCache) latest.put(location, write);
         removeObsolete?.();
         return write.sequenceNumber;
       }
     } finally {
       // 6. Release the lock, which starts the next change of the key.
-      this.queue.release(keys);
+      queue.release(keys);
     }
   }
 
@@ -401,6 +223,7 @@ export class Sequencer {
     settings: TimedSettings,
     skipsQueue = false,
   ): Steps<readonly number[]> {
+    const { recovery, combiner, latest, lockedReads, writer, queue } = this.parts;
     if (settings.location !== undefined) {
       for (const item of locations) this.checkReachable(settings.caller, item, settings);
     }
@@ -410,17 +233,17 @@ export class Sequencer {
       try {
         timed = yield* this.awaitRecovery(settings);
       } catch (error) {
-        return yield* this.recovery.changeWithoutWriting(locations, decide, settings, error);
+        return yield* recovery.changeWithoutWriting(locations, decide, settings, error);
       }
       const request = { locations, keys, action: decide, settings: timed, skipsQueue };
-      const combined = yield* this.combiner.lockOrApply(request);
+      const combined = yield* combiner.lockOrApply(request);
       if (combined !== null) return combined;
     }
     try {
-      const cached = keys.length === 1 ? this.latest.take(keys[0]!) : null;
+      const cached = keys.length === 1 ? latest.take(keys[0]!) : null;
       const found =
         cached === null
-          ? yield* all(locations.map((location) => this.current(location, timed)))
+          ? yield* all(locations.map((location) => lockedReads.current(location, timed)))
           : [cached];
       const seenMs = this.environment.time.wallMs;
       const items = mapList(found, (item) => itemAt(item, seenMs));
@@ -431,10 +254,10 @@ export class Sequencer {
       } catch (error) {
         // The callback's error may depend on the values that the callback saw. Those values must
         // therefore be on a majority of the replicas before the error is reported.
-        yield* this.writeBack(locations, found, timed);
+        yield* lockedReads.writeBack(locations, found, timed);
         throw error;
       }
-      if (decision.includes(null)) yield* this.writeBack(locations, found, timed);
+      if (decision.includes(null)) yield* lockedReads.writeBack(locations, found, timed);
       let above = 0;
       for (const item of found) above = Math.max(above, item.sequenceNumber);
       for (;;) {
@@ -443,12 +266,12 @@ export class Sequencer {
         if (first === undefined) return items.map((item) => item.ticket);
         const { sequenceNumber } = first.write;
         const cleanups = this.indexes.isEmpty ? [] : yield* this.addEntries(writes, timed);
-        if (writes.length > 1) yield* this.writer.storeAtomically(sequenceNumber, writes, timed);
+        if (writes.length > 1) yield* writer.storeAtomically(sequenceNumber, writes, timed);
         else {
-          above = yield* this.writer.store(first, timed);
+          above = yield* writer.store(first, timed);
           // A replica that the read did not ask can have a higher number, as in `set`.
           if (above > sequenceNumber) continue;
-          if (timed.caller !== BULK_UPDATE) this.latest.put(first.location, first.write);
+          if (timed.caller !== BULK_UPDATE) latest.put(first.location, first.write);
         }
         for (const remove of cleanups) remove();
         return mapList(items, (item, index) =>
@@ -456,7 +279,7 @@ export class Sequencer {
         );
       }
     } finally {
-      this.queue.release(keys);
+      queue.release(keys);
     }
   }
 
@@ -502,7 +325,7 @@ export class Sequencer {
     settings: TimedSettings,
   ): Steps<readonly (() => void)[]> {
     return all(
-      mapList(writes, ({ location, before, write, indexer = this.bytesIndexer }) =>
+      mapList(writes, ({ location, before, write, indexer = this.parts.bytesIndexer }) =>
         this.indexes.add(location, before, write, indexer, settings),
       ),
     );
@@ -527,7 +350,7 @@ export class Sequencer {
     const { wallMs } = this.environment.time;
     if (found.value === null || found.expiresMs > wallMs) return writeAsItem(found);
     const write = removalWith(this.nextSequenceNumber(found.sequenceNumber, settings), wallMs);
-    yield* this.writer.store({ location, write, before: found, seenMs: wallMs }, settings);
+    yield* this.parts.writer.store({ location, write, before: found, seenMs: wallMs }, settings);
     return writeAsItem(write);
   }
 
@@ -540,16 +363,16 @@ export class Sequencer {
     const keys = [location.recordKey];
     const timed = yield* this.lock(keys, this.withDeadline('map', settings));
     try {
-      return yield* work(yield* this.current(location, timed), timed);
+      return yield* work(yield* this.parts.lockedReads.current(location, timed), timed);
     } finally {
-      this.queue.release(keys);
+      this.parts.queue.release(keys);
     }
   }
 
   /** Waits until all changes that have started so far are complete. */
   *awaitChanges(settings: RequestSettings): Steps<void> {
     const timed = yield* this.lock([], this.withDeadline('map', settings));
-    const keys = this.queue.lockedKeys as readonly RecordKey[];
+    const keys = this.parts.queue.lockedKeys as readonly RecordKey[];
     yield* all(keys.map((key) => this.passThrough(key, timed)));
     for (const { location } of [...this.unfinished.values()]) {
       yield* this.withLock(location, settings, function* () {});
@@ -558,7 +381,7 @@ export class Sequencer {
 
   private *passThrough(key: RecordKey, settings: TimedSettings): Steps<void> {
     yield* this.waitForLocks([key], settings);
-    this.queue.release([key]);
+    this.parts.queue.release([key]);
   }
 
   /**
@@ -566,7 +389,7 @@ export class Sequencer {
    * it yet.
    */
   isChanging(key: RecordKey): boolean {
-    return this.queue.isLocked(key) || this.unfinished.has(key);
+    return this.parts.queue.isLocked(key) || this.unfinished.has(key);
   }
 
   /** Returns the interface through which the caches of other processes follow the items. */
@@ -574,14 +397,14 @@ export class Sequencer {
     const settings = this.backgroundSettings(BACKGROUND_TIMEOUT_MS);
     return {
       bytesMax: this.environment.itemCache?.bytesMax,
-      observeLocks: (observer) => this.queue.observe(observer),
+      observeLocks: (observer) => this.parts.queue.observe(observer),
       mayCache: ({ partition, recordKey }) =>
         this.environment.readCache !== false &&
         !this.isChanging(recordKey) &&
         this.environment.client.mayRecall?.(partition, settings) === true,
       collectedExpiryMs: () => this.environment.client.collectedExpiryMs ?? 0,
       peek: (key) => {
-        const latest = this.latest.peek(key);
+        const latest = this.parts.latest.peek(key);
         return latest && writeAsItem(latest);
       },
     };
@@ -589,7 +412,7 @@ export class Sequencer {
 
   /** The items whose delete may be stored, although {@link changes} has not published it yet. */
   get unpublishedRemovals(): readonly ItemLocation[] {
-    return this.writer.unpublishedRemovals;
+    return this.parts.writer.unpublishedRemovals;
   }
 
   /**
@@ -598,13 +421,14 @@ export class Sequencer {
    */
   *ready(settings: RequestSettings): Steps<boolean> {
     if (settings.location !== undefined) this.checkReachable('scan', null, settings);
-    if (!this.recovery.isDone) yield* this.recovery.complete(this.withDeadline('scan', settings));
+    if (!this.parts.recovery.isDone)
+      yield* this.parts.recovery.complete(this.withDeadline('scan', settings));
     return this.isSettled;
   }
 
   /** Works like {@link ready}, but also succeeds while a full disk postpones recovery. */
   *readyToRead(settings: RequestSettings): Steps<boolean> {
-    const { recovery, unfinished } = this;
+    const { recovery, unfinished } = this.parts;
     if (settings.location !== undefined) this.checkReachable('scan', null, settings);
     if (!recovery.isDone) yield* recovery.prepareReads(this.withDeadline('scan', settings));
     if (recovery.unrecovered !== null) return recovery.unrecovered.isSettled;
@@ -613,18 +437,18 @@ export class Sequencer {
 
   /** Returns the writes of the committed transactions that a full disk keeps from being applied. */
   unappliedWrites(): LocatedWrite[] {
-    const { unrecovered } = this.recovery;
+    const { unrecovered } = this.parts.recovery;
     if (unrecovered !== null) return [...unrecovered.committed.values()];
-    return this.requests.isDiskFull ? this.unfinished.committedWrites() : [];
+    return this.parts.requests.isDiskFull ? this.unfinished.committedWrites() : [];
   }
 
   /** The size of the values in the cache of latest writes. */
   get cachedBytes(): number {
-    return this.latest.valueBytes;
+    return this.parts.latest.valueBytes;
   }
 
   get isRecovered(): boolean {
-    return this.recovery.isDone;
+    return this.parts.recovery.isDone;
   }
 
   /**
@@ -632,14 +456,14 @@ export class Sequencer {
    * every item.
    */
   get hasWrittenAll(): boolean {
-    return this.recovery.isDone && this.sequenceNumbers.isFirst;
+    return this.parts.recovery.isDone && this.parts.sequenceNumbers.isFirst;
   }
 
   /**
    * An upper bound on the sequence numbers of earlier processes, or `Infinity` until it is known.
    */
   get earlierMax(): number {
-    return this.sequenceNumbers.earlierMax;
+    return this.parts.sequenceNumbers.earlierMax;
   }
 
   /**
@@ -647,7 +471,7 @@ export class Sequencer {
    * what {@link read} returns.
    */
   get isSettled(): boolean {
-    return this.recovery.isDone && !this.inDoubtWrites.mayExist;
+    return this.parts.recovery.isDone && !this.parts.inDoubtWrites.mayExist;
   }
 
   /**
@@ -658,12 +482,13 @@ export class Sequencer {
    * never ran, or if the sequencer was already closed.
    */
   close(): boolean {
+    const { latest, inDoubtWrites, appliedIntents, queue } = this.parts;
     const isFirst = !this.isClosed;
     this.isClosed = true;
-    this.latest.close();
-    this.inDoubtWrites.close();
-    this.appliedIntents.removeAll();
-    return isFirst && this.isSettled && this.unfinished.size === 0 && this.queue.isIdle;
+    latest.close();
+    inDoubtWrites.close();
+    appliedIntents.removeAll();
+    return isFirst && this.isSettled && this.unfinished.size === 0 && queue.isIdle;
   }
 
   /** Records a clean shutdown, and lets the replicas that no write waited for catch up. */
@@ -671,30 +496,30 @@ export class Sequencer {
     const { client, time } = this.environment;
     const settings = this.backgroundSettings(CLOSE_TIMEOUT_MS + 2 * (client.zoneRoundTripMs ?? 0));
     yield* this.indexes.recordEarlyCollections(settings);
-    yield* this.sequenceNumbers.close(settings);
+    yield* this.parts.sequenceNumbers.close(settings);
     if (client.drainWrites === undefined) return;
     const drained = new Promise<void>((resolve) => client.drainWrites!(resolve));
     yield* awaited(Promise.race([drained, time.sleep(settings.endMs - time.nowMs, true)]));
   }
 
-  // ---------------------------------------------- Locking items and reading their current state
+  // ------------------------------------------------------------------------ Locks and deadlines
 
   /** Locks the keys if that needs no waiting, which is cheaper than the coroutine {@link lock}. */
   private tryLock(keys: readonly RecordKey[]): boolean {
-    return !this.isClosed && this.recovery.isDone && this.queue.tryAcquire(keys);
+    return !this.isClosed && this.parts.recovery.isDone && this.parts.queue.tryAcquire(keys);
   }
 
   /** Waits for recovery, and then locks the keys. The caller must release the locks. */
   private *lock(keys: readonly RecordKey[], settings: TimedSettings): Steps<TimedSettings> {
     const timed = yield* this.awaitRecovery(settings);
-    if (!this.queue.tryAcquire(keys)) yield* this.waitForLocks(keys, timed);
+    if (!this.parts.queue.tryAcquire(keys)) yield* this.waitForLocks(keys, timed);
     return timed;
   }
 
   /** Waits until changes may start, and returns the settings with which the caller continues. */
   private *awaitRecovery(settings: TimedSettings): Steps<TimedSettings> {
     if (this.isClosed) throw closedError(settings.caller);
-    return this.recovery.isDone ? settings : yield* this.recovery.complete(settings);
+    return this.parts.recovery.isDone ? settings : yield* this.parts.recovery.complete(settings);
   }
 
   private waitForLocks(
@@ -702,7 +527,7 @@ export class Sequencer {
     { caller: operation, endMs, signal }: TimedSettings,
   ): Steps<void> {
     const caller = { operation, endMs, signal };
-    return wait<void>((begin, reject) => this.queue.acquire(keys, caller, begin, reject));
+    return wait<void>((begin, reject) => this.parts.queue.acquire(keys, caller, begin, reject));
   }
 
   /**
@@ -730,74 +555,6 @@ export class Sequencer {
     };
   }
 
-  /**
-   * Returns the current state of a locked item, after resolving any unfinished or in-doubt write to
-   * it.
-   */
-  private *current(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
-    const { recordKey } = location;
-    const latest = this.latest.take(recordKey);
-    if (latest !== null) return latest;
-    if (this.unfinished.size > 0) yield* this.unfinished.finishFirst(recordKey, settings);
-    if (!this.inDoubtWrites.mayBeIn(location.partition))
-      return yield* this.requests.read(location, settings);
-    try {
-      return yield* this.inDoubtWrites.resolve(location, settings);
-    } catch (error) {
-      throw asDefinite(error);
-    }
-  }
-
-  /** Returns true if a locked item certainly exists. `found` is the item if it was already read. */
-  private *confirmExists(
-    location: ItemLocation,
-    found: FoundItem | null,
-    settings: TimedSettings,
-  ): Steps<boolean> {
-    const known = found ?? this.latest.take(location.recordKey);
-    if (known !== null) return itemAt(known, this.environment.time.wallMs).value !== null;
-    if (this.inDoubtWrites.mayBeIn(location.partition)) return false;
-    return yield* this.requests.existsOnMajority(location, settings);
-  }
-
-  /**
-   * Works like {@link current}, but returns `null` for a corrupt item, which can still be
-   * overwritten.
-   */
-  private *currentUnlessCorrupt(
-    location: ItemLocation,
-    settings: TimedSettings,
-  ): Steps<FoundItem | null> {
-    try {
-      return yield* this.current(location, settings);
-    } catch (error) {
-      if (isRingletError(error, 'RINGLET_RECORD_CORRUPT')) return null;
-      throw asDefinite(error);
-    }
-  }
-
-  /**
-   * Stores the items that were read on a majority of their replicas, unless they are there already.
-   *
-   * @throws {RingletError} Always definite, because only existing values are rewritten.
-   */
-  private *writeBack(
-    locations: readonly ItemLocation[],
-    found: readonly FoundItem[],
-    settings: TimedSettings,
-  ): Steps<void> {
-    if (found.every(({ isOnMajority }) => isOnMajority)) return;
-    try {
-      yield* all(
-        locations.map((location, index) =>
-          this.requests.writeBack(location, found[index]!, settings),
-        ),
-      );
-    } catch (error) {
-      throw asDefinite(error);
-    }
-  }
-
   // -------------------------------------------------- Sequence numbers and settings for writes
 
   /**
@@ -821,7 +578,7 @@ export class Sequencer {
         'Check `cluster.events.recent` for nodes that are down, and retry when they are back.';
       throw rejection(settings, 'RINGLET_OVERLOADED', problem, advice);
     }
-    return this.sequenceNumbers.take(above);
+    return this.parts.sequenceNumbers.take(above);
   }
 
   /** Returns the settings for a background request, which uses majority quorums. */

@@ -5,7 +5,8 @@
 
 import { keyAfterPrefix } from '../../api/bucket/scan.ts';
 import type { Client } from '../../api/client/client.ts';
-import { Sequencer, type SequencerEnvironment } from '../../api/map/sequencer.ts';
+import { Sequencer } from '../../api/map/sequencer.ts';
+import type { SequencerEnvironment } from '../../api/map/sequencer-parts.ts';
 import { mapPrefix, type RecordKey } from '../../core/base/address.ts';
 import { sleepOf } from '../../core/base/time.ts';
 import type { SharedRun } from '../checkers/checked-run.ts';

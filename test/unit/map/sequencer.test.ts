@@ -4,7 +4,8 @@ import test from 'ava';
 import type { RequestSettings } from '../../../lib/api/client/client.ts';
 import { REMOVAL } from '../../../lib/api/map/item-change.ts';
 import type { ItemLocation } from '../../../lib/api/map/item-requests.ts';
-import { Sequencer, type SequencerEnvironment } from '../../../lib/api/map/sequencer.ts';
+import { Sequencer } from '../../../lib/api/map/sequencer.ts';
+import type { SequencerEnvironment } from '../../../lib/api/map/sequencer-parts.ts';
 import { run, type Steps } from '../../../lib/api/map/steps.ts';
 import {
   type ActorAddress,

@@ -1,0 +1,90 @@
+import type { StepTime } from '../../core/base/time.ts';
+import { asDefinite, isRingletError } from '../../core/errors.ts';
+import type { InDoubtWrites } from './in-doubt-writes.ts';
+import { type FoundItem, itemAt } from './item.ts';
+import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
+import type { LatestWrites } from './latest-writes.ts';
+import { all, type Steps } from './steps.ts';
+import type { UnfinishedChanges } from './unfinished-changes.ts';
+
+interface LockedReadsOptions {
+  readonly time: StepTime;
+  readonly requests: ItemRequests;
+  readonly latest: LatestWrites;
+  readonly unfinished: UnfinishedChanges;
+  readonly inDoubtWrites: InDoubtWrites;
+}
+
+export class LockedReads {
+  private readonly options: LockedReadsOptions;
+
+  constructor(options: LockedReadsOptions) {
+    this.options = options;
+  }
+
+  /**
+   * Returns the current state of a locked item, after resolving any unfinished or in-doubt write to
+   * it.
+   */
+  *current(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
+    const { latest, unfinished, inDoubtWrites, requests } = this.options;
+    const { recordKey } = location;
+    const cached = latest.take(recordKey);
+    if (cached !== null) return cached;
+    if (unfinished.size > 0) yield* unfinished.finishFirst(recordKey, settings);
+    if (!inDoubtWrites.mayBeIn(location.partition)) return yield* requests.read(location, settings);
+    try {
+      return yield* inDoubtWrites.resolve(location, settings);
+    } catch (error) {
+      throw asDefinite(error);
+    }
+  }
+
+  /** Returns true if a locked item certainly exists. `found` is the item if it was already read. */
+  *confirmExists(
+    location: ItemLocation,
+    found: FoundItem | null,
+    settings: TimedSettings,
+  ): Steps<boolean> {
+    const { latest, inDoubtWrites, requests, time } = this.options;
+    const known = found ?? latest.take(location.recordKey);
+    if (known !== null) return itemAt(known, time.wallMs).value !== null;
+    if (inDoubtWrites.mayBeIn(location.partition)) return false;
+    return yield* requests.existsOnMajority(location, settings);
+  }
+
+  /**
+   * Works like {@link current}, but returns `null` for a corrupt item, which can still be
+   * overwritten.
+   */
+  *currentUnlessCorrupt(location: ItemLocation, settings: TimedSettings): Steps<FoundItem | null> {
+    try {
+      return yield* this.current(location, settings);
+    } catch (error) {
+      if (isRingletError(error, 'RINGLET_RECORD_CORRUPT')) return null;
+      throw asDefinite(error);
+    }
+  }
+
+  /**
+   * Stores the items that were read on a majority of their replicas, unless they are there already.
+   *
+   * @throws {RingletError} Always definite, because only existing values are rewritten.
+   */
+  *writeBack(
+    locations: readonly ItemLocation[],
+    found: readonly FoundItem[],
+    settings: TimedSettings,
+  ): Steps<void> {
+    if (found.every(({ isOnMajority }) => isOnMajority)) return;
+    try {
+      yield* all(
+        locations.map((location, index) =>
+          this.options.requests.writeBack(location, found[index]!, settings),
+        ),
+      );
+    } catch (error) {
+      throw asDefinite(error);
+    }
+  }
+}
