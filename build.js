@@ -325,7 +325,7 @@ async function buildPreload() {
   });
 }
 
-/** Bundles each script of the web UI, next to its HTML and CSS. See `lib/local-cluster/web-ui/files.ts`. */
+/** Bundles the web UI's scripts next to its HTML and CSS (`lib/local-cluster/web-ui/files.ts`). */
 async function buildPage() {
   const folder = 'lib/local-cluster/web-ui/browser';
   const { build } = await import('esbuild');

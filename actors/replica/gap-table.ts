@@ -6,7 +6,8 @@
  * Invariants:
  * 1. A repair closes a gap only if its record includes the gap's known version.
  * 2. A client's write marks its key as filled. The node stays behind for that key until the gap is
- *    closed, because a delayed duplicate of an older write looks the same.
+ *    closed, because a delayed duplicate of an older write looks the same. Writes cannot close a
+ *    range, because fingerprints can collide.
  * 3. A partition without gaps costs one lookup in memory.
  */
 import { keyAfter, type PartitionId, type RecordKey } from '../../lib/core/base/address.ts';

@@ -1,4 +1,4 @@
-/** `ringlet bench`: measures throughput and latency with the engine in `lib/benchmarking/engine/`. */
+/** `ringlet bench`: measures throughput and latency with `lib/benchmarking/engine/`. */
 import type { BenchArguments } from '../benchmarking/engine/arguments.ts';
 import { runBenchmark } from '../benchmarking/engine/benchmark.ts';
 import type { ExitStatus } from '../terminal/exit.ts';

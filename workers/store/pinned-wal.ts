@@ -4,6 +4,7 @@
  * SQLite deletes a checkpointed WAL when its connection closes, which also happens implicitly when a
  * thread or process exits. A background checkpoint (`checkpointer.ts`) therefore *pins* the WAL with
  * a second hard link. If the checkpoint is interrupted, the next open restores the WAL from that link.
+ * On Windows or without hard links, SQLite runs a checkpoint's fsyncs, which blocks the thread.
  */
 
 import fs from 'node:fs';

@@ -1,6 +1,7 @@
 /**
  * Starts, kills and closes the nodes of one thread. Their stores open and close in the background
- * (`store-queue.ts`), so the thread keeps serving its other nodes.
+ * (`store-queue.ts`), so the thread keeps serving its other nodes. A start blocks it only to read
+ * the node's hints, and to fsync a migrated file or the WAL of an interrupted checkpoint.
  *
  * Invariants:
  * 1. A killed node handles no further message, and a start that was canceled never adds its node.

@@ -9,7 +9,8 @@
  *
  * Invariants:
  *
- * 1. No item is written before the intent is stored.
+ * 1. No item is written before the intent is stored. They cannot even share a commit: recovery
+ *    resolves each item separately, so a commit that reached only one node could apply in part.
  * 2. An intent is removed or replaced only once all of its items are written.
  */
 import type { PartitionId, RecordKey } from '../../core/base/address.ts';

@@ -62,6 +62,7 @@ export const WRITTEN_PREFIX = '+';
 /**
  * The metadata row of a partition that has held a record with a replication factor of 1, although the
  * cluster's default is higher. If a gap takes all such records, nothing else shows that they existed.
+ * A key that no peer has proves no loss, because its write may never have been acknowledged.
  */
 export const UNREPLICATED_KEY = 'unreplicated' as RecordKey;
 

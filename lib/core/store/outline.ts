@@ -4,6 +4,8 @@
  * An outline is a record whose values are truncated to {@link OUTLINE_VALUE_BYTES}. It is a valid
  * version set with the same version vector, dots, tombstones and expiry times, and it keeps the tag
  * and sequence number of a map item. A store may return the complete record as its outline.
+ * A stored digest does not prove that the value is intact, so the scrub, manual repairs and sampled
+ * reads use complete records.
  *
  * Invariant: an outline is never stored, merged into a stored record or returned as a value.
  */

@@ -5,7 +5,7 @@
  * | Runner | Configuration |
  * | --- | --- |
  * | Vitest | `setupFiles: ['ringlet/testing']` |
- * | Jest | `setupFilesAfterEnv: ['ringlet/testing']`, which loads only `lib/testing/setup/test-server.ts` |
+ * | Jest | `setupFilesAfterEnv: ['ringlet/testing']`, which loads only `test-server.ts` |
  * | node:test | `node --import ringlet/testing --test` |
  */
 import { testRuns } from './test-server.ts';

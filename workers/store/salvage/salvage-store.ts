@@ -1,7 +1,8 @@
 /**
  * Salvage rebuilds a corrupt store from its verifiable rows and its write-ahead log, and records what is
  * missing as gaps (`lib/core/store/gaps.ts`). It streams the rows, so apart from the log's keys and the new
- * file's manifest, it keeps only a few numbers per page in memory.
+ * file's manifest, it keeps only a few numbers per page in memory. Formats 1 to 5 are quarantined
+ * instead: they have no manifest, and an unreadable sorted run would uncover older versions.
  *
  * Invariants:
  * 1. Outside its gaps, the new store has exactly the records of the old one, unless it reports a

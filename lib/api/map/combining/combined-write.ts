@@ -9,6 +9,7 @@
  *    and the errors of callbacks, because they depend on the values of earlier changes.
  * 3. Nothing is committed until every partition that only some of the changes need is available. If
  *    one is not, or the write fails with a definite error, each change runs again alone.
+ *    Transactions that share an intent still fail together if a partition fails after that check.
  */
 import { type PartitionId, type RecordKey, SEQUENCE_KEY } from '../../../core/base/address.ts';
 import type { StepTime } from '../../../core/base/time.ts';

@@ -4,7 +4,8 @@
  *
  * An index entry is written before its item and removed after it, so an existing item always has
  * its entries, whatever fails in between. Stale entries can remain. A query verifies each entry
- * against its item, and has the stale ones removed.
+ * against its item, and has the stale ones removed. An entry cannot share its item's commit, for
+ * the same reason as an intent (`lib/api/map/transaction.ts`).
  *
  * Invariant: if an item is written without entries, because the writer lacks the codec to decode
  * its value, the map's indexes are first marked incomplete. They are then backfilled again.
@@ -536,7 +537,7 @@ export class ItemIndexes {
     }
   }
 
-  /** Declares a failed or imported index again, under a new ID. */
+  /** Redeclares a failed or imported index under a new ID, which no running backfill completes. */
   rebuild(map: string, id: number, settings: TimedSettings): Steps<void> {
     return this.update(map, settings, (present) => withRebuiltIndex(present, id));
   }
