@@ -1,12 +1,11 @@
 /**
- * The parts of the docs that are generated from the source: error codes, options, help screens and
- * layers. Each part is enclosed in `<!-- begin: name -->` and `<!-- end: name -->`.
+ * The parts of the docs that are generated from the source: error codes, options and help screens.
+ * Each part is enclosed in `<!-- begin: name -->` and `<!-- end: name -->`.
  */
 import ts from 'typescript';
 import { errorCodes } from '../../../lib/core/error-codes.ts';
 import type { ErrorCode } from '../../../lib/core/errors.ts';
 import { readText } from '../project/project-files.ts';
-import { layerTable } from '../project/tidy-layers.ts';
 import { parseSource, walk } from '../project/tidy-sources.ts';
 import { cliSections, replHelp } from './cli-reference.ts';
 import { descriptionOf, tagsOf } from './doc-comments.ts';
@@ -26,7 +25,6 @@ const parts: Readonly<Record<string, () => string | Promise<string>>> = {
   cli: cliSections,
   common: () => memberTable('Option', 'ClusterOptions', (name) => commonOptions.includes(name)),
   errors: errorSections,
-  layers: layerTable,
   limits: () => memberTable('Limit', 'Limits'),
   options: () => memberTable('Option', 'ClusterOptions', (name) => !commonOptions.includes(name)),
   repl: replHelp,

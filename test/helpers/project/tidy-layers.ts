@@ -1,6 +1,5 @@
 /**
- * Defines the project's layers: the directories in each, their contents, and what they must not
- * use. The table in ARCHITECTURE.md is generated from this file.
+ * Defines the project's layers: the directories in each, and what they must not use.
  *
  * A file may import only from its own layer or from a layer of lower rank.
  */
@@ -9,138 +8,71 @@ interface Layer {
   readonly rank: number;
   /** A file, or a directory with a trailing slash. A subdirectory may be a separate layer. */
   readonly path: string;
-  /** A description of the layer's contents. */
-  readonly what: string;
 }
 
 /** The layers by rank, lowest first. Layers of the same rank do not import each other. */
-const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
-  [['lib/core/error-codes.ts', 'The table of error codes']],
-  [['lib/core/errors.ts', 'The error class and its codes']],
-  [['lib/core/error-serialization.ts', 'Errors as plain data, for other threads and processes']],
-  [['lib/core/base/', 'Addresses, keys, codecs, hashes, random numbers and option checks']],
+const ranks: readonly (readonly string[])[] = [
+  ['lib/core/error-codes.ts'],
+  ['lib/core/errors.ts'],
+  ['lib/core/error-serialization.ts'],
+  ['lib/core/base/'],
+  ['lib/core/clock/', 'lib/core/ring/'],
+  ['lib/core/config/'],
+  ['lib/core/protocol/'],
+  ['lib/core/network/', 'lib/core/store/'],
+  ['lib/core/runtime/', 'lib/core/scan/'],
+  ['actors/replica/', 'lib/api/client/'],
+  ['actors/ring/', 'actors/maintenance/', 'lib/api/bucket/'],
+  ['lib/api/map/'],
+  ['actors/request/', 'lib/api/cluster/'],
+  ['actors/'],
+  ['lib/sim/disk/', 'lib/sim/plan/'],
+  ['lib/sim/world/'],
+  ['lib/sim/faults/'],
+  ['lib/sim/checkers/'],
+  ['lib/sim/swarm/'],
+  ['lib/sim/'],
+  ['workers/system/'],
+  ['workers/transport/'],
+  ['workers/wal/'],
+  ['workers/store/'],
+  ['workers/directory/', 'workers/thread/'],
+  ['workers/host/'],
+  ['workers/follow/', 'workers/inspect/', 'workers/shared/'],
+  ['workers/recover/'],
+  ['lib/embedding/jobs/'],
+  ['lib/index.ts', 'lib/simulator.ts', 'workers/internal.ts'],
   [
-    ['lib/core/clock/', 'Version vectors, dots and causal contexts'],
-    ['lib/core/ring/', 'Partitions, replica placement and membership changes'],
+    'lib/benchmarking/charts/',
+    'lib/testing/serve/',
+    'lib/embedding/dynamodb-maps/',
+    'lib/embedding/move/',
   ],
-  [['lib/core/config/', 'Options, limits and their defaults']],
-  [['lib/core/protocol/', 'Messages, their binary encoding, and quorum counting']],
+  ['lib/embedding/adapters/', 'lib/benchmarking/define-workload.ts', 'lib/local-cluster/web-ui/'],
+  ['examples/', 'lib/terminal/'],
+  ['lib/terminal/input/'],
+  ['lib/testing/try/'],
+  ['lib/testing/setup/'],
   [
-    ['lib/core/network/', 'Simulated links between nodes, with fault injection'],
-    ['lib/core/store/', 'The storage interface, and Merkle trees for anti-entropy'],
+    'lib/local-cluster/daemon/',
+    'lib/cli/continuous-backup/',
+    'lib/local-cluster/repl/',
+    'lib/cli/seed-runner/',
+    'lib/local-cluster/web-ui/browser/',
   ],
+  ['lib/benchmarking/engine/'],
   [
-    ['lib/core/runtime/', 'The turn loop, mailboxes and the shared-memory read cache'],
-    ['lib/core/scan/', 'Planning and merging the pages of a scan'],
+    'lib/benchmarking/paper/',
+    'lib/local-cluster/demo/',
+    'lib/embedding/move/command/',
+    'lib/testing/table-import/',
   ],
-  [
-    ['actors/replica/', "A node's replicas, hints, Merkle trees and failure detector"],
-    ['lib/api/client/', 'Request routing, timeouts, retries and backpressure'],
-  ],
-  [
-    ['actors/ring/', 'Gossip and partition transfers'],
-    [
-      'actors/maintenance/',
-      'Anti-entropy, hinted handoff, scrubbing and tombstone garbage collection',
-    ],
-    ['lib/api/bucket/', 'The bucket API'],
-  ],
-  [['lib/api/map/', 'The map API: atomic updates, transactions, indexes and watches']],
-  [
-    ['actors/request/', 'The coordinators of gets, puts and scans'],
-    ['lib/api/cluster/', 'The cluster API: nodes, events, metrics, tracing, export and import'],
-  ],
-  [['actors/', 'The node actor, which dispatches messages to its components']],
-  [
-    ['lib/sim/disk/', 'The simulated disk and store, with fault injection'],
-    ['lib/sim/plan/', 'The cluster, workload and faults that a seed selects'],
-  ],
-  [['lib/sim/world/', 'The simulated host: clock, threads, links and nodes']],
-  [['lib/sim/faults/', 'The faults of a run, and the fault budget']],
-  [['lib/sim/checkers/', 'The invariant checkers and the read oracle']],
-  [['lib/sim/swarm/', 'The run of a seed: workload, phases and shrinking']],
-  [['lib/sim/', 'The deterministic simulator']],
-  [['workers/system/', 'Clocks, processes and file operations']],
-  [['workers/transport/', 'Messages and calls between threads and processes']],
-  [['workers/wal/', 'The write-ahead log and the write buffer']],
-  [['workers/store/', "A node's SQLite database, and the migration of older formats"]],
-  [
-    ['workers/directory/', 'The data directory: its lock, file names and `cluster.json`'],
-    ['workers/thread/', 'A worker thread, its nodes and the mailbox router'],
-  ],
-  [['workers/host/', 'Startup, supervision, backups and metrics of a cluster on threads']],
-  [
-    ['workers/follow/', 'Continuous backup'],
-    ['workers/inspect/', 'Offline inspection of a data directory'],
-    ['workers/shared/', 'Sharing a data directory between processes, with failover'],
-  ],
-  [['workers/recover/', 'Offline repair after an accepted data loss']],
-  [['lib/embedding/jobs/', 'The job queue']],
-  [
-    ['lib/index.ts', 'The entry point `ringlet`'],
-    ['lib/simulator.ts', 'The entry point `ringlet/simulator`'],
-    ['workers/internal.ts', 'An internal entry point for commands and experiments'],
-  ],
-  [
-    ['lib/benchmarking/charts/', 'SVG charts'],
-    ['lib/testing/serve/', 'The DynamoDB and Redis servers'],
-    [
-      'lib/embedding/dynamodb-maps/',
-      'The entry point `ringlet/dynamodb`: maps on a DynamoDB table',
-    ],
-    ['lib/embedding/move/', '`ringlet move`, which migrates tables and maps'],
-  ],
-  [
-    [
-      'lib/embedding/adapters/',
-      'The entry points for sessions, Keyv, abstract-level, OpenTelemetry, jobs and the structured codec',
-    ],
-    ['lib/benchmarking/define-workload.ts', 'The entry point `ringlet/bench`'],
-    ['lib/local-cluster/web-ui/', 'The web UI: its server, and the front end in `browser/`'],
-  ],
-  [
-    ['examples/', 'Example applications'],
-    [
-      'lib/terminal/',
-      'Code that commands share: options, output, exit statuses and cluster access',
-    ],
-  ],
-  [['lib/terminal/input/', 'Readers for text and CSV files']],
-  [['lib/testing/try/', '`ringlet try`, which runs a test suite with injected faults']],
-  [
-    [
-      'lib/testing/setup/',
-      'The entry point `ringlet/testing`, which starts the servers for a test run',
-    ],
-  ],
-  [
-    ['lib/local-cluster/daemon/', 'The background process of `ringlet start --background`'],
-    [
-      'lib/cli/continuous-backup/',
-      'The main loop and the restore points of `ringlet backup --follow`',
-    ],
-    ['lib/local-cluster/repl/', 'The REPL'],
-    ['lib/cli/seed-runner/', 'The seed sweeps and replays of `ringlet sim`'],
-    ['lib/local-cluster/web-ui/browser/', 'The front end of the web UI'],
-  ],
-  [['lib/benchmarking/engine/', 'The benchmark engine: workloads, targets, runs and reports']],
-  [
-    ['lib/benchmarking/paper/', "The paper's experiments"],
-    [
-      'lib/local-cluster/demo/',
-      'The workloads and faults of `ringlet tour` and `ringlet replay carts`',
-    ],
-    ['lib/embedding/move/command/', 'The sources, targets and report of `ringlet move`'],
-    ['lib/testing/table-import/', 'The import of DynamoDB exports'],
-  ],
-  [['lib/cli/', 'The `ringlet` command, with one file for each subcommand']],
-  [['bench/', "The project's benchmark suites, and comparisons with other stores"]],
-  [['test/', 'Tests (see CONTRIBUTING.md)']],
+  ['lib/cli/'],
+  ['bench/'],
+  ['test/'],
 ];
 
-const layers: readonly Layer[] = ranks.flatMap((row, rank) =>
-  row.map(([path, what]) => ({ rank, path, what })),
-);
+const layers: readonly Layer[] = ranks.flatMap((row, rank) => row.map((path) => ({ rank, path })));
 
 /** Layers below this rank use no threads, files, clocks or packages. See {@link hostNames}. */
 export const HOST_RANK = layers.find(({ path }) => path === 'workers/system/')!.rank;
@@ -307,32 +239,4 @@ export function refusedIn(file: string): Pick<Refusal, 'imports' | 'names'> {
 /** Returns true if `file` is `path` or is inside it. */
 export function isWithin(file: string, path: string): boolean {
   return path.endsWith('/') ? file.startsWith(path) : file === path;
-}
-
-/**
- * Directories that get a single row in the table. Their sublayers have self-explanatory names and
- * are omitted.
- */
-const unlisted = ['lib/embedding/move/', 'lib/local-cluster/web-ui/', 'lib/sim/'];
-
-/** The row of `lib/core/errors.ts` also stands for these files. */
-const unlistedFiles = ['lib/core/error-codes.ts', 'lib/core/error-serialization.ts'];
-
-/** Returns the layers as a Markdown table. */
-export function layerTable(): string {
-  const rows = layers
-    .filter(({ path }) => !unlistedFiles.includes(path))
-    .filter(({ path }) => !unlisted.some((folder) => path !== folder && isWithin(path, folder)))
-    .map(({ path, what }) => `| ${code(path)} | ${what} |`);
-  return [
-    '| Path | Contents |',
-    '|-|-|',
-    ...rows,
-    '',
-    'The layers above `workers/system/` in this table use no packages, Node.js modules, real clocks, timers or `Math.random`, so the simulator can run them deterministically. `test/tidy.test.ts` enforces these rules.',
-  ].join('\n');
-}
-
-function code(name: string): string {
-  return `\`${name}\``;
 }

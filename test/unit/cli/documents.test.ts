@@ -14,9 +14,9 @@ import { pathsIn } from '../../helpers/project/tidy-rules.ts';
 import { readTexts } from '../../helpers/project/tidy-sources.ts';
 
 test('the generated parts of the docs are current', async (t) => {
-  const stale = '<!-- begin: layers -->\nold\n<!-- end: layers -->';
+  const stale = '<!-- begin: limits -->\nold\n<!-- end: limits -->';
   t.not(await regenerate(stale), stale);
-  await t.throwsAsync(regenerate('<!-- begin: layers -->'), { message: /no end marker/ });
+  await t.throwsAsync(regenerate('<!-- begin: limits -->'), { message: /no end marker/ });
   for (const name of documents) {
     const isCurrent = (await regenerate(readText(name))) === readText(name);
     t.true(isCurrent, `${name}: run \`npm run docs\``);
