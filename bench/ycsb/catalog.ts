@@ -21,6 +21,9 @@ export const workloads = {
 } as const;
 export type WorkloadName = keyof typeof workloads;
 
+/** The workloads whose throughput depends on the flushes of Ringlet's write buffers. */
+export const writeWorkloads: readonly WorkloadName[] = ['a', 'f'];
+
 /** The number of concurrent operations in the comparison. */
 export const CLIENT_COUNT = 64;
 
@@ -52,6 +55,9 @@ export const stores: Readonly<Record<StoreName, Store>> = {
 export interface Size {
   readonly records: number;
   readonly largeRecords: number;
+  /** The length of a write workload, which fills each node's write buffer about twice. */
+  readonly operations: number;
+  readonly largeOperations: number;
   /** The warm-up time of each store in one run of a workload. */
   readonly warmup: number;
   /** The measured time of each store in one run of a workload. */
@@ -65,6 +71,8 @@ export interface Size {
 export const fullSize: Size = {
   records: 10_000,
   largeRecords: 400_000,
+  operations: 120_000,
+  largeOperations: 360_000,
   warmup: 1,
   duration: 2,
   phase: 10,
@@ -75,6 +83,8 @@ export const fullSize: Size = {
 export const smokeSize: Size = {
   records: 50,
   largeRecords: 200,
+  operations: 100,
+  largeOperations: 100,
   warmup: 0.02,
   duration: 0.05,
   phase: 1,

@@ -18,6 +18,7 @@ import {
   type StoreName,
   stores,
   type WorkloadName,
+  writeWorkloads,
 } from './catalog.ts';
 import { drivers, ringletDriver } from './drivers.ts';
 import { checkSession, measureAlone, planOf, terminal, UNIFORM_KEYS } from './plans.ts';
@@ -53,6 +54,7 @@ async function compare(
   sides: readonly LoadedStore[],
   workloads: readonly WorkloadName[],
   given: Partial<BenchArguments>,
+  writeOperations: number,
 ): Promise<Row[]> {
   const rows: Row[] = [];
   for (const workload of workloads) {
@@ -64,9 +66,12 @@ async function compare(
       const plan = await planOf(workload, { ...given, warmup, records, clients: CLIENT_COUNT });
       sessions.push(...createSessions(plan, [target], seed, terminal.signal));
     }
-    const interleaved = workload === 'e' ? [] : await compareSessions(sessions);
+    // In short turns, a store would flush during the turns of the others. Scans take too long.
+    const isWrite = writeWorkloads.includes(workload);
+    const interleaved = isWrite || workload === 'e' ? [] : await compareSessions(sessions);
     for (const [index, session] of sessions.entries()) {
-      const report = interleaved[index]?.report() ?? (await measureAlone(session));
+      const count = isWrite && session.target.isInProcess ? writeOperations : undefined;
+      const report = interleaved[index]?.report() ?? (await measureAlone(session, count));
       checkSession(session, report);
       rows.push({ labels: [workload.toUpperCase(), session.target.label], report });
     }
@@ -95,7 +100,7 @@ export async function compareStores(settings: Settings): Promise<Outcome> {
         method,
       ]);
   }
-  const rows = await compare(sides, workloads, { warmup, duration });
+  const rows = await compare(sides, workloads, { warmup, duration }, settings.operations);
   await Promise.all(sides.map(({ target }) => target.close()));
   return { rows, stores: descriptions };
 }
@@ -128,7 +133,7 @@ export async function* compareLarge(
   for (let run = 0; run < runCount; run++) {
     await cacheFiles(dataDir);
     await cacheFiles(path.join(parent, fs.readdirSync(parent)[0]!));
-    yield { rows: await compare(sides, ['a', 'c', 'e'], given) };
+    yield { rows: await compare(sides, ['a', 'c', 'e'], given, size.largeOperations) };
   }
   await Promise.all([map.close(), sqlite.close()]);
 }

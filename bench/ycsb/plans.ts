@@ -41,9 +41,9 @@ export function checkSession(session: Session, report?: PhaseReport): void {
     throw new Error(`${session.target.label} did not find records that it had loaded`);
 }
 
-/** Measures a session in a single turn, for operations that take too long for short rounds. */
-export async function measureAlone(session: Session): Promise<PhaseReport> {
+/** Measures a session in a single turn, for `count` operations or else for the time of its plan. */
+export async function measureAlone(session: Session, count?: number): Promise<PhaseReport> {
   await session.prepare();
   await session.warmUp();
-  return (await session.measure()).report();
+  return (await session.measure(count === undefined ? {} : { count, secondsMax: null })).report();
 }

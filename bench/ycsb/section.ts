@@ -74,6 +74,7 @@ function ycsb(runs: readonly Run[]): string[] {
   return [
     `Each of ${plural(runs.length, 'run')} starts new processes, loads ${formatCount(settings.records)} records of 1 KB, and runs these workloads in order`,
     `with ${CLIENT_COUNT} clients. For each workload, a store warms up for ${formatWarmup(settings.warmup)} and is measured for ${settings.duration} s.`,
+    `In A and F, Ringlet and SQLite instead run ${formatCount(settings.operations)} operations, so that the figures include flushes and checkpoints.`,
     '',
     ...(settings.workloads ?? []).map((name) => `- **${name.toUpperCase()}:** ${workloads[name]}`),
     '',
@@ -84,10 +85,11 @@ function ycsb(runs: readonly Run[]): string[] {
 }
 
 function large(runs: readonly Run[]): string[] {
-  const { largeRecords, warmup, duration } = runs[0]!.settings;
+  const { largeRecords, largeOperations, warmup, duration } = runs[0]!.settings;
   return [
     `Each store is loaded once with ${formatCount(largeRecords)} records of 1 KB, and ${CLIENT_COUNT} clients choose keys uniformly.`,
     `In each of ${plural(runs.length, 'run')} in the same process, a workload warms up for ${formatWarmup(warmup)} and is measured for ${duration * LONG_RUN_FACTOR} s.`,
+    `Workload A instead runs ${formatCount(largeOperations)} operations, so that the figures include flushes and checkpoints.`,
     '',
     ...comparisonTable(runs),
   ];
