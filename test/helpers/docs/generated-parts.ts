@@ -1,5 +1,5 @@
 /**
- * The parts of the docs that are generated from the source: error codes, options and help screens.
+ * The parts of the docs that are generated from the source: error codes, options and REPL commands.
  * Each part is enclosed in `<!-- begin: name -->` and `<!-- end: name -->`.
  */
 import ts from 'typescript';
@@ -7,7 +7,7 @@ import { errorCodes } from '../../../lib/core/error-codes.ts';
 import type { ErrorCode } from '../../../lib/core/errors.ts';
 import { readText } from '../project/project-files.ts';
 import { parseSource, walk } from '../project/tidy-sources.ts';
-import { cliSections, replHelp } from './cli-reference.ts';
+import { replCommandList } from './command-help.ts';
 import { descriptionOf, tagsOf } from './doc-comments.ts';
 
 /** The cluster options that most applications set, which the configuration page lists first. */
@@ -22,12 +22,11 @@ const commonOptions = [
 
 const parts: Readonly<Record<string, () => string | Promise<string>>> = {
   background: () => memberTable('Option', 'Background'),
-  cli: cliSections,
   common: () => memberTable('Option', 'ClusterOptions', (name) => commonOptions.includes(name)),
   errors: errorSections,
   limits: () => memberTable('Limit', 'Limits'),
   options: () => memberTable('Option', 'ClusterOptions', (name) => !commonOptions.includes(name)),
-  repl: replHelp,
+  repl: replCommandList,
 };
 
 /**

@@ -7,6 +7,7 @@ import test from 'ava';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { errorCodes } from '../../../lib/core/error-codes.ts';
 import { type ErrorCode, RingletError } from '../../../lib/core/errors.ts';
+import { helpScreens } from '../../helpers/docs/command-help.ts';
 import { configMembers, regenerate } from '../../helpers/docs/generated-parts.ts';
 import { anchorsOf, codeBlocks, documents } from '../../helpers/docs/markdown.ts';
 import { isThere, readText } from '../../helpers/project/project-files.ts';
@@ -96,23 +97,29 @@ test('commands that the docs show for a checkout are run by CI', (t) => {
   );
 });
 
-test('commands and flags that the prose mentions exist', (t) => {
-  const screens = readText('docs/cli.md').split('\n## ');
+test('the CLI reference lists every command and exit status', async (t) => {
+  const screens = await helpScreens();
+  const page = readText('docs/cli.md');
+  const commands = [...screens.keys()].filter((command) => /^\w+$/.test(command));
+  t.deepEqual(page.match(/(?<=^\| `ringlet )\w+/gm), commands);
+  const statuses = [...screens.values()].flatMap(
+    (help) => help.slice(help.indexOf('\nExit status:')).match(/(?<=^ {2})\d+/gm) ?? [],
+  );
+  t.deepEqual(page.match(/(?<=^\| )\d+/gm)?.sort(), [...new Set(statuses)].sort());
+});
+
+test('commands and flags that the prose mentions exist', async (t) => {
+  const screens = await helpScreens();
   const isKnown = (command: string): boolean => {
     // Everything after ` -- ` belongs to another command.
     const words = command.replace(/ -- .*/, '').split(' ');
-    const [name] = words;
-    const help = screens
-      .filter((screen) => new RegExp(`^ringlet ${name}\\b`).test(screen))
-      .join('');
+    const help = screens.get(words.slice(0, 2).join(' ')) ?? screens.get(words[0]!);
+    if (help === undefined) return false;
     const flags = words.filter((word) => /^--?[a-z]/i.test(word));
-    // A command's section either describes a flag or names it as a common option.
-    const isListed = (flag: string): boolean =>
-      flag === '--help' ||
-      new RegExp(`^ +(-\\w, )?${flag}[ ,]|#common-options.*\`${flag}\``, 'm').test(help);
-    return help !== '' && flags.every(isListed);
+    return flags.every((flag) => new RegExp(`^ {2}(-\\w, )?${flag}[ ,]`, 'm').test(help));
   };
-  t.deepEqual(['bench --clients 8', 'bench --ui', 'migrate'].map(isKnown), [true, false, false]);
+  t.true(['bench --clients 8', 'replay carts --chaos'].every(isKnown));
+  t.false(['bench --ui', 'stop --nodes 3', 'migrate'].some(isKnown));
   for (const name of documents) {
     const prose = readText(name).replace(/\s+/g, ' ');
     const commands = [...prose.matchAll(/`(?:npx )?ringlet ([a-z][^`]*)`/g)].map(([, one]) => one!);

@@ -1,0 +1,33 @@
+/** Reads the help that the CLI and the REPL print, so that the docs can be checked against it. */
+import { runBriefly } from '../command/command.ts';
+
+/** Returns the help of a command and all its subcommands, keyed by words such as `replay carts`. */
+export async function helpScreens(words: readonly string[] = []): Promise<Map<string, string>> {
+  const help = await outputOf([...words, '--help']);
+  const screens = new Map([[words.join(' '), help]]);
+  if (!help.includes('[command]\n')) return screens;
+  // Commands are listed between the options and the examples, under one heading or several.
+  const [, commands] = help.match(/^Options:$([\s\S]*?)^Examples?:$/m) ?? [];
+  if (commands === undefined) throw new Error(`Cannot find the commands in this help:\n${help}`);
+  for (const [, name] of commands.matchAll(/^ {2}(?!help\b)(\w+)/gm)) {
+    for (const [command, text] of await helpScreens([...words, name!])) screens.set(command, text);
+  }
+  return screens;
+}
+
+/** Returns a Markdown list with the names of the REPL's commands under each heading of its help. */
+export async function replCommandList(): Promise<string> {
+  const args = ['start', '--nodes', '3', '--threads', '1', '--durability', 'memory'];
+  const sections = (await outputOf(args, 'help')).matchAll(/^(\w.*:)((?:\n {2}.*)+)/gm);
+  const items = [...sections].map(([, heading, rows]) => {
+    const names = [...new Set(rows!.match(/(?<=^ {2})[\w-]+/gm))];
+    return `- **${heading}** ${names.map((name) => `\`${name}\``).join(', ')}`;
+  });
+  return items.join('\n');
+}
+
+async function outputOf(args: readonly string[], input = ''): Promise<string> {
+  const { status, stdout, stderr } = await runBriefly(args, { input });
+  if (status !== 0) throw new Error(`ringlet ${args.join(' ')} failed: ${stderr}`);
+  return stdout;
+}
