@@ -129,6 +129,9 @@ export class RecordedClient {
 
   readonly minorityError: Client['minorityError'] = (...args) => this.client.minorityError(...args);
 
+  readonly replicaHealthOf: Client['replicaHealthOf'] = (...args) =>
+    this.client.replicaHealthOf(...args);
+
   readonly scan: Client['scan'] = (...args) =>
     new Promise((resolve, reject) => this.startScan(...args, resolve, reject));
 

@@ -179,3 +179,82 @@ test('after a crash, a read on a full disk waits for a slow replica instead of r
   cluster.network.rule('slow', { kinds: ['ReplicaGet'] }, { type: 'delay', delayMs: 600 });
   t.deepEqual(await cluster.settle(map().get('kept', { timeoutMs: 10_000 })), { n: 1 });
 });
+
+/**
+ * After a crash, reads `key` and `absent` while node b is frozen. Only node c has space for their
+ * rewrites. Node b then resumes.
+ *
+ * @param stateOfB The write of `key` that node b has, relative to the acknowledged one.
+ */
+async function interruptRewrites(t: ExecutionContext, stateOfB: 'same' | 'older' | 'newer') {
+  const rig = await setUp();
+  const { cluster, fill, restartProcess } = rig;
+  const map = () => cluster.map<number>('plain');
+  cluster.network.rule('no-sync', { kinds: ['SyncRoots'] }, { type: 'drop' });
+  await cluster.settle(map().set('key', 0));
+  if (stateOfB === 'older') fill(['b']);
+  await cluster.settle(map().set('key', 1));
+  const entry = await cluster.settle(map().entry('key'));
+  if (stateOfB === 'newer') {
+    fill(['a', 'c']);
+    await t.throwsAsync(cluster.settle(map().set('key', 2)));
+  }
+  await restartProcess();
+  fill(['b']);
+  cluster.node('b').pause();
+  for (const id of ['a', 'c']) cluster.node(id).fillDisk(false);
+  await cluster.run(3000);
+  await cluster.settle(map().set('other', 1, { timeoutMs: 10_000 }));
+  fill(['a']);
+  await cluster.run(3000);
+  for (const key of ['key', 'absent'])
+    await t.throwsAsync(cluster.settle(map().get(key, { timeoutMs: 10_000 })));
+  cluster.node('b').resume();
+  await cluster.run(3000);
+  return { ...rig, map, entry };
+}
+
+for (const stateOfB of ['same', 'older'] as const) {
+  test(`an item stays readable if a full disk interrupts its rewrite, and the late replica has the ${stateOfB} write`, async (t) => {
+    const { cluster, map, entry, free, restartProcess } = await interruptRewrites(t, stateOfB);
+    for (const isRestarted of [false, true]) {
+      if (isRestarted) await restartProcess();
+      t.deepEqual(await cluster.settle(map().entry('key')), entry);
+      t.is(await cluster.settle(map().get('absent')), undefined);
+    }
+    await free();
+    const rewritten = await cluster.settle(map().entry('key'));
+    t.is(rewritten.value, 1);
+    t.not(rewritten.version, entry.version);
+  });
+}
+
+test('a get fails on a full disk if an interrupted rewrite hides an in-doubt write', async (t) => {
+  const { cluster, map, free } = await interruptRewrites(t, 'newer');
+  await t.throwsAsync(cluster.settle(map().get('key')), { code: 'RINGLET_DISK_FULL' });
+  await free();
+  t.is(await cluster.settle(map().get('key')), 1);
+});
+
+test('after a crash, reads stop waiting for a frozen replica, and stop rewriting when it resumes', async (t) => {
+  const { cluster, map, restartProcess, get } = await setUp();
+  const before = await cluster.settle(map().entry('kept'));
+  cluster.network.rule('no-sync', { kinds: ['SyncRoots'] }, { type: 'drop' });
+  await restartProcess();
+  await get('absent');
+  cluster.node('b').pause();
+  const values: unknown[] = [];
+  for (const [key, limitMs] of [
+    ['changed', 1500],
+    ['deleted', 100],
+  ] as const) {
+    void map()
+      .get(key, { timeoutMs: 10_000 })
+      .then((value) => values.push(value));
+    await cluster.run(limitMs);
+    t.deepEqual(values.splice(0), [{ n: 1 }], key);
+  }
+  cluster.node('b').resume();
+  await cluster.run(100);
+  t.deepEqual(await cluster.settle(map().entry('kept')), before);
+});

@@ -478,6 +478,14 @@ export class Client {
     this.nodes.health.zoneRoundTripMs = 2 * latency.zoneLatencyMs;
   }
 
+  /** Returns the worst health among a partition's replica nodes. Being down counts as unresponsive. */
+  replicaHealthOf(partition: PartitionId, n: number): 'healthy' | 'isolated' | 'unresponsive' {
+    const { health, lists } = this.nodes;
+    const [owners, nowMs] = [lists.of(partition, n), this.options.link.nowMs()];
+    if (health.areHealthy(owners, nowMs)) return 'healthy';
+    return owners.every((node) => health.isResponsive(node, nowMs)) ? 'isolated' : 'unresponsive';
+  }
+
   /** The time that a healthy coordinator needs to consult the farthest zone. */
   get zoneRoundTripMs(): number {
     return this.nodes.health.zoneRoundTripMs;

@@ -296,6 +296,8 @@ export interface GetResult {
    * can return an older one.
    */
   readonly isAgreed: boolean;
+  /** The number of replicas that a coordinator has merged. It is absent for a direct get. */
+  readonly replicaCount?: number;
 }
 
 /** The base class of gets and scans. */
@@ -438,7 +440,7 @@ export class GetRequest extends ReadRequest implements ClientGet {
     assert(reply.kind === MessageKind.ClientGetReply, 'a get is answered by its reply');
     if (reply.status === 'found' || reply.status === 'missing') {
       const { record, fastest: preferred, isAgreed } = reply;
-      this.onDone({ record, preferred, isAgreed });
+      this.onDone({ record, preferred, isAgreed, replicaCount: reply.received });
     } else {
       this.reject(readError(this, reply.status, reply));
     }

@@ -67,6 +67,7 @@ export interface ClusterEnvironment extends BucketEnvironment {
       | 'outageCount'
       | 'lastOutageOf'
       | 'minorityError'
+      | 'replicaHealthOf'
       | 'repair'
       | 'changeRing'
       | 'trace'

@@ -2,12 +2,14 @@
  * Reads items without writing, for as long as a full disk prevents recovery or the completion of
  * earlier writes. The writes of committed transactions are then served from their intents.
  *
- * Invariant: a write is returned only if a majority of the replicas has it or its intent, and no
- * newer write is in doubt. Every later read, in any process, therefore sees it or a newer one.
+ * Invariant: a write is returned only if a majority of the replicas has it, its intent or a rewrite
+ * of it, and no newer value is in doubt. Every later read, in any process, therefore sees it or a
+ * newer one.
  */
 import type { RecordKey } from '../../core/base/address.ts';
+import { equalBytes } from '../../core/base/bytes.ts';
 import { callName } from '../../core/base/check.ts';
-import { ALL_REPLICAS } from '../../core/base/quorum-size.ts';
+import { ALL_REPLICAS, MAJORITY, quorumSize } from '../../core/base/quorum-size.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { isRingletError, RingletError } from '../../core/errors.ts';
 import type { ItemIndexes } from './index/item-indexes.ts';
@@ -88,9 +90,10 @@ export class UnrecoveredItems {
     if (!this.isComplete) return null;
     const { requests } = this.options;
     let found = this.isClean ? yield* requests.read(location, settings) : null;
-    if (found?.isOnMajority !== true) found = yield* readEverywhere(requests, location, settings);
-    if (found === null) return null;
     const intended = this.committed.get(location.recordKey)?.write;
+    if (found?.isOnMajority !== true)
+      found = yield* readEverywhere(requests, location, settings, intended?.sequenceNumber);
+    if (found === null) return null;
     if (intended !== undefined && intended.sequenceNumber >= found.sequenceNumber)
       found = { ...intended, isOnMajority: true };
     return decided(found, numberOf(this.inDoubt.get(location.recordKey)));
@@ -106,18 +109,47 @@ function withAllReplicas(settings: TimedSettings): TimedSettings {
   return { ...settings, replication, countsExcused: true };
 }
 
-/** Reads all replicas of an item. Returns `null` if one of them is down or corrupt. */
+/**
+ * Reads all replicas of an item, and returns the newest write that is not an interrupted rewrite.
+ * Returns `null` if a replica is down or corrupt.
+ *
+ * @param intendedNumber The sequence number of the item's committed intent, which supersedes older writes.
+ */
 export function* readEverywhere(
   requests: ItemRequests,
   location: ItemLocation,
   settings: TimedSettings,
+  intendedNumber = 0,
 ): Steps<FoundItem | null> {
   try {
-    return yield* requests.readAllReplicas(location, withAllReplicas(settings));
+    const newest = yield* requests.readAllReplicas(location, withAllReplicas(settings));
+    if (newest.isOnMajority || newest.sequenceNumber <= intendedNumber) return newest;
+    const original = originalOf(newest, yield* requests.readEachReplica(location, settings));
+    return original !== null && original.sequenceNumber >= intendedNumber ? original : newest;
   } catch (error) {
     if (!isTransient(error) && !isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
     return null;
   }
+}
+
+/**
+ * Returns the write that `newest` merely repeats, or `null` if there is none. A full disk can leave
+ * the rewrite of an item (`in-doubt-writes.ts`) on a minority. Every later read returns one of the
+ * writes on the most recent majority of the replicas, so the value is certain if they all have it.
+ */
+function originalOf(newest: ItemWrite, replicas: readonly (ItemWrite | null)[]): FoundItem | null {
+  if (!replicas.every((write) => write !== null)) return null;
+  const majority = replicas
+    .toSorted((a, b) => b.sequenceNumber - a.sequenceNumber)
+    .slice(0, quorumSize(MAJORITY, replicas.length));
+  if (!majority.every((write) => hasSameValue(write, newest))) return null;
+  // The oldest version is returned, because a later read may miss the newer ones.
+  return { ...majority.at(-1)!, isOnMajority: true };
+}
+
+function hasSameValue(write: ItemWrite, other: ItemWrite): boolean {
+  if (write.value === null || other.value === null) return write.value === other.value;
+  return write.expiresMs === other.expiresMs && equalBytes(write.value, other.value);
 }
 
 /**

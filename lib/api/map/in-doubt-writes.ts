@@ -35,7 +35,8 @@ import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.
 import { run, runInBackground, type Steps, sleep, wait } from './steps.ts';
 
 interface InDoubtWritesOptions {
-  readonly client: Pick<Client, 'startRepair'> & Partial<Pick<Client, 'zoneRoundTripMs'>>;
+  readonly client: Pick<Client, 'startRepair' | 'replicaHealthOf'> &
+    Partial<Pick<Client, 'zoneRoundTripMs'>>;
   readonly requests: ItemRequests;
   readonly time: StepTime;
   readonly ring: Ring;
@@ -48,10 +49,8 @@ interface InDoubtWritesOptions {
   readonly onResolved: () => void;
 }
 
-/** A replica node that has not responded within this time is treated as unreachable. */
-const REPLICA_TIMEOUT_MS = 500;
-/** After a replica node has timed out, reads do not wait for all replicas again for this long. */
-const UNRESPONSIVE_MS = 5000;
+/** The first timeout of a read of all replicas. By then, its coordinator has reported a silent peer. */
+const FIRST_ATTEMPT_MS = 750;
 
 /** The backoff between background passes over the unresolved partitions. */
 const BACKOFF: Backoff = { firstMs: 100, maxMs: 10_000 };
@@ -63,7 +62,6 @@ export class InDoubtWrites {
   private readonly partitions = new Set<PartitionId>();
   /** An upper bound on the sequence numbers that earlier processes gave to their writes. */
   private earlierMax = 0;
-  private unresponsiveUntilMs = 0;
   private isClosed = false;
 
   constructor(options: InDoubtWritesOptions) {
@@ -95,35 +93,42 @@ export class InDoubtWrites {
   }
 
   /**
-   * Reads an item from all of its replica nodes. Returns `null` if one of them does not respond.
+   * Reads an item from all of its replica nodes. It waits for slow nodes for up to half of the
+   * remaining time, and returns `null` sooner if the client no longer considers them healthy.
    */
   *readAllReplicas(location: ItemLocation, settings: TimedSettings): Steps<FoundItem | null> {
-    const { requests, time } = this.options;
-    const { nowMs } = time;
-    // Giving up leads to a rewrite, which a full disk would interrupt and thus leave unreadable.
-    const { isDiskFull } = requests;
-    if (nowMs < this.unresponsiveUntilMs && !isDiskFull) return null;
-    const timeoutMs = isDiskFull
-      ? Number.POSITIVE_INFINITY
-      : REPLICA_TIMEOUT_MS + (this.options.client.zoneRoundTripMs ?? 0);
-    const endMs = Math.min(nowMs + timeoutMs, (nowMs + settings.endMs) / 2);
-    try {
-      // The read includes nodes that are excluded from quorums after a disk failure. Such a node
-      // has no acknowledged write that the others lack, but it may have an in-doubt write.
-      const found = yield* requests.readAllReplicas(location, {
-        ...settings,
-        endMs,
-        countsExcused: true,
-        // Time in the client's queue is no evidence that a replica node is unresponsive.
-        countsWaiting: false,
-      });
-      // If no replica node has a record of the item, no in-doubt write can appear later.
-      return found.sequenceNumber === 0 ? { ...found, isOnMajority: true } : found;
-    } catch (error) {
-      if (!isTransient(error) && !isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
-      if (time.nowMs >= endMs) this.unresponsiveUntilMs = time.nowMs + UNRESPONSIVE_MS;
-      return null;
+    const { client, requests, time } = this.options;
+    const lastMs = (time.nowMs + settings.endMs) / 2;
+    for (let timeoutMs = FIRST_ATTEMPT_MS + (client.zoneRoundTripMs ?? 0); ; timeoutMs *= 2) {
+      if (!this.mayAwaitReplicas(location.partition, settings)) return null;
+      const endMs = Math.min(time.nowMs + timeoutMs, lastMs);
+      try {
+        // The read includes nodes that are excluded from quorums after a disk failure. Such a node
+        // has no acknowledged write that the others lack, but it may have an in-doubt write.
+        const found = yield* requests.readAllReplicas(location, {
+          ...settings,
+          endMs,
+          countsExcused: true,
+          // Time in the client's queue is no evidence that a replica node is unresponsive.
+          countsWaiting: false,
+        });
+        // If no replica node has a record of the item, no in-doubt write can appear later.
+        return found.sequenceNumber === 0 ? { ...found, isOnMajority: true } : found;
+      } catch (error) {
+        if (!isTransient(error) && !isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
+        if (!isRingletError(error, 'RINGLET_TIMEOUT') || endMs === lastMs) return null;
+      }
     }
+  }
+
+  private mayAwaitReplicas(partition: PartitionId, { endMs, timeoutMs }: TimedSettings): boolean {
+    const { client, requests, replication, time } = this.options;
+    // Giving up leads to a rewrite, which cannot succeed on a full disk.
+    if (requests.isDiskFull) return true;
+    const health = client.replicaHealthOf(partition, replication.n);
+    // A coordinator also reports a peer that is only briefly late, so each operation tries once.
+    const isFirstAttempt = time.nowMs < endMs - timeoutMs + FIRST_ATTEMPT_MS / 2;
+    return health === 'healthy' || (health === 'isolated' && isFirstAttempt);
   }
 
   /**

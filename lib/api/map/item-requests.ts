@@ -16,6 +16,7 @@ import { isTransient } from '../../core/base/transient.ts';
 import { encodeSequencedRecord } from '../../core/clock/sequenced-record.ts';
 import { counterOf, EMPTY_VECTOR, SEQUENCER } from '../../core/clock/version-vector.ts';
 import { isRingletError, type RingletError } from '../../core/errors.ts';
+import { preferenceList } from '../../core/ring/preference-lists.ts';
 import { countRequest } from '../bucket/scan.ts';
 import type {
   Client,
@@ -89,6 +90,25 @@ export class ItemRequests {
     const replication = { ...settings.replication, r: count };
     const { record, isAgreed } = yield* wait(this.get(location, { ...settings, replication }));
     return findItem(record, isAgreed);
+  }
+
+  /**
+   * Reads an item from each replica node separately. A result is `null` if that node has lost data
+   * or had to consult another one.
+   */
+  *readEachReplica(location: ItemLocation, settings: TimedSettings): Steps<(ItemWrite | null)[]> {
+    const { ring } = this.client;
+    const replication = { ...settings.replication, r: 1, pr: 0 };
+    const owners = preferenceList(ring, location.partition, replication.n);
+    const writes: (ItemWrite | null)[] = [];
+    for (const { id, address } of ring.members.filter((one) => owners.includes(one.address))) {
+      const found = yield* wait(
+        this.get(location, { ...settings, replication, coordinatorId: id }),
+      );
+      const isOwn = found.isAgreed && found.replicaCount === 1 && found.preferred === address;
+      writes.push(isOwn ? findItem(found.record, false) : null);
+    }
+    return writes;
   }
 
   /** Returns true if R replicas agree that an item exists. None of them reads its value. */

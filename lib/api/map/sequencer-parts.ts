@@ -42,6 +42,7 @@ export interface SequencerEnvironment {
     | 'outageCount'
     | 'lastOutageOf'
     | 'minorityError'
+    | 'replicaHealthOf'
   > &
     Partial<
       Pick<

@@ -76,6 +76,7 @@ export class MapProcess {
           whileAlive(onFailed),
         ),
       minorityError: (...request) => client.minorityError(...request),
+      replicaHealthOf: (...replicas) => client.replicaHealthOf(...replicas),
       zoneRoundTripMs: client.zoneRoundTripMs,
       directReaders: (partition, settings) => client.directReaders(partition, settings),
       startScan: (wanted, settings, onDone, onFailed) =>

@@ -337,6 +337,20 @@ export const mapMutants: readonly Mutant[] = [
     seedCountMax: 0,
   },
   {
+    id: 'rewrite-hides-in-doubt-write',
+    bug: 'a read on a full disk trusts an interrupted rewrite although another replica has an in-doubt write',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/map/full-disk-reads.ts',
+        replace: 'majority.every((write) => hasSameValue(write, newest))',
+        by: 'majority.some((write) => hasSameValue(write, newest))',
+      },
+    ],
+    test: { file: 'test/sim/map-full-disk.test.ts', title: 'hides an in-doubt write' },
+    seedCountMax: 0,
+  },
+  {
     id: 'bulk-update-resurrects-item',
     bug: 'updateMany() writes an item that was deleted after its scan',
     checkers: ['test'],
