@@ -201,7 +201,6 @@ export class NodeParts {
       zones: this.zones,
       readRepair: this.readRepair,
       needsOtherThread: options.needsOtherThread,
-      isDurable: config.durability !== 'memory',
       coordinatorCountMax: limits.coordinatorCountMax,
       readRepairSample: config.readRepairSample,
       hedgeAfterMs: config.hedgeAfterMs,

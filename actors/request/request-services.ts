@@ -33,8 +33,6 @@ export interface CoordinatorOptions {
   readonly progress: MemberProgress;
   /** Returns true if a node runs on another thread, which a message to it has to wake. */
   readonly needsOtherThread: (node: ActorAddress) => boolean;
-  /** True if a node's records survive the exit of its thread. */
-  readonly isDurable: boolean;
   /** The maximum number of requests in flight. Further requests are rejected. */
   readonly coordinatorCountMax: number;
   /** The fraction of reads that query all N replica nodes, for read repair. */

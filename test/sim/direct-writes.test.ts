@@ -225,15 +225,15 @@ test('a replica that missed a write is repaired before the next periodic anti-en
   const fixture = await Fixture.open({ threads: 3, background: { antiEntropyMs: HOUR_MS } });
   await fixture.cluster.run(10_000);
   await fixture.set('k', 'v1');
-  await fixture.set('k', 'v2');
-  const missing = fixture.nodes.find((node) => fixture.itemAt(node, 'k') !== 'v2')!;
   // The node stops too briefly for its peers to notice, so only the client knows of the miss.
   const client = fixture.world.clients[0]!;
-  client.onMemberStatus(missing, 'down');
-  client.onMemberStatus(missing, 'up');
+  client.onMemberStatus(c, 'down');
+  await fixture.set('k', 'v2');
+  t.is(fixture.itemAt(c, 'k'), 'v1');
+  client.onMemberStatus(c, 'up');
   await fixture.cluster.run(10_000);
   t.true(fixture.isDirect);
-  t.is(fixture.itemAt(missing, 'k'), 'v2');
+  t.is(fixture.itemAt(c, 'k'), 'v2');
 });
 
 test('writes stay direct while a node is down, count once, and reach it after its restart', async (t) => {

@@ -6,7 +6,13 @@ const CAPACITY = 100;
 const CLIENTS_PER_NODE = 12;
 const uniform = { keyCount: 100_000, scanPercent: 0, setPercent: 50 };
 
-function saturate(kind: 'map' | 'bucket', nodes: number, mix = uniform, durationMs = 2000) {
+function saturate(
+  kind: 'map' | 'bucket',
+  nodes: number,
+  mix = uniform,
+  durationMs = 2000,
+  clientCount = CLIENTS_PER_NODE * nodes,
+) {
   const load = new OpenLoop(kind, 1, { nodes });
   const { world } = load;
   world.setNodeCapacity(CAPACITY);
@@ -18,7 +24,7 @@ function saturate(kind: 'map' | 'bucket', nodes: number, mix = uniform, duration
       count++;
       world.at(world.nowMs, next);
     }, mix);
-  for (let client = 0; client < CLIENTS_PER_NODE * nodes; client++) world.at(startMs, next);
+  for (let client = 0; client < clientCount; client++) world.at(startMs, next);
   world.runUntil(startMs + durationMs);
   const seconds = durationMs / 1000;
   const rates = world.nodes.map((node) => world.cell(node).meter.operationCount / seconds);
@@ -63,4 +69,9 @@ test('the replica that no quorum needs does not fall behind on direct writes', (
   const stored = rates.reduce((sum, rate) => sum + rate, 0);
   t.true(stored >= 0.98 * 3 * throughput, `${rates} for ${throughput} writes per second`);
   for (const node of world.nodes) t.true(world.cell(node).mailbox.count <= 8 * CLIENTS_PER_NODE);
+});
+
+test('a large round of direct writes does not make saturated nodes appear unresponsive', (t) => {
+  const { throughput } = saturate('map', 3, { ...uniform, setPercent: 100 }, 6000, 200);
+  t.true(Math.abs(throughput / CAPACITY - 1) < 0.1, `${throughput}`);
 });

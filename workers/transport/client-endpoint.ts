@@ -82,7 +82,6 @@ export class ClientEndpoint implements ClientLink {
       limits: config.limits,
       direct: this.direct,
       onEnded: this.latencies.record,
-      isDurable: config.durability !== 'memory',
     });
     for (const member of down) this.client.onMemberStatus(member, 'down');
   }

@@ -12,8 +12,8 @@
  * stores a hint for it (sloppy quorum, see `put-targets.ts`). A write thus continues until W nodes
  * have it, and then until every replica node or a fallback for it has the record.
  *
- * Under a steady stream of writes, the replicas that W does not need are deferred (`late`) for a
- * few milliseconds, so that they can be sent and fsynced in batches.
+ * Under a steady stream of writes, one replica node that W does not need defers its fsync for a few
+ * milliseconds (see `deferred-fsync.ts`).
  *
  * Invariants:
  * 1. Every write gets exactly one response, by its deadline.
@@ -31,6 +31,7 @@
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { EMPTY_VECTOR } from '../../../lib/core/clock/version-vector.ts';
+import { deferredReplicaOf } from '../../../lib/core/protocol/deferred-fsync.ts';
 import {
   type AckMode,
   type ClientPut,
@@ -80,15 +81,9 @@ import { secondDiskOf } from './second-disk.ts';
 const HANDOFF_FACTOR = 4;
 const HANDOFF_MS_MIN = 20;
 const HANDOFF_MS_MAX = 1000;
-/**
- * After this long without writes, the next write is sent to all replica nodes without delay,
- * because there may be no further writes to batch it with.
- */
+/** After this long without writes, no fsync is deferred, because no further write may share it. */
 const IDLE_GAP_MS = 20;
-/**
- * The additional time that a replica node gets to acknowledge a write that was delayed for
- * batching.
- */
+/** The additional time that a replica node gets to acknowledge a write with a deferred fsync. */
 const DEFERRED_WRITE_MS = 15;
 /** How long a write waits for outstanding replicas after responding to the client. */
 const LATE_PUT_MS = 3000;
@@ -199,14 +194,10 @@ export class PutCoordinator {
     // coordinator's own replica is durable.
     const earlyCount = Math.max(0, Math.min(writeQuorum, core.quorum.size) - durableQuorum);
     let earlyLeft = earlyCount > 0 && durableQuorum === 1 ? owners.length : earlyCount;
-    const mayDefer = earlyCount === 0 && this.mayDefer(context, request);
-    if (mayDefer) request.handOffMs += DEFERRED_WRITE_MS;
-    // The write has to wait for a replica node on another disk anyway. That node counts toward W,
-    // so one more of the other replicas can be delayed for batching.
+    const deferred = earlyCount === 0 ? this.deferredOwnerOf(context, request) : null;
+    context.probe.sometimes('coordinator: a replica defers its fsync', deferred !== null);
+    if (deferred !== null) request.handOffMs += DEFERRED_WRITE_MS;
     const { peers, ring } = this.shared;
-    const secondDiskOwner =
-      mayDefer && ring.disks !== null ? this.secondDiskOwnerOf(context, owners) : null;
-    let awaitedLeft = core.quorum.needed - (secondDiskOwner === null ? 1 : 2);
     for (let owner = 0; owner < owners.length; owner++) {
       const node = owners[owner]!;
       if (node === context.self) continue;
@@ -219,12 +210,7 @@ export class PutCoordinator {
       }
       markSent(core.tally, owner);
       let respond: AckMode = !isOnOtherDisk && earlyLeft-- > 0 ? 'early' : 'synced';
-      if (
-        mayDefer &&
-        node !== secondDiskOwner &&
-        !(this.isPrompt(context, node, owners) && awaitedLeft-- > 0)
-      )
-        respond = 'late';
+      if (node === deferred) respond = 'late';
       const copy = { partition, key, epoch, hintFor: null, record };
       this.batches.add(context, node, request, owner, respond, copy, record.length);
     }
@@ -233,63 +219,28 @@ export class PutCoordinator {
     }
   }
 
-  /**
-   * True if replication to other threads may be delayed, so that several writes share a message and
-   * an fsync. That requires a steady stream of writes, and enough replica nodes on this thread for
-   * a quorum. In-memory nodes never delay replication, because only the replicas on other threads
-   * survive a crash of this thread.
-   */
-  private mayDefer(context: Context, { owners, core }: CoordinatedPut): boolean {
-    const gapMs = context.nowMs - this.lastMs;
-    this.lastMs = context.nowMs;
-    if (gapMs >= IDLE_GAP_MS || !this.shared.isDurable) return false;
-    let nearCount = 1;
-    for (let slot = 0; slot < core.tally.voterCount; slot++) {
-      const node = owners[slot]!;
-      if (node !== context.self && this.isPrompt(context, node, owners)) nearCount++;
-    }
-    const mayDefer = nearCount >= core.quorum.needed;
-    context.probe.sometimes('coordinator: copies are late', mayDefer);
-    return mayDefer;
-  }
-
-  /** True if the node is healthy, runs on this thread and has no zone latency. */
-  private isPrompt(
-    { nowMs }: Context,
-    node: ActorAddress,
-    owners: readonly ActorAddress[],
-  ): boolean {
-    const { needsOtherThread, peers, delays, zones } = this.shared;
-    return (
-      !needsOtherThread(node) &&
-      zones.roundTripTo(node) === 0 &&
-      peers.healthOf(node) === 'up' &&
-      !delays.isSlow(node, owners, nowMs)
-    );
+  /** Returns the replica node that may defer its fsync. Nearby healthy nodes must form a quorum. */
+  private deferredOwnerOf(
+    { self, nowMs }: Context,
+    { owners, core }: CoordinatedPut,
+  ): ActorAddress | null {
+    const gapMs = nowMs - this.lastMs;
+    this.lastMs = nowMs;
+    if (gapMs >= IDLE_GAP_MS) return null;
+    const { needsOtherThread, peers, delays, zones, ring } = this.shared;
+    const isSlow = (node: ActorAddress): boolean =>
+      owners.indexOf(node) >= core.tally.voterCount ||
+      needsOtherThread(node) ||
+      zones.roundTripTo(node) > 0 ||
+      peers.healthOf(node) !== 'up' ||
+      delays.isSlow(node, owners, nowMs);
+    return deferredReplicaOf(owners, core.quorum.needed, ring.disks, isSlow, self);
   }
 
   /** True if the cluster uses several disks and the node is on a different disk than this node. */
   private isOnOtherDisk(node: ActorAddress): boolean {
     const { ring, self } = this.shared;
     return ring.disks?.areApart(self, node) === true;
-  }
-
-  /**
-   * Returns the replica node on another disk that is likely to reply first, or `null` if all such
-   * nodes are down.
-   */
-  private secondDiskOwnerOf(
-    context: Context,
-    owners: readonly ActorAddress[],
-  ): ActorAddress | null {
-    let secondDiskOwner: ActorAddress | null = null;
-    for (let owner = 0; owner < owners.length; owner++) {
-      const node = owners[owner]!;
-      if (!this.isOnOtherDisk(node) || this.shared.peers.isDown(node)) continue;
-      if (this.isPrompt(context, node, owners)) return node;
-      secondDiskOwner ??= node;
-    }
-    return secondDiskOwner;
   }
 
   /**

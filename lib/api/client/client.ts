@@ -82,8 +82,6 @@ interface ClientOptions {
   /** Serves reads from the shared-memory cache where possible. @default null */
   readonly direct?: DirectReads | null;
   readonly onEnded?: EndListener;
-  /** False if the nodes keep their records only in memory. @default true */
-  readonly isDurable?: boolean;
   /** Counts rare states for the simulator. */
   readonly probe?: Pick<Probe, 'sometimes'>;
   /**
@@ -123,7 +121,6 @@ export class Client {
       firstId,
       onEnded,
       probe,
-      isDurable: options.isDurable ?? true,
       forcesDirectWrite: options.forcesDirectWrite,
     });
     this.sender = this.requests.sender;
@@ -345,17 +342,14 @@ export class Client {
     return this.requests.open(new PutRequest(partition, key, write, settings, onDone, onFailed));
   }
 
-  /**
-   * Sends the records that direct writes have deferred, and calls `onDone` once their nodes have
-   * replied or stopped.
-   */
+  /** Calls `onDone` once all replica nodes have replied to the direct writes so far, or stopped. */
   drainWrites(onDone: () => void): void {
     this.sender.directWrites.drain(onDone);
   }
 
   /** Tells the client whether the nodes have a modeled capacity. */
   setMetered(isMetered: boolean): void {
-    this.sender.directWrites.isMetered = isMetered;
+    this.gets.isMetered = isMetered;
   }
 
   /**
@@ -519,7 +513,8 @@ export class Client {
       this.nodes.health.lastReturnMs = this.options.link.nowMs();
     this.nodes.onMemberStatus(member, status);
     if (status !== 'up') this.requests.onMemberDown(member);
-    else if (this.nodes.health.downCount < downCount) this.sender.directWrites.onMemberUp(member);
+    // A starting node first checks its data, so quorums must not depend on it.
+    else if (this.nodes.health.downCount < downCount) this.sender.directWrites.expedite();
     if (status !== 'up') this.gets.batches.abandon(member);
     this.requests.onNodesChanged();
   }

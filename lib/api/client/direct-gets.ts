@@ -55,6 +55,8 @@ interface DirectGetsOptions extends GetBatchesOptions {
 }
 
 export class DirectGets {
+  /** True while the nodes have a modeled capacity. */
+  isMetered = false;
   private readonly options: DirectGetsOptions;
   readonly batches: GetBatches;
   /** The number of keys that wait for replies. */
@@ -88,7 +90,7 @@ export class DirectGets {
     const { link, nodes, sender, shortcuts, onEnded } = this.options;
     const replicas = this.mayReadReplicas ? shortcuts.replicasOf(partition, settings) : null;
     if (replicas === null) return false;
-    // A single replica may still cache the predecessor of a deferred write. A message to it arrives
+    // A single replica may still cache the predecessor of a write in flight. A message to it arrives
     // after that write.
     if (settings.reader !== undefined && sender.directWrites.pendingCount > 0) return false;
     const beganMs = link.nowMs();
@@ -108,13 +110,13 @@ export class DirectGets {
   }
 
   private mayBatch({ isBatched, reader, timeoutMs }: RequestSettings): boolean {
-    const { requests, sender, limits } = this.options;
+    const { requests, limits } = this.options;
     // A single get prefers a coordinator, which hedges sooner and samples reads for read repair.
     if (isBatched !== true || reader !== undefined) return false;
     // A batch bypasses the send window, so it would overtake queued writes.
     if (requests.queue.next !== null) return false;
     // Only coordinators balance the load of nodes with a modeled capacity.
-    if (sender.directWrites.isMetered || timeoutMs < BATCHED_TIMEOUT_MS_MIN) return false;
+    if (this.isMetered || timeoutMs < BATCHED_TIMEOUT_MS_MIN) return false;
     const countMax = Math.min(BATCHED_COUNT_MAX, limits.clientCountMax);
     return this.pendingCount + requests.table.count < countMax;
   }

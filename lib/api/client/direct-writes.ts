@@ -2,10 +2,13 @@
  * Direct writes: the client sends the sequencer's records straight to their replica nodes, and counts
  * the acknowledgments itself (Dynamo §6.4). A write then takes one turn instead of three.
  *
- * All writes of one round of the event loop leave as one message per node. The client picks as few
- * nodes as possible that give each write its quorum, and those fsync at once. Under a steady stream
- * of writes, the records for the other nodes are deferred, so that they share a message and an fsync.
- * They leave with the first round after {@link DEFERRED_MS}, or with the client's next sweep.
+ * All writes of one round of the event loop leave as one message per node. A node that no quorum of
+ * the round needs defers its fsync (`deferred-fsync.ts`). If another node is late or rejects a write,
+ * the client requests the deferred fsyncs, and defers none for a while.
+ *
+ * Flow control: a node is **saturated** if it keeps replying, but has old messages left. Writes then
+ * wait for it too, because it would otherwise fall ever further behind. They do not wait for a node
+ * that is silent or has a slow disk. Its mailbox limits that backlog, and anti-entropy repairs the rest.
  *
  * A write that misses its quorum is handed back to the client, which sends the same record to a
  * coordinator. Coordinators handle everything unusual, such as ring changes and lost disks.
@@ -20,6 +23,7 @@
  */
 import type { ActorAddress, PartitionId, RequestId } from '../../core/base/address.ts';
 import { SmallMap } from '../../core/base/small-map.ts';
+import { deferredReplicaOf } from '../../core/protocol/deferred-fsync.ts';
 import {
   type AcknowledgedCommit,
   type CollectionEpoch,
@@ -34,31 +38,29 @@ import {
   createTally,
   markSent,
   quorumOutcome,
+  ReplyState,
   type Tally,
 } from '../../core/protocol/quorum.ts';
 import type { RingDisks } from '../../core/ring/disks.ts';
 import type { Probe } from '../../core/runtime/actor.ts';
 import type { ClientLink } from './client-link.ts';
 import type { NodeSelector } from './node-selector.ts';
-import { PromptNodes } from './prompt-nodes.ts';
 import type { PutRequest } from './request.ts';
 
-/** The records that no quorum needs wait this long for more writes to the same node. */
-const DEFERRED_MS = 5;
-/** After this long without writes, nothing is deferred, because no more writes may follow. */
-const IDLE_GAP_MS = 20;
-/** If a quorum has waited this long for a node, the other replica nodes stop deferring the write. */
-const SLOW_REPLY_MS = 10;
+/** A reply is late after this time, unless its fsync is deferred. */
+const LATE_REPLY_MS = 10;
+/** This many rounds defer no fsync after a late reply, a rejection or the start of a node. */
+const EXPEDITED_ROUND_COUNT = 200;
 /** A message without a reply counts as lost after this time. */
 const LOST_MS = 3000;
-/** A node with a modeled capacity has a backlog if a message to it has had no reply for this long. */
-const BACKLOG_MS = 100;
+/** A node is saturated if it had a message of this age left when it last replied. */
+const BACKLOG_MS = 200;
 /** A round is sent early at this many writes, so that the nodes work while the caller adds more. */
 const ROUND_COUNT_MAX = 256;
 /** A batch is split after this many bytes, so that a nearly full mailbox can still accept it. */
 const MESSAGE_BYTES_MAX = 256 * 1024;
-
-const NO_COMMITS: readonly AcknowledgedCommit[] = [];
+/** It is also split after this many writes, so that a saturated node replies often enough. */
+const MESSAGE_COUNT_MAX = 32;
 
 export interface DirectWritesOptions {
   readonly link: ClientLink;
@@ -66,8 +68,6 @@ export interface DirectWritesOptions {
   readonly probe: Pick<Probe, 'sometimes'>;
   /** The ID of the first message. Later IDs count up from it. */
   readonly firstId: number;
-  /** False for in-memory nodes, where only the other replicas survive the crash of a thread. */
-  readonly mayDefer: boolean;
   readonly address: () => ActorAddress;
   /** Called with the outcome of a write on each replica node, even after it has its quorum. */
   readonly onReply: (request: PutRequest, node: ActorAddress, status: string) => void;
@@ -92,7 +92,7 @@ class DirectWrite implements ReplicaWrite {
   readonly request: PutRequest;
   readonly owners: readonly ActorAddress[];
   readonly ringEpoch: number;
-  /** The replies, in the order of `owners`. A deferred record counts as outstanding. */
+  /** The replies, in the order of `owners`. */
   readonly tally: Tally;
   /** The ring's disks while the write still needs a second one, and otherwise `null`. */
   disks: RingDisks | null = null;
@@ -120,27 +120,21 @@ class DirectWrite implements ReplicaWrite {
   }
 }
 
-interface SentBatch {
-  readonly node: ActorAddress;
-  readonly writes: readonly DirectWrite[];
-  readonly sentMs: number;
-  /** True if the node may delay its fsync, because no quorum was waiting for it. */
+interface QueuedWrites {
+  readonly writes: DirectWrite[];
+  /** True if the node may defer its fsync, because no quorum is waiting for it. */
   isDeferred: boolean;
-  /** True once the reply was slow, and the other replica nodes were told to stop deferring. */
-  isExpedited: boolean;
+}
+
+interface SentBatch extends QueuedWrites {
+  readonly node: ActorAddress;
+  readonly sentMs: number;
 }
 
 export class DirectWrites {
-  /**
-   * True while the nodes have a modeled capacity. Each write then has its own message and none is
-   * deferred, because a node would appear unresponsive while it works off a large batch.
-   */
-  isMetered = false;
   private readonly options: DirectWritesOptions;
-  /** The nodes that must acknowledge the current round without delay. */
-  private readonly prompt: PromptNodes;
-  /** The writes that have not been sent yet, for each node that has any. */
-  private readonly queued = new SmallMap<ActorAddress, DirectWrite[]>();
+  /** The writes of the current round, for each node that has any. */
+  private readonly queued = new SmallMap<ActorAddress, QueuedWrites>();
   /** The messages in flight by request ID, oldest first. */
   private readonly sent = new SmallMap<number, SentBatch>();
   /** The highest tombstone GC epoch that a node has reported for each partition. */
@@ -156,13 +150,12 @@ export class DirectWrites {
   private lastId: number;
   private roundCount = 0;
   private isRoundScheduled = false;
-  private lastRoundMs = Number.NEGATIVE_INFINITY;
-  /** The last time at which all queued writes were sent. */
-  private emptiedMs = Number.NEGATIVE_INFINITY;
+  private expeditedRoundsLeft = 0;
+  /** The nodes that were saturated at the last sweep. */
+  private saturated: ActorAddress[] = [];
 
   constructor(options: DirectWritesOptions) {
     this.options = options;
-    this.prompt = new PromptNodes(options.nodes.delays);
     this.lastId = options.firstId - 1;
   }
 
@@ -180,49 +173,35 @@ export class DirectWrites {
     owners: readonly ActorAddress[],
     nowMs: number,
   ): void {
-    if (this.roundCount >= ROUND_COUNT_MAX) this.sendRound();
-    const { partition } = request;
-    const writeQuorum = this.quorumOf(request, owners, nowMs);
-    const { disks, lists } = this.options.nodes;
+    if (this.roundCount >= ROUND_COUNT_MAX) this.sendAll();
+    const { partition, writeQuorum } = request;
+    const { disks, lists, delays } = this.options.nodes;
     const spansDisks = disks !== null && owners.some((node) => disks.areApart(owners[0]!, node));
     const write = new DirectWrite(request, record, owners, lists.ring.epoch, writeQuorum);
     write.epoch = this.epochs[partition] ?? 0;
     write.disks = spansDisks ? disks : null;
     write.isIncomplete = owners.length < lists.of(partition, request.replicationFactor).length;
+    const isSlow = (node: ActorAddress): boolean => delays.isSlow(node, owners, nowMs);
+    const mayDefer = this.expeditedRoundsLeft === 0;
+    const deferred = mayDefer ? deferredReplicaOf(owners, writeQuorum, write.disks, isSlow) : null;
     for (let slot = 0; slot < owners.length; slot++) {
+      const node = owners[slot]!;
       markSent(write.tally, slot);
-      this.enqueue(owners[slot]!, write);
+      this.queueOf(node, node === deferred).push(write);
     }
-    this.prompt.addQuorum(owners, writeQuorum, write.disks, nowMs);
-    if (this.isMetered) for (const node of owners) this.prompt.add(node);
     this.roundCount++;
-    this.scheduleRound();
   }
 
-  /**
-   * Returns how many acknowledgments a write waits for. If a replica node is behind because of its
-   * modeled capacity, the write waits for all of them. Otherwise, the backlog of the node that no
-   * quorum needs would grow, and a benchmark would report a rate that the cluster cannot sustain.
-   */
-  private quorumOf(
-    { writeQuorum }: PutRequest,
-    owners: readonly ActorAddress[],
-    nowMs: number,
-  ): number {
-    if (!this.isMetered) return writeQuorum;
-    const { delays } = this.options.nodes;
-    if (owners.some((node) => delays.isSlow(node, owners, nowMs))) return writeQuorum;
-    for (const { node, sentMs } of this.sent.values()) {
-      if (nowMs - sentMs < BACKLOG_MS) break;
-      if (owners.includes(node)) return Math.max(writeQuorum, owners.length);
+  /** Includes a node in the current round, and returns the list of its writes. */
+  private queueOf(node: ActorAddress, mayDefer: boolean): DirectWrite[] {
+    let queue = this.queued.get(node);
+    if (queue === undefined) {
+      queue = { writes: [], isDeferred: true };
+      this.queued.add(node, queue);
+      this.scheduleRound();
     }
-    return writeQuorum;
-  }
-
-  private enqueue(node: ActorAddress, write: DirectWrite): void {
-    const writes = this.queued.get(node);
-    if (writes === undefined) this.queued.add(node, [write]);
-    else writes.push(write);
+    queue.isDeferred &&= mayDefer;
+    return queue.writes;
   }
 
   private scheduleRound(): void {
@@ -233,49 +212,25 @@ export class DirectWrites {
 
   private readonly onRoundDue = (): void => {
     this.isRoundScheduled = false;
-    this.sendRound();
+    this.sendAll();
   };
 
-  /** Sends the writes of the current round to the nodes that their quorums need. */
-  private sendRound(): void {
-    if (this.prompt.isEmpty) return;
-    const nowMs = this.options.link.nowMs();
-    const isSteady = this.options.mayDefer && nowMs - this.lastRoundMs < IDLE_GAP_MS;
-    this.lastRoundMs = nowMs;
-    this.send(!isSteady || nowMs - this.emptiedMs >= DEFERRED_MS, nowMs);
-  }
-
-  /** Sends all queued writes, including the deferred ones. */
+  /** Sends the writes of the current round. */
   sendAll(): void {
-    if (this.queued.size > 0) this.send(true, this.options.link.nowMs());
-  }
-
-  private send(includesDeferred: boolean, nowMs: number): void {
-    const { queued, prompt } = this;
-    let commits = NO_COMMITS;
-    if (includesDeferred) {
-      this.emptiedMs = nowMs;
-      commits = [...this.commits.values()];
-      this.commits.clear();
-    }
+    if (this.queued.size === 0) return;
+    const nowMs = this.options.link.nowMs();
+    const commits = [...this.commits.values()];
+    this.commits.clear();
     const unsent: SentBatch[] = [];
-    for (const [node, writes] of queued.entries()) {
-      const isPrompt = prompt.has(node);
-      if (!isPrompt && !includesDeferred) continue;
-      queued.delete(node);
-      for (const batch of inBatches(writes, this.isMetered ? 1 : MESSAGE_BYTES_MAX)) {
-        const sent = {
-          node,
-          writes: batch,
-          sentMs: nowMs,
-          isDeferred: !isPrompt,
-          isExpedited: false,
-        };
+    for (const [node, { writes, isDeferred }] of this.queued.entries()) {
+      for (const batch of inBatches(writes)) {
+        const sent = { node, writes: batch, sentMs: nowMs, isDeferred };
         if (!this.sendBatch(sent, commits)) unsent.push(sent);
       }
     }
-    prompt.clear();
+    this.queued.clear();
     this.roundCount = 0;
+    if (this.expeditedRoundsLeft > 0) this.expeditedRoundsLeft--;
     this.options.link.flush();
     // The failures are handled later, because their callbacks may start or end other requests.
     if (unsent.length === 0) return;
@@ -338,9 +293,7 @@ export class DirectWrites {
     if (request.isDirect) write.epoch = Math.max(write.epoch, epoch);
     this.options.probe.sometimes('client: a direct write predates a GC round', true);
     if (write.epoch < epoch) return false;
-    this.enqueue(node, write);
-    this.prompt.add(node);
-    this.scheduleRound();
+    this.queueOf(node, false).push(write);
     return true;
   }
 
@@ -361,37 +314,47 @@ export class DirectWrites {
     } else {
       if (status === 'lost' || status === 'superseded') write.isUncertain = true;
       if (status !== 'superseded') write.isIncomplete = true;
-      if (request.isDirect) this.expedite(write);
+      if (request.isDirect) this.expedite();
     }
 
     if (tally.outstanding === 0 && write.isIncomplete && write.holder !== null) {
       this.options.probe.sometimes('client: a replica misses a direct write', true);
       this.incomplete.set(write.partition, write.holder);
     }
+    this.settle(write, nowMs);
+  }
+
+  /** Acknowledges a write that has its quorum, or hands it back if it can no longer get one. */
+  private settle(write: DirectWrite, nowMs: number): void {
+    const { request, tally } = write;
     if (!request.isDirect) return;
-    if (quorumOutcome(tally) === 'met' && write.disks === null)
-      this.options.onStored(request, nowMs);
-    else if (tally.outstanding === 0) this.handBack(write, nowMs);
+    if (quorumOutcome(tally) === 'met' && write.disks === null) {
+      if (!this.awaitsSaturatedNode(write, nowMs)) this.options.onStored(request, nowMs);
+    } else if (tally.outstanding === 0) this.handBack(write, nowMs);
   }
 
-  /** Stops deferring a write, because its quorum now needs the other replica nodes. */
-  private expedite({ owners }: DirectWrite): void {
-    for (const node of owners) this.expediteNode(node);
-    this.scheduleRound();
-  }
-
-  /**
-   * Makes a node acknowledge its deferred writes in the next round. If they were already sent, an
-   * empty message makes the node start its fsync.
-   */
-  private expediteNode(node: ActorAddress): void {
-    if (this.prompt.has(node)) return;
-    for (const batch of this.sent.values()) {
-      if (batch.node !== node || !batch.isDeferred) continue;
-      batch.isDeferred = false;
-      if (!this.queued.has(node)) this.queued.add(node, []);
+  /** Flow control takes at most half of a write's timeout, so that the write still succeeds. */
+  private awaitsSaturatedNode({ request, owners, tally }: DirectWrite, nowMs: number): boolean {
+    for (const node of this.saturated) {
+      const slot = owners.indexOf(node);
+      if (slot < 0 || tally.states[slot] !== ReplyState.inFlight) continue;
+      if (this.options.nodes.delays.isSlow(node, owners, nowMs)) continue;
+      return request.deadlineMs - nowMs > request.settings.timeoutMs / 2;
     }
-    if (this.queued.has(node)) this.prompt.add(node);
+    return false;
+  }
+
+  /** Makes all nodes fsync at once for a while, because quorums may need any of them. */
+  expedite(): void {
+    if (this.expeditedRoundsLeft === 0) this.requestFsyncs();
+    this.expeditedRoundsLeft = EXPEDITED_ROUND_COUNT;
+  }
+
+  /** Starts the deferred fsyncs in the next round, if necessary with empty messages. */
+  private requestFsyncs(): void {
+    for (const queue of this.queued.values()) queue.isDeferred = false;
+    for (const { node, isDeferred } of this.sent.values())
+      if (isDeferred) this.queueOf(node, false);
   }
 
   private handBack({ request, holder, isUncertain, tally }: DirectWrite, nowMs: number): void {
@@ -402,54 +365,41 @@ export class DirectWrites {
   // ------------------------------------------------------ Handling timeouts and node failures
 
   /**
-   * Sends the deferred writes, stops waiting for unresponsive nodes, and requests anti-entropy for
-   * the replicas that have missed writes.
+   * Handles late, saturated and unresponsive nodes, and requests anti-entropy for the replicas that
+   * have missed writes.
    */
   sweep(nowMs: number): void {
     const { health } = this.options.nodes;
+    const wereSaturated = this.saturated;
+    this.saturated = [];
     for (const [requestId, batch] of this.sent.entries()) {
-      const { node, writes, sentMs } = batch;
-      if (nowMs - sentMs >= LOST_MS) {
+      const { node, writes, sentMs, isDeferred } = batch;
+      const ageMs = nowMs - sentMs;
+      if (ageMs >= LOST_MS) {
         if (this.sent.delete(requestId)) this.failBatch(batch, 'lost', nowMs);
       } else if (health.isUnresponsive(node, nowMs)) {
         for (const write of writes) if (write.request.isDirect) this.handBack(write, nowMs);
-      } else if (!batch.isDeferred && nowMs - sentMs >= SLOW_REPLY_MS && !this.isMetered) {
-        this.expediteBatch(batch, nowMs);
+      } else {
+        const isSaturated = ageMs - health.onAwaited(node, nowMs) >= BACKLOG_MS;
+        if (isSaturated && !this.saturated.includes(node)) this.saturated.push(node);
+        if (!isDeferred && ageMs >= LATE_REPLY_MS) this.expedite();
       }
+    }
+    for (const { writes } of this.sent
+      .values()
+      .filter(({ node }) => wereSaturated.includes(node))) {
+      for (const write of writes) this.settle(write, nowMs);
     }
     this.sendAll();
     this.requestRepairs();
     this.endDrains();
   }
 
-  /** Stops deferring the writes whose quorums wait for a slow node's reply to a batch. */
-  private expediteBatch(batch: SentBatch, nowMs: number): void {
-    const { node, writes } = batch;
-    if (!writes.some(({ request }) => request.isDirect)) return;
-    this.prompt.onSlow(node, nowMs);
-    if (batch.isExpedited) return;
-    batch.isExpedited = true;
-    const isAwaited: boolean[] = [];
-    for (const { request, owners } of writes) {
-      if (!request.isDirect) continue;
-      for (const owner of owners) {
-        if (isAwaited[owner] !== true) this.expediteNode(owner);
-        isAwaited[owner] = true;
-      }
-    }
-    this.scheduleRound();
-  }
-
-  /** Keeps a starting node out of quorums for a while, because it first checks its data. */
-  onMemberUp(member: ActorAddress): void {
-    this.prompt.onSlow(member, this.options.link.nowMs());
-  }
-
   /** Stops waiting for a node that has stopped. */
   onMemberDown(member: ActorAddress): void {
     const nowMs = this.options.link.nowMs();
     // All of the node's messages are removed first, so that no failed write expedites one of them.
-    const writes = this.queued.get(member) ?? [];
+    const writes = this.queued.get(member)?.writes ?? [];
     this.queued.delete(member);
     const lost = this.sent.entries().filter(([, batch]) => batch.node === member);
     for (const [requestId] of lost) this.sent.delete(requestId);
@@ -476,9 +426,9 @@ export class DirectWrites {
 
   // ---------------------------------------------------------- Waiting for all replicas to reply
 
-  /** Sends the deferred writes, and calls `onDone` once all messages so far have had a reply. */
+  /** Starts the deferred fsyncs, and calls `onDone` once all messages so far have had a reply. */
   drain(onDone: () => void): void {
-    for (const { address } of this.options.nodes.lists.ring.members) this.expediteNode(address);
+    this.requestFsyncs();
     this.sendAll();
     this.drains.push({ lastId: this.lastId, onDone });
     this.endDrains();
@@ -502,13 +452,14 @@ export class DirectWrites {
 }
 
 /** Splits the writes for a node into messages, each of bounded size and for one ring epoch. */
-function inBatches(writes: readonly DirectWrite[], bytesMax: number): (readonly DirectWrite[])[] {
-  const batches: (readonly DirectWrite[])[] = [];
+function inBatches(writes: DirectWrite[]): DirectWrite[][] {
+  const batches: DirectWrite[][] = [];
   let start = 0;
   let bytes = 0;
   for (let index = 0; index < writes.length; index++) {
     const { record, ringEpoch } = writes[index]!;
-    if (bytes >= bytesMax || ringEpoch !== writes[start]!.ringEpoch) {
+    const isFull = bytes >= MESSAGE_BYTES_MAX || index - start >= MESSAGE_COUNT_MAX;
+    if (isFull || ringEpoch !== writes[start]!.ringEpoch) {
       batches.push(writes.slice(start, index));
       start = index;
       bytes = 0;

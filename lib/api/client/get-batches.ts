@@ -87,7 +87,7 @@ export class GetBatches {
     const { link, nodes, sender } = this.options;
     this.isScheduled = false;
     if (this.queues.size === 0) return;
-    // Deferred writes leave first, so that a read does not find replicas that differ.
+    // Queued writes leave first, so that a read does not find replicas that differ.
     sender.directWrites.sendAll();
     for (const [node, queue] of this.queues) {
       if (queue.sent.length > 0) continue;

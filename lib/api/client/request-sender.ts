@@ -72,7 +72,7 @@ export class RequestSender {
     const { address } = this;
     const { link, nodes } = this.options;
     if (nowMs >= deadlineMs) return false;
-    // Deferred writes leave first, so that a read does not find replicas that differ.
+    // Queued writes leave first, so that a read does not find replicas that differ.
     this.directWrites.sendAll();
     const leftMs = deadlineMs - nowMs;
     request.timeoutMs = Math.max(leftMs * COORDINATOR_SHARE, leftMs - REPLY_MS_MAX);

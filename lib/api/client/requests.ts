@@ -62,7 +62,6 @@ interface ClientRequestsOptions {
   readonly firstId: number;
   readonly onEnded: EndListener;
   readonly probe: Pick<Probe, 'sometimes'>;
-  readonly isDurable: boolean;
   readonly forcesDirectWrite: (() => boolean) | undefined;
 }
 
@@ -95,7 +94,7 @@ export class ClientRequests {
 
   constructor(options: ClientRequestsOptions) {
     this.options = options;
-    const { address, link, nodes, limits, probe, isDurable, firstId, forcesDirectWrite } = options;
+    const { address, link, nodes, limits, probe, firstId, forcesDirectWrite } = options;
     const mayQueue = limits.clientHeldCountMax > 0;
     this.lastId = firstId - 1;
     const replyBytesMax = hasSmallBudget(limits) ? limits.linkCreditBytes : undefined;
@@ -107,7 +106,6 @@ export class ClientRequests {
       nodes,
       probe,
       firstId,
-      mayDefer: isDurable,
       onStored: (request, nowMs) => this.onDirectlyStored(request, nowMs),
       onMissed: (request, mayBeStored, nowMs) =>
         this.leaveToCoordinator(request, mayBeStored, nowMs),

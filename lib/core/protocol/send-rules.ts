@@ -33,11 +33,9 @@ export function maySendBeforeFsync(message: Message): boolean {
  */
 export function isDeferrable(message: Message): boolean {
   const { kind } = message;
-  const isReplicaWrite =
-    kind === MessageKind.ReplicaPut ||
-    kind === MessageKind.ReplicaPutReply ||
-    kind === MessageKind.DirectPutReply;
-  return isReplicaWrite && message.answer === 'late';
+  const isAcknowledgment =
+    kind === MessageKind.ReplicaPutReply || kind === MessageKind.DirectPutReply;
+  return isAcknowledgment && message.answer === 'late';
 }
 
 /** Returns true if a message belongs to a read, so its recipient must not wait for a larger batch. */

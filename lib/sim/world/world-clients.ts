@@ -71,7 +71,6 @@ export class WorldClients {
       random: random.split(`client ${index}`),
       limits: config.limits,
       direct,
-      isDurable: config.durability !== 'memory',
       probe,
       forcesDirectWrite: () => directWrites.chance(this.options.directWriteShare),
       onEnded: (operation, _latencyMs, _hasFailed, _requestId, end) => {

@@ -144,10 +144,16 @@ export class DirectWriteClient {
    * Makes a node reply to all of its messages in flight.
    *
    * @param epoch The node's tombstone GC epoch.
+   * @param countMax Limits the replies to this many of the oldest messages.
    * @returns The number of the commit that the last reply reported.
    */
-  reply(node: ActorAddress, status: DirectWriteStatus = 'stored', epoch = 0): number {
-    for (const sent of this.inFlight.filter((other) => other.node === node)) {
+  reply(
+    node: ActorAddress,
+    status: DirectWriteStatus = 'stored',
+    epoch = 0,
+    countMax?: number,
+  ): number {
+    for (const sent of this.inFlight.filter((other) => other.node === node).slice(0, countMax)) {
       this.inFlight.splice(this.inFlight.indexOf(sent), 1);
       const { requestId, answer, copies } = sent.message;
       const progress = { incarnation: 7, commitNumber: ++this.commitNumber };
@@ -165,10 +171,9 @@ export class DirectWriteClient {
     for (const node of new Set(this.inFlight.map((sent) => sent.node))) this.reply(node);
   }
 
-  /** Completes one write on all nodes, so that the client defers the third replica of the next. */
-  startSteadyStream(): void {
-    this.write('first');
-    this.runRounds();
-    this.replyToAll();
+  /** The nodes whose last message in flight allows them to defer their fsync. */
+  get deferring(): ActorAddress[] {
+    const modes = new Map(this.inFlight.map(({ node, message }) => [node, message.answer]));
+    return [...modes.keys()].filter((node) => modes.get(node) === 'late');
   }
 }

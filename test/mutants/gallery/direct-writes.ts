@@ -100,4 +100,15 @@ export const directWriteMutants: readonly Mutant[] = [
     },
     seedCountMax: 0,
   },
+  {
+    id: 'late-reply-keeps-deferring',
+    bug: 'direct writes wait for a deferred fsync while a node of their quorum is slow',
+    checkers: ['test'],
+    changes: [{ file: client, replace: 'ageMs >= LATE_REPLY_MS', by: 'false' }],
+    test: {
+      file: 'test/unit/client/direct-writes.test.ts',
+      title: 'a late reply stops the deferral',
+    },
+    seedCountMax: 0,
+  },
 ];

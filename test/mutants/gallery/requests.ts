@@ -339,13 +339,13 @@ export const requestMutants: readonly Mutant[] = [
   },
   {
     id: 'capacity-ignores-backlog',
-    bug: 'direct writes outrun a replica that is at its modeled capacity',
+    bug: 'direct writes outrun a saturated replica',
     checkers: ['test'],
     changes: [
       {
         file: 'lib/api/client/direct-writes.ts',
-        replace: 'nowMs - sentMs < BACKLOG_MS',
-        by: 'true',
+        replace: '>= BACKLOG_MS',
+        by: '>= Infinity',
       },
     ],
     test: { file: 'test/sim/node-capacity.test.ts', title: 'the replica that no quorum needs' },

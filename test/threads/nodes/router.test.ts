@@ -99,7 +99,7 @@ test('a port without a delay sends deferrable messages with the first flush', (t
   const limits = { linkCreditBytes: 1e6, linkBacklogBytes: 1e6 };
   const port = new FramePort(port1, limits, { deliver: () => {}, malformed: () => {} });
   t.teardown(() => port.close());
-  port.send(SOURCE, TARGET, { ...samples.ReplicaPut, answer: 'late' });
+  port.send(SOURCE, TARGET, { ...samples.ReplicaPutReply, answer: 'late' });
   port.flush();
   t.is(port.dueMs, Number.POSITIVE_INFINITY);
 });

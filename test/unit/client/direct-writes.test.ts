@@ -3,6 +3,7 @@
  * falls back to a coordinator. The test plays the nodes.
  */
 import test from 'ava';
+import { nodeDelay } from '../../../lib/core/protocol/messages.ts';
 import { a, b, c } from '../../helpers/cluster/on-disks.ts';
 import { DirectWriteClient } from '../../helpers/protocol/direct-write-client.ts';
 
@@ -12,15 +13,6 @@ function withWriteInFlight(options?: Parameters<DirectWriteClient['write']>[1]) 
   const record = direct.write('k', options);
   direct.runRounds();
   return { direct, record };
-}
-
-/** Returns a client that has sent the write `k` to nodes a and b, and has deferred it for node c. */
-function withDeferredReplica(): DirectWriteClient {
-  const direct = new DirectWriteClient();
-  direct.startSteadyStream();
-  direct.write('k');
-  direct.runRounds();
-  return direct;
 }
 
 // ------------------------------------------------------------------------------------- Quorums
@@ -56,13 +48,11 @@ test('in a multi-disk cluster, a direct write is acknowledged only after it reac
   t.is(direct.outcomes.get('k'), 'stored');
 });
 
-test('a direct write is sent immediately to the only replica on the second disk', (t) => {
+test('the only replica on the second disk does not defer its fsync', (t) => {
   const direct = new DirectWriteClient({ disks: 'xxy' });
-  direct.startSteadyStream();
   direct.write('k');
   direct.runRounds();
-  t.deepEqual(direct.keysTo(c), ['k']);
-  t.is(direct.inFlight.find(({ node }) => node === c)?.message.answer, 'synced');
+  t.deepEqual(direct.deferring, [b]);
 });
 
 test('a direct write falls back to a coordinator if the second disk rejects it', (t) => {
@@ -126,12 +116,11 @@ test('a write goes to the live majority while a replica node is down, and reques
 
 test('a quorum does not wait for a node that has just restarted', (t) => {
   const direct = new DirectWriteClient();
-  direct.startSteadyStream();
   direct.client.onMemberStatus(a, 'down');
   direct.client.onMemberStatus(a, 'up');
   direct.write('k');
   direct.runRounds();
-  t.deepEqual([direct.keysTo(a), direct.keysTo(b), direct.keysTo(c)], [[], ['k'], ['k']]);
+  t.deepEqual([direct.inFlight.length, direct.deferring], [3, []]);
 });
 
 test('with several disks, a write goes to a coordinator while a replica node is down', (t) => {
@@ -278,56 +267,100 @@ for (const [ending, end] of Object.entries(endings)) {
   });
 }
 
-test('a deferred write keeps its GC epoch when a later write learns a newer one', (t) => {
-  const direct = withDeferredReplica();
-  direct.replyToAll();
-  direct.write('later');
-  direct.runRounds();
-  direct.reply(a, 'stale', 5);
-  direct.advance(100);
-  t.deepEqual(direct.keysTo(c), ['k', 'later']);
-  t.is(direct.inFlight.find(({ node }) => node === c)!.message.copies[0]!.epoch, 0);
-});
-
 // --------------------------------------------------------------- Deferred and missed replicas
 
-test('a deferred write to the third replica is flushed even if no further write follows', (t) => {
-  const direct = withDeferredReplica();
-  t.deepEqual(direct.keysTo(c), []);
-  direct.replyToAll();
-  t.is(direct.outcomes.get('k'), 'stored');
-  t.true(direct.client.pendingCount > 0, 'the host keeps sweeping');
-  direct.advance(100);
-  t.deepEqual(direct.keysTo(c), ['k']);
+test('a write goes to all replica nodes at once, and only the last defers its fsync', (t) => {
+  const { direct } = withWriteInFlight();
+  for (const node of [a, b, c]) t.deepEqual(direct.keysTo(node), ['k']);
+  t.deepEqual(direct.deferring, [c]);
 });
 
-test('a deferred write to the third replica is sent immediately if the quorum needs it', (t) => {
-  const direct = withDeferredReplica();
+test('a node that reports a slow disk is the one that defers its fsync', (t) => {
+  const direct = new DirectWriteClient();
+  direct.client.receive(a, nodeDelay({ delayMs: 100 }));
+  direct.write('k');
+  direct.runRounds();
+  t.deepEqual(direct.deferring, [a]);
+});
+
+test('a deferred fsync is requested immediately if another node rejects the write', (t) => {
+  const { direct } = withWriteInFlight();
   direct.reply(a, 'overloaded');
-  t.is(direct.inFlight.find(({ node }) => node === c)?.message.answer, 'synced');
+  t.deepEqual(direct.deferring, []);
   direct.replyToAll();
   t.is(direct.outcomes.get('k'), 'stored');
 });
 
-test('draining the client flushes deferred replica writes and waits for their replies', (t) => {
-  const direct = withDeferredReplica();
-  direct.replyToAll();
+test('a late reply stops the deferral of fsyncs for a while', (t) => {
+  const { direct } = withWriteInFlight();
+  direct.advance(20);
+  t.deepEqual(direct.deferring, []);
+  const deferring = Array.from({ length: 300 }, () => {
+    direct.replyToAll();
+    direct.write('k');
+    direct.runRounds();
+    return direct.deferring;
+  });
+  t.deepEqual([deferring[0], deferring.at(-1)], [[], [c]]);
+});
+
+/** Lets node c fall 300 ms behind, applies `change`, and then stores the write `k` on a and b. */
+function withBacklog(change: (direct: DirectWriteClient) => void): DirectWriteClient {
+  const direct = new DirectWriteClient();
+  const write = (key: string) => {
+    direct.write(key, { timeoutMs: 200 });
+    direct.runRounds();
+    for (const node of [a, b]) direct.reply(node);
+  };
+  for (const key of ['x', 'y']) write(key);
+  direct.advance(300);
+  change(direct);
+  direct.advance(1);
+  write('k');
+  return direct;
+}
+
+const replyOnce = (direct: DirectWriteClient) => direct.reply(c, 'stored', 0, 1);
+
+const releases: Record<string, (direct: DirectWriteClient) => void> = {
+  'it replies': (direct) => direct.reply(c),
+  'it stops': (direct) => direct.client.onMemberStatus(c, 'down'),
+  'half of the timeout has passed': (direct) => direct.advance(100),
+};
+
+for (const [release, cause] of Object.entries(releases)) {
+  test(`flow control: a write waits for a saturated node until ${release}`, (t) => {
+    const direct = withBacklog(replyOnce);
+    t.false(direct.outcomes.has('k'));
+    cause(direct);
+    t.is(direct.outcomes.get('k'), 'stored');
+  });
+}
+
+test('flow control: a write waits neither for a frozen node nor for a slow disk', (t) => {
+  t.is(withBacklog(() => {}).outcomes.get('k'), 'stored');
+  const slow = withBacklog((direct) => {
+    replyOnce(direct);
+    direct.client.receive(c, nodeDelay({ delayMs: 300 }));
+  });
+  t.is(slow.outcomes.get('k'), 'stored');
+});
+
+test('draining the client starts the deferred fsyncs and waits for their replies', (t) => {
+  const { direct } = withWriteInFlight();
+  for (const node of [a, b]) direct.reply(node);
   let isDrained = false;
   direct.client.drainWrites(() => {
     isDrained = true;
   });
-  t.deepEqual(direct.keysTo(c), ['k']);
+  t.deepEqual(direct.deferring, []);
   t.false(isDrained);
   direct.reply(c);
   t.true(isDrained);
 });
 
 test('draining does not wait for a node that stopped with deferred writes in flight', (t) => {
-  const direct = withDeferredReplica();
-  direct.replyToAll();
-  direct.advance(1);
-  direct.write('later');
-  direct.runRounds();
+  const { direct } = withWriteInFlight();
   direct.client.onMemberStatus(c, 'down');
   direct.runRounds();
   for (const node of [a, b]) direct.reply(node);

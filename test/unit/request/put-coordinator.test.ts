@@ -123,17 +123,6 @@ test('under a steady write load, replicas outside the quorum defer their acknowl
   await checkIdle(t, fixture);
 });
 
-test('with memory durability, no replica defers its acknowledgment', async (t) => {
-  const options = { seed: 1, nodes: 4, threads: 2, durability: 'memory' } as const;
-  const fixture = new VirtualFixture(options);
-  for (let count = 0; count < 40; count++) {
-    await fixture.settle(fixture.bucket.put(`k${count}`, 'v'));
-  }
-  const copies = fixture.sentOf('ReplicaPut').map(({ message }) => message);
-  t.is(copies.length, 80);
-  t.true(copies.every((copy) => copy.kind === MessageKind.ReplicaPut && copy.answer === 'synced'));
-});
-
 test('a single-node cluster serves put, get and delete, and keeps its tombstone across a crash', async (t) => {
   const fixture = new VirtualFixture({ seed: 1, nodes: 1 });
   const { bucket } = fixture;
