@@ -171,7 +171,7 @@ export class NodeParts {
     const { detector: peers, admission, ids } = this;
 
     // Build the components that store records and their metadata.
-    const parts = createReplicaParts(options, ring, admission);
+    const parts = createReplicaParts(options, ring);
     const { readCache, metadata, hints, trees, count, search, deletedRanges, removal, replica } =
       parts;
     this.readCache = readCache;
@@ -216,7 +216,6 @@ export class NodeParts {
       membership,
       peers,
       losses: this.losses,
-      admission,
       ids,
       limits,
       background,
@@ -358,7 +357,6 @@ export class NodeParts {
 export function createReplicaParts(
   options: Pick<NodePartsOptions, 'address' | 'config' | 'store' | 'memory' | 'loss'>,
   ring: Pick<RingView, 'owners' | 'firstFactor'>,
-  admission: Pick<Admission, 'admit'>,
 ) {
   const { address: self, config, store, memory = null } = options;
   const { limits, background, partitions: partitionCount } = config;
@@ -387,7 +385,6 @@ export function createReplicaParts(
     partitionCount,
     ring,
     outlines: store.outlines,
-    admission,
     limits,
     background,
     clockSkewMsMax: CLOCK_SKEW_MS_MAX,

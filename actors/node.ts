@@ -157,7 +157,7 @@ export class Node extends NodeParts implements Actor {
           return this.handoff.onReplicaPutReply(context, source, message);
         }
         if (this.handover.sent.has(message.requestId)) {
-          return this.steps.add(context, () =>
+          return this.steps.add(context, 'transfer', () =>
             this.handover.onReplicaPutReply(context, source, message),
           );
         }
@@ -183,9 +183,11 @@ export class Node extends NodeParts implements Actor {
       case MessageKind.PingReply:
         return this.monitor.onPingReply(context, source, message);
       case MessageKind.Barrier:
-        return this.steps.add(context, () => this.losses.onBarrier(context, source, message));
+        return this.steps.add(context, null, () => this.losses.onBarrier(context, source, message));
       case MessageKind.BarrierReply:
-        return this.steps.add(context, () => this.losses.onBarrierReply(context, source, message));
+        return this.steps.add(context, null, () =>
+          this.losses.onBarrierReply(context, source, message),
+        );
       case MessageKind.RecallEpochs:
         return this.rejoinCheck.onRecallEpochs(context, source, message);
       case MessageKind.RecallEpochsReply:
@@ -199,15 +201,15 @@ export class Node extends NodeParts implements Actor {
       case MessageKind.ChangeRing:
         return this.gossip.onChangeRing(context, source, message);
       case MessageKind.TransferOffer:
-        return this.steps.add(context, () =>
+        return this.steps.add(context, 'transfer', () =>
           this.handover.onTransferOffer(context, source, message),
         );
       case MessageKind.TransferOfferReply:
-        return this.steps.add(context, () =>
+        return this.steps.add(context, 'transfer', () =>
           this.handover.onTransferOfferReply(context, source, message),
         );
       case MessageKind.TransferRead:
-        return this.steps.add(context, () =>
+        return this.steps.add(context, 'transfer', () =>
           this.transfers.onTransferRead(context, source, message),
         );
       case MessageKind.TransferReadReply:
@@ -225,13 +227,15 @@ export class Node extends NodeParts implements Actor {
       case MessageKind.SyncLeaves:
         return this.antiEntropy.onSyncLeaves(context, source, message);
       case MessageKind.SyncLeavesReply:
-        return this.steps.add(context, () =>
+        return this.steps.add(context, 'anti-entropy', () =>
           this.antiEntropy.onSyncLeavesReply(context, source, message),
         );
       case MessageKind.SyncKeys:
-        return this.steps.add(context, () => this.antiEntropy.onSyncKeys(context, source, message));
+        return this.steps.add(context, 'anti-entropy', () =>
+          this.antiEntropy.onSyncKeys(context, source, message),
+        );
       case MessageKind.SyncKeysReply:
-        return this.steps.add(context, () =>
+        return this.steps.add(context, 'anti-entropy', () =>
           this.antiEntropy.onSyncKeysReply(context, source, message),
         );
       case MessageKind.RepairRange:
@@ -462,6 +466,6 @@ export class Node extends NodeParts implements Actor {
 
   /** The rate at which background work may run, and how often it was postponed. */
   get background(): AdmissionStats {
-    return this.admission.stats();
+    return { ...this.admission.stats(), works: this.steps.stats() };
   }
 }

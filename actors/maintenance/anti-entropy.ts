@@ -13,9 +13,8 @@
  *   repair finds nothing to compare, the node still scans its own records for corruption.
  *
  * Manual sweeps have the highest priority, followed by pending sweeps. A preempted sweep resumes
- * later. Only one request is in flight at a time, so a node sends no faster than its peer responds,
- * and each request must pass admission control. The responder is stateless, and the request limits
- * how much work it does.
+ * later. Only one request is in flight at a time, so a node sends no faster than its peer responds.
+ * The responder is stateless, and the request limits how much work it does.
  *
  * Invariants:
  * 1. If nothing differs, only root hashes are sent and nothing is written.
@@ -46,7 +45,6 @@ import {
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { isEqualDigest } from '../../lib/core/store/digest.ts';
-import type { Admission } from '../replica/admission.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import type { RecordSource } from '../replica/record-walk.ts';
@@ -70,7 +68,6 @@ interface AntiEntropyOptions {
   /** Anti-entropy skips a partition until its transfer has finished. */
   readonly transfers: { isFilling(partition: PartitionId): boolean };
   readonly trees: RangeTrees;
-  readonly admission: Pick<Admission, 'admit'>;
   readonly ids: RequestIds;
   readonly limits: Pick<Limits, 'syncCountMax'>;
   readonly background: Pick<Background, 'antiEntropyMs'>;
@@ -180,8 +177,8 @@ export class AntiEntropy {
     this.options = options;
     this.gaps = new GapRepair(options);
     this.keys = new RangeKeys(options);
-    const { replica, trees, transfers, admission, ids, limits, losses } = options;
-    this.parts = { replica, trees, transfers, admission, ids, limits, losses, keys: this.keys };
+    const { replica, trees, transfers, ids, losses } = options;
+    this.parts = { replica, trees, transfers, ids, losses, keys: this.keys };
   }
 
   get counters(): AntiEntropyCounters {
@@ -311,8 +308,7 @@ export class AntiEntropy {
   }
 
   /**
-   * Runs comparisons with peers until one must wait for a reply or for admission control, or
-   * nothing is left to compare.
+   * Runs comparisons with peers until one must wait for a reply, or nothing is left to compare.
    */
   private advance(context: Context): void {
     for (;;) {
@@ -529,18 +525,14 @@ export class AntiEntropy {
   }
 
   /**
-   * Scans the next batch of local records for corruption, if admission control allows it.
+   * Scans the next batch of local records for corruption.
    * @returns `true` if the scan is complete
    */
   private scanForCorruption(context: Context, sweep: Sweep): boolean {
     const { unread } = sweep;
     if (unread === null) return true;
-    const { admission, trees } = this.options;
     const partition = sweep.plan.partitions[0]!;
-    const count = trees.isComplete(partition) ? trees.countOf(partition) : READ_COUNT_MAX;
     const countMax = context.sliceOf(READ_COUNT_MAX);
-    const cost = Math.max(1, Math.min(count, countMax));
-    if (!admission.admit('anti-entropy', cost, context.nowMs)) return false;
     const onCorrupt = (key: RecordKey) => sweep.addCorruptKey(key);
     const last = this.keys.findCorruption(context, partition, unread, countMax, onCorrupt);
     sweep.unread = last === null ? null : { after: last, through: unread.through };

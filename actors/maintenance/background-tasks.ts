@@ -1,5 +1,5 @@
 /**
- * The scheduler for a node's background tasks. Each task is a component of the node, and returns
+ * The timers of a node's background tasks. Each task is a component of the node, and returns
  * the delay until its next run. A task that waits for an event sleeps without a timer, and
  * {@link BackgroundTasks.poll} wakes it when it has work. All tasks pause while the node waits for
  * its rejoin check.
@@ -9,6 +9,7 @@
  */
 import { type BackgroundTask, backgroundTimeout } from '../../lib/core/protocol/messages.ts';
 import type { Context, TimerId } from '../../lib/core/runtime/actor.ts';
+import type { BackgroundWork } from '../replica/admission.ts';
 import type { DeferredSteps } from './deferred-steps.ts';
 
 /** A component of a node that does background work when its timer fires. */
@@ -33,6 +34,15 @@ type PausableTask = Exclude<BackgroundTask, 'detect'>;
  * such a task, and the poll could be too late for a shorter delay.
  */
 const SLEEP_MS_MIN = 50;
+
+const WORK_OF_TASK: Readonly<Record<PausableTask, BackgroundWork>> = {
+  handoff: 'handoff',
+  sync: 'anti-entropy',
+  scrub: 'scrub',
+  collect: 'collection',
+  release: 'transfer',
+  transfer: 'transfer',
+};
 
 export class BackgroundTasks {
   private readonly parts: Readonly<Record<PausableTask, BackgroundPart>>;
@@ -75,7 +85,8 @@ export class BackgroundTasks {
     this.timers.delete(task);
     if (context.isWaiting) return this.run(context, task);
     this.deferred.add(task);
-    this.steps.add(context, () => this.run(context, task));
+    const work = this.parts[task].isIdle ? null : WORK_OF_TASK[task];
+    this.steps.add(context, work, () => this.run(context, task));
   }
 
   private run(context: Context, task: PausableTask): void {

@@ -41,7 +41,6 @@ import {
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
-import type { Admission } from '../replica/admission.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { Hint, HintId, HintTable } from '../replica/hint-table.ts';
 import type { LossDetector } from '../replica/loss-detector.ts';
@@ -60,7 +59,6 @@ interface HintedHandoffOptions {
   readonly replica: Pick<Replica, 'merge' | 'epochOf' | 'observeEpoch'>;
   readonly peers: Pick<FailureDetector, 'isDown'>;
   readonly losses: Pick<LossDetector, 'detectLoss'>;
-  readonly admission: Pick<Admission, 'admit'>;
   readonly ids: Pick<RequestIds, 'take'>;
   readonly limits: Pick<Limits, 'handoffCountMax'>;
   readonly background: Pick<Background, 'handoffMs'>;
@@ -252,7 +250,7 @@ export class HintedHandoff {
       }
       this.next = name;
       const hint = this.hints.get(name.partition, name.key);
-      // If a limit or admission control stops the hint, the pass resumes from it later.
+      // If a limit stops the hint, the pass resumes from it later.
       if (hint !== null && !this.offer(context, name, hint)) return;
       this.next = null;
     }
@@ -289,7 +287,7 @@ export class HintedHandoff {
 
   /**
    * Sends a hint to those of its targets that can accept it now.
-   * @returns `false` if a limit or admission control prevents further sends
+   * @returns `false` if a limit prevents further sends
    */
   private offer(
     context: Context,
@@ -348,7 +346,7 @@ export class HintedHandoff {
       this.skippedCount++;
       return true;
     }
-    if (!this.hasRoom || !this.options.admission.admit('handoff', 1, context.nowMs)) return false;
+    if (!this.hasRoom) return false;
     this.send(context, { name, target, partition, key, record });
     return true;
   }

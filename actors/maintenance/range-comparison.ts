@@ -29,7 +29,6 @@ import type {
 import { assert, unreachable } from '../../lib/core/base/assert.ts';
 import { binaryStringOf, equalBytes } from '../../lib/core/base/bytes.ts';
 import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
-import type { Limits } from '../../lib/core/config/limits.ts';
 import {
   type LossReport,
   type Message,
@@ -48,12 +47,11 @@ import {
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { DIGEST_BYTES } from '../../lib/core/store/digest.ts';
 import { allLeaves } from '../../lib/core/store/hash-tree.ts';
-import { type Admission, OUTLINES_PER_UNIT } from '../replica/admission.ts';
 import type { LossDetector } from '../replica/loss-detector.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestIds } from '../replica/request-ids.ts';
-import { type RangeKeys, READS_PER_KEY } from './range-keys.ts';
+import type { RangeKeys } from './range-keys.ts';
 
 export interface ComparisonParts {
   readonly replica: Pick<Replica, 'epochOf' | 'observeEpoch'>;
@@ -61,9 +59,7 @@ export interface ComparisonParts {
   readonly keys: RangeKeys;
   readonly transfers: { isFilling(partition: PartitionId): boolean };
   readonly losses: Pick<LossDetector, 'isGone' | 'isDown' | 'detectLoss' | 'detectTimeout'>;
-  readonly admission: Pick<Admission, 'admit'>;
   readonly ids: RequestIds;
-  readonly limits: Pick<Limits, 'syncCountMax'>;
 }
 
 /** A peer's report of what it has lost in a partition. */
@@ -168,8 +164,6 @@ export class RangeComparison {
    */
   private readonly lossy = new Set<RangeName>();
   private roundCount = 1;
-  /** The number of records that the last exchange of keys moved, which the next one pays for. */
-  private movedCount = 0;
   /**
    * The number of keys that differed in this round of comparing the ranges. `earlierFoundCount` is
    * the number for the previous round.
@@ -218,7 +212,7 @@ export class RangeComparison {
     return this.step === null && this.request === null;
   }
 
-  /** Sends the next request, if none is in flight and admission control allows it. */
+  /** Sends the next request, if none is in flight. */
   advance(context: Context): void {
     while (this.step !== null) {
       if (this.step.type !== 'roots' && this.awaitsTransfer(this.step.range)) {
@@ -227,11 +221,6 @@ export class RangeComparison {
         continue;
       }
       if (this.step.type === 'leaves' && context.nowMs < this.step.dueMs) return;
-      const cost = this.step.type === 'keys' ? context.sliceOf(this.keysCost) : 1;
-      if (!this.parts.admission.admit('anti-entropy', cost, context.nowMs)) {
-        context.probe.sometimes('anti-entropy: waits for requests', true);
-        return;
-      }
       this.sendStep(context, this.step);
     }
   }
@@ -242,14 +231,6 @@ export class RangeComparison {
    */
   private awaitsTransfer({ partition }: RangeName): boolean {
     return !this.plan.isThorough && this.parts.transfers.isFilling(partition);
-  }
-
-  /** The admission control cost of the next exchange of keys. */
-  private get keysCost(): number {
-    const { syncCountMax } = this.parts.limits;
-    if (this.plan.isThorough) return syncCountMax;
-    const scanCost = (READS_PER_KEY * syncCountMax) / OUTLINES_PER_UNIT;
-    return Math.min(syncCountMax, scanCost + this.movedCount);
   }
 
   /** Retries a lost request, or fails the comparison if the peer does not respond. */
@@ -489,7 +470,6 @@ export class RangeComparison {
       this.sentCount += this.parts.keys.send(context, this.plan.peer, range.partition, wanted);
     }
     this.receivedCount += message.sentCount;
-    this.movedCount = wanted.length + message.sentCount;
     const foundCount = request.step.foundCount + wanted.length + message.sentCount;
     if (message.through !== null || request.through !== this.plan.interval.through) {
       const after = message.through ?? request.through;

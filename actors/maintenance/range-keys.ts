@@ -67,7 +67,7 @@ interface KeyDiff {
   readonly sentCount: number;
 }
 
-export const READS_PER_KEY = 2;
+const READS_PER_KEY = 2;
 /** One step of the key exchange ends once the total size of its records reaches this limit. */
 const STEP_BYTES_MAX = 256 * 1024;
 

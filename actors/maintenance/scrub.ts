@@ -23,7 +23,6 @@ import type { Background } from '../../lib/core/config/background.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { CORRUPT, type PartitionStore } from '../../lib/core/store/partition-store.ts';
-import { type Admission, OUTLINES_PER_UNIT } from '../replica/admission.ts';
 import type { HintTable } from '../replica/hint-table.ts';
 import { RecordWalk } from '../replica/record-walk.ts';
 import { ScrubCursor } from './scrub-cursor.ts';
@@ -32,7 +31,6 @@ import { TreeBuilder, type TreeBuilderOptions } from './tree-builder.ts';
 interface ScrubOptions extends TreeBuilderOptions {
   readonly store: Pick<PartitionStore, 'get' | 'entries' | 'notes'>;
   readonly hints: Pick<HintTable, 'nextPartition' | 'entries' | 'drop'>;
-  readonly admission: Pick<Admission, 'admit'>;
   readonly limits: Pick<Limits, 'maintainCountMax'>;
   readonly background: Pick<Background, 'scrubPeriodMs'>;
   /** The delay between the first tick and the first pass. @default 0 */
@@ -103,9 +101,8 @@ const READS_PER_WRITE = 4;
  */
 const BYTES_PER_READ = 4096;
 const HINT_PAGE_COUNT = 16;
-/** The delay between two scrub steps. `RETRY_MS` applies if admission control postponed a step. */
+/** The delay between two scrub steps. */
 const STEP_MS = 1;
-const RETRY_MS = 25;
 
 export class Scrub {
   private readonly options: ScrubOptions;
@@ -159,11 +156,11 @@ export class Scrub {
   }
 
   /**
-   * Reads the next batch of records if admission control allows it.
+   * Reads the next batch of records.
    * @returns the delay until the next tick, in milliseconds
    */
   tick(context: Context): number {
-    const { admission, limits } = this.options;
+    const { limits } = this.options;
     const { nowMs } = context;
     const stepCount = READS_PER_WRITE * limits.maintainCountMax;
     if (this.phase.type === 'new') this.start(context, stepCount);
@@ -172,10 +169,6 @@ export class Scrub {
     const countMax = context.probe.buggify('scrub: slices of one record')
       ? 1
       : context.sliceOf(stepCount);
-    const cost = this.builder.isIdle
-      ? countMax
-      : (countMax * OUTLINES_PER_READ) / OUTLINES_PER_UNIT;
-    if (!admission.admit('scrub', cost, nowMs)) return RETRY_MS;
     for (let count = 0; count < countMax && !this.isIdle; ) {
       count += Math.max(1, this.read(context, countMax - count));
     }

@@ -3,9 +3,8 @@
  * (Dynamo §6.5).
  *
  * The node tracks the p99 latency of client requests over a sliding window. That latency controls
- * the fraction, from {@link FRACTION_MIN} to 1, of the maximum rate at which background work may
- * run. Each type of work has a token bucket that fills at this rate, and takes units from it before
- * it starts.
+ * a fraction from {@link FRACTION_MIN} to 1, which sets the share of the thread that the node's
+ * background steps get (`lib/core/runtime/background-scheduler.ts`).
  *
  * The fraction is adjusted once per control interval, by additive increase and multiplicative
  * decrease (AIMD):
@@ -14,28 +13,17 @@
  * - If only the window still exceeds the limit, the fraction stays. Retrying a fraction that was
  *   too high a moment ago would slow down requests near the limit every few seconds.
  * - Otherwise, or if no request has finished for {@link QUIET_MS}, the fraction grows.
- * - If the window contains no request, the fraction is 1, or the fraction that a peer has reported.
- *   A joining node coordinates no requests yet, but its writes use a disk and a CPU that it shares
- *   with other nodes.
+ * - If the window contains no request, the fraction is 1.
  *
  * The latency limit is the configured one, or {@link BASELINE_FACTOR} times the latency at minimal
  * background work if that is higher. On a slow machine, requests are slow even without background
  * work, so throttling would not help them.
- *
- * Invariants:
- * 1. All types of work together are granted at most the fraction times the maximum rate, plus one
- *    full bucket and one grant per type.
- * 2. The fraction never falls below {@link FRACTION_MIN}, so repair always makes progress.
- * 3. No type of work starves another, because all buckets that are not full get equal parts of the
- *    refill. A type that requests nothing has a full bucket, and takes nothing from the others.
  */
 import { assert } from '../../lib/core/base/assert.ts';
 import { counterOf, LatencyHistogram, MICROSECONDS_MAX } from './latency-histogram.ts';
 
-const backgroundWorks = ['handoff', 'anti-entropy', 'scrub', 'collection', 'transfer'] as const;
-
 /** A type of background work that admission control throttles. */
-export type BackgroundWork = (typeof backgroundWorks)[number];
+export type BackgroundWork = 'handoff' | 'anti-entropy' | 'scrub' | 'collection' | 'transfer';
 
 interface AdmissionOptions {
   /** The limit for the p99 latency of client requests, in milliseconds. */
@@ -62,34 +50,17 @@ export interface AdmissionStats {
    * there were none. It can be up to 12.5% too high.
    */
   readonly latencyMs: number;
-  /** The fraction of its full rate at which background work may run, from 0.02 to 1. */
+  /** The setting of the throttle, from 0.02 (fully throttled) to 1 (not throttled). */
   readonly share: number;
   /** How often each type of background work was allowed to run or postponed. */
   readonly works: Readonly<Record<BackgroundWork, WorkCounts>>;
 }
 
-/**
- * The unthrottled rate of background work, in units per second. A unit is the work for about one
- * record.
- */
-export const UNITS_PER_SECOND_MAX = 20_000;
-/** The number of outlines (records without their values) that a scan reads for one unit. */
-export const OUTLINES_PER_UNIT = 16;
-/** Background work always runs at this fraction of its maximum rate or more. */
+/** At this fraction, background work is fully throttled. It still makes progress. */
 export const FRACTION_MIN = 0.02;
-/**
- * A token bucket holds this many milliseconds of refill at the current rate. A larger bucket would
- * allow long bursts after a pause.
- */
-export const BUCKET_MS = 50;
 const FRACTION_STEP = 0.02;
 const FRACTION_FACTOR = 0.5;
 const CONTROL_MS = 250;
-/**
- * How long a node without client requests throttles its background work to the rate that a peer
- * reported.
- */
-const FOLLOW_MS = 1000;
 /**
  * The rate of background work grows again if no client request has finished for this long. Either
  * there are no requests to protect, or throttling does not help them.
@@ -102,20 +73,6 @@ const SLOT_COUNT = 12;
  */
 const BASELINE_FACTOR = 1.5;
 const BASELINE_GAIN = 1 / 8;
-
-/**
- * The token bucket of one type of background work, with the counts of granted and postponed
- * requests.
- */
-interface TokenBucket {
-  /**
-   * The available units. A grant can make this negative, and the next grant then waits until the
-   * debt is repaid.
-   */
-  units: number;
-  grantedCount: number;
-  refusedCount: number;
-}
 
 export class Admission {
   private readonly latencyMsMax: number;
@@ -133,23 +90,13 @@ export class Admission {
    * {@link advance} has nothing to do unless the window is empty.
    */
   private dueMs = 0;
-  private filledMs = 0;
   private currentFraction = 1;
-  /**
-   * The fraction of the maximum background rate that a peer last reported, and the time of the
-   * report.
-   */
-  private peerFraction = 1;
-  private peerFractionMs = Number.NEGATIVE_INFINITY;
-  /** The fraction of the maximum background rate at which the token buckets were last refilled. */
-  private filledFraction = 1;
   /**
    * An estimate of the p99 latency with minimal background work, as a moving average. While
    * background work is fully throttled, every p99 sample counts. At other times, only samples below
    * the estimate count.
    */
   private baselineMs = 0;
-  private readonly buckets = createBuckets();
 
   constructor(options: AdmissionOptions) {
     assert(options.latencyMsMax > 0 && options.windowMs > 0, 'latency limit and window');
@@ -170,55 +117,14 @@ export class Admission {
     this.interval.add(counter);
   }
 
-  /**
-   * Takes units from a token bucket for background work that is about to start.
-   * @param cost The units, which is roughly the number of records to read or write. A cost above
-   * the bucket's size is granted too, and later work waits until the debt is repaid.
-   * @returns `false` if the work must wait and ask again later
-   */
-  admit(work: BackgroundWork, cost: number, nowMs: number): boolean {
-    assert(cost > 0 && Number.isFinite(cost), 'cost of background work');
-    this.advance(nowMs);
-    this.fill(nowMs);
-    const bucket = this.buckets[work];
-    if (bucket.units <= 0) {
-      bucket.refusedCount++;
-      return false;
-    }
-    bucket.units -= cost;
-    bucket.grantedCount++;
-    return true;
-  }
-
-  /**
-   * Adopts a peer's rate fraction, which applies while this node has no client requests. If several
-   * peers report within {@link CONTROL_MS}, the lowest fraction wins.
-   */
-  follow(fraction: number, nowMs: number): void {
-    if (fraction > this.peerFraction && nowMs - this.peerFractionMs < CONTROL_MS) return;
-    this.peerFraction = Math.max(FRACTION_MIN, fraction);
-    this.peerFractionMs = nowMs;
-  }
-
-  /**
-   * Returns the current rate fraction, for work that sizes itself, such as the store's flushes.
-   */
   fraction(nowMs: number): number {
     this.advance(nowMs);
     return this.currentFraction;
   }
 
   /** Returns the statistics as of the last call of any other method. */
-  stats(): AdmissionStats {
-    const works = backgroundWorks.map((work): [BackgroundWork, WorkCounts] => {
-      const { grantedCount, refusedCount } = this.buckets[work];
-      return [work, { grantedCount, refusedCount }];
-    });
-    return {
-      latencyMs: this.window.percentile99(),
-      share: this.currentFraction,
-      works: Object.fromEntries(works) as Record<BackgroundWork, WorkCounts>,
-    };
+  stats(): Omit<AdmissionStats, 'works'> {
+    return { latencyMs: this.window.percentile99(), share: this.currentFraction };
   }
 
   // --------------------------------------------------------- adjusting the rate of background work
@@ -226,7 +132,7 @@ export class Admission {
   private advance(nowMs: number): void {
     this.expireSlots(nowMs);
     if (this.window.count === 0) {
-      this.setFraction(nowMs - this.peerFractionMs < FOLLOW_MS ? this.peerFraction : 1, nowMs);
+      this.currentFraction = 1;
       this.nextControlMs = nowMs + CONTROL_MS;
     }
     // This loop catches up on overdue rate adjustments. It covers at most one latency window. After
@@ -243,12 +149,12 @@ export class Admission {
     this.learnBaseline();
     this.interval.clear();
     if (isOver) {
-      this.setFraction(Math.max(FRACTION_MIN, this.currentFraction * FRACTION_FACTOR), nowMs);
+      this.currentFraction = Math.max(FRACTION_MIN, this.currentFraction * FRACTION_FACTOR);
       return;
     }
     const isQuiet = nowMs - this.lastForegroundMs >= QUIET_MS;
     if (!isQuiet && this.window.percentile99() > this.limitMs) return;
-    this.setFraction(Math.min(1, this.currentFraction + FRACTION_STEP), nowMs);
+    this.currentFraction = Math.min(1, this.currentFraction + FRACTION_STEP);
   }
 
   private get limitMs(): number {
@@ -260,16 +166,6 @@ export class Admission {
     const latencyMs = this.interval.percentile99();
     if (this.currentFraction > FRACTION_MIN && latencyMs >= this.baselineMs) return;
     this.baselineMs += (latencyMs - this.baselineMs) * BASELINE_GAIN;
-  }
-
-  /**
-   * Sets the fraction of the maximum rate at which background work may run, after refilling the
-   * token buckets at the old rate.
-   */
-  private setFraction(fraction: number, nowMs: number): void {
-    if (fraction === this.currentFraction) return;
-    this.fill(nowMs);
-    this.currentFraction = fraction;
   }
 
   // -------------------------------------------------------- maintaining the sliding latency window
@@ -285,41 +181,4 @@ export class Admission {
     }
     this.slotNumber = slotNumber;
   }
-
-  // ------------------------------------------------------------------- refilling the token buckets
-
-  /**
-   * Refills the token buckets for the time since the last call. All buckets that are not full get
-   * equal parts.
-   */
-  private fill(nowMs: number): void {
-    if (nowMs === this.filledMs && this.currentFraction === this.filledFraction) return;
-    this.filledFraction = this.currentFraction;
-    const unitsPerMs = (this.currentFraction * UNITS_PER_SECOND_MAX) / 1000;
-    const unitsMax = unitsPerMs * BUCKET_MS;
-    let flow = (nowMs - this.filledMs) * unitsPerMs;
-    this.filledMs = nowMs;
-    // The fullest bucket comes first, so that its overflow is divided among the remaining buckets.
-    const buckets = backgroundWorks
-      .map((work) => this.buckets[work])
-      .sort((one, other) => other.units - one.units);
-    for (const [index, bucket] of buckets.entries()) {
-      const part = flow / (buckets.length - index);
-      const units = Math.min(unitsMax, bucket.units + part);
-      flow -= units - bucket.units;
-      bucket.units = units;
-    }
-  }
-}
-
-function createBuckets(): Record<BackgroundWork, TokenBucket> {
-  const unitsMax = (UNITS_PER_SECOND_MAX / 1000) * BUCKET_MS;
-  const createBucket = (work: BackgroundWork): [BackgroundWork, TokenBucket] => [
-    work,
-    { units: unitsMax, grantedCount: 0, refusedCount: 0 },
-  ];
-  return Object.fromEntries(backgroundWorks.map(createBucket)) as Record<
-    BackgroundWork,
-    TokenBucket
-  >;
 }

@@ -29,7 +29,6 @@ import type { Background } from '../../lib/core/config/background.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
-import { type Admission, OUTLINES_PER_UNIT } from './admission.ts';
 import type { RecordSource } from './record-walk.ts';
 
 interface TombstoneSearchOptions {
@@ -37,7 +36,6 @@ interface TombstoneSearchOptions {
   readonly partitionCount: number;
   readonly ring: Pick<RingView, 'owners'>;
   readonly outlines: RecordSource;
-  readonly admission: Pick<Admission, 'admit'>;
   readonly limits: Pick<Limits, 'collectCountMax' | 'spentCountMax'>;
   readonly background: Pick<Background, 'collectMs'>;
   /** The maximum clock skew at which the members still agree on what has expired. */
@@ -197,18 +195,14 @@ export class TombstoneSearch {
   // ------------------------------------------------------------ scanning partitions for tombstones
 
   /**
-   * Scans the next batch of records, if admission control allows it.
+   * Scans the next batch of records.
    * @returns `false` if no partition is due
    */
   advance(context: Context): boolean {
     this.scan ??= this.beginScan(context);
     const { scan } = this;
     if (scan === null) return false;
-    if (!scan.isComplete) {
-      const cost = context.sliceOf(SLICE_COUNT) / OUTLINES_PER_UNIT;
-      if (!this.options.admission.admit('collection', cost, context.nowMs)) return true;
-      this.scanSlice(context, scan);
-    }
+    if (!scan.isComplete) this.scanSlice(context, scan);
     if (scan.isComplete && scan.keys.length === 0) this.endScan(context, scan);
     return true;
   }

@@ -39,13 +39,12 @@ import type { Context } from '../../lib/core/runtime/actor.ts';
 import { DIGEST_BYTES, writeDigest } from '../../lib/core/store/digest.ts';
 import { digestOfEntry, isDigestOfEntry, sizeOfEntry } from '../../lib/core/store/outline.ts';
 import { CORRUPT, type OutlineSource } from '../../lib/core/store/partition-store.ts';
-import type { Admission } from '../replica/admission.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { LossDetector } from '../replica/loss-detector.ts';
 import { isDataKey } from '../replica/partition-trees.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import type { RecordRemoval } from '../replica/record-removal.ts';
-import { OUTLINE_PAGE, RecordWalk } from '../replica/record-walk.ts';
+import { RecordWalk } from '../replica/record-walk.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestIds } from '../replica/request-ids.ts';
 import { StoredKeyCursor } from '../replica/stored-key-cursor.ts';
@@ -59,7 +58,6 @@ interface PartitionHandoverOptions {
   readonly trees: Pick<RangeTrees, 'strayPartitions' | 'isOwner' | 'mayOwnCorrupt' | 'markCorrupt'>;
   readonly peers: Pick<FailureDetector, 'isDown'>;
   readonly losses: Pick<LossDetector, 'detectLoss'>;
-  readonly admission: Pick<Admission, 'admit'>;
   readonly ids: Pick<RequestIds, 'take'>;
   readonly limits: Pick<Limits, 'syncCountMax'>;
 }
@@ -111,11 +109,6 @@ const RETRY_MS = 500;
  * keys that fit in an offer.
  */
 const READS_PER_KEY = 4;
-/**
- * The number of records that count as one unit of background work when they are offered and removed
- * together. This node reads none of their values.
- */
-const RECORDS_PER_UNIT = 32;
 /** An offer ends once its records reach this size, which bounds what a receiver reads in one turn. */
 const OFFER_BYTES_MAX = 1024 * 1024;
 
@@ -136,11 +129,6 @@ export class PartitionHandover {
   /** The position at which the search for misplaced records continues. */
   private position: { readonly partition: PartitionId; readonly after: RecordKey | null } | null =
     null;
-  /**
-   * The admission control cost of the last batch of offered keys, which serves as the estimate for
-   * the next one.
-   */
-  private units = 1;
   /** The partitions with a corrupt record that no replica node has confirmed. */
   private readonly unconfirmed = new Set<PartitionId>();
   private readonly abandoned = new Set<PartitionId>();
@@ -148,7 +136,8 @@ export class PartitionHandover {
 
   constructor(options: PartitionHandoverOptions) {
     this.options = options;
-    this.walk = new RecordWalk(options.outlines, OUTLINE_PAGE);
+    // An offer usually ends early in a large page, whose rest would be read again.
+    this.walk = new RecordWalk(options.outlines);
   }
 
   get isIdle(): boolean {
@@ -202,7 +191,6 @@ export class PartitionHandover {
     this.position ??= this.firstPosition();
     if (this.position === null) return Number.POSITIVE_INFINITY;
     if (this.isPaused) return PAUSED_POLL_MS;
-    if (!this.options.admission.admit('transfer', this.units, context.nowMs)) return WORK_MS;
     return this.makeOffer(context, this.position) ? context.sliceOf(WORK_MS) : RETRY_MS;
   }
 
@@ -268,7 +256,6 @@ export class PartitionHandover {
       bytes += sizeOfEntry(entry);
       return keys.length < keyCountMax && bytes < OFFER_BYTES_MAX;
     });
-    this.units = Math.max(1, keys.length / RECORDS_PER_UNIT);
     const next = last === null ? this.nextPartition(partition) : partition;
     this.position = next === null ? null : { partition: next, after: last };
     if (factor !== null) {

@@ -44,7 +44,6 @@ import type {
   TransferStatus,
 } from '../../lib/core/runtime/transfer.ts';
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
-import type { Admission } from '../replica/admission.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { LossDetector } from '../replica/loss-detector.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
@@ -69,7 +68,6 @@ interface TransfersOptions {
   readonly trees: Pick<RangeTrees, 'isComplete' | 'factorsOf' | 'markCorrupt'>;
   readonly peers: Pick<FailureDetector, 'healthOf'>;
   readonly losses: Pick<LossDetector, 'isGone' | 'detectLoss'>;
-  readonly admission: Pick<Admission, 'admit' | 'fraction' | 'follow'>;
   readonly ids: Pick<RequestIds, 'take'>;
   readonly limits: Pick<Limits, 'mailboxBytesMax'>;
 }
@@ -130,23 +128,12 @@ interface Batch {
 
 export const READ_COUNT_MAX = 4;
 const BATCH_BYTES_MAX = 256 * 1024;
-/**
- * The size and the number of records at which a batch ends while background work is fully
- * throttled. A batch is merged in a single turn, which delays requests. With smaller batches, most
- * of the work would go into messages and fsyncs.
- */
-const BATCH_BYTES_MIN = 64 * 1024;
-const BATCH_COUNT_MIN = 128;
 /** A batch uses at most this fraction of the mailbox, so that all batches in flight fit. */
 const MAILBOX_FRACTION = 1 / 8;
 /** The maximum number of records that are read for one batch. */
 const BATCH_COUNT_MAX = 4096;
-/**
- * The number of records in a batch that count as one unit of background work, because batches have
- * a low cost per record. Requests are also slower until a ring change ends, because map writes then
- * need a coordinator, so a transfer must make good progress even when it is fully throttled.
- */
-const RECORDS_PER_UNIT = 64;
+/** The same limit for a batch that must be merged within the longest time slice. */
+const SLICED_COUNT_MAX = 512;
 /** Loss detection starts after this time, which grows by the same amount with each loss in a row. */
 const REPLY_TIMEOUT_MS = 2000;
 const TIMEOUT_COUNT_MAX = 8;
@@ -163,10 +150,6 @@ export class Transfers {
   private batches: Batch[] = [];
   /** The epoch of the ring that was in effect when the transfers began. */
   private epoch = 0;
-  /**
-   * The admission control cost of the last batch, which serves as the estimate for the next one.
-   */
-  private units = 1;
   /** The average size of a key and its record in the last batch that this node sent. */
   private entryBytes = 128;
   /** While true, no batches are requested. */
@@ -321,7 +304,6 @@ export class Transfers {
       // whatever the other new replica nodes have.
       if (this.sourcesOf(transfer).length === 0) transfer.state = 'canceled';
       if (source === null) continue;
-      if (!this.options.admission.admit('transfer', this.units, context.nowMs)) return;
       this.requestBatch(context, transfer, source);
       if (this.reads.size >= READ_COUNT_MAX) return;
     }
@@ -374,17 +356,8 @@ export class Transfers {
   }
 
   private batchBytes(context: Context): number {
-    const { admission, limits } = this.options;
-    const bytes = Math.max(BATCH_BYTES_MIN, BATCH_BYTES_MAX * admission.fraction(context.nowMs));
-    return Math.floor(
-      Math.min(bytes, context.sliceOf(BATCH_BYTES_MAX), limits.mailboxBytesMax * MAILBOX_FRACTION),
-    );
-  }
-
-  private batchCount(context: Context): number {
-    if (context.isContended) return context.sliceOf(4 * BATCH_COUNT_MIN);
-    const fraction = this.options.admission.fraction(context.nowMs);
-    return Math.max(BATCH_COUNT_MIN, Math.floor(BATCH_COUNT_MAX * fraction));
+    const bytesMax = Math.floor(this.options.limits.mailboxBytesMax * MAILBOX_FRACTION);
+    return Math.min(context.sliceOf(BATCH_BYTES_MAX), bytesMax);
   }
 
   private fail(context: Context, transfer: Transfer): void {
@@ -404,15 +377,13 @@ export class Transfers {
     if (isLate) return false;
     this.reads.delete(message.requestId);
     transfer.timeoutCount = 0;
-    const { status, sharePercent, page } = message;
-    this.options.admission.follow(sharePercent / 100, context.nowMs);
+    const { status, page } = message;
     if (status !== 'read') {
       this.fail(context, transfer);
       if (status === 'behind') this.avoidBehind(context, transfer, source);
       return false;
     }
     this.batches.push({ transfer, after: transfer.after, content: message });
-    this.units = unitsOf(page.keys.length);
     transfer.after = page.through;
     transfer.dueMs = 0;
     transfer.state = page.through === null ? 'merging' : 'waiting';
@@ -460,33 +431,25 @@ export class Transfers {
   // ------------------------------------------------------------------------------ serving batches
 
   onTransferRead(context: Context, source: ActorAddress, message: TransferRead): void {
-    const { replica, metadata, admission, ring, self } = this.options;
+    const { replica, metadata, ring, self } = this.options;
     const { requestId, partition } = message;
     const isEpochSaved = replica.observeEpoch(context, partition, message.epoch);
     const epoch = replica.epochOf(partition);
-    const sharePercent = Math.ceil(100 * admission.fraction(context.nowMs));
     // A node that is missing data of the partition normally cannot be a source. The exception is a
     // node that is only waiting for additional keys from the next ring (keys with another
     // replication factor). It can still serve the keys that it already replicated.
     const isBehind = metadata.isBehind(partition) && !ring.isNewOwner(partition, self);
-    if (isBehind || !isEpochSaved || !admission.admit('transfer', this.units, context.nowMs)) {
+    if (isBehind || !isEpochSaved) {
       const status = isBehind ? 'behind' : 'busy';
-      context.send(
-        source,
-        transferReadReply({ requestId, status, sharePercent, epoch, page: emptyPage }),
-      );
+      context.send(source, transferReadReply({ requestId, status, epoch, page: emptyPage }));
       return;
     }
     const keys: RecordKey[] = [];
     const records: Uint8Array[] = [];
     const through = this.read(context, message, keys, records);
     this.counters.transferSentCount += keys.length;
-    this.units = unitsOf(keys.length);
     const page = { through, keys, records };
-    context.send(
-      source,
-      transferReadReply({ requestId, status: 'read', sharePercent, epoch, page }),
-    );
+    context.send(source, transferReadReply({ requestId, status: 'read', epoch, page }));
   }
 
   /**
@@ -505,7 +468,8 @@ export class Transfers {
     const bytesLeft = Math.min(bytesMax, this.batchBytes(context));
     // The read is limited to about as many records as fit in the batch. Any extra records would
     // have to be read again for the next batch.
-    const countMax = Math.min(this.batchCount(context), Math.ceil(bytesLeft / this.entryBytes));
+    const batchCount = context.isContended ? context.sliceOf(SLICED_COUNT_MAX) : BATCH_COUNT_MAX;
+    const countMax = Math.min(batchCount, Math.ceil(bytesLeft / this.entryBytes));
     let bytes = 0;
     const through = this.walk.walk(partition, { after, through: null }, countMax, (entry) => {
       const { key, record } = entry;
@@ -543,8 +507,4 @@ function createTransfer(partition: PartitionId, factorMin: number, factorMax: nu
 
 function hasEnded({ state }: Transfer): boolean {
   return state === 'filled' || state === 'canceled';
-}
-
-function unitsOf(recordCount: number): number {
-  return Math.max(1, recordCount / RECORDS_PER_UNIT);
 }

@@ -19,7 +19,6 @@ import type { VerdictEvent, VerdictFilter } from '../../lib/core/network/observe
 import type { NetworkCommand } from '../../lib/core/network/rules.ts';
 import { messageBytes } from '../../lib/core/protocol/frame.ts';
 import { memberStatus } from '../../lib/core/protocol/messages.ts';
-import { BackgroundSlices } from '../../lib/core/runtime/background-slices.ts';
 import type { ListedSpace, NodeRingReport, ReplicaPage } from '../../lib/core/runtime/host.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import type { TransferAction } from '../../lib/core/runtime/transfer.ts';
@@ -91,7 +90,6 @@ export class NodeThread {
   private readonly task: ThreadTask;
   private readonly ringNotifier: RingNotifier;
   protected readonly runner: TurnRunner;
-  private readonly slices: BackgroundSlices;
   private readonly router: MailboxRouter;
   private readonly lifecycle: NodeLifecycle;
   private readonly verdicts: VerdictCollector;
@@ -108,8 +106,6 @@ export class NodeThread {
   private isTurnScheduled = false;
   /** True if the last turn handled at most {@link LIGHT_TURN_COUNT} messages. */
   private isLight = true;
-  /** True if background work was waiting for a slice after the last turn. */
-  private hasBacklog = false;
   private timer: HostTimer | null = null;
   private timerDueMs = Number.POSITIVE_INFINITY;
 
@@ -133,9 +129,7 @@ export class NodeThread {
       // released need a turn even if no node has input.
       onReleased: this.scheduleTurn,
       onCellFailed: this.onCellFailed,
-      hasSlices: true,
     });
-    this.slices = new BackgroundSlices(this.runner, () => performance.now());
     this.router.attachMailboxes(this.runner);
     this.verdicts = new VerdictCollector(this.router.network);
     this.ringNotifier = new RingNotifier((address, state, isAtRest) =>
@@ -331,9 +325,7 @@ export class NodeThread {
       runner.run(nowMs, hostTime.wallMs);
       this.sendOutput();
       this.isLight = runner.messageCount - messageCount <= LIGHT_TURN_COUNT;
-      if (this.hasBacklog && runner.messageCount > messageCount) {
-        runner.budget.onTurn(performance.now() - nowMs);
-      }
+      if (runner.messageCount > messageCount) runner.background.onTurn(performance.now() - nowMs);
       if (!this.isLight) break;
       // The fsync is deferred if another turn can follow immediately, so that one fsync covers both
       // turns.
@@ -341,22 +333,14 @@ export class NodeThread {
       if (router.arrivalMs === null || !this.hasRequests) break;
     }
     this.runSyncs(nowMs);
-    const sliceDueMs = this.runSlice(nowMs);
+    const endMs = performance.now();
+    const sliceDueMs = runner.background.run(endMs, hostTime.wallMs, durationOf);
+    this.sendOutput();
     this.load.endTurns(runner);
     this.isTurnScheduled = false;
-    if (sliceDueMs <= nowMs || runner.hasWork(nowMs)) this.scheduleTurn();
+    if (sliceDueMs <= endMs || runner.hasWork(nowMs)) this.scheduleTurn();
     else this.setTimer(nowMs, sliceDueMs);
   };
-
-  /** Runs a slice of background work if one is due, and returns the time of the next. */
-  private runSlice(nowMs: number): number {
-    const { slices } = this;
-    this.hasBacklog = this.runner.budget.isContended(nowMs) && Number.isFinite(slices.dueMs);
-    if (!this.hasBacklog) return Number.POSITIVE_INFINITY;
-    slices.run(hostTime.wallMs);
-    this.sendOutput();
-    return slices.dueMs;
-  }
 
   /** Sends the messages that a turn or a slice has routed. */
   private sendOutput(): void {
@@ -595,4 +579,10 @@ export class NodeThread {
     };
     return this.lifecycle.closeAll().finally(() => setImmediate(() => setImmediate(closePorts)));
   }
+}
+
+function durationOf(work: () => void): number {
+  const startMs = performance.now();
+  work();
+  return performance.now() - startMs;
 }

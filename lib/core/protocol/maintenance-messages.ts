@@ -285,11 +285,6 @@ export const transferReadReply = message('replica', 'replica', 'data', (from) =>
   kind: MessageKind.TransferReadReply,
   requestId: from.read(idOfRequest),
   status: from.read(transferStatus),
-  /**
-   * The percentage of full speed that the source currently allows for background work. The
-   * requester throttles the transfer accordingly.
-   */
-  sharePercent: from.read(uint8),
   /** The tombstone GC epoch in which the records were read. */
   epoch: from.read(collectionEpoch),
   page: from.read(intactPage),

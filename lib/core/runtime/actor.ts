@@ -60,8 +60,8 @@ export interface Context {
    */
   isWaiting: boolean;
   /**
-   * The fraction of full speed at which the store may do background work, greater than 0 and at
-   * most 1. The actor sets it.
+   * The output of admission control, greater than 0 and at most 1, from which the scheduler derives
+   * the share of the thread for this node's background steps. The actor sets it.
    */
   backgroundShare: number;
   /** True while requests compete for the thread, so long background steps must wait for their slices. */

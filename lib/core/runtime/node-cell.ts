@@ -72,10 +72,8 @@ export class NodeCell implements Context {
   isContended = false;
   /** The factor for {@link sliceOf}. */
   sliceScale = 1;
-  /** The thread's count of background slices when this node last had one. */
-  sliceNumber = 0;
-  /** The number of slices that both the node and its store have wanted. */
-  contestCount = 0;
+  /** The end of the last background slice of the node's store, and of its own steps. */
+  readonly sliceEndMs = { store: 0, steps: 0 };
   /**
    * True if the store has background work left, so that it also gets a time slice in the next turn.
    */

@@ -1,6 +1,6 @@
 /**
- * Passes a node's input to its actor during a turn (`turn.ts`): deferred background steps, due timers
- * and a bounded number of messages, in that order.
+ * Passes a node's input to its actor during a turn (`turn.ts`): first its due timers, and then a
+ * bounded number of messages.
  */
 import { requesterOf } from '../protocol/messages.ts';
 import { queueTimeoutMs, rejectionOf } from '../protocol/rejections.ts';
@@ -51,10 +51,6 @@ export function handle(cell: NodeCell, countMax: number): number {
   if (!cell.hasStarted) {
     cell.hasStarted = true;
     actor.start(cell);
-    cell.endHandler();
-  }
-  while (!cell.isContended && cell.hasStep) {
-    actor.steps!.runNext();
     cell.endHandler();
   }
   // Timers that this turn schedules do not fire until the next turn.

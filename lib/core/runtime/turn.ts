@@ -8,8 +8,8 @@
  * 4. Send the messages whose commits are durable. The others stay in the outbox until their store's
  *    fsync completes. The fsyncs of all stores run in parallel in the background. If a commit has no
  *    dependent messages, or only deferred acknowledgments, its fsync is batched with later commits.
- * 5. Let each store do a step of background work. While requests compete for the thread, all
- *    background work runs between the turns instead (`background-slices.ts`).
+ *
+ * Background work runs between the turns (`background-scheduler.ts`).
  *
  * Larger batches are cheaper, so the next turn waits briefly for these fsyncs while messages
  * accumulate (the *batch wait*). It never waits for a slow disk, and a node with a read does not wait.
@@ -43,7 +43,7 @@ import {
   maySendBeforeFsync,
 } from '../protocol/send-rules.ts';
 import type { PartitionStore } from '../store/partition-store.ts';
-import { BackgroundBudget } from './background-budget.ts';
+import { BackgroundScheduler } from './background-scheduler.ts';
 import type { NodeCell } from './node-cell.ts';
 import { handle, hasInput, inputDueMs } from './node-input.ts';
 
@@ -58,8 +58,6 @@ export interface TurnEnvironment {
   onCellFailed(cell: NodeCell, error: unknown): void;
   /** Called when a turn may have new work, or when messages were sent between turns. */
   onReleased(): void;
-  /** True if the environment runs background slices. Work takes no time in the simulator. */
-  readonly hasSlices?: boolean;
 }
 
 export interface TurnLimits {
@@ -100,7 +98,7 @@ export class TurnRunner {
   private readonly environment: TurnEnvironment;
   private readonly limits: TurnLimits;
   private readonly cells = new Map<ActorAddress, NodeCell>();
-  readonly budget = new BackgroundBudget();
+  readonly background: BackgroundScheduler = new BackgroundScheduler(this);
   /** The number of turns that handled at least one message. */
   turnCount = 0;
   /** The total number of messages that turns have handled. */
@@ -190,7 +188,7 @@ export class TurnRunner {
   ): boolean {
     const cell = this.cells.get(target);
     if (cell === undefined) return false;
-    if (this.environment.hasSlices && isForeground(message)) this.budget.requestMs = nowMs;
+    if (isForeground(message)) this.background.requestMs = nowMs;
     if (cell.state === 'running') cell.delay.onMessage(source, this.environment);
     if (message.kind === MessageKind.WithdrawRequest && !cell.acceptsWork) {
       const put = cell.mailbox.requests.removePut(source, message.requestId);
@@ -219,11 +217,9 @@ export class TurnRunner {
   /** Returns true if a turn would have work to do now. */
   hasWork(nowMs: number): boolean {
     const isBatching = this.isBatching(nowMs);
-    const hasTime = !isBatching && !this.budget.isContended(nowMs);
     for (const cell of this.cells.values()) {
       if (cell.state !== 'running' || (isBatching && !cell.hasRead)) continue;
       if (cell.fsyncDueMs <= nowMs || hasInput(cell, nowMs)) return true;
-      if (hasTime && (cell.hasStoreWork || cell.hasStep)) return true;
     }
     return false;
   }
@@ -306,11 +302,6 @@ export class TurnRunner {
     if (takenCount > 0) this.turnCount++;
     if (isBatching) return;
     if (active.length > 0) this.batchDueMs = nowMs + BATCH_WAIT_MS_MAX;
-    if (this.budget.isContended(nowMs)) return;
-    for (const cell of running) {
-      if (cell.hasStep && !active.includes(cell)) this.runStep(cell, nowMs, wallMs);
-      if (cell.state === 'running' && cell.hasStoreWork) this.maintain(cell);
-    }
   }
 
   private beginTurn(cell: NodeCell, nowMs: number, wallMs: number): void {
@@ -319,8 +310,8 @@ export class TurnRunner {
     cell.nowMs = nowMs;
     cell.wallMs = wallMs + cell.wallSkewMs;
     cell.hasStoreWork = true;
-    cell.isContended = this.budget.isContended(nowMs);
-    cell.sliceScale = cell.isContended ? this.budget.scale : 1;
+    cell.isContended = this.background.isContended(nowMs);
+    cell.sliceScale = cell.isContended ? this.background.batchFraction : 1;
   }
 
   /** Runs a turn in which one node takes its next deferred background step. */
@@ -391,10 +382,9 @@ export class TurnRunner {
 
   /** Runs one time slice of the store's background work. */
   maintain(cell: NodeCell, sliceMs?: number): void {
-    const countMax = Math.floor(this.limits.maintainCountMax * cell.backgroundShare);
     try {
       cell.hasStoreWork = false;
-      if (cell.store.maintain(Math.max(1, countMax), sliceMs)) cell.hasStoreWork = true;
+      if (cell.store.maintain(this.limits.maintainCountMax, sliceMs)) cell.hasStoreWork = true;
     } catch (error) {
       this.fail(cell, error);
     }

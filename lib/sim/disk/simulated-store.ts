@@ -23,6 +23,7 @@ import { KeyspaceStore, type PageBounds } from '../../core/store/keyspace-store.
 import { isRemoval } from '../../core/store/layers.ts';
 import { minHighWaterMark, type OpenReport, type SessionMeta } from '../../core/store/opening.ts';
 import {
+  type Backlog,
   CORRUPT,
   type OutlineEntry,
   type PartitionStore,
@@ -358,6 +359,10 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
     this.writeMeta(this.meta);
     this.writeMark();
     this.files.mark.sync();
+  }
+
+  get backlog(): Backlog {
+    return this.isReadOnly === this.isFull ? 'none' : 'due';
   }
 
   /**

@@ -23,7 +23,7 @@ export const requiredSometimes: readonly string[] = [
   'anti-entropy: an owed partition is in sync',
   'anti-entropy: found a damaged record',
   'anti-entropy: two owners have a key differently',
-  'anti-entropy: waits for requests',
+  'node: a background step waits for requests',
   'client: a batched get needs a coordinator',
   'client: a batched get succeeds',
   'client: a direct write needs a coordinator',

@@ -23,6 +23,14 @@ interface VirtualThreadOptions {
   readonly at: (timeMs: number, action: () => void) => void;
 }
 
+/** The time that a background step counts against the scheduler's share. It does not block the thread. */
+const STEP_MS = 0.125;
+
+function modeledDurationOf(work: () => void): number {
+  work();
+  return STEP_MS;
+}
+
 export class VirtualThread {
   readonly runner: TurnRunner;
   /**
@@ -71,9 +79,10 @@ export class VirtualThread {
     this.isTurnDue = false;
     for (const cell of this.runner.all()) cell.wallSkewMs = skewOf(cell.self, wallMs);
     this.runner.run(clock.nowMs, wallMs);
+    const sliceDueMs = this.runner.background.run(clock.nowMs, wallMs, modeledDurationOf);
     if (this.turnMs > 0) this.stayBusy();
-    if (this.runner.hasWork(clock.nowMs)) this.scheduleTurn();
-    else if (!this.isTurnDue) this.timerDueMs = this.runner.dueMs;
+    if (sliceDueMs <= clock.nowMs || this.runner.hasWork(clock.nowMs)) this.scheduleTurn();
+    else if (!this.isTurnDue) this.timerDueMs = Math.min(this.runner.dueMs, sliceDueMs);
   }
 
   /** Removes a node from the thread and closes its store without committing. */

@@ -6,7 +6,6 @@
  * Invariant: a message is sent only after the turn that produced it is committed.
  */
 
-import type { Admission } from '../../../actors/replica/admission.ts';
 import { RequestIds } from '../../../actors/replica/request-ids.ts';
 import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
 import { ByteReader, ByteWriter } from '../../../lib/core/base/bytes.ts';
@@ -36,7 +35,6 @@ export abstract class Machines<Node extends ReplicaMachine> {
   readonly down = new Set<ActorAddress>();
   /** The IDs of the `sometimes` assertions whose condition has been true. */
   readonly seen = new Set<string>();
-  readonly admission: Pick<Admission, 'admit'> = { admit: () => true };
   /** The wall clock skew of each node. */
   readonly skewsMs: number[] = [];
   mail: Envelope[] = [];
@@ -59,13 +57,12 @@ export abstract class Machines<Node extends ReplicaMachine> {
 
   /** Returns the options that connect a new machine to this fixture. */
   machineOptions(address: number): ReplicaMachineOptions {
-    const { seed, ring, admission } = this;
+    const { seed, ring } = this;
     return {
       address,
       seed,
       ring,
       partitionCount: ring.ring.partitionCount,
-      admission,
       send: (target, message) =>
         this.outbox.push({ source: nodeAddress(address), target, message }),
       probe: {
@@ -92,7 +89,6 @@ export abstract class Machines<Node extends ReplicaMachine> {
       background: config.background,
       peers: { isDown: (peer: ActorAddress) => this.down.has(peer) },
       losses: instantLosses((peer) => this.down.has(peer)),
-      admission: this.admission,
       ids,
     };
   }
@@ -136,7 +132,7 @@ export interface Faults {
   repetition?: number;
   /** The maximum random delay of a message, in addition to a base latency of 1 ms. @default 0 */
   delayMs?: number;
-  /** The fraction of background work that admission control defers. @default 0 */
+  /** The fraction of background ticks that the scheduler postpones. @default 0 */
   refusal?: number;
   /** The fraction of `buggify` calls that take their rare branch. @default 0 */
   buggify?: number;
@@ -155,7 +151,6 @@ export abstract class LinkedMachines<Node extends ReplicaMachine> extends Machin
   constructor(ring: RingView, seed: number, faults: Faults) {
     super(ring, seed);
     this.faults = faults;
-    this.admission.admit = () => !this.random.chance(this.faults.refusal ?? 0);
   }
 
   protected rarenessOf(): number {

@@ -5,7 +5,6 @@
  */
 
 import { createReplicaParts } from '../../../actors/node-parts.ts';
-import type { Admission } from '../../../actors/replica/admission.ts';
 import type { ActorAddress, PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { nodeAddress } from '../../../lib/core/base/address.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
@@ -49,8 +48,6 @@ export interface ReplicaMachineOptions {
   readonly isBehind?: boolean;
   readonly limits?: Partial<Limits>;
   readonly background?: Partial<Background>;
-  /** @default all work is admitted */
-  readonly admission?: Pick<Admission, 'admit'>;
   /** @default messages are dropped */
   readonly send?: Context['send'];
   /** @default only the sites in `forced` take their rare branch, and `seen` is filled */
@@ -144,9 +141,9 @@ export class ReplicaMachine {
     const store = openMemoryStore({ incarnation, image });
     if (isBehind && image.incarnation !== incarnation) store.renewIncarnation(incarnation);
     this.addFaults(store);
-    const { ring = owning([0, 1, 2, 3]), admission = { admit: () => true } } = this.options;
+    const { ring = owning([0, 1, 2, 3]) } = this.options;
     const loss = isBehind ? 'promises' : 'nothing';
-    const parts = createReplicaParts({ address, config, store, loss }, ring, admission);
+    const parts = createReplicaParts({ address, config, store, loss }, ring);
     const { onChange } = parts.trees;
     parts.trees.onChange = (partition, key, before, after, complete) => {
       this.changes.push({ key, before, after });

@@ -271,7 +271,6 @@ export const samples = {
   TransferReadReply: messages.transferReadReply({
     requestId,
     status: 'read',
-    sharePercent: 100,
     epoch: 4,
     page,
   }),

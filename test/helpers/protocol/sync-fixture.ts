@@ -134,6 +134,8 @@ export class SyncNode extends ReplicaMachine {
 export class SyncFixture extends LinkedMachines<SyncNode> {
   readonly nodes: readonly SyncNode[];
   readonly clientInbox: Message[] = [];
+  /** The component whose ticks are postponed on all nodes. */
+  postponed: 'scrub' | 'antiEntropy' | null = null;
 
   constructor(options: SyncFixtureOptions) {
     const { seed, nodeCount = 3, partitionCount = 8, loss = 0 } = options;
@@ -178,6 +180,10 @@ export class SyncFixture extends LinkedMachines<SyncNode> {
   }
 
   private tick(node: SyncNode, part: 'scrub' | 'antiEntropy'): void {
+    if (part === this.postponed || this.random.chance(this.faults.refusal ?? 0)) {
+      this.after(LOOK_MS / 2, () => this.tick(node, part));
+      return;
+    }
     const isDown = this.down.has(node.address);
     const delayMs = isDown
       ? LOOK_MS

@@ -404,7 +404,6 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
     .record({
       requestId,
       status: fc.constantFrom('read', 'busy', 'behind'),
-      sharePercent: fc.nat(100),
       epoch,
       page: pageOf(blob),
     })

@@ -171,14 +171,14 @@ test('anti-entropy: a peer that is still building its Merkle tree is retried lat
   fill(fixture);
   const [first, second] = fixture.owners(P);
   first!.remove(P, keyOf('k05'));
-  fixture.admission.admit = (work) => work !== 'scrub';
+  fixture.postponed = 'scrub';
   second!.trees.invalidate(P);
   first!.metadata.requireSync(P);
   fixture.run(3_000);
   t.true(fixture.seen.has('anti-entropy: a peer has no complete tree'));
   t.not(first!.metadata.syncReason(P), null);
   t.truthy(first!.read(P, keyOf('k05')), 'the third replica also has the record');
-  fixture.admission.admit = () => true;
+  fixture.postponed = null;
   sweepAll(fixture);
   t.true(fixture.isConverged);
   t.is(owed(fixture.nodes), 0);
@@ -266,18 +266,6 @@ test('anti-entropy: a truncated response is followed by a request for the remain
   third!.metadata.requireSync(P);
   t.true(Number.isFinite(fixture.runUntil(() => third!.metadata.owedCount === 0, 5_000)));
   t.truthy(third!.read(P, keyOf('the last')));
-});
-
-test('anti-entropy pauses while admission control denies background work', (t) => {
-  const fixture = new SyncFixture({ seed: 10, antiEntropyMs: 200 });
-  fill(fixture);
-  fixture.owners(P)[0]!.remove(P, keyOf('k05'));
-  fixture.admission.admit = () => false;
-  fixture.run(3_000);
-  t.deepEqual(fixture.counts(), {});
-  fixture.admission.admit = () => true;
-  fixture.run(3_000);
-  t.true(fixture.isConverged);
 });
 
 // --------------------------------------------------------------------------------------------- limits
@@ -523,7 +511,7 @@ test('anti-entropy repairs a corrupt record even if a healthy peer initiates the
   const [first, second] = fixture.owners(P);
   first!.rot(P, keyOf('k30'));
   first!.trees.markCorrupt(P, keyOf('k30'));
-  fixture.admission.admit = (work) => work === 'scrub';
+  fixture.postponed = 'antiEntropy';
   fixture.runUntil(() => first!.scrub.isIdle, 2_000);
   t.not(
     first!.metadata.syncReason(P),
@@ -531,7 +519,7 @@ test('anti-entropy repairs a corrupt record even if a healthy peer initiates the
     'the corrupt node has also scheduled its own exchange',
   );
   first!.metadata.finishSync(P);
-  fixture.admission.admit = () => true;
+  fixture.postponed = null;
   second!.metadata.requireSync(P);
   t.true(Number.isFinite(fixture.runUntil(() => second!.metadata.owedCount === 0, 5_000)));
   t.true(first!.read(P, keyOf('k30')) instanceof Uint8Array);
@@ -598,19 +586,6 @@ test('scrub: an invalidated Merkle tree is rebuilt within a second', (t) => {
   t.deepEqual(first!.wrongRanges(8), []);
   t.is(first!.scrub.counters.scrubPassCount, 1);
   t.is(first!.scrub.counters.scrubBuiltCount, 9);
-});
-
-test('the scrub pauses while admission control denies background work', (t) => {
-  const fixture = new SyncFixture({ seed: 23 });
-  fill(fixture);
-  const [first] = fixture.owners(P);
-  fixture.admission.admit = () => false;
-  first!.trees.invalidate(P);
-  fixture.run(5_000);
-  t.false(first!.scrub.isIdle);
-  fixture.admission.admit = () => true;
-  fixture.run(100);
-  t.true(first!.scrub.isIdle);
 });
 
 test('scrub: corrupt hints are dropped, and intact hints are kept', (t) => {
@@ -683,6 +658,8 @@ test('manual repair in quick mode compares no keys if the Merkle trees match', (
 
 test('manual repair in quick mode reports a partial result until the Merkle trees are built', (t) => {
   const fixture = new SyncFixture({ seed: 37, refusal: 1 });
+  fixture.postponed = 'scrub';
+  fixture.faults = {};
   const [first] = fixture.owners(P);
   fixture.repair(first!, P, '', 5000, false);
   fixture.run(10_000);
@@ -781,9 +758,8 @@ test('manual repair returns a partial result at its deadline if it cannot make p
   const [first] = fixture.owners(P);
   fixture.repair(first!, P, '', 300);
   fixture.repair(first!, P, '', 700);
-  fixture.run(2);
-  fixture.admission.admit = () => false;
-  fixture.run(448);
+  for (const peer of fixture.owners(P).slice(1)) peer.antiEntropy.onSyncRoots = () => {};
+  fixture.run(450);
   t.is(fixture.clientInbox.length, 1);
   fixture.run(400);
   t.deepEqual(

@@ -178,16 +178,6 @@ test('tombstone GC splits a batch that would exceed the message size limit', (t)
   t.is(members.counters(0).collectionCount, 2);
 });
 
-test('tombstone GC pauses while admission control denies background work', (t) => {
-  const members = deleted();
-  members.admission.admit = () => false;
-  members.run(0, 5 * COLLECT_MS);
-  checkKept(t, members);
-  members.admission.admit = () => true;
-  members.run(0, 5 * COLLECT_MS);
-  checkGone(t, members);
-});
-
 test('tombstone GC works in a single-node cluster', (t) => {
   const members = new Members(1);
   members.write(k, null, [0]);

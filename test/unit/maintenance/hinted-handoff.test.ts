@@ -73,7 +73,6 @@ class Rig extends ReplicaMachine {
   readonly merged: RecordKey[] = [];
   readonly epochs = new Map<PartitionId, CollectionEpoch>();
   mergeStatus: Status = 'stored';
-  admittedCount = Number.POSITIVE_INFINITY;
   override nowMs = 1000;
   sent: Sent[] = [];
   /** The replica nodes that were asked to run anti-entropy on a partition. */
@@ -119,7 +118,6 @@ class Rig extends ReplicaMachine {
       },
       losses: { detectLoss: () => true },
       peers: { isDown: (peer) => this.down.has(peer) },
-      admission: { admit: () => this.admittedCount-- > 0 },
       ids: this.ids,
       limits: this.config.limits,
       background: { handoffMs: HANDOFF_MS },
@@ -440,18 +438,6 @@ test('hinted handoff: an unresponsive target does not starve other targets', (t)
   }
   t.is(rig.counters.handoffDeliveredCount, 100);
   t.is(rig.hints.count, 100);
-});
-
-test('hinted handoff sends only as many hints as admission control allows', (t) => {
-  const rig = new Rig();
-  for (let index = 0; index < 10; index++) rig.add(keyOf(index), [first]);
-  rig.admittedCount = 3;
-  rig.tick();
-  t.is(rig.sent.length, 3);
-  rig.admittedCount = 4;
-  rig.tick();
-  t.is(rig.sent.length, 7, 'the handoff resumes where it stopped');
-  t.is(new Set(rig.sent.map(({ message }) => message.copies[0]!.key)).size, 7);
 });
 
 // --------------------------------------------------------------------------- epochs, owners and damage

@@ -34,7 +34,6 @@ test('rebalancing: a corrupt record that the node may still own is left to the s
     trees,
     losses: { detectLoss: () => true },
     peers: { isDown: () => false },
-    admission: { admit: () => true },
     ids: new RequestIds(),
     limits: { syncCountMax: 10 },
   });

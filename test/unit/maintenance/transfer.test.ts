@@ -46,10 +46,6 @@ class TransferFixture extends LinkedMachines<TestNode> {
     return isNew && this.ring.firstFactor(partition, NEW_OWNER) <= 3;
   });
   readonly behind = new Set<ActorAddress>();
-  /** The fraction of the full background rate that the source nodes allow. */
-  share = 0.001;
-  /** The fractions that the new node was told to follow. */
-  readonly followed: number[] = [];
 
   constructor(faults: Faults = {}) {
     super(new RingView(view, new RingCache()), 1, faults);
@@ -82,11 +78,6 @@ class TransferFixture extends LinkedMachines<TestNode> {
       metadata: { isBehind: () => this.behind.has(self) },
       trees: { isComplete: () => false, factorsOf: () => [], markCorrupt: () => true },
       peers: { healthOf: (peer) => (this.down.has(peer) ? 'down' : 'up') },
-      admission: {
-        ...this.admission,
-        fraction: () => this.share,
-        follow: (share) => this.followed.push(share),
-      },
       limits: { mailboxBytesMax: 2048 },
     });
     return Object.assign(machine, { transfers });
@@ -148,7 +139,6 @@ const links: Readonly<Record<string, Faults>> = {
   'duplicating and reordering': { repetition: 0.5, delayMs: 50 },
   lossy: { loss: 0.2, repetition: 0.2, delayMs: 20 },
   'slow enough to cause timeouts': { delayMs: 1500 },
-  busy: { refusal: 0.5 },
 };
 
 for (const [name, faults] of Object.entries(links)) {
@@ -179,17 +169,6 @@ test('rebalancing limits the number and size of batches in flight', (t) => {
     message.kind === MessageKind.TransferReadReply ? [message.page.keys.length] : [],
   );
   t.true(Math.max(...sizes) < names.length / 2);
-});
-
-test('rebalancing: the new node learns the throttle rate of its sources, even from rejections', (t) => {
-  for (const refusal of [0, 1]) {
-    const fixture = begin();
-    fixture.share = 0.25;
-    fixture.run(11);
-    fixture.faults = { refusal };
-    fixture.run(11);
-    t.deepEqual([...new Set(fixture.followed)], [0.25]);
-  }
 });
 
 test('rebalancing: a transfer resumes from another replica if its source is down or lagging', (t) => {

@@ -8,7 +8,7 @@ const releasedFields =
   fastest first head heard isAgreed isBehind isClear isReplacing isStrict isSure isThorough isWhole key keys
   kind lastWriterWins leaves load made member needed others page partition passesDeleted prefix primaryQuorum
   progress questions ranges readQuorum received receivedCount record removedCount replicationFactor request
-  requestId required ring ringEpoch sentCount sharePercent state states status sum task through timeoutMs
+  requestId required ring ringEpoch sentCount state states status sum task through timeoutMs
   traceId value wanted wantsAnswer writeQuorum`.split(/\s+/);
 
 test('messages keep the field names that applications can observe', (t) => {

@@ -412,7 +412,7 @@ test('a node starts once, before its first message', (t) => {
   t.deepEqual(order, ['start', 'message', 'message']);
 });
 
-test('store maintenance runs one slice per turn until it is done', (t) => {
+test('store maintenance runs in batches until it is done', (t) => {
   const { runner, add } = createRig();
   let rest = 5;
   const slices: number[] = [];
@@ -423,7 +423,8 @@ test('store maintenance runs one slice per turn until it is done', (t) => {
       return rest > 0;
     },
   });
-  while (runner.hasWork(0)) runner.run(0, 0);
+  runner.run(0, 0);
+  while (runner.background.run(0, 0, () => 0) === 0);
   t.deepEqual(slices, [2, 2, 2]);
 });
 
@@ -435,8 +436,11 @@ test('background work that throws stops its node', (t) => {
     },
   });
   runner.run(0, 0);
+  t.is(
+    runner.background.run(0, 0, () => 0),
+    Number.POSITIVE_INFINITY,
+  );
   t.deepEqual(log.slice(1), ['0 discards', '0 failed: disk']);
-  t.false(runner.hasWork(0));
 });
 
 const replyTo = ({ requestId }: Ping): Message => ({ ...samples.PingReply, requestId });

@@ -1,23 +1,29 @@
-/** The thread's budget for background work, with a clock that only the work itself advances. */
+/** The thread's scheduler for background work, with a clock that only the work itself advances. */
 import test from 'ava';
-import { clientAddress, nodeAddress } from '../../../lib/core/base/address.ts';
+import { clientAddress, nodeAddress, type PartitionId } from '../../../lib/core/base/address.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
-import { BackgroundSlices } from '../../../lib/core/runtime/background-slices.ts';
 import { NodeCell } from '../../../lib/core/runtime/node-cell.ts';
 import { TurnRunner } from '../../../lib/core/runtime/turn.ts';
 import { openMemoryStore } from '../../../lib/core/store/memory-store.ts';
 import type { Backlog } from '../../../lib/core/store/partition-store.ts';
+import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 import { samples } from '../../helpers/protocol/samples.ts';
 
 const RUN_MS = 2000;
 
-/** Runs five nodes with endless background work. A full step takes 4 ms, and a request 0.1 ms. */
-function runThread({ isSaturated = false, hasSteps = true, backlog = 'none' as Backlog }) {
+/** Runs five nodes with endless background work. A full step takes 4 ms. */
+function runThread({
+  isSaturated = false,
+  hasSteps = true,
+  backlog = 'none' as Backlog,
+  fraction = 1,
+  turnMs = 0.1,
+}) {
   let nowMs = 0;
   const seen = { stepMs: [0, 0, 0, 0, 0], lastStepMs: 0, storeMs: 0 };
   const ignore = () => {};
-  const environment = { route: ignore, onReleased: ignore, onCellFailed: ignore, hasSlices: true };
+  const environment = { route: ignore, onReleased: ignore, onCellFailed: ignore };
   const runner = new TurnRunner(defaultLimits, environment);
   for (const index of seen.stepMs.keys()) {
     const runNext = () => {
@@ -38,18 +44,22 @@ function runThread({ isSaturated = false, hasSteps = true, backlog = 'none' as B
       random: new Prng(1),
       limits: defaultLimits,
     });
+    cell.backgroundShare = fraction;
     runner.add(cell);
   }
-  const slices = new BackgroundSlices(runner, () => nowMs);
   const request = () =>
     runner.deliver(clientAddress(0), nodeAddress(0), samples.ClientGet, 1, nowMs);
-  runner.budget.scale = 1;
   while (nowMs < RUN_MS) {
     request();
     runner.run(nowMs, 0);
-    nowMs += 0.1;
+    nowMs += turnMs;
+    runner.background.onTurn(turnMs);
     if (isSaturated) request();
-    slices.run(0);
+    runner.background.run(nowMs, 0, (work) => {
+      const startMs = nowMs;
+      work();
+      return nowMs - startMs;
+    });
   }
   const stepShare = seen.stepMs.reduce((sum, ms) => sum + ms) / RUN_MS;
   return { ...seen, stepShare, storeShare: seen.storeMs / RUN_MS };
@@ -75,4 +85,37 @@ test('overdue flushes exceed the budget, and do not starve other work', (t) => {
 test('a flush that is ahead of its schedule takes only a small share of the time', (t) => {
   const { storeShare } = runThread({ backlog: 'optional', hasSteps: false });
   t.true(storeShare > 0.01 && storeShare < 0.06, `${storeShare}`);
+});
+
+test('admission control lowers the share of steps, but not that of flushes', (t) => {
+  const { stepShare } = runThread({ fraction: 0.02 });
+  t.true(Math.abs(stepShare - 1 / 3) < 0.01, `${stepShare}`);
+  t.true(runThread({ fraction: 0.02, backlog: 'due', hasSteps: false }).storeShare > 0.49);
+});
+
+test('steps and flushes take turns within one share', (t) => {
+  const { stepShare, storeShare } = runThread({ backlog: 'due' });
+  for (const share of [stepShare, storeShare]) t.true(Math.abs(share - 0.25) < 0.01, `${share}`);
+});
+
+test('slices grow with the turns of a saturated thread', (t) => {
+  t.is(runThread({ isSaturated: true, turnMs: 10 }).lastStepMs, 4);
+});
+
+test('the simulator postpones background steps while requests arrive, and only then', async (t) => {
+  const { cluster, world, bucket } = new VirtualFixture({ seed: 1, nodes: 3 });
+  const node = world.node(nodeAddress(0));
+  const put = (index: number) => cluster.settle(bucket.put(`k${index}`, 'v'));
+  for (let index = 0; index < 10; index++) await put(index);
+  for (const hasRequests of [false, true]) {
+    await cluster.run(2000);
+    const before = node.background.works.scrub;
+    node.trees.invalidate(0 as PartitionId);
+    for (let index = 0; index < 40; index++) {
+      if (hasRequests) await put(index);
+      await cluster.run(hasRequests ? 5 : 50);
+    }
+    t.true(node.trees.isComplete(0 as PartitionId));
+    t.is(node.background.works.scrub.refusedCount > before.refusedCount, hasRequests);
+  }
 });
