@@ -95,7 +95,7 @@ export class ScanReader {
   private keyCount: number;
   /** The average size of the latest page's entries. Nodes need not list more keys than fit a page. */
   private entryBytes = 1;
-  private roundCount = 0;
+  private isFirstRound = true;
 
   constructor(
     { client, time }: { readonly client: PageClient; readonly time: Pick<HostTime, 'nowMs'> },
@@ -121,21 +121,19 @@ export class ScanReader {
   /**
    * Fetches the next page of each cursor that has few buffered records left.
    *
-   * @param neededCount The number of results that are missing to reach the scan's limit.
    * @returns the next records in order, up to the first key that might not have been fetched
    */
-  async read(neededCount: number): Promise<FoundRecord[]> {
-    const round = this.roundCount++;
-    // If the first pages fell just short of the limit, only the exhausted cursors need another.
-    const bufferedCount = this.cursors.reduce((sum, { found }) => sum + found.length, 0);
-    const isNearLimit = round === 1 && bufferedCount >= neededCount;
-    // A scan that needs many more pages may be passing expired values, each of which would be fetched.
-    if (this.content === 'inline-values' && round > 0 && !isNearLimit) this.content = 'values';
-    const isBulk = this.keyCount >= SEPARATE_COUNT_MIN * this.partitionCount;
-    if (isBulk && round > 0 && !isNearLimit) this.split(this.cursors);
+  async read(): Promise<FoundRecord[]> {
+    const { isFirstRound } = this;
+    this.isFirstRound = false;
+    if (!isFirstRound) {
+      // A scan that needs more pages may be passing expired values, each of which would be fetched.
+      if (this.content === 'inline-values') this.content = 'values';
+      if (this.keyCount >= SEPARATE_COUNT_MIN * this.partitionCount) this.split(this.cursors);
+    }
     const isLow = ({ isComplete, found, partitions }: Cursor) =>
-      !isComplete && found.length <= (isNearLimit ? 0 : this.countMaxOf(partitions) / 2);
-    const isDirect = round === 0 && this.mayReadDirectly;
+      !isComplete && found.length <= this.countMaxOf(partitions) / 2;
+    const isDirect = isFirstRound && this.mayReadDirectly;
     const budget = new TimeoutBudget(this.time, this.settings);
     const low = isDirect ? await this.fillDirectly(budget.first) : this.cursors.filter(isLow);
     const rejected = await this.fill(low, isDirect ? budget.rest() : this.settings, budget);

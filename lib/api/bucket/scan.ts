@@ -252,7 +252,7 @@ export async function* scanRecordBatches(
   const progress = { leftCount: scan.limit };
   const time = scan.includesExpired ? { wallMs: 0 } : environment.time;
   while (!reader.isComplete) {
-    const found = await reader.read(progress.leftCount);
+    const found = await reader.read();
     for (let start = 0; start < found.length; ) {
       const batch = nextBatch(found, start, progress.leftCount);
       start += batch.length;
