@@ -26,7 +26,6 @@ import {
   type TracedRequest,
 } from '../lib/core/protocol/messages.ts';
 import { rejectionOfRequest } from '../lib/core/protocol/rejections.ts';
-import { TRACE_ID_COUNT } from '../lib/core/protocol/trace-ids.ts';
 import type { Actor, Context } from '../lib/core/runtime/actor.ts';
 import type { NodeRingReport } from '../lib/core/runtime/host.ts';
 import type { AntiEntropyCounters } from './maintenance/anti-entropy.ts';
@@ -313,10 +312,7 @@ export class Node extends NodeParts implements Actor {
   /** Handles a traced request. All messages that the request causes carry its trace ID. */
   private onTracedRequest(context: Context, source: ActorAddress, message: TracedRequest): void {
     const { traceId, request } = message;
-    // The timeout is changed slightly, because only reads with equal timeouts are coalesced. The
-    // trace then shows the read's own messages.
-    const timeoutMs = request.timeoutMs - traceId / TRACE_ID_COUNT;
-    this.ids.withTrace(traceId, () => this.receive(context, source, { ...request, timeoutMs }));
+    this.ids.withTrace(traceId, () => this.receive(context, source, request));
     if (request.kind !== MessageKind.ClientPut) return;
     const { partition, key } = request;
     if (this.hints.get(partition, key) !== null) this.handoff.tracedHints.add(request, traceId);

@@ -74,7 +74,7 @@ export interface CoordinatorCounters {
    * the key's replica nodes was unreachable.
    */
   fallbackCount: number;
-  /** The number of reads that were coalesced with an identical concurrent read. */
+  /** Always 0, because nodes do not coalesce reads. It remains for compatibility. */
   joinedCount: number;
   /**
    * The number of reads that had to query additional nodes to guarantee read-your-writes, because

@@ -8,12 +8,6 @@ import type { Linked } from '../../../lib/core/runtime/request-list.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import { type GetCore, mergedRecord } from './get-core.ts';
 
-/** A client that waits for the result of a coalesced read. */
-interface WaitingClient {
-  readonly client: ActorAddress;
-  readonly requestId: RequestId;
-}
-
 /**
  * A read in flight. After the response to the client, it remains for a short time to collect
  * outstanding replies for read repair.
@@ -23,10 +17,6 @@ export interface CoordinatedGet extends Linked<CoordinatedGet> {
   readonly client: ActorAddress;
   /** The client's request. */
   readonly message: ClientGet;
-  /** The turn in which the request arrived. Only reads of the same turn are coalesced. */
-  readonly turn: number;
-  /** The other clients whose reads were coalesced with this one, or `null` if there are none. */
-  joined: WaitingClient[] | null;
   /**
    * True if the read queries all replica nodes for read repair. It then sends no digest, so that
    * each node also verifies its value.
@@ -67,7 +57,7 @@ export interface CoordinatedGet extends Linked<CoordinatedGet> {
   fastest: ActorAddress | null;
   /** The number of times that the read has been hedged. */
   hedgeCount: number;
-  /** True if the clients were notified that too few nodes respond. */
+  /** True if the client was notified that too few nodes respond. */
   isStalled: boolean;
   /**
    * True if the read has its quorum, but the result is older than what the client's session has

@@ -59,7 +59,6 @@ import { awaitsOwner, isStalled, rejectionReason, resendDelayMs } from '../reque
 import type { RequestServices } from '../request-services.ts';
 import { primaryQuorumOf, readQuorumOf } from '../ring-quorums.ts';
 import { needsSecondDisk } from '../second-disk-reads.ts';
-import { CoalescedReads } from './coalesced-reads.ts';
 import { type CoordinatedGet, mayBeCollected, mergedOf, NO_FALLBACKS } from './coordinated-get.ts';
 import {
   addResponse,
@@ -98,7 +97,6 @@ export class GetCoordinator {
   private readonly answered = new RequestList<CoordinatedGet>();
   private readonly latency = new LatencyQuantile(0.95, 5);
   private readonly targets: ReadTargets;
-  private readonly joined = new CoalescedReads();
 
   constructor(shared: RequestServices) {
     this.shared = shared;
@@ -145,14 +143,7 @@ export class GetCoordinator {
       return;
     }
 
-    // 2. Coalesce the read with an identical one from the same turn, if possible.
-    if (this.joined.join(context, client, message, ring.current)) {
-      counters.joinedCount++;
-      ownLoad.waitingCount++;
-      return;
-    }
-
-    // 3. Read the local replica. A sample of reads queries all other replica nodes, for read
+    // 2. Read the local replica. A sample of reads queries all other replica nodes, for read
     //    repair.
     const isSampled = fanout !== 'copy' && context.random.chance(readRepairSample);
     const queriesAll =
@@ -161,11 +152,10 @@ export class GetCoordinator {
     this.targets.readLocally(context, request);
     if (queriesAll) this.targets.queryAll(context, request);
 
-    // 4. Query as many nodes as the quorum still needs. The requests are sent at the end of the
+    // 3. Query as many nodes as the quorum still needs. The requests are sent at the end of the
     //    turn.
     this.unanswered.add(request);
     ownLoad.waitingCount++;
-    if (message.required.length === 0) this.joined.open(request);
     this.advance(context, request);
   }
 
@@ -185,8 +175,6 @@ export class GetCoordinator {
       id: ids.take(),
       client,
       message,
-      turn: context.turn,
-      joined: null,
       queriesAll,
       owners,
       voterCount,
@@ -477,11 +465,10 @@ export class GetCoordinator {
   /** Responds to the client. The read then waits for any outstanding replies, for read repair. */
   private finish(context: Context, request: CoordinatedGet, status: GetStatus): void {
     const { ownLoad, admission, pending } = this.shared;
-    const { client, message, joined, core, startedMs } = request;
+    const { client, message, core, startedMs } = request;
     const record = status === 'found' ? mergedOf(request) : null;
     this.unanswered.remove(request);
-    this.joined.close(request);
-    ownLoad.waitingCount -= 1 + (joined === null ? 0 : joined.length);
+    ownLoad.waitingCount--;
     const reply = clientGetReply({
       requestId: message.requestId,
       status,
@@ -495,17 +482,7 @@ export class GetCoordinator {
       load: ownLoad.report(context.nowMs),
       record,
     });
-    const awaited = pending.awaitedCommit(message.partition, message.key);
-    context.send(client, reply, awaited);
-    if (joined !== null) {
-      for (const other of joined) {
-        context.send(
-          other.client,
-          clientGetReply({ ...reply, requestId: other.requestId }),
-          awaited,
-        );
-      }
-    }
+    context.send(client, reply, pending.awaitedCommit(message.partition, message.key));
     admission.onForeground(context.nowMs - startedMs, context.nowMs);
     const awaitsReplies =
       core.tally.outstanding > 0 && !context.probe.buggify('coordinator: await no late replies');
@@ -589,11 +566,11 @@ export class GetCoordinator {
 
   /**
    * Handles a read for which too few nodes respond. It tries the remaining replica nodes and then a
-   * fallback node. Otherwise it notifies the clients, because another coordinator may be able to
+   * fallback node. Otherwise it notifies the client, because another coordinator may be able to
    * reach the nodes.
    */
   private reportIfStalled(context: Context, request: CoordinatedGet): void {
-    const { client, message, joined, isSearching, core } = request;
+    const { client, message, isSearching, core } = request;
     const missingCount = isSearching ? 1 : 0;
     if (!isStalled(this.shared, context, request, core.tally, missingCount)) return;
     if (this.targets.queryRemainingOwners(context, request)) return;
@@ -602,10 +579,7 @@ export class GetCoordinator {
     if (this.targets.queryForUnresponsive(context, request)) return;
     request.isStalled = true;
     context.probe.sometimes('coordinator: a read is passed on', true);
-    const { requestId } = message;
-    for (const waiting of [{ client, requestId }, ...(joined ?? [])]) {
-      context.send(waiting.client, requestStalled({ requestId: waiting.requestId, made: null }));
-    }
+    context.send(client, requestStalled({ requestId: message.requestId, made: null }));
   }
 
   /** Times out the reads whose deadline has passed, and resends the requests that have no reply. */

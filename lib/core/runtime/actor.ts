@@ -36,11 +36,6 @@ export interface Probe {
 export interface Context {
   readonly self: ActorAddress;
   /**
-   * The number of this node's current turn. Messages that a turn sends leave after it ends, and
-   * messages that arrive during a turn wait for the next one.
-   */
-  readonly turn: number;
-  /**
    * The monotonic time in milliseconds. It is sampled once per turn, so it is constant within a
    * turn.
    */

@@ -125,7 +125,6 @@ export class ReplicaMachine {
         },
       },
       send: this.options.send ?? (() => {}),
-      turn: 1,
       isWaiting: false,
       backgroundShare: 1,
       isContended: false,

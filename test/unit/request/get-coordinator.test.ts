@@ -16,45 +16,6 @@ test('a read queries exactly R replicas, including the coordinator', async (t) =
   }
 });
 
-test('identical concurrent reads are coalesced into one replica request', async (t) => {
-  const fixture = new VirtualFixture({ seed: 1, nodes: 3 });
-  const { bucket, world } = fixture;
-  await fixture.putEverywhere('k', 'v');
-  const joinedCount = () =>
-    fixture.nodes.reduce((sum, node) => sum + world.node(node).counters.joinedCount, 0);
-  fixture.forget();
-  const equal = Array.from({ length: 30 }, () => bucket.get('k'));
-  for (const { value } of await fixture.settle(Promise.all(equal))) t.is(value, 'v');
-  const coordinators = new Set(fixture.sentOf('ClientGet').map(({ target }) => target));
-  t.is(joinedCount(), 30 - coordinators.size);
-  t.is(fixture.sentOf('ReplicaGet').length, coordinators.size);
-
-  const session = fixture.cluster.session();
-  await fixture.settle(bucket.get('k', { session }));
-  const different = Array.from({ length: 6 }, () => bucket.get('k', { session }));
-  await fixture.settle(Promise.all(different));
-  t.is(joinedCount(), 30 - coordinators.size);
-  await checkIdle(t, fixture);
-});
-
-test('a read is not coalesced with one already in flight, which could return a stale value', async (t) => {
-  const fixture = new VirtualFixture({ seed: 2, nodes: 3, replication: { strict: true } });
-  const { bucket, cluster, world } = fixture;
-  await fixture.putEverywhere('k', 'old');
-  world.applyNetwork({
-    type: 'rule',
-    id: 'slow',
-    rule: { kinds: ['ReplicaGetReply'], verdict: { type: 'delay', delayMs: 100 } },
-  });
-  const before = Array.from({ length: 10 }, () => bucket.get('k'));
-  await cluster.run(20);
-  const { context } = await fixture.settle(bucket.get('k', { r: 1 }));
-  await fixture.settle(bucket.put('k', 'new', { context }));
-  const after = Array.from({ length: 10 }, () => bucket.get('k'));
-  for (const { value } of await fixture.settle(Promise.all(after))) t.is(value, 'new');
-  await fixture.settle(Promise.all(before));
-});
-
 test('a read queries all N replicas with fanout `all` or when it is sampled for read repair', async (t) => {
   for (const readRepairSample of [0, 1]) {
     const fixture = new VirtualFixture({ seed: 1, nodes: 5, readRepairSample });
