@@ -13,7 +13,7 @@
  *        └─ the deadline passes ──> fails
  *
  * Only the coordinator reads the values that are stored apart from their keys. The other nodes send
- * their digests (`lib/core/store/deferred-records.ts`).
+ * their digests (`lib/core/store/deferred-records.ts`), which halves the disk reads with R=2.
  *
  * A later GC epoch restarts the scan because the earlier pages may contain records that have since
  * been garbage-collected.

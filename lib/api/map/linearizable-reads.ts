@@ -6,7 +6,8 @@
  * 2. A majority of the replicas, if they agree. The client may find their records in the
  *    shared-memory read cache.
  * 3. A change that writes nothing. It locks the item and completes the write that is in flight or
- *    in doubt.
+ *    in doubt. It cannot return the previous value from memory instead, because another thread may
+ *    already have read the new one from the nodes.
  * 4. All replicas, if a full disk prevents that (`full-disk-reads.ts`).
  *
  * The first two cases use callbacks, because coroutines would cost more than the read itself.

@@ -1,3 +1,8 @@
+/**
+ * Reads the items on which a change depends. The caller must hold their locks.
+ *
+ * Invariant: an earlier write whose outcome is unknown is completed before its item is returned.
+ */
 import type { StepTime } from '../../core/base/time.ts';
 import { asDefinite, isRingletError } from '../../core/errors.ts';
 import type { InDoubtWrites } from './in-doubt-writes.ts';
@@ -40,7 +45,10 @@ export class LockedReads {
     }
   }
 
-  /** Returns true if a locked item certainly exists. `found` is the item if it was already read. */
+  /**
+   * Returns true if a locked item certainly exists. `found` is the item if it was already read.
+   * The check costs more than a get of a small value, but `clear()` need not load large ones.
+   */
   *confirmExists(
     location: ItemLocation,
     found: FoundItem | null,
