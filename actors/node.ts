@@ -116,7 +116,7 @@ export class Node extends NodeParts implements Actor {
   receive(context: Context, source: ActorAddress, message: Message): void {
     // A delay report does not show that the peer is alive, because reports continue if its disk hangs.
     if (message.kind === MessageKind.NodeDelay) {
-      return this.coordinator.delays.onReport(source, message.delayMs, context.nowMs);
+      return this.detector.onDelayReport(source, message.delayMs, context.nowMs);
     }
     const isPeer = source !== context.self && !isClientAddress(source);
     // A MemberStatus message does not show that the peer is alive: the host sends it, although its

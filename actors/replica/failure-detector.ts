@@ -5,8 +5,8 @@
  *
  * The verdict `down` is an accrual estimate: the time since a request without a response, divided
  * by the peer's expected response time. The expected time is learned, so a slow or lossy link gets
- * a longer timeout. The verdict `slow` is relative: the peer's replies have taken several times as
- * long as those of the other peers for a while. The round trip to another zone counts toward neither.
+ * a longer timeout. The verdict `slow` means that the peer is slow (see `peer-table.ts`) compared with
+ * most of the other live peers. The round trip to another zone counts toward neither.
  *
  * Invariants:
  * 1. Any message from a peer clears the suspicion against it. The exception is a peer that the host
@@ -24,6 +24,7 @@
  */
 import { type ActorAddress, NODE_COUNT_MAX } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
+import { NOT_SET, PeerRecord, PeerTable, ResponseTime } from '../../lib/core/runtime/peer-table.ts';
 import type { PeerZones } from './peer-zones.ts';
 
 /**
@@ -95,10 +96,7 @@ export interface PeerStats {
    * response.
    */
   readonly replyMs: number | null;
-  /**
-   * The mean of the peer's most recent response times in milliseconds, or `null` before its first
-   * response.
-   */
+  /** The peer's most recent response time in milliseconds, or `null` before its first response. */
   readonly latestReplyMs: number | null;
   /**
    * The age in milliseconds of the oldest request that the peer has not responded to, or 0 if there
@@ -120,39 +118,10 @@ export const DOWN_SUSPICION = 8;
  * go undetected for too long.
  */
 const EXPECTED_MS_MAX = 500;
-/** The expected response time is the mean plus this many mean deviations. */
-const DEVIATION_COUNT = 4;
-/** The weights of a new sample in the moving average and in the moving deviation. */
-const MEAN_GAIN = 1 / 8;
-const DEVIATION_GAIN = 1 / 4;
-
-/**
- * A response time is late if it exceeds both this multiple of the median of all peers and
- * {@link LATE_MS_MIN}.
- */
-const LATE_FACTOR = 4;
-const LATE_MS_MIN = 10;
-/**
- * How often the median response time is recomputed. It is the only expensive part of a check in a
- * large cluster.
- */
-const MEDIAN_PERIOD_MS = 1000;
-/**
- * A request without a reply for this long counts as late, even if other messages arrive from the
- * peer.
- */
+/** A peer lags if it has not replied for this long, even if other messages arrive from it. */
 const UNANSWERED_MS_MAX = 2000;
-/**
- * The weight of a late vote. Votes decide whether a peer is slow. Each check casts one vote for
- * each peer that has replied. If the peer's mean response time was late, the vote adds this weight
- * to the peer's sum. Otherwise it subtracts 1. The sum therefore grows if more than 25% of the
- * votes are late.
- *
- * A peer becomes slow when its sum reaches {@link VOTE_SUM_MAX}, which takes at least five late
- * votes. It is up again when the sum returns to 0.
- */
-const LATE_VOTE = 3;
-const VOTE_SUM_MAX = 15;
+/** A peer is compared with at most this many others, so that a check takes linear time. */
+const COMPARED_COUNT_MAX = 16;
 
 /**
  * The maximum number of urgent probes per check. They go to peers that are suspected, slow or down.
@@ -172,11 +141,8 @@ export const IDLE_PEER_COUNT = 8;
  */
 const CHECK_GAP_MS_MAX = 250;
 
-/** The value of a timestamp that is not set. The time elapsed since it is below every limit. */
-const NOT_SET = Number.POSITIVE_INFINITY;
 /** A timestamp that is earlier than all others. */
 const NEVER = Number.NEGATIVE_INFINITY;
-const NO_REPLY = -1;
 /**
  * A peer counts as unresponsive after this many expected response times without a reply.
  * {@link UNRESPONSIVE_MS_MAX} caps the wait. A peer that is merely busy should reply in time: it is
@@ -195,47 +161,30 @@ const UNRESPONSIVE_MS_MAX = 700;
  */
 export const CONFIRMED_DOWN_MS = 1500;
 
-const UP = 0;
-const SLOW = 1;
-const DOWN = 2;
-const healthNames = ['up', 'slow', 'down'] as const;
+/** A peer's health record, with the fields that only nodes need. Durations exclude zone latency. */
+class MonitoredPeer extends PeerRecord {
+  verdict: PeerHealth = 'up';
+  /** The number of times that the peer was given each verdict. */
+  changeCounts: Record<PeerHealth, number> = { up: 0, slow: 0, down: 0 };
+  /** The send time of the first request since the peer's last reply. */
+  unansweredSinceMs: number = NOT_SET;
+  lastMessageMs: number = NEVER;
+  probedMs: number = NEVER;
+  /** When the host reported the peer as down, or `NEVER` if no such report is in effect. */
+  hostDownMs: number = NEVER;
+  /** When a check last marked the peer as down. */
+  foundDownMs = 0;
+  /** The time from a request to the peer's next message, which also grows if messages are lost. */
+  readonly silences: ResponseTime = new ResponseTime();
+  /** Reads and writes have separate timeouts, because only writes wait for an fsync. */
+  readonly reads: ResponseTime = new ResponseTime();
+  readonly writes: ResponseTime = new ResponseTime();
+}
 
-export class FailureDetector {
+export class FailureDetector extends PeerTable<MonitoredPeer> {
   private readonly options: FailureDetectorOptions;
   /** All other members, in address order. */
   private peers: readonly ActorAddress[];
-  private readonly health = new Uint8Array(NODE_COUNT_MAX);
-  /** The number of times that each peer entered each health state. */
-  private readonly changeCounts = new Uint32Array(NODE_COUNT_MAX * healthNames.length);
-  /**
-   * When each peer's current silence began. This is the send time of the first request since the
-   * peer's last message. `unansweredSinceMs` is similar, but only a reply resets it, so it is never
-   * later.
-   */
-  private readonly silentSinceMs = new Float64Array(NODE_COUNT_MAX).fill(NOT_SET);
-  private readonly unansweredSinceMs = new Float64Array(NODE_COUNT_MAX).fill(NOT_SET);
-  private readonly lastMessageMs = new Float64Array(NODE_COUNT_MAX).fill(NEVER);
-  private readonly probedMs = new Float64Array(NODE_COUNT_MAX).fill(NEVER);
-  /** When the host reported each peer as down, or `NEVER` if no such report is in effect. */
-  private readonly hostDownMs = new Float64Array(NODE_COUNT_MAX).fill(NEVER);
-  /** When a check last marked each peer as down. */
-  private readonly foundDownMs = new Float64Array(NODE_COUNT_MAX);
-  /**
-   * The moving average and mean deviation of the time from a request to the peer's next message.
-   */
-  private readonly silenceMs = new Float64Array(NODE_COUNT_MAX);
-  private readonly silenceDeviationMs = new Float64Array(NODE_COUNT_MAX);
-  /** The moving average of each peer's response time, or `NO_REPLY` before its first reply. */
-  private readonly replyMs = new Float64Array(NODE_COUNT_MAX).fill(NO_REPLY);
-  /** Each peer's mean response time in the last check interval in which it replied. */
-  private readonly latestReplyMs = new Float64Array(NODE_COUNT_MAX).fill(NO_REPLY);
-  /** The count and the sum of each peer's response times since the last check. */
-  private readonly replyCounts = new Uint32Array(NODE_COUNT_MAX);
-  private readonly replySumsMs = new Float64Array(NODE_COUNT_MAX);
-  private readonly voteSums = new Uint8Array(NODE_COUNT_MAX);
-  /** The threshold above which a response time counts as late. */
-  private lateMs = NOT_SET;
-  private nextMedianMs = NEVER;
   private checkedMs = NEVER;
   /**
    * The last peer that got an urgent probe, and the last idle peer that was probed. The next check
@@ -243,13 +192,20 @@ export class FailureDetector {
    */
   private lastUrgent = -1;
   private lastIdle = -1;
-  private readonly sorted = new Float64Array(NODE_COUNT_MAX);
 
   constructor(options: FailureDetectorOptions) {
+    super();
     assert(options.probeMs > 0 && options.probeIdleMs > 0, 'intervals of probes');
     assert(options.downMs > 0, 'patience');
     this.options = options;
     this.peers = peersOf(options.members, options.self);
+  }
+
+  protected createRecord(): MonitoredPeer {
+    const record = new MonitoredPeer();
+    // The estimate starts at 0, so that one slow first reply does not lengthen the timeout much.
+    record.silences.add(0);
+    return record;
   }
 
   /**
@@ -262,28 +218,39 @@ export class FailureDetector {
 
   /** Returns the verdict on a peer. This node itself is always up. */
   healthOf(peer: ActorAddress): PeerHealth {
-    return healthNames[this.health[peer]!]!;
+    return this.of(peer).verdict;
   }
 
   isDown(peer: ActorAddress): boolean {
-    return this.health[peer] === DOWN;
+    return this.of(peer).verdict === 'down';
   }
 
-  /** True if the peer is up, or is slow but has recently responded within `limitMs`. */
-  respondsWithin(peer: ActorAddress, limitMs: number): boolean {
-    if (this.health[peer] !== SLOW) return this.health[peer] === UP;
-    return this.latestReplyMs[peer] !== NO_REPLY && this.latestReplyMs[peer]! < limitMs;
+  /**
+   * Returns the time within which the fastest live peer among `nodes` usually responds, or 0 if it
+   * is unknown. Coordinators derive from it when to hedge a read or hand off a write. A slow peer
+   * does not raise it, and therefore cannot postpone the requests that bypass it.
+   */
+  usualResponseMs(nodes: readonly ActorAddress[], kind: 'reads' | 'writes'): number {
+    let leastMs = NOT_SET;
+    for (let index = 0; index < nodes.length; index++) {
+      const { verdict, reads, writes } = this.of(nodes[index]!);
+      const time = kind === 'reads' ? reads : writes;
+      if (time.isKnown && verdict !== 'down') leastMs = Math.min(leastMs, time.boundMs);
+    }
+    return leastMs === NOT_SET ? 0 : leastMs;
   }
 
   /** True if the host has reported that the peer has stopped. */
   isStopped(peer: ActorAddress): boolean {
-    return this.hostDownMs[peer] !== NEVER;
+    return this.of(peer).hostDownMs !== NEVER;
   }
 
   /** True if this node considers the peer down, and the host is certain to know that. */
   isConfirmedDown(peer: ActorAddress, nowMs: number): boolean {
     if (!this.isDown(peer)) return false;
-    return this.hostDownMs[peer] !== NEVER || nowMs - this.foundDownMs[peer]! >= CONFIRMED_DOWN_MS;
+    return (
+      this.of(peer).hostDownMs !== NEVER || nowMs - this.of(peer).foundDownMs >= CONFIRMED_DOWN_MS
+    );
   }
 
   /**
@@ -295,7 +262,7 @@ export class FailureDetector {
     if (this.isDown(peer)) return true;
     // If this node was paused, the replies may still be waiting in its mailbox.
     const knownMs = Math.min(nowMs, this.checkedMs + CHECK_GAP_MS_MAX);
-    const silenceMs = this.excessMs(peer, knownMs - this.unansweredSinceMs[peer]!);
+    const silenceMs = this.excessMs(peer, knownMs - this.of(peer).unansweredSinceMs);
     return (
       silenceMs >= Math.min(UNRESPONSIVE_MS_MAX, UNRESPONSIVE_SUSPICION * this.expectedMs(peer))
     );
@@ -306,8 +273,9 @@ export class FailureDetector {
   /** Records that a request that expects a reply was sent to the peer. */
   onSent(peer: ActorAddress, nowMs: number): void {
     if (!this.isPeer(peer)) return;
-    if (this.silentSinceMs[peer] === NOT_SET) this.silentSinceMs[peer] = nowMs;
-    if (this.unansweredSinceMs[peer] === NOT_SET) this.unansweredSinceMs[peer] = nowMs;
+    const record = this.of(peer);
+    if (record.silentSinceMs === NOT_SET) record.silentSinceMs = nowMs;
+    if (record.unansweredSinceMs === NOT_SET) record.unansweredSinceMs = nowMs;
   }
 
   /**
@@ -316,18 +284,16 @@ export class FailureDetector {
    */
   onReply(peer: ActorAddress, nowMs: number, latencyMs: number | null): HealthChange | null {
     if (!this.isPeer(peer)) return null;
-    if (this.hostDownMs[peer] !== NEVER) {
+    const record = this.of(peer);
+    if (record.hostDownMs !== NEVER) {
       // The host has reported the peer as down, so the reply counts only if its request was sent
       // after that report. A request from the same millisecond does not count, because the order is
       // unknown.
-      if (latencyMs === null || nowMs - latencyMs <= this.hostDownMs[peer]!) return null;
-      this.hostDownMs[peer] = NEVER;
+      if (latencyMs === null || nowMs - latencyMs <= record.hostDownMs) return null;
+      record.hostDownMs = NEVER;
     }
-    this.unansweredSinceMs[peer] = NOT_SET;
-    if (latencyMs !== null) {
-      this.replyCounts[peer]!++;
-      this.replySumsMs[peer]! += latencyMs;
-    }
+    record.unansweredSinceMs = NOT_SET;
+    if (latencyMs !== null) record.onLatency(this.excessMs(peer, latencyMs), nowMs);
     return this.markAlive(peer, nowMs);
   }
 
@@ -336,38 +302,28 @@ export class FailureDetector {
     if (!this.isPeer(peer)) return null;
     // After the host has reported a peer as down, messages that the peer sent earlier may still
     // arrive.
-    return this.hostDownMs[peer] === NEVER ? this.markAlive(peer, nowMs) : null;
+    return this.of(peer).hostDownMs === NEVER ? this.markAlive(peer, nowMs) : null;
   }
 
   private markAlive(peer: ActorAddress, nowMs: number): HealthChange | null {
-    this.lastMessageMs[peer] = nowMs;
-    if (this.silentSinceMs[peer] !== NOT_SET) {
-      this.learnSilence(peer, this.excessMs(peer, nowMs - this.silentSinceMs[peer]!));
-      this.silentSinceMs[peer] = NOT_SET;
+    const record = this.of(peer);
+    record.lastMessageMs = nowMs;
+    if (record.silentSinceMs !== NOT_SET) {
+      // The sample is capped, because an outage says little about the usual response time.
+      const silenceMs = this.excessMs(peer, nowMs - record.silentSinceMs);
+      record.silences.add(Math.min(EXPECTED_MS_MAX, silenceMs));
+      record.silentSinceMs = NOT_SET;
     }
-    return this.health[peer] === DOWN ? this.change(peer, UP) : null;
+    return record.verdict === 'down' ? this.change(peer, 'up') : null;
   }
 
-  /**
-   * Handles the host's report that a peer has started or stopped. A start resets the peer's learned
-   * response times.
-   */
+  /** Handles the host's report that a peer has started or stopped, and resets its measurements. */
   onMemberStatus(peer: ActorAddress, status: 'up' | 'down', nowMs: number): HealthChange | null {
     if (!this.isPeer(peer)) return null;
-    this.silentSinceMs[peer] = NOT_SET;
-    this.unansweredSinceMs[peer] = NOT_SET;
-    this.replyCounts[peer] = 0;
-    this.replySumsMs[peer] = 0;
-    if (status === 'down') {
-      this.hostDownMs[peer] = nowMs;
-      return this.change(peer, DOWN);
-    }
-    this.hostDownMs[peer] = NEVER;
-    this.silenceMs[peer] = 0;
-    this.silenceDeviationMs[peer] = 0;
-    this.replyMs[peer] = NO_REPLY;
-    this.latestReplyMs[peer] = NO_REPLY;
-    return this.change(peer, UP);
+    const { verdict, changeCounts, probedMs } = this.of(peer);
+    const hostDownMs = status === 'down' ? nowMs : NEVER;
+    Object.assign(this.reset(peer), { verdict, changeCounts, probedMs, hostDownMs });
+    return this.change(peer, status);
   }
 
   /**
@@ -378,13 +334,14 @@ export class FailureDetector {
     return address !== this.options.self;
   }
 
-  private change(peer: ActorAddress, to: number): HealthChange | null {
-    const from = this.health[peer]!;
-    this.voteSums[peer] = to === SLOW ? VOTE_SUM_MAX : 0;
+  private change(peer: ActorAddress, to: PeerHealth): HealthChange | null {
+    const record = this.of(peer);
+    const from = record.verdict;
     if (from === to) return null;
-    this.health[peer] = to;
-    this.changeCounts[peer * healthNames.length + to]!++;
-    return { peer, from: healthNames[from]!, to: healthNames[to]! };
+    if (from === 'down') record.lagMs = 0;
+    record.verdict = to;
+    record.changeCounts[to]++;
+    return { peer, from, to };
   }
 
   // ------------------------------------------------------- the periodic check of all peers' health
@@ -408,10 +365,6 @@ export class FailureDetector {
       if (this.needsProbe(peer, nowMs)) urgent.push(peer);
       else if (this.isIdle(peer, nowMs, idleMs)) idle.push(peer);
     }
-    if (nowMs >= this.nextMedianMs) {
-      this.nextMedianMs = nowMs + MEDIAN_PERIOD_MS;
-      this.lateMs = this.findLateMs();
-    }
     const urgentProbes = roundRobin(urgent, this.lastUrgent, URGENT_PROBE_COUNT_MAX);
     const idleProbes = roundRobin(idle, this.lastIdle, IDLE_PROBE_COUNT_MAX);
     this.lastUrgent = urgentProbes.at(-1) ?? this.lastUrgent;
@@ -419,7 +372,7 @@ export class FailureDetector {
     const probes = [...urgentProbes, ...idleProbes];
     for (const peer of probes) {
       this.onSent(peer, nowMs);
-      this.probedMs[peer] = nowMs;
+      this.of(peer).probedMs = nowMs;
     }
     return { probes, changes, isStable };
   }
@@ -440,23 +393,37 @@ export class FailureDetector {
   private discountPause(nowMs: number): void {
     const pauseMs = nowMs - this.checkedMs - CHECK_GAP_MS_MAX;
     if (pauseMs <= 0) return;
-    for (const times of [this.silentSinceMs, this.unansweredSinceMs]) {
-      for (const peer of this.peers) {
-        const sinceMs = times[peer]!;
-        if (sinceMs !== NOT_SET) times[peer] = Math.min(nowMs, sinceMs + pauseMs);
-      }
+    const shift = (ms: number): number => (ms === NOT_SET ? ms : Math.min(nowMs, ms + pauseMs));
+    for (const peer of this.peers) {
+      const record = this.of(peer);
+      record.silentSinceMs = shift(record.silentSinceMs);
+      record.unansweredSinceMs = shift(record.unansweredSinceMs);
     }
   }
 
   private evaluate(peer: ActorAddress, nowMs: number): HealthChange | null {
-    if (this.health[peer] === DOWN) return null;
+    const record = this.of(peer);
+    if (record.verdict === 'down') return null;
     if (this.suspicionOf(peer, nowMs) >= DOWN_SUSPICION) {
-      this.foundDownMs[peer] = nowMs;
-      return this.change(peer, DOWN);
+      record.foundDownMs = nowMs;
+      return this.change(peer, 'down');
     }
-    this.vote(peer, nowMs);
-    if (this.voteSums[peer] === VOTE_SUM_MAX) return this.change(peer, SLOW);
-    return this.voteSums[peer] === 0 ? this.change(peer, UP) : null;
+    const unansweredMs = this.excessMs(peer, nowMs - record.unansweredSinceMs);
+    if (unansweredMs >= UNANSWERED_MS_MAX) record.lagMs = unansweredMs;
+    return this.change(peer, this.isOutlier(peer, nowMs) ? 'slow' : 'up');
+  }
+
+  /** True if the peer is slow compared with most of a sample of the other live peers. */
+  private isOutlier(peer: ActorAddress, nowMs: number): boolean {
+    if (this.penaltyMs(peer, nowMs) === 0) return false;
+    let count = 0;
+    let fasterCount = 0;
+    for (const other of this.peers) {
+      if (other === peer || this.isDown(other)) continue;
+      if (this.isSlowerThan(peer, other, nowMs)) fasterCount++;
+      if (++count === COMPARED_COUNT_MAX) break;
+    }
+    return 2 * fasterCount > count;
   }
 
   /**
@@ -464,95 +431,49 @@ export class FailureDetector {
    * suspected peer is probed at every check because probes can be lost.
    */
   private needsProbe(peer: ActorAddress, nowMs: number): boolean {
+    const record = this.of(peer);
     const { probeMs } = this.options;
-    const elapsedMs = nowMs - this.probedMs[peer]!;
-    if (this.health[peer] === DOWN) return elapsedMs >= probeMs;
+    const elapsedMs = nowMs - record.probedMs;
+    if (record.verdict === 'down') return elapsedMs >= probeMs;
     // Only the latest probe is timed, so a slow peer recovers only if it replies before the next one.
-    if (this.health[peer] === SLOW && this.excessMs(peer, elapsedMs) >= probeMs) return true;
-    const sinceMs = this.unansweredSinceMs[peer]!;
+    if (record.verdict === 'slow' && this.excessMs(peer, elapsedMs) >= probeMs) return true;
+    const sinceMs = record.unansweredSinceMs;
     return sinceMs !== NOT_SET && this.excessMs(peer, nowMs - sinceMs) >= this.expectedMs(peer);
   }
 
   /** True if the peer's health cannot change merely because time passes. */
   private isSettled(peer: ActorAddress): boolean {
-    if (this.hostDownMs[peer] !== NEVER) return true;
-    return this.health[peer] === UP && this.unansweredSinceMs[peer] === NOT_SET;
+    const record = this.of(peer);
+    if (record.hostDownMs !== NEVER) return true;
+    return record.verdict === 'up' && record.unansweredSinceMs === NOT_SET;
   }
 
   private isIdle(peer: ActorAddress, nowMs: number, idleMs: number): boolean {
-    if (this.health[peer] === DOWN || this.unansweredSinceMs[peer] !== NOT_SET) return false;
-    return nowMs - this.lastMessageMs[peer]! >= idleMs;
+    const record = this.of(peer);
+    if (record.verdict === 'down' || record.unansweredSinceMs !== NOT_SET) return false;
+    return nowMs - record.lastMessageMs >= idleMs;
   }
 
   // ------------------------------------------------------- estimating suspicion and response times
 
   /** Returns the part of a wait for the peer that zone latency does not explain. */
   private excessMs(peer: ActorAddress, waitMs: number): number {
-    return Math.max(0, waitMs - (this.options.zones?.roundTripTo(peer) ?? 0));
+    return Math.max(0, waitMs - this.roundTripTo(peer));
+  }
+
+  private roundTripTo(peer: ActorAddress): number {
+    return this.options.zones?.roundTripTo(peer) ?? 0;
   }
 
   private suspicionOf(peer: ActorAddress, nowMs: number): number {
-    const sinceMs = this.silentSinceMs[peer]!;
+    const sinceMs = this.of(peer).silentSinceMs;
     return sinceMs === NOT_SET ? 0 : this.excessMs(peer, nowMs - sinceMs) / this.expectedMs(peer);
   }
 
   /** Returns the expected time from a request to the peer's next message. */
   private expectedMs(peer: ActorAddress): number {
-    const learnedMs = this.silenceMs[peer]! + DEVIATION_COUNT * this.silenceDeviationMs[peer]!;
     const leastMs = this.options.downMs / DOWN_SUSPICION;
-    return Math.max(leastMs, Math.min(EXPECTED_MS_MAX, learnedMs));
-  }
-
-  private learnSilence(peer: ActorAddress, silenceMs: number): void {
-    // An outage says little about the usual response time, so a sample is capped at
-    // {@link EXPECTED_MS_MAX}.
-    const errorMs = Math.min(EXPECTED_MS_MAX, silenceMs) - this.silenceMs[peer]!;
-    const deviationMs = this.silenceDeviationMs[peer]!;
-    this.silenceMs[peer]! += errorMs * MEAN_GAIN;
-    this.silenceDeviationMs[peer]! += (Math.abs(errorMs) - deviationMs) * DEVIATION_GAIN;
-  }
-
-  /**
-   * Turns a peer's replies since the last check into one vote on whether it is slow. A single
-   * extreme response time therefore weighs no more than any other late one.
-   */
-  private vote(peer: ActorAddress, nowMs: number): void {
-    const count = this.replyCounts[peer]!;
-    if (count === 0) {
-      const isUnanswered = nowMs - this.unansweredSinceMs[peer]! >= UNANSWERED_MS_MAX;
-      if (isUnanswered) this.addVote(peer, true);
-      return;
-    }
-    const meanMs = this.replySumsMs[peer]! / count;
-    this.latestReplyMs[peer] = meanMs;
-    const earlierMs = this.replyMs[peer]!;
-    this.replyMs[peer] =
-      earlierMs === NO_REPLY ? meanMs : earlierMs + (meanMs - earlierMs) * MEAN_GAIN;
-    this.replyCounts[peer] = 0;
-    this.replySumsMs[peer] = 0;
-    this.addVote(peer, this.excessMs(peer, meanMs) > this.lateMs);
-  }
-
-  private addVote(peer: ActorAddress, isLate: boolean): void {
-    const sum = this.voteSums[peer]! + (isLate ? LATE_VOTE : -1);
-    this.voteSums[peer] = Math.min(VOTE_SUM_MAX, Math.max(0, sum));
-  }
-
-  /**
-   * Computes the threshold above which a response time counts as late. The threshold is based on
-   * the median response time of the peers. The median includes the peer under test, because leaving
-   * out a slow peer would not change its verdict. With fewer than two peers, no reply is late.
-   */
-  private findLateMs(): number {
-    let count = 0;
-    for (const peer of this.peers) {
-      const replyMs = this.replyMs[peer]!;
-      if (replyMs === NO_REPLY || this.health[peer] === DOWN) continue;
-      this.sorted[count++] = this.excessMs(peer, replyMs);
-    }
-    if (count < 2) return NOT_SET;
-    const medianMs = this.sorted.subarray(0, count).sort()[(count - 1) >> 1]!;
-    return Math.max(LATE_MS_MIN, LATE_FACTOR * medianMs);
+    return Math.max(leastMs, Math.min(EXPECTED_MS_MAX, this.of(peer).silences.boundMs));
   }
 
   // -------------------------------------------------------------- reporting statistics about peers
@@ -563,18 +484,18 @@ export class FailureDetector {
   }
 
   private statsOf(peer: ActorAddress): PeerStats {
-    const countOf = (health: number) => this.changeCounts[peer * healthNames.length + health]!;
-    const timeOf = (ms: number) => (ms === NO_REPLY ? null : ms);
+    const { replies, latestReplyMs, changeCounts } = this.of(peer);
+    const timeOf = (ms: number) => (replies.isKnown ? ms + this.roundTripTo(peer) : null);
     return {
       peer,
       verdict: this.healthOf(peer),
       suspicion: this.suspicionOf(peer, this.checkedMs),
-      replyMs: timeOf(this.replyMs[peer]!),
-      latestReplyMs: timeOf(this.latestReplyMs[peer]!),
-      unansweredMs: Math.max(0, this.checkedMs - this.unansweredSinceMs[peer]!),
-      upCount: countOf(UP),
-      slowCount: countOf(SLOW),
-      downCount: countOf(DOWN),
+      replyMs: timeOf(replies.meanMs),
+      latestReplyMs: timeOf(latestReplyMs),
+      unansweredMs: Math.max(0, this.checkedMs - this.of(peer).unansweredSinceMs),
+      upCount: changeCounts.up,
+      slowCount: changeCounts.slow,
+      downCount: changeCounts.down,
     };
   }
 }

@@ -16,7 +16,6 @@ import type { MembershipView } from '../../lib/core/ring/membership.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context, TimerId } from '../../lib/core/runtime/actor.ts';
 import { COORDINATOR_WORK, LoadEstimates, OwnLoad } from '../../lib/core/runtime/load.ts';
-import { NodeDelays } from '../../lib/core/runtime/node-delays.ts';
 import { GetCoordinator } from './reads/get-coordinator.ts';
 import type { CoordinatorCounters, CoordinatorOptions } from './request-services.ts';
 import { ScanCoordinator } from './scan-coordinator.ts';
@@ -29,7 +28,6 @@ const TIMEOUT_CHECK_MS = 20;
 
 export class Coordinator {
   private readonly load = new LoadEstimates();
-  readonly delays = new NodeDelays();
   /** This node's load, which it reports in its replies. */
   readonly ownLoad = new OwnLoad();
   private readonly ring: RingView;
@@ -53,8 +51,8 @@ export class Coordinator {
   };
 
   constructor(options: CoordinatorOptions) {
-    const { load, delays, ownLoad, counters } = this;
-    const shared = { ...options, load, delays, ownLoad, counters };
+    const { load, ownLoad, counters } = this;
+    const shared = { ...options, load, ownLoad, counters };
     this.ring = options.ring;
     this.learnWeights();
     this.gets = new GetCoordinator(shared);
@@ -67,7 +65,7 @@ export class Coordinator {
   onClientGet(context: Context, client: ActorAddress, message: ClientGet): void {
     this.ownLoad.add(context.nowMs, COORDINATOR_WORK);
     this.gets.onClientGet(context, client, message);
-    this.setTimer(context, this.gets.hedgeAfterMs);
+    this.setTimer(context, this.gets.hedgeMsMin);
   }
 
   onClientPut(context: Context, client: ActorAddress, message: ClientPut): void {
@@ -111,7 +109,7 @@ export class Coordinator {
       this.scans.checkTimeouts(context);
     }
     // Only hedged reads need the timer more often than the timeout checks do.
-    this.setTimer(context, gets.unanswered.count > 0 ? gets.hedgeAfterMs : TIMEOUT_CHECK_MS);
+    this.setTimer(context, gets.unanswered.count > 0 ? gets.hedgeMsMin : TIMEOUT_CHECK_MS);
   }
 
   /**
@@ -145,7 +143,6 @@ export class Coordinator {
   /** Lets waiting requests continue without a peer that the host has reported as down. */
   onPeerDown(context: Context, peer: ActorAddress): void {
     this.load.reset(peer);
-    this.delays.reset(peer);
     this.gets.onPeerDown(context, peer);
     this.puts.onPeerDown(context, peer);
     this.scans.onPeerDown(context, peer);

@@ -26,7 +26,7 @@ export function countUp(peers: FailureDetector, nodes: readonly ActorAddress[]):
 
 /**
  * Returns the best replica nodes that were not queried yet. Nodes in nearer zones come first,
- * unless they are slower than a round trip to the next zone. Healthy nodes come before slow ones.
+ * unless they are slower than a round trip to the next zone.
  * @param queriesAll True to also consider the nodes that cannot help to meet a local quorum.
  */
 export function unqueriedOwners(
@@ -38,54 +38,29 @@ export function unqueriedOwners(
 ): readonly ActorAddress[] {
   const { self, peers, zones } = services;
   const up: ActorAddress[] = [];
-  const slow: ActorAddress[] = [];
   const needsVoter = !queriesAll && tally.primariesSucceeded < tally.primariesNeeded;
   const count = needsVoter ? tally.voterCount : owners.length;
   for (let owner = 0; owner < count; owner++) {
     const node = owners[owner]!;
     if (tally.states[owner] !== ReplyState.unsent || node === self) continue;
-    const health = peers.healthOf(node);
-    if (health === 'up') up.push(node);
-    else if (health === 'slow') slow.push(node);
+    if (!peers.isDown(node)) up.push(node);
   }
   if (zones.isUneven) {
-    const roundTrips = new Set([...up, ...slow].map((node) => zones.roundTripTo(node)));
+    const roundTrips = new Set(up.map((node) => zones.roundTripTo(node)));
     const sorted = [...roundTrips].sort((one, other) => one - other);
     for (let next = 1; next < sorted.length; next++) {
-      const leadOf = (node: ActorAddress): number => sorted[next]! - zones.roundTripTo(node);
-      const near = nearOf(services, [up, slow], (node) => leadOf(node) > 0, leadOf, nowMs);
+      const near = up.filter(
+        (node) => zones.roundTripTo(node) + peers.penaltyMs(node, nowMs) < sorted[next]!,
+      );
       if (near.length > 0) return near;
     }
   } else if (zones.neighbors.size > 1) {
-    const isNeighbor = (node: ActorAddress): boolean => zones.neighbors.has(node);
-    const near = nearOf(services, [up, slow], isNeighbor, () => zones.roundTripMs, nowMs);
-    if (near.length > 0) return near;
-  }
-  return up.length > 0 ? up : slow;
-}
-
-/**
- * Returns the near nodes that should respond sooner than those of a farther zone, from the first group
- * that has any.
- * @param leadOf Returns how many milliseconds shorter a node's round trip is than that zone's.
- */
-function nearOf(
-  { peers, delays }: RequestServices,
-  groups: readonly (readonly ActorAddress[])[],
-  isNear: (node: ActorAddress) => boolean,
-  leadOf: (node: ActorAddress) => number,
-  nowMs: number,
-): ActorAddress[] {
-  for (const nodes of groups) {
-    const near = nodes.filter(
-      (node) =>
-        isNear(node) &&
-        peers.respondsWithin(node, leadOf(node)) &&
-        delays.of(node, nowMs) <= leadOf(node),
+    const near = up.filter(
+      (node) => zones.neighbors.has(node) && peers.penaltyMs(node, nowMs) <= zones.roundTripMs,
     );
     if (near.length > 0) return near;
   }
-  return [];
+  return up;
 }
 
 /**

@@ -4,7 +4,6 @@
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { LoadEstimates, OwnLoad } from '../../lib/core/runtime/load.ts';
-import type { NodeDelays } from '../../lib/core/runtime/node-delays.ts';
 import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
 import type { Admission } from '../replica/admission.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
@@ -37,7 +36,7 @@ export interface CoordinatorOptions {
   readonly coordinatorCountMax: number;
   /** The fraction of reads that query all N replica nodes, for read repair. */
   readonly readRepairSample: number;
-  /** The delay before a hedged read, in milliseconds. -1 uses the p95 of recent response times. */
+  /** The delay before a hedged read, in milliseconds. -1 adapts it to recent response times. */
   readonly hedgeAfterMs: number;
 }
 
@@ -87,8 +86,6 @@ export interface CoordinatorCounters {
 export interface RequestServices extends CoordinatorOptions {
   /** Estimates of the other nodes' load. */
   readonly load: LoadEstimates;
-  /** The delays that the other nodes have reported. */
-  readonly delays: NodeDelays;
   /**
    * This node's load, which it reports in its replies. It includes the clients that wait for a
    * response.

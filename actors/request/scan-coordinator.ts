@@ -439,10 +439,10 @@ export class ScanCoordinator {
    * @returns `false` if all replica nodes that are up were already queried
    */
   private queryNext(context: Context, scan: ScanRequest): boolean {
-    const { load, delays, needsOtherThread } = this.shared;
+    const { load, peers, needsOtherThread } = this.shared;
     const unqueried = unqueriedOwners(this.shared, scan.owners, scan.tally, context.nowMs);
     const eligible = preferSecondDisk(this.shared, scan.owners, scan.tally, unqueried);
-    const candidates = delays.withoutSlow(eligible, context.nowMs);
+    const candidates = peers.withoutSlow(eligible, context.nowMs);
     if (candidates.length === 0) return false;
     const node = prefersFirstReplicas(scan.wanted)
       ? candidates[0]!

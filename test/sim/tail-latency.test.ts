@@ -52,3 +52,20 @@ for (const kind of ['map', 'bucket'] as const) {
     check('a long rejoin check', 5000);
   });
 }
+
+test('a bucket avoids a node with slow links, and stores few hints for it [slow]', (t) => {
+  const load = new OpenLoop('bucket', SEED);
+  const { world } = load;
+  const total = (name: 'hedgeCount' | 'fallbackCount') =>
+    world.nodes.reduce((sum, node) => sum + world.node(node).counters[name], 0);
+  for (const target of world.nodes.slice(1)) {
+    world.applyNetwork({ type: 'set-link', source: a, target, settings: { latencyMs: 50 } });
+  }
+  load.measure(1000);
+  const readCount = () => world.node(a).counters.getCount;
+  const [reads, hedges, hints] = [readCount(), total('hedgeCount'), total('fallbackCount')];
+  load.measure(1000);
+  t.true(readCount() - reads < 20, 'clients choose other coordinators');
+  t.true(total('hedgeCount') - hedges < 20, 'coordinators query other replicas');
+  t.true(total('fallbackCount') - hints < 20, 'writes wait for its late acknowledgments');
+});

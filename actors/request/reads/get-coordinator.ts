@@ -52,7 +52,6 @@ import type { MembershipView } from '../../../lib/core/ring/membership.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import { RequestList } from '../../../lib/core/runtime/request-list.ts';
 import { mayMissSoleReplicas } from '../excluded-disk-reads.ts';
-import { LatencyQuantile } from '../latency-quantile.ts';
 import { slotOf } from '../node-selection.ts';
 import { RequestBatches } from '../request-batches.ts';
 import { awaitsOwner, isStalled, rejectionReason, resendDelayMs } from '../request-policy.ts';
@@ -81,6 +80,8 @@ import { ReadTargets } from './read-targets.ts';
  */
 const HEDGE_MS_MIN = 2;
 const HEDGE_MS_MAX = 1000;
+/** A read is hedged after this multiple of the usual response time of its fastest replica node. */
+const HEDGE_FACTOR = 1.5;
 /**
  * How long a read waits for late replies after responding to the client (Dynamo §5: "a small period
  * of time").
@@ -95,7 +96,6 @@ export class GetCoordinator {
   readonly unanswered = new RequestList<CoordinatedGet>();
   /** The reads that have responded and still wait for late replies, oldest response first. */
   private readonly answered = new RequestList<CoordinatedGet>();
-  private readonly latency = new LatencyQuantile(0.95, 5);
   private readonly targets: ReadTargets;
 
   constructor(shared: RequestServices) {
@@ -114,11 +114,10 @@ export class GetCoordinator {
     return this.unanswered.all().every((request) => request.view === view);
   }
 
-  /** The delay in milliseconds after which a read sends a hedged request to one more node. */
-  get hedgeAfterMs(): number {
-    if (this.shared.hedgeAfterMs >= 0) return this.shared.hedgeAfterMs;
-    const { hedgeMsMin } = this.shared.ownLoad;
-    return Math.min(HEDGE_MS_MAX, Math.max(HEDGE_MS_MIN, hedgeMsMin, this.latency.value));
+  /** The shortest delay before any read is hedged, in milliseconds. */
+  get hedgeMsMin(): number {
+    const { hedgeAfterMs, ownLoad } = this.shared;
+    return hedgeAfterMs >= 0 ? hedgeAfterMs : Math.max(HEDGE_MS_MIN, ownLoad.hedgeMsMin);
   }
 
   // -------------------------------------------------------------------------- the steps of a read
@@ -208,7 +207,9 @@ export class GetCoordinator {
     const message = this.batches.matchReply(context, source, reply, answers.length);
     context.probe.sometimes('coordinator: a reply to a read came twice', message === null);
     if (message === null) return;
-    const { waiters } = message;
+    const { waiters, sentMs } = message;
+    const { peers, zones } = this.shared;
+    peers.of(source).reads.add(context.nowMs - sentMs - zones.roundTripTo(source));
     const end = isRejected ? waiters.length : first + answers.length;
     for (let index = first; index < end; index++) {
       const { request, core, slot } = waiters[index]!;
@@ -237,7 +238,6 @@ export class GetCoordinator {
       request.hasLoss ||= answer.isBehind;
       if (!answer.isCorrupt) request.fastest ??= source;
     }
-    this.latency.add(context.nowMs - request.startedMs - this.shared.zones.roundTripTo(source));
     this.advance(context, request);
   }
 
@@ -542,14 +542,19 @@ export class GetCoordinator {
   hedge(context: Context): void {
     if (context.probe.buggify('coordinator: hedge later')) return;
     const isEarly = context.probe.buggify('coordinator: hedge at once');
-    const beforeMs = context.nowMs - (isEarly ? 0 : this.hedgeAfterMs);
+    const isAdaptive = !isEarly && this.shared.hedgeAfterMs < 0;
+    const leastMs = isEarly ? 0 : this.hedgeMsMin;
     let following = this.unanswered.first;
-    while (following !== null && following.startedMs <= beforeMs) {
+    while (following !== null && following.startedMs <= context.nowMs - leastMs) {
       const request = following;
       // The next link is saved first, because the read may finish and leave the list below.
       following = request.next;
       const { isSearching, hedgeCount } = request;
       if (hedgeCount >= 2 && !isSearching) continue;
+      const usualMs = isAdaptive ? this.shared.peers.usualResponseMs(request.owners, 'reads') : 0;
+      const beforeMs =
+        context.nowMs - Math.max(leastMs, Math.min(HEDGE_MS_MAX, HEDGE_FACTOR * usualMs));
+      if (request.startedMs > beforeMs) continue;
       if ((isSearching || hedgeCount > 0) && request.sentMs > beforeMs) continue;
       if (request.roundTripMs > 0 && request.sentMs + request.roundTripMs > beforeMs) continue;
       request.hedgeCount++;

@@ -113,7 +113,7 @@ export class ReadTargets {
     const eligible = request.message.isStrict
       ? preferSecondDisk(this.shared, owners, core.tally, unqueried)
       : unqueried;
-    const candidates = this.shared.delays.withoutSlow(eligible, context.nowMs);
+    const candidates = this.shared.peers.withoutSlow(eligible, context.nowMs);
     if (candidates.length === 0) return false;
     const node = context.probe.buggify('coordinator: ask regardless of load')
       ? candidates[0]!

@@ -52,7 +52,6 @@ import type { MembershipView } from '../../../lib/core/ring/membership.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import { RequestList } from '../../../lib/core/runtime/request-list.ts';
 import type { CoordinateResult } from '../../replica/replica.ts';
-import { LatencyQuantile } from '../latency-quantile.ts';
 import { countUp, slotOf } from '../node-selection.ts';
 import { RequestBatches } from '../request-batches.ts';
 import { isStalled, rejectionReason, resendDelayMs } from '../request-policy.ts';
@@ -76,7 +75,7 @@ import { secondDiskOf } from './second-disk.ts';
 
 /**
  * A write also goes to a fallback node if a replica node is slow to reply. The wait is this
- * multiple of the recent p95 response time, clamped to the two limits below.
+ * multiple of the usual response time, clamped to the two limits below.
  */
 const HANDOFF_FACTOR = 4;
 const HANDOFF_MS_MIN = 20;
@@ -106,7 +105,6 @@ export class PutCoordinator {
   private readonly unanswered = new RequestList<CoordinatedPut>();
   /** The writes that have responded and still wait for replicas, oldest response first. */
   private readonly answered = new RequestList<CoordinatedPut>();
-  private readonly latency = new LatencyQuantile(0.95, HANDOFF_MS_MIN / HANDOFF_FACTOR);
   private readonly fullNodes = new FullNodes();
   private readonly held: HeldResponses;
   /** When the previous write began. */
@@ -227,13 +225,13 @@ export class PutCoordinator {
     const gapMs = nowMs - this.lastMs;
     this.lastMs = nowMs;
     if (gapMs >= IDLE_GAP_MS) return null;
-    const { needsOtherThread, peers, delays, zones, ring } = this.shared;
+    const { needsOtherThread, peers, zones, ring } = this.shared;
     const isSlow = (node: ActorAddress): boolean =>
       owners.indexOf(node) >= core.tally.voterCount ||
       needsOtherThread(node) ||
       zones.roundTripTo(node) > 0 ||
       peers.healthOf(node) !== 'up' ||
-      delays.isSlow(node, owners, nowMs);
+      peers.isDelayed(node, owners, nowMs);
     return deferredReplicaOf(owners, core.quorum.needed, ring.disks, isSlow, self);
   }
 
@@ -257,7 +255,8 @@ export class PutCoordinator {
     );
     if (message === null) return;
     const roundTripMs = this.shared.zones.roundTripTo(source);
-    if (!isLate) this.latency.add(context.nowMs - message.sentMs - roundTripMs);
+    if (!isLate)
+      this.shared.peers.of(source).writes.add(context.nowMs - message.sentMs - roundTripMs);
     const { waiters } = message;
     const { disks } = this.shared.ring;
     for (let index = 0; index < waiters.length; index++) {
@@ -426,7 +425,8 @@ export class PutCoordinator {
     // that round trip, because a hint in this zone would otherwise beat a reply with a little jitter.
     const { roundTripMs } = this.shared.zones;
     const leastMs = Math.max(HANDOFF_MS_MIN, this.shared.ownLoad.hedgeMsMin, sizeMs);
-    const silenceMs = Math.max(leastMs, roundTripMs, this.latency.value * HANDOFF_FACTOR);
+    const usualMs = this.shared.peers.usualResponseMs(owners, 'writes');
+    const silenceMs = Math.max(leastMs, roundTripMs, usualMs * HANDOFF_FACTOR);
     const handOffMs = Math.min(HANDOFF_MS_MAX, silenceMs, resendMs);
     return {
       id: ids.take(),
@@ -532,13 +532,16 @@ export class PutCoordinator {
   }
 
   /**
-   * True if a write that has responded should keep waiting for a replica node with a slow disk. A hint
+   * True if a write that has responded should keep waiting for a slow replica node. A hint
    * would only add to that node's writes, and would disable direct reads until its handoff.
    */
   private expectsLateReply({ nowMs }: Context, request: CoordinatedPut, owner: number): boolean {
     const waitMsMax = HANDOFF_MS_MAX + this.shared.zones.roundTripMs;
     if (request.state !== 'answered' || nowMs - request.startedMs >= waitMsMax) return false;
-    return this.shared.delays.of(request.owners[owner]!, nowMs) > 0;
+    const { peers } = this.shared;
+    const node = request.owners[owner]!;
+    if (peers.delayOf(node, nowMs) > 0) return true;
+    return nowMs - request.startedMs < HANDOFF_FACTOR * peers.of(node).writes.meanMs;
   }
 
   /** Returns a write to its client if its response is waiting for this node's disk. */

@@ -54,7 +54,7 @@ export class AdminFailover {
         : this.pingIfSilent(request, waitMs / 2, nowMs);
     if (askedMs === null || nowMs - askedMs < waitMs) return;
     const { coordinator, settings } = request;
-    const isDelayed = this.options.nodes.delays.of(coordinator, nowMs) > 0;
+    const isDelayed = this.options.nodes.health.delayOf(coordinator, nowMs) > 0;
     if (isDelayed && nowMs - askedMs < settings.timeoutMs * DELAYED_FRACTION_MAX) return;
     if (!this.sendToNext(request, nowMs)) return;
     request.earlier = [...request.earlier, coordinator];

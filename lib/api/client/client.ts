@@ -214,7 +214,7 @@ export class Client {
 
   /** Returns the value of {@link outageCount} after a node's last outage, or 0 if it had none. */
   lastOutageOf(node: ActorAddress): number {
-    return this.nodes.health.lastOutages[node]!;
+    return this.nodes.health.of(node).lastOutage;
   }
 
   /**
@@ -433,7 +433,7 @@ export class Client {
       return;
     }
     if (message.kind === MessageKind.NodeDelay) {
-      this.nodes.delays.onReport(source, message.delayMs, this.options.link.nowMs());
+      this.nodes.health.onDelayReport(source, message.delayMs, this.options.link.nowMs());
       return;
     }
     if (message.kind === MessageKind.RingUpdate) {

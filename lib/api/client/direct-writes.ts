@@ -175,13 +175,13 @@ export class DirectWrites {
   ): void {
     if (this.roundCount >= ROUND_COUNT_MAX) this.sendAll();
     const { partition, writeQuorum } = request;
-    const { disks, lists, delays } = this.options.nodes;
+    const { disks, lists, health } = this.options.nodes;
     const spansDisks = disks !== null && owners.some((node) => disks.areApart(owners[0]!, node));
     const write = new DirectWrite(request, record, owners, lists.ring.epoch, writeQuorum);
     write.epoch = this.epochs[partition] ?? 0;
     write.disks = spansDisks ? disks : null;
     write.isIncomplete = owners.length < lists.of(partition, request.replicationFactor).length;
-    const isSlow = (node: ActorAddress): boolean => delays.isSlow(node, owners, nowMs);
+    const isSlow = (node: ActorAddress): boolean => health.isDelayed(node, owners, nowMs);
     const mayDefer = this.expeditedRoundsLeft === 0;
     const deferred = mayDefer ? deferredReplicaOf(owners, writeQuorum, write.disks, isSlow) : null;
     for (let slot = 0; slot < owners.length; slot++) {
@@ -338,7 +338,7 @@ export class DirectWrites {
     for (const node of this.saturated) {
       const slot = owners.indexOf(node);
       if (slot < 0 || tally.states[slot] !== ReplyState.inFlight) continue;
-      if (this.options.nodes.delays.isSlow(node, owners, nowMs)) continue;
+      if (this.options.nodes.health.isDelayed(node, owners, nowMs)) continue;
       return request.deadlineMs - nowMs > request.settings.timeoutMs / 2;
     }
     return false;

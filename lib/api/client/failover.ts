@@ -61,7 +61,7 @@ export class Failover {
     // A coordinator that has reported a missing quorum is healthy for the keys that have one.
     const isStalled = isolatedNodes.includes(coordinator);
     const isSilent = isStalled || nodes.health.onAwaited(coordinator, nowMs) >= silenceMsMax;
-    const isDelayed = nodes.delays.of(coordinator, nowMs) > 0;
+    const isDelayed = nodes.health.delayOf(coordinator, nowMs) > 0;
     if (!isSilent && !isDelayed) return;
     if (!isStalled && nowMs - lastSentMs < transferMs(request.bytes, leftMs)) return;
     const isFirstSilence = isSilent && !isDelayed && withdrawnMs === null;
@@ -75,7 +75,7 @@ export class Failover {
       if (mayStartOver && this.awaitReconnect(request, nowMs)) request.onRepeated();
       return;
     }
-    const isOtherFaster = nodes.delays.isSlow(coordinator, [other], nowMs);
+    const isOtherFaster = nodes.health.isDelayed(coordinator, [other], nowMs);
     const isOtherResponsive = nodes.health.silenceMs(other, nowMs) < silenceMsMax;
     if (!isIdempotent) {
       if (isDelayed ? isOtherFaster : isOtherResponsive) this.withdraw(request, nowMs);

@@ -1,5 +1,5 @@
 /**
- * A client's view of the health of each node. It has three sources:
+ * A client's table of health records (`peer-table.ts`). Three sources tell it which nodes are usable:
  *
  * - The host reports whether a node is up or down ({@link NodeStatus}).
  * - The client observes replies. A node is **unresponsive** if it has not replied to a request for too
@@ -12,7 +12,8 @@
  *
  * The checks run for every request, so they allocate nothing while all nodes are healthy.
  */
-import { type ActorAddress, NODE_COUNT_MAX } from '../../core/base/address.ts';
+import type { ActorAddress } from '../../core/base/address.ts';
+import { NOT_SET, PeerRecord, PeerTable } from '../../core/runtime/peer-table.ts';
 import type { ReadGate } from '../../core/runtime/read-gate.ts';
 
 /** A node is considered unresponsive after a request has waited this long for a reply. */
@@ -30,82 +31,80 @@ export const ISOLATED_MS = 1000;
  */
 export type NodeStatus = 'up' | 'down' | 'returning' | 'excused';
 
-/**
- * The placeholder for "no unanswered request" in the send times that `NodeHealth` keeps for each
- * node.
- */
-const NOT_SET = Number.POSITIVE_INFINITY;
+/** A node's health record, with the fields that only clients need. */
+class NodeRecord extends PeerRecord {
+  status: NodeStatus = 'up';
+  /** The value of {@link NodeHealth.outageCount} after the node's last outage, or 0. */
+  lastOutage = 0;
+  isolatedUntilMs = 0;
+}
 
-export class NodeHealth {
+export class NodeHealth extends PeerTable<NodeRecord> {
   /** The flags that the host and its nodes publish, or `null` if the client shares no memory with them. */
   gate: ReadGate | null = null;
-  private readonly isDown = new Uint8Array(NODE_COUNT_MAX);
   downCount = 0;
-  /** The nodes that the host is restarting. */
-  private readonly returning = new Set<ActorAddress>();
-  /** The nodes that are down and excluded from quorums. */
-  private readonly excused = new Set<ActorAddress>();
+  private returningCount = 0;
+  private excusedCount = 0;
   /** The number of times that any node has gone down. */
   outageCount = 0;
-  /** For each node, the value of {@link outageCount} after its last outage, or 0. */
-  readonly lastOutages: Uint32Array = new Uint32Array(NODE_COUNT_MAX);
   /** The last time that a `returning` node came up. */
   lastReturnMs: number = Number.NEGATIVE_INFINITY;
   /** The time that a healthy coordinator needs to consult another zone. It does not count as silence. */
   zoneRoundTripMs = 0;
-  /** For each node, the send time of the first request since its last message, plus that round trip. */
-  private readonly sinceMs = new Float64Array(NODE_COUNT_MAX).fill(NOT_SET);
-  /** For each node, the time until which it is considered isolated. */
-  private readonly isolatedUntilMs = new Float64Array(NODE_COUNT_MAX);
+
+  protected createRecord(): NodeRecord {
+    return new NodeRecord();
+  }
 
   // ------------------------------------------------------------ The status that the host reports
 
   onStatus(member: ActorAddress, status: NodeStatus): void {
-    const isDown = status === 'up' ? 0 : 1;
-    if (status === 'returning') this.returning.add(member);
-    else this.returning.delete(member);
-    if (status === 'excused') this.excused.add(member);
-    else this.excused.delete(member);
-    this.downCount += isDown - this.isDown[member]!;
-    if (isDown === 1) this.lastOutages[member] = ++this.outageCount;
-    this.isDown[member] = isDown;
+    const before = this.of(member).status;
+    const changeOf = (each: NodeStatus): number =>
+      Number(status === each) - Number(before === each);
+    this.downCount -= changeOf('up');
+    this.returningCount += changeOf('returning');
+    this.excusedCount += changeOf('excused');
+    if (status !== 'up') this.reset(member).lastOutage = ++this.outageCount;
+    this.of(member).status = status;
     this.onMessage(member);
   }
 
   isUp(node: ActorAddress): boolean {
-    return this.isDown[node] === 0;
+    return this.of(node).status === 'up';
   }
 
   /** Returns those of the nodes that are up. */
   upOf(nodes: readonly ActorAddress[]): readonly ActorAddress[] {
-    return this.downCount === 0 ? nodes : nodes.filter((node) => this.isDown[node] === 0);
+    return this.downCount === 0 ? nodes : nodes.filter((node) => this.isUp(node));
   }
 
   isReturning(node: ActorAddress): boolean {
-    return this.returning.has(node);
+    return this.of(node).status === 'returning';
   }
 
   /** True while the host is restarting a node, so a request without a quorum may wait for it. */
   get isAnyReturning(): boolean {
-    return this.returning.size > 0;
+    return this.returningCount > 0;
   }
 
   isExcused(node: ActorAddress): boolean {
-    return this.excused.has(node);
+    return this.of(node).status === 'excused';
   }
 
   get isAnyExcused(): boolean {
-    return this.excused.size > 0;
+    return this.excusedCount > 0;
   }
 
   // ------------------------------------------------------------- Unresponsive and isolated nodes
 
   onSent(node: ActorAddress, nowMs: number): void {
-    const sinceMs = this.sinceMs[node]!;
-    if (sinceMs === NOT_SET) this.sinceMs[node] = nowMs + this.zoneRoundTripMs;
+    const record = this.of(node);
+    const sinceMs = record.silentSinceMs;
+    if (sinceMs === NOT_SET) record.silentSinceMs = nowMs + this.zoneRoundTripMs;
     // This request probes an unresponsive node. The node must stay marked as unresponsive, or all
     // other requests would go to it too.
-    else if (nowMs - sinceMs >= READ_RETRY_MS) this.sinceMs[node] = nowMs - UNRESPONSIVE_MS;
+    else if (nowMs - sinceMs >= READ_RETRY_MS) record.silentSinceMs = nowMs - UNRESPONSIVE_MS;
   }
 
   /**
@@ -113,32 +112,33 @@ export class NodeHealth {
    * since it was sent. Returns the node's {@link silenceMs}.
    */
   onAwaited(node: ActorAddress, nowMs: number): number {
-    if (this.sinceMs[node] === NOT_SET) this.sinceMs[node] = nowMs + this.zoneRoundTripMs;
+    const record = this.of(node);
+    if (record.silentSinceMs === NOT_SET) record.silentSinceMs = nowMs + this.zoneRoundTripMs;
     return this.silenceMs(node, nowMs);
   }
 
   /** Returns how long a node has sent nothing although a reply was outstanding. */
   silenceMs(node: ActorAddress, nowMs: number): number {
-    return Math.max(0, nowMs - this.sinceMs[node]!);
+    return Math.max(0, nowMs - this.of(node).silentSinceMs);
   }
 
   /** Marks a node as responsive. Call this for every message from it, and when it starts. */
   onMessage(node: ActorAddress): void {
-    this.sinceMs[node] = NOT_SET;
+    this.of(node).silentSinceMs = NOT_SET;
   }
 
   /** Records that a node has reported that it cannot reach a quorum. */
   onIsolated(node: ActorAddress, nowMs: number): void {
-    this.isolatedUntilMs[node] = nowMs + ISOLATED_MS;
+    this.of(node).isolatedUntilMs = nowMs + ISOLATED_MS;
   }
 
   isUnresponsive(node: ActorAddress, nowMs: number): boolean {
-    const silenceMs = nowMs - this.sinceMs[node]!;
+    const silenceMs = nowMs - this.of(node).silentSinceMs;
     return silenceMs >= UNRESPONSIVE_MS && silenceMs < READ_RETRY_MS;
   }
 
   private isOnlyIsolated(node: ActorAddress, nowMs: number): boolean {
-    return nowMs < this.isolatedUntilMs[node]! && !this.isUnresponsive(node, nowMs);
+    return nowMs < this.of(node).isolatedUntilMs && !this.isUnresponsive(node, nowMs);
   }
 
   /**
@@ -147,22 +147,23 @@ export class NodeHealth {
    * @param retryMs An unresponsive node is probed this long after its first unanswered request.
    */
   isHealthy(node: ActorAddress, nowMs: number, retryMs: number): boolean {
-    const silenceMs = nowMs - this.sinceMs[node]!;
+    const silenceMs = nowMs - this.of(node).silentSinceMs;
     return (
-      nowMs >= this.isolatedUntilMs[node]! && (silenceMs < UNRESPONSIVE_MS || silenceMs >= retryMs)
+      nowMs >= this.of(node).isolatedUntilMs &&
+      (silenceMs < UNRESPONSIVE_MS || silenceMs >= retryMs)
     );
   }
 
   /** Returns true if a node is up and responsive. It may still be isolated from other nodes. */
   isResponsive(node: ActorAddress, nowMs: number): boolean {
-    return this.isDown[node] === 0 && !this.isUnresponsive(node, nowMs);
+    return this.isUp(node) && !this.isUnresponsive(node, nowMs);
   }
 
   /** Returns true if all of these nodes are up, responsive and not isolated. */
   areHealthy(nodes: readonly ActorAddress[], nowMs: number): boolean {
     for (let index = 0; index < nodes.length; index++) {
       const node = nodes[index]!;
-      if (this.isDown[node] === 1 || !this.isHealthy(node, nowMs, READ_RETRY_MS)) return false;
+      if (!this.isUp(node) || !this.isHealthy(node, nowMs, READ_RETRY_MS)) return false;
     }
     return true;
   }

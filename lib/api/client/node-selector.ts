@@ -2,8 +2,8 @@
  * Selects the coordinator for a client's request, based on the ring and on each node's health and
  * load.
  *
- * `node-health.ts` tracks which nodes are down, unresponsive or isolated. A node is **slow** if it
- * reports a much longer delay than the alternatives, and is then used after all other healthy nodes.
+ * `node-health.ts` tracks which nodes are down, unresponsive, isolated or slow. A slow node is used
+ * after all other healthy nodes.
  *
  * Invariants:
  * 1. A node that is down is never selected.
@@ -24,7 +24,6 @@ import { RingDisks } from '../../core/ring/disks.ts';
 import { PreferenceLists } from '../../core/ring/preference-lists.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 import { LoadEstimates } from '../../core/runtime/load.ts';
-import { NodeDelays } from '../../core/runtime/node-delays.ts';
 import type { ClientLink } from './client-link.ts';
 import { LocationRouter } from './location-router.ts';
 import { NodeHealth, type NodeStatus } from './node-health.ts';
@@ -35,6 +34,9 @@ import { NodeHealth, type NodeStatus } from './node-health.ts';
  */
 export const SLOW_WRITER_MS = 100;
 
+/** One in this many selections ignores lag, because only a reply can show that it has ended. */
+const PROBE_PERIOD = 128;
+
 interface NodeSelectorOptions {
   readonly ring: Ring;
   readonly random: Prng;
@@ -43,7 +45,6 @@ interface NodeSelectorOptions {
 
 export class NodeSelector {
   readonly load = new LoadEstimates();
-  readonly delays = new NodeDelays();
   readonly health = new NodeHealth();
   /** Selects the coordinators of requests that have a location. */
   readonly locations: LocationRouter;
@@ -57,6 +58,7 @@ export class NodeSelector {
    */
   private owners: readonly ActorAddress[] = [];
   private needed = 0;
+  private selectionCount = 0;
 
   constructor(options: NodeSelectorOptions) {
     this.options = options;
@@ -80,9 +82,7 @@ export class NodeSelector {
 
   onMemberStatus(member: ActorAddress, status: NodeStatus): void {
     this.health.onStatus(member, status);
-    if (status === 'up') return;
-    this.load.reset(member);
-    this.delays.reset(member);
+    if (status !== 'up') this.load.reset(member);
   }
 
   /**
@@ -145,12 +145,16 @@ export class NodeSelector {
       }
     }
     const eligible = health.healthiestOf(operation, owners, avoided, nowMs);
-    if (preferred !== null) {
-      const writers = this.delays.withoutSlow(eligible, nowMs, SLOW_WRITER_MS);
-      if (preferred === 'first') return writers[0]!;
-      if (writers.includes(preferred)) return preferred;
+    for (let index = 0; preferred !== null && index < eligible.length; index++) {
+      const node = eligible[index]!;
+      if (preferred !== 'first' && preferred !== node) continue;
+      if (health.delayOf(node, nowMs) < SLOW_WRITER_MS) return node;
+      if (!health.isDelayed(node, eligible, nowMs)) return node;
     }
-    const candidates = this.delays.withoutSlow(eligible, nowMs);
+    const isProbe = ++this.selectionCount % PROBE_PERIOD === 0;
+    const candidates = isProbe
+      ? health.withoutDelayed(eligible, nowMs)
+      : health.withoutSlow(eligible, nowMs);
     this.owners = owners;
     this.needed = needed;
     return this.load.choose(candidates, this.options.random, this.needsOtherThread);

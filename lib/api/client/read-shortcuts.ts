@@ -72,13 +72,12 @@ export class ReadShortcuts {
   ): readonly ActorAddress[] | null {
     const replicas = this.replicasOf(partition, settings);
     if (replicas === null) return null;
-    const { health, delays, disks } = this.nodes;
+    const { health, disks } = this.nodes;
     const needed = this.quorumOf(partition, settings);
     const ranked =
       prefersFewNodes && disks === null ? replicas.toSorted((a, b) => a - b) : replicas;
-    const readers = delays
-      .withoutSlow(ranked, nowMs)
-      .filter((node) => health.isResponsive(node, nowMs))
+    const readers = ranked
+      .filter((node) => health.isResponsive(node, nowMs) && !health.isDelayed(node, ranked, nowMs))
       .slice(0, needed);
     if (readers.length < needed) return null;
     const spansDisks = disks === null || readers.some((node) => disks.areApart(readers[0]!, node));

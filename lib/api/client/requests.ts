@@ -274,7 +274,7 @@ export class ClientRequests {
       this.window.onResponse(request.bytes, queuedMs, request.settings.timeoutMs);
       const isRead = reply.kind === MessageKind.ClientGetReply;
       this.window.onValue(isRead ? (reply.record?.length ?? 0) : request.bytes);
-      if (request.operation === 'get') nodes.load.onLatency(source, latencyMs);
+      if (request.operation !== 'scan') nodes.health.of(source).onLatency(latencyMs, nowMs);
     }
 
     // If the request went to several nodes, the winning response may come from an earlier one.
@@ -355,7 +355,8 @@ export class ClientRequests {
     const nowMs = link.nowMs();
     nodes.health.onMessage(source);
     // A node with a slow disk returns writes although it can reach its peers.
-    if (nodes.delays.of(source, nowMs) < SLOW_WRITER_MS) nodes.health.onIsolated(source, nowMs);
+    if (nodes.health.delayOf(source, nowMs) < SLOW_WRITER_MS)
+      nodes.health.onIsolated(source, nowMs);
     const request = this.table.get(requestId);
     if (request === null || request.coordinator !== source) return;
     if (request.delayedReply !== null) return;

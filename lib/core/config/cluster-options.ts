@@ -197,7 +197,7 @@ export interface ClusterOptions {
   readonly readRepairSample?: number | undefined;
   /**
    * The delay in milliseconds after which a slow read is also sent to another replica (a hedged
-   * request), from 0.1 to one hour. `'auto'` uses the recent p95 response time. A read that waits for
+   * request), from 0.1 to one hour. `'auto'` adapts to recent response times. A read that waits for
    * another zone also gets the round trip to that zone. The batched reads of `getMany()` and index
    * queries wait up to 100 ms for a node before they are retried individually.
    *

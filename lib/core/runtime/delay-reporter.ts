@@ -1,6 +1,6 @@
 /**
  * Measures how long a node keeps requests waiting for its disk or its rejoin check, and reports that
- * delay to the clients and peers that use the node (see `node-delays.ts`).
+ * delay to the clients and peers that use the node (see `peer-table.ts`).
  *
  * Requesters cannot measure the delay themselves, because a slow node still answers most reads at
  * once, and a healthy node defers some acknowledgments. A slow node keeps receiving the writes that no
@@ -13,7 +13,7 @@
 import type { ActorAddress } from '../base/address.ts';
 import { type Message, nodeDelay } from '../protocol/messages.ts';
 import type { PartitionStore } from '../store/partition-store.ts';
-import { DELAY_MS_MIN } from './node-delays.ts';
+import { DELAY_MS_MIN } from './peer-table.ts';
 
 /** A report is repeated at this interval, or sooner if the delay has doubled. */
 const REPEAT_MS = 500;

@@ -51,17 +51,8 @@ const WAITING_COUNT = 16;
  */
 const DECAY = 1 / 64;
 
-/**
- * The latency ratio at which a node counts as slower than another. Smaller differences may be
- * caused by the link rather than the node.
- */
-const SLOW_RATIO_MIN = 2;
-
 /** The penalty factor for the load of a node on another thread. */
 const OTHER_THREAD_RATIO = 1.25;
-
-/** The weight of a new sample in the moving average of a node's latency. */
-const LATENCY_GAIN = 1 / 32;
 
 /**
  * A reply encodes the load as a 16-bit floating-point number, with an 11-bit mantissa and a 5-bit
@@ -137,8 +128,6 @@ function unpack(packed: number): number {
 export class LoadEstimates {
   private readonly reported = new Float64Array(NODE_COUNT_MAX);
   private readonly sentSince = new Int32Array(NODE_COUNT_MAX);
-  /** The moving average of each node's latency, or 0 if it is unknown. */
-  private readonly latencyMs = new Float64Array(NODE_COUNT_MAX);
   /** Each node's weight in the ring. */
   private readonly capacity = new Float64Array(NODE_COUNT_MAX).fill(1);
 
@@ -164,20 +153,10 @@ export class LoadEstimates {
     this.sentSince[node] = 0;
   }
 
-  /**
-   * Records the latency of a read at a node. Writes are not recorded, because their latency mostly
-   * reflects the disk.
-   */
-  onLatency(node: ActorAddress, latencyMs: number): void {
-    const mean = this.latencyMs[node]!;
-    this.latencyMs[node] = mean === 0 ? latencyMs : mean + (latencyMs - mean) * LATENCY_GAIN;
-  }
-
   /** Clears the estimates for a node that has stopped. */
   reset(node: ActorAddress): void {
     this.reported[node] = 0;
     this.sentSince[node] = 0;
-    this.latencyMs[node] = 0;
   }
 
   /**
@@ -190,8 +169,7 @@ export class LoadEstimates {
   }
 
   /**
-   * Picks two random nodes from a non-empty array and returns the better one, which is the less
-   * loaded or the much faster node.
+   * Picks two random nodes from a non-empty array and returns the less loaded one.
    *
    * @param needsOtherThread Returns true if a message to the node goes to another thread.
    */
@@ -205,22 +183,11 @@ export class LoadEstimates {
     const second = (first + 1 + random.int(nodes.length - 1)) % nodes.length;
     const a = nodes[first]!;
     const b = nodes[second]!;
-    const costOfA =
-      this.of(a) * this.slowness(a, b) * (needsOtherThread(a) ? OTHER_THREAD_RATIO : 1);
-    const costOfB =
-      this.of(b) * this.slowness(b, a) * (needsOtherThread(b) ? OTHER_THREAD_RATIO : 1);
+    const costOfA = this.of(a) * (needsOtherThread(a) ? OTHER_THREAD_RATIO : 1);
+    const costOfB = this.of(b) * (needsOtherThread(b) ? OTHER_THREAD_RATIO : 1);
     const isSecond = costOfB < costOfA;
     const other = isSecond ? a : b;
     this.reported[other]! *= 1 - DECAY;
-    this.latencyMs[other]! *= 1 - DECAY;
     return isSecond ? b : a;
-  }
-
-  /**
-   * Returns the ratio of `node`'s latency to `other`'s, or 1 if the difference is small or unknown.
-   */
-  private slowness(node: ActorAddress, other: ActorAddress): number {
-    const ratio = this.latencyMs[node]! / this.latencyMs[other]!;
-    return ratio >= SLOW_RATIO_MIN && ratio < Number.POSITIVE_INFINITY ? ratio : 1;
   }
 }

@@ -229,14 +229,31 @@ export const requestMutants: readonly Mutant[] = [
     seedCountMax: 100,
   },
   {
+    id: 'lagging-node-is-never-probed',
+    bug: 'a client avoids a node forever after its replies were late',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/client/node-selector.ts',
+        replace: '++this.selectionCount % PROBE_PERIOD === 0',
+        by: 'false',
+      },
+    ],
+    test: {
+      file: 'test/unit/client/node-choice.test.ts',
+      title: 'a lagging node receives only probes',
+    },
+    seedCountMax: 0,
+  },
+  {
     id: 'down-for-ever',
     bug: 'a client still considers a node down after it has restarted',
     checkers: ['I17', 'I21'],
     changes: [
       {
         file: 'lib/api/client/node-health.ts',
-        replace: "const isDown = status === 'up' ? 0 : 1;",
-        by: "const isDown = status === 'up' ? this.isDown[member]! : 1;",
+        replace: 'const before = this.of(member).status;',
+        by: "const before = this.of(member).status; if (status === 'up') return;",
       },
     ],
     plan: { faults: ['crash', 'thread-death'], faultsPerSecond: 8 },

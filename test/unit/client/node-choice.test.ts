@@ -163,3 +163,39 @@ test('a partitioned node is avoided temporarily but is not marked unresponsive',
   t.false(silence.isUnresponsive(a, 101));
   t.true(silence.isHealthy(a, 100 + ISOLATED_MS, WRITE_RETRY_MS));
 });
+
+// --- Slow nodes ----------------------------------------------------------------------------------
+
+/** Records three consecutive round trips to each node. */
+function observe({ health }: NodeSelector, latenciesMs: readonly number[]): void {
+  for (const [index, latencyMs] of latenciesMs.entries()) {
+    for (const round of [1, 2, 3])
+      health.of(nodeAddress(index)).onLatency(latencyMs, round * latencyMs);
+  }
+}
+
+test('a lagging node receives only probes, until it replies in time', (t) => {
+  const choice = open();
+  observe(choice, [1, 3, 50]);
+  const share = sharesOf(choice)[c]!;
+  t.true(share > 0 && share < 0.01, `${share}`);
+  t.is(choice.coordinator('put', partition, replication, c, [], 0), c, 'it keeps its own writes');
+  choice.health.of(c).onLatency(1, 200);
+  t.true(sharesOf(choice)[c]! > 0.3);
+});
+
+test('one stall does not make a node slow, however many requests it delays', (t) => {
+  const choice = open();
+  observe(choice, [1, 1, 1]);
+  for (let sentMs = 10; sentMs < 100; sentMs++) choice.health.of(c).onLatency(300 - sentMs, 300);
+  t.deepEqual(choice.health.withoutSlow([a, b, c], 300), [a, b, c]);
+});
+
+test('if one node lags and another reports a delay, the faster one remains', (t) => {
+  const choice = open();
+  observe(choice, [1, 50]);
+  choice.health.onDelayReport(a, 20, 200);
+  t.deepEqual(choice.health.withoutSlow([a, b], 200), [a]);
+  choice.health.onDelayReport(a, 200, 200);
+  t.deepEqual(choice.health.withoutSlow([a, b], 200), [b]);
+});

@@ -354,7 +354,7 @@ test('failure detector: no peer is marked slow if the latencies are similar', (t
     [60, 60, 60],
     [20, 20, 60],
     [2, 60, 60],
-    [1, 1, 9],
+    [1, 1, 4],
   ]) {
     for (const [index, peer] of [a, b, c].entries()) {
       world.behaviours[peer]!.latencyMs = latencies[index]!;
@@ -396,10 +396,7 @@ test('failure detector: latency outliers do not mark a peer slow or cause flappi
     world.behaviours[b]!.latencyMs = 1;
     world.run(400, () => world.ask(a, b, c));
   }
-  t.deepEqual(
-    world.changes.map(({ to }) => to),
-    ['slow'],
-  );
+  t.deepEqual(world.changes, []);
 });
 
 test('failure detector: a peer that sends messages but never replies is marked slow', (t) => {

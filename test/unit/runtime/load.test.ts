@@ -107,21 +107,6 @@ test('load balancing: a node that once reported a high load is tried again', (t)
   t.true(counts[c]! > 200, `${counts}`);
 });
 
-test('load balancing: a much slower node receives fewer requests, but a slightly slower one does not', (t) => {
-  for (const [latencyMs, min, max] of [
-    [1.5, 900, 1100],
-    [6, 10, 500],
-  ] as const) {
-    const load = new LoadEstimates();
-    const work = [100, 100, 100];
-    const counts = choose(3000, load, (node) => {
-      load.onReply(node, ++work[node]!);
-      load.onLatency(node, node === c ? latencyMs : 1);
-    });
-    t.true(counts[c]! > min && counts[c]! < max, `${latencyMs}: ${counts}`);
-  }
-});
-
 test('load balancing: a single candidate is always chosen, and an empty list fails an assertion', (t) => {
   const load = new LoadEstimates();
   const random = new Prng(3);
