@@ -18,11 +18,11 @@ import { hasClients, hasPackages } from '../bench/peers/presence.ts';
 import { findProgram } from '../bench/peers/servers.ts';
 import { bulkRows, rows as queryRows } from '../bench/queries/catalog.ts';
 import { drawReport } from '../bench/report.ts';
-import { phases as resiliencePhases } from '../bench/resilience/phases.ts';
 import { phases as scalePhases } from '../bench/scale/workload.ts';
 import { fullSize, stores } from '../bench/ycsb/catalog.ts';
 import type { Run } from '../bench/ycsb/runs.ts';
 import { Measurement } from '../lib/benchmarking/engine/run/measurement.ts';
+import type { TimelineResults } from '../lib/benchmarking/engine/timeline/results.ts';
 import { commitSeed } from './helpers/runner/swarm.ts';
 
 async function run(file: string, ...parameters: string[]): Promise<string> {
@@ -401,26 +401,40 @@ test('the benchmark matrix combines the selected values, and by default varies o
 /** These tests fill whole clusters, which is slow, so the commit selects one of four groups. */
 const turn = commitSeed() % 4;
 
+/** Runs a short version of a timeline. The command fails if an event fails or a write is lost. */
+async function runTimeline(name: string, ...overrides: string[]): Promise<TimelineResults> {
+  const small = '--phase 0.3 --duration 12s --warmup 0 --records 500 --target 50 --json'.split(' ');
+  return JSON.parse(await run('run.ts', name, ...small, ...overrides)).timeline;
+}
+
 if (turn === 0)
-  test('recovery benchmark: a node that was down and a node that lost its files both catch up', async (t) => {
-    t.timeout(60_000);
-    const stdout = await run('away.ts', ...['--keys', '500', '--seconds', '0.1', '--json']);
-    const { results } = JSON.parse(stdout);
-    t.is(results.length, 2);
-    for (const { lackedCount, keysPerSecond, verified } of results) {
-      t.true(lackedCount > 0 && keysPerSecond > 0);
-      t.like(verified, { divergedCount: 0, missingCount: 0, damagedCount: 0, hintCount: 0 });
-    }
+  test.serial(
+    'recovery benchmark: a node catches up after downtime and after losing its files',
+    async (t) => {
+      t.timeout(120_000);
+      t.like(await runTimeline('away'), {
+        recovery: ['restart b'],
+        convergence: { isConverged: true },
+        loss: { checkedRecords: 500, lostWrites: 0 },
+      });
+    },
+  );
+
+if (turn === 0)
+  test.serial('flush benchmark: the disk stays slow until the end of the run', async (t) => {
+    t.timeout(120_000);
+    t.like(await runTimeline('flush', '--duration', '5s'), { recovery: ['slow-disk b 0'] });
   });
 
 if (turn === 1)
-  test('rebalancing benchmark: transfers copy the records to a new replica node', async (t) => {
-    t.timeout(60_000);
-    const stdout = await run('transfer.ts', ...['--records', '2000', '--runs', '1', '--json']);
-    const { recordsPerSecond, megabytesPerSecond, runs } = JSON.parse(stdout);
-    t.true(recordsPerSecond > 0 && megabytesPerSecond > 0);
-    t.true(runs[0].recordCount > 1900);
-  });
+  test.serial(
+    'rebalancing benchmark: transfers copy the records to a new replica node',
+    async (t) => {
+      t.timeout(120_000);
+      const { rebalancing } = await runTimeline('transfer', '--duration', '5s');
+      t.true(rebalancing[0]!.bytesMoved > 200 * 100);
+    },
+  );
 
 if (turn === 1)
   test('migration benchmark: a table is unchanged after a round trip during which the command is killed', async (t) => {
@@ -445,18 +459,21 @@ if (turn === 0)
   });
 
 if (turn === 2)
-  test('rebalancing benchmark: adding, replacing and removing nodes causes no errors and loses no writes', async (t) => {
+  test.serial(
+    'rebalancing benchmark: adding, replacing and removing nodes causes no errors and loses no writes',
+    async (t) => {
+      t.timeout(120_000);
+      const { events, loss } = await runTimeline('ring');
+      t.is(events.length, 7);
+      t.like(loss, { checkedRecords: 500, lostWrites: 0 });
+    },
+  );
+
+if (turn === 3)
+  test.serial('the resilience benchmark reports a phase for each fault', async (t) => {
     t.timeout(120_000);
-    const stdout = await run(
-      'ring.ts',
-      ...['--seconds', '0.1', '--records', '100', '--partitions', '8', '--target', '200', '--json'],
-    );
-    const { phases, acknowledgedCount, errorCount, lostCount, isBalanced } = JSON.parse(stdout);
-    t.is(errorCount, 0);
-    t.is(lostCount, 0);
-    t.true(isBalanced);
-    t.true(acknowledgedCount > 100);
-    t.is(phases.length, 9);
+    const { phases } = await runTimeline('resilience');
+    t.regex(phases.map(({ label }) => label).join(), /slow-disk.*kill.*restart.*join/);
   });
 
 if (turn === 3)
@@ -568,30 +585,20 @@ test.serial('the scale benchmark runs every phase', async (t) => {
   t.deepEqual(Object.keys(result.phases), Object.keys(scalePhases));
   t.true(result.phases.get.SQLite.cpuMicros > 0 && result.phases.get.Ringlet.cpuMicros > 0);
   t.true(result.phases.size.Ringlet.diskPerReplicaByte > 1);
-  t.true(result.phases.join.Ringlet.p99Ms > 0);
 });
 
-test.serial(
-  'the resilience benchmark runs every phase, and reuses its data for a chart',
-  async (t) => {
-    t.timeout(300_000);
-    const data = path.join(folder, 'loaded');
-    const small = [
-      ...['--records', '300', '--scale', '0.01', '--runs', '1', '--data', data, '--json'],
-      ...['--options', '{"limits":{"bufferBytesMax":262144}}'],
-    ];
-    const [map, bucket] = JSON.parse(await run('resilience/main.ts', ...small)).sides;
-    t.deepEqual(Object.keys(map.phases), Object.keys(resiliencePhases));
-    t.deepEqual([map.goals.length, bucket.goals.length], [12, 8]);
-    t.true(map.phases.slow.checkpointSeconds > 0 && bucket.phases.slow.p99Ms > 0);
+test.serial('the failover benchmark counts the failed requests of maps and buckets', async (t) => {
+  t.timeout(120_000);
+  const { map, bucket } = JSON.parse(await run('failover.ts', '--faults', '1', '--json'));
+  const names = ['killReads', 'killWrites', 'pauseReads', 'pauseWrites'];
+  t.deepEqual([map, bucket].map(Object.keys), [names, names]);
+});
 
-    const loaded = fs.readdirSync(data);
-    const chart = path.join(folder, 'faults.svg');
-    await run('resilience/main.ts', ...small, '--chart', chart);
-    t.regex(fs.readFileSync(chart, 'utf8'), />slow disk.*>kill<.*>restart<.*>join</s);
-    t.deepEqual(fs.readdirSync(data), loaded);
-  },
-);
+test.serial('the hot-key benchmark applies every update', async (t) => {
+  t.timeout(120_000);
+  const result = JSON.parse(await run('hot-key.ts', '--updates', '200', '--json'));
+  t.like(result, { spread: { errors: 0 }, hot: { errors: 0 } });
+});
 
 test.serial('the query benchmark gets the results of SQLite in every row', async (t) => {
   t.timeout(300_000);

@@ -105,29 +105,6 @@ export async function measurePhase<Operation>(
   };
 }
 
-type BackgroundLoad<Operation> = Pick<
-  Parameters<typeof runOperations<Operation>>[0],
-  'targetPerSecond' | 'next' | 'perform' | 'finish'
-> & { readonly clients?: number };
-
-/**
- * Runs a load until `event` has finished, and then waits for all operations in flight. An aborted
- * {@link runPhase} waits only briefly, so it would omit the slowest requests and their errors.
- */
-export async function runDuring<Operation>(
-  event: () => Promise<unknown>,
-  load: BackgroundLoad<Operation>,
-): Promise<void> {
-  let hasEnded = false;
-  const isStopped = () => hasEnded;
-  await Promise.all([
-    runOperations({ clock: timerClock, clients: OPEN_LOOP_COUNT_MAX, ...load, isStopped }),
-    event().finally(() => {
-      hasEnded = true;
-    }),
-  ]);
-}
-
 /**
  * Returns a source of operations for {@link performAll} that yields the numbers `from` to `to - 1`.
  */

@@ -1,4 +1,4 @@
-/** The command-line options that the scale, query, footprint and resilience benchmarks share. */
+/** The command-line options that the scale, query and footprint benchmarks share. */
 import { execFileSync } from 'node:child_process';
 import path from 'node:path';
 import { type Command, InvalidArgumentError } from 'commander';

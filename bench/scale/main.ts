@@ -26,7 +26,7 @@ interface ScaleArguments extends SizeArguments {
 const phaseNames = Object.keys(phases) as Phase[];
 
 const help = `
-Phases (load and open always run; the open loop sends 500 gets and 500 sets per second):
+Phases (load and open always run):
 ${listPhases(phases)}
 
 Examples:

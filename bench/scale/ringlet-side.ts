@@ -4,7 +4,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { cacheFiles } from '../harness/page-cache.ts';
 import { importPackage } from '../macro/package.ts';
-import { type Figures, measureDuring, measureLoop, untilIdle } from './measure.ts';
+import { type Figures, measureLoop, untilIdle } from './measure.ts';
 import { measure } from './process-cost.ts';
 import {
   GET_COUNT,
@@ -40,8 +40,6 @@ export async function openRingletSide(setup: SideSetup): Promise<Side> {
   const settle = () => untilIdle(workload.scaled(1000));
   // Background work must end before another side is measured.
   const settled = (phase: Promise<Figures>) => phase.finally(settle);
-  const during = (event: () => Promise<unknown>) =>
-    measureDuring(event, (index) => (index % 2 === 0 ? get() : set(workload.drawKey())));
 
   return {
     load: () => settled(measureLoop(records, IN_FLIGHT, (index) => set(workload.keyAt(index)))),
@@ -79,7 +77,6 @@ export async function openRingletSide(setup: SideSetup): Promise<Side> {
         peakRssMB: (process.resourceUsage().maxRSS * 1024) / 1e6,
       };
     },
-    join: () => settled(during(async () => (await cluster.plan().join('joined').commit()).done)),
     close: () => cluster.close(),
   };
 }

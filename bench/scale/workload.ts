@@ -12,7 +12,6 @@ export const phases = {
   count: 'count all items',
   update: 'overwrite random keys, once for each record on average',
   size: 'measure the open data directory and the peak memory so far',
-  join: 'run an open loop while a node joins',
 } as const;
 
 export type Phase = keyof typeof phases;

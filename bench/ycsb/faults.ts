@@ -3,7 +3,7 @@ import { randomInt } from 'node:crypto';
 import { Session } from '../../lib/benchmarking/engine/run/session.ts';
 import { Timeline } from '../../lib/benchmarking/engine/timeline/timeline.ts';
 import { cacheFiles } from '../harness/page-cache.ts';
-import { DISK_DELAY_MS, FAULTY_NODE } from '../resilience/phases.ts';
+import { DISK_DELAY_MS, FAULTY_NODE } from '../timelines/catalog.ts';
 import type { Size } from './catalog.ts';
 import { ringletDriver } from './drivers.ts';
 import { checkSession, planOf, UNIFORM_KEYS } from './plans.ts';

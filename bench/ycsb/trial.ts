@@ -2,8 +2,8 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { copyDurably } from '../harness/copy-durably.ts';
 import { runAsTrial } from '../harness/trial.ts';
-import { copyDurably } from '../resilience/sessions.ts';
 import type { PartName } from './catalog.ts';
 import { compareLarge, compareStores, loadLargeMap } from './comparison.ts';
 import { measureFaults } from './faults.ts';

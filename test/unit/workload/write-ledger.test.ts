@@ -2,16 +2,13 @@
 import test from 'ava';
 import { WriteLedger } from '../../../lib/benchmarking/engine/workload/write-ledger.ts';
 
-test('the write ledger reports a write as lost if neither it nor a successor is found', (t) => {
+test('the write ledger reports a write as lost if it is not found', (t) => {
   const ledger = new WriteLedger();
   ledger.add('k', 0);
-  // This one replaces write 0 and is never acknowledged.
-  ledger.replace([0], 1);
-  ledger.replace([1], 2);
   ledger.add('k', 2);
   ledger.add('k', 3);
-  t.deepEqual(ledger.lostOf('k', [2, 3]), []);
-  t.deepEqual(ledger.lostOf('k', [1]), [2, 3]);
+  t.deepEqual(ledger.lostOf('k', [0, 2, 3]), []);
+  t.deepEqual(ledger.lostOf('k', [0, 1]), [2, 3]);
   t.deepEqual(ledger.lostOf('k', []), [0, 2, 3]);
   t.deepEqual(ledger.lostOf('other', [7]), []);
   t.deepEqual([ledger.writeCount, ledger.keyCount], [3, 1]);

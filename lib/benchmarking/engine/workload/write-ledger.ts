@@ -3,15 +3,14 @@
  * lost writes.
  *
  * Each write has a unique number, and a stored value reveals the numbers of the writes that it
- * contains. `ringlet tour`, `ringlet replay carts` and `npm run bench -- ring` use the ledger to
- * verify that no acknowledged write is lost.
+ * contains. `ringlet tour` and `ringlet replay carts` use the ledger to verify that no acknowledged
+ * write is lost.
  */
 export class WriteLedger {
   /** The number of writes in the ledger. */
   writeCount = 0;
   /** The numbers of the recorded writes for each key, in the order in which they were added. */
   private readonly writes = new Map<string, number[]>();
-  private readonly replaced = new Map<number, readonly number[]>();
 
   get keyCount(): number {
     return this.writes.size;
@@ -30,31 +29,17 @@ export class WriteLedger {
     this.writeCount += 1;
   }
 
-  /**
-   * Records that a new write replaces earlier ones, which do not count as lost if the new write is
-   * found. Call this before the new write is sent, because it can be applied without ever being
-   * acknowledged.
-   */
-  replace(earlier: readonly number[], write: number): void {
-    this.replaced.set(write, earlier);
-  }
-
   /** Returns the writes that a key must contain. */
   of(key: string): readonly number[] {
     return this.writes.get(key) ?? [];
   }
 
   /**
-   * Returns the recorded writes of a key that were neither found nor replaced.
+   * Returns the recorded writes of a key that were not found.
    * @param found The writes that the key's stored values contain.
    */
   lostOf(key: string, found: Iterable<number>): number[] {
     const covered = new Set(found);
-    // The loop also visits the entries that it adds to the set, so it follows chains of
-    // replacements.
-    for (const write of covered) {
-      for (const earlier of this.replaced.get(write) ?? []) covered.add(earlier);
-    }
     return this.of(key).filter((write) => !covered.has(write));
   }
 }
