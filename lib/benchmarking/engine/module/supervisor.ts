@@ -5,6 +5,7 @@
  * Invariant: every call settles, or the process exits with a message. All calls share one timer.
  */
 import { asSentence, isRingletError } from '../../../core/errors.ts';
+import { type Linked, RequestList } from '../../../core/runtime/request-list.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { defaultTimeouts } from './definition.ts';
 import type { WorkloadSource } from './source.ts';
@@ -20,7 +21,7 @@ export interface Step {
   readonly limit: keyof typeof defaultTimeouts | null;
 }
 
-interface Call {
+interface Call extends Linked<Call> {
   readonly step: Step;
   readonly reject: (error: InputError) => void;
   tickCount: number;
@@ -34,7 +35,8 @@ export class Supervisor {
   isFailureReported = false;
   readonly source: WorkloadSource;
   private readonly name: string;
-  private readonly calls = new Set<Call>();
+  /** The calls in flight. A `Set` would keep finished calls alive until the next full GC. */
+  private calls = new RequestList<Call>();
 
   constructor(name: string, source: WorkloadSource) {
     this.name = name;
@@ -56,15 +58,17 @@ export class Supervisor {
     expectedOf?: (error: unknown) => Error | null,
   ): Promise<Awaited<T>> {
     const { promise, resolve, reject } = Promise.withResolvers<Awaited<T>>();
-    const call = { step, reject, tickCount: 0 };
-    this.calls.add(call);
+    const call = { step, reject, tickCount: 0, previous: null, next: null };
+    // A failure replaces the list, and the call must leave the one that it joined.
+    const { calls } = this;
+    calls.add(call);
     void (async () => {
       try {
         resolve(await work());
       } catch (error) {
         reject(expectedOf?.(error) ?? this.failWith(step.label, error));
       }
-      this.calls.delete(call);
+      calls.remove(call);
     })();
     return promise;
   }
@@ -82,9 +86,9 @@ export class Supervisor {
 
   private fail(problem: string): InputError {
     this.failure ??= this.errorOf(problem);
-    this.isFailureReported ||= this.calls.size > 0;
-    for (const call of this.calls) call.reject(this.failure);
-    this.calls.clear();
+    this.isFailureReported ||= this.calls.count > 0;
+    for (const call of this.calls.all()) call.reject(this.failure);
+    this.calls = new RequestList();
     return this.failure;
   }
 
@@ -94,7 +98,7 @@ export class Supervisor {
   }
 
   private tick(): void {
-    for (const call of this.calls) {
+    for (const call of this.calls.all()) {
       const { label, limit } = call.step;
       const limitMs = this.limitMsOf(limit);
       if (call.tickCount++ * TICK_MS < limitMs) continue;
@@ -104,7 +108,7 @@ export class Supervisor {
 
   private checkBlocked(blockedMs: number): InputError | null {
     const position = this.source.positionOf(new Error());
-    const latest = [...this.calls].at(-1);
+    const latest = this.calls.all().at(-1);
     if (latest === undefined && position === '') return null;
     const limit = latest === undefined ? 'operationTimeoutMs' : latest.step.limit;
     const limitMs = this.limitMsOf(limit);
