@@ -112,6 +112,7 @@ export interface ItemHandle<T> {
 /** These accessors give transactions and `internal.ts` access to private members of a map. */
 export let handleOf: <T>(map: ClusterMap<T>, key: ItemKey) => ItemHandle<T>;
 export let environmentOfMap: <T>(map: ClusterMap<T>) => MapServices;
+export let indexesOfMap: <T>(map: ClusterMap<T>) => MapIndexes;
 
 /**
  * A collection of items whose single-key reads and writes are atomic and linearizable. Open one
@@ -138,6 +139,7 @@ export class ClusterMap<T> {
 
   static {
     environmentOfMap = (map) => map.environment;
+    indexesOfMap = (map) => map.indexes;
     handleOf = (map, key) => ({
       items: map.environment.items,
       location: map.format.locate(key),

@@ -6,7 +6,7 @@
 import { keyAfter, type RecordKey } from '../../core/base/address.ts';
 import { noOptions } from '../../core/base/check.ts';
 import type { ItemKey } from '../../core/base/key.ts';
-import { ClusterMap, environmentOfMap, handleOf } from './cluster-map.ts';
+import { ClusterMap, environmentOfMap, handleOf, indexesOfMap } from './cluster-map.ts';
 import type { MapIndex, WantedIndex } from './index/map-index.ts';
 import type { SequencerEpoch } from './item-access.ts';
 import type { Decide } from './item-change.ts';
@@ -26,7 +26,7 @@ export type { WatchOptions } from './options.ts';
 export { rescanUntilSettled } from './rescan-until-settled.ts';
 export type { ItemOf } from './transact.ts';
 export type { ItemChange } from './watch/changes.ts';
-export type { ClusterMap, Service, StoreEnvironment };
+export type { ClusterMap, Service, StoreEnvironment, WantedIndex };
 
 /** The part of a cluster, a client or a table store that opens maps and runs transactions. */
 export type Maps = Pick<MapAccess, 'map' | 'transaction'>;
@@ -217,16 +217,16 @@ export function keyTextsOf<T>(map: ClusterMap<T>): (key: ItemKey) => string {
  * @throws {RingletError} The same errors as `map.indexNames()`.
  */
 export function indexesOf<T>(map: ClusterMap<T>): Promise<readonly MapIndex[]> {
-  return declareIndexes(map, []);
+  const { items, settingsOf } = handleOf(map, 'k');
+  return items.indexes.define(formatOf(map).name, [], settingsOf(noOptions));
 }
 
-/** Declares indexes without starting their backfill, and returns all indexes of the map. */
+/** Declares indexes, and starts their backfill in case the map already has items. */
 export function declareIndexes<T>(
   map: ClusterMap<T>,
   wanted: readonly WantedIndex[],
-): Promise<readonly MapIndex[]> {
-  const { items, settingsOf } = handleOf(map, 'k');
-  return items.indexes.define(formatOf(map).name, wanted, settingsOf(noOptions));
+): Promise<void> {
+  return indexesOfMap(map).add(wanted, handleOf(map, 'k').settingsOf(noOptions));
 }
 
 /**

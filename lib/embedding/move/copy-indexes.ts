@@ -1,6 +1,6 @@
 /** Creates the secondary indexes of a source map on the target map. */
 
-import { declareIndexes, indexesOf } from '../../api/map/internal.ts';
+import { declareIndexes, indexesOf, type WantedIndex } from '../../api/map/internal.ts';
 import { json, type MapStore } from '../../index.ts';
 import type { Sides } from './comparison.ts';
 
@@ -20,7 +20,7 @@ export async function copyIndexes(stores: Sides<MapStore>, map: string): Promise
   const wanted = await indexesOf(stores.from.map(map));
   if (wanted.length === 0) return [];
   const present = await indexesOf(stores.to.map(map));
-  const added: [string, readonly string[]][] = [];
+  const added: WantedIndex[] = [];
   const missing: string[] = [];
   for (const { name, fields, codec, failure } of wanted) {
     if (failure !== undefined) {
@@ -29,8 +29,9 @@ export async function copyIndexes(stores: Sides<MapStore>, map: string): Promise
       continue;
     }
     const other = present.find((one) => one.name === name || one.codec !== codec);
-    if (other === undefined && codec === KNOWN_CODEC) added.push([name, fields]);
-    else if (other === undefined) {
+    if (other === undefined && codec === KNOWN_CODEC) {
+      added.push({ name, fields, codec, isImported: true });
+    } else if (other === undefined) {
       const fix = 'it is built when the application opens the map with that codec and index';
       missing.push(`the index ${name}, which needs the codec ${codec}: ${fix}`);
     } else if (other.codec !== codec || JSON.stringify(other.fields) !== JSON.stringify(fields)) {
@@ -40,16 +41,6 @@ export async function copyIndexes(stores: Sides<MapStore>, map: string): Promise
       );
     }
   }
-  if (added.length > 0) {
-    const imported = added.map(([name, fields]) => ({
-      name,
-      fields,
-      codec: KNOWN_CODEC,
-      isImported: true,
-    }));
-    await declareIndexes(stores.to.map(map), imported);
-    // Opening the map with the indexes starts their backfill, in case the target already has items.
-    await stores.to.map(map, { indexes: Object.fromEntries(added) }).indexNames();
-  }
+  if (added.length > 0) await declareIndexes(stores.to.map(map), added);
   return missing;
 }

@@ -128,9 +128,7 @@ export class MapIndexes {
     this.defining ??= this.define(settings).then(
       (indexes) => {
         this.isMissing = false;
-        // A failure of the backfill is ignored here, because the next query restarts it and reports
-        // the error.
-        if (pendingIds(indexes).length > 0) this.backfill().catch(() => {});
+        this.startBackfill(indexes);
       },
       (error: unknown) => {
         this.defining = null;
@@ -138,6 +136,18 @@ export class MapIndexes {
       },
     );
     return this.defining;
+  }
+
+  /** Declares indexes that the map was not opened with, and starts their backfill. */
+  async add(wanted: readonly WantedIndex[], settings: RequestSettings): Promise<void> {
+    this.startBackfill(
+      await this.environment.items.indexes.define(this.map.name, wanted, settings),
+    );
+  }
+
+  /** A failure of the backfill is ignored, because the next query restarts it and reports the error. */
+  private startBackfill(indexes: readonly MapIndex[]): void {
+    if (pendingIds(indexes).length > 0) this.backfill().catch(() => {});
   }
 
   /**
