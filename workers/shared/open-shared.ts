@@ -503,9 +503,13 @@ class SharedDirectory implements ItemSource {
         { advice: 'Open it with `shared: true` in that process too, or stop that process.' },
       );
     }
-    const reason = host ? 'it runs as a different user than the last host' : 'it has `host: false`';
+    // The message does not name the option `host`, because commands set it without the user's request.
+    const reason = host
+      ? 'it runs as a different user than the last host'
+      : 'it has opened the directory only as a client';
     const problem = `The data directory ${name} has no host process, and this process cannot become the host because ${reason}`;
-    const advice = 'Start the process that runs the nodes, then retry.';
+    const advice =
+      'Start the process that runs the nodes, then retry. If that was a command such as `ringlet export`, let it finish before you start the next one.';
     throw new RingletError('RINGLET_UNAVAILABLE', problem, { definite: true, advice });
   }
 

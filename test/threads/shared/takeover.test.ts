@@ -137,7 +137,7 @@ test('failover: a process with host: false waits for another process to become t
   await t.throwsAsync(Cluster.open(guest), nobody);
   t.false(fs.existsSync(dataDir));
   fs.mkdirSync(dataDir);
-  await t.throwsAsync(Cluster.open(guest), nobody);
+  await t.throwsAsync(Cluster.open(guest), { ...nobody, message: /only as a client/ });
   t.false(fs.existsSync(path.join(dataDir, 'cluster.json')));
   await t.throwsAsync(Cluster.open({ ...guest, shared: false }), {
     code: 'RINGLET_OPTION_INVALID',
