@@ -24,15 +24,14 @@ function ringOf(nodeCount: number, partitionCount: number, replicationFactor = 3
   });
 }
 
-function maxLoad({ owners, members }: Ring, work: Float64Array): number {
-  const loads = members.map(({ address }) =>
+function loadsOf({ owners, members }: Ring, work: Float64Array): number[] {
+  return members.map(({ address }) =>
     work.reduce((sum, amount, partition) => sum + (owners[partition] === address ? amount : 0), 0),
   );
-  return Math.max(...loads);
 }
 
 testProp(
-  'rebalancing: a planned partition swap worsens neither the peak load nor the spacing of replicas',
+  'rebalancing: a planned partition swap relieves the busiest node, and worsens neither the peak load nor the spacing of replicas',
   [
     fc.integer({ min: 2, max: 20 }),
     fc.constantFrom(16, 64, 256),
@@ -44,13 +43,17 @@ testProp(
     const random = new Prng(seed);
     const work = new Float64Array(partitionCount).map(() => 100 / (0.01 + random.float()));
     const partitions = planExchange(ring, work, new Float64Array(partitionCount).fill(1));
-    if (partitions === null) return t.pass();
+    // A case without a swap does not count, and the property fails if too few cases have one.
+    fc.pre(partitions !== null);
     const after = applyChanges(ring, [
       { id: 1, issuer: nodeAddress(0), issuedMs: 0, request: { type: 'exchange', partitions } },
     ]);
     const changed = after.owners.filter((owner, partition) => owner !== ring.owners[partition]);
     t.is(changed.length, 2);
-    t.true(maxLoad(after, work) <= maxLoad(ring, work));
+    const [loadsBefore, loadsAfter] = [loadsOf(ring, work), loadsOf(after, work)];
+    const peak = Math.max(...loadsBefore);
+    t.true(loadsAfter[loadsBefore.indexOf(peak)]! < peak);
+    t.true(Math.max(...loadsAfter) <= peak);
     const distance = Math.min(replicationFactor, nodeCount, partitionCount);
     t.true(countCrowded(after.owners, distance) <= countCrowded(ring.owners, distance));
   },

@@ -14,9 +14,13 @@ import {
   TracerProvider,
 } from '@opentelemetry/sdk-trace';
 import test from 'ava';
+import type { Client } from '../../../lib/api/client/client.ts';
+import { type ClusterMap, environmentOfMap, handleOf } from '../../../lib/api/map/cluster-map.ts';
+import type { MapEnvironment } from '../../../lib/api/map/map-environment.ts';
 import { observeCluster, recordTrace } from '../../../lib/embedding/adapters/opentelemetry.ts';
 import { Cluster, connect, string, type Trace } from '../../../lib/index.ts';
-import { hostTime } from '../../../workers/system/host-time.ts';
+import { hostTime, performance } from '../../../workers/system/host-time.ts';
+import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 test('traces show replica requests and hinted handoff, and traces and metrics are exported to OpenTelemetry', async (t) => {
@@ -249,37 +253,49 @@ test('a request that is queued by backpressure appears only in the trace of its 
   );
 });
 
+/** Waits until all three nodes have announced that they accept requests without a coordinator. */
+async function untilNodesAreReady(map: ClusterMap<number>): Promise<void> {
+  const client = (environmentOfMap(map) as MapEnvironment).client as Client;
+  const { location, settingsOf } = handleOf(map, 'k');
+  const settings = settingsOf({});
+  const replication = { ...settings.replication, r: 3 };
+  await askUntil(() => client.mayRecall(location.partition, { ...settings, replication }));
+}
+
 for (const shared of [false, true]) {
-  test(`tracing and observing do not change the path of map requests, shared: ${shared}`, async (t) => {
-    await using cluster = await Cluster.open({
-      nodes: 3,
-      threads: 1,
-      dataDir: quickFolder(t),
-      shared,
-    });
-    const counts = cluster.map<number>('counts');
-    await cluster.network.observe({}, () => {});
-    const work = async () => {
-      await counts.set('k', 1);
-      await counts.get('k');
-    };
-    await work();
-    // Requests need a coordinator while the nodes are starting or slow, so several attempts are allowed.
-    let spans: Trace<void>['spans'] = [];
-    for (let attempt = 0; attempt < 100; attempt++) {
-      ({ spans } = await cluster.trace(work));
-      if (spans.every(({ from }) => from === null)) break;
-    }
-    t.deepEqual(spans.map(({ type, from, to }) => `${type} ${from} ${to}`).sort(), [
-      'copy null a',
-      'copy null b',
-      'copy null c',
-      'get null null',
-      'put null null',
-    ]);
-    t.like(
-      spans.find(({ type }) => type === 'get'),
-      { about: 'map counts/k', status: 'read directly', hasFailed: false },
-    );
-  });
+  test.serial(
+    `tracing and observing do not change the path of map requests, shared: ${shared}`,
+    async (t) => {
+      // Requests need a coordinator if the nodes seem slow, which they never do on a stopped clock.
+      const nowMs = performance.now();
+      mock.method(performance, 'now', () => nowMs);
+      t.teardown(() => mock.reset());
+      await using cluster = await Cluster.open({
+        nodes: 3,
+        threads: 1,
+        dataDir: quickFolder(t),
+        shared,
+      });
+      const counts = cluster.map<number>('counts');
+      await untilNodesAreReady(counts);
+      await cluster.network.observe({}, () => {});
+      const work = async () => {
+        await counts.set('k', 1);
+        await counts.get('k');
+      };
+      await work();
+      const { spans } = await cluster.trace(work, { waitMs: 0 });
+      t.deepEqual(spans.map(({ type, from, to }) => `${type} ${from} ${to}`).sort(), [
+        'copy null a',
+        'copy null b',
+        'copy null c',
+        'get null null',
+        'put null null',
+      ]);
+      t.like(
+        spans.find(({ type }) => type === 'get'),
+        { about: 'map counts/k', status: 'read directly', hasFailed: false },
+      );
+    },
+  );
 }

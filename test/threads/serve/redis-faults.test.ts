@@ -1,4 +1,5 @@
 /** Tests fault injection in the Redis API. */
+import { mock } from 'node:test';
 import test from 'ava';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
@@ -78,26 +79,31 @@ test.serial('lost responses: node-redis rejects the command although it was appl
 test.serial(
   "stale reads: with redisReads: 'any', a read can temporarily miss the latest write",
   async (t) => {
+    // The fault delays replication for a second. Its rules hold the messages here instead, so that
+    // the test decides when the lag ends.
+    const addRule = cluster.network.rule.bind(cluster.network);
+    const releases: (() => Promise<void>)[] = [];
+    const addHoldingRule: typeof addRule = async (id, filter, verdict) => {
+      if (verdict.type !== 'delay') return addRule(id, filter, verdict);
+      t.is(verdict.delayMs, 1000);
+      releases.push(await addRule(id, filter, { type: 'hold' }));
+      return releases.at(-1)!;
+    };
+    mock.method(cluster.network, 'rule', addHoldingRule);
+    t.teardown(() => mock.reset());
     const replica = await serve(cluster, { port: 0, redisReads: 'any', faults: { staleReads: 1 } });
     t.teardown(() => replica.close());
-    let requests = '';
-    const staleCount = () => replica.faultsMet().counts.staleReads ?? 0;
+    const requests = 'GET late\r\nMGET late late\r\nEXISTS late\r\nTTL late\r\n';
     const ask = () => exchange(Number(new URL(replica.redisUrl).port), requests);
     const late = '$-1\r\n*2\r\n$-1\r\n$-1\r\n:0\r\n:-2\r\n';
     const last = '$1\r\n1\r\n*2\r\n$1\r\n1\r\n$1\r\n1\r\n:1\r\n:-1\r\n';
     // Another server leaves the cluster's faults as they are.
     await (await serve(cluster, { port: 0 })).close();
-    // A replica lags for at most a second, so a busy machine may need another attempt.
-    let seen = { replies: '', count: 0 };
-    for (let attempt = 0; attempt < 3 && seen.replies !== late; attempt++) {
-      const key = `late${attempt}`;
-      const countBefore = staleCount();
-      requests = `GET ${key}\r\nMGET ${key} ${key}\r\nEXISTS ${key}\r\nTTL ${key}\r\n`;
-      await exchange(port, `SET ${key} 1\r\n`);
-      seen = { replies: await ask(), count: staleCount() - countBefore };
-    }
-    t.deepEqual(seen, { replies: late, count: 4 });
+    await exchange(port, 'SET late 1\r\n');
+    t.is(await ask(), late);
+    t.is(replica.faultsMet().counts.staleReads, 4);
     t.is(await exchange(port, requests), last);
+    for (const release of releases) await release();
     await askUntil(ask, (replies) => replies === last);
     await replica.setFaults();
     t.is(await ask(), last);
