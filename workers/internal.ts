@@ -3,12 +3,14 @@
  * paper's experiments access to threads and data directories, which applications do not need.
  * Nothing here is a stable API.
  */
+
 export { hostOf } from '../lib/api/cluster/cluster.ts';
 export { beginsFullExport, isBlank, problemOfLine } from '../lib/api/cluster/import-line.ts';
 export { inspectKey, type KeyHolder, type KeyReport } from '../lib/api/cluster/key-inspection.ts';
 export { kindOfExportedLine } from '../lib/api/cluster/metadata-line.ts';
 export { isHandingOver } from '../lib/api/cluster/ring/ring-status.ts';
 export { resolveCommand } from '../lib/core/network/resolve-command.ts';
+export { type Linked, RequestList } from '../lib/core/runtime/request-list.ts';
 export { spaceNames } from '../lib/core/store/keyspace-id.ts';
 export { acceptLosses } from './directory/accept-losses.ts';
 export { readUnrepairedNodes, unrepairedLossError } from './directory/backup-loss.ts';

@@ -4,8 +4,9 @@
  *
  * Invariant: every call settles, or the process exits with a message. All calls share one timer.
  */
+
+import { type Linked, RequestList } from '../../../../workers/internal.ts';
 import { asSentence, isRingletError } from '../../../core/errors.ts';
-import { type Linked, RequestList } from '../../../core/runtime/request-list.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { defaultTimeouts } from './definition.ts';
 import type { WorkloadSource } from './source.ts';
