@@ -4,6 +4,7 @@
  */
 
 import { untilAborted } from '../core/base/until-aborted.ts';
+import { quote, RingletError } from '../core/errors.ts';
 import type { ClusterOptions } from '../index.ts';
 import { Cluster, isRingletError } from '../index.ts';
 import { errorLine } from './exit.ts';
@@ -64,6 +65,8 @@ export async function withCluster<T>(
   } catch (error) {
     // A failure to close must not hide the error that ended the command.
     await close().catch((closeError: unknown) => output.remark(errorLine(closeError)));
+    const mayHaveLostHost = isClientProcess && isRingletError(error, 'RINGLET_UNAVAILABLE');
+    if (mayHaveLostHost && !(await hasHostProcess(dataDir))) throw lostHostError(dataDir, error);
     throw error;
   }
   await close();
@@ -84,6 +87,13 @@ export async function untilInterrupted<T>(
     const timer = setTimeout(() => expired.abort(signal.reason), graceMs);
     return untilAborted(work, expired.signal).finally(() => clearTimeout(timer));
   }
+}
+
+function lostHostError(dataDir: string, cause: unknown): RingletError {
+  const problem = `The process that ran the cluster in ${quote(dataDir)} stopped before this command had finished`;
+  const advice =
+    'Run the command again. To import an export into the same directory, save it to a file first.';
+  return new RingletError('RINGLET_UNAVAILABLE', problem, { cause, advice, definite: false });
 }
 
 async function hasHostProcess(dataDir: string): Promise<boolean> {

@@ -14,12 +14,17 @@ test("failover: a CLI command that joined an application's cluster never becomes
   const program = await SharedProcess.start(t, { dataDir });
   await program.call((cluster) => cluster.map('m').set('k', 1));
   const terminal = { output: createOutput(true), signal: new AbortController().signal };
-  await withCluster({ ...sharedOptions, dataDir }, terminal, async (cluster) => {
+  const command = withCluster({ ...sharedOptions, dataDir }, terminal, async (cluster) => {
     const map = cluster.map<number>('m');
     t.is(await map.get('k'), 1);
     await program.kill();
     await t.throwsAsync(map.get('k', { timeoutMs: 500 }), { code: 'RINGLET_UNAVAILABLE' });
     t.is(findOwner(dataDir), null);
+    await map.get('k', { timeoutMs: 1 });
+  });
+  await t.throwsAsync(command, {
+    code: 'RINGLET_UNAVAILABLE',
+    message: /stopped before this command had finished/,
   });
   // If no application is running, the command hosts the cluster itself.
   const found = withCluster({ ...sharedOptions, dataDir }, terminal, (cluster) =>
