@@ -267,8 +267,9 @@ for (const shared of [false, true]) {
     `tracing and observing do not change the path of map requests, shared: ${shared}`,
     async (t) => {
       // Requests need a coordinator if the nodes seem slow, which they never do on a stopped clock.
-      const nowMs = performance.now();
-      mock.method(performance, 'now', () => nowMs);
+      const { now } = performance;
+      let stoppedMs: number | null = now();
+      mock.method(performance, 'now', () => stoppedMs ?? now());
       t.teardown(() => mock.reset());
       await using cluster = await Cluster.open({
         nodes: 3,
@@ -276,6 +277,12 @@ for (const shared of [false, true]) {
         dataDir: quickFolder(t),
         shared,
       });
+      // The clock must run again before the cluster closes.
+      using _restart = {
+        [Symbol.dispose]() {
+          stoppedMs = null;
+        },
+      };
       const counts = cluster.map<number>('counts');
       await untilNodesAreReady(counts);
       await cluster.network.observe({}, () => {});
