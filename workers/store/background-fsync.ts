@@ -13,7 +13,6 @@ export class BackgroundFsync {
   isPending = false;
   /** Numbers the fsyncs, so that the late result of an earlier one cannot complete a later one. */
   private startCount = 0;
-  private cancel = (): void => {};
   private error: unknown = null;
   private readonly background: number;
   private readonly blocking: number;
@@ -35,7 +34,7 @@ export class BackgroundFsync {
     const number = ++this.startCount;
     this.isPending = true;
     const call = this.kind === 'file' ? 'fdatasync' : 'fsync';
-    this.cancel = disk.sync(this.background, call, (error) => {
+    disk.sync(this.background, call, (error) => {
       this.recordError(error);
       if (number !== this.startCount || !this.isPending) return;
       this.isPending = false;
@@ -45,7 +44,6 @@ export class BackgroundFsync {
 
   /** Blocks until the pending fsync, if any, is complete. It throws if any fsync has failed. */
   wait(): void {
-    this.cancel();
     try {
       if (this.isPending) fs.fsyncSync(this.blocking);
     } catch (error) {
@@ -60,7 +58,6 @@ export class BackgroundFsync {
   }
 
   close(): void {
-    this.cancel();
     this.isPending = false;
     fs.closeSync(this.background);
     fs.closeSync(this.blocking);

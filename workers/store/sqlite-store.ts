@@ -15,7 +15,8 @@
  * - An idle store flushes early, and truncates its logs (`idle-cleanup.ts`).
  *
  * A store is `open`, `failed` after an error, or `closed`. While the disk is full, an open store is
- * read-only and periodically probes the disk.
+ * read-only and periodically probes the disk. That probe and changes of the store's metadata, such as
+ * a new incarnation, block the thread for their fsyncs.
  *
  * Invariants:
  * 1. Every committed record or removal is in the tables or in a WAL row after `writtenNumber`.
@@ -26,11 +27,13 @@
  * 4. There are at most two buffers, because the frozen one is flushed as fast as the active one
  *    fills.
  */
+
 import fs from 'node:fs';
 import { dirname } from 'node:path';
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
 import type { RingletError } from '../../lib/core/errors.ts';
+import type { FsyncTimer } from '../../lib/core/store/fsync-timer.ts';
 import type { KeyspaceId, SpaceName } from '../../lib/core/store/keyspace-id.ts';
 import { KeyspaceStore, type PageBounds } from '../../lib/core/store/keyspace-store.ts';
 import {
@@ -113,7 +116,8 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
    * True if a commit counts as durable only after its fsync. Otherwise it counts as durable
    * immediately.
    */
-  private readonly waitsForSyncs: boolean;
+  readonly waitsForSyncs: boolean;
+  readonly fsyncTimer: FsyncTimer | undefined;
   private readonly database: StoreDatabase;
   private readonly session: StoreSession;
   private readonly log: WriteAheadLog;
@@ -159,6 +163,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   constructor(parts: StoreParts, options: NodeStoreOptions) {
     super();
     this.options = options;
+    this.fsyncTimer = options.disk?.timer;
     this.waitsForSyncs = options.durability === 'full';
     this.database = parts.database;
     this.openReport = parts.openReport;

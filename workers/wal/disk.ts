@@ -1,35 +1,27 @@
 /**
- * The disk of one store. It runs the store's background fsyncs, tracks whether they are slow, and can
- * delay them to inject that fault.
- *
- * Invariant: a very slow disk starts one fsync at a time. Node.js has only four threads for file
- * operations, and the other stores and the application need them too.
+ * The disk of one store. It runs the store's background fsyncs, and can delay them to inject the
+ * slow-disk fault.
  */
 import fs from 'node:fs';
-import { SLOW_FSYNC_MS } from '../../lib/core/runtime/turn.ts';
-import { clearTimeout, performance, setTimeout } from '../system/host-time.ts';
-
-const VERY_SLOW_MS = 100;
+import { FsyncTimer, VERY_SLOW_FSYNC_MS } from '../../lib/core/store/fsync-timer.ts';
+import { clearTimeout, setTimeout } from '../system/host-time.ts';
 
 /** Directories need `fsync`. For the contents of a file, `fdatasync` is enough. */
 export type SyncCall = 'fsync' | 'fdatasync';
 
 export class Disk {
-  /** The duration of the last fsync. */
-  lastMs = 0;
+  readonly timer: FsyncTimer = new FsyncTimer();
   private delayMs = 0;
-  private runningCount = 0;
-  private readonly queued = new Set<() => void>();
   /** The callbacks that end the injected delays in progress. */
   private readonly delayed = new Set<() => void>();
 
-  /** True if an fsync must not block the thread. */
-  get isSlow(): boolean {
-    return this.delayMs > 0 || this.lastMs >= SLOW_FSYNC_MS;
+  /** True while a delay is injected, which only background fsyncs can simulate. */
+  get hasDelay(): boolean {
+    return this.delayMs > 0;
   }
 
   get isVerySlow(): boolean {
-    return this.lastMs >= VERY_SLOW_MS;
+    return this.timer.expectedMs >= VERY_SLOW_FSYNC_MS;
   }
 
   /** Adds a delay to each background fsync from now on. Lowering it ends the delays in progress. */
@@ -39,32 +31,9 @@ export class Disk {
     if (isLower) for (const end of [...this.delayed]) end();
   }
 
-  /**
-   * Fsyncs a descriptor in the background.
-   *
-   * @returns a function that cancels the fsync if it is still queued, in which case `onEnd` is not called
-   */
-  sync(descriptor: number, call: SyncCall, onEnd: (error: Error | null) => void): () => void {
-    const start = () => {
-      const startMs = performance.now();
-      this.queued.delete(start);
-      this.runningCount++;
-      fs[call](descriptor, (error) =>
-        this.afterDelay(() => {
-          this.lastMs = performance.now() - startMs;
-          this.runningCount--;
-          for (const next of this.queued) if (this.mayStart) next();
-          onEnd(error);
-        }),
-      );
-    };
-    if (this.mayStart) start();
-    else this.queued.add(start);
-    return () => this.queued.delete(start);
-  }
-
-  private get mayStart(): boolean {
-    return this.runningCount === 0 || !this.isVerySlow;
+  /** Fsyncs a descriptor in the background. */
+  sync(descriptor: number, call: SyncCall, onEnd: (error: Error | null) => void): void {
+    fs[call](descriptor, (error) => this.afterDelay(() => onEnd(error)));
   }
 
   private afterDelay(action: () => void): void {

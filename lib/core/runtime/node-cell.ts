@@ -91,10 +91,6 @@ export class NodeCell implements Context {
   private handlerStart = 0;
   /** True if a message that a request depends on is waiting in the outbox for an fsync. */
   awaitsFsync = false;
-  /** The time since which the node has been waiting for its current fsync. */
-  awaitedSinceMs = 0;
-  /** Until this time, the node's disk counts as slow, and no other node waits for its fsyncs. */
-  slowUntilMs = Number.NEGATIVE_INFINITY;
   /** True if a message of a read has arrived since the mailbox was last empty. */
   hasRead = false;
   /** The deadline for starting a deferred fsync, which no request is waiting for. */

@@ -4,6 +4,7 @@
  */
 import { requesterOf } from '../protocol/messages.ts';
 import { queueTimeoutMs, rejectionOf } from '../protocol/rejections.ts';
+import { VERY_SLOW_FSYNC_MS } from '../store/fsync-timer.ts';
 import type { NodeCell } from './node-cell.ts';
 
 /**
@@ -11,12 +12,6 @@ import type { NodeCell } from './node-cell.ts';
  * dequeued sooner.
  */
 const LATE_MS_MIN = 1;
-
-/**
- * A node's timers are suspended while its own fsync takes longer than this. Nodes often share a disk,
- * and would otherwise take its stall for the failure of all their peers.
- */
-const STUCK_FSYNC_MS = 100;
 
 /**
  * Returns true if the node has not started yet, has a due timer, or has a message that it can
@@ -35,9 +30,12 @@ export function inputDueMs(cell: NodeCell, nowMs: number): number {
   return cell.isMetered ? Math.min(dueMs, cell.meter.dueMs(cell.mailbox)) : dueMs;
 }
 
-/** Returns the time of a node's next timer, or Infinity while its timers are suspended. */
-function timerDueMs({ timers, awaitsFsync, awaitedSinceMs }: NodeCell, nowMs: number): number {
-  const isStuck = awaitsFsync && nowMs - awaitedSinceMs >= STUCK_FSYNC_MS;
+/**
+ * Returns the time of a node's next timer, or Infinity while it waits for a very slow fsync. Nodes
+ * often share a disk, and would otherwise take its stall for the failure of all their peers.
+ */
+function timerDueMs({ timers, awaitsFsync, store }: NodeCell, nowMs: number): number {
+  const isStuck = awaitsFsync && nowMs - (store.fsyncTimer?.sinceMs ?? nowMs) >= VERY_SLOW_FSYNC_MS;
   return isStuck ? Number.POSITIVE_INFINITY : timers.dueMs;
 }
 

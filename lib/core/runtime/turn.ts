@@ -90,10 +90,6 @@ const CLIENT_FSYNC_DELAY_MS_MAX = 50;
 /** The longest batch wait. It covers the fsyncs of a busy local SSD. */
 const BATCH_WAIT_MS_MAX = 2;
 
-/** After an fsync has taken this long, its disk counts as slow for `SLOW_PERIOD_MS`. */
-export const SLOW_FSYNC_MS = 20;
-const SLOW_PERIOD_MS = 1000;
-
 export class TurnRunner {
   private readonly environment: TurnEnvironment;
   private readonly limits: TurnLimits;
@@ -244,8 +240,8 @@ export class TurnRunner {
 
   /** True while a running node's outbox is waiting for an fsync on a disk that is not slow. */
   get isAwaitingFsync(): boolean {
-    for (const { awaitsFsync, state, slowUntilMs } of this.cells.values()) {
-      if (awaitsFsync && state === 'running' && slowUntilMs <= this.nowMs) return true;
+    for (const { awaitsFsync, state, store } of this.cells.values()) {
+      if (awaitsFsync && state === 'running' && !store.fsyncTimer?.delayMs) return true;
     }
     return false;
   }
@@ -266,13 +262,10 @@ export class TurnRunner {
     for (const cell of this.cells.values()) {
       if (cell.state !== 'running') continue;
       running.push(cell);
-      cell.awaitedSinceMs = Math.min(cell.awaitedSinceMs, nowMs);
-      if (cell.awaitsFsync && nowMs - cell.awaitedSinceMs >= SLOW_FSYNC_MS) {
-        cell.slowUntilMs = nowMs + SLOW_PERIOD_MS;
-      }
       // The outbox may have messages ready to send if the node was paused when its fsync completed.
       if (cell.outboxMessages.length > 0) this.flush(cell);
       if (cell.fsyncDueMs <= nowMs) requestFsync(cell);
+      cell.store.fsyncTimer?.observe(nowMs);
       cell.delay.update(nowMs, this.environment);
     }
     const isBatching = this.isBatching(nowMs);
@@ -359,7 +352,6 @@ export class TurnRunner {
     const { self, store, outboxTargets, outboxMessages, outboxCommits } = cell;
     const { durableNumber } = store;
     let heldCount = 0;
-    if (!cell.awaitsFsync) cell.awaitedSinceMs = this.nowMs;
     cell.awaitsFsync = false;
     for (let index = 0; index < outboxMessages.length; index++) {
       const target = outboxTargets[index]!;
@@ -394,8 +386,6 @@ export class TurnRunner {
   private onDurable(cell: NodeCell, error: unknown): void {
     if (this.cells.get(cell.self) !== cell) return;
     const { length } = cell.outboxMessages;
-    // The next turn restarts the wait, because it knows the current time.
-    cell.awaitedSinceMs = Number.POSITIVE_INFINITY;
     if (error !== null) this.fail(cell, error);
     else if (length > 0 && cell.state === 'running') this.flush(cell);
     // During the batch wait, the messages of all nodes leave together when it ends.
@@ -438,6 +428,5 @@ function fsyncDelayOf({ outboxTargets }: NodeCell): number {
 
 function requestFsync(cell: NodeCell): void {
   cell.fsyncDueMs = Number.POSITIVE_INFINITY;
-  cell.delay.onFsyncRequested();
   cell.store.requestSync();
 }

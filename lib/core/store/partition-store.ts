@@ -17,8 +17,10 @@
  *
  * A store belongs to one node and is used on one thread. All methods are synchronous (Dynamo §5).
  */
+
 import type { KeyOrder, PartitionId, RecordKey } from '../base/address.ts';
 import type { Digest } from './digest.ts';
+import type { FsyncTimer } from './fsync-timer.ts';
 
 /** The marker that a store returns for a record that exists but is corrupt. */
 export const CORRUPT: unique symbol = Symbol('corrupt');
@@ -262,6 +264,11 @@ export interface PartitionStore extends RecordSpace, BatchReader {
 
   /** Requests an fsync of all commits so far, unless one was already requested. */
   requestSync(): void;
+
+  /** The timer of those fsyncs. A store without a disk has none. */
+  readonly fsyncTimer?: FsyncTimer | undefined;
+  /** False if commits count as durable before their fsync. @default true */
+  readonly waitsForSyncs?: boolean;
 
   /**
    * Starts a new incarnation, which is durable when this method returns. The node calls it when it

@@ -9,9 +9,11 @@
  * written after each fsync, and otherwise with each commit. It is fsynced only when the store is
  * opened or closed.
  */
+
 import type { KeyOrder, PartitionId, RecordKey } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
+import { FsyncTimer } from '../../core/store/fsync-timer.ts';
 import {
   type KeyspaceId,
   partitionOfKeyspace,
@@ -93,6 +95,7 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
   private readonly leastMark: number;
   /** The puts and removals since the last commit. They are already applied to the file's tables. */
   private pending: CommittedPut[] = [];
+  readonly fsyncTimer: FsyncTimer = new FsyncTimer();
   private isSyncing = false;
   private syncedNumber: number;
   /** The number of the commit whose fsync is set to fail. */
@@ -319,6 +322,7 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
     const { commitNumber } = this.file;
     const endSync = this.file.beginSync();
     this.isSyncing = true;
+    this.fsyncTimer.start();
     start((problem) => {
       const error = problem === null && commitNumber >= this.failingNumber ? 'injected' : problem;
       // The disk completes the fsync even if the process has crashed since it started.
@@ -329,6 +333,7 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
 
   private onSyncEnded(commitNumber: number, error: unknown, start: StartSync): void {
     this.isSyncing = false;
+    this.fsyncTimer.end();
     if (error !== null) {
       this.onDurable?.(this.fail(storeFailed('sync', error)));
       return;

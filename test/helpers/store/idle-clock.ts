@@ -9,17 +9,13 @@ class CountingDisk extends Disk {
   startedCount = 0;
   readonly pending = new Set<number>();
 
-  override sync(...[descriptor, call, onEnd]: Parameters<Disk['sync']>): () => void {
+  override sync(...[descriptor, call, onEnd]: Parameters<Disk['sync']>): void {
     const number = this.startedCount++;
     this.pending.add(number);
-    const cancel = super.sync(descriptor, call, (error) => {
+    super.sync(descriptor, call, (error) => {
       this.pending.delete(number);
       onEnd(error);
     });
-    return () => {
-      this.pending.delete(number);
-      cancel();
-    };
   }
 }
 

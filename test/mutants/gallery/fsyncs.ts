@@ -1,4 +1,4 @@
-/** Mutants that send a reply before the fsync that it depends on. */
+/** Mutants that send a reply before the fsync that it depends on, or that time fsyncs wrongly. */
 import type { Mutant } from '../mutant.ts';
 
 const pendingFsyncs = 'test/sim/pending-fsyncs.test.ts';
@@ -72,6 +72,20 @@ export const fsyncMutants: readonly Mutant[] = [
       },
     ],
     test: { file: pendingFsyncs, title: 'an fsync releases only' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'busy-thread-counts-as-slow-disk',
+    bug: 'a node reports a slow disk because its thread noticed the end of an fsync late',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/core/store/fsync-timer.ts',
+        replace: 'Math.min(elapsedMs, UNOBSERVED_MS_MAX)',
+        by: 'elapsedMs',
+      },
+    ],
+    test: { file: 'test/unit/store/fsync-timer.test.ts', title: 'a busy thread' },
     seedCountMax: 0,
   },
 ];

@@ -2,6 +2,7 @@
  * Tests turns, the batches in which nodes process messages. No message is sent before the commit, a
  * failure stops only its own node, and the nodes share the thread fairly.
  */
+
 import test from 'ava';
 import {
   type ActorAddress,
@@ -23,6 +24,7 @@ import {
 import type { Actor, Context } from '../../../lib/core/runtime/actor.ts';
 import { NodeCell } from '../../../lib/core/runtime/node-cell.ts';
 import { TurnRunner } from '../../../lib/core/runtime/turn.ts';
+import { FsyncTimer } from '../../../lib/core/store/fsync-timer.ts';
 import { createMemoryImage, openMemoryStore } from '../../../lib/core/store/memory-store.ts';
 import type { PartitionStore } from '../../../lib/core/store/partition-store.ts';
 import { putOfCopy } from '../../helpers/protocol/copies.ts';
@@ -468,10 +470,13 @@ function addLaggingNode(rig: Rig, address: ActorAddress, answerTo = replyTo) {
   const cell = rig.runner.get(address)!;
   store = cell.store;
   Object.defineProperty(store, 'durableNumber', { get: () => durableNumber });
+  const fsyncTimer = new FsyncTimer();
+  Object.assign(store, { fsyncTimer, requestSync: () => fsyncTimer.start() });
   return {
     cell,
     endSync(commitNumber: number) {
       durableNumber = commitNumber;
+      fsyncTimer.end();
       cell.store.onDurable?.(null);
     },
     failSync: () => cell.store.onDurable?.(new Error('the disk is gone')),
@@ -747,6 +752,7 @@ test('backpressure: a node with a hung disk stops taking messages', (t) => {
 test("a node's timers are suspended while its own fsync is stuck", (t) => {
   const { rig, slow } = createStalledThread();
   slow.cell.schedule(500, numbered(0));
+  rig.runner.run(rig.runner.dueMs, 0);
   rig.runner.run(500, 0);
   t.is(slow.cell.timers.dueMs, 500);
   t.is(rig.runner.dueMs, Number.POSITIVE_INFINITY);

@@ -1,6 +1,7 @@
 /** Tests when the fsyncs of log files run, and whether they run inline or in the background. */
 import fs from 'node:fs';
 import path from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { Disk } from '../../../workers/wal/disk.ts';
 import { type FsyncRequest, FsyncScheduler } from '../../../workers/wal/fsync-scheduler.ts';
 import test from '../../helpers/runner/serial.ts';
@@ -85,21 +86,20 @@ test('batched fsyncs start on the next run(), inline if the thread is allowed to
 
 test('slow fsyncs move to the background, so that they do not block the thread', async (t) => {
   const syncs = new FsyncScheduler();
-  const descriptor = openFile(t);
-  const runOne = () => {
-    const sync = new TestSync(descriptor);
+  const sync = new TestSync(openFile(t));
+  const runsInline = () => {
     syncs.isBatching = true;
     syncs.add(sync);
-    return { sync, isDone: syncs.run(true) };
+    return syncs.run(true);
   };
   whileSyncsTake(4, () => {
     let count = 0;
-    while (runOne().isDone) t.true(++count < 10, 'slow fsyncs keep blocking the thread');
+    while (count < 10 && runsInline()) count++;
+    t.true(count < 10, 'slow fsyncs keep blocking the thread');
   });
-  // The scheduler occasionally tries an inline fsync again.
-  let count = 1;
-  while (!runOne().isDone) count++;
-  t.true(count < 1000, `${count} syncs in the background`);
+  while (sync.events.at(-1) !== 'end') await setImmediate();
+  for (let count = 0; count < 50; count++) sync.disk.timer.end(0.1);
+  t.true(runsInline(), 'fast background fsyncs show that the disk has recovered');
 });
 
 test('an fsync error is reported to its requester, and a canceled fsync is skipped', (t) => {
@@ -126,14 +126,4 @@ test('the fsync of a slow disk runs in the background while the others run inlin
   t.deepEqual([slow.events, fast.events], [['begin'], ['begin', 'end']]);
   slow.disk.setDelay(0);
   await slow.ended;
-});
-
-test('a very slow disk queues its second fsync, which can then be canceled', async (t) => {
-  const [disk, descriptor] = [new Disk(), openFile(t)];
-  disk.lastMs = 200;
-  const ended: string[] = [];
-  disk.sync(descriptor, 'fsync', () => ended.push('first'));
-  disk.sync(descriptor, 'fsync', () => ended.push('canceled'))();
-  await new Promise((resolve) => disk.sync(descriptor, 'fsync', resolve));
-  t.deepEqual(ended, ['first']);
 });
