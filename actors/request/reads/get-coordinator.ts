@@ -116,8 +116,8 @@ export class GetCoordinator {
 
   /** The shortest delay before any read is hedged, in milliseconds. */
   get hedgeMsMin(): number {
-    const { hedgeAfterMs, ownLoad } = this.shared;
-    return hedgeAfterMs >= 0 ? hedgeAfterMs : Math.max(HEDGE_MS_MIN, ownLoad.hedgeMsMin);
+    const { hedgeAfterMs } = this.shared;
+    return hedgeAfterMs >= 0 ? hedgeAfterMs : HEDGE_MS_MIN;
   }
 
   // -------------------------------------------------------------------------- the steps of a read

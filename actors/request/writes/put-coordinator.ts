@@ -424,7 +424,7 @@ export class PutCoordinator {
     // The wait for a late reply starts after the round trip to another zone. Its minimum grows with
     // that round trip, because a hint in this zone would otherwise beat a reply with a little jitter.
     const { roundTripMs } = this.shared.zones;
-    const leastMs = Math.max(HANDOFF_MS_MIN, this.shared.ownLoad.hedgeMsMin, sizeMs);
+    const leastMs = Math.max(HANDOFF_MS_MIN, sizeMs);
     const usualMs = this.shared.peers.usualResponseMs(owners, 'writes');
     const silenceMs = Math.max(leastMs, roundTripMs, usualMs * HANDOFF_FACTOR);
     const handOffMs = Math.min(HANDOFF_MS_MAX, silenceMs, resendMs);

@@ -31,7 +31,6 @@ export const COORDINATOR_WORK = 2;
  * reports from before the capacity was set look low, and are therefore replaced at once.
  */
 const QUEUED_WORK = 2 ** 20;
-const METERED_HEDGE_MS = 100;
 
 /** The length of the sliding window in which work counts toward the load. */
 const WINDOW_MS = 30_000;
@@ -73,14 +72,6 @@ export class OwnLoad {
   waitingCount = 0;
   /** If the node has a modeled capacity, the length of its queue, which then is its load. */
   queuedOperations: number | undefined = undefined;
-
-  /**
-   * The shortest wait before a coordinator turns to an additional node. With a modeled capacity,
-   * short queues are normal, and the jitter of the real machine must not cause extra operations.
-   */
-  get hedgeMsMin(): number {
-    return this.queuedOperations === undefined ? 0 : METERED_HEDGE_MS;
-  }
 
   add(nowMs: number, work: number): void {
     if (nowMs >= this.windowEndMs) this.rollWindow(nowMs);
