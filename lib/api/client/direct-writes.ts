@@ -382,7 +382,9 @@ export class DirectWrites {
       } else {
         const isSaturated = ageMs - health.onAwaited(node, nowMs) >= BACKLOG_MS;
         if (isSaturated && !this.saturated.includes(node)) this.saturated.push(node);
-        if (!isDeferred && ageMs >= LATE_REPLY_MS) this.expedite();
+        // If all nodes are equally late, another fsync would not help.
+        const isLate = !isDeferred && ageMs >= LATE_REPLY_MS;
+        if (isLate && writes.some(({ holder }) => holder !== null)) this.expedite();
       }
     }
     for (const { writes } of this.sent

@@ -294,6 +294,9 @@ test('a deferred fsync is requested immediately if another node rejects the writ
 test('a late reply stops the deferral of fsyncs for a while', (t) => {
   const { direct } = withWriteInFlight();
   direct.advance(20);
+  t.deepEqual(direct.deferring, [c], 'not while all nodes are late');
+  direct.reply(b);
+  direct.advance(20);
   t.deepEqual(direct.deferring, []);
   const deferring = Array.from({ length: 300 }, () => {
     direct.replyToAll();
