@@ -60,7 +60,7 @@ const ROUND_COUNT_MAX = 256;
 /** A batch is split after this many bytes, so that a nearly full mailbox can still accept it. */
 const MESSAGE_BYTES_MAX = 256 * 1024;
 /** It is also split after this many writes, so that a saturated node replies often enough. */
-const MESSAGE_COUNT_MAX = 32;
+const MESSAGE_COUNT_MAX = 128;
 
 export interface DirectWritesOptions {
   readonly link: ClientLink;
