@@ -381,7 +381,7 @@ export class HintedHandoff {
     if (delivery?.target !== source) return;
     this.forget(message.requestId, delivery);
     this.finish(context, delivery, message);
-    // While requests compete for the thread, only the ticks send hints, within the thread's budget.
+    // While requests compete for the thread, only the ticks send hints, in their time slices.
     if (context.isContended) return;
     // The scan resumes only when at most half of the allowed hints are in flight, so that one turn
     // sends several hints.

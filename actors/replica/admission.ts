@@ -34,9 +34,9 @@ interface AdmissionOptions {
 
 /** Counts how often admission control allowed or postponed one type of background work. */
 interface WorkCounts {
-  /** The number of times that the work was allowed to run. */
+  /** The number of times that a step of the work was accepted. */
   readonly grantedCount: number;
-  /** The number of times that the work was postponed. */
+  /** The number of times that such a step had to wait, because the thread was serving requests. */
   readonly refusedCount: number;
 }
 

@@ -299,7 +299,7 @@ function addNode(families: Families, node: NodeStats): void {
   families.add(['mailbox_wait_seconds_total', wait], labels, node.mailboxWaitedMs / 1000);
   families.addAll(nodeMetrics, knownCounters(node.counters), labels);
   families.addAll(storeMetrics, node.store, labels);
-  const share = 'Fraction of full speed at which background work may run, from 0 to 1.';
+  const share = 'Throttle of background work, from 0.02 (fully throttled) to 1 (not throttled).';
   families.add(['background_share', share], labels, node.background.share);
   const open = node.transfers.filter(({ state }) => state !== 'filled' && state !== 'canceled');
   families.add(

@@ -59,6 +59,9 @@ export function* openNode(
   const { address } = start.node;
   const { task, rings, needsOtherThread } = environment;
   const isSuspect = start.isSuspect || isSecond;
+  const memory = memoryOf(start.memory, address);
+  // The node would otherwise clear its cache in one step, which blocks the thread's other nodes.
+  if (memory?.copies) yield* memory.copies.clearSteps();
   const store = yield* openStoreSteps({
     ...storeOptionsFor({ ...start, isSuspect }, random, environment),
     retainsReport: (report) => lossOf(report, start.isFounding) !== 'nothing',
@@ -68,7 +71,6 @@ export function* openNode(
   const ownLoss = lossOf(store.openReport, isFounding);
   const loss = ownLoss !== 'promises' && start.isBehind ? 'copies' : ownLoss;
   const found = { down, isFounding, loss, mayBeCorrupt: mayBeCorrupt(store.openReport) };
-  const memory = memoryOf(start.memory, address);
   const { config } = task;
   try {
     signal.throwIfAborted();

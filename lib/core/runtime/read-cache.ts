@@ -100,6 +100,8 @@ const LAP_FRACTION_MIN = 1 / 16;
 /** The maximum number of key groups for which a node tracks the last write. */
 const WRITE_GROUP_COUNT_MAX = 16_384;
 
+const CLEAR_STEP_WORDS = 1024 * SET_WORDS;
+
 /** The largest record that a loop copies faster than `TypedArray.set`. */
 const LOOP_BYTES_MAX = 512;
 
@@ -174,6 +176,8 @@ export class ReadCache {
    * is created on first use.
    */
   private lastWrites: Int32Array | null = null;
+  /** True if no entry has been added since {@link clearSteps}. */
+  private isCleared = false;
 
   constructor(buffer: SharedArrayBuffer, node: ActorAddress) {
     this.node = node;
@@ -193,9 +197,22 @@ export class ReadCache {
 
   /** Removes all of the node's entries. */
   clear(): void {
-    const { words, logStart, node } = this;
+    if (!this.isCleared) this.clearSlots(HEAD_WORDS, this.logStart);
+  }
+
+  /** Works like {@link clear}, but yields often, because reading the index takes several milliseconds. */
+  *clearSteps(): Generator<undefined, void, void> {
+    for (let start = HEAD_WORDS; start < this.logStart; start += CLEAR_STEP_WORDS) {
+      this.clearSlots(start, Math.min(this.logStart, start + CLEAR_STEP_WORDS));
+      yield;
+    }
+    this.isCleared = true;
+  }
+
+  private clearSlots(start: number, end: number): void {
+    const { words, node } = this;
     if (words[HIGH_WATER] === 0) return;
-    for (let slot = HEAD_WORDS; slot < logStart; slot += SLOT_WORDS) {
+    for (let slot = start; slot < end; slot += SLOT_WORDS) {
       if ((words[slot]! & NODE_MASK) === node) this.discard(slot);
     }
   }
@@ -249,6 +266,7 @@ export class ReadCache {
     if (cached !== 0 && this.isRecent(cached) && (this.hasRecord || entry.record === null)) return;
     const position = this.append(partition, key, entry);
     if (position === 0) return;
+    this.isCleared = false;
     this.sweep(position);
     const slot = this.chooseSlot(set, position, cached);
     this.discard(slot);

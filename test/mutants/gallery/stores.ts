@@ -541,4 +541,21 @@ export const storeMutants: readonly Mutant[] = [
     test: { file: 'test/unit/store/field-flips.test.ts', title: 'sorted runs' },
     seedCountMax: 0,
   },
+  {
+    id: 'scheduler-ignores-admission',
+    bug: 'background steps keep their full share of the thread while requests are slow',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/core/runtime/background-scheduler.ts',
+        replace: 'cell.backgroundShare',
+        by: '1',
+      },
+    ],
+    test: {
+      file: 'test/unit/runtime/background-scheduler.test.ts',
+      title: 'admission control lowers',
+    },
+    seedCountMax: 0,
+  },
 ];

@@ -1,5 +1,6 @@
 /** Compares the read cache with a plain map. A cached record must be current and durable. */
 import { fc, testProp } from '@fast-check/ava';
+import test from 'ava';
 import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
 import { createReadCache, hashCacheKey, ReadCache } from '../../../lib/core/runtime/read-cache.ts';
 import { DigestedRecord } from '../../../lib/core/store/digested-record.ts';
@@ -64,3 +65,28 @@ testProp(
   },
   { numRuns: 60 },
 );
+
+test('clearing the read cache in steps removes only the entries of its node', (t) => {
+  const buffer = createReadCache(2 ** 21);
+  const [node, other] = [
+    new ReadCache(buffer, nodeAddress(1)),
+    new ReadCache(buffer, nodeAddress(2)),
+  ];
+  const partition = 0 as PartitionId;
+  const keys = Array.from({ length: 500 }, (_, index) => `\x01k${index}` as RecordKey);
+  const fill = (cache: ReadCache): void => {
+    for (const key of keys) {
+      const { digest } = new DigestedRecord(key, Uint8Array.of(1));
+      cache.offer(partition, key, { record: null, digest }, { commitNumber: 1, durableNumber: 1 });
+    }
+  };
+  const countOf = (cache: ReadCache): number =>
+    keys.filter((key) => cache.find(hashCacheKey(partition, key), partition, key) !== 0).length;
+  fill(node);
+  fill(other);
+  t.true([...node.clearSteps()].length > 1);
+  t.deepEqual([node, other].map(countOf), [0, keys.length]);
+  fill(node);
+  node.clear();
+  t.is(countOf(node), 0, 'later entries can be cleared too');
+});
