@@ -27,10 +27,7 @@ import { PAGE_SIZE } from './store-file.ts';
 import type { StoreSession } from './store-session.ts';
 import type { RecordTables } from './tables/record-tables.ts';
 
-/**
- * While requests compete with a flush that is on schedule, checkpoints are this many times smaller.
- * If it is overdue on a slow disk, they are this many times larger.
- */
+/** If a flush is overdue on a slow disk, checkpoints are this many times larger. */
 const WAL_FACTOR = 4;
 
 const WAL_PAGES_MIN = 8;
@@ -212,10 +209,10 @@ export class BackgroundWriter {
       this.wasOverdue ||= this.backlog === 'overdue';
       if (sliceMs !== undefined) this.flushFor(this.frozen, sliceMs);
       else this.flushSlice(this.frozen, this.dueCount > 0 ? SLICE_COUNT_MAX : recordCountMax);
-      this.checkWalSize(sliceMs);
+      this.checkWalSize();
     } else {
       this.shrink();
-      this.checkWalSize(sliceMs);
+      this.checkWalSize();
     }
   }
 
@@ -230,12 +227,11 @@ export class BackgroundWriter {
     if (count > 0) this.recordMs += ((performance.now() - startMs) / count - this.recordMs) / 8;
   }
 
-  private checkWalSize(sliceMs: number | undefined): void {
+  private checkWalSize(): void {
     let pagesMax = this.walPagesMax;
     if (this.wasOverdue && this.disk?.isVerySlow) pagesMax *= WAL_FACTOR;
-    if (!this.wasOverdue && sliceMs !== undefined) pagesMax /= WAL_FACTOR;
     const pageCount = this.database.checkpointer.countNewPages();
-    this.isCheckpointDue ||= pageCount >= Math.max(WAL_PAGES_MIN, pagesMax);
+    this.isCheckpointDue ||= pageCount >= pagesMax;
   }
 
   /** Takes one step to return free pages to the file system. */
