@@ -133,7 +133,7 @@ test.serial('without faults, a single-replica read sees the preceding write', as
   const counts = cluster.map<number>('counts');
   for (let count = 0; count < 200; count++) {
     await counts.set('key', count);
-    // Repeated reads fill the nodes' read caches, which a deferred write clears only on arrival.
+    // Repeated reads fill the nodes' read caches, which a write clears only on arrival.
     for (let repeat = 0; repeat < 3; repeat++) {
       t.is(await counts.get('key', { copy: 'oldest' }), count);
     }
