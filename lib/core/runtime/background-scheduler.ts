@@ -131,7 +131,10 @@ export class BackgroundScheduler {
       const { backlog } = cell;
       if (backlog === 'none') continue;
       const earliestMs = backlog === 'optional' ? endMs.store + PAUSE_MS_MAX : 0;
-      const dueMs = backlog === 'overdue' ? 0 : Math.max(readyMs, earliestMs);
+      // Work that is due, such as the probe of a full disk, eventually ranks with overdue flushes.
+      const isStarved =
+        backlog === 'due' && nowMs >= Math.max(readyMs, cell.sliceEndMs.store + PAUSE_MS_MAX);
+      const dueMs = backlog === 'overdue' || isStarved ? 0 : Math.max(readyMs, earliestMs);
       store = firstOf(store, { kind: 'store', cell, dueMs });
     }
     let steps: Slice | null = null;

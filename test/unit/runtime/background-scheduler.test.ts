@@ -17,11 +17,12 @@ function runThread({
   isSaturated = false,
   hasSteps = true,
   backlog = 'none' as Backlog,
+  firstBacklog = null as Backlog | null,
   fraction = 1,
   turnMs = 0.1,
 }) {
   let nowMs = 0;
-  const seen = { stepMs: [0, 0, 0, 0, 0], lastStepMs: 0, storeMs: 0 };
+  const seen = { stepMs: [0, 0, 0, 0, 0], lastStepMs: 0, storeMs: 0, firstStoreMs: 0 };
   const ignore = () => {};
   const environment = { route: ignore, onReleased: ignore, onCellFailed: ignore };
   const runner = new TurnRunner(defaultLimits, environment);
@@ -33,6 +34,7 @@ function runThread({
     };
     const maintain = () => {
       seen.storeMs++;
+      if (index === 0) seen.firstStoreMs++;
       nowMs++;
       return true;
     };
@@ -40,7 +42,10 @@ function runThread({
     const cell: NodeCell = new NodeCell({
       address: nodeAddress(index),
       actor: { start: ignore, receive: ignore, endTurn: ignore, queueDepth: 0, steps },
-      store: Object.assign(openMemoryStore({ incarnation: 1 }), { backlog, maintain }),
+      store: Object.assign(openMemoryStore({ incarnation: 1 }), {
+        backlog: index === 0 ? (firstBacklog ?? backlog) : backlog,
+        maintain,
+      }),
       random: new Prng(1),
       limits: defaultLimits,
     });
@@ -80,6 +85,14 @@ test('background work yields to a load that never pauses, but is not starved', (
 test('overdue flushes exceed the budget, and do not starve other work', (t) => {
   t.true(runThread({ backlog: 'overdue', hasSteps: false }).storeShare > 0.8);
   t.true(runThread({ backlog: 'overdue', isSaturated: true }).stepShare > 0.05);
+});
+
+test("overdue flushes do not starve another store's work that is due", (t) => {
+  for (const isSaturated of [false, true]) {
+    const { firstStoreMs } = runThread({ backlog: 'overdue', firstBacklog: 'due', isSaturated });
+    const share = firstStoreMs / RUN_MS;
+    t.true(share > 0.01 && share < 0.06, `${share}`);
+  }
 });
 
 test('a flush that is ahead of its schedule takes only a small share of the time', (t) => {
