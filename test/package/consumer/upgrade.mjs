@@ -42,7 +42,7 @@ assert.match(await cluster.metrics(), /ringlet_up/);
 await cluster.backup(path.join(home, 'backups'), { keep: 1 });
 
 install();
-const { openPage } = await import(urlOf('page/entry.js'));
+const { openPage } = await import(urlOf('local-cluster/web-ui/entry.js'));
 const page = await openPage(cluster);
 
 // The new release has the same version number, but another build hash and other assets.
