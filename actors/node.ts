@@ -460,7 +460,7 @@ export class Node extends NodeParts implements Actor {
     return this.ring.members.find((member) => member.address === address)?.id ?? `#${address}`;
   }
 
-  /** The rate at which background work may run, and how often it was postponed. */
+  /** The throttle of background work, and how often that work was postponed. */
   get background(): AdmissionStats {
     return { ...this.admission.stats(), works: this.steps.stats() };
   }

@@ -39,7 +39,7 @@ export class RingNotifier {
 
   /**
    * Reports each node whose ring state has changed. Call this before every turn. A node with a
-   * pending fsync is checked again on each call, because under a steady stream of deferred writes
+   * pending fsync is checked again on each call, because under a steady stream of writes
    * its store is durable only for a moment after each fsync.
    */
   send(nowMs: number, nodes: Pick<TurnRunner, 'all'>): void {

@@ -75,7 +75,7 @@ export class NodeCell implements Context {
   /** The end of the last background slice of the node's store, and of its own steps. */
   readonly sliceEndMs = { store: 0, steps: 0 };
   /**
-   * True if the store has background work left, so that it also gets a time slice in the next turn.
+   * True if the store has background work left, which the scheduler runs after the turn.
    */
   hasStoreWork = false;
 

@@ -1,6 +1,6 @@
 /**
- * Tests admission control: how request latency sets the background share (the fraction of the full
- * background rate).
+ * Tests admission control: how request latency sets the fraction from which the scheduler derives
+ * the share of background steps.
  */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
