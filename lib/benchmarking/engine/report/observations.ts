@@ -67,7 +67,7 @@ function loadSection(plan: BenchPlan, runs: readonly SideRun[]): TableSection {
     notes: [
       `The capacity is modeled: each node may read or write ${formatCapacity(plan)} replicas per second, and the percentages are shares of that.`,
       'Near 100%, latency is mostly the time in the queues of the nodes.',
-      'A write also waits for a saturated replica that W does not need, so that no backlog grows without limit.',
+      'Map writes also wait for a saturated replica. Bucket writes wait for only W replicas, so the others can fall behind.',
       ...(plan.sides.some(({ api }) => api === 'map') || plan.module !== null
         ? [
             'The sequencer of maps has no modeled limit, and combines concurrent writes of a hot key.',
