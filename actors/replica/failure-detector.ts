@@ -160,6 +160,8 @@ const UNRESPONSIVE_MS_MAX = 700;
  * means that the host knows the verdict, because it polls each node about once a second.
  */
 export const CONFIRMED_DOWN_MS = 1500;
+/** The response time that is assumed until a peer has replied. */
+const INITIAL_RESPONSE_MS = 3;
 
 /** A peer's health record, with the fields that only nodes need. Durations exclude zone latency. */
 class MonitoredPeer extends PeerRecord {
@@ -226,8 +228,8 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
   }
 
   /**
-   * Returns the time within which the fastest live peer among `nodes` usually responds, or 0 if it
-   * is unknown. Coordinators derive from it when to hedge a read or hand off a write. A slow peer
+   * Returns the time within which the fastest live peer among `nodes` usually responds.
+   * Coordinators derive from it when to hedge a read or hand off a write. A slow peer
    * does not raise it, and therefore cannot postpone the requests that bypass it.
    */
   usualResponseMs(nodes: readonly ActorAddress[], kind: 'reads' | 'writes'): number {
@@ -237,7 +239,7 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
       const time = kind === 'reads' ? reads : writes;
       if (time.isKnown && verdict !== 'down') leastMs = Math.min(leastMs, time.boundMs);
     }
-    return leastMs === NOT_SET ? 0 : leastMs;
+    return leastMs === NOT_SET ? INITIAL_RESPONSE_MS : leastMs;
   }
 
   /** True if the host has reported that the peer has stopped. */
