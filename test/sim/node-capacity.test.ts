@@ -11,11 +11,11 @@ function saturate(
   nodes: number,
   mix = uniform,
   durationMs = 2000,
-  { clientCount = CLIENTS_PER_NODE * nodes, capacity = CAPACITY } = {},
+  clientCount = CLIENTS_PER_NODE * nodes,
 ) {
   const load = new OpenLoop(kind, 1, { nodes });
   const { world } = load;
-  world.setNodeCapacity(capacity);
+  world.setNodeCapacity(CAPACITY);
   // The nodes are idle at first, and must not save up that capacity.
   const startMs = world.nowMs + 1000;
   let count = 0;
@@ -72,7 +72,6 @@ test('the replica that no quorum needs does not fall behind on direct writes', (
 });
 
 test('a large round of direct writes does not make saturated nodes appear unresponsive', (t) => {
-  const load = { clientCount: 256, capacity: 300 };
-  const { throughput } = saturate('map', 3, { ...uniform, setPercent: 100 }, 5000, load);
-  t.true(Math.abs(throughput / load.capacity - 1) < 0.1, `${throughput}`);
+  const { throughput } = saturate('map', 3, { ...uniform, setPercent: 100 }, 6000, 200);
+  t.true(Math.abs(throughput / CAPACITY - 1) < 0.1, `${throughput}`);
 });

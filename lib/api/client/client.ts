@@ -350,6 +350,7 @@ export class Client {
   /** Tells the client whether the nodes have a modeled capacity. */
   setMetered(isMetered: boolean): void {
     this.gets.isMetered = isMetered;
+    this.sender.directWrites.isMetered = isMetered;
   }
 
   /**

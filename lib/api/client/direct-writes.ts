@@ -8,7 +8,8 @@
  *
  * Flow control: a node is **saturated** if it keeps replying, but has old messages left. Writes then
  * wait for it too, because it would otherwise fall ever further behind. They do not wait for a node
- * that is silent or has a slow disk. Its mailbox limits that backlog, and anti-entropy repairs the rest.
+ * that is unresponsive or has a slow disk. Its mailbox limits that backlog, and anti-entropy repairs
+ * the rest.
  *
  * A write that misses its quorum is handed back to the client, which sends the same record to a
  * coordinator. Coordinators handle everything unusual, such as ring changes and lost disks.
@@ -59,8 +60,8 @@ const BACKLOG_MS = 200;
 const ROUND_COUNT_MAX = 256;
 /** A batch is split after this many bytes, so that a nearly full mailbox can still accept it. */
 const MESSAGE_BYTES_MAX = 256 * 1024;
-/** It is also split after this many writes, so that a saturated node replies often enough. */
-const MESSAGE_COUNT_MAX = 128;
+/** A node with a modeled capacity would appear frozen while it handles more writes than this. */
+const METERED_COUNT_MAX = 16;
 
 export interface DirectWritesOptions {
   readonly link: ClientLink;
@@ -132,6 +133,8 @@ interface SentBatch extends QueuedWrites {
 }
 
 export class DirectWrites {
+  /** True while the nodes have a modeled capacity. It affects only the size of messages. */
+  isMetered = false;
   private readonly options: DirectWritesOptions;
   /** The writes of the current round, for each node that has any. */
   private readonly queued = new SmallMap<ActorAddress, QueuedWrites>();
@@ -222,8 +225,9 @@ export class DirectWrites {
     const commits = [...this.commits.values()];
     this.commits.clear();
     const unsent: SentBatch[] = [];
+    const countMax = this.isMetered ? METERED_COUNT_MAX : ROUND_COUNT_MAX;
     for (const [node, { writes, isDeferred }] of this.queued.entries()) {
-      for (const batch of inBatches(writes)) {
+      for (const batch of inBatches(writes, countMax)) {
         const sent = { node, writes: batch, sentMs: nowMs, isDeferred };
         if (!this.sendBatch(sent, commits)) unsent.push(sent);
       }
@@ -454,13 +458,13 @@ export class DirectWrites {
 }
 
 /** Splits the writes for a node into messages, each of bounded size and for one ring epoch. */
-function inBatches(writes: DirectWrite[]): DirectWrite[][] {
+function inBatches(writes: DirectWrite[], countMax: number): DirectWrite[][] {
   const batches: DirectWrite[][] = [];
   let start = 0;
   let bytes = 0;
   for (let index = 0; index < writes.length; index++) {
     const { record, ringEpoch } = writes[index]!;
-    const isFull = bytes >= MESSAGE_BYTES_MAX || index - start >= MESSAGE_COUNT_MAX;
+    const isFull = bytes >= MESSAGE_BYTES_MAX || index - start >= countMax;
     if (isFull || ringEpoch !== writes[start]!.ringEpoch) {
       batches.push(writes.slice(start, index));
       start = index;
