@@ -62,7 +62,7 @@ export const diskMutants: readonly Mutant[] = [
       },
     ],
     plan: twoDisks,
-    seedCountMax: 50,
+    seedCountMax: 400,
   },
   {
     id: 'lone-disk-is-excused',
