@@ -148,6 +148,8 @@ test('a warm-up that reaches its time limit after a crash changes no version', a
     const crashed = new ClusterMap<number>('m', {}, { ...own, items: openItems(own) });
     await cluster.settle(crashed.setMany(keys.map((key) => [key, 1] as const)));
     const versions = await versionsIn(crashed);
+    // A short timeout then suffices for a rewrite on a majority, but not for a read of all replicas.
+    for (const id of ['a', 'b']) await cluster.network.link('c', id).set({ latencyMs: 50 });
 
     const next = { ...own, items: openItems(own) };
     await cluster.settle(warmUp(next, limitMs));
