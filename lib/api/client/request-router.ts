@@ -15,7 +15,7 @@ import { needOf, unavailableError } from './request-errors.ts';
 
 /**
  * Larger records go to a coordinator, because they are then copied between threads only once
- * instead of once for each replica.
+ * instead of once for each replica. That is no faster, but it lowers the peak memory.
  */
 const DIRECT_WRITE_BYTES_MAX = 16 * 1024;
 
