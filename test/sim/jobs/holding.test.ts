@@ -224,7 +224,8 @@ test('a dispatcher finds all jobs of a burst that overflowed its watch', async (
   jobs.hasOwnDispatchers = true;
   jobs.work();
   await jobs.run(500);
-  await jobs.settle(Promise.all(range(100).map((task) => jobs.queue.add(task))));
+  // With IDs, the burst is one transaction, as it is wherever a process has its own dispatcher.
+  await jobs.settle(Promise.all(range(100).map((task) => jobs.queue.add(task, { id: `${task}` }))));
   await jobs.drain();
   t.deepEqual(jobs.begun, range(100));
 });
