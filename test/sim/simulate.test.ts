@@ -109,13 +109,13 @@ test('a failing seed fails at the same step when it is rerun alone [slow]', asyn
       await keepBusy(scope);
       return cluster.step;
     },
-    check: (_, step) => {
-      if (step % 3 === 0) throw new Error(`after ${step} steps`);
+    check: ({ seed }, step) => {
+      if (seed % 3 === 2) throw new Error(`after ${step} steps`);
     },
   };
   const { failures, seeds } = await simulate(options);
   t.is(seeds, 6);
-  t.true(failures.length > 0 && failures.length < 6, `${failures.length}`);
+  t.is(failures.length, 2);
   for (const failure of failures.slice(0, 1)) {
     const lines: string[] = [];
     const { seed: from } = failure;
