@@ -105,11 +105,11 @@ test('a failing seed fails at the same step when it is rerun alone [slow]', asyn
   const options: SimulateOptions<number> = {
     seeds: 6,
     stopAtFirst: false,
-    workload: async (cluster, scope) => {
+    workload: async (_, scope) => {
       await keepBusy(scope);
-      return cluster.step;
+      return scope.seed;
     },
-    check: ({ seed }, step) => {
+    check: ({ step }, seed) => {
       if (seed % 3 === 2) throw new Error(`after ${step} steps`);
     },
   };
