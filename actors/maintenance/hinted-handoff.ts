@@ -136,6 +136,8 @@ const SCAN_COUNT_MAX = 256;
  * hints probably have the same targets.
  */
 const SKIP_COUNT_MAX = 16;
+/** Deliveries pause for one tick interval after this many misdirected writes. */
+const MISDIRECTED_COUNT_MAX = 256;
 
 export class HintedHandoff {
   private readonly options: HintedHandoffOptions;
@@ -170,6 +172,8 @@ export class HintedHandoff {
   private hasWork = false;
   /** True if the last pass over the hint table found no deliverable hint. */
   private isExhausted = false;
+  private misdirectedCount = 0;
+  private pausedUntilMs = 0;
   /** The traced writes that left hints on this node. */
   readonly tracedHints = new TracedHints();
   readonly counters: HandoffCounters = {
@@ -203,6 +207,15 @@ export class HintedHandoff {
     const wasExhausted = this.isExhausted;
     this.expectWork();
     return wasExhausted;
+  }
+
+  /**
+   * Counts a write whose sender wrongly took this node for a replica node. Nodes whose rings differ
+   * can pass such a hint back and forth, and without a pause they would do so in a tight loop.
+   */
+  onMisdirectedWrite(nowMs: number): void {
+    if (++this.misdirectedCount % MISDIRECTED_COUNT_MAX === 0)
+      this.pausedUntilMs = nowMs + this.options.background.handoffMs;
   }
 
   /** Starts delivering a peer's hints immediately when the peer is up again. */
@@ -240,6 +253,7 @@ export class HintedHandoff {
 
   private scan(context: Context): void {
     if (context.probe.buggify('handoff: not now')) return;
+    if (context.nowMs < this.pausedUntilMs) return;
     const { skippedCount } = this;
     for (let left = context.sliceOf(SCAN_COUNT_MAX); left > 0; left--) {
       if (this.skippedCount - skippedCount >= SKIP_COUNT_MAX) return;

@@ -220,7 +220,10 @@ export class ReplicaServer {
     hintFor: ActorAddress,
   ): void {
     const { handoff, onHandoffDue } = this.options;
-    if (copy.hintFor === null) this.keepForAll(copy);
+    if (copy.hintFor === null) {
+      this.keepForAll(copy);
+      handoff.onMisdirectedWrite(context.nowMs);
+    }
     handoff.tracedHints.add(copy, traceIdOf(requestId));
     if (handoff.onHintAdded(hintFor)) onHandoffDue(context);
   }
