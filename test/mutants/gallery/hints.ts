@@ -168,4 +168,18 @@ export const hintMutants: readonly Mutant[] = [
     scenario: 'quorum/hedged-read',
     seedCountMax: 0,
   },
+  {
+    id: 'hint-bounces-without-pause',
+    bug: 'nodes with different rings pass a hint back and forth in a tight loop',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/maintenance/hinted-handoff.ts',
+        replace: 'context.nowMs < this.pausedUntilMs',
+        by: 'false',
+      },
+    ],
+    test: { file: 'test/unit/maintenance/hinted-handoff.test.ts', title: 'keeps sending back' },
+    seedCountMax: 0,
+  },
 ];
