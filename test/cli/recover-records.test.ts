@@ -15,11 +15,11 @@ import {
 import { entirePartitionGap, writeGap } from '../../lib/core/store/gaps.ts';
 import { JobQueue } from '../../lib/embedding/jobs/job-queue.ts';
 import { Cluster } from '../../lib/index.ts';
+import { entriesIn, partitionsOf } from '../../lib/recovery/store-set.ts';
 import { findCluster } from '../../workers/directory/cluster-file.ts';
 import { storeFilesIn } from '../../workers/directory/directory-names.ts';
 import type { LostRecords } from '../../workers/inspect/lost-records.ts';
 import { openOffline } from '../../workers/inspect/offline-store.ts';
-import { entriesIn, partitionsOf } from '../../workers/inspect/store-set.ts';
 import { runCommand } from '../helpers/command/command.ts';
 import { canInjectIoFaults, IO_FAULTS_PREREQUISITE, IoFaults } from '../helpers/disks/io-faults.ts';
 import { listed } from '../helpers/jobs/simulated-process.ts';

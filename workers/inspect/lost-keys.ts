@@ -2,6 +2,7 @@
  * Finds the keys whose latest write may have no intact replica. Gaps are judged by the rule that
  * the nodes apply to reads (`lib/core/store/gaps.ts`).
  */
+import { setImmediate } from 'node:timers/promises';
 import {
   keyAfter,
   MAP_START,
@@ -9,8 +10,6 @@ import {
   type RecordKey,
 } from '../../lib/core/base/address.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
-import { preferenceList } from '../../lib/core/ring/preference-lists.ts';
-import type { Ring } from '../../lib/core/ring/ring.ts';
 import {
   coversKey,
   entirePartitionGap,
@@ -25,16 +24,17 @@ import {
   UNREPLICATED_KEY,
 } from '../../lib/core/store/gaps.ts';
 import { keyFingerprint } from '../../lib/core/store/key-hash.ts';
-import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
-import { type ClusterFile, ringOf } from '../directory/cluster-file.ts';
+import { CORRUPT, type PartitionStore } from '../../lib/core/store/partition-store.ts';
 import {
+  entriesIn,
   type KeyRange,
   knownKeys,
-  type RecordScan,
+  partitionsOf,
+  replicaNodesOf,
   type StoreSet,
-  scanRecords,
   survivorOf,
-} from './store-set.ts';
+} from '../../lib/recovery/store-set.ts';
+import { type ClusterFile, ringOf } from '../directory/cluster-file.ts';
 
 /** The records that one store cannot read. */
 export interface StoreDamage extends RecordScan {
@@ -62,9 +62,29 @@ export async function findDamage(stores: StoreSet, signal: AbortSignal): Promise
   return damage;
 }
 
-export function replicaNodesOf(ring: Ring, partition: PartitionId, n: number): string[] {
-  const addresses = preferenceList(ring, partition, n);
-  return ring.members.filter(({ address }) => addresses.includes(address)).map(({ id }) => id);
+interface RecordScan {
+  /** The records that fail their checksum, each as a gap of one key. */
+  readonly corrupt: readonly Gap[];
+  /** The replication factors of the other records. */
+  readonly factors: ReadonlySet<number>;
+}
+
+/** Verifies every record of a store. */
+async function scanRecords(store: PartitionStore, signal: AbortSignal): Promise<RecordScan> {
+  const corrupt: Gap[] = [];
+  const factors = new Set<number>();
+  for (const partition of partitionsOf(store)) {
+    await setImmediate();
+    signal.throwIfAborted();
+    const all = entirePartitionGap(partition);
+    for (const { key, record, complete } of entriesIn(store.outlines, all)) {
+      if (record !== CORRUPT) factors.add(replicationFactorOf(record));
+      if ((complete === undefined ? record : store.get(partition, key)) !== CORRUPT) continue;
+      const version = store.remainsOf?.(partition, key)?.version ?? null;
+      corrupt.push({ ...all, from: key, to: keyAfter(key), version });
+    }
+  }
+  return { corrupt, factors };
 }
 
 /** @param lostNodes The nodes whose entire store is missing, unreadable or outdated. */

@@ -17,9 +17,9 @@ import { formatItemKey } from '../../lib/core/base/json-form.ts';
 import { publicItemKey, publicKey } from '../../lib/core/base/key.ts';
 import { partitionOf } from '../../lib/core/ring/ring.ts';
 import { isSingleKey } from '../../lib/core/store/gaps.ts';
+import { partitionsOf, type StoreSet, survivorOf } from '../../lib/recovery/store-set.ts';
 import { type ClusterFile, ringOf } from '../directory/cluster-file.ts';
 import type { LostRange } from './lost-keys.ts';
-import { partitionsOf, type StoreSet, survivorOf } from './store-set.ts';
 
 /** A key as an export writes it: a string, an object for bytes, or a `[group, key]` pair. */
 type JsonKey = string | object;

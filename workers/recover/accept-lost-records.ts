@@ -13,25 +13,25 @@ import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import { removeGap } from '../../lib/core/store/gaps.ts';
 import type { OpenReport } from '../../lib/core/store/opening.ts';
+import { MapMetadata } from '../../lib/recovery/map-metadata.ts';
+import {
+  knownKeys,
+  replicaNodesOf,
+  type StoreSet,
+  survivorOf,
+} from '../../lib/recovery/store-set.ts';
+import { afterWrite, writeRecord } from '../../lib/recovery/store-writes.ts';
 import { type ClusterFile, ringOf } from '../directory/cluster-file.ts';
 import { type DataDirectory, openDataDirectory } from '../directory/data-directory.ts';
 import { attempt } from '../directory/directory-error.ts';
 import { isWritable } from '../directory/directory-names.ts';
 import { awaitOwnerExits } from '../directory/hold-cluster.ts';
-import {
-  findDamage,
-  findLostRanges,
-  replicaNodesOf,
-  type StoreDamage,
-} from '../inspect/lost-keys.ts';
+import { findDamage, findLostRanges, type StoreDamage } from '../inspect/lost-keys.ts';
 import { describeLostRanges, type QueueOf, withFurtherLosses } from '../inspect/lost-records.ts';
 import { createIncarnation, openOffline } from '../inspect/offline-store.ts';
 import { type AcceptedLoss, writeRecoveryFile } from '../inspect/recovery-file.ts';
-import { knownKeys, type StoreSet, survivorOf } from '../inspect/store-set.ts';
 import { HighWaterMarkFile } from '../store/high-water-mark.ts';
 import type { NodeStore } from '../store/open-store.ts';
-import { MapMetadata } from './map-metadata.ts';
-import { afterWrite, writeRecord } from './store-writes.ts';
 
 /**
  * Records the accepted loss, and makes nodes verify their files when they next start. They would
@@ -94,7 +94,7 @@ export async function acceptLostRecords(
     const loss = { ...accepted, lostRecords: withFurtherLosses(accepted.lostRecords, found) };
     attempt(name, () => writeRecoveryFile(writablePathsOf(directory), loss));
     // The gaps keep queries from missing an item until its index is marked as incomplete.
-    const metadata = new MapMetadata(cluster, stores);
+    const metadata = new MapMetadata(ringOf(cluster), stores);
     metadata.resetIndexes(affectedMapsOf(loss));
     metadata.restoreReservation();
     for (const one of damage) fillGaps(cluster, one, stores);

@@ -24,7 +24,7 @@ const ranks: readonly (readonly string[])[] = [
   ['actors/replica/', 'lib/api/client/'],
   ['actors/ring/', 'actors/maintenance/', 'lib/api/bucket/'],
   ['lib/api/map/'],
-  ['actors/request/', 'lib/api/cluster/'],
+  ['actors/request/', 'lib/api/cluster/', 'lib/recovery/'],
   ['actors/'],
   ['lib/sim/disk/', 'lib/sim/plan/'],
   ['lib/sim/world/'],

@@ -1,7 +1,7 @@
 /** Writes to a store that no node is using, in commits of bounded size. */
-import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
-import { RingletError } from '../../lib/core/errors.ts';
-import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
+import type { PartitionId, RecordKey } from '../core/base/address.ts';
+import { RingletError } from '../core/errors.ts';
+import type { PartitionStore } from '../core/store/partition-store.ts';
 
 const COMMIT_BYTES = 2 ** 20;
 const FLUSH_COUNT = 4096;

@@ -2,9 +2,9 @@
  * Makes the records that maps derive from their items consistent after a data loss: the secondary
  * indexes, and the reservation of sequence numbers. Both steps are idempotent.
  */
-import { keyAfterPrefix } from '../../lib/api/bucket/scan.ts';
-import type { DeclaredIndexes } from '../../lib/api/map/index/map-index.ts';
-import { findItem, type ItemWrite } from '../../lib/api/map/item.ts';
+import { keyAfterPrefix } from '../api/bucket/scan.ts';
+import type { DeclaredIndexes } from '../api/map/index/map-index.ts';
+import { findItem, type ItemWrite } from '../api/map/item.ts';
 import {
   INDEXED_PREFIX,
   INTENT_PREFIX,
@@ -13,39 +13,36 @@ import {
   type RecordKey,
   SEQUENCE_KEY,
   splitRecordKey,
-} from '../../lib/core/base/address.ts';
-import { publicKey } from '../../lib/core/base/key.ts';
-import {
-  encodeSequencedRecord,
-  newestSequenceNumber,
-} from '../../lib/core/clock/sequenced-record.ts';
-import { mergeRecords, NO_EXPIRY, replicationFactorOf } from '../../lib/core/clock/version-set.ts';
-import { partitionOf } from '../../lib/core/ring/ring.ts';
-import { entirePartitionGap } from '../../lib/core/store/gaps.ts';
-import { CORRUPT } from '../../lib/core/store/partition-store.ts';
-import { type ClusterFile, ringOf } from '../directory/cluster-file.ts';
-import { replicaNodesOf } from '../inspect/lost-keys.ts';
+} from '../core/base/address.ts';
+import { bytesOfText } from '../core/base/bytes.ts';
+import { publicKey } from '../core/base/key.ts';
+import { encodeSequencedRecord, newestSequenceNumber } from '../core/clock/sequenced-record.ts';
+import { mergeRecords, NO_EXPIRY, replicationFactorOf } from '../core/clock/version-set.ts';
+import { partitionOf, type Ring } from '../core/ring/ring.ts';
+import { entirePartitionGap } from '../core/store/gaps.ts';
+import { CORRUPT } from '../core/store/partition-store.ts';
 import {
   entriesIn,
   knownKeys,
   partitionsOf,
+  replicaNodesOf,
   type StoreSet,
   survivorOf,
-} from '../inspect/store-set.ts';
+} from './store-set.ts';
 import { afterWrite, writeRecord } from './store-writes.ts';
 
 /** The key that separates the index definitions from the index entries that follow them. */
 const ENTRIES_START = keyAfterPrefix(INDEXED_PREFIX) as RecordKey;
 
 export class MapMetadata {
-  private readonly cluster: ClusterFile;
+  private readonly ring: Ring;
   private readonly stores: StoreSet;
   private readonly partition: PartitionId;
 
-  constructor(cluster: ClusterFile, stores: StoreSet) {
-    this.cluster = cluster;
+  constructor(ring: Ring, stores: StoreSet) {
+    this.ring = ring;
     this.stores = stores;
-    this.partition = partitionOf(ringOf(cluster), INTENT_PREFIX);
+    this.partition = partitionOf(ring, INTENT_PREFIX);
   }
 
   /**
@@ -79,9 +76,9 @@ export class MapMetadata {
   private markIncomplete(key: RecordKey): void {
     const { value, sequenceNumber } = this.read(key);
     if (value === null) return;
-    const declared = JSON.parse(Buffer.from(value).toString()) as DeclaredIndexes;
+    const declared = JSON.parse(new TextDecoder().decode(value)) as DeclaredIndexes;
     const indexes = declared.indexes.map((index) => ({ ...index, isWhole: false }));
-    this.write(key, sequenceNumber + 1, Buffer.from(JSON.stringify({ ...declared, indexes })));
+    this.write(key, sequenceNumber + 1, bytesOfText(JSON.stringify({ ...declared, indexes })));
   }
 
   /**
@@ -108,12 +105,12 @@ export class MapMetadata {
   }
 
   private write(key: RecordKey, sequenceNumber: number, value: Uint8Array | null): void {
-    const { cluster, stores, partition } = this;
+    const { ring, stores, partition } = this;
     const old = survivorOf(stores, partition, key);
-    const n = old === null ? cluster.replicationFactor : replicationFactorOf(old);
+    const n = old === null ? ring.replicationFactor : replicationFactorOf(old);
     const next = encodeSequencedRecord({ sequenceNumber, value, expiresMs: NO_EXPIRY }, n);
     const record = old === null ? next : mergeRecords(old, next);
-    const owners = replicaNodesOf(ringOf(cluster), partition, n);
+    const owners = replicaNodesOf(ring, partition, n);
     for (const [id, store] of stores) {
       const isReplica = owners.includes(id) || store.get(partition, key) !== null;
       if (isReplica) writeRecord(store, partition, key, record);

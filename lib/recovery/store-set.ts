@@ -1,16 +1,12 @@
 /** Reads the stores of a closed cluster together, to find their damage and what survives of it. */
-import { setImmediate } from 'node:timers/promises';
 import { decodeHint } from '../../actors/replica/hint-table.ts';
-import { keyAfter, type PartitionId, type RecordKey } from '../../lib/core/base/address.ts';
-import { copyBytes } from '../../lib/core/base/bytes.ts';
-import { mergeRecords, replicationFactorOf } from '../../lib/core/clock/version-set.ts';
-import { coversKey, entirePartitionGap, type Gap } from '../../lib/core/store/gaps.ts';
-import {
-  CORRUPT,
-  type PartitionStore,
-  type RecordSpace,
-  type StoreEntry,
-} from '../../lib/core/store/partition-store.ts';
+import type { PartitionId, RecordKey } from '../core/base/address.ts';
+import { copyBytes } from '../core/base/bytes.ts';
+import { mergeRecords } from '../core/clock/version-set.ts';
+import { preferenceList } from '../core/ring/preference-lists.ts';
+import type { Ring } from '../core/ring/ring.ts';
+import { coversKey, type Gap } from '../core/store/gaps.ts';
+import type { PartitionStore, RecordSpace, StoreEntry } from '../core/store/partition-store.ts';
 
 /** The open stores of a cluster, by node ID. */
 export type StoreSet = ReadonlyMap<string, PartitionStore>;
@@ -72,27 +68,7 @@ export function survivorOf(
   return merged;
 }
 
-export interface RecordScan {
-  /** The records that fail their checksum, each as a gap of one key. */
-  readonly corrupt: readonly Gap[];
-  /** The replication factors of the other records. */
-  readonly factors: ReadonlySet<number>;
-}
-
-/** Verifies every record of a store. */
-export async function scanRecords(store: PartitionStore, signal: AbortSignal): Promise<RecordScan> {
-  const corrupt: Gap[] = [];
-  const factors = new Set<number>();
-  for (const partition of partitionsOf(store)) {
-    await setImmediate();
-    signal.throwIfAborted();
-    const all = entirePartitionGap(partition);
-    for (const { key, record, complete } of entriesIn(store.outlines, all)) {
-      if (record !== CORRUPT) factors.add(replicationFactorOf(record));
-      if ((complete === undefined ? record : store.get(partition, key)) !== CORRUPT) continue;
-      const version = store.remainsOf?.(partition, key)?.version ?? null;
-      corrupt.push({ ...all, from: key, to: keyAfter(key), version });
-    }
-  }
-  return { corrupt, factors };
+export function replicaNodesOf(ring: Ring, partition: PartitionId, n: number): string[] {
+  const addresses = preferenceList(ring, partition, n);
+  return ring.members.filter(({ address }) => addresses.includes(address)).map(({ id }) => id);
 }
