@@ -177,6 +177,7 @@ export class SimulatedCluster extends MapAccess implements MapStore {
    */
   protected readonly mapEnvironment: MapEnvironment;
   private readonly items: OwnItems;
+  private readonly closed = new AbortController();
   private readonly time: VirtualTime;
   private readonly onUnderReplicated = underReplicationListener(this.events, (node) =>
     this.names.idOf(node),
@@ -259,7 +260,8 @@ export class SimulatedCluster extends MapAccess implements MapStore {
     this.random = new Prng(seed).split(`callers from step ${this.step}`);
     const shared = this.environmentOf(this.createClient(0, false, null));
     this.items = openItems({ ...shared, readCache: this.config.readCache });
-    this.mapEnvironment = { ...shared, items: this.items, random: this.random.split('maps') };
+    const random = this.random.split('maps');
+    this.mapEnvironment = { ...shared, items: this.items, random, closed: this.closed.signal };
   }
 
   /** Returns the parts of the cluster that both buckets and maps depend on. */
@@ -301,6 +303,7 @@ export class SimulatedCluster extends MapAccess implements MapStore {
    * call it in a workload of `simulate`, whose checks need the clients.
    */
   async close(): Promise<void> {
+    this.closed.abort();
     // Recording a clean shutdown would need virtual time, so the result is not awaited.
     void this.items.close();
     this.recorded.act(({ world }) => {

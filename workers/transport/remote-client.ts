@@ -82,7 +82,7 @@ export class RemoteClient extends MapAccess {
   private readonly environment: BucketEnvironment;
   private readonly items: RemoteItems;
   protected readonly mapEnvironment: MapEnvironment;
-  private isClosed = false;
+  private readonly closed = new AbortController();
 
   /**
    * For internal use. Connects to a cluster through a port from `cluster.client()`. The port may
@@ -125,7 +125,7 @@ export class RemoteClient extends MapAccess {
         // Resolving is deferred, because if the cluster has already closed, its close notice
         // follows right after this one.
         setImmediate(() => {
-          if (client.isClosed) return onClose();
+          if (client.closed.signal.aborted) return onClose();
           end();
           resolve(client);
         });
@@ -162,7 +162,8 @@ export class RemoteClient extends MapAccess {
       queue: new WriteQueue(hostTime, config.limits.clientHeldBytesMax),
       random: new Prng(notice.randomSeed).split('bucket'),
     };
-    this.mapEnvironment = { ...this.environment, client: endpoint.client, items };
+    const closed = this.closed.signal;
+    this.mapEnvironment = { ...this.environment, client: endpoint.client, items, closed };
     const onNotice = (later: ClientNotice | Uint8Array) => {
       receive(later);
       if (!isBytes(later) && later.type === 'attach') unrefPort(later.port);
@@ -205,7 +206,7 @@ export class RemoteClient extends MapAccess {
 
   /** Rejects this client's requests in flight and disconnects it. The cluster keeps running. */
   close(): void {
-    this.isClosed = true;
+    this.closed.abort();
     this.endpoint.close();
     this.items.close();
     this.port.close();
@@ -217,7 +218,7 @@ export class RemoteClient extends MapAccess {
   }
 
   [inspect](): string {
-    return `RemoteClient(${this.isClosed ? 'closed' : 'open'})`;
+    return `RemoteClient(${this.closed.signal.aborted ? 'closed' : 'open'})`;
   }
 }
 

@@ -126,6 +126,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
   private readonly tracing: Tracing;
   private readonly commits: Pick<CommitQueue, 'run'>;
   private lastTransition: RingTransition | null = null;
+  private readonly closed = new AbortController();
   private closing: Promise<void> | null = null;
 
   static {
@@ -154,7 +155,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
       parts.serveItems?.(items);
       this.items = items;
     } else this.items = parts.items;
-    this.mapEnvironment = { ...this.environment, items: this.items };
+    this.mapEnvironment = { ...this.environment, items: this.items, closed: this.closed.signal };
     const { traceSequencer } = parts.environment;
     this.tracing = new Tracing({ client, host: parts.host, time, scope, nameOf, traceSequencer });
     for (const event of parts.openEvents) this.dispatch(event);
@@ -479,6 +480,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
    */
   close(): Promise<void> {
     this.tracing.close();
+    this.closed.abort();
     this.closing ??= this.closeHost(this.items.close());
     return this.closing;
   }

@@ -44,6 +44,8 @@ export interface MapServices {
   readonly queues?: QueueSupport;
   /** The sequencer's change feed. Only the maps of a service have it (see `services.ts`). */
   readonly changes?: Pick<ChangeFeed, 'add' | 'remove'>;
+  /** Aborts when the application closes the store, which ends the calls that wait for a stream. */
+  readonly closed?: AbortSignal;
   readonly random: Prng;
   readonly time: HostTime;
 }

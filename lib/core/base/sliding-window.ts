@@ -7,7 +7,7 @@
  * 2. A call settles only after all of its tasks have settled. It does not wait for an idle source
  *    after a failure.
  */
-import { abortError } from '../errors.ts';
+import { abortError, RingletError } from '../errors.ts';
 import { bindContext } from './async-context.ts';
 
 export type TaskSource<Task> = Iterable<Task> | AsyncIterable<Task>;
@@ -19,8 +19,15 @@ export interface WindowOptions<Task> {
   readonly bytesMax?: number;
   /** Returns the size of a task. It is called right after the task has started. @default 0 */
   readonly bytesOf?: (task: Task) => number;
-  /** Stops the call with a definite RINGLET_ABORTED. Tasks in flight are not canceled. */
-  readonly abort?: { readonly operation: string; readonly signal: AbortSignal | null };
+  /**
+   * Stops the call with a definite error: RINGLET_ABORTED for the caller's `signal`, or RINGLET_CLOSED
+   * for the store's `closed` signal. Tasks in flight are not canceled.
+   */
+  readonly abort?: {
+    readonly operation: string;
+    readonly signal: AbortSignal | null;
+    readonly closed?: AbortSignal | undefined;
+  };
 }
 
 /** Starts a task, and calls exactly one of the callbacks, possibly synchronously. */
@@ -57,6 +64,12 @@ export function startInWindow<Task>(
   return new Promise((resolve) => resolve(new SlidingWindow(source, options, start).run()));
 }
 
+function storeClosedError(operation: string): RingletError {
+  return new RingletError('RINGLET_CLOSED', `${operation}: the store is closed`, {
+    advice: 'End the stream and await the call before you call close().',
+  });
+}
+
 class SlidingWindow<Task> {
   private readonly options: WindowOptions<Task>;
   private readonly start: StartTask<Task>;
@@ -82,15 +95,17 @@ class SlidingWindow<Task> {
   }
 
   async run(): Promise<void> {
-    const { operation = '', signal = null } = this.options.abort ?? {};
+    const { operation = '', signal = null, closed } = this.options.abort ?? {};
     const onAbort = (): void => {
-      if (!this.hasSourceEnded) this.fail(abortError(operation, signal!, true));
+      if (this.hasSourceEnded) return;
+      if (signal?.aborted === true) this.fail(abortError(operation, signal, true));
+      else if (closed?.aborted === true) this.fail(storeClosedError(operation));
     };
-    signal?.addEventListener('abort', onAbort);
-    if (signal?.aborted === true) onAbort();
+    for (const each of [signal, closed]) each?.addEventListener('abort', onAbort);
+    onAbort();
     this.advance();
     await this.drained.promise;
-    signal?.removeEventListener('abort', onAbort);
+    for (const each of [signal, closed]) each?.removeEventListener('abort', onAbort);
     if (this.failure === null) return;
     if (!this.hasSourceEnded) {
       // As in a `for` loop, an error of the source's cleanup does not replace the first error.

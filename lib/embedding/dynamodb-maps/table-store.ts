@@ -223,6 +223,7 @@ export class TableStore extends MapAccess implements MapStore {
   private readonly reads: ItemReads;
   private readonly watches: TableWatches;
   private readonly polled: PolledWatches;
+  private readonly closed = new AbortController();
 
   /** For internal use. Use {@link openTable} instead. */
   constructor(config: TableConfig, kept: OpenedTable, requests: TableRequests, random: Prng) {
@@ -301,6 +302,7 @@ export class TableStore extends MapAccess implements MapStore {
       bulkWindow: TABLE_WINDOW,
       transactionItemCountMax,
       queues,
+      closed: this.closed.signal,
       random,
       time,
     };
@@ -335,6 +337,7 @@ export class TableStore extends MapAccess implements MapStore {
    * stays open.
    */
   async close(): Promise<void> {
+    this.closed.abort();
     this.watches.close(null);
     this.polled.close();
     this.requests.close();

@@ -7,6 +7,7 @@ import {
   isRingletError,
   type MapStore,
 } from '../../../lib/index.ts';
+import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { itemsOf, keyAt, numbered, type Suite, upTo } from './fixture.ts';
 import { nextOf } from './watches.ts';
@@ -132,6 +133,21 @@ export function testInterruptions(test: Suite): void {
     }
     await spare.close();
     await t.notThrowsAsync(stores.both()[0].set('k', { v: 3 }));
+  });
+
+  test('closing a store ends a `setMany` whose stream is idle', async (t, stores) => {
+    const spare = await stores.openSpare();
+    const map = spare.map<number>(stores.name);
+    async function* idleAfter(count: number) {
+      yield* numbered(count);
+      await new Promise(() => {});
+    }
+    const [started, empty] = [1, 0].map((count) => t.throwsAsync(map.setMany(idleAfter(count))));
+    await askUntil(() => map.has(keyAt(0)));
+    await spare.close();
+    t.like(await started, { code: 'RINGLET_CLOSED', definite: false });
+    for (const error of [await empty, await t.throwsAsync(map.setMany(idleAfter(0)))])
+      t.like(error, { code: 'RINGLET_CLOSED', definite: true, completedCount: 0 });
   });
 
   test.needing('watches')(

@@ -115,7 +115,7 @@ async function writeStream<T>(
     countMax: 2 * countMax,
     bytesMax,
     bytesOf: () => queue.at(-1)!.next.value!.length,
-    abort: { operation: 'setMany()', signal: settings.signal },
+    abort: { operation: 'setMany()', signal: settings.signal, closed: target.environment.closed },
   };
   try {
     await startInWindow(entries, window, (entry, onStored, onFailed) => {
