@@ -31,7 +31,7 @@ export interface UpdateProgress {
   readonly skipped: number;
   /**
    * The `cursor` option with which another call continues, also in another process. It is `null`
-   * before the first item, and in the result of a call that has completed.
+   * before the first item, and in the last report and the result of a call that has completed.
    */
   readonly cursor: string | null;
 }

@@ -258,7 +258,7 @@ export interface UpdateManyOptions extends ClearOptions {
   readonly cursor?: string | null | undefined;
   /**
    * Receives the progress after each batch of up to 1,000 items. If it returns a promise, the next
-   * batch waits for it.
+   * batch waits for it. When all items are done, it is called once more with `cursor: null`.
    *
    * @default no reports
    */

@@ -87,16 +87,17 @@ export function testBulkUpdates(test: Suite): void {
     // The store rejects these items while the writes of later ones are in flight.
     const rejected = await fail((n) => (n === 6 || n === 8 ? { tag: {} } : undefined));
     t.is(rejected.code, 'RINGLET_VALUE_TYPE');
-    t.like(await mine.updateMany(() => ({ n: -1 }), { ...range, lt: keyAt(6), cursor }), {
-      updated: 0,
-    });
+    const earlier = mine.updateMany(() => ({ n: -1 }), { ...range, lt: keyAt(3), cursor });
+    await t.throwsAsync(earlier, { code: 'RINGLET_CURSOR_INVALID' });
+    const later = { group: 'g', gt: keyAt(11), cursor };
+    t.like(await mine.updateMany(() => ({ n: -1 }), later), { updated: 0 });
     await theirs.delete(keys[8]!);
     await theirs.updateMany(({ n }) => ({ n: n + 100 }), { ...range, cursor });
     const values = (await theirs.getMany([...keys, 'outside'])).map((value) => value?.n);
     t.deepEqual(values, [100, 101, 102, 103, 104, 105, 106, 107, undefined, 109, 110, 11, 12]);
   });
 
-  test('`updateMany` awaits `onProgress`, whose last cursor leaves nothing to do', async (t, {
+  test('`updateMany` awaits `onProgress`, whose cursor resumes after its batch', async (t, {
     both,
   }) => {
     const [map] = both<number>();
@@ -113,6 +114,29 @@ export function testBulkUpdates(test: Suite): void {
     );
     t.like(error, { progress: { ...saved, updated: 1 } });
     t.like(await map.updateMany((n) => n + 1, { cursor: saved.cursor }), { updated: 0 });
+  });
+
+  test('a completed `updateMany` resets the checkpoint that `onProgress` saves', async (t, {
+    both,
+  }) => {
+    const [map] = both<number>();
+    await map.setMany(numbered(2));
+    let checkpoint: string | null = null;
+    const increment = (isCrashing = false) =>
+      map.updateMany((n) => n + 10, {
+        cursor: checkpoint,
+        onProgress: async ({ cursor }) => {
+          await map.count();
+          if (isCrashing && cursor === null) throw new Error('crash');
+          checkpoint = cursor;
+        },
+      });
+    t.like([await increment(), await increment()], [{ updated: 2 }, { updated: 2 }]);
+    // This run fails after its last batch, so the next one has only the checkpoint left to reset.
+    const error = (await t.throwsAsync(increment(true))) as RingletError;
+    t.is(error.progress!.cursor, checkpoint);
+    t.like([await increment(), await increment()], [{ updated: 0 }, { updated: 2 }]);
+    t.deepEqual(await map.getMany(upTo(2).map(keyAt)), [40, 41]);
   });
 
   test('`updateMany` rejects invalid arguments and writes nothing', async (t, { both }) => {

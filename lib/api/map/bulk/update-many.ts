@@ -6,6 +6,8 @@
  * Invariants:
  * 1. An item that was deleted or has expired since the scan is not written.
  * 2. Progress is reported only while no write is in flight, so its counts match its cursor.
+ * 3. The last report of a completed call has a `null` cursor, even if the call visited no item. A
+ *    checkpoint that is saved from the reports then makes the next call start from the beginning.
  */
 import type { RecordKey } from '../../../core/base/address.ts';
 import { bindContext } from '../../../core/base/async-context.ts';
@@ -68,6 +70,7 @@ export class BulkUpdate<T> {
     try {
       await this.target.ensureIndexes(this.settings);
       while ((await this.updateBatch(records)) > 0) await onProgress?.(this.progress);
+      await onProgress?.({ ...this.counts, cursor: null });
       return { ...this.counts, cursor: null };
     } catch (error) {
       records.return().catch(() => {});
