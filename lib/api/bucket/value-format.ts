@@ -8,6 +8,7 @@ import {
   boundedEncodeOf,
   type Codec,
   decodeShared,
+  rejectExpiryWrapper,
   valueTooLarge,
 } from '../../core/base/codec.ts';
 import type { ItemKey } from '../../core/base/key.ts';
@@ -46,6 +47,7 @@ export class ValueFormat<T> {
     const { codec, boundedEncode, valueBytesMax } = this;
     let encoded: unknown;
     try {
+      rejectWrapper(value);
       encoded = boundedEncode === null ? codec.encode(value) : boundedEncode(value, valueBytesMax);
     } catch (cause) {
       // A custom codec or a getter in the value can throw anything.
@@ -84,6 +86,15 @@ export class ValueFormat<T> {
       });
     }
   }
+}
+
+/** Rejects the objects that only stand for a value. A custom codec might store them as data. */
+function rejectWrapper(value: unknown): void {
+  rejectExpiryWrapper(value);
+  if (!(value instanceof Promise)) return;
+  throw new RingletError('RINGLET_VALUE_TYPE', 'Cannot encode the value: it is a Promise', {
+    advice: 'Await it, and store its result.',
+  });
 }
 
 /** Formats a key for an error message. */

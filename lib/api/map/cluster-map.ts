@@ -250,7 +250,11 @@ export class ClusterMap<T> {
    * RINGLET_TIMEOUT, and RINGLET_CONTEXT_STALE if `ifVersion` does not match.
    * @example await users.set('ann', { name: 'Ann' });
    */
-  async set(key: ItemKey, value: T, options: StoreOptions = noOptions): Promise<string> {
+  async set(
+    key: ItemKey,
+    value: T | ValueWithExpiry<T>,
+    options: StoreOptions = noOptions,
+  ): Promise<string> {
     const given = readOptions('set option', options, storeOptionNames);
     const next = this.newValue(value, given);
     const { items } = this.environment;
@@ -272,14 +276,17 @@ export class ClusterMap<T> {
    * last entry wins.
    *
    * @param entries An iterable or async iterable of `[key, value]` pairs, such as an array, a `Map`,
-   * a generator or a stream. It is consumed lazily, with backpressure.
+   * a generator or a stream. It is consumed lazily, with backpressure. Wrap a value in
+   * `withExpiry()` to give it its own expiry.
    * @throws {RingletError} The same errors as {@link set}. The message gives the index of the entry
    * that failed. The error is definite only if no entry can have been written. If an async iterable
    * throws, the code is RINGLET_CALLBACK_FAILED, and the message says how many entries were written.
    * @example await users.setMany([['ann', { name: 'Ann' }], ['bob', { name: 'Bob' }]]);
    */
   async setMany(
-    entries: Iterable<readonly [ItemKey, T]> | AsyncIterable<readonly [ItemKey, T]>,
+    entries:
+      | Iterable<readonly [ItemKey, T | ValueWithExpiry<T>]>
+      | AsyncIterable<readonly [ItemKey, T | ValueWithExpiry<T>]>,
     options: ChangeOptions = noOptions,
   ): Promise<void> {
     await setMany(this.bulkTarget(), entries, options);
@@ -293,7 +300,11 @@ export class ClusterMap<T> {
    * @throws {RingletError} The same errors as {@link set}.
    * @example if (!(await users.add('ann', { name: 'Ann' }))) throw new Error('taken');
    */
-  async add(key: ItemKey, value: T, options: ChangeOptions = noOptions): Promise<boolean> {
+  async add(
+    key: ItemKey,
+    value: T | ValueWithExpiry<T>,
+    options: ChangeOptions = noOptions,
+  ): Promise<boolean> {
     const given = readOptions('add option', options, changeOptionNames);
     const next = this.newValue(value, given);
     let isAdded = false;
@@ -761,12 +772,13 @@ export class ClusterMap<T> {
    * @throws {RingletError} if the value or the expiry is invalid.
    */
   private newValue(
-    value: T,
+    written: T | ValueWithExpiry<T>,
     given: ExpiryOptions,
     indexer: LocalIndexer = this.boundIndexer(),
   ): NewValue {
+    const { value, expiry } = splitExpiry(written, given);
     const { ttlMs, expiresMs } =
-      given === noOptions ? this.expiry : checkExpiry(given, this.expiry);
+      expiry === noOptions ? this.expiry : checkExpiry(expiry, this.expiry);
     return { value: this.valueFormat.encode(value), ttlMs, expiresMs, indexer };
   }
 }

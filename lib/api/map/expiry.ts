@@ -1,5 +1,6 @@
 /** The expiry options of map items: a time to live (TTL) or an absolute expiry time. */
 import { conflictingOptions, invalidOption, isNumber, readOptions } from '../../core/base/check.ts';
+import { rejectExpiryWrapper, throwMisplacedExpiry } from '../../core/base/codec.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { checkTtl } from '../../core/config/durations.ts';
 
@@ -72,33 +73,34 @@ export class ValueWithExpiry<T> {
   constructor(value: T, expiry: ExpiryOptions) {
     this.value = value;
     this.expiry = expiry;
+    // As an own property, the method survives a spread, and makes a structured clone fail too.
+    Object.assign(this, { toJSON: throwMisplacedExpiry });
   }
 }
 
 /**
- * Attaches a TTL or an expiry time to a value that you return from the callback of `map.update()`
- * or `cluster.transaction()`.
+ * Attaches a TTL or an expiry time to the value of a map item. Every write of a map and every
+ * transaction accepts the result in place of a value, and prefers its expiry to the call's options.
+ * Inside another value, in a bucket or in a job, it is rejected with RINGLET_VALUE_TYPE.
  *
- * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN
+ * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN, RINGLET_VALUE_TYPE
  * @example
  * await failures.update('ann', (count = 0) => withExpiry(count + 1, { ttlMs: 1000 * 2 ** count }));
  */
 export function withExpiry<T>(value: T, expiry: ExpiryOptions): ValueWithExpiry<T> {
   const given = readOptions('expiry option', expiry, expiryOptionNames);
   checkExpiry(given, NEVER_EXPIRES);
+  rejectExpiryWrapper(value);
   return new ValueWithExpiry(value, given);
 }
 
-/**
- * Returns a callback's result as a value with an expiry. A value without its own expiry gets
- * `usual`.
- */
+/** Unwraps a value and its expiry. A value without its own expiry gets `usual`. */
 export function splitExpiry<T>(
   decided: T | ValueWithExpiry<T>,
   usual: ExpiryOptions,
-): ValueWithExpiry<T> {
-  if (!(decided instanceof ValueWithExpiry)) return new ValueWithExpiry(decided, usual);
+): { readonly value: T; readonly expiry: ExpiryOptions } {
+  if (!(decided instanceof ValueWithExpiry)) return { value: decided, expiry: usual };
   const { ttlMs, expiresMs } = decided.expiry;
   const hasOwn = ttlMs !== undefined || expiresMs !== undefined;
-  return hasOwn ? decided : new ValueWithExpiry(decided.value, usual);
+  return hasOwn ? decided : { value: decided.value, expiry: usual };
 }

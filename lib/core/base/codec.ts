@@ -63,6 +63,24 @@ export function valueTooLarge(size: number | `at least ${number}`, bytesMax: num
   });
 }
 
+/**
+ * The `toJSON` method of the wrappers that `withExpiry()` returns. A serializer reaches a wrapper
+ * only if no write has unwrapped it, and must then fail instead of storing it as data.
+ */
+export function throwMisplacedExpiry(): never {
+  const problem = 'withExpiry() can wrap only the whole value of a map item';
+  throw new RingletError('RINGLET_VALUE_TYPE', problem, {
+    advice:
+      'Do not nest it in another value, or use it for a bucket or a job. To make a key in a bucket expire, pass the `ttlMs` option.',
+  });
+}
+
+/** @throws {RingletError} RINGLET_VALUE_TYPE if `value` is the result of `withExpiry()` */
+export function rejectExpiryWrapper(value: unknown): void {
+  if ((value as { toJSON?: unknown } | null)?.toJSON === throwMisplacedExpiry)
+    throwMisplacedExpiry();
+}
+
 type Decode = (bytes: Uint8Array) => unknown;
 
 const readOnly = new WeakSet<Decode>();

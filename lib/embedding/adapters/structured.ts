@@ -8,7 +8,13 @@
 
 import { Deserializer, Serializer } from 'node:v8';
 import { copyBytes } from '../../core/base/bytes.ts';
-import { builtInEncode, type Codec, readOnlyDecode, valueTooLarge } from '../../core/base/codec.ts';
+import {
+  builtInEncode,
+  type Codec,
+  readOnlyDecode,
+  rejectExpiryWrapper,
+  valueTooLarge,
+} from '../../core/base/codec.ts';
 import { classOf, hidesContent } from '../../core/base/json.ts';
 import { messageOf, RingletError, typeName } from '../../core/errors.ts';
 
@@ -143,6 +149,7 @@ function checkContent(value: unknown, bytesMax: number): void {
     else if (type === 'String') add(part.valueOf());
     else if (type === 'Error') add(Object.getOwnPropertyDescriptor(part, 'message')?.value);
     else if (!clonedTypes.has(type)) {
+      rejectExpiryWrapper(part);
       if (hidesContent(part)) {
         const problem = `The \`structured\` codec cannot encode an instance of ${classOf(part)}, whose contents would be lost`;
         throw new RingletError('RINGLET_VALUE_TYPE', problem, {

@@ -1,5 +1,8 @@
 /** Tests item expiry on the real clock. No test relies on a short-lived item still existing. */
-import { withExpiry } from '../../../lib/index.ts';
+import { deserialize, serialize } from 'node:v8';
+import { structured } from '../../../lib/embedding/adapters/structured.ts';
+import { JobQueue } from '../../../lib/embedding/jobs/job-queue.ts';
+import { type Codec, json, withExpiry } from '../../../lib/index.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { HOUR_MS, invalid, itemsOf, type Suite } from './fixture.ts';
@@ -23,6 +26,38 @@ export function testExpiry(test: Suite): void {
     await t.throwsAsync(old, { code: 'RINGLET_CONTEXT_STALE' });
     await mine.set('version', 3, { ifVersion: none.version });
     t.deepEqual(await theirs.getMany(keys), [2, undefined, 11, 3]);
+  });
+
+  test('every write that takes a value unwraps `withExpiry`', async (t, { both }) => {
+    const [mine, theirs] = both<{ n: number }>({ ttlMs: HOUR_MS, indexes: { n: 'n' } });
+    const expiresMs = Date.now() + 2 * HOUR_MS;
+    const wrapped = withExpiry({ n: 1 }, { expiresMs });
+    async function* stream() {
+      yield ['e', wrapped] as const;
+    }
+    await mine.set('a', wrapped);
+    await mine.set('b', wrapped, { ifVersion: await mine.set('b', { n: 0 }), ttlMs: HOUR_MS });
+    await mine.add('c', wrapped);
+    await mine.setMany([['d', wrapped]]);
+    await mine.setMany(stream());
+    await mine.setMany([['f', withExpiry({ n: 1 }, {})]], { expiresMs });
+    const expected = [...'abcdef'].map((key) => ({ key, value: { n: 1 }, expiresMs }));
+    t.like(await listOf(theirs.items({ index: 'n', equals: 1 })), expected);
+  });
+
+  test('`withExpiry` inside a value or a job is rejected', async (t, { one, name }) => {
+    const wrapped = withExpiry(1, { ttlMs: HOUR_MS });
+    const misplaced = { code: 'RINGLET_VALUE_TYPE', message: /withExpiry\(\) can wrap only/ };
+    for (const codec of [json(), structured()]) {
+      const map = one.map(name, { codec });
+      for (const value of [{ token: wrapped }, [wrapped], { ...wrapped }])
+        await t.throwsAsync(map.set('k', value), misplaced);
+    }
+    const codec: Codec<unknown> = { name: 'v8', encode: serialize, decode: deserialize };
+    await t.throwsAsync(one.map(name, { codec }).set('k', [wrapped]), { code: misplaced.code });
+    await t.throwsAsync(new JobQueue(one, `${name} jobs`).add(wrapped), misplaced);
+    t.throws(() => withExpiry(wrapped, { ttlMs: 1 }), misplaced);
+    t.false(await one.map(name).has('k'));
   });
 
   test("each write sets the expiry time that it specifies, or else the map's default", async (t, stores) => {

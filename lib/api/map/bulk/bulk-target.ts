@@ -2,7 +2,7 @@
 import { RingletError } from '../../../core/errors.ts';
 import type { ValueFormat } from '../../bucket/value-format.ts';
 import type { RequestSettings } from '../../client/client.ts';
-import type { ExpiryOptions } from '../expiry.ts';
+import type { ExpiryOptions, ValueWithExpiry } from '../expiry.ts';
 import type { NewValue } from '../item-change.ts';
 import type { ItemLocation } from '../item-requests.ts';
 import type { MapServices } from '../map-environment.ts';
@@ -17,7 +17,7 @@ export interface BulkTarget<T> {
   readonly reads: MapReads;
   /** The write that deletes an item together with its index entries. */
   readonly removal: NewValue;
-  encode(value: T, expiry: ExpiryOptions): NewValue;
+  encode(value: T | ValueWithExpiry<T>, expiry: ExpiryOptions): NewValue;
   /** Deletes an item, and returns whether it existed. */
   remove(location: ItemLocation, settings: RequestSettings): Promise<boolean>;
   /** Declares the indexes that the map was opened with. Returns `null` if they already exist. */

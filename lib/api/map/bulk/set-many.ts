@@ -14,13 +14,13 @@ import {
 } from '../../../core/base/sliding-window.ts';
 import { indefinite, isRingletError } from '../../../core/errors.ts';
 import type { RequestSettings } from '../../client/client.ts';
-import type { ExpiryOptions } from '../expiry.ts';
+import type { ExpiryOptions, ValueWithExpiry } from '../expiry.ts';
 import { bulkWindowOf, type PlannedWrite } from '../many-writes.ts';
 import { type ChangeOptions, changeOptionNames } from '../options.ts';
 import type { BulkTarget } from './bulk-target.ts';
 import { stoppedError, withCompletedCount } from './stopped-error.ts';
 
-type Entry<T> = readonly [ItemKey, T];
+type Entry<T> = readonly [ItemKey, T | ValueWithExpiry<T>];
 
 interface QueuedWrite extends PlannedWrite {
   readonly onStored: () => void;

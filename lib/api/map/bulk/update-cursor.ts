@@ -40,9 +40,11 @@ export class UpdateCursor {
       (this.prefix + decodeCursor(this.listing.scope, part)) as RecordKey;
     const [last = null, ...unfinished] = cursor === null ? [] : parts.map(keyOf);
     if (last !== null && last >= to) {
-      const problem = 'updateMany(): the cursor is past the end of the range, so it belongs to another range';
+      const problem =
+        'updateMany(): the cursor is past the end of the range, so it belongs to another range';
       throw new RingletError('RINGLET_CURSOR_INVALID', problem, {
-        advice: 'Pass the bounds of the interrupted call, and keep a separate cursor for each range.',
+        advice:
+          'Pass the bounds of the interrupted call, and keep a separate cursor for each range.',
       });
     }
     this.last = last;
