@@ -25,6 +25,7 @@ import {
   writeGap,
 } from '../../lib/core/store/gaps.ts';
 import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
+import { removeUnconfirmed } from '../../lib/core/store/unconfirmed.ts';
 
 type GapStore = Pick<PartitionStore, 'notes' | 'incarnation' | 'commitNumber'>;
 
@@ -112,6 +113,7 @@ export class GapTable {
       for (const key of filledKeysOf(notes, gap)) if (coversKey(part, key)) this.fill(stored, key);
     }
     if (removeGap(notes, gap)) this.index(gap, false);
+    if (!this.hasAny(gap.partition)) removeUnconfirmed(notes, gap.partition);
   }
 
   /** Closes the gaps whose lost version is included in a record that the node has just stored. */

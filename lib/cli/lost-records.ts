@@ -15,21 +15,23 @@ export function lostRecordLines(records: readonly LostRecords[]): string[] {
     const lines = [...Map.groupBy(keyed, keysOf)].map(([keys, same]) =>
       same[0]!.key === undefined ? `${keys}, ${partitionsOf(same)}` : keys,
     );
+    const unnamed = group.filter(({ kind }) => kind === 'unknown');
+    if (unnamed.length > 0) lines.push(amountIn(unnamed));
     const moreCount = lines.splice(LISTED_COUNT_MAX).length;
     if (moreCount > 0) lines.push(`and ${formatCount(moreCount)} more, which --json lists`);
     return [`lost     ${subject}`, ...lines.map((line) => INDENT + line)];
   });
 }
 
-/** Returns a phrase such as `3 keys and 1 key range of map "users"`. */
+/** Returns a phrase such as `3 keys and up to 80 keys in 1 key range of map "users"`. */
 export function summarizeLostRecords(records: readonly LostRecords[]): string {
-  const keyed = records.filter(({ kind }) => kind === 'bucket' || kind === 'map');
-  const parts = [...Map.groupBy(keyed, subjectOf)].map(([subject, group]) => {
-    const keyCount = group.filter(({ key }) => key !== undefined).length;
-    const rangeCount = group.length - keyCount;
+  const ofData = records.filter(({ kind }) => ['bucket', 'map', 'unknown'].includes(kind));
+  const parts = [...Map.groupBy(ofData, subjectOf)].map(([subject, group]) => {
+    const ranges = group.filter(({ key }) => key === undefined);
+    const keyCount = group.length - ranges.length;
     const counts = [
       ...(keyCount > 0 ? [plural(keyCount, 'key')] : []),
-      ...(rangeCount > 0 ? [plural(rangeCount, 'key range')] : []),
+      ...(ranges.length > 0 ? [amountIn(ranges)] : []),
     ];
     const survivorCount = group.filter(
       ({ key, hasSurvivor }) => key !== undefined && hasSurvivor,
@@ -41,6 +43,14 @@ export function summarizeLostRecords(records: readonly LostRecords[]): string {
     return `${counts.join(' and ')} of ${subject}${survivors}`;
   });
   return parts.join(', ') || 'the records listed above';
+}
+
+function amountIn(ranges: readonly LostRecords[]): string {
+  const countMax = ranges.reduce((sum, { count }) => sum + (count ?? Number.POSITIVE_INFINITY), 0);
+  const keys = Number.isFinite(countMax)
+    ? `up to ${plural(countMax, 'key')}`
+    : 'an unknown number of keys';
+  return `${keys} in ${plural(ranges.length, 'key range')}`;
 }
 
 function subjectOf({ kind, name, queue }: LostRecords): string {
@@ -60,14 +70,14 @@ function subjectOf({ kind, name, queue }: LostRecords): string {
     case 'sequence':
       return 'the reservation of sequence numbers (it is rebuilt)';
     default:
-      return 'possibly a small bucket or map whose name is lost too';
+      return 'any bucket or map whose name is lost too';
   }
 }
 
 function keysOf({ key, from = null, to = null, count, hasSurvivor }: LostRecords): string {
   if (key !== undefined)
     return `key ${showKey(key)}${hasSurvivor ? ' (a replica survives, but may be outdated)' : ''}`;
-  const keys = count === null ? 'the latest writes of any keys' : `up to ${plural(count, 'key')}`;
+  const keys = count === null ? 'an unknown number of keys' : `up to ${plural(count, 'key')}`;
   const start = from === null ? '' : ` from ${showKey(from)}`;
   return `${keys}${start}${to === null ? '' : ` through ${showKey(to)}`}`;
 }

@@ -13,6 +13,7 @@ import {
   splitRecordKey,
 } from '../../lib/core/base/address.ts';
 import { entirePartitionGap, writeGap } from '../../lib/core/store/gaps.ts';
+import { readUnconfirmed } from '../../lib/core/store/unconfirmed.ts';
 import { JobQueue } from '../../lib/embedding/jobs/job-queue.ts';
 import { Cluster } from '../../lib/index.ts';
 import { entriesIn, partitionsOf } from '../../lib/recovery/store-set.ts';
@@ -20,6 +21,7 @@ import { findCluster } from '../../workers/directory/cluster-file.ts';
 import { storeFilesIn } from '../../workers/directory/directory-names.ts';
 import type { LostRecords } from '../../workers/inspect/lost-records.ts';
 import { openOffline } from '../../workers/inspect/offline-store.ts';
+import { PAGE_SIZE } from '../../workers/store/store-format.ts';
 import { runCommand } from '../helpers/command/command.ts';
 import { canInjectIoFaults, IO_FAULTS_PREREQUISITE, IoFaults } from '../helpers/disks/io-faults.ts';
 import { listed } from '../helpers/jobs/simulated-process.ts';
@@ -65,8 +67,13 @@ function corruptText(dataDir: string, nodes: string, text: string): void {
   }
 }
 
-/** Replaces the selected records of some nodes with gaps. */
-function loseRecords(dataDir: string, nodes: string, isLost: (key: RecordKey) => boolean): void {
+/** Replaces the selected records of some nodes with gaps, or only removes them. */
+function loseRecords(
+  dataDir: string,
+  nodes: string,
+  isLost: (key: RecordKey) => boolean,
+  leavesGaps = true,
+): void {
   for (const id of nodes) {
     const store = openOffline(findCluster(dataDir)!, id, storeFilesIn(dataDir, id), {});
     for (const partition of partitionsOf(store)) {
@@ -74,7 +81,7 @@ function loseRecords(dataDir: string, nodes: string, isLost: (key: RecordKey) =>
       for (const { key } of entriesIn(store, all)) {
         if (!isLost(key)) continue;
         store.remove(partition, key);
-        writeGap(store.notes, { ...all, from: key, to: keyAfter(key) }, 1);
+        if (leavesGaps) writeGap(store.notes, { ...all, from: key, to: keyAfter(key) }, 1);
       }
     }
     store.close();
@@ -149,6 +156,67 @@ test.serial('recover reports the range of keys that a corrupt page has hidden', 
   t.true(missing.every((key) => lost.some(({ from, to }) => key >= `${from}` && key <= `${to}`)));
 });
 
+/** Zeroes the first pages of a file: the header, the pointer map, and then the roots of the tables. */
+function zeroFirstPages(dataDir: string, nodes: string, count: number): void {
+  for (const id of nodes) {
+    const file = path.join(dataDir, `${id}.db`);
+    fs.writeFileSync(file, fs.readFileSync(file).fill(0, 0, count * PAGE_SIZE));
+  }
+}
+
+const orderKeys = Array.from({ length: 2000 }, (_, n) => `order-${n}`);
+const orderOf = (key: string) => key.padEnd(key.endsWith('7') ? 9000 : 0);
+const fillOrders = (cluster: Cluster) =>
+  cluster.map('orders').setMany(orderKeys.map((key) => [key, orderOf(key)]));
+
+for (const [pageCount, damaged, removed, amount] of [
+  [4, 'a', '', /up to [\d,]+ keys/],
+  [8, 'abc', '', /an unknown number of keys/],
+  [8, 'a', 'bc', /an unknown number of keys/],
+] as const) {
+  const nodeCount = damaged.length + removed.length;
+  const title = `the first ${pageCount} pages of ${damaged.length} of ${nodeCount} files`;
+  test.serial(
+    `recover names the map and keeps its intact pages after losing ${title}`,
+    async (t) => {
+      const dataDir = await create(t, nodeCount, fillOrders);
+      zeroFirstPages(dataDir, damaged, pageCount);
+      for (const id of removed) fs.rmSync(path.join(dataDir, `${id}.db`));
+      const { stdout } = await runCommand(['recover', dataDir]);
+      t.regex(
+        stdout,
+        new RegExp(`^missing +${amount.source} in \\d+ key ranges of map "orders"`, 'm'),
+      );
+      t.notRegex(stdout, /small/);
+      await accept(t, dataDir);
+      t.like(await runCommand(['inspect', dataDir]), { status: 0 });
+      await using cluster = await Cluster.open({ dataDir });
+      const entries = await listed(cluster.map('orders').entries());
+      t.true(entries.length > 0.97 * orderKeys.length, `${entries.length} items are left`);
+      t.true(entries.every(([key, value]) => value === orderOf(key as string)));
+    },
+  );
+}
+
+test.serial('a repair discards unconfirmed records instead of spreading them', async (t) => {
+  const dataDir = await create(t, 3, fillOrders);
+  // To its peers, the rows of node a now look like deleted items whose tombstones were collected.
+  loseRecords(dataDir, 'bc', (key) => key.includes('order-1'), false);
+  zeroFirstPages(dataDir, 'a', 8);
+  {
+    await using cluster = await Cluster.open({ dataDir });
+    await cluster.repair();
+    const keys = await listed(cluster.map('orders').keys());
+    t.deepEqual(keys, orderKeys.filter((key) => !key.includes('order-1')).sort());
+  }
+  const store = openOffline(findCluster(dataDir)!, 'a', storeFilesIn(dataDir, 'a'), {});
+  t.teardown(() => store.discard());
+  t.deepEqual(
+    [...partitionsOf(store)].flatMap((id) => [...readUnconfirmed(store.notes, id)]),
+    [],
+  );
+});
+
 test.serial('inspect and recover report no loss if corruption is repairable', async (t) => {
   const dataDir = await create(t, 3, (cluster) => cluster.map('items').set('key', 'survivor'));
   corruptText(dataDir, 'a', 'survivor');
@@ -181,7 +249,7 @@ test.serial("a bucket's own replication factor decides whether its keys are lost
     writeGap(store.notes, entirePartitionGap(partition), 1);
   store.close();
   const { stdout } = await runCommand(['recover', dataDir]);
-  t.regex(stdout, /^lost +bucket "cache"\n +the latest writes of any keys, in /m);
+  t.regex(stdout, /^lost +bucket "cache"\n +an unknown number of keys, in /m);
   t.notRegex(stdout, /"items"/);
 });
 

@@ -47,6 +47,10 @@ test.serial(
       /^intact +node c\nlost +node a: .*\nlost +node b: .*\nlost +cluster.json is missing/,
     );
     t.regex(asked.stdout, /^missing +possibly the latest writes/m);
+    t.regex(
+      asked.stdout,
+      /^at risk +an unknown number of keys of every bucket and map, including /m,
+    );
     t.regex(asked.stderr, /Nothing was changed\. .* with --yes/);
     t.deepEqual(snapshotOf(dataDir), before);
     const { status, stdout } = await runCommand(['recover', dataDir, '--yes', '--json']);

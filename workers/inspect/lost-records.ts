@@ -2,6 +2,7 @@
  * Describes lost keys in the application's terms: by bucket, map or job queue. The field names are
  * part of the JSON output of `ringlet inspect` and `ringlet recover`.
  */
+
 import { keyAfterPrefix } from '../../lib/api/bucket/scan.ts';
 import type { MapIndex } from '../../lib/api/map/index/map-index.ts';
 import { findItem } from '../../lib/api/map/item.ts';
@@ -9,6 +10,7 @@ import {
   INDEXED_PREFIX,
   INTENT_PREFIX,
   keyAfter,
+  MAP_START,
   type RecordKey,
   SEQUENCE_KEY,
   splitRecordKey,
@@ -17,6 +19,7 @@ import { formatItemKey } from '../../lib/core/base/json-form.ts';
 import { publicItemKey, publicKey } from '../../lib/core/base/key.ts';
 import { partitionOf } from '../../lib/core/ring/ring.ts';
 import { isSingleKey } from '../../lib/core/store/gaps.ts';
+import { unconfirmedOf } from '../../lib/core/store/unconfirmed.ts';
 import { partitionsOf, type StoreSet, survivorOf } from '../../lib/recovery/store-set.ts';
 import { type ClusterFile, ringOf } from '../directory/cluster-file.ts';
 import type { LostRange } from './lost-keys.ts';
@@ -87,7 +90,7 @@ export function describeLostRanges(
     const { value } = findItem(survivorOf(stores, metadataPartition, key), true);
     return value === null ? [] : JSON.parse(Buffer.from(value).toString()).indexes;
   };
-  const named = ranges.every(isSingleKey) ? [] : namedSections(stores);
+  const named = ranges.every(isSingleKey) ? [] : namedSections(stores, ranges);
   return ranges
     .toSorted((a, b) => (a.from < b.from ? -1 : Number(a.from > b.from)))
     .flatMap((range) => {
@@ -142,16 +145,22 @@ function describeRange(range: LostRange, sections: readonly Section[]): LostReco
   return records;
 }
 
-/** Finds the buckets, maps and indexed maps of all stores with a skip scan. */
-function namedSections(stores: StoreSet): Section[] {
+/** Finds the buckets, maps and indexed maps of which any trace survives. */
+function namedSections(stores: StoreSet, ranges: readonly LostRange[]): Section[] {
   const sections = new Map<string, Section>();
+  const add = (key: RecordKey): Section => {
+    const section = sectionOf(key);
+    if (section.name !== null) sections.set(section.start, section);
+    return section;
+  };
+  for (const bound of ranges.flatMap(({ from, to }) => [from, to]))
+    if (bound && bound !== MAP_START) add(bound);
   for (const store of stores.values()) {
+    for (const { key } of unconfirmedOf(store)) add(key);
     for (const partition of partitionsOf(store)) {
       let [entry] = store.outlines.entries(partition, null, 1);
       while (entry !== undefined) {
-        const section = sectionOf(entry.key);
-        if (section.name !== null) sections.set(section.start, section);
-        [entry] = store.outlines.entries(partition, section.end as RecordKey, 1);
+        [entry] = store.outlines.entries(partition, add(entry.key).end as RecordKey, 1);
       }
     }
   }

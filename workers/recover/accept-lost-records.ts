@@ -8,11 +8,12 @@
  *    idempotent. An interrupted recovery can therefore be repeated.
  */
 import fs from 'node:fs';
-import { equalBytes } from '../../lib/core/base/bytes.ts';
-import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
+import { copyBytes, equalBytes } from '../../lib/core/base/bytes.ts';
+import { mergeRecords, replicationFactorOf } from '../../lib/core/clock/version-set.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import { removeGap } from '../../lib/core/store/gaps.ts';
 import type { OpenReport } from '../../lib/core/store/opening.ts';
+import { removeUnconfirmed, unconfirmedOf } from '../../lib/core/store/unconfirmed.ts';
 import { MapMetadata } from '../../lib/recovery/map-metadata.ts';
 import {
   knownKeys,
@@ -26,7 +27,12 @@ import { type DataDirectory, openDataDirectory } from '../directory/data-directo
 import { attempt } from '../directory/directory-error.ts';
 import { isWritable } from '../directory/directory-names.ts';
 import { awaitOwnerExits } from '../directory/hold-cluster.ts';
-import { findDamage, findLostRanges, type StoreDamage } from '../inspect/lost-keys.ts';
+import {
+  findDamage,
+  findLostRanges,
+  type LostRange,
+  type StoreDamage,
+} from '../inspect/lost-keys.ts';
 import { describeLostRanges, type QueueOf, withFurtherLosses } from '../inspect/lost-records.ts';
 import { createIncarnation, openOffline } from '../inspect/offline-store.ts';
 import { type AcceptedLoss, writeRecoveryFile } from '../inspect/recovery-file.ts';
@@ -90,9 +96,11 @@ export async function acceptLostRecords(
       checkLossIsRecorded(id, store.openReport);
     }
     const damage = await findDamage(stores, signal);
-    const found = describeLostRanges(cluster, findLostRanges(cluster, damage, []), stores, queueOf);
+    const ranges = findLostRanges(cluster, damage, []);
+    const found = describeLostRanges(cluster, ranges, stores, queueOf);
     const loss = { ...accepted, lostRecords: withFurtherLosses(accepted.lostRecords, found) };
     attempt(name, () => writeRecoveryFile(writablePathsOf(directory), loss));
+    for (const store of stores.values()) restoreUnconfirmed(store, ranges);
     // The gaps keep queries from missing an item until its index is marked as incomplete.
     const metadata = new MapMetadata(ringOf(cluster), stores);
     metadata.resetIndexes(affectedMapsOf(loss));
@@ -131,6 +139,26 @@ function affectedMapsOf({ isUnbounded, lostRecords }: AcceptedLoss): (map: strin
   return (map) => isUnbounded || names.has(null) || names.has(map);
 }
 
+/** Turns the unconfirmed records of lost keys into ordinary ones. Their gaps stay open. */
+function restoreUnconfirmed(store: NodeStore, lost: readonly LostRange[]): void {
+  const byPartition = Map.groupBy(lost, ({ partition }) => partition);
+  for (const { partition, key, versions } of unconfirmedOf(store)) {
+    if (
+      !byPartition.get(partition)?.some(({ from, to }) => from <= key && (to === null || key < to))
+    )
+      continue;
+    const own = store.get(partition, key);
+    if (own instanceof Uint8Array) versions.push(copyBytes(own));
+    writeRecord(
+      store,
+      partition,
+      key,
+      versions.reduce((one, other) => mergeRecords(one, other)),
+    );
+  }
+  store.commit();
+}
+
 function fillGaps(
   cluster: ClusterFile,
   { id, store, gaps, corrupt }: StoreDamage,
@@ -157,5 +185,7 @@ function fillGaps(
     }
     afterWrite(store, removeGap(store.notes, gap));
   }
+  for (const partition of new Set(gaps.map((gap) => gap.partition)))
+    afterWrite(store, removeUnconfirmed(store.notes, partition));
   store.commit();
 }

@@ -150,7 +150,8 @@ interface WalFrame {
   readonly page: Buffer;
   /** The offset of that content in the WAL. */
   readonly offset: number;
-  readonly isCommit: boolean;
+  /** The size of the database in pages if the frame ends a transaction, and otherwise 0. */
+  readonly pageCount: number;
   /** False if this frame or anything before it fails its checksum. */
   readonly isValid: boolean;
 }
@@ -170,8 +171,8 @@ export function* readWalFrames(descriptor: number, pageSize: number): Generator<
     checksum.add(frame.subarray(0, 8));
     checksum.add(page);
     isValid &&= hasSalt && checksum.isAt(frame, WAL_FRAME_HEAD_BYTES - CHECKSUM_BYTES);
-    const isCommit = frame.readUInt32BE(4) > 0;
-    if (hasSalt) yield { pageNumber, page, offset: at + WAL_FRAME_HEAD_BYTES, isCommit, isValid };
+    const pageCount = frame.readUInt32BE(4);
+    if (hasSalt) yield { pageNumber, page, offset: at + WAL_FRAME_HEAD_BYTES, pageCount, isValid };
   }
 }
 

@@ -179,7 +179,7 @@ export function* filledKeysOf(
     yield key.slice(prefix.length) as RecordKey;
 }
 
-function* entriesWithPrefix(
+export function* entriesWithPrefix(
   notes: Pick<RecordSpace, 'entries'>,
   partition: PartitionId,
   prefix: string,

@@ -34,7 +34,7 @@ export class SalvageFixture {
   readonly folder: string;
   readonly file: string;
   /** The current value of each record by its index, or `null` if it was removed. */
-  private readonly model = new Map<number, string | null>();
+  readonly model = new Map<number, string | null>();
   private readonly keyLength: number;
 
   /** @param keyLength Long keys give a small store a deep tree. */

@@ -116,7 +116,11 @@ test('salvage does not follow a corrupt pointer to the outdated rows of a free p
   t.is(fixture.countLost(), 0);
   fixture.restore(corrupt);
   fixture.damage(2);
-  t.is(fixture.countLost('without the pointer map'), leaf!.ncell);
+  // The real leaf is now an orphan, of which the value table confirms the four large records.
+  t.is(fixture.countLost('without the pointer map'), leaf!.ncell - 4);
+  fixture.restore(corrupt);
+  for (const number of [1, 2]) fixture.damage(number);
+  t.is(fixture.countLost('without the header'), leaf!.ncell - 4);
 });
 
 test('salvage does not resurrect a record from a page whose write was lost', (t) => {

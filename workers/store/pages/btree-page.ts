@@ -71,6 +71,14 @@ export function readBtreePage(file: PageFile, number: number, kind: TreeKind): B
   return parseBtreePage(file.read(number), kind, number === 1 ? FILE_HEADER_BYTES : 0);
 }
 
+/** Returns the kind of B-tree that a page's header declares, or `null` for any other page. */
+export function treeKindOf(page: Buffer, start = 0): TreeKind | null {
+  const kinds = ['index', 'table'] as const;
+  return (
+    kinds.find((kind) => Object.values<number>(pageTypes[kind]).includes(page[start]!)) ?? null
+  );
+}
+
 /** @param start The offset of the page's header. */
 export function parseBtreePage(page: Buffer, kind: TreeKind, start = 0): BtreePage | null {
   const { leaf, interior } = pageTypes[kind];
@@ -158,18 +166,30 @@ export function readRow(file: PageFile, cell: Cell): Column[] {
   return columns;
 }
 
-function readPayload(file: PageFile, { local, payloadBytes, overflowPage }: Cell): Buffer {
-  if (overflowPage === 0) return local;
-  const parts = [local];
+function readPayload(file: PageFile, cell: Cell): Buffer {
+  if (cell.overflowPage === 0) return cell.local;
+  const parts = [cell.local];
+  let size = cell.local.length;
+  for (const [, page] of overflowPagesOf(file, cell)) {
+    parts.push(page.subarray(4, 4 + cell.payloadBytes - size));
+    size += page.length - 4;
+  }
+  return Buffer.concat(parts);
+}
+
+/** Yields the pages that hold the rest of a cell's payload, up to a null or repeated pointer. */
+export function* overflowPagesOf(
+  file: PageFile,
+  { local, payloadBytes, overflowPage }: Cell,
+): Generator<[number: number, page: Buffer]> {
   const visited = new Set([0]);
   for (let size = local.length, next = overflowPage; size < payloadBytes && !visited.has(next); ) {
     visited.add(next);
     const page = file.read(next);
-    parts.push(page.subarray(4, 4 + payloadBytes - size));
+    yield [next, page];
     size += page.length - 4;
     next = page.readUInt32BE();
   }
-  return Buffer.concat(parts);
 }
 
 function decodeColumn(type: number, payload: Buffer, start: number, end: number): Column {

@@ -51,11 +51,12 @@ export class PageFile {
     this.walDescriptor = ifExists(() => fs.openSync(walPath, 'r'));
     if (this.walDescriptor === null) return;
     const frames: [pageNumber: number, offset: number][] = [];
-    let [committedCount, copiedCount] = [0, 0];
+    let [committedCount, copiedCount, committedPageCount] = [0, 0, Number.POSITIVE_INFINITY];
     for (const frame of readWalFrames(this.walDescriptor, this.pageSize)) {
       const { pageNumber, offset, isValid } = frame;
       frames.push([pageNumber, offset]);
-      if (isValid && frame.isCommit) committedCount = frames.length;
+      if (isValid && frame.pageCount > 0)
+        [committedCount, committedPageCount] = [frames.length, frame.pageCount];
       // The first page proves nothing, because it is also written without a change.
       if (pageNumber > 1 && frame.page.equals(this.readFromFile(pageNumber)))
         copiedCount = frames.length;
@@ -70,6 +71,8 @@ export class PageFile {
       this.walOffsets.get(pageNumber)!.push(offset);
       this.pageCount = Math.max(this.pageCount, pageNumber);
     }
+    // Vacuuming leaves outdated pages at the end of the file until a checkpoint truncates it.
+    if (!this.isTorn) this.pageCount = Math.min(this.pageCount, committedPageCount);
   }
 
   /** Returns the current version of a page. A page that does not exist reads as zeros. */

@@ -10,7 +10,7 @@ import {
   USER_VERSION_OFFSET,
 } from '../store-format.ts';
 import { type StoreMeta, verifyMeta } from '../store-meta.ts';
-import { parseBtreePage, readBtreePage, readRow } from './btree-page.ts';
+import { parseBtreePage, readBtreePage, readRow, treeKindOf } from './btree-page.ts';
 import { PageFile } from './page-file.ts';
 import { PageTree } from './page-tree.ts';
 
@@ -39,7 +39,11 @@ export class StorePages {
 
   private constructor(file: PageFile) {
     this.file = file;
-    this.hasPointerMap = this.metaIn(file.read(2)) === null;
+    // Without a pointer map, the metadata row is on page 2, and the records start on page 3.
+    const third = file.read(3);
+    const hasRecords = treeKindOf(third) === 'index' && parseBtreePage(third, 'index')!.isComplete;
+    this.hasPointerMap =
+      this.metaIn(third) !== null || (this.metaIn(file.read(2)) === null && !hasRecords);
     this.meta = this.metaIn(file.read(this.rootOf('meta')));
   }
 
@@ -89,6 +93,17 @@ export class StorePages {
   /** SQLite assigns root pages in the order in which tables are created, and `VACUUM` keeps it. */
   rootOf(table: (typeof storeTableNames)[number]): number {
     return storeTableNames.indexOf(table) + (this.hasPointerMap ? 3 : 2);
+  }
+
+  /** Analyzes the structure of the file's B-trees. */
+  *readTree(): DiskSteps<PageTree> {
+    const tree = new PageTree(this.file);
+    const roots = storeTableNames.map(
+      (name) =>
+        [this.rootOf(name), name === 'meta' || name === 'value' ? 'table' : 'index'] as const,
+    );
+    yield* tree.load(new Map(roots), this.hasPointerMap);
+    return tree;
   }
 
   /** The format version in the header, which may be corrupt. */
@@ -156,8 +171,8 @@ export class StorePages {
   }
 
   private schemaRows(): unknown[][] {
-    return [...new PageTree(this.file).tableLeaves(1)].flatMap(([, { cells }]) =>
-      cells.map((cell) => readRow(this.file, cell)),
+    return [...new PageTree(this.file).pagesOf(1, 'table')].flatMap(([, { cells, isLeaf }]) =>
+      isLeaf ? cells.map((cell) => readRow(this.file, cell)) : [],
     );
   }
 

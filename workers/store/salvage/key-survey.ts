@@ -133,7 +133,7 @@ export class KeySurvey {
   }
 }
 
-function decodeRow(
+export function decodeRow(
   space: SpaceName,
   [partition, keyBytes, valueId, sealed]: Column[],
 ): FoundRow | null {
@@ -158,7 +158,7 @@ function decodeRow(
   };
 }
 
-function fingerprintAt(position: string): string {
+export function fingerprintAt(position: string): string {
   return keyFingerprint(keyspaceAt(position), keyAt(position));
 }
 

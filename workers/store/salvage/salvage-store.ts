@@ -1,7 +1,8 @@
 /**
  * Salvage rebuilds a corrupt store from its verifiable rows and its write-ahead log, and records what is
  * missing as gaps (`lib/core/store/gaps.ts`). It streams the rows, so apart from the log's keys and the new
- * file's manifest, it keeps only a few numbers per page in memory. Formats 1 to 5 are quarantined
+ * file's manifest, it keeps only a few numbers per page, and one key per orphaned page, in memory.
+ * Formats 1 to 5 are quarantined
  * instead: they have no manifest, and an unreadable sorted run would uncover older versions.
  *
  * Invariants:
@@ -18,7 +19,7 @@ import { salvagedSuffix, scratchSuffix } from '../../wal/file-names.ts';
 import { HighWaterMarkFile } from '../high-water-mark.ts';
 import { hasFreeSpace } from '../legacy/migration.ts';
 import type { NodeStoreOptions } from '../node-store.ts';
-import { PageTree } from '../pages/page-tree.ts';
+import type { PageTree } from '../pages/page-tree.ts';
 import { StorePages } from '../pages/store-pages.ts';
 import { ReplacementFile } from '../replacement-file.ts';
 import { isDiskFull, writeReason } from '../store-errors.ts';
@@ -30,6 +31,7 @@ import { examineBlocks } from '../unreadable-blocks.ts';
 import { installSalvagedFile } from './installation.ts';
 import { KeySurvey } from './key-survey.ts';
 import { readLoggedCommits } from './logged-commits.ts';
+import { OrphanedRows } from './orphaned-rows.ts';
 import { positionOf } from './positions.ts';
 import { reportRow } from './salvage-report.ts';
 import { SalvagedRows } from './salvaged-rows.ts';
@@ -59,10 +61,10 @@ export function* salvageStore(options: NodeStoreOptions, problem: string): DiskS
   const pages = yield* StorePages.open(path, mark.walCheckpoint);
   const totalBytes = pages.file.pageCount * pages.file.pageSize;
   try {
-    const tree = new PageTree(pages.file);
-    if (pages.hasPointerMap) yield* tree.readPointerMap();
-    yield* tree.readFreeList();
-    if (!(yield* isSalvageable(pages, tree))) {
+    const tree = yield* pages.readTree();
+    const values = new ValueLookup(tree);
+    const orphans = new OrphanedRows(tree, values);
+    if (!(yield* isSalvageable(pages, tree, yield* orphans.load()))) {
       yield* checkReadErrors(options, pages);
       return false;
     }
@@ -71,10 +73,9 @@ export function* salvageStore(options: NodeStoreOptions, problem: string): DiskS
     if (!hasFreeSpace(path, totalBytes)) throw noSpaceError(path, totalBytes);
 
     options.onSalvageProgress?.({ migratedBytes: 0, totalBytes });
-    const values = new ValueLookup(tree);
     yield* values.load(pages.rootOf('value'));
     const { partitionCount = PARTITION_COUNT_MAX } = options;
-    const rows = new SalvagedRows({ pages, tree, values, log, partitionCount });
+    const rows = new SalvagedRows({ pages, tree, values, orphans, log, partitionCount });
     target.create(log.meta, options.diskPagesMax?.(), SALVAGED_FORMAT_VERSION);
     const reportProgress = throttleProgress(() =>
       options.onSalvageProgress?.({
@@ -107,9 +108,14 @@ export function* salvageStore(options: NodeStoreOptions, problem: string): DiskS
 }
 
 /** Returns true if the file is recognizable as a store of a current format. */
-function* isSalvageable(pages: StorePages, tree: PageTree): DiskSteps<boolean> {
+function* isSalvageable(
+  pages: StorePages,
+  tree: PageTree,
+  hasOrphanedRows: boolean,
+): DiskSteps<boolean> {
   // A newer release may keep these tables, but changes the checksum of the metadata row.
   if (pages.mayBeNewer) return false;
+  if (hasOrphanedRows) return true;
   for (const space of spaceNames) {
     for (const found of new KeySurvey(pages, tree, space, () => false).run()) {
       if (found === undefined) yield;

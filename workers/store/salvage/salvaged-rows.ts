@@ -22,13 +22,15 @@ import {
 } from '../../../lib/core/store/keyspace-id.ts';
 import { REMOVAL } from '../../../lib/core/store/layers.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
+import { unconfirmedEntry } from '../../../lib/core/store/unconfirmed.ts';
 import type { PageTree } from '../pages/page-tree.ts';
 import type { StorePages } from '../pages/store-pages.ts';
 import { SALVAGED_FORMAT_VERSION, STORE_FORMAT_VERSION } from '../store-format.ts';
 import type { TableChange } from '../tables/record-tables.ts';
-import { type FoundRow, KeySurvey, rangeOfKey } from './key-survey.ts';
+import { type FoundRow, fingerprintAt, KeySurvey, rangeOfKey } from './key-survey.ts';
 import type { LoggedCommits } from './logged-commits.ts';
 import { lostFlags, mayHaveHeldGap, RECORD_COUNT_KEY } from './lost-metadata.ts';
+import type { OrphanedKey, OrphanedRows } from './orphaned-rows.ts';
 import { type KeyRange, keyAt, keyspaceAt, positionOf } from './positions.ts';
 import { RollbackState } from './rollback-state.ts';
 import type { ValueLookup } from './value-lookup.ts';
@@ -37,6 +39,7 @@ export interface SalvageSource {
   readonly pages: StorePages;
   readonly tree: PageTree;
   readonly values: ValueLookup;
+  readonly orphans: OrphanedRows;
   readonly log: LoggedCommits;
   readonly partitionCount: number;
 }
@@ -93,7 +96,7 @@ export class SalvagedRows {
       for (const found of new KeySurvey(pages, tree, space, this.isLogged).run()) {
         if (found === undefined) yield;
         else if ('entry' in found) yield* this.copyRow(space, found);
-        else yield* this.recordLoss(space, found, null);
+        else yield* this.searchOrphans(space, found);
       }
     }
     for (const keyspaceId of log.index.keyspaceIds()) {
@@ -126,10 +129,43 @@ export class SalvagedRows {
   private readonly isLogged = (position: string): boolean =>
     this.source.log.index.has(keyspaceAt(position), keyAt(position));
 
-  private *copyRow(space: SpaceName, { position, entry, sealed }: FoundRow): Changes {
+  /** Copies what orphaned pages have of a range that its table lacks, and records the rest as lost. */
+  private *searchOrphans(space: SpaceName, range: KeyRange): Changes {
+    let missing = range.fingerprints;
+    for (const found of this.source.orphans.keysIn(range)) {
+      yield;
+      if (found === undefined) continue;
+      const { position, current } = found;
+      const fingerprint = fingerprintAt(position);
+      if (current !== undefined && missing?.includes(fingerprint)) {
+        missing = missing.replace(fingerprint, '');
+        yield* this.copyRow(space, current);
+      } else if (space === 'records' && missing?.includes(fingerprint) !== false) {
+        yield* this.keepUnconfirmed(found);
+      }
+    }
+    if (missing !== '') yield* this.recordLoss(space, { ...range, fingerprints: missing }, null);
+  }
+
+  private *keepUnconfirmed({ position, rows, current }: OrphanedKey): Changes {
+    if (this.isLogged(position)) return;
+    const versions = (current === undefined ? rows : [current])
+      .map((row) => this.recordOf(row))
+      .filter((record) => record !== CORRUPT);
+    if (versions.length === 0) return;
+    const { key, record } = unconfirmedEntry(keyAt(position), versions);
+    yield metadataRow(partitionOfKeyspace(keyspaceAt(position)), key, record);
+  }
+
+  private recordOf({ entry: { record, complete } }: FoundRow): TableChange['record'] {
+    return complete === undefined ? record : this.source.values.read(complete);
+  }
+
+  private *copyRow(space: SpaceName, row: FoundRow): Changes {
+    const { position, entry, sealed } = row;
     if (this.isLogged(position)) return;
     const { key, complete } = entry;
-    const record = complete === undefined ? entry.record : this.source.values.read(complete);
+    const record = this.recordOf(row);
     if (record !== CORRUPT) return yield { keyspaceId: keyspaceAt(position), key, record };
     if (space === 'records' && complete === undefined) {
       // The row is kept as corrupt, because its remains can prove that a peer has the same record.
