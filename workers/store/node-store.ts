@@ -101,6 +101,12 @@ export interface NodeStoreOptions {
    */
   readonly verifies?: boolean;
   /**
+   * The size of the largest file that SQLite verifies in one step. Tests lower it.
+   *
+   * @default 1 GiB
+   */
+  readonly fullCheckBytesMax?: number;
+  /**
    * The number of the cluster's partitions, which limits the gaps that salvage records.
    *
    * @default the largest possible number

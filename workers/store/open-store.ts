@@ -49,7 +49,7 @@ import { formatOf, SALVAGED_FORMAT_VERSION, STORE_FORMAT_VERSION } from './store
 import { checkLastSession, StoreSession } from './store-session.ts';
 import { readTables } from './tables/read-tables.ts';
 import { RecordTables } from './tables/record-tables.ts';
-import { verifyStore } from './verify-store.ts';
+import { verifyLargeFile, verifyStore } from './verify-store.ts';
 
 export type { NodeStore, NodeStoreOptions };
 
@@ -174,7 +174,7 @@ function* recoverStore(
     const target = isBatched ? { put() {} } : buffer;
     const { lastNumber, damagedCount } = yield* replay(rows, meta.writtenNumber, target);
     if (report === null && (options.verifies ?? mark.needsVerification))
-      yield* verifyStore(connection);
+      yield* verifyStore(connection, options);
     // The high-water mark file records that an earlier session suspected corruption. If that file
     // is missing, as after `ringlet recover`, all rows are checked instead.
     if (report === null && mark.stored === null) for (const _ of readTables(tables)) yield;
@@ -231,6 +231,7 @@ function* openOrCreate(
         "SQLite's write-ahead log is corrupt, and was partly checkpointed",
       );
     }
+    if (options.verifies ?? needsVerification) yield* verifyLargeFile(options, walCheckpoint);
     return { file: openOwnFile(options, walCheckpoint), report: null };
   }
   const hasLeftoverFiles = hasCompanion(options.path);

@@ -2,20 +2,48 @@
  * Verifies a store file whose last session ended with a read error or apparent corruption.
  *
  * The checks must find the corruption that can stop a running store. Otherwise, its node would
- * restart and fail indefinitely.
+ * restart and fail indefinitely. SQLite's integrity check cannot pause, so on a large file it would
+ * time out the thread. {@link verifyLargeFile} checks the pages of such a file instead.
  */
 import fs from 'node:fs';
 import Database from 'better-sqlite3';
 import type { DiskSteps } from '../wal/disk-steps.ts';
-import { integrityProblem } from './store-file.ts';
+import { setAsideMismatchedWal } from './mismatched-wal.ts';
+import type { NodeStoreOptions } from './node-store.ts';
+import { PageCheck } from './pages/page-check.ts';
+import { StorePages } from './pages/store-pages.ts';
+import type { WalCheckpoint } from './sqlite-wal.ts';
+import { checkHeader, integrityProblem } from './store-file.ts';
 import { readTables } from './tables/read-tables.ts';
 import { RecordTables } from './tables/record-tables.ts';
 
-/** In a larger file, SQLite checks only the free list, because its full check could time out the thread. */
 const FULL_CHECK_BYTES_MAX = 2 ** 30;
 
+/**
+ * Checks the pages of a file if it is too large for SQLite's check. Call this before SQLite opens the
+ * file, because closing a second descriptor would release SQLite's lock.
+ */
+export function* verifyLargeFile(
+  options: NodeStoreOptions,
+  checkpoint: WalCheckpoint | null,
+): DiskSteps {
+  if (!isLarge(options)) return;
+  checkHeader(options.path);
+  setAsideMismatchedWal(options.path, checkpoint);
+  const { file } = yield* StorePages.open(options.path, checkpoint);
+  try {
+    yield* new PageCheck(file).run();
+  } catch (error) {
+    // An unreadable block looks corrupt, but the error may be transient.
+    if (file.readErrors.size === 0) throw error;
+  } finally {
+    file.close();
+  }
+  if (file.readErrors.size > 0) throw file.readErrors.values().next().value;
+}
+
 /** Throws the errors that reads and writes would throw. Single corrupt records are left to the scrub. */
-export function* verifyStore(database: Database.Database): DiskSteps {
+export function* verifyStore(database: Database.Database, options: NodeStoreOptions): DiskSteps {
   const tables = new RecordTables(database);
   for (const { keyspaceId, key } of readTables(tables)) {
     tables.checkWritable(keyspaceId, key);
@@ -23,8 +51,11 @@ export function* verifyStore(database: Database.Database): DiskSteps {
   }
   // This check cannot pause, so it runs last, when the pages are cached. It also covers the free
   // list and the pointer map, which only writes use.
-  const isLarge = fs.statSync(database.name).size > FULL_CHECK_BYTES_MAX;
-  const check = isLarge ? 'integrity_check(sqlite_schema)' : 'integrity_check(1)';
+  const check = isLarge(options) ? 'integrity_check(sqlite_schema)' : 'integrity_check(1)';
   const result = String(database.pragma(check, { simple: true }));
   if (result !== 'ok') throw new Database.SqliteError(integrityProblem(result), 'SQLITE_CORRUPT');
+}
+
+function isLarge({ path, fullCheckBytesMax = FULL_CHECK_BYTES_MAX }: NodeStoreOptions): boolean {
+  return fs.statSync(path).size > fullCheckBytesMax;
 }

@@ -81,14 +81,17 @@ export function treeKindOf(page: Buffer, start = 0): TreeKind | null {
 
 /** @param start The offset of the page's header. */
 export function parseBtreePage(page: Buffer, kind: TreeKind, start = 0): BtreePage | null {
-  const { leaf, interior } = pageTypes[kind];
-  const type = page[start];
-  const declared =
-    type === leaf || type === interior ? parseAs(page, kind, start, type === leaf) : null;
+  const declared = parseDeclaredPage(page, kind, start);
   if (declared?.isComplete) return declared;
   // If only the page type is corrupt, the cells fill the page exactly under the correct type.
   const guesses = [true, false].map((isLeaf) => parseAs(page, kind, start, isLeaf));
   return guesses.find(({ isComplete, cells }) => isComplete && cells.length > 0) ?? declared;
+}
+
+/** Works like {@link parseBtreePage}, but relies on the page type. */
+export function parseDeclaredPage(page: Buffer, kind: TreeKind, start: number): BtreePage | null {
+  if (treeKindOf(page, start) !== kind) return null;
+  return parseAs(page, kind, start, page[start] === pageTypes[kind].leaf);
 }
 
 function parseAs(page: Buffer, kind: TreeKind, start: number, isLeaf: boolean): BtreePage {
@@ -110,7 +113,9 @@ function parseAs(page: Buffer, kind: TreeKind, start: number, isLeaf: boolean): 
     cells.push(cell);
     usedBytes += cell.size;
   }
-  const isComplete = cells.length === cellCount && contentStart + usedBytes === page.length;
+  const isFreeSpaceIntact = page.readUInt16BE(freeBlocks.at(-1)?.[0] ?? start + 1) === 0;
+  const isComplete =
+    cells.length === cellCount && contentStart + usedBytes === page.length && isFreeSpaceIntact;
   return { isLeaf, cells, lastChild: isLeaf ? 0 : page.readUInt32BE(start + 8), isComplete };
 }
 

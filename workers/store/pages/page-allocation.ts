@@ -18,8 +18,6 @@ export class PointerMap {
   /** The {@link PageUse} of each page, or 0 if its entry is missing or invalid. */
   readonly uses: Uint8Array;
   readonly parents: Uint32Array;
-  /** The number of pages that should have a valid entry. */
-  entryCount = 0;
 
   constructor(pageCount: number) {
     this.uses = new Uint8Array(pageCount + 1);
@@ -34,8 +32,6 @@ export class PointerMap {
       const mapPage = first === lockPage ? first + 1 : first;
       const map = file.read(mapPage);
       for (let page = mapPage + 1; page < first + distance && page <= pageCount; page++) {
-        if (page === lockPage) continue;
-        this.entryCount++;
         const at = ENTRY_BYTES * (page - mapPage - 1);
         const [use, parent] = [map[at]!, map.readUInt32BE(at + 1)];
         const needsParent = use > PageUse.free;
