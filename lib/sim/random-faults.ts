@@ -19,6 +19,8 @@ interface RandomFaultsOptions {
   readonly links: Partial<LinkSettings>;
   /** Called when faults have destroyed more replicas of a partition than its quorums tolerate. */
   readonly onModelExceeded: (partition: PartitionId) => void;
+  /** Called with one line of text for each injected fault. */
+  readonly log?: (line: string) => void;
   /** Called if a node opens another node's store or wrongly rejects its own. */
   readonly onWrongOpen: (message: string) => void;
   /**
@@ -52,7 +54,7 @@ export class RandomFaults implements FaultSource {
   }
 
   attach(world: World): void {
-    const { plan, onModelExceeded, onWrongOpen } = this.options;
+    const { plan, onModelExceeded, onWrongOpen, log = () => {} } = this.options;
     const model = new FaultModel({
       isWithinModel: plan.isWithinModel,
       partitions: partitionReplicasOf(world, plan),
@@ -60,7 +62,7 @@ export class RandomFaults implements FaultSource {
     });
     const random = new Prng(plan.seed).split('nemesis');
     this.world = world;
-    this.nemesis = new Nemesis({ world, plan, model, random, log: () => {}, onWrongOpen });
+    this.nemesis = new Nemesis({ world, plan, model, random, log, onWrongOpen });
     this.options.onWorld(world, model);
   }
 
@@ -92,11 +94,11 @@ export class RandomFaults implements FaultSource {
  * Describes the replication of every partition for the fault model. The user's buckets are not
  * known in advance and may use sloppy quorums, so any node may hold a replica.
  */
-function partitionReplicasOf({ ring, nodes }: World, { w, dw = w }: Plan) {
+function partitionReplicasOf({ ring }: World, { w, dw = w }: Plan) {
   const replicas = new Map<PartitionId, PartitionReplicas>();
   for (let index = 0; index < ring.partitionCount; index++) {
     replicas.set(index as PartitionId, {
-      holders: nodes,
+      holders: null,
       syncedCountMin: dw,
       countsUnsynced: dw < w,
     });

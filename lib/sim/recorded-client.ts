@@ -46,6 +46,8 @@ interface RecordedClientOptions {
   /** Called when a request completes, so that the simulation pauses and lets the caller resume. */
   readonly onEnded: () => void;
   readonly requestChecker: RequestChecker | null;
+  /** Aborts when the caller's process crashes. Its requests are then dropped without a response. */
+  readonly crashSignal?: AbortSignal;
 }
 
 /**
@@ -148,19 +150,23 @@ export class RecordedClient {
   };
 
   private request<Result>(
-    signal: AbortSignal | null,
+    given: AbortSignal | null,
     tracked: TrackedRequest<Result> | undefined,
     start: Start<Result>,
     resolve: (result: Result) => void,
     reject: (error: RingletError) => void,
   ): void {
+    const { crashSignal = null } = this.options;
+    if (crashSignal?.aborted) return;
+    const signal =
+      given && crashSignal ? AbortSignal.any([given, crashSignal]) : (given ?? crashSignal);
     const onDone = (result: Result): void => {
       tracked?.onDone(result);
-      queueMicrotask(() => resolve(result));
+      queueMicrotask(() => crashSignal?.aborted || resolve(result));
     };
     const onFailed = (error: RingletError): void => {
       tracked?.onFailed(error);
-      queueMicrotask(() => reject(error));
+      queueMicrotask(() => crashSignal?.aborted || reject(error));
     };
     const startAt: StartAt = (target, ownSignal, onEnd) => {
       const end = <Value>(notify: (value: Value) => void) => {

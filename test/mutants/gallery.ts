@@ -8,6 +8,7 @@
 import { antiEntropyMutants } from './gallery/anti-entropy.ts';
 import { availabilityMutants } from './gallery/availability.ts';
 import { batchedGetMutants } from './gallery/batched-gets.ts';
+import { bulkMutants } from './gallery/bulk.ts';
 import { cacheMutants } from './gallery/caches.ts';
 import { deleteMutants } from './gallery/deletes.ts';
 import { directWriteMutants } from './gallery/direct-writes.ts';
@@ -42,6 +43,7 @@ export const gallery: readonly Mutant[] = [
   ...antiEntropyMutants,
   ...ringMutants,
   ...mapMutants,
+  ...bulkMutants,
   ...cacheMutants,
   ...batchedGetMutants,
   ...listingMutants,

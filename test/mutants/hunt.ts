@@ -16,6 +16,7 @@ interface HuntRun {
   readonly seed: number;
   readonly plan: Partial<Plan>;
   readonly isTwice: boolean;
+  readonly isBulk: boolean;
 }
 
 /**
@@ -109,8 +110,8 @@ export async function huntSound(outcomes: readonly Outcome[]): Promise<Found[]> 
   return results.flatMap(({ found }) => found ?? []);
 }
 
-function runOf({ plan, isRunTwice = false }: Mutant, seed: number): HuntRun {
-  return { seed, plan: { ...short, ...plan }, isTwice: isRunTwice };
+function runOf({ plan, isRunTwice = false, isBulk = false }: Mutant, seed: number): HuntRun {
+  return { seed, plan: { ...short, ...plan }, isTwice: isRunTwice, isBulk };
 }
 
 function hunt(workerData: Hunt): Promise<HuntResult> {

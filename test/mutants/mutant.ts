@@ -22,6 +22,8 @@ export interface Mutant {
   readonly plan?: Partial<Plan>;
   /** True if the bug is detected only by running a seed twice and comparing the runs. */
   readonly isRunTwice?: boolean;
+  /** If true, the bulk run of each seed must detect the bug, instead of its main run. */
+  readonly isBulk?: boolean;
   /**
    * The script in `test/scenario/` whose output the bug changes. It is for bugs that random faults
    * within the fault model do not trigger.

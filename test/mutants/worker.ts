@@ -29,9 +29,11 @@ async function search(): Promise<{ found: Found | null; seedCount: number }> {
 async function runAll(): Promise<{ found: Found | null; seedCount: number }> {
   const { drawPlan, runSeed } = await import('../../lib/simulator.ts');
   const { runSeedTwice } = await import('../../lib/sim/swarm/determinism.ts');
-  for (const [index, { seed, plan, isTwice }] of runs.entries()) {
+  const { runBulkSeed } = await import('../../lib/sim/bulk/run-bulk-seed.ts');
+  for (const [index, { seed, plan, isTwice, isBulk }] of runs.entries()) {
+    const run = isBulk ? runBulkSeed : isTwice ? runSeedTwice : runSeed;
     // A mutant runs with zones only if its plan asks for them.
-    const { violation } = (isTwice ? runSeedTwice : runSeed)(drawPlan(seed, { zones: 0, ...plan }));
+    const { violation } = await run(drawPlan(seed, { zones: 0, ...plan }));
     if (violation === null) continue;
     const { checker, message, step } = violation;
     return { found: { seed, checker, message, step }, seedCount: index + 1 };

@@ -9,6 +9,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { storyLink } from '../../local-cluster/web-ui/story-link.ts';
 import {
+  BULK_CHECKER,
   createTraceFilter,
   joinObservers,
   MessageTrace,
@@ -17,13 +18,13 @@ import {
   type ShrinkProgress,
   shrinking,
 } from '../../sim/internal.ts';
-import type { Plan, SeedReport, World } from '../../simulator.ts';
+import type { Plan, RunHooks, SeedReport, World } from '../../simulator.ts';
 import { ExitStatus, restoreDefaultSignalHandling } from '../../terminal/exit.ts';
 import { formatCount, formatTable, type Output, plural } from '../../terminal/output.ts';
 import { showProgress } from '../../terminal/progress.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
 import { failureOf, pageLine, RunTotals, remarkFailure, sayFaults, wrapWords } from './report.ts';
-import run, { type RunResult, type SeedRunner, seedRunner } from './worker.ts';
+import run, { type RunResult, type SeedRunner, seedRunner, withBulkRun } from './worker.ts';
 import { describeWorld, RecentKeys } from './world-dump.ts';
 
 interface ReplayOptions {
@@ -54,7 +55,7 @@ export async function replay(
   for (const line of wrapWords(settingsOf(plan), '  ')) output.say(line);
   output.say();
   const isPlain = trace === null && breakAtStep === null;
-  const result = isPlain ? run(plan, engine) : runObserved(options, engine, output);
+  const result = await (isPlain ? run(plan, engine) : runObserved(options, engine, output));
   const { report } = result;
   const totals = new RunTotals();
   totals.add(result);
@@ -80,18 +81,18 @@ function settingsOf(plan: Plan): string[] {
 }
 
 /** Runs a plan with observers that print the trace and stop at the requested step. */
-function runObserved(
+async function runObserved(
   { plan, trace, breakAtStep }: ReplayOptions,
-  { runSeed }: SeedRunner,
+  engine: SeedRunner,
   output: Output,
-): RunResult {
+): Promise<RunResult> {
   // With --json, the trace goes to stderr, because stdout is reserved for the result.
   const write = output.isJson ? output.remark : output.say;
   const lines = new MessageTrace({ write, filter: createTraceFilter(trace ?? '') });
   const keys = new RecentKeys();
   const worlds: World[] = [];
   const startMs = performance.now();
-  const report = runSeed(plan, {
+  const hooks: RunHooks = {
     ...(breakAtStep === null ? {} : { breakAtStep }),
     observer: joinObservers([...(trace === null ? [] : [lines.observer]), keys.observer]),
     onWorld: (world) => {
@@ -99,8 +100,10 @@ function runObserved(
       lines.follow(world);
     },
     ...(trace === null ? {} : { trace: (line) => lines.log(line) }),
-  });
+  };
+  const main = engine.runSeed(plan, hooks);
   const busySeconds = (performance.now() - startMs) / 1000;
+  const report = breakAtStep === null ? await withBulkRun(main, engine, hooks) : main;
   if (trace !== null) write('');
   if (breakAtStep !== null) breakAt(breakAtStep, worlds.at(-1), keys, write);
   return { report, messages: report.messageCount, busySeconds };
@@ -142,7 +145,7 @@ function failureIn({ plan, violation, fingerprint }: SeedReport) {
 
 /**
  * Searches for the smallest plan that still fails, and prints it.
- * @returns `null` if the run passed, so that there is nothing to shrink
+ * @returns `null` if there is nothing to shrink
  */
 async function shrinkPlan(
   { plan, violation }: SeedReport,
@@ -151,6 +154,10 @@ async function shrinkPlan(
 ): Promise<ShrinkProgress | null> {
   if (violation === null) {
     output.say('The simulation passed, so there is nothing to shrink.');
+    return null;
+  }
+  if (violation.checker === BULK_CHECKER) {
+    output.say('The failure is in the bulk run, which --shrink does not support.');
     return null;
   }
   // Invariant I16 (determinism) compares two runs of a plan. The search runs each plan twice only

@@ -3,7 +3,7 @@
  * failure.
  */
 import { storyLink } from '../../local-cluster/web-ui/story-link.ts';
-import { reproduceCommand } from '../../sim/internal.ts';
+import { BULK_CHECKER, reproduceCommand } from '../../sim/internal.ts';
 import type { FaultKind, Plan, SeedReport, Violation } from '../../simulator.ts';
 import { faultKinds } from '../../simulator.ts';
 import { formatCount, type Output, round } from '../../terminal/output.ts';
@@ -47,7 +47,8 @@ export function remarkFailure(
   for (const line of newest) remark(`      | ${line}`);
   remark(`      fingerprint ${fingerprint}`);
   remark(`      reproduce: ${command}`);
-  remark(`      ${pageLine(page)}`);
+  // The web UI does not replay bulk runs.
+  if (checker !== BULK_CHECKER) remark(`      ${pageLine(page)}`);
 }
 
 /** Returns the output line that links to a run's timeline in the web UI. */
@@ -156,10 +157,19 @@ export class RunTotals {
       ['stale reads', formatCount(this.staleReads)],
       ['map writes', formatCount(this.itemChanges)],
       ['multi-item map transactions', formatCount(this.itemTransactions)],
+      ['updateMany calls completed, interrupted', this.callCounts('updateMany')],
+      ['drop calls completed, interrupted', this.callCounts('drop')],
       ['messages', formatCount(this.messages)],
       ['messages/s per core', formatCount(this.messagesPerSecond)],
       ['simulated time (s)', formatSeconds(this.simulatedMs / 1000)],
     ];
+  }
+
+  private callCounts(method: string): string {
+    const countOf = (outcome: string) => this.sometimes.get(`bulk: ${method} ${outcome}`) ?? 0;
+    const interrupted =
+      countOf('is interrupted by a crash') + countOf('is interrupted by an error');
+    return `${formatCount(countOf('completes'))}, ${formatCount(interrupted)}`;
   }
 
   /** Returns the injected fault types with their counts, such as `loss 12`. */

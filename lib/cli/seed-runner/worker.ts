@@ -6,8 +6,8 @@
  * fraction of a second. Single runs keep the progress bar smooth and all threads busy until the
  * end.
  */
-import { runSeedTwice } from '../../sim/internal.ts';
-import type { Plan, SeedReport } from '../../simulator.ts';
+import { BULK_CHECKER, runBulkSeed, runSeedTwice } from '../../sim/internal.ts';
+import type { Plan, RunHooks, SeedReport } from '../../simulator.ts';
 import { runSeed } from '../../simulator.ts';
 
 export interface RunResult {
@@ -21,16 +21,15 @@ export interface RunResult {
 export interface SeedRunner {
   readonly runSeed: typeof runSeed;
   readonly runSeedTwice: typeof runSeedTwice;
+  readonly runBulkSeed: typeof runBulkSeed;
 }
 
 /** The real simulator. Tests substitute a runner in which chosen plans fail. */
-export const seedRunner: SeedRunner = { runSeed, runSeedTwice };
+export const seedRunner: SeedRunner = { runSeed, runSeedTwice, runBulkSeed };
 
 /** Runs a plan once, or twice if the plan asks for a determinism check. */
-export default function run(
-  plan: Plan,
-  { runSeed, runSeedTwice }: SeedRunner = seedRunner,
-): RunResult {
+export default async function run(plan: Plan, engine: SeedRunner = seedRunner): Promise<RunResult> {
+  const { runSeed, runSeedTwice } = engine;
   const startMs = performance.now();
   const play = plan.checkReplay ? runSeedTwice : runSeed;
   const first = withoutStacks(() => play(plan));
@@ -39,7 +38,28 @@ export default function run(
   const again = first.violation?.checker === 'assertion' ? play(plan) : first;
   const report = again.violation === null ? first : again;
   const busySeconds = (performance.now() - startMs) / 1000;
-  return { report, messages: report.messageCount * (plan.checkReplay ? 2 : 1), busySeconds };
+  const messages = report.messageCount * (plan.checkReplay ? 2 : 1);
+  return { report: await withBulkRun(report, engine), messages, busySeconds };
+}
+
+/**
+ * Follows a run that passed with the bulk run of its plan, and adds the violation and the coverage
+ * counters of the bulk run to its report. All other fields describe only the first run.
+ */
+export async function withBulkRun(
+  report: SeedReport,
+  { runBulkSeed }: SeedRunner,
+  hooks: RunHooks = {},
+): Promise<SeedReport> {
+  const { plan } = report;
+  if (report.violation !== null) return report;
+  const bulk = await runBulkSeed(plan, hooks);
+  let { violation } = bulk;
+  if (plan.checkReplay && (await runBulkSeed(plan)).fingerprint !== bulk.fingerprint) {
+    const message = 'two bulk runs of the same plan diverged';
+    violation ??= { checker: BULK_CHECKER, message, step: 0, timeMs: 0, story: [] };
+  }
+  return { ...report, violation, sometimes: { ...report.sometimes, ...bulk.sometimes } };
 }
 
 /**

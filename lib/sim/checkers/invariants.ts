@@ -35,6 +35,7 @@
  * | I26 | A read does not wait for a zone if nearer ones have R replicas. | without faults | same as above |
  * | I27 | A local quorum takes less than one crossing between zones, and its writes reach all zones. | without faults, and while the zones are partitioned | same as above |
  * | I28 | A request succeeds well before its deadline if its own keys have a responsive quorum. | while a minority is dead, frozen or cut off | `lib/sim/swarm/availability/availability.ts` |
+ * | I29 | `updateMany` and `drop` change each item atomically, and miss no item once they complete. | in a separate run with faults | `lib/sim/bulk/bulk-workload.ts` |
  */
 import { isBucketKey } from '../../core/base/address.ts';
 import { decodeVersionSet } from '../../core/clock/version-set.ts';

@@ -108,6 +108,11 @@ export function mapSessionsOf(plan: Plan): number {
   return requestCountMax >= 4 * KEY_COUNT && isEnough ? mapSessions : 0;
 }
 
+/** Returns the timeout of a map operation. */
+export function mapTimeoutOf(plan: Plan, { config }: SharedRun['world']): number {
+  return plan.timeoutMs + ROUND_TRIP_COUNT * 2 * config.zoneLatencyMs;
+}
+
 /**
  * Returns the partitions that the map workload writes to: those of its items and that of the
  * transaction intents.
@@ -188,7 +193,7 @@ export class MapSessions {
     const { world, plan } = this.options;
     return {
       replication: this.replication,
-      timeoutMs: plan.timeoutMs + ROUND_TRIP_COUNT * 2 * world.config.zoneLatencyMs,
+      timeoutMs: mapTimeoutOf(plan, world),
       signal: null,
       required: EMPTY_VECTOR,
       location: this.drawLocation(),

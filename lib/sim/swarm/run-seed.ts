@@ -518,7 +518,7 @@ function partitionReplicasOf(
   return replicas;
 }
 
-function worldOptionsOf(plan: Plan): WorldOptions {
+export function worldOptionsOf(plan: Plan): WorldOptions {
   return {
     ...clusterOptionsOf(plan),
     ...zoneOptionsOf(plan),

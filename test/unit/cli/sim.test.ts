@@ -11,6 +11,7 @@ import {
 import { type Runner, sweep } from '../../../lib/cli/seed-runner/sweep.ts';
 import run, { type SeedRunner } from '../../../lib/cli/seed-runner/worker.ts';
 import { storyLink } from '../../../lib/local-cluster/web-ui/story-link.ts';
+import { BULK_CHECKER } from '../../../lib/sim/bulk/run-bulk-seed.ts';
 import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
 import { faultKinds, type Plan } from '../../../lib/sim/plan/plan.ts';
 import {
@@ -475,12 +476,13 @@ const brittle: SeedRunner = {
     return reportOf(plan, { violation: isBad ? lostWrite : null });
   },
   runSeedTwice: (plan) => brittle.runSeed(plan),
+  runBulkSeed: async () => ({ violation: null, fingerprint: '', sometimes: {} }),
 };
 
 const brittlePlan = drawPlan(3, { nodes: 7, faults: ['loss', 'crash'] });
 
 /** Runs a plan whose runs fail at these checks, one after the other. Each story is the stack of an error. */
-function runFailing(...checkers: (string | null)[]) {
+async function runFailing(...checkers: (string | null)[]) {
   const runSeed = (plan: Plan) => {
     const checker = checkers.shift() ?? null;
     const story = [new Error('x').stack!];
@@ -488,16 +490,38 @@ function runFailing(...checkers: (string | null)[]) {
       violation: checker === null ? null : { ...lostWrite, checker, story },
     });
   };
-  return run(brittlePlan, { runSeed, runSeedTwice: runSeed }).report.violation;
+  return (await run(brittlePlan, { ...brittle, runSeed, runSeedTwice: runSeed })).report.violation;
 }
 
-test('sim: stack traces are collected only for failed assertions', (t) => {
-  t.deepEqual(runFailing('I1 lost write', 'I1 lost write')?.story, ['Error: x']);
-  t.regex(runFailing('assertion', 'assertion')!.story[0]!, /\n +at /);
+test('sim: stack traces are collected only for failed assertions', async (t) => {
+  t.deepEqual((await runFailing('I1 lost write', 'I1 lost write'))?.story, ['Error: x']);
+  t.regex((await runFailing('assertion', 'assertion'))!.story[0]!, /\n +at /);
 });
 
-test('sim: a failed assertion is reported even if the rerun passes', (t) => {
-  t.is(runFailing('assertion', null)?.checker, 'assertion');
+test('sim: a failed assertion is reported even if the rerun passes', async (t) => {
+  t.is((await runFailing('assertion', null))?.checker, 'assertion');
+});
+
+test('sim: a violation in the bulk run fails the seed', async (t) => {
+  const violation = { ...lostWrite, checker: BULK_CHECKER };
+  const sometimes = { 'bulk: drop completes': 2, 'bulk: drop is interrupted by a crash': 3 };
+  const engine = {
+    ...brittle,
+    runBulkSeed: async () => ({ violation, fingerprint: '', sometimes }),
+  };
+  for (const trace of [null, '']) {
+    const { output, lines, results } = recordOutput(false);
+    const options = {
+      plan: { ...brittlePlan, faults: [] },
+      trace,
+      breakAtStep: null,
+      shrink: true,
+    };
+    t.is(await replay(options, { output, signal: never }, engine), ExitStatus.Failed);
+    t.like(results[0], { failure: { checker: BULK_CHECKER }, sometimes });
+    t.true(lines.some((line) => /^drop calls completed, interrupted +2, 4$/.test(line)));
+    t.regex(lines.at(-1)!, /--shrink does not support/);
+  }
 });
 
 test('sim: replaying a seed prints its plan, statistics and failure', async (t) => {

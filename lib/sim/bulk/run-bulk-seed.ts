@@ -1,0 +1,164 @@
+/**
+ * The bulk run of a seed, which checks `updateMany` and `drop` under the faults of its plan (I29).
+ * These calls use promises, and `runSeed` is synchronous, so `ringlet sim` runs them afterward in a
+ * separate cluster. The run takes a few rounds of `bulk-workload.ts` while faults are injected. It
+ * then heals the faults, after which both calls must complete.
+ *
+ * Invariant: a run depends only on its plan. Hooks do not affect it.
+ */
+import { Prng } from '../../core/base/prng.ts';
+import type { HostTime } from '../../core/base/time.ts';
+import { defaultLimits } from '../../core/config/limits.ts';
+import { messageOf } from '../../core/errors.ts';
+import { fitPlan, type Plan } from '../plan/plan.ts';
+import { memberCountMinOf } from '../plan/resize.ts';
+import { RandomFaults } from '../random-faults.ts';
+import { RecordedWorld } from '../recorded-world.ts';
+import { mapSessionsOf, mapTimeoutOf } from '../swarm/map-sessions.ts';
+import {
+  type RunHooks,
+  type SeedReport,
+  type Violation,
+  worldOptionsOf,
+} from '../swarm/run-seed.ts';
+import { SwarmProbe } from '../swarm/swarm-probe.ts';
+import { VirtualTime } from '../virtual-time.ts';
+import { joinObservers } from '../world/observers.ts';
+import { World } from '../world/world.ts';
+import { BulkWorkload } from './bulk-workload.ts';
+
+/** The name under which a bulk run reports all of its violations. */
+export const BULK_CHECKER = 'I29 bulk calls';
+
+export type BulkReport = Pick<SeedReport, 'violation' | 'fingerprint' | 'sometimes'>;
+
+const ROUND_COUNT = 6;
+/** No round starts after faults have been injected for this long, or for the plan's duration. */
+const FAULTS_MS_MAX = 4_000;
+/** The pause before a round is at most this long, so that different faults are active in each. */
+const PAUSE_MS_MAX = 400;
+/** A larger cluster would spend most of the run on heartbeats and on scans of empty partitions. */
+const NODE_COUNT_MAX = 9;
+const PARTITION_COUNT_MAX = 16;
+const RETRY_DELAY_MS = 200;
+/** The time within which the final calls must complete once the faults are healed. */
+const RECOVERY_MS_MAX = 120_000;
+/** The number of recent faults and calls that are listed in a violation's timeline. */
+const LINE_COUNT_MAX = 24;
+
+/** Runs the bulk workload with the faults of a plan. A violation is returned, not thrown. */
+export async function runBulkSeed(
+  given: Plan,
+  hooks: Omit<RunHooks, 'breakAtStep'> = {},
+): Promise<BulkReport> {
+  const plan = bulkPlanOf(given);
+  const random = new Prng(plan.seed).split('bulk calls');
+  const probe = new SwarmProbe(random.split('probe'), plan.buggify);
+  const lines: string[] = [];
+  let violation: Violation | null = null;
+  const report = (message: string, timeline: readonly string[] = []) => {
+    const story = [...lines.slice(-LINE_COUNT_MAX), ...timeline];
+    violation ??= {
+      checker: BULK_CHECKER,
+      message,
+      step: world.stepCount,
+      timeMs: world.nowMs,
+      story,
+    };
+  };
+  const log = (line: string) => {
+    lines.push(`${world.nowMs.toFixed(3)} ms  ${line}`);
+    hooks.trace?.(line);
+  };
+  const faults = new RandomFaults({
+    plan,
+    links: {},
+    log,
+    onWorld: () => {},
+    onModelExceeded: () => {},
+    onWrongOpen: report,
+  });
+  const observer = joinObservers([faults.observer, hooks.observer]);
+  const world: World = new World({ ...worldOptionsOf(plan), probe, observer });
+  hooks.onWorld?.(world);
+  faults.attach(world);
+  const virtual: VirtualTime = new VirtualTime(world, () => virtual.restartRounds());
+  const time = timeOf(world, virtual);
+  const workload = new BulkWorkload({
+    recorded: new RecordedWorld(world, null, () => virtual.restartRounds(), true),
+    time,
+    random,
+    requestTimeoutMs: mapTimeoutOf(plan, world),
+    onEnded: () => virtual.recordCompletion(),
+    report,
+    sometimes: (id, condition) => probe.sometimes(id, condition),
+    log,
+  });
+
+  const play = async () => {
+    const faultsMs = Math.min(plan.durationMs, FAULTS_MS_MAX);
+    faults.start();
+    for (let round = 0; round < ROUND_COUNT && world.nowMs < faultsMs; round++) {
+      await time.sleep(random.int(PAUSE_MS_MAX));
+      await workload.playRound();
+    }
+    probe.isOn = false;
+    faults.heal();
+    const endMs = world.nowMs + RECOVERY_MS_MAX;
+    for (const step of workload.finalSteps()) {
+      while (!(await step())) {
+        if (world.nowMs > endMs) return report('calls still fail after all faults were healed');
+        await time.sleep(RETRY_DELAY_MS);
+        // An fsync that started before the faults were healed can stop its node afterward.
+        if (!world.nodes.every((node) => world.isUp(node))) faults.heal();
+      }
+    }
+  };
+  try {
+    await virtual.settle(play());
+    for (const { error } of world.failures) throw error;
+    workload.check();
+  } catch (error) {
+    report(messageOf(error), error instanceof Error ? [error.stack ?? ''] : []);
+  }
+  // The counters of the nodes are left out, because the main run must reach those states itself.
+  const counts = [...probe.counts].filter(([id]) => id.startsWith('bulk: '));
+  return { violation, fingerprint: world.fingerprint, sometimes: Object.fromEntries(counts) };
+}
+
+/** Adapts a plan so that its faults stay within what the majorities of a map tolerate. */
+function bulkPlanOf(plan: Plan): Plan {
+  const small = fitPlan({ ...plan, nodes: Math.min(plan.nodes, NODE_COUNT_MAX), disks: 0 });
+  const w = Math.floor(Math.min(small.n, small.nodes, memberCountMinOf(small)) / 2) + 1;
+  const { clientSentCountMax, clientHeldCountMax, coordinatorCountMax } = defaultLimits;
+  const allowsMaps = mapSessionsOf({ ...plan, mapSessions: 1 }) > 0;
+  return fitPlan({
+    ...small,
+    ...(!allowsMaps && { clientSentCountMax, clientHeldCountMax, coordinatorCountMax }),
+    clients: 1,
+    partitions: Math.min(plan.partitions, PARTITION_COUNT_MAX),
+    isWithinModel: true,
+    // Maps ignore R, but it keeps the cluster from shrinking to a size with a smaller majority.
+    r: Math.max(small.r, small.w),
+    w,
+    dw: w,
+  });
+}
+
+function timeOf(world: World, virtual: VirtualTime): HostTime {
+  return {
+    get nowMs() {
+      return world.nowMs;
+    },
+    get wallMs() {
+      return world.wallMs;
+    },
+    sleep: (durationMs) =>
+      new Promise((resolve) => {
+        world.at(world.nowMs + durationMs, () => {
+          virtual.recordCompletion();
+          resolve();
+        });
+      }),
+  };
+}
