@@ -95,6 +95,7 @@ export type { ClusterMap } from './api/map/cluster-map.ts';
 export { type ExpiryOptions, type ValueWithExpiry, withExpiry } from './api/map/expiry.ts';
 export type { IndexOptions } from './api/map/index/map-index.ts';
 export type { IndexedValue } from './api/map/index/ordered-value.ts';
+export type { KeyType } from './api/map/key-type.ts';
 export type { MapStore } from './api/map/map-access.ts';
 export type {
   ChangeOptions,

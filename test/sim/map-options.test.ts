@@ -76,6 +76,10 @@ const ofMap: Record<keyof typeof mapOptionNames, Effect> = {
     const read = cluster.map('m', { location: 'a' }).get('a');
     return (await cluster.settle(read.catch((error) => error.code))) === 'RINGLET_UNAVAILABLE';
   },
+  keyType: async ({ cluster }) => {
+    const [key] = await cluster.settle(listOf(cluster.map('m', { keyType: 'bytes' }).keys()));
+    return key instanceof Uint8Array;
+  },
   codec: async ({ cluster }) => {
     const codec = { ...json<number>(), decode: () => 7 };
     return (await cluster.settle(cluster.map('m', { codec }).get('a'))) === 7;

@@ -118,13 +118,14 @@ export let indexesOfMap: <T>(map: ClusterMap<T>) => MapIndexes;
  * A collection of items whose single-key reads and writes are atomic and linearizable. Open one
  * with `cluster.map(name, options)`.
  *
- * An item is available as long as a majority of its replica nodes is up.
+ * An item is available as long as a majority of its replica nodes is up. `T` is the type of the
+ * values, and `K` is the type of the keys, which the `keyType` option narrows.
  *
  * @example
  * const users = cluster.map<User>('users');
  * await users.set('ann', { name: 'Ann' });
  */
-export class ClusterMap<T> {
+export class ClusterMap<T, K extends ItemKey = ItemKey> {
   /** The map's name. */
   readonly name: string;
   private readonly environment: MapServices;
@@ -159,7 +160,7 @@ export class ClusterMap<T> {
     const { codec = json<T>(), ttlMs = Number.POSITIVE_INFINITY, indexes = noOptions } = given;
     this.name = name;
     this.environment = environment;
-    this.format = new MapFormat(name, environment);
+    this.format = new MapFormat(name, environment, given.keyType);
     this.reads = new MapReads(environment, this.format, given.location);
     this.valueFormat = new ValueFormat('map', name, codec, environment.limits.valueBytesMax);
     this.expiry = { ttlMs: checkTtl(ttlMs), expiresMs: NO_EXPIRY };
@@ -184,7 +185,7 @@ export class ClusterMap<T> {
    * RINGLET_TIMEOUT. All are definite.
    * @example const ann = await users.get('ann');
    */
-  async get(key: ItemKey, options: ReadOptions = noOptions): Promise<T | undefined> {
+  async get(key: K, options: ReadOptions = noOptions): Promise<T | undefined> {
     return this.decode(key, await this.reads.read('get option', key, options));
   }
 
@@ -197,10 +198,7 @@ export class ClusterMap<T> {
    * that failed.
    * @example const [ann, bob] = await users.getMany(['ann', 'bob']);
    */
-  async getMany(
-    keys: readonly ItemKey[],
-    options: ReadOptions = noOptions,
-  ): Promise<(T | undefined)[]> {
+  async getMany(keys: readonly K[], options: ReadOptions = noOptions): Promise<(T | undefined)[]> {
     const locations = checkEach('keys', keys, (key) => this.format.locate(key));
     try {
       const items = await this.reads.readMany(locations, options);
@@ -216,7 +214,7 @@ export class ClusterMap<T> {
    * @throws {RingletError} The same errors as {@link get}.
    * @example if (await users.has('ann')) console.log('taken');
    */
-  async has(key: ItemKey, options: ReadOptions = noOptions): Promise<boolean> {
+  async has(key: K, options: ReadOptions = noOptions): Promise<boolean> {
     try {
       const { value } = await this.reads.read('has option', key, options);
       return value !== null;
@@ -234,7 +232,7 @@ export class ClusterMap<T> {
    * const { value, version } = await users.entry('ann');
    * await users.set('ann', { ...value, name: 'Ann' }, { ifVersion: version });
    */
-  async entry(key: ItemKey, options: ReadOptions = noOptions): Promise<ItemEntry<T>> {
+  async entry(key: K, options: ReadOptions = noOptions): Promise<ItemEntry<T>> {
     try {
       return this.entryOf(key, await this.reads.read('entry option', key, options));
     } catch (error) {
@@ -251,7 +249,7 @@ export class ClusterMap<T> {
    * @example await users.set('ann', { name: 'Ann' });
    */
   async set(
-    key: ItemKey,
+    key: K,
     value: T | ValueWithExpiry<T>,
     options: StoreOptions = noOptions,
   ): Promise<string> {
@@ -285,8 +283,8 @@ export class ClusterMap<T> {
    */
   async setMany(
     entries:
-      | Iterable<readonly [ItemKey, T | ValueWithExpiry<T>]>
-      | AsyncIterable<readonly [ItemKey, T | ValueWithExpiry<T>]>,
+      | Iterable<readonly [K, T | ValueWithExpiry<T>]>
+      | AsyncIterable<readonly [K, T | ValueWithExpiry<T>]>,
     options: ChangeOptions = noOptions,
   ): Promise<void> {
     await setMany(this.bulkTarget(), entries, options);
@@ -301,12 +299,12 @@ export class ClusterMap<T> {
    * @example if (!(await users.add('ann', { name: 'Ann' }))) throw new Error('taken');
    */
   async add(
-    key: ItemKey,
+    key: K,
     value: T | ValueWithExpiry<T>,
     options: ChangeOptions = noOptions,
   ): Promise<boolean> {
     const given = readOptions('add option', options, changeOptionNames);
-    const next = this.newValue(value, given);
+    const [next, location] = [this.newValue(value, given), this.format.locate(key)];
     let isAdded = false;
     const decide = ([item]: readonly Item[]) => {
       isAdded = item!.value === null;
@@ -314,7 +312,7 @@ export class ClusterMap<T> {
     };
     const settings = this.reads.settingsOf(given);
     if (this.ownIndexes?.isMissing) await this.ownIndexes.ensureDefined(settings);
-    await this.environment.items.change('add', [this.format.locate(key)], decide, settings);
+    await this.environment.items.change('add', [location], decide, settings);
     return isAdded;
   }
 
@@ -323,7 +321,7 @@ export class ClusterMap<T> {
    * time, as {@link entry} returns them. This overload needs `withEntry: true`.
    */
   update(
-    key: ItemKey,
+    key: K,
     change: (value: T | undefined, entry: ItemEntry<T>) => T | ValueWithExpiry<T>,
     options: EntryUpdateOptions,
   ): Promise<T>;
@@ -341,12 +339,12 @@ export class ClusterMap<T> {
    * @example await counters.update('visits', (count = 0) => count + 1);
    */
   update(
-    key: ItemKey,
+    key: K,
     change: (value: T | undefined) => T | ValueWithExpiry<T>,
     options?: ItemUpdateOptions,
   ): Promise<T>;
   async update(
-    key: ItemKey,
+    key: K,
     change: (value: T | undefined, ...entry: ItemEntry<T>[]) => T | ValueWithExpiry<T>,
     options: ItemUpdateOptions | EntryUpdateOptions = noOptions,
   ): Promise<T> {
@@ -370,9 +368,9 @@ export class ClusterMap<T> {
       const next = this.newValue(value, expiry);
       return [keptMs !== null && expiry === given ? expiringAt(next, keptMs) : next];
     });
-    const settings = this.reads.settingsOf(given);
+    const [location, settings] = [this.format.locate(key), this.reads.settingsOf(given)];
     if (this.ownIndexes?.isMissing) await this.ownIndexes.ensureDefined(settings);
-    await this.environment.items.change('update', [this.format.locate(key)], decide, settings);
+    await this.environment.items.change('update', [location], decide, settings);
     return changed;
   }
 
@@ -391,7 +389,7 @@ export class ClusterMap<T> {
    * @example await users.updateMany((user) => ({ ...user, name: user.name.trim() }));
    */
   async updateMany(
-    change: (value: T, item: UpdateManyItem) => T | ValueWithExpiry<T> | undefined,
+    change: (value: T, item: UpdateManyItem<K>) => T | ValueWithExpiry<T> | undefined,
     options: UpdateManyOptions = noOptions,
   ): Promise<UpdateProgress> {
     return await new BulkUpdate(this.bulkTarget(), change, options).run();
@@ -405,7 +403,7 @@ export class ClusterMap<T> {
    * @throws {RingletError} The same errors as {@link set}.
    * @example await users.delete('ann');
    */
-  async delete(key: ItemKey, options: RemoveOptions = noOptions): Promise<boolean> {
+  async delete(key: K, options: RemoveOptions = noOptions): Promise<boolean> {
     const given = readOptions('delete option', options, removeOptionNames);
     return this.remove(this.format.locate(key), this.reads.settingsOf(given), given.ifVersion);
   }
@@ -447,7 +445,7 @@ export class ClusterMap<T> {
    *   console.log(order, value);
    * }
    */
-  entries(options: GroupOptions): AsyncGenerator<[GroupedKey, T], void, void>;
+  entries(options: GroupOptions): AsyncGenerator<[Extract<K, GroupedKey>, T], void, void>;
   /**
    * Scans the map in key order, or a secondary index in its order, and yields `[key, value]` pairs.
    * A scan without `group` queries all nodes. To paginate, use {@link page}.
@@ -457,10 +455,8 @@ export class ClusterMap<T> {
    *
    * @throws {RingletError} The iterator throws the same errors as {@link get}.
    */
-  entries(options?: ItemListOptions | IndexQuery): AsyncGenerator<[ItemKey, T], void, void>;
-  entries(
-    options: ItemListOptions | IndexQuery = noOptions,
-  ): AsyncGenerator<[ItemKey, T], void, void> {
+  entries(options?: ItemListOptions | IndexQuery): AsyncGenerator<[K, T], void, void>;
+  entries(options: ItemListOptions | IndexQuery = noOptions): AsyncGenerator<[K, T], void, void> {
     return this.list(options, (key, value) => [key, value]);
   }
 
@@ -475,7 +471,7 @@ export class ClusterMap<T> {
    */
   items(
     options: ItemListOptions | IndexQuery = noOptions,
-  ): AsyncGenerator<ListedItem<T>, void, void> {
+  ): AsyncGenerator<ListedItem<T, K>, void, void> {
     return this.list(options, listedItem);
   }
 
@@ -492,7 +488,7 @@ export class ClusterMap<T> {
    * const first = await orders.page({ index: 'byStatus', equals: 'open', limit: 20 });
    * const second = await orders.page({ index: 'byStatus', equals: 'open', cursor: first.cursor });
    */
-  async page(options: MapPageOptions = noOptions): Promise<Page<ListedItem<T>>> {
+  async page(options: MapPageOptions = noOptions): Promise<Page<ListedItem<T, K>>> {
     try {
       const page = await this.recordPage(options);
       const items = page.items.map((found) => this.decodeListed(found, listedItem));
@@ -512,8 +508,8 @@ export class ClusterMap<T> {
   }
 
   /** Decodes the key and the value of an existing item, and passes them to `view`. */
-  private decodeListed<Listed>(found: ListedRecord, view: ItemView<T, Listed>): Listed {
-    const key = this.format.keyOf(found.key);
+  private decodeListed<Listed>(found: ListedRecord, view: ItemView<T, K, Listed>): Listed {
+    const key = this.format.keyOf(found.key) as K;
     return view(key, this.valueFormat.decode(found.item.value!, key), found.item);
   }
 
@@ -523,7 +519,7 @@ export class ClusterMap<T> {
    * @throws {RingletError} The same errors as {@link entries}.
    * @example for await (const [, id] of orders.keys({ group: 'ann' })) console.log(id);
    */
-  keys(options: GroupOptions): AsyncGenerator<GroupedKey, void, void>;
+  keys(options: GroupOptions): AsyncGenerator<Extract<K, GroupedKey>, void, void>;
   /**
    * Scans the map like {@link entries}, and yields only the keys. Nodes do not read the values,
    * unless you pass `index` or `copy`.
@@ -531,10 +527,8 @@ export class ClusterMap<T> {
    * @throws {RingletError} The same errors as {@link entries}.
    * @example for await (const key of users.keys({ prefix: 'a' })) console.log(key);
    */
-  keys(options?: ItemListOptions | IndexQuery): AsyncGenerator<ItemKey, void, void>;
-  async *keys(
-    options: ItemListOptions | IndexQuery = noOptions,
-  ): AsyncGenerator<ItemKey, void, void> {
+  keys(options?: ItemListOptions | IndexQuery): AsyncGenerator<K, void, void>;
+  async *keys(options: ItemListOptions | IndexQuery = noOptions): AsyncGenerator<K, void, void> {
     if (isQuery(options) || options.copy !== undefined) {
       // A keys-only scan is not enough here. The `copy` option compares replicas and an index query
       // verifies its entries, and both require the values.
@@ -543,7 +537,7 @@ export class ClusterMap<T> {
     }
     for await (const batch of this.reads.scan(options, listKeys)) {
       for (const { key, isKnownToExist } of batch) {
-        const itemKey = this.format.keyOf(key);
+        const itemKey = this.format.keyOf(key) as K;
         if (isKnownToExist || (await this.has(itemKey))) yield itemKey;
       }
     }
@@ -656,7 +650,7 @@ export class ClusterMap<T> {
    *   console.log(key, before, value);
    * }
    */
-  watch(options: WatchOptions = noOptions): ItemChanges<T> {
+  watch(options: WatchOptions = noOptions): ItemChanges<T, K> {
     const given = readOptions('watch option', options, watchOptionNames);
     const { key, group, prefix, initial = false, latestOnly = false, signal } = given;
     const isInitial = checkBoolean('initial', initial);
@@ -669,8 +663,8 @@ export class ClusterMap<T> {
     return readChanges(source, settings.signal, (change) => this.changeOf(change));
   }
 
-  private changeOf({ recordKey, item, before, isInitial }: StoredChange): ItemChange<T> {
-    const key = this.format.keyOf(recordKey);
+  private changeOf({ recordKey, item, before, isInitial }: StoredChange): ItemChange<T, K> {
+    const key = this.format.keyOf(recordKey) as K;
     const old = before === null ? undefined : this.valueFormat.decode(before, key);
     return { key, ...this.entryOf(key, item), before: old, isInitial };
   }
@@ -690,7 +684,7 @@ export class ClusterMap<T> {
   /** Runs a scan or an index query, and yields `view`'s result for each item. */
   private async *list<Listed>(
     options: ItemListOptions | IndexQuery,
-    view: ItemView<T, Listed>,
+    view: ItemView<T, K, Listed>,
   ): AsyncGenerator<Listed, void, void> {
     const batches = isQuery(options) ? this.queried(options) : this.reads.scan(options, listItems);
     for await (const batch of batches) {
@@ -784,9 +778,13 @@ export class ClusterMap<T> {
 }
 
 /** Builds the result that a listing yields for an item. */
-type ItemView<T, Listed> = (key: ItemKey, value: T, item: Item) => Listed;
+type ItemView<T, K, Listed> = (key: K, value: T, item: Item) => Listed;
 
-function listedItem<T>(key: ItemKey, value: T, { ticket, expiresMs }: Item): ListedItem<T> {
+function listedItem<T, K extends ItemKey>(
+  key: K,
+  value: T,
+  { ticket, expiresMs }: Item,
+): ListedItem<T, K> {
   const version = versionOf(ticket);
   return { key, value, version, expiresMs: expiresMs === NO_EXPIRY ? null : expiresMs };
 }

@@ -2,6 +2,7 @@
  * The `map()` and `transaction()` methods that clusters, clients, tables and simulated clusters
  * have in common.
  */
+import type { ItemKey } from '../../core/base/key.ts';
 import { ClusterMap } from './cluster-map.ts';
 import type { StoreEnvironment } from './map-environment.ts';
 import type {
@@ -30,11 +31,46 @@ export interface MapStore extends Pick<MapAccess, 'map' | 'transaction'> {
   close(): Promise<void> | void;
 }
 
+/** The options of a map with one particular `keyType`. */
+type Keyed<T, Type> = MapOptions<T> & { readonly keyType: Type };
+
 /** The base class that provides `map()` and `transaction()` to clusters, clients and tables. */
 export abstract class MapAccess {
   /** Internal. The services that all maps of this cluster or client share. */
   protected abstract readonly mapEnvironment: StoreEnvironment;
 
+  // All overloads have the type parameter `K`, so that an application's own function with a single
+  // signature, such as a wrapper of `map`, is assignable to them.
+  /** Opens a map whose keys are strings. */
+  map<T = unknown, K = unknown>(
+    name: string,
+    options: Keyed<T, 'string'>,
+  ): ClusterMap<T, K & string>;
+  /** Opens a map whose keys are bytes. */
+  map<T = unknown, K = unknown>(
+    name: string,
+    options: Keyed<T, 'bytes'>,
+  ): ClusterMap<T, K & Uint8Array>;
+  /** Opens a map whose keys are `[string, string]` pairs. */
+  map<T = unknown, K = unknown>(
+    name: string,
+    options: Keyed<T, readonly ['string', 'string']>,
+  ): ClusterMap<T, K & readonly [group: string, key: string]>;
+  /** Opens a map whose keys are `[string, Uint8Array]` pairs. */
+  map<T = unknown, K = unknown>(
+    name: string,
+    options: Keyed<T, readonly ['string', 'bytes']>,
+  ): ClusterMap<T, K & readonly [group: string, key: Uint8Array]>;
+  /** Opens a map whose keys are `[Uint8Array, string]` pairs. */
+  map<T = unknown, K = unknown>(
+    name: string,
+    options: Keyed<T, readonly ['bytes', 'string']>,
+  ): ClusterMap<T, K & readonly [group: Uint8Array, key: string]>;
+  /** Opens a map whose keys are `[Uint8Array, Uint8Array]` pairs. */
+  map<T = unknown, K = unknown>(
+    name: string,
+    options: Keyed<T, readonly ['bytes', 'bytes']>,
+  ): ClusterMap<T, K & readonly [group: Uint8Array, key: Uint8Array]>;
   /**
    * Opens a map, a collection of items with atomic, linearizable reads and writes. A map does not
    * need to be created first.
@@ -45,7 +81,11 @@ export abstract class MapAccess {
    * const users = cluster.map<User>('users');
    * await users.set('ann', { name: 'Ann' });
    */
-  map<T = unknown>(name: string, options: MapOptions<T> = {}): ClusterMap<T> {
+  map<T = unknown, K = unknown>(
+    name: string,
+    options?: MapOptions<T>,
+  ): ClusterMap<T, NoInfer<K> & ItemKey>;
+  map<T>(name: string, options: MapOptions<T> = {}): ClusterMap<T> {
     return new ClusterMap<T>(name, options, this.mapEnvironment);
   }
 

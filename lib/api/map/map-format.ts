@@ -32,6 +32,7 @@ import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 import { mapKeyPrefix } from '../bucket/format.ts';
 import type { ScanOptions } from '../bucket/scan.ts';
 import type { ItemLocation } from './item-requests.ts';
+import { type KeyType, TypedKeys } from './key-type.ts';
 import type { ItemListOptions } from './options.ts';
 
 interface FormatEnvironment {
@@ -50,13 +51,15 @@ export class MapFormat {
   /** The common prefix of all record keys of this map. */
   readonly prefix: string;
   private readonly environment: FormatEnvironment;
+  private readonly typedKeys: TypedKeys | null;
 
   /** @throws {RingletError} RINGLET_OPTION_INVALID */
-  constructor(name: string, environment: FormatEnvironment) {
+  constructor(name: string, environment: FormatEnvironment, keyType?: KeyType) {
     this.prefix = mapKeyPrefix(name);
     this.publicName = name;
     this.name = this.prefix.slice(1);
     this.environment = environment;
+    this.typedKeys = keyType === undefined ? null : new TypedKeys(keyType);
   }
 
   /**
@@ -65,6 +68,12 @@ export class MapFormat {
    * @throws {RingletError} if the key is invalid.
    */
   locate(key: ItemKey): ItemLocation {
+    this.typedKeys?.check(key);
+    return this.locateAny(key);
+  }
+
+  /** Works like {@link locate} for a key of any type, such as a bound that is only a group. */
+  private locateAny(key: ItemKey): ItemLocation {
     const { ring, limits } = this.environment;
     if (!Array.isArray(key)) {
       const full = recordKey(this.prefix, this.escaped(key as Key));
@@ -98,7 +107,7 @@ export class MapFormat {
   boundsOf({ gt, gte, lt, lte, prefix, ...others }: Bounds): ScanOptions {
     const stored = (bound: ItemKey | undefined) => {
       if (bound === undefined || bound === '') return bound;
-      return bytesOfBinaryString(this.locate(bound).recordKey.slice(this.prefix.length));
+      return bytesOfBinaryString(this.locateAny(bound).recordKey.slice(this.prefix.length));
     };
     return {
       ...others,
@@ -120,7 +129,7 @@ export class MapFormat {
     const own = (name: string, bound: ItemKey | undefined) => {
       if (!Array.isArray(bound)) return bound as Key | undefined;
       const { start } = this.rangeOf(group);
-      if (this.locate(bound as ItemKey).recordKey.startsWith(start)) return bound[1] as Key;
+      if (this.locateAny(bound as ItemKey).recordKey.startsWith(start)) return bound[1] as Key;
       throw invalidOption(
         name,
         bound,
@@ -142,8 +151,10 @@ export class MapFormat {
     return partitionOf(this.environment.ring, end < 0 ? key : key.slice(0, end));
   }
 
+  /** @throws {RingletError} RINGLET_KEY_TYPE if the key does not match the map's `keyType`. */
   keyOf(recordKey: RecordKey): ItemKey {
-    return publicItemKey(splitRecordKey(recordKey).key);
+    const key = publicItemKey(splitRecordKey(recordKey).key);
+    return this.typedKeys === null ? key : this.typedKeys.convert(key);
   }
 
   private escaped(key: Key): string {

@@ -12,12 +12,21 @@ import type { ScanOptions } from '../bucket/scan.ts';
 import { type ExpiryOptions, expiryOptionNames } from './expiry.ts';
 import type { IndexOptions } from './index/map-index.ts';
 import type { IndexedValue } from './index/ordered-value.ts';
+import type { KeyType } from './key-type.ts';
 import type { CopyChoice } from './single-replica-reads.ts';
 
 /** The options of `cluster.map()`. */
 export interface MapOptions<T> {
   /** The codec that serializes the map's values. @default json() */
   readonly codec?: Codec<T> | undefined;
+  /**
+   * The type of the keys that this map object accepts and returns: `'string'`, `'bytes'`, or a pair
+   * of these for `[group, key]` keys. A key of another type fails with RINGLET_KEY_TYPE. The option
+   * is not stored with the map.
+   *
+   * @default keys of any type, which are returned as strings if they are valid UTF-8
+   */
+  readonly keyType?: KeyType | undefined;
   /**
    * The default time to live (TTL) of items in milliseconds, counted from their last write. It
    * ranges from 1 ms to 20 years, or is `Infinity` for no expiry.
@@ -266,7 +275,8 @@ export interface UpdateManyOptions extends ClearOptions {
 }
 
 /** The item whose value the callback of `map.updateMany()` receives. */
-export interface UpdateManyItem extends Omit<ListedItem<unknown>, 'value'> {
+export interface UpdateManyItem<K extends ItemKey = ItemKey>
+  extends Omit<ListedItem<unknown, K>, 'value'> {
   /** Marks the item for deletion. The callback's return value is then ignored. */
   delete(): undefined;
 }
@@ -326,9 +336,9 @@ export interface ItemEntry<T> {
 }
 
 /** An item with its metadata, as yielded by `map.items()`. */
-export interface ListedItem<T> {
+export interface ListedItem<T, K extends ItemKey = ItemKey> {
   /** The item's key, or a `[group, key]` pair if it is in a group. */
-  readonly key: ItemKey;
+  readonly key: K;
   /** The item's value. */
   readonly value: T;
   /** An opaque version string for `ifVersion`, which changes with every write. */
@@ -337,7 +347,13 @@ export interface ListedItem<T> {
   readonly expiresMs: number | null;
 }
 
-export const mapOptionNames = { codec: true, ttlMs: true, indexes: true, location: true } as const;
+export const mapOptionNames = {
+  codec: true,
+  keyType: true,
+  ttlMs: true,
+  indexes: true,
+  location: true,
+} as const;
 export const queryOptionNames = {
   index: true,
   equals: true,

@@ -27,6 +27,7 @@ const otherNames: Readonly<Record<string, string>> = {
   ttlMs: 'ttl ex px maxAge expiresIn expire expiry',
   expiresMs: 'expiresAt expireAt',
   codec: 'encoding valueEncoding serializer serialize',
+  keyType: 'keyEncoding keyCodec keys',
   indexes: 'indices secondaryIndexes gsi',
   ifVersion: 'cas etag ifMatch version expectedVersion',
   signal: 'abortSignal',

@@ -12,6 +12,7 @@ import { testIndexes } from './indexes.ts';
 import { testInterruptions } from './interruptions.ts';
 import { testItems } from './items.ts';
 import { testJobs } from './jobs.ts';
+import { testKeyTypes } from './key-types.ts';
 import { testLists } from './lists.ts';
 import { testManyItems } from './many-items.ts';
 import { testPages } from './pages.ts';
@@ -29,6 +30,7 @@ const topics = [
   testJobs,
   testExpiry,
   testLists,
+  testKeyTypes,
   testManyItems,
   testBulkUpdates,
   testIndexes,

@@ -12,6 +12,7 @@
 import type { RecordKey } from '../../../core/base/address.ts';
 import { bindContext } from '../../../core/base/async-context.ts';
 import { checkFunction, noOptions, readOptions } from '../../../core/base/check.ts';
+import type { ItemKey } from '../../../core/base/key.ts';
 import { startInWindow } from '../../../core/base/sliding-window.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { isRingletError, type RingletError, type UpdateProgress } from '../../../core/errors.ts';
@@ -29,7 +30,10 @@ import { type BulkTarget, checkBoundsDefined } from './bulk-target.ts';
 import { stoppedError } from './stopped-error.ts';
 import { UpdateCursor } from './update-cursor.ts';
 
-type Change<T> = (value: T, item: UpdateManyItem) => T | ValueWithExpiry<T> | undefined;
+type Change<T, K extends ItemKey> = (
+  value: T,
+  item: UpdateManyItem<K>,
+) => T | ValueWithExpiry<T> | undefined;
 
 /** The maximum number of items between two progress reports. */
 const BATCH_COUNT_MAX = 1000;
@@ -37,20 +41,20 @@ const BATCH_COUNT_MAX = 1000;
 /** A batch ends after this fraction of the timeout, so that a slow callback cannot time out its writes. */
 const BATCH_TIMEOUT_FRACTION = 0.25;
 
-export class BulkUpdate<T> {
+export class BulkUpdate<T, K extends ItemKey> {
   private readonly target: BulkTarget<T>;
-  private readonly change: Change<T>;
+  private readonly change: Change<T, K>;
   private readonly onProgress: UpdateManyOptions['onProgress'];
   private readonly settings: RequestSettings;
   /** Writes get no signal, because the outcome of an aborted write is unknown. */
   private readonly writeSettings: RequestSettings;
   private readonly cursor: UpdateCursor;
   private readonly counts = { updated: 0, deleted: 0, skipped: 0 };
-  private firstFailure: { readonly key: RecordKey; readonly error: unknown } | null = null;
+  private firstFailure: { readonly key: ItemKey; readonly error: unknown } | null = null;
   private isInDoubt = false;
 
   /** @throws {RingletError} if an argument is invalid. */
-  constructor(target: BulkTarget<T>, change: Change<T>, options: UpdateManyOptions) {
+  constructor(target: BulkTarget<T>, change: Change<T, K>, options: UpdateManyOptions) {
     const given = readOptions('updateMany option', options, updateManyOptionNames);
     const { cursor = null, onProgress, timeoutMs, signal, ...bounds } = given;
     checkFunction('change', change);
@@ -128,7 +132,7 @@ export class BulkUpdate<T> {
       return 0;
     }
     const fail = (error: unknown): void => {
-      this.firstFailure ??= { key, error };
+      this.firstFailure ??= { key: format.keyOf(key), error };
       this.isInDoubt ||= isRingletError(error) && !error.definite;
       this.cursor.record(key, false);
       onFailed(error);
@@ -149,7 +153,8 @@ export class BulkUpdate<T> {
     try {
       return this.decide(key, scanned);
     } catch (error) {
-      this.firstFailure ??= { key, error };
+      // A key that does not match the map's `keyType` throws again here, and its error names it.
+      this.firstFailure ??= { key: this.target.format.keyOf(key), error };
       throw error;
     }
   }
@@ -157,7 +162,7 @@ export class BulkUpdate<T> {
   /** Runs the callback on an existing item, and returns its write, or `null` to skip the item. */
   private readonly decide = bindContext((recordKey: RecordKey, item: Item): NewValue | null => {
     const { target, change } = this;
-    const key = target.format.keyOf(recordKey);
+    const key = target.format.keyOf(recordKey) as K;
     let isDeleted = false;
     const result = change(target.valueFormat.decode(item.value!, key), {
       key,
@@ -179,7 +184,7 @@ export class BulkUpdate<T> {
     const { progress, firstFailure } = this;
     const { updated, deleted, skipped } = progress;
     const isOfItem = firstFailure !== null && firstFailure.error === error;
-    const key = isOfItem ? this.target.format.keyOf(firstFailure.key) : undefined;
+    const key = isOfItem ? firstFailure.key : undefined;
     const place = key === undefined ? '' : `at key ${showKey(key)} `;
     const stopped = stoppedError(error, {
       thrower: `updateMany(): ${isOfItem ? 'the callback' : '`onProgress`'}`,

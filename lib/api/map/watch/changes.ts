@@ -9,9 +9,9 @@ import type { ChangeSource } from './change-source.ts';
  * A change to a map item, as yielded by `map.watch()`. `value`, `version` and `expiresMs` describe
  * the item after the change, so `value` is `undefined` if it was deleted or has expired.
  */
-export interface ItemChange<T> extends ItemEntry<T> {
+export interface ItemChange<T, K extends ItemKey = ItemKey> extends ItemEntry<T> {
   /** The key of the item that changed. */
-  readonly key: ItemKey;
+  readonly key: K;
   /**
    * The item's previous value. It is `undefined` if the item did not exist, or if the write started
    * before `map.watch()` was called.
@@ -27,11 +27,12 @@ export interface ItemChange<T> extends ItemEntry<T> {
  * An async iterator of a map's changes, as returned by `map.watch()`. It ends when the cluster
  * closes, when you exit the loop over it, or when you call `return()`.
  */
-export interface ItemChanges<T> extends AsyncIteratorObject<ItemChange<T>, void, void> {
+export interface ItemChanges<T, K extends ItemKey = ItemKey>
+  extends AsyncIteratorObject<ItemChange<T, K>, void, void> {
   /** Stops watching and ends the iteration. */
   return(): Promise<IteratorReturnResult<void>>;
   /** Returns this iterator, so that it works with `for await`. */
-  [Symbol.asyncIterator](): ItemChanges<T>;
+  [Symbol.asyncIterator](): ItemChanges<T, K>;
 }
 
 const END: IteratorReturnResult<void> = Object.freeze({ done: true, value: undefined });
@@ -42,11 +43,11 @@ const END: IteratorReturnResult<void> = Object.freeze({ done: true, value: undef
  * @param signal Aborts the iteration with RINGLET_ABORTED.
  * @param decode Decodes each change at the time that the application reads it.
  */
-export function readChanges<T>(
+export function readChanges<T, K extends ItemKey>(
   source: ChangeSource,
   signal: AbortSignal | null,
-  decode: (change: StoredChange) => ItemChange<T>,
-): ItemChanges<T> {
+  decode: (change: StoredChange) => ItemChange<T, K>,
+): ItemChanges<T, K> {
   let part: readonly StoredChange[] | null = [];
   let index = 0;
   /** The pending request for the next batch, which concurrent `next()` calls share. */
@@ -65,7 +66,7 @@ export function readChanges<T>(
   };
   if (signal?.aborted === true) close();
   signal?.addEventListener('abort', close);
-  const changes: ItemChanges<T> = {
+  const changes: ItemChanges<T, K> = {
     next: async () => {
       while (part !== null && index === part.length) {
         taking ??= take();
