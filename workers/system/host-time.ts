@@ -78,6 +78,7 @@ export const hostTime: HostTime = {
       if (isIdle) timer.unref();
     }),
   onKeepsFailing: backgroundWarnings(performance.now),
+  warn: (code, message) => process.emitWarning(message, { code }),
 };
 
 /**

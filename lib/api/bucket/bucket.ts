@@ -88,6 +88,7 @@ import {
   scanOptionNames,
   scanRecordBatches,
 } from './scan.ts';
+import { warnIfUndefined } from './undefined-options.ts';
 import { ValueFormat } from './value-format.ts';
 
 /** Describes a key that was written with a lower replication factor than its bucket now has. */
@@ -613,6 +614,7 @@ export class Bucket<T> {
   private planScan(options: ScanOptions): { scan: Scan; settings: Settings } {
     const { keyBytesMax } = this.environment.limits;
     const { scan, request } = readScanOptions(this.format.prefix, options, keyBytesMax);
+    warnIfUndefined(this.environment.time, 'Bucket scan', options, 'prefix');
     return { scan, settings: this.settingsOf({ ...request, pr: 0, strict: true }) };
   }
 

@@ -35,6 +35,7 @@ import {
 } from '../../core/errors.ts';
 import { nothingReturned, rejectPromise } from '../bucket/entry.ts';
 import { type Page, readPage } from '../bucket/page.ts';
+import { warnIfUndefined, warnIfUnrestricted } from '../bucket/undefined-options.ts';
 import { ValueFormat } from '../bucket/value-format.ts';
 import type { RequestSettings } from '../client/client.ts';
 import type { BulkTarget } from './bulk/bulk-target.ts';
@@ -258,6 +259,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
     const { items } = this.environment;
     const [location, settings] = [this.format.locate(key), this.reads.settingsOf(given)];
     const { ifVersion } = given;
+    warnIfUndefined(this.environment.time, 'map.set()', given, 'ifVersion');
     if (this.ownIndexes?.isMissing) await this.ownIndexes.ensureDefined(settings);
     if (ifVersion === undefined) return versionOf(await items.set('set', location, next, settings));
     const decide = ([item]: readonly Item[]) => {
@@ -405,6 +407,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
    */
   async delete(key: K, options: RemoveOptions = noOptions): Promise<boolean> {
     const given = readOptions('delete option', options, removeOptionNames);
+    warnIfUndefined(this.environment.time, 'map.delete()', given, 'ifVersion');
     return this.remove(this.format.locate(key), this.reads.settingsOf(given), given.ifVersion);
   }
 
@@ -457,7 +460,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
    */
   entries(options?: ItemListOptions | IndexQuery): AsyncGenerator<[K, T], void, void>;
   entries(options: ItemListOptions | IndexQuery = noOptions): AsyncGenerator<[K, T], void, void> {
-    return this.list(options, (key, value) => [key, value]);
+    return this.list('map.entries()', options, (key, value) => [key, value]);
   }
 
   /**
@@ -472,7 +475,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
   items(
     options: ItemListOptions | IndexQuery = noOptions,
   ): AsyncGenerator<ListedItem<T, K>, void, void> {
-    return this.list(options, listedItem);
+    return this.list('map.items()', options, listedItem);
   }
 
   /**
@@ -504,6 +507,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
       return readPage((await this.prepareQuery(query)).listing(), { cursor, limit });
     }
     const { cursor, limit, ...scan } = readOptions('page option', options, listPageOptionNames);
+    warnIfUnrestricted(this.environment.time, 'map.page()', scan);
     return readPage(this.reads.listing(scan), { cursor, limit });
   }
 
@@ -529,12 +533,13 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
    */
   keys(options?: ItemListOptions | IndexQuery): AsyncGenerator<K, void, void>;
   async *keys(options: ItemListOptions | IndexQuery = noOptions): AsyncGenerator<K, void, void> {
-    if (isQuery(options) || options.copy !== undefined) {
+    if (isQuery(options) || options?.copy !== undefined) {
       // A keys-only scan is not enough here. The `copy` option compares replicas and an index query
       // verifies its entries, and both require the values.
-      yield* this.list(options, (key) => key);
+      yield* this.list('map.keys()', options, (key) => key);
       return;
     }
+    warnIfUnrestricted(this.environment.time, 'map.keys()', options);
     for await (const batch of this.reads.scan(options, listKeys)) {
       for (const { key, isKnownToExist } of batch) {
         const itemKey = this.format.keyOf(key) as K;
@@ -550,7 +555,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
    * @example for await (const order of orders.values({ group: 'ann' })) console.log(order);
    */
   values(options: ItemListOptions | IndexQuery = noOptions): AsyncGenerator<T, void, void> {
-    return this.list(options, (_, value) => value);
+    return this.list('map.values()', options, (_, value) => value);
   }
 
   /**
@@ -563,7 +568,10 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
    * @example const waiting = await jobs.count({ group: 'open' });
    */
   async count(options: ClearOptions | IndexQuery = noOptions): Promise<number> {
-    if (!isQuery(options)) return await this.reads.count(options);
+    if (!isQuery(options)) {
+      warnIfUnrestricted(this.environment.time, 'map.count()', options);
+      return await this.reads.count(options);
+    }
     let count = 0;
     for await (const batch of this.queried(options)) for (const _ of batch) count++;
     return count;
@@ -652,6 +660,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
    */
   watch(options: WatchOptions = noOptions): ItemChanges<T, K> {
     const given = readOptions('watch option', options, watchOptionNames);
+    warnIfUnrestricted(this.environment.time, 'map.watch()', given);
     const { key, group, prefix, initial = false, latestOnly = false, signal } = given;
     const isInitial = checkBoolean('initial', initial);
     const isLatestOnly = checkBoolean('latestOnly', latestOnly);
@@ -683,9 +692,11 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
 
   /** Runs a scan or an index query, and yields `view`'s result for each item. */
   private async *list<Listed>(
+    call: string,
     options: ItemListOptions | IndexQuery,
     view: ItemView<T, K, Listed>,
   ): AsyncGenerator<Listed, void, void> {
+    if (!isQuery(options)) warnIfUnrestricted(this.environment.time, call, options);
     const batches = isQuery(options) ? this.queried(options) : this.reads.scan(options, listItems);
     for await (const batch of batches) {
       for (const found of batch)

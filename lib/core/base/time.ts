@@ -19,6 +19,8 @@ export interface HostTime {
    * simulator omits it, because its failures are injected.
    */
   onKeepsFailing?(activity: string, durationMs: number, error: unknown): void;
+  /** Emits a process warning about a call that is valid but probably a mistake. */
+  warn?(code: string, message: string): void;
 }
 
 /**

@@ -63,7 +63,7 @@ export function openBucketStore(
   return {
     async list([prefix], after) {
       const gt = after === null ? undefined : bucketKey(after);
-      const options = { prefix: prefix || undefined, gt, limit: PAGE_COUNT + 1, r };
+      const options = { prefix: prefix ?? '', gt, limit: PAGE_COUNT + 1, r };
       return takePage((await openOwn()).items(options), summaryOf, ['Key']);
     },
     async read(json) {

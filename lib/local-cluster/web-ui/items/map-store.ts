@@ -18,7 +18,7 @@ export function openMapStore(map: ClusterMap<Uint8Array>, copy?: ReadMode): Stor
   function list([start = '', second = '']: readonly string[], after: ItemKey | null) {
     const limit = PAGE_COUNT + 1;
     if (start === '' || second === '') {
-      return map.items({ prefix: start || undefined, gt: after ?? undefined, limit, copy });
+      return map.items({ prefix: start, gt: after ?? undefined, limit, copy });
     }
     const gt = after !== null && isGrouped(after) ? after[1] : undefined;
     return map.items({ group: start, prefix: second, gt, limit, copy });

@@ -169,7 +169,7 @@ function listOptionsOf(database: number | undefined, bounds: KeyBounds): ItemLis
   if (database === undefined) return { lt: DATABASES_END, limit: countMax, copy };
   if (database === 0) {
     const after = gt?.length === 0 ? EMPTY_KEY : gt;
-    return { gt: after, prefix: prefix?.length ? prefix : undefined, limit: countMax, copy };
+    return { gt: after, prefix: prefix?.length ? prefix : '', limit: countMax, copy };
   }
   const within = (key: Buffer) => Buffer.from(keyName(database, key), 'latin1');
   return {
