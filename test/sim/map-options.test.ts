@@ -77,7 +77,8 @@ const ofMap: Record<keyof typeof mapOptionNames, Effect> = {
     return (await cluster.settle(read.catch((error) => error.code))) === 'RINGLET_UNAVAILABLE';
   },
   keyType: async ({ cluster }) => {
-    const [key] = await cluster.settle(listOf(cluster.map('m', { keyType: 'bytes' }).keys()));
+    const keys = cluster.map('m', { keyType: 'bytes' }).keys({ limit: 1 });
+    const [key] = await cluster.settle(listOf(keys));
     return key instanceof Uint8Array;
   },
   codec: async ({ cluster }) => {

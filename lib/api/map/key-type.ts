@@ -40,7 +40,8 @@ export class TypedKeys {
       'RINGLET_KEY_TYPE',
       `Invalid key: got ${got}, but the map has ${this.option}`,
       {
-        advice: 'Convert the key, or open the map without `keyType` to use keys of any type.',
+        advice:
+          'Convert the key, or change `keyType`. For [group, key] keys, it must be a pair of types.',
       },
     );
   }

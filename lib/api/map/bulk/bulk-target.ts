@@ -8,6 +8,7 @@ import type { ItemLocation } from '../item-requests.ts';
 import type { MapServices } from '../map-environment.ts';
 import type { MapFormat } from '../map-format.ts';
 import type { MapReads } from '../map-reads.ts';
+import type { ClearOptions } from '../options.ts';
 
 /** A map as one bulk call sees it. Its indexer is bound to the async context of that call. */
 export interface BulkTarget<T> {
@@ -25,15 +26,18 @@ export interface BulkTarget<T> {
 }
 
 /**
- * Rejects a group or bound that is present but `undefined`. Other methods treat it as omitted, but
- * here an unset variable would then change the whole map.
+ * Rejects a group or bound that is `undefined` or inherited, such as a getter of a class. Other
+ * methods treat it as omitted, but here the call would then change the whole map.
  */
-export function checkBoundsDefined(method: 'clear' | 'updateMany', bounds: object): void {
-  for (const [name, value] of Object.entries(bounds)) {
-    if (value !== undefined) continue;
+export function checkBoundsDefined(method: 'clear' | 'updateMany', options: ClearOptions): void {
+  for (const name of ['group', 'prefix', 'gt', 'gte', 'lt', 'lte'] as const) {
+    const isOwn = Object.hasOwn(options, name);
+    // A property of a polluted `Object.prototype` is ignored, as in all options.
+    if (isOwn ? options[name] !== undefined : !(name in options) || name in {}) continue;
+    const problem = `${method}(): \`${name}\` is ${isOwn ? 'undefined' : 'an inherited property'}`;
     const verb = method === 'clear' ? 'clear' : 'update';
-    throw new RingletError('RINGLET_OPTION_INVALID', `${method}(): \`${name}\` is undefined`, {
-      advice: `Pass a value, or omit \`${name}\` to ${verb} items without that restriction.`,
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+      advice: `Pass a value${isOwn ? '' : ' in a plain object'}, or omit \`${name}\` to ${verb} items without that restriction.`,
     });
   }
 }

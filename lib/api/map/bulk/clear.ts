@@ -13,8 +13,8 @@ const COUNT_MAX = 64;
 export async function clear<T>(target: BulkTarget<T>, options: ClearOptions): Promise<number> {
   const { environment, reads } = target;
   const given = readOptions('clear option', options, clearOptionNames);
-  const { timeoutMs, signal, ...bounds } = given;
-  checkBoundsDefined('clear', bounds);
+  const { timeoutMs, signal } = given;
+  checkBoundsDefined('clear', options);
   const settings = reads.settingsOf({ timeoutMs, signal });
   const removal = { ...target.removal, ifConfirmed: true };
   const keys = flatten(reads.scan(given, (reader, scan) => reader.keys(scan)));

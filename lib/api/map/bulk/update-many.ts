@@ -59,7 +59,7 @@ export class BulkUpdate<T, K extends ItemKey> {
     const { cursor = null, onProgress, timeoutMs, signal, ...bounds } = given;
     checkFunction('change', change);
     if (onProgress !== undefined) checkFunction('onProgress', onProgress);
-    checkBoundsDefined('updateMany', bounds);
+    checkBoundsDefined('updateMany', options);
     this.target = target;
     this.change = change;
     this.onProgress = onProgress;
