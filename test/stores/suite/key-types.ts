@@ -51,8 +51,7 @@ export function testKeyTypes(test: Suite): void {
   test('a key that does not match the `keyType` is rejected', async (t, { one, name }) => {
     const map = one.map<number>(name, { keyType: 'string' });
     const untyped: ClusterMap<number> = map;
-    // @ts-expect-error: the map accepts only strings.
-    await t.throwsAsync(map.set(ids[1]!, 1), wrongType);
+    await t.throwsAsync(untyped.set(ids[1]!, 1), wrongType);
     await t.throwsAsync(untyped.delete(['a', 'b']), wrongType);
     await t.throwsAsync(one.transaction([[map, ['a', 'b']]]), wrongType);
     for (const key of [ids[3]!, ['ann', '1'] as const]) {
