@@ -134,5 +134,5 @@ test('setMany() applies backpressure to a stream, and updateMany() reports each 
     { onProgress: ({ deleted, skipped }) => counts.push(deleted + skipped) },
   );
   t.like(await cluster.settle(update), { updated: 0, deleted: 21 });
-  t.deepEqual(counts, [1000, 2000, 2100]);
+  t.deepEqual(counts, [1000, 2000, 2100, 2100]);
 });
