@@ -8,6 +8,7 @@ import { JobQueue } from '../../lib/embedding/adapters/jobs.ts';
 import { structured } from '../../lib/embedding/adapters/structured.ts';
 import { bytes, Cluster, type MapStore } from '../../lib/index.ts';
 import { commandLine, runBriefly, runCommand } from '../helpers/command/command.ts';
+import { declareQueueIndex } from '../helpers/jobs/mixed-queue.ts';
 import { askUntil } from '../helpers/runner/ask-until.ts';
 import { SharedProcess } from '../helpers/shared/shared-process.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';
@@ -184,6 +185,23 @@ test.serial(
     stop.abort();
     await working;
     t.deepEqual(sent.sort(), ['ann', 'bob']);
+  },
+);
+
+test.serial(
+  'map migration: a queue that shares its maps with other items is copied completely [slow]',
+  async (t) => {
+    const { dataDir, args, openTarget } = routeOf(t, 'mixed');
+    {
+      await using home = await Cluster.open({ dataDir, ...small });
+      for (const name of ['posts', 'posts: done']) await home.map(name).set('first', 'Hello');
+      await declareQueueIndex(home, 'posts');
+      await new JobQueue(home, 'posts').add('publish', { id: 'job' });
+    }
+    t.like(await runBriefly(args), { status: 0 });
+    await using table = await openTarget();
+    for (const name of ['posts', 'posts: done']) t.is(await table.map(name).get('first'), 'Hello');
+    t.deepEqual(await table.map('posts').indexNames(), ['line']);
   },
 );
 

@@ -8,11 +8,13 @@ import { noOptions } from '../../core/base/check.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { ClusterMap, environmentOfMap, handleOf, indexesOfMap } from './cluster-map.ts';
 import type { MapIndex, WantedIndex } from './index/map-index.ts';
+import { sampleQueue } from './index/queue-maps.ts';
 import type { SequencerEpoch } from './item-access.ts';
 import type { Decide } from './item-change.ts';
 import { MapAccess } from './map-access.ts';
 import type { MapEnvironment, MapServices, StoreEnvironment } from './map-environment.ts';
 import { MapFormat } from './map-format.ts';
+import { MapReads } from './map-reads.ts';
 import type { ItemOptions } from './options.ts';
 import type { Service } from './services.ts';
 import type { ChangeListener } from './watch/change-feed.ts';
@@ -20,7 +22,15 @@ import type { ChangeListener } from './watch/change-feed.ts';
 export { type Page, type PageOptions, pageOptionNames, readPage } from '../bucket/page.ts';
 export type { RequestSettings } from '../client/client.ts';
 export { withExpiry } from './expiry.ts';
-export { QUEUE_INDEX, TABLE_ITEM_CODEC } from './index/internal-indexes.ts';
+export { isQueueIndex, QUEUE_INDEX, TABLE_ITEM_CODEC } from './index/internal-indexes.ts';
+export {
+  DEAD_SUFFIX,
+  DONE_SUFFIX,
+  HELD_SUFFIX,
+  hasJobFields,
+  parseRecord,
+  withoutQueueSuffix,
+} from './index/queue-maps.ts';
 export type { MapStore } from './map-access.ts';
 export type { WatchOptions } from './options.ts';
 export { rescanUntilSettled } from './rescan-until-settled.ts';
@@ -219,6 +229,20 @@ export function keyTextsOf<T>(map: ClusterMap<T>): (key: ItemKey) => string {
 export function indexesOf<T>(map: ClusterMap<T>): Promise<readonly MapIndex[]> {
   const { items, settingsOf } = handleOf(map, 'k');
   return items.indexes.define(formatOf(map).name, [], settingsOf(noOptions));
+}
+
+/** Declares the indexes that a map was opened with. Returns `null` if it has already done so. */
+export function ensureIndexes<T>(map: ClusterMap<T>): Promise<void> | null {
+  const handle = handleOf(map, 'k');
+  return handle.ensureIndexes(handle.settingsOf(noOptions));
+}
+
+/** Scans the maps of a job queue, and returns true if they also hold items of the application. */
+export async function hasForeignItems<T>(queue: ClusterMap<T>): Promise<boolean> {
+  const format = formatOf(queue);
+  const reads = new MapReads(environmentOfMap(queue) as StoreEnvironment, format, undefined);
+  const reader = reads.readerOf(undefined, reads.settingsOf(noOptions));
+  return (await sampleQueue(reader, format.name, Number.POSITIVE_INFINITY)).foreignKey !== null;
 }
 
 /** Declares indexes, and starts their backfill in case the map already has items. */

@@ -10,7 +10,9 @@
 
 import { hostTime } from '../../../workers/system/host-time.ts';
 import { keyAfterPrefix } from '../../api/bucket/scan.ts';
+import { isQueueIndex } from '../../api/map/index/internal-indexes.ts';
 import type { DeclaredIndexes } from '../../api/map/index/map-index.ts';
+import { withoutQueueSuffix } from '../../api/map/index/queue-maps.ts';
 import type { ItemScan } from '../../api/map/item-reads.ts';
 import type { ItemLocation } from '../../api/map/item-requests.ts';
 import { INDEXED_PREFIX, type PartitionId, type RecordKey } from '../../core/base/address.ts';
@@ -134,6 +136,22 @@ export class MapCatalog {
     const ask = async () =>
       this.recent(name, untilMs) ?? this.changeLocked(name, call, (map) => map);
     return this.queue.run([name], call, ask);
+  }
+
+  /**
+   * Returns the job queue to which an auxiliary map belongs, or `null` for any other map.
+   *
+   * @throws {RingletError} Always definite.
+   */
+  async queueOf(name: string, call: Call): Promise<string | null> {
+    const queue = withoutQueueSuffix(name);
+    if (queue === null) return null;
+    try {
+      const { map } = this.recent(queue) ?? (await this.read(queue, call));
+      return map.indexes.some(isQueueIndex) ? queue : null;
+    } catch (error) {
+      throw asDefinite(error);
+    }
   }
 
   /**

@@ -12,7 +12,9 @@
  */
 import { hostTime } from '../../../workers/system/host-time.ts';
 import type { RequestSettings } from '../../api/client/client.ts';
+import { isQueueIndex } from '../../api/map/index/internal-indexes.ts';
 import type { Indexer } from '../../api/map/index/item-indexes.ts';
+import { checkQueueWrite } from '../../api/map/index/queue-maps.ts';
 import type { Item } from '../../api/map/item.ts';
 import type { Decide, Decision, NewValue } from '../../api/map/item-change.ts';
 import type { ItemLocation } from '../../api/map/item-requests.ts';
@@ -328,14 +330,21 @@ export class TableItems {
 
   /**
    * Prepares the catalog record of a write's map. Returns `null` if the write does not need one.
+   *
+   * @throws {RingletError} RINGLET_VALUE_TYPE if the map belongs to a job queue that rejects the value.
    */
-  private mapOf(
-    { location, record, indexer }: IndexedWrite,
+  private async mapOf(
+    { location, before, record, indexer }: IndexedWrite,
     call: Call,
-  ): Promise<CachedMap> | null {
+  ): Promise<CachedMap | null> {
     if (indexer === undefined) return null;
+    const { catalog } = this.options;
+    const { name } = splitRecordKey(location.recordKey);
     const hasExpiry = record.value !== null && record.expiresMs !== NO_EXPIRY;
-    return this.options.catalog.prepare(splitRecordKey(location.recordKey).name, hasExpiry, call);
+    const known = await catalog.prepare(name, hasExpiry, call);
+    const queue = known.map.indexes.some(isQueueIndex) ? name : await catalog.queueOf(name, call);
+    if (queue !== null) checkQueueWrite(queue, name, record.value, before.value);
+    return known;
   }
 
   private entriesOf(

@@ -5,6 +5,7 @@
  * Invariant: an operation that is given a state does not change a job that has left that state.
  */
 
+import { hasJobFields } from '../../api/map/internal.ts';
 import { isJob, type Job, type JobState, stateOf } from './job.ts';
 import { CANCELLED, type JobStore, movedTo } from './job-store.ts';
 import {
@@ -41,7 +42,7 @@ export class Controls<Task> {
     await this.store.change(id, [], [[this.store.dead, id]], (job, _, [found]) => {
       const dead = found as Job<Task> | undefined;
       const isRecurring = job?.repeat !== undefined && job.state === 'waiting';
-      isRevived = dead !== undefined && (job === undefined || isRecurring);
+      isRevived = hasJobFields(dead) && (job === undefined || isRecurring);
       if (!isRevived) return null;
       if (isRecurring) return [this.dueNow(id, job), undefined];
       const { wallMs } = this.store;
@@ -63,13 +64,17 @@ export class Controls<Task> {
   }
 
   async remove(id: string, state: JobState | null): Promise<boolean> {
-    if (state === 'dead' || state === 'done') return this.store[state].delete(id);
+    if (state === 'dead' || state === 'done') {
+      await this.store.reserveName();
+      return this.store[state].delete(id);
+    }
     const others =
       state === null ? [this.store.dead, this.store.done].map((map) => [map, id] as const) : [];
     let isFound = false;
     await this.store.change(id, [revokedBarrierName(id)], others, (job, [barrier], found) => {
-      isFound = this.isIn(job, state) || found.some((one) => one !== undefined);
-      return isFound ? [undefined, revoked(id, job, barrier), ...found.map(() => undefined)] : null;
+      isFound = this.isIn(job, state) || found.some(hasJobFields);
+      const [left, ...rest] = [job, ...found].map((one) => (hasJobFields(one) ? undefined : one));
+      return isFound ? [left, revoked(id, job, barrier), ...rest] : null;
     });
     return isFound;
   }
@@ -77,6 +82,7 @@ export class Controls<Task> {
   async setPaused(isPaused: boolean): Promise<void> {
     const { held } = this.store;
     const key = heldKey(PAUSE_BARRIER);
+    if (isPaused) await this.store.reserveName();
     await (isPaused ? held.set(key, EMPTY_LIMITER) : held.delete(key));
   }
 

@@ -10,6 +10,7 @@ import { ownProcessName } from '../../../workers/system/processes.ts';
 import { type ServiceCaller, serviceCallerOf, setEphemeral } from '../../api/map/internal.ts';
 import { backoffMs } from '../../core/base/backoff.ts';
 import type { FailureStreak } from '../../core/base/failure-streak.ts';
+import { isRingletError } from '../../core/errors.ts';
 import type {
   EndedAttempt,
   Heartbeat,
@@ -218,12 +219,15 @@ export class DispatcherClient<Task> {
     const key = heldKey(leaseName(this.worker));
     const renew = async (): Promise<Heartbeat> => {
       try {
+        const reserving = this.store.reserveName();
+        if (reserving !== null) await reserving;
         const epoch = await setEphemeral(held, key, true);
         await held.set(key, { leaseMs: settings.leaseMs, ...epoch, process: ownProcessName() });
         this.renewalFailures.reset();
         return { term: epoch.term };
       } catch (error) {
-        this.checkError(error);
+        if (isRingletError(error, 'RINGLET_OPTION_INVALID')) this.fail(error);
+        else this.checkError(error);
         if (!this.hasEnded) this.renewalFailures.add(error);
         return 'failed';
       }

@@ -11,7 +11,7 @@
  */
 
 import { createItem, encodeItem, serviceCallerOf } from '../../api/map/internal.ts';
-import { checkBoolean, checkNumber } from '../../core/base/check.ts';
+import { checkBoolean, checkNumber, show } from '../../core/base/check.ts';
 import { json } from '../../core/base/json.ts';
 import { queueMicrotask } from '../../core/base/time.ts';
 import { RingletError } from '../../core/errors.ts';
@@ -130,11 +130,13 @@ export class Enqueuer<Task> {
    * Returns the value to store when `job` is added. `present` is the value that is currently stored
    * under the job's id. If the job is not added, the result is `present` itself.
    *
-   * @throws {RingletError} RINGLET_VALUE_TOO_LARGE if a running job has no room for its successor
+   * @throws {RingletError} RINGLET_VALUE_TOO_LARGE if a running job has no room for its successor,
+   * RINGLET_OPTION_INVALID if `present` is not a job
    */
   merge({ id, isReplacing }: Draft, job: Job<Task>, present: Job<Task> | undefined): Job<Task> {
     if (present === undefined) return job;
-    if (!isReplacing || !isJob(present) || present.repeat !== undefined) return present;
+    checkIsJob(this.store, id, present);
+    if (!isReplacing || present.repeat !== undefined) return present;
     if (present.state === 'running') return this.withNext(id, present, job);
     // The replacement keeps the old job's sort key, which identifies the job, so that `result()`
     // continues to wait for it.
@@ -200,7 +202,10 @@ export class Enqueuer<Task> {
     }
     if (batch.length === 1 && !batch[0]!.draft.isReplacing) {
       const [{ draft, job, resolve }] = batch as [PendingAdd<Task>];
-      return resolve(await jobs.add(draft.id, job));
+      const isAdded = await jobs.add(draft.id, job);
+      const present = isAdded ? undefined : await jobs.get(draft.id);
+      if (present !== undefined) checkIsJob(this.store, draft.id, present);
+      return resolve(isAdded);
     }
     const settlers: (() => void)[] = [];
     const ids = [...new Set(batch.map(({ draft }) => draft.id))];
@@ -225,9 +230,11 @@ export class Enqueuer<Task> {
     for (const settle of settlers) settle();
   }
 
-  private create(jobs: AddRequest['jobs']): Promise<unknown> {
+  private async create(jobs: AddRequest['jobs']): Promise<unknown> {
     const map = this.store.jobs;
     if (jobs.length === 1) return createItem(map, jobs[0]![0], jobs[0]![1] as Job<Task>);
+    const reserving = this.store.reserveName();
+    if (reserving !== null) await reserving;
     const request: AddRequest = { type: 'add', queue: map.name, jobs };
     return serviceCallerOf(map, dispatchService)(request);
   }
@@ -254,6 +261,7 @@ export class Enqueuer<Task> {
     const fields = { state: 'waiting', attempts: 0, ...times, ...wanted } as const;
     const { job: fresh } = this.complete({ id: checkId(id), fields }, task);
     await store.jobs.update(id, (job) => {
+      if (job !== undefined) checkIsJob(store, id, job);
       const keepsSchedule = job?.state === 'running' || isSameRepetition(repeat, job?.repeat);
       if (job === undefined || !keepsSchedule) return fresh;
       const { key: _, keepMs: __, attemptsMax: ___, ...rest } = job;
@@ -268,6 +276,14 @@ export class Enqueuer<Task> {
       return isLate ? movedTo(id, { ...updated, dueMs }, dueMs) : updated;
     });
   }
+}
+
+/** Rejects an id whose key holds an item that the application wrote with a release up to 0.6.0. */
+function checkIsJob<Task>(store: JobStore<Task>, id: string, present: unknown): void {
+  if (isJob(present)) return;
+  const problem = `Cannot add the job ${show(id)} ${store.label}, because the map of that name has an item with this key that is not a job`;
+  const advice = 'Give the queue another name, or move the other items to a map of their own.';
+  throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
 }
 
 interface Batch<Task> {

@@ -5,12 +5,12 @@
  * Invariant: discovery writes nothing. Opening a `JobQueue` adds an index to its map, so callers
  * may open one only for a map that passes {@link isQueue}.
  */
+import { hasJobFields, parseRecord, withoutQueueSuffix } from '../../api/map/internal.ts';
 import { bytes } from '../../core/base/codecs.ts';
-import { textOf } from '../../core/base/json-form.ts';
 import { LEGACY_INDEX } from './dispatch/lanes.ts';
 import type { DoneJob, Job } from './job.ts';
 import type { JobSource } from './job-queue.ts';
-import { DEAD_SUFFIX, DONE_SUFFIX, HELD_SUFFIX, ORDER_INDEX } from './job-store.ts';
+import { ORDER_INDEX } from './job-store.ts';
 
 /** The part of a cluster that discovery uses. */
 export interface QueueSource extends JobSource {
@@ -29,11 +29,7 @@ const SAMPLE_COUNT = 4;
  */
 export async function findQueues(source: QueueSource): Promise<string[]> {
   const maps = await source.maps();
-  const names = new Set(maps);
-  for (const suffix of [DEAD_SUFFIX, DONE_SUFFIX, HELD_SUFFIX]) {
-    for (const map of maps) if (map.endsWith(suffix)) names.add(map.slice(0, -suffix.length));
-  }
-  names.delete('');
+  const names = new Set(maps.flatMap((map) => [map, withoutQueueSuffix(map) ?? map]));
   const found: string[] = [];
   for (const name of [...names].sort()) if (await isQueue(source, name)) found.push(name);
   return found;
@@ -61,8 +57,7 @@ export function queueOfMap(
   map: string,
   indexesOf: (map: string) => readonly { name: string; fields: readonly string[] }[],
 ): string | null {
-  const suffix = [DEAD_SUFFIX, DONE_SUFFIX, HELD_SUFFIX].find((one) => map.endsWith(one)) ?? '';
-  const queue = map.slice(0, map.length - suffix.length);
+  const queue = withoutQueueSuffix(map) ?? map;
   const order = indexesOf(queue).find(({ name }) => name === ORDER_INDEX);
   return order?.fields.includes('place') === true ? queue : null;
 }
@@ -72,12 +67,6 @@ export function queueOfMap(
  * in their stored string form.
  */
 export function parseJob(value: Uint8Array): Job<unknown> | DoneJob<unknown> | null {
-  try {
-    const job = JSON.parse(textOf(value) ?? '');
-    const hasState = ['waiting', 'running', 'dead'].includes(job.state);
-    const timeMs = hasState ? job.dueMs : job.doneMs;
-    return typeof timeMs === 'number' && typeof job.attempts === 'number' ? job : null;
-  } catch {
-    return null;
-  }
+  const job = parseRecord(value);
+  return hasJobFields(job) ? (job as Job<unknown> | DoneJob<unknown>) : null;
 }

@@ -6,6 +6,7 @@
 import {
   type ClusterMap,
   environmentOf,
+  hasJobFields,
   type Page,
   type PageOptions,
   pageOptionNames,
@@ -29,6 +30,20 @@ interface JobRecords<Task> {
   job?: Job<Task> | undefined;
   dead?: Job<Task> | undefined;
   done?: DoneJob<Task> | undefined;
+}
+
+/** Reads the records of an id atomically. It omits items that are not jobs. */
+export async function readJobRecords<Task>(
+  { source, jobs, dead, done }: JobStore<Task>,
+  id: string,
+): Promise<JobRecords<Task>> {
+  const found = await source.transaction([
+    [jobs, id],
+    [dead, id],
+    [done, id],
+  ]);
+  const ifJob = <Value>(value: Value) => (hasJobFields(value) ? value : undefined);
+  return { job: ifJob(found[0]), dead: ifJob(found[1]), done: ifJob(found[2]) };
 }
 
 /** Returns the job that an id stands for: the unfinished one, or else the one that ended last. */
@@ -78,7 +93,7 @@ function positionOf(id: string): string {
 async function* valuesAfter<Value>(
   map: ClusterMap<Value>,
   after: string | null,
-  isWanted: (value: Value) => boolean = () => true,
+  isWanted: (value: Value) => boolean = hasJobFields,
 ): AsyncGenerator<readonly [id: string, value: Value], void, void> {
   const gt = after === null ? undefined : bytesOfBinaryString(after);
   for await (const [key, value] of map.entries({ gt })) {

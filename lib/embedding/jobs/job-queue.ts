@@ -23,8 +23,8 @@ import { indefinite } from '../../core/errors.ts';
 import { handlerContext, type RunningJob } from './attempt.ts';
 import { Controls } from './controls.ts';
 import { type Draft, Enqueuer } from './enqueuer.ts';
-import { type DoneJob, type Job, type JobState, jobStates } from './job.ts';
-import { currentJob, type JobPageOptions, readJobPage } from './job-pages.ts';
+import { type DoneJob, isJob, type Job, type JobState, jobStates } from './job.ts';
+import { currentJob, type JobPageOptions, readJobPage, readJobRecords } from './job-pages.ts';
 import { JobStore } from './job-store.ts';
 import {
   type AddOptions,
@@ -125,7 +125,9 @@ export class JobQueue<Task> {
    * the same jobs.
    *
    * @param name The name of the queue and of its main map, at most 58 bytes. The queue also uses
-   * the maps `NAME: dead`, `NAME: done` and `NAME: held`.
+   * the maps `NAME: dead`, `NAME: done` and `NAME: held`. The application can read these maps, but
+   * cannot store its own items in them. If one already holds such items, the queue's methods reject
+   * with RINGLET_OPTION_INVALID.
    * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN
    */
   constructor(source: JobSource, name: string, options: JobQueueOptions = noOptions) {
@@ -186,7 +188,7 @@ export class JobQueue<Task> {
     const draft = this.enqueuer.draft(options);
     const { id } = draft;
     const add = (task: Task, present?: Job<Task>) =>
-      present !== undefined && !draft.isReplacing
+      isJob(present) && !draft.isReplacing
         ? present
         : this.enqueuer.merge(draft, this.enqueuer.complete(draft, task).job, present);
     return { id, item: [this.jobs, id], add };
@@ -309,13 +311,7 @@ export class JobQueue<Task> {
    * @throws {RingletError} the same errors as `cluster.transaction`
    */
   async get(id: string): Promise<ListedJob<Task> | undefined> {
-    const { source, jobs, dead, done, wallMs } = this.store;
-    const [job, deadJob, record] = await source.transaction([
-      [jobs, checkId(id)],
-      [dead, id],
-      [done, id],
-    ]);
-    return currentJob(id, { job, dead: deadJob, done: record }, wallMs);
+    return currentJob(id, await readJobRecords(this.store, checkId(id)), this.store.wallMs);
   }
 
   /**

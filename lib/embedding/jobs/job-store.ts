@@ -14,9 +14,13 @@
 import {
   type ClusterMap,
   changeItem,
+  DEAD_SUFFIX,
+  DONE_SUFFIX,
   type Environment,
   encodeItem,
+  ensureIndexes,
   environmentOf,
+  HELD_SUFFIX,
   type ItemOf,
   type Maps,
   QUEUE_INDEX,
@@ -96,15 +100,6 @@ export const RELEASED = { type: 'released' } as const;
 
 export const ORDER_INDEX: string = QUEUE_INDEX.name;
 
-/**
- * Besides its main map, a queue has three maps whose names are the queue's name plus a suffix. They
- * hold dead jobs (`dead`), completed jobs (`done`), and leases and limiters (`held`). No suffix may
- * exceed six bytes, because the longest queue name leaves only that much of a map name's 64 bytes.
- */
-export const DEAD_SUFFIX = ': dead';
-export const DONE_SUFFIX = ': done';
-export const HELD_SUFFIX = ': held';
-
 /** The name of a map has at most 64 bytes, and each suffix takes six. */
 const NAME_BYTES_MAX = 58;
 
@@ -162,6 +157,15 @@ export class JobStore<Task> {
       registerQueueMap<unknown>(map);
     this.jobs = source.map(name, { indexes: { [ORDER_INDEX]: QUEUE_INDEX.fields } });
     this.environment = environmentOf(this.jobs);
+  }
+
+  /**
+   * Reserves the queue's name, or returns `null` if it is already reserved. Writes to `jobs` do so
+   * themselves, so only other operations need to call it.
+   * @throws {RingletError} RINGLET_OPTION_INVALID if one of the queue's maps holds other data
+   */
+  reserveName(): Promise<void> | null {
+    return ensureIndexes(this.jobs);
   }
 
   get wallMs(): number {

@@ -2,6 +2,7 @@
  * Listings, statistics and Prometheus metrics of a job queue. They scan the jobs one by one, so
  * their results are not snapshots.
  */
+import { hasJobFields } from '../../api/map/internal.ts';
 import { formatMetrics, type MetricFamily } from '../../core/base/metric-text.ts';
 import { type DoneJob, dueOf, isJob, type Job, type JobState, jobStates, stateOf } from './job.ts';
 import type { JobStore } from './job-store.ts';
@@ -48,13 +49,14 @@ export async function* listJobs<Task>(
   ];
   for (const map of maps) {
     for await (const { key, value } of map.items()) {
-      if (map === store.jobs && !isJob(value)) continue;
+      if (!(map === store.jobs ? isJob(value) : hasJobFields(value))) continue;
       const job = listedJob(String(key), value, store.wallMs);
       if (states.includes(job.state)) yield job;
     }
   }
   if (!states.includes('done')) return;
-  for await (const { key, value } of store.done.items()) yield listedDone(String(key), value);
+  for await (const { key, value } of store.done.items())
+    if (hasJobFields(value)) yield listedDone(String(key), value);
 }
 
 export async function statsOf<Task>(store: JobStore<Task>): Promise<JobStats> {

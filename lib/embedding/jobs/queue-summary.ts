@@ -6,13 +6,12 @@
  * the jobs. A count that has reached a limit is marked as truncated.
  */
 
-import { environmentOf } from '../../api/map/internal.ts';
+import { DEAD_SUFFIX, DONE_SUFFIX, environmentOf, HELD_SUFFIX } from '../../api/map/internal.ts';
 import { shorten } from '../../core/base/check.ts';
 import { bytes } from '../../core/base/codecs.ts';
 import { parseJob } from './find-queues.ts';
 import { dueOf, type JobState } from './job.ts';
 import type { JobSource } from './job-queue.ts';
-import { DEAD_SUFFIX, DONE_SUFFIX, HELD_SUFFIX } from './job-store.ts';
 import type { JobSummary } from './job-text.ts';
 import { HELD_GROUP, heldKey, LEASE_PREFIX, PAUSE_BARRIER } from './leases-and-limiters.ts';
 import { type JobStats, type ListedJob, listedDone, listedJob } from './overview.ts';

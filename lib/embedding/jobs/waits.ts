@@ -10,6 +10,7 @@ import { checkAborted, RingletError } from '../../core/errors.ts';
 import { isOutage } from './error-kinds.ts';
 import { errorOf } from './failure.ts';
 import { isJob, isSameJob, type Job } from './job.ts';
+import { readJobRecords } from './job-pages.ts';
 import type { JobStore } from './job-store.ts';
 import type { WaitOptions } from './options.ts';
 import { RETRY_DELAY_MS, Waiter } from './waiter.ts';
@@ -81,6 +82,7 @@ async function waitFor<Task>(
         // This request only waits until the watch on the map has started. It takes the same route
         // as the request for the watch, so its response proves that the watch is active.
         if (queues === undefined) await store.jobs.indexNames();
+        else await store.reserveName();
         if (await wait.check()) return;
         failures.reset();
       } catch (error) {
@@ -164,7 +166,7 @@ export async function waitForResult<Task>(
   id: string,
   options: WaitOptions,
 ): Promise<unknown> {
-  const { source, jobs, dead, done } = store;
+  const { jobs } = store;
   /** The job to wait for, which is the one that had the id at the first check. */
   let first: Job<Task> | undefined;
   /**
@@ -185,11 +187,7 @@ export async function waitForResult<Task>(
       const current = await jobs.get(id);
       if (current !== undefined && isSameJob(id, current, first)) return false;
     }
-    const [job, deadJob, record] = await source.transaction([
-      [jobs, id],
-      [dead, id],
-      [done, id],
-    ]);
+    const { job, dead: deadJob, done: record } = await readJobRecords(store, id);
     if (first === undefined) [first, earlier] = [job, [deadJob, record]];
     if (job !== undefined && isSameJob(id, job, first!)) return false;
     // If the next job with the id has overwritten the outcome since the last check, that job's

@@ -16,6 +16,7 @@ import { testKeyTypes } from './key-types.ts';
 import { testLists } from './lists.ts';
 import { testManyItems } from './many-items.ts';
 import { testPages } from './pages.ts';
+import { testQueueNames } from './queue-names.ts';
 import { testTransactions } from './transactions.ts';
 import { testWatches } from './watches.ts';
 
@@ -28,6 +29,7 @@ const topics = [
   testWatches,
   testInterruptions,
   testJobs,
+  testQueueNames,
   testExpiry,
   testLists,
   testKeyTypes,

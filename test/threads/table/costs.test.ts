@@ -99,6 +99,8 @@ test('each job queue operation consumes the capacity units that the manual state
   await using store = await storeOn(server, 'calls', { ...quiet, client: meter.client });
   await using other = await storeOn(server, 'calls', quiet);
   const [queue, theirs] = [store, other].map((one) => new JobQueue<number>(one, 'mails')) as Pair;
+  // A new queue first checks that its maps are unused.
+  await queue.jobs.indexNames();
   const additions = await measureRows(meter, {
     '`stats`, `counts` or `jobMetrics` of an empty queue': [
       () => queue.stats(),

@@ -3,6 +3,7 @@
  * duplicate writes.
  */
 import { PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb';
+import { registerQueueMap } from '../../../lib/api/map/internal.ts';
 import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
 import type { ClusterMap, ItemOf, MapStore } from '../../../lib/index.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
@@ -23,9 +24,11 @@ test.after.always(() => server[Symbol.asyncDispose]());
 
 const addOne = (count = 0) => count + 1;
 
-/** Returns a map of a queue that has no index, for use as a map of numbers. */
+/** Returns a map of numbers whose tombstones are archived like those of a queue's map. */
 function queueMapOf(store: MapStore): ClusterMap<number> {
-  return store.map(new JobQueue(store, 'q').done.name);
+  const map = store.map<number>('numbers');
+  registerQueueMap(map);
+  return map;
 }
 
 /** Opens two stores. The requests of the first can be intercepted, and the server cannot recognize its retries. */
@@ -57,7 +60,7 @@ async function itemsUnder(TableName: string, partitionKey: RegExp) {
 }
 
 /** The records that a scan of the map of {@link queueMapOf} reads. */
-const recordsInPlace = (table: string) => itemsUnder(table, /^q: done\/\d+$/);
+const recordsInPlace = (table: string) => itemsUnder(table, /^numbers\/\d+$/);
 
 /** Moves the time at which each record may be removed into the past. */
 async function age(TableName: string, seconds: number): Promise<void> {
@@ -196,8 +199,8 @@ test('a queue in a table of format 1 keeps its jobs, and locks out earlier relea
   // Maps that no queue has opened are stored exactly as in format 1.
   const job = { task: 'ann', state: 'waiting', attempts: 0, dueMs: 0, priority: 0, place: '0' };
   await earlier.map('q', { indexes: { line: ['priority', 'place'] } }).set('job', job);
-  await earlier.map('q: done').set('gone', 1);
-  await earlier.map('q: done').delete('gone');
+  await earlier.map('numbers').set('gone', 1);
+  await earlier.map('numbers').delete('gone');
   const formatOf = async () => (await itemsUnder(TableName, /^ringlet$/))[0]!.format!.N;
   t.is(await formatOf(), '1');
 

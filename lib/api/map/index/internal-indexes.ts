@@ -12,12 +12,17 @@ export const QUEUE_INDEX = { name: 'line', fields: ['priority', 'place'] } as co
 /** The name of the codec of a served table's items. */
 export const TABLE_ITEM_CODEC = 'dynamodb item';
 
-export function isInternalIndex(index: {
+interface Definition {
   readonly name: string;
   readonly fields: readonly string[];
   readonly codec: string;
-}): boolean {
-  const { name, fields, codec } = index;
-  if (codec === TABLE_ITEM_CODEC) return true;
-  return name === QUEUE_INDEX.name && JSON.stringify(fields) === JSON.stringify(QUEUE_INDEX.fields);
+}
+
+export function isQueueIndex({ name, fields }: Definition): boolean {
+  if (name !== QUEUE_INDEX.name || fields.length !== QUEUE_INDEX.fields.length) return false;
+  return QUEUE_INDEX.fields.every((field, at) => field === fields[at]);
+}
+
+export function isInternalIndex(index: Definition): boolean {
+  return index.codec === TABLE_ITEM_CODEC || isQueueIndex(index);
 }

@@ -30,6 +30,7 @@ import { all, awaited, runInBackground, type Steps } from '../steps.ts';
 import { type CollectionSource, EarlyCollections } from './early-collections.ts';
 import { entryLocations, locateEntries } from './entry-keys.ts';
 import { failuresOfWrite, findFailures, isValueError } from './index-failure.ts';
+import { isQueueIndex } from './internal-indexes.ts';
 import {
   type DeclaredIndexes,
   type FailedIndex,
@@ -47,6 +48,7 @@ import {
   withoutIndex,
   withRebuiltIndex,
 } from './map-index.ts';
+import { checkQueueWrite, withoutQueueSuffix } from './queue-maps.ts';
 
 /** The encoded index values of an item, with one array for each index. See `entriesOf`. */
 export type ItemEntries = readonly (readonly string[])[];
@@ -132,11 +134,22 @@ export class ItemIndexes {
     return this.maps.size === 0;
   }
 
-  /** Returns the index definitions of an item's map, or `null` if it has none. */
+  /**
+   * Returns the index definitions of an item's map, or `null` if it has none. The auxiliary maps of a
+   * job queue get empty definitions, so that {@link compare} checks their writes.
+   */
   of(key: RecordKey): IndexedMap | null {
     if (this.maps.size === 0) return null;
     const { kind, name } = splitRecordKey(key);
-    return kind === 'map' ? (this.maps.get(name) ?? null) : null;
+    if (kind !== 'map') return null;
+    const map = this.maps.get(name);
+    if (map !== undefined || this.asQueue(withoutQueueSuffix(name)) === null) return map ?? null;
+    return { name, lastId: 0, indexes: [], dropped: [], unknownCount: 0 };
+  }
+
+  /** Returns the name if it is that of a job queue, and otherwise `null`. */
+  private asQueue(name: string | null): string | null {
+    return name !== null && this.maps.get(name)?.indexes.some(isQueueIndex) ? name : null;
   }
 
   /** Returns the indexes of a map, given its name as it is encoded in record keys. */
@@ -185,6 +198,8 @@ export class ItemIndexes {
     indexer: Indexer,
     settings: TimedSettings,
   ): Steps<EntryChange> {
+    const queue = this.asQueue(map.name) ?? this.asQueue(withoutQueueSuffix(map.name));
+    if (queue !== null) checkQueueWrite(queue, map.name, write.value, before?.value ?? null);
     let entries: ItemEntries | null;
     try {
       entries = yield* this.read(map, write.value, indexer);

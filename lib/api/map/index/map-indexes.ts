@@ -41,7 +41,9 @@ import { type BulkTarget, backfillIndexes, purgeIndex } from './backfill.ts';
 import { entryBytesMax, entryPartition, entryRange, splitEntry } from './entry-keys.ts';
 import type { IndexAccess } from './index-access.ts';
 import { failureError, failureOf } from './index-failure.ts';
+import { isQueueIndex } from './internal-indexes.ts';
 import { type IndexFailure, type MapIndex, pendingIds, type WantedIndex } from './map-index.ts';
+import { declareQueue } from './queue-maps.ts';
 import { checkReadable, hasCustomFields, type LocalIndexer } from './value-indexer.ts';
 
 /** The properties of a map that index queries and backfills need. */
@@ -157,7 +159,15 @@ export class MapIndexes {
    */
   private define(settings: RequestSettings, asked?: string): Promise<readonly MapIndex[]> {
     const wanted = this.isMissing ? this.wanted : [];
-    return this.environment.items.indexes.define(this.map.name, wanted, settings, asked);
+    const { indexes } = this.environment.items;
+    const declare = () => indexes.define(this.map.name, wanted, settings, asked);
+    if (wanted.length !== 1 || !isQueueIndex(wanted[0]!)) return declare();
+    return declareQueue(this.map.name, {
+      reader: this.reads.readerOf(undefined, settings),
+      indexesOf: (map) => indexes.define(map, [], settings),
+      declare,
+      revoke: () => this.drop(wanted[0]!.name, settings),
+    });
   }
 
   private backfill(): Promise<void> {
