@@ -203,8 +203,9 @@ export interface IndexQuery extends Pick<ListOptions, 'copy' | 'limit' | 'revers
    * indexed field that `equals` does not cover: with the index `['status', 'total']` and
    * `equals: 'open'`, it is `total`.
    *
-   * Each of the four bounds also accepts an array, which is compared with the range field and the
-   * fields after it in turn.
+   * Each of the four bounds matches only values of its own type, unless the opposite bound has another
+   * type. `gt: null` matches every value except `null`. A bound can also be an array, which is compared
+   * with the range field and the fields after it in turn.
    *
    * @default no bound
    */

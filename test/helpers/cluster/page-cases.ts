@@ -7,6 +7,7 @@ import type { ExecutionContext } from 'ava';
 import fc from 'fast-check';
 import type { ClusterMap, ItemKey, MapPageOptions, MapStore, Page } from '../../../lib/index.ts';
 import { listOf } from '../runner/list-of.ts';
+import { type Fields, queryModel } from './query-model.ts';
 
 /**
  * A small set of strings, so that ties are common. Some are prefixes of others or contain the
@@ -37,7 +38,8 @@ function queryOn(fieldCount: number) {
     const bound = fc.option(fc.oneof(fieldValue, tuple), { freq: 2, nil: undefined });
     const bounds = fc.record({ gt: bound, gte: bound, lt: bound, lte: bound }, some);
     const index = fc.record({ index: fc.constant('i'), reverse: fc.boolean() });
-    return fc.tuple(index, bounds).map((parts) => Object.assign({ equals }, ...parts));
+    const leading = equals.length > 0 ? { equals } : {};
+    return fc.tuple(index, bounds).map((parts) => Object.assign({}, leading, ...parts));
   });
 }
 
@@ -94,7 +96,10 @@ export async function checkPages(
   for (const { options, limit, writes } of listings) {
     const about = JSON.stringify({ fields, options, limit });
     const whole = await listOf(map.items(options));
-    if ('index' in options) t.is(whole.length, await countMatches(map, fields, options), about);
+    if ('index' in options) {
+      const stored = (await listOf(map.entries())) as [ItemKey, Fields][];
+      t.is(whole.length, queryModel(stored, fields, options).length, about);
+    }
     let pageCount = 0;
     const read = (cursor: string | null) =>
       maps[pageCount++ % maps.length]!.page({ ...options, limit, cursor } as MapPageOptions);
@@ -122,44 +127,4 @@ export async function checkPages(
     t.deepEqual(stable(found), stable(keysOf(whole)), about);
     if (!('index' in options)) t.is(new Set(found).size, found.length, about);
   }
-}
-
-type Value = string | number;
-type Bounds = Partial<Record<'gt' | 'gte' | 'lt' | 'lte', Value | Value[] | undefined>> & {
-  equals: Value[];
-};
-
-/** Counts the index entries that match a query, without using the index. */
-async function countMatches(
-  map: ClusterMap<unknown>,
-  fields: readonly string[],
-  { equals, gt, gte, lt, lte }: Bounds,
-): Promise<number> {
-  const values = (await listOf(map.values())) as Record<string, Value | Value[]>[];
-  const entries = values.flatMap((one) =>
-    fields.reduce<Value[][]>(
-      (starts, field) =>
-        starts.flatMap((start) => [...new Set([one[field]!].flat())].map((v) => [...start, v])),
-      [[]],
-    ),
-  );
-  return entries.filter((entry) => {
-    const rest = entry.slice(equals.length);
-    const holds = (bound: Bounds['gt'], ...signs: number[]) =>
-      bound === undefined || signs.includes(compare(rest, [bound].flat()));
-    const isInRange = holds(gt, 1) && holds(gte, 0, 1) && holds(lt, -1) && holds(lte, -1, 0);
-    return compare(entry, equals) === 0 && isInRange;
-  }).length;
-}
-
-/**
- * Compares an entry with a bound, using only the fields that the bound has. Numbers sort before
- * strings.
- */
-function compare(entry: readonly Value[], bound: readonly Value[]): number {
-  const at = bound.findIndex((one, index) => one !== entry[index]);
-  if (at < 0) return 0;
-  const [a, b] = [entry[at]!, bound[at]!];
-  if (typeof a !== typeof b) return typeof a === 'number' ? -1 : 1;
-  return a < b ? -1 : 1;
 }

@@ -131,9 +131,42 @@ export function testIndexes(test: Suite): void {
     for (const [index, v] of values.entries()) {
       t.is(await found(theirs, { index: 'v', equals: v }), order[index]!);
       if (index % 8 !== 0) continue;
-      t.is(await found(theirs, { index: 'v', gt: v }), order.slice(index + 1).join(' '));
-      t.is(await found(theirs, { index: 'v', lt: v }), order.slice(0, index).join(' '));
+      const [above, below] = [order.slice(index + 1), order.slice(0, index)];
+      t.is(await found(theirs, { index: 'v', gt: v, lte: Uint8Array.of(255) }), above.join(' '));
+      t.is(await found(theirs, { index: 'v', gte: null, lt: v }), below.join(' '));
     }
+  });
+
+  test('a range bound matches only values of its own type', async (t, { both }) => {
+    const [mine, theirs] = both({ indexes: { end: 'end', ofPlan: ['plan', 'end'] } });
+    const [early, late] = [new Date(1000), new Date(2000)];
+    const ends = { never: null, number: 1500, early, late, text: '1970' };
+    await mine.setMany(Object.entries(ends).map(([key, end]) => [key, { plan: 'pro', end }]));
+    await mine.set('free', { plan: 'free', end: null });
+    const cases: [IndexQuery, string][] = [
+      [{ index: 'end', lt: late }, 'early'],
+      [{ index: 'end', gte: early, reverse: true }, 'late early'],
+      [{ index: 'end', lt: '2010' }, 'text'],
+      [{ index: 'end', gt: 0 }, 'number'],
+      [{ index: 'end', gt: null }, 'number early late text'],
+      [{ index: 'end', gt: 0, lt: late }, 'number early'],
+      [{ index: 'ofPlan', equals: 'pro', lte: late }, 'early late'],
+      [{ index: 'ofPlan', lt: ['pro', late] }, 'free early'],
+      [{ index: 'ofPlan', lte: ['pro', late], reverse: true, limit: 2 }, 'late early'],
+    ];
+    for (const [query, keys] of cases)
+      t.is(await found(theirs, query), keys, JSON.stringify(query));
+  });
+
+  test('a query keeps the bounds that it was called with', async (t, { both }) => {
+    const [map] = both({ indexes: { at: 'at' } });
+    await map.setMany([1, 2].map((day) => [keyAt(day), { at: new Date(day) }]));
+    const end = new Date(0);
+    const counts = [1, 2].map((day) => {
+      end.setTime(day);
+      return map.count({ index: 'at', lte: end });
+    });
+    t.deepEqual(await Promise.all(counts), [1, 2]);
   });
 
   test('an indexed value that is unsortable or too large is rejected, and nothing is written', async (t, stores) => {

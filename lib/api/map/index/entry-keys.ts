@@ -17,16 +17,14 @@ import {
   type RecordKey,
   splitRecordKey,
 } from '../../../core/base/address.ts';
-import { isBytes } from '../../../core/base/bytes.ts';
-import { invalidOption, show } from '../../../core/base/check.ts';
+import { show } from '../../../core/base/check.ts';
 import type { Codec } from '../../../core/base/codec.ts';
 import { GROUP_SEPARATOR } from '../../../core/base/key.ts';
 import { isRingletError, problemOf, RingletError, typeName } from '../../../core/errors.ts';
 import { partitionOf, type Ring } from '../../../core/ring/ring.ts';
-import { keyAfterPrefix } from '../../bucket/scan.ts';
 import type { ItemLocation } from '../item-requests.ts';
 import type { MapIndex } from './map-index.ts';
-import { type IndexedValue, ORDERED_BYTES_MAX, orderedValue } from './ordered-value.ts';
+import { ORDERED_BYTES_MAX, orderedValue } from './ordered-value.ts';
 
 /** The maximum number of entries for one item in one index. A write with more is rejected. */
 const ENTRY_COUNT_MAX = 100;
@@ -80,7 +78,7 @@ function ownFieldAt(value: unknown, path: string): unknown {
  *
  * @param what Describes the value for an error message.
  */
-function encoded(value: unknown, what: () => string, bytesMax: number): string {
+export function encoded(value: unknown, what: () => string, bytesMax: number): string {
   return encodedStart(value, what, bytesMax) + GROUP_SEPARATOR;
 }
 
@@ -88,7 +86,7 @@ function encoded(value: unknown, what: () => string, bytesMax: number): string {
  * Encodes one indexed value without its terminator. For strings and bytes, the result is a prefix
  * of all values that start with it.
  */
-function encodedStart(value: unknown, what: () => string, bytesMax: number): string {
+export function encodedStart(value: unknown, what: () => string, bytesMax: number): string {
   let ordered: string | null;
   try {
     ordered = orderedValue(value, bytesMax);
@@ -181,33 +179,6 @@ export function splitEntry(
   return { values: key.slice(start, end), itemKey: key.slice(end) };
 }
 
-/** The conditions of an index query. */
-export interface IndexBounds {
-  /** The required value of the first field, or an array of values for the leading fields. */
-  readonly equals?: IndexedValue | readonly IndexedValue[];
-  /**
-   * The range bounds on the first field after `equals`. An array also bounds the following fields.
-   */
-  readonly gt?: unknown;
-  readonly gte?: unknown;
-  readonly lt?: unknown;
-  readonly lte?: unknown;
-  readonly prefix?: string | Uint8Array | undefined;
-}
-
-/** The entries that a query selects. */
-export interface EntryRange {
-  readonly from: RecordKey;
-  readonly to: RecordKey;
-  /**
-   * The common prefix of the selected entries' keys, which ends with the encoded values of
-   * `equals`.
-   */
-  readonly start: string;
-  /** True if all entries have the same first value, and are therefore in one partition. */
-  readonly isHomeOnly: boolean;
-}
-
 /** Returns the partition that an index entry with this key would be in. */
 export function entryPartition(
   ring: Ring,
@@ -225,62 +196,4 @@ export function entryPartition(
  */
 export function entryBytesMax({ fields }: MapIndex, keyBytesMax: number): number {
   return (fields.length + 2) * 2 * (Math.max(keyBytesMax, ORDERED_BYTES_MAX) + 2);
-}
-
-export function entryRange(
-  map: string,
-  index: MapIndex,
-  bounds: IndexBounds,
-  bytesMax: number,
-): EntryRange {
-  const { equals, gt, gte, lt, lte, prefix: wanted } = bounds;
-  // Treating an unset variable as an omitted option would return every item in the index.
-  if (equals === undefined && 'equals' in bounds) {
-    throw new RingletError('RINGLET_OPTION_INVALID', 'The query option `equals` is undefined', {
-      advice: 'Pass a value, or omit `equals` to list all items in the index.',
-    });
-  }
-  const values = valuesOf(equals);
-  const { name, fields } = index;
-  const boundCounts = [gt, gte, lt, lte, wanted].map((bound) => valuesOf(bound).length);
-  if (values.length + Math.max(...boundCounts) > fields.length) {
-    const problem = `The query has conditions on more fields than index ${show(name)} has (${fields.join(', ')})`;
-    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
-      advice:
-        'Pass fewer values. Each value of `equals` uses one field, and a bound or `prefix` uses the next ones.',
-    });
-  }
-  const encodedAll = (option: string, given: unknown) =>
-    valuesOf(given)
-      .map((value) => encoded(value, () => `\`${option}\``, bytesMax))
-      .join('');
-  const start = indexPrefix(map, index.id) + encodedAll('equals', equals);
-  const at = (option: string, bound: unknown) => {
-    if (valuesOf(bound).length > 0) return start + encodedAll(option, bound);
-    throw invalidOption(option, bound, 'a value, or an array of at least one value');
-  };
-  const starts = [start];
-  if (gte !== undefined) starts.push(at('gte', gte));
-  if (gt !== undefined) starts.push(keyAfterPrefix(at('gt', gt)));
-  const ends = [keyAfterPrefix(start)];
-  if (lt !== undefined) ends.push(at('lt', lt));
-  if (lte !== undefined) ends.push(keyAfterPrefix(at('lte', lte)));
-  if (wanted !== undefined) {
-    if (typeof wanted !== 'string' && !isBytes(wanted)) {
-      throw invalidOption('prefix', wanted, 'a string or a Uint8Array');
-    }
-    const first = start + encodedStart(wanted, () => '`prefix`', bytesMax);
-    starts.push(first);
-    ends.push(keyAfterPrefix(first));
-  }
-  return {
-    from: starts.sort().at(-1) as RecordKey,
-    to: ends.sort()[0] as RecordKey,
-    start,
-    isHomeOnly: values.length > 0,
-  };
-}
-
-function valuesOf(given: unknown): readonly unknown[] {
-  return given === undefined ? [] : Array.isArray(given) ? given : [given];
 }

@@ -38,7 +38,8 @@ import type { MapFormat } from '../map-format.ts';
 import type { MapReads } from '../map-reads.ts';
 import type { IndexQuery } from '../options.ts';
 import { type BulkTarget, backfillIndexes, purgeIndex } from './backfill.ts';
-import { entryBytesMax, entryPartition, entryRange, splitEntry } from './entry-keys.ts';
+import { entryBytesMax, entryPartition, splitEntry } from './entry-keys.ts';
+import { encodeConditions, selectEntries } from './entry-ranges.ts';
 import type { IndexAccess } from './index-access.ts';
 import { failureError, failureOf } from './index-failure.ts';
 import { isQueueIndex } from './internal-indexes.ts';
@@ -229,11 +230,16 @@ export class MapIndexes {
     const { index: name, reverse = false } = query;
     const { keyBytesMax } = this.environment.limits;
     const order = checkBoolean('reverse', reverse) ? 'descending' : 'ascending';
+    // The conditions are encoded first, because the caller may modify a Date or an array meanwhile.
+    const conditions = encodeConditions(query, keyBytesMax);
     const index = await this.awaitComplete(name, waitMs, settings);
-    const { start, from, to, isHomeOnly } = entryRange(this.map.name, index, query, keyBytesMax);
+    const { start, ranges, isHomeOnly } = selectEntries(this.map.name, index, conditions);
+    if (order === 'descending') ranges.reverse();
     const batches: PreparedQuery['batches'] = (after, limit) => {
-      const scan: ItemScan = { from, to, order, limit, isHomeOnly };
-      return this.scan(index, rangeAfter(scan, start, after), reader, settings);
+      const scans = ranges.map(({ from, to }) =>
+        rangeAfter<ItemScan>({ from, to, order, limit, isHomeOnly }, start, after),
+      );
+      return this.scan(index, scans, reader, settings);
     };
     const listing = (): Listing<IndexedRecord> => ({
       scope: this.scopeOf(index, start, order),
@@ -257,14 +263,20 @@ export class MapIndexes {
     };
   }
 
+  /** Scans consecutive ranges of an index, which share one limit. */
   private async *scan(
     index: MapIndex,
-    scan: ItemScan,
+    scans: readonly ItemScan[],
     reader: ItemReader,
     settings: RequestSettings,
   ): Batches<IndexedRecord> {
-    const isAll = yield* scanIndex(this.environment.items, this.map, index, scan, reader, settings);
-    if (!isAll) return;
+    const { items } = this.environment;
+    let foundCount = 0;
+    for (const scan of scans) {
+      const rest = { ...scan, limit: scan.limit - foundCount };
+      foundCount += yield* scanIndex(items, this.map, index, rest, reader, settings);
+      if (foundCount === scan.limit) return;
+    }
     // The index may have been dropped or have failed during the scan, and then lacks entries.
     const { failure } = find(await this.define(settings, index.name), index.name, index.id);
     if (failure !== undefined) throw failureError(index, failure);
@@ -381,7 +393,7 @@ function entriesOfItem(
  * removed.
  *
  * @param scan The range of entries. Its limit counts items, not entries.
- * @returns `true` if the range is exhausted.
+ * @returns The number of items.
  */
 export async function* scanIndex(
   { indexes }: ItemAccess,
@@ -390,7 +402,7 @@ export async function* scanIndex(
   scan: ItemScan,
   reader: ItemReader,
   settings: RequestSettings,
-): AsyncGenerator<IndexedRecord[], boolean, void> {
+): AsyncGenerator<IndexedRecord[], number, void> {
   const itemPrefix = mapPrefix(map.name);
   const entryOf = ({ key: entryKey, partition }: ListedKey): Entry => {
     const { values, itemKey } = splitEntry(map.name, index, entryKey);
@@ -411,6 +423,7 @@ export async function* scanIndex(
   const { order, isHomeOnly = false } = scan;
   let { from, to, limit } = scan;
   const home = map.partitionOfEntry(index, from);
+  let totalCount = 0;
   while (limit > 0) {
     let [foundCount, entryCount] = [0, 0];
     const found = reader.keys({ from, to, order, limit, home, isHomeOnly });
@@ -436,11 +449,12 @@ export async function* scanIndex(
       if (order === 'ascending') from = keyAfter(last);
       else to = last;
     }
-    if (entryCount < limit) return true;
+    totalCount += foundCount;
+    if (entryCount < limit) break;
     // Stale entries used up part of the limit, so the scan continues for the remaining items.
     limit -= foundCount;
   }
-  return false;
+  return totalCount;
 }
 
 /**

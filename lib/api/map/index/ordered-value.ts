@@ -52,6 +52,12 @@ export function orderedValue(value: unknown, bytesMax: number): string | null {
   return Number.isNaN(timeMs) ? null : `\x06${numberBytes(timeMs)}`;
 }
 
+/** Returns the first byte of the least value of an encoded value's type, and that of the next type. */
+export function typeRangeOf(ordered: string): readonly [from: string, to: string] {
+  const tag = ordered.charCodeAt(0);
+  return tag === 2 || tag === 3 ? ['\x02', '\x04'] : [ordered[0]!, String.fromCharCode(tag + 1)];
+}
+
 function numberBytes(value: number): string {
   // Adding 0 turns -0 into 0, so that both have the same encoding.
   view.setFloat64(0, value + 0);
