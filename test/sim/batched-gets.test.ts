@@ -28,6 +28,8 @@ test('getMany and index queries send one request to each node of a quorum', asyn
   const map = cluster.map<{ rank: number }>('m', { indexes: { byRank: 'rank' } });
   const items = keys.map((_, rank) => ({ rank }));
   await cluster.settle(map.setMany(keys.map((key, rank) => [key, { rank }] as const)));
+  // The first query of a map reads one item ahead of the others, to learn how large they are.
+  await cluster.settle(map.count({ index: 'byRank' }));
   await cluster.run(1000);
   for (const [request, expected] of [
     [() => read(['absent', ...keys]), [undefined, ...numbers]],

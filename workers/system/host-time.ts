@@ -12,6 +12,7 @@ import timers from 'node:timers';
 import { runInNewContext } from 'node:vm';
 import type { HostTime } from '../../lib/core/base/time.ts';
 import { backgroundWarnings } from './background-warnings.ts';
+import { warnOnce } from './warn-once.ts';
 
 /** The timer handle that this file's `setTimeout` returns. */
 export interface HostTimer {
@@ -78,7 +79,7 @@ export const hostTime: HostTime = {
       if (isIdle) timer.unref();
     }),
   onKeepsFailing: backgroundWarnings(performance.now),
-  warn: (code, message) => process.emitWarning(message, { code }),
+  warn: warnOnce,
 };
 
 /**

@@ -11,6 +11,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import { decodeHint } from '../../actors/replica/hint-table.ts';
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { runDetached } from '../../lib/core/base/async-context.ts';
 import { copyBytes } from '../../lib/core/base/bytes.ts';
 import { encodeError } from '../../lib/core/error-serialization.ts';
 import { RingletError } from '../../lib/core/errors.ts';
@@ -382,7 +383,9 @@ export class NodeThread {
     // The delay is rounded up, because Node.js rounds both the current time and the delay down, and
     // a timer that fires early wakes the thread twice. The ports keep the thread alive, so the
     // timer need not.
-    this.timer = setTimeout(this.onTimer, Math.ceil(dueMs - nowMs) + 1).unref();
+    const delayMs = Math.ceil(dueMs - nowMs) + 1;
+    // With `threads: 0`, each timer would pass the latest request's async context on to the next.
+    this.timer = runDetached(() => setTimeout(this.onTimer, delayMs)).unref();
   }
 
   private readonly onTimer = (): void => {

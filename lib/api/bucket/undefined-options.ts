@@ -2,8 +2,6 @@
  * Warns of options that are present but `undefined`, if omitting them removes a restriction: a scan
  * with `{ group: user?.id }` returns the items of all users. Such calls cannot be rejected, because
  * applications may rely on them for optional filters.
- *
- * Invariant: a thread warns only once for each kind of call and option.
  */
 import type { HostTime } from '../../core/base/time.ts';
 
@@ -16,8 +14,6 @@ const effects = {
 
 type Restriction = keyof typeof effects;
 
-const warned = new WeakMap<HostTime, Set<string>>();
-
 /** @param call The subject of the warning, such as `map.set()`. */
 export function warnIfUndefined(
   host: HostTime,
@@ -27,9 +23,6 @@ export function warnIfUndefined(
 ): void {
   if (options[name] !== undefined || !Object.hasOwn(options, name)) return;
   const message = `${call}: \`${name}\` is undefined, so the call ${effects[name]}. Pass a value, or omit \`${name}\` if that is intended.`;
-  const messages = warned.get(host) ?? new Set();
-  if (messages.has(message)) return;
-  warned.set(host, messages.add(message));
   host.warn?.('RINGLET_OPTION_UNDEFINED', message);
 }
 

@@ -13,6 +13,7 @@ import { type Batches, flatten, regroup } from '../../core/base/batches.ts';
 import { ALL_REPLICAS } from '../../core/base/quorum-size.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { decodeVersionSet, expiryOf } from '../../core/clock/version-set.ts';
+import type { Limits } from '../../core/config/limits.ts';
 import { isRingletError } from '../../core/errors.ts';
 import {
   type Scan,
@@ -25,14 +26,13 @@ import type { Client, RequestSettings } from '../client/client.ts';
 import { findItem, type Item, itemAt } from './item.ts';
 import type { ItemAccess } from './item-access.ts';
 import type { ItemLocation } from './item-requests.ts';
+import { ReadWindow } from './read-window.ts';
 import { UnappliedWrites } from './unapplied-writes.ts';
 
 export interface ItemScanEnvironment extends ScanEnvironment {
   readonly items: Pick<ItemAccess, 'ready' | 'read' | 'unappliedWrites'>;
+  readonly limits?: Partial<Limits>;
 }
-
-/** The number of items that are read concurrently. */
-const PARALLEL_COUNT = 64;
 
 /**
  * Yields the records of all existing items in key order.
@@ -70,8 +70,11 @@ export async function* scanItemByItem(
     );
   const keys = scanRecordBatches({ ...environment, client }, all, settings);
   let leftCount = limit;
-  for await (const part of regroup(unapplied.addKeys(keys, scan), PARALLEL_COUNT)) {
-    const existing = (await Promise.all(part.map(readOne))).filter((found) => found !== null);
+  const window = new ReadWindow(environment.limits);
+  for await (const part of regroup(unapplied.addKeys(keys, scan), window)) {
+    const records = await Promise.all(part.map(readOne));
+    for (const found of records) window.onValue(found?.record ?? null);
+    const existing = records.filter((found) => found !== null);
     yield existing.slice(0, leftCount);
     leftCount -= existing.length;
     if (leftCount <= 0) return;

@@ -130,7 +130,7 @@ export function createSequencerParts(
     bytesMax: environment.readCache === false ? 0 : itemCache?.bytesMax,
     awaitIdleTimeout: itemCache && (() => time.sleep(itemCache.idleMs, true)),
   });
-  const bytesIndexer = indexerOf(bytes, limits.keyBytesMax);
+  const bytesIndexer = indexerOf(bytes, limits.keyBytesMax, time);
   const requests = new ItemRequests(client, time);
   const partition = partitionOf(ring, INTENT_PREFIX);
   const intents = new IntentRecords(client, requests, partition);

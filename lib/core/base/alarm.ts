@@ -2,6 +2,7 @@
  * An alarm that serves many deadlines with a single timer. A `sleep` cannot be canceled, so the
  * alarm starts a new one only for a deadline that is earlier than the current one.
  */
+import { runDetached } from './async-context.ts';
 import type { StepTiming } from './time.ts';
 
 /** The longest single sleep. Timers overflow at about 25 days. */
@@ -28,11 +29,13 @@ export class Alarm {
     if (timeMs >= this.dueMs) return;
     this.dueMs = timeMs;
     const waitMs = Math.max(1, Math.min(Math.ceil(timeMs - this.time.nowMs), WAIT_MS_MAX));
-    void this.time.sleep(waitMs, true).then(() => {
+    const onTimer = (): void => {
       // This timer is obsolete if an earlier deadline was set in the meantime.
       if (this.dueMs !== timeMs) return;
       this.dueMs = Number.POSITIVE_INFINITY;
       this.callback();
-    });
+    };
+    // The timer outlives the request that sets it, and must not retain that request's async context.
+    runDetached(() => void this.time.sleep(waitMs, true).then(onTimer));
   }
 }

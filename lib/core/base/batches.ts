@@ -30,17 +30,19 @@ function* mapValues<Value, Result>(
   for (const value of values) yield convert(value);
 }
 
-/** Regroups a stream into arrays of `count` values. The last array may be shorter. */
+/** Regroups a stream into arrays of `size.countMax` values, which may change between the arrays. */
 export async function* regroup<Value>(
   batches: Batches<Value>,
-  count: number,
+  size: { readonly countMax: number },
 ): AsyncGenerator<Value[], void, void> {
   let group: Value[] = [];
+  let count = size.countMax;
   for await (const batch of batches) {
     for (const value of batch) {
       if (group.push(value) < count) continue;
       yield group;
       group = [];
+      count = size.countMax;
     }
   }
   if (group.length > 0) yield group;

@@ -13,7 +13,7 @@ import { bindContext } from './async-context.ts';
 export type TaskSource<Task> = Iterable<Task> | AsyncIterable<Task>;
 
 export interface WindowOptions<Task> {
-  /** The maximum number of tasks in flight. */
+  /** The maximum number of tasks in flight. It is read again whenever a task has ended. */
   readonly countMax: number;
   /** No task starts while the tasks in flight have this total size. @default 8 MiB */
   readonly bytesMax?: number;

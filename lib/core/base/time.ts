@@ -19,7 +19,10 @@ export interface HostTime {
    * simulator omits it, because its failures are injected.
    */
   onKeepsFailing?(activity: string, durationMs: number, error: unknown): void;
-  /** Emits a process warning about a call that is valid but probably a mistake. */
+  /**
+   * Warns the application of a call that is accepted, but is probably a mistake. Each message is
+   * emitted once. The simulator omits it.
+   */
   warn?(code: string, message: string): void;
 }
 
@@ -36,7 +39,7 @@ export type Clocks = Pick<HostTime, 'nowMs' | 'wallMs'>;
  * simulator's `sleep` returns a thenable instead of a promise (see {@link sleepOf}), so that the
  * callback runs within the current simulation step.
  */
-export interface StepTime extends Clocks, Pick<HostTime, 'onKeepsFailing'> {
+export interface StepTime extends Clocks, Pick<HostTime, 'onKeepsFailing' | 'warn'> {
   sleep(durationMs: number, isIdle?: boolean): { then(task: () => void): unknown };
 }
 

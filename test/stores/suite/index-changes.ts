@@ -6,6 +6,7 @@ import { json, string } from '../../../lib/index.ts';
 import { itemCodec } from '../../../lib/testing/serve/dynamo/tables/item-codec.ts';
 import { declareQueueIndex } from '../../helpers/jobs/mixed-queue.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
+import { nextWarning } from '../../helpers/runner/next-warning.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { HOUR_MS, keyAt, type Suite, upTo } from './fixture.ts';
 import { found } from './indexes.ts';
@@ -146,6 +147,43 @@ export function testIndexChanges(test: Suite): void {
     t.deepEqual(await map.indexNames(), ['kept']);
     t.is(await found(other.map(name, { indexes: { i: 'b' } }), { index: 'i' }), 'y x z');
     t.is(await found(map, { index: 'kept' }), 'z x y');
+  });
+
+  test('a map object rejects queries of an index that no longer has the declared definition', async (t, stores) => {
+    const { one, other } = stores;
+    // A warning is emitted only once, and all kinds of stores run this test in one process.
+    const name = crypto.randomUUID();
+    const map = one.map(name, { indexes: { i: ['a', 'b'] } });
+    await map.setMany(Object.entries({ x: { a: 1, b: 2 }, y: { a: 2, b: 1 } }));
+    const redefine = async (fields: string[]) => {
+      await other.map(name).removeIndex('i');
+      await other.map(name, { indexes: { i: fields } }).count({ index: 'i' });
+    };
+    await redefine(['b', 'a']);
+    const message = /"i" .* was redefined from the fields \["a","b"\] to \["b","a"\]/;
+    const redefined = { code: 'RINGLET_OPTION_INVALID', message };
+    await t.throwsAsync(found(map, { index: 'i' }), redefined);
+    await t.throwsAsync(map.page({ index: 'i' }), redefined);
+    await map.set('z', { a: 0, b: 3 });
+    const plain = one.map(name);
+    t.is(await found(plain, { index: 'i' }), 'y x z');
+
+    await redefine(['a', 'b']);
+    t.is(await found(map, { index: 'i' }), 'z x y');
+    // An object without a declaration follows the stored definition.
+    const warned = nextWarning(new RegExp(`^RINGLET_INDEX_REDEFINED .*${name}`));
+    t.is(await found(plain, { index: 'i' }), 'z x y');
+    await warned;
+  });
+
+  test('a query with a limit returns no further batch once its index is redefined', async (t, stores) => {
+    const [mine, theirs] = stores.both({ indexes: { a: 'a' } });
+    await theirs.setMany(upTo(100).map((a) => [keyAt(a), { a, b: a }]));
+    const keys = mine.keys({ index: 'a', limit: 90 });
+    await keys.next();
+    await theirs.removeIndex('a');
+    await stores.other.map(stores.name, { indexes: { a: 'b' } }).count({ index: 'a' });
+    await t.throwsAsync(listOf(keys), { message: /"a" was removed while the query was running/ });
   });
 
   test('a query fails if its index is removed concurrently', async (t, { both }) => {

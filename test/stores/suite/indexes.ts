@@ -3,6 +3,7 @@ import { structured } from '../../../lib/embedding/adapters/structured.ts';
 import { bytes, type ClusterMap, type IndexQuery, string } from '../../../lib/index.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
+import { nextWarning } from '../../helpers/runner/next-warning.ts';
 import { HOUR_MS, invalid, itemsOf, keyAt, type Suite, upTo } from './fixture.ts';
 
 interface Job {
@@ -156,6 +157,33 @@ export function testIndexes(test: Suite): void {
     ];
     for (const [query, keys] of cases)
       t.is(await found(theirs, query), keys, JSON.stringify(query));
+  });
+
+  test('an empty array for `equals` matches every item, with a warning', async (t, stores) => {
+    const index = `empty ${crypto.randomUUID()}`;
+    const [map] = stores.both({ indexes: { [index]: 'tags' } });
+    await map.set('k', { tags: ['x'] });
+    const warned = nextWarning(new RegExp(`^RINGLET_INDEX_EMPTY_EQUALS .*${index}`));
+    t.is(await found(map, { index, equals: [] }), 'k');
+    await warned;
+  });
+
+  test('a bound without a sort order is rejected, and so is a query of a bulk method', async (t, stores) => {
+    const [map] = stores.both({ indexes: { a: ['a', 'b'] } });
+    for (const value of [Number.NaN, new Date(Number.NaN), {}, [undefined], new Array(1), [[1]]]) {
+      for (const option of ['equals', 'gt', 'gte', 'lt', 'lte'])
+        await t.throwsAsync(map.count({ index: 'a', [option]: value }), {
+          code: 'RINGLET_VALUE_TYPE',
+        });
+    }
+    for (const options of [{ lt: [] }, { index: undefined }, { limit: -1 }, { reverse: 'false' }])
+      await t.throwsAsync(map.count({ index: 'a', ...options } as IndexQuery), invalid);
+    const [query, unknown] = [{ index: 'a', lt: 'x' }, { code: 'RINGLET_OPTION_UNKNOWN' }];
+    await t.throwsAsync(map.clear(query), unknown);
+    await t.throwsAsync(
+      map.updateMany(() => 1, query),
+      unknown,
+    );
   });
 
   test('a query keeps the bounds that it was called with', async (t, { both }) => {

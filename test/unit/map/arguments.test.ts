@@ -20,11 +20,11 @@ const lenient: Codec<unknown> = {
   encode: (value) => new TextEncoder().encode(JSON.stringify(String(value))),
 };
 
-test('each kind of read warns once of an undefined group or prefix', async (t) => {
+test('each kind of read warns of an undefined group or prefix', async (t) => {
   const { cluster, warnings, map } = open();
   await cluster.settle(map.set(['ann', '1'], 1));
   const methods = ['entries', 'items', 'keys', 'values', 'page', 'count', 'watch'];
-  for (const options of [{ group: undefined }, { prefix: undefined }, { group: undefined }]) {
+  for (const options of [{ group: undefined }, { prefix: undefined }]) {
     for (const method of ['entries', 'items', 'keys', 'values'] as const)
       t.is((await cluster.settle(listOf<unknown>(map[method](options)))).length, 1);
     await cluster.settle(map.page(options));
@@ -41,11 +41,14 @@ test('an undefined version, watched key or bucket prefix causes a warning', asyn
   t.true(await cluster.settle(map.delete('k', { ifVersion: undefined })));
   await map.watch({ key: undefined }).return();
   await cluster.settle(listOf(cluster.bucket('b').keys({ prefix: undefined })));
+  const indexed = cluster.map('indexed', { indexes: { a: 'a' } });
+  await cluster.settle(indexed.count({ index: 'a', prefix: undefined }));
   t.deepEqual(warnings, [
     'map.set(): `ifVersion`',
     'map.delete(): `ifVersion`',
     'map.watch(): `key`',
     'Bucket scan: `prefix`',
+    'Index query: `prefix`',
   ]);
 });
 

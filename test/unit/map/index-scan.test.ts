@@ -2,9 +2,10 @@
 import test from 'ava';
 import { keyAfterPrefix } from '../../../lib/api/bucket/scan.ts';
 import { entriesOf } from '../../../lib/api/map/index/entry-keys.ts';
-import { scanIndex } from '../../../lib/api/map/index/map-indexes.ts';
+import { scanIndex } from '../../../lib/api/map/index/index-scan.ts';
 import { indexerOf } from '../../../lib/api/map/index/value-indexer.ts';
 import type { ItemReader } from '../../../lib/api/map/item-reads.ts';
+import { ReadWindow } from '../../../lib/api/map/read-window.ts';
 import {
   indexPrefix,
   type PartitionId,
@@ -44,13 +45,13 @@ test('the limit of an index scan counts matching items, not stale entries, in bo
   const indexes = {
     check: async (_: unknown, { recordKey }: { recordKey: RecordKey }) => checked.add(recordKey),
   };
-  const environment = { indexes } as never;
   const map = {
     name: 'people',
     indexer: indexerOf(codec, 100),
     partitionOf: () => partition,
     partitionOfEntry: () => partition,
   };
+  const reading = { indexes, map, index, reader, window: new ReadWindow(), checkIndex() {} };
   const range = { from: prefix as RecordKey, to: keyAfterPrefix(prefix) as RecordKey };
   for (const order of ['ascending', 'descending'] as const) {
     const wanted = items.map(({ key }) => key);
@@ -58,14 +59,7 @@ test('the limit of an index scan counts matching items, not stale entries, in bo
     for (const limit of [0, 1, 7, 39, 40, 41, Number.POSITIVE_INFINITY]) {
       const scan = { ...range, order, limit };
       const found: string[] = [];
-      for await (const batch of scanIndex(
-        environment,
-        map,
-        index,
-        scan,
-        reader as ItemReader,
-        {} as never,
-      )) {
+      for await (const batch of scanIndex(reading as never, scan)) {
         found.push(...batch.map(({ key }) => splitRecordKey(key).key));
       }
       t.deepEqual(found, wanted.slice(0, limit), `${order}, ${limit}`);

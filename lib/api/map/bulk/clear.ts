@@ -5,10 +5,8 @@ import { runInWindow } from '../../../core/base/sliding-window.ts';
 import { indefinite } from '../../../core/errors.ts';
 import { bulkWindowOf } from '../many-writes.ts';
 import { type ClearOptions, clearOptionNames } from '../options.ts';
+import { readCountMax } from '../read-window.ts';
 import { type BulkTarget, checkBoundsDefined } from './bulk-target.ts';
-
-/** The window is small, because deleting an indexed or watched item reads a value of unknown size. */
-const COUNT_MAX = 64;
 
 export async function clear<T>(target: BulkTarget<T>, options: ClearOptions): Promise<number> {
   const { environment, reads } = target;
@@ -18,7 +16,8 @@ export async function clear<T>(target: BulkTarget<T>, options: ClearOptions): Pr
   const settings = reads.settingsOf({ timeoutMs, signal });
   const removal = { ...target.removal, ifConfirmed: true };
   const keys = flatten(reads.scan(given, (reader, scan) => reader.keys(scan)));
-  const countMax = Math.min(COUNT_MAX, bulkWindowOf(environment).countMax);
+  // Deleting an indexed or watched item reads its value, whose size is unknown.
+  const countMax = Math.min(readCountMax(environment.limits), bulkWindowOf(environment).countMax);
   let deletedCount = 0;
   let startedCount = 0;
   let deleteError: unknown;

@@ -9,6 +9,7 @@ import type { ItemReader } from '../item-reads.ts';
 import type { ItemLocation } from '../item-requests.ts';
 import { bulkWindowOf } from '../many-writes.ts';
 import type { MapServices } from '../map-environment.ts';
+import { readWindowOf } from '../read-window.ts';
 import type { LocalIndexer } from './value-indexer.ts';
 
 /** The map on which a bulk operation runs. */
@@ -20,9 +21,6 @@ export interface BulkTarget {
   readonly settings: RequestSettings;
 }
 
-/** Limits the items in flight, because each has a value of unknown size and can have many entries. */
-const BACKFILL_COUNT_MAX = 64;
-
 /**
  * Backfills the entries of all items, repeating until every index is complete or has failed. It stops
  * if the indexes are replaced by those of another codec, which a query with that codec then builds.
@@ -31,19 +29,25 @@ export async function backfillIndexes(target: BulkTarget, indexer: LocalIndexer)
   const { environment, map, reader, settings } = target;
   const { indexes } = environment.items;
   let hasCodec = true;
+  const reads = readWindowOf(environment, map);
   const bound: LocalIndexer = bindContext((value, pending) => {
+    reads.onValue(value);
     const entries = indexer(value, pending);
     hasCodec &&= entries !== null;
     return entries;
   });
-  const countMax = Math.min(BACKFILL_COUNT_MAX, bulkWindowOf(environment).countMax);
+  const window = {
+    get countMax(): number {
+      return Math.min(reads.countMax, bulkWindowOf(environment).countMax);
+    },
+  };
   while (hasCodec) {
     const fill = await indexes.beginFill(map, settings);
     if (fill === null) return;
     for (const id of fill.replacedIds) await purgeIndex(target, id);
     let isNeeded = true;
     const items = locationsOf(reader, mapPrefix(map), () => isNeeded);
-    await runInWindow(items, { countMax }, async (location) => {
+    await runInWindow(items, window, async (location) => {
       const pendingIds = await indexes.fill(location, bound, settings);
       isNeeded &&= hasCodec && fill.ids.some((id) => pendingIds.includes(id));
     });

@@ -20,6 +20,7 @@ import {
 import { show } from '../../../core/base/check.ts';
 import type { Codec } from '../../../core/base/codec.ts';
 import { GROUP_SEPARATOR } from '../../../core/base/key.ts';
+import type { HostTime } from '../../../core/base/time.ts';
 import { isRingletError, problemOf, RingletError, typeName } from '../../../core/errors.ts';
 import { partitionOf, type Ring } from '../../../core/ring/ring.ts';
 import type { ItemLocation } from '../item-requests.ts';
@@ -32,6 +33,12 @@ const ENTRY_COUNT_MAX = 100;
 type EntryValues = string;
 
 /**
+ * The result of a path that leads through an array, such as `lines.sku`. Stored indexes have no entries
+ * for such fields, and indexing them could reject writes that have always succeeded.
+ */
+const THROUGH_ARRAY = Symbol('through an array');
+
+/**
  * Returns the encoded values under which an item appears in an index. There are none if an indexed
  * field is missing, and several if a field is an array.
  *
@@ -42,11 +49,19 @@ export function entriesOf<T>(
   value: T,
   bytesMax: number,
   fieldAt: NonNullable<Codec<T>['fieldAt']> = ownFieldAt,
+  host?: Pick<HostTime, 'warn'>,
 ): readonly EntryValues[] {
   let found: string[] = [''];
   for (const path of fields) {
     const field = fieldAt(value, path);
     if (field === undefined) return [];
+    if (field === THROUGH_ARRAY) {
+      host?.warn?.(
+        'RINGLET_INDEX_ARRAY_PATH',
+        `The index ${show(name)} omits items, because its path ${show(path)} leads through an array. Store the values to index in an array field of their own, and declare an index on that field.`,
+      );
+      return [];
+    }
     const what = () => `field ${show(path)} for index ${show(name)}`;
     if (!Array.isArray(field)) {
       const part = encoded(field, what, bytesMax);
@@ -69,8 +84,16 @@ function ownFieldAt(value: unknown, path: string): unknown {
   if (typeof value !== 'object' || value === null) return undefined;
   const dot = path.indexOf('.');
   const name = dot < 0 ? path : path.slice(0, dot);
-  const field = Object.hasOwn(value, name) ? (value as Record<string, unknown>)[name] : undefined;
+  if (!Object.hasOwn(value, name)) return selectsElements(value, name) ? THROUGH_ARRAY : undefined;
+  const field = (value as Record<string, unknown>)[name];
   return dot < 0 ? field : ownFieldAt(field, path.slice(dot + 1));
+}
+
+/** True if a missing property is meant for the elements of an array, as `sku` or `lines[]` can be. */
+function selectsElements(value: object, name: string): boolean {
+  if (Array.isArray(value)) return value.length > 0 && !/^\d+$/.test(name);
+  if (!name.endsWith(']')) return false;
+  return Array.isArray((value as Record<string, unknown>)[name.slice(0, name.indexOf('['))]);
 }
 
 /**

@@ -2,6 +2,7 @@
 
 const QUOTE = 0x22;
 const DOT = 0x2e;
+const OPENING_BRACKET = 0x5b;
 const BACKSLASH = 0x5c;
 const OPENING_BRACE = 0x7b;
 const ASCII_MAX = 0x7e;
@@ -24,7 +25,7 @@ export function lacksField(json: Uint8Array, path: string): boolean {
 function mayStartWith(json: Uint8Array, start: number, path: string): boolean {
   for (let index = 0; index < path.length; index++) {
     const code = path.charCodeAt(index);
-    if (code === DOT || code > ASCII_MAX) return true;
+    if (code === DOT || code === OPENING_BRACKET || code > ASCII_MAX) return true;
     if (json[start + index] !== code) return false;
   }
   return true;

@@ -61,6 +61,14 @@ export type IndexOptions = Readonly<Record<string, string | readonly string[]>>;
 /** An index as an application declares it, before it has an ID. */
 export type WantedIndex = Pick<MapIndex, 'name' | 'fields' | 'codec' | 'isImported'>;
 
+export function isSameDefinition(one: WantedIndex, other: WantedIndex): boolean {
+  return (
+    one.codec === other.codec &&
+    one.fields.length === other.fields.length &&
+    one.fields.every((path, at) => path === other.fields[at])
+  );
+}
+
 /**
  * Validates the `indexes` option of a map.
  *

@@ -2,66 +2,49 @@
  * The secondary indexes of an open map, on the application's side. It declares, backfills, queries
  * and removes them through the store's {@link IndexAccess}.
  *
- * A query scans the index entries, reads their items, and skips each entry that no longer matches
- * its item.
+ * Invariant: a map object that has declared an index queries it only with the declared definition.
  */
 
-import {
-  indexPrefix,
-  type KeyOrder,
-  keyAfter,
-  mapPrefix,
-  type PartitionId,
-  type RecordKey,
-  recordKey,
-} from '../../../core/base/address.ts';
-import { bindContext } from '../../../core/base/async-context.ts';
-import { type Batches, flatten, regroup } from '../../../core/base/batches.ts';
+import { indexPrefix, type KeyOrder, mapPrefix, recordKey } from '../../../core/base/address.ts';
+import { runDetached } from '../../../core/base/async-context.ts';
+import { type Batches, flatten } from '../../../core/base/batches.ts';
 import { NO_BYTES } from '../../../core/base/bytes.ts';
 import { checkBoolean, invalidOption, noOptions, show } from '../../../core/base/check.ts';
 import type { Codec } from '../../../core/base/codec.ts';
 import type { CursorScope } from '../../../core/base/cursor.ts';
 import { binaryKey } from '../../../core/base/key.ts';
-import { mapList } from '../../../core/base/map-list.ts';
 import { suggestion } from '../../../core/base/suggestion.ts';
+import type { HostTime } from '../../../core/base/time.ts';
 import { untilAborted } from '../../../core/base/until-aborted.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { checkAborted, indefinite, RingletError } from '../../../core/errors.ts';
 import { type Listing, rangeAfter } from '../../bucket/page.ts';
+import { warnIfUndefined } from '../../bucket/undefined-options.ts';
 import type { RequestSettings } from '../../client/client.ts';
-import type { Item } from '../item.ts';
 import type { ItemAccess } from '../item-access.ts';
-import type { ItemReader, ItemScan, ListedKey, ListedRecord } from '../item-reads.ts';
+import type { ItemReader, ItemScan } from '../item-reads.ts';
 import type { ItemLocation } from '../item-requests.ts';
 import type { MapServices } from '../map-environment.ts';
 import type { MapFormat } from '../map-format.ts';
 import type { MapReads } from '../map-reads.ts';
 import type { IndexQuery } from '../options.ts';
+import { readWindowOf } from '../read-window.ts';
 import { type BulkTarget, backfillIndexes, purgeIndex } from './backfill.ts';
-import { entryBytesMax, entryPartition, splitEntry } from './entry-keys.ts';
+import { entryBytesMax, entryPartition } from './entry-keys.ts';
 import { encodeConditions, selectEntries } from './entry-ranges.ts';
 import type { IndexAccess } from './index-access.ts';
-import { failureError, failureOf } from './index-failure.ts';
+import { failureError } from './index-failure.ts';
+import { entriesOfItem, type IndexedRecord, type ScannedMap, scanIndex } from './index-scan.ts';
 import { isQueueIndex } from './internal-indexes.ts';
-import { type IndexFailure, type MapIndex, pendingIds, type WantedIndex } from './map-index.ts';
+import {
+  type IndexFailure,
+  isSameDefinition,
+  type MapIndex,
+  pendingIds,
+  type WantedIndex,
+} from './map-index.ts';
 import { declareQueue } from './queue-maps.ts';
 import { checkReadable, hasCustomFields, type LocalIndexer } from './value-indexer.ts';
-
-/** The properties of a map that index queries and backfills need. */
-interface ScannedMap {
-  /** The map's name as it is encoded in record keys. */
-  readonly name: string;
-  readonly indexer: LocalIndexer;
-  /** Returns the partition of an item's record key. */
-  readonly partitionOf: (key: RecordKey) => PartitionId;
-  /** Returns the partition of an index entry. */
-  readonly partitionOfEntry: (index: MapIndex, key: RecordKey) => PartitionId;
-}
-
-/** An item that a query found, and the key of the index entry that led to it. */
-export interface IndexedRecord extends ListedRecord {
-  readonly entryKey: RecordKey;
-}
 
 /** A validated query on a complete index. */
 export interface PreparedQuery {
@@ -70,16 +53,6 @@ export interface PreparedQuery {
   /** Adapts the query for pagination. */
   listing(): Listing<IndexedRecord>;
 }
-
-/** An index entry and the location of the item that it points to. */
-interface Entry {
-  readonly entryLocation: ItemLocation;
-  readonly values: string;
-  readonly location: ItemLocation;
-}
-
-/** The number of items that a query reads concurrently. */
-const PARALLEL_COUNT = 64;
 
 /** The backfills in progress, by map name. All map objects of a cluster or client share them. */
 const backfills = new WeakMap<IndexAccess, Map<string, Promise<void>>>();
@@ -91,9 +64,10 @@ export class MapIndexes {
   private readonly codec: Codec<never>;
   private readonly wanted: readonly WantedIndex[];
   private readonly reads: MapReads;
+  /** The definitions that this object's latest queries used, for the indexes it has not declared. */
+  private queried: Map<string, WantedIndex> | null = null;
   /**
-   * The request that declares the map's indexes. It is reset after a failure, so that the next call
-   * retries.
+   * The request in flight that declares the map's indexes. After a failure, the next call retries.
    */
   private defining: Promise<void> | null = null;
 
@@ -130,6 +104,7 @@ export class MapIndexes {
   ensureDefined(settings: RequestSettings): Promise<void> {
     this.defining ??= this.define(settings).then(
       (indexes) => {
+        this.defining = null;
         this.isMissing = false;
         this.startBackfill(indexes);
       },
@@ -195,17 +170,16 @@ export class MapIndexes {
 
   /** Waits for the backfill of the map's indexes, and throws RINGLET_TIMEOUT after `waitMs`. */
   private async awaitBackfill(waitMs: number, signal: AbortSignal | null): Promise<void> {
-    const late = async () => {
-      await this.environment.time.sleep(waitMs, true);
-      const problem =
-        'The query timed out, because the index is still being built for existing items';
-      const advice = 'Retry later, or omit `timeoutMs` to wait until the index is complete.';
-      throw new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice });
-    };
     const filling = this.backfill();
-    const ending = waitMs === Number.POSITIVE_INFINITY ? filling : Promise.race([filling, late()]);
     try {
-      await (signal === null ? ending : untilAborted(ending, signal));
+      // The timer and the backfill can outlive the query, and must not retain its async context.
+      await runDetached(() => {
+        const ending =
+          waitMs === Number.POSITIVE_INFINITY
+            ? filling
+            : Promise.race([filling, failAfter(this.environment.time, waitMs)]);
+        return signal === null ? ending : untilAborted(ending, signal);
+      });
     } catch (error) {
       checkAborted('Index query', signal);
       throw error;
@@ -228,10 +202,16 @@ export class MapIndexes {
     settings: RequestSettings,
   ): Promise<PreparedQuery> {
     const { index: name, reverse = false } = query;
-    const { keyBytesMax } = this.environment.limits;
+    const { limits, time } = this.environment;
     const order = checkBoolean('reverse', reverse) ? 'descending' : 'ascending';
     // The conditions are encoded first, because the caller may modify a Date or an array meanwhile.
-    const conditions = encodeConditions(query, keyBytesMax);
+    const conditions = encodeConditions(query, limits.keyBytesMax);
+    if (query.equals === undefined) warnIfUndefined(time, 'Index query', query, 'prefix');
+    else if (conditions.equals.length === 0) {
+      const problem = `A query of the index ${show(name)} has an empty array for \`equals\`, which matches every item`;
+      const advice = 'Pass the values of the leading fields, or omit `equals`.';
+      time.warn?.('RINGLET_INDEX_EMPTY_EQUALS', `${problem}. ${advice}`);
+    }
     const index = await this.awaitComplete(name, waitMs, settings);
     const { start, ranges, isHomeOnly } = selectEntries(this.map.name, index, conditions);
     if (order === 'descending') ranges.reverse();
@@ -270,16 +250,22 @@ export class MapIndexes {
     reader: ItemReader,
     settings: RequestSettings,
   ): Batches<IndexedRecord> {
-    const { items } = this.environment;
+    const { environment, map } = this;
+    const { indexes } = environment.items;
+    const checkIndex = async (): Promise<void> => {
+      const { failure } = find(await this.define(settings, index.name), index.name, index.id);
+      if (failure !== undefined) throw failureError(index, failure);
+    };
+    const window = readWindowOf(environment, map.name);
+    const reading = { indexes, map, index, reader, window, settings, checkIndex };
     let foundCount = 0;
     for (const scan of scans) {
       const rest = { ...scan, limit: scan.limit - foundCount };
-      foundCount += yield* scanIndex(items, this.map, index, rest, reader, settings);
+      foundCount += yield* scanIndex(reading, rest);
       if (foundCount === scan.limit) return;
     }
-    // The index may have been dropped or have failed during the scan, and then lacks entries.
-    const { failure } = find(await this.define(settings, index.name), index.name, index.id);
-    if (failure !== undefined) throw failureError(index, failure);
+    // The scan may have ended early because the index was removed after the last batch.
+    await checkIndex();
   }
 
   /**
@@ -295,6 +281,7 @@ export class MapIndexes {
   ): Promise<MapIndex> {
     for (let isRebuilt = false; ; ) {
       const index = find(await this.define(settings, name), name);
+      this.checkDefinition(index);
       checkReadable(this.codec, index);
       if (index.isImported && index.codec === this.codec.name && hasCustomFields(this.codec)) {
         await this.environment.items.indexes.rebuild(this.map.name, index.id, settings);
@@ -309,6 +296,32 @@ export class MapIndexes {
       }
       await this.awaitBackfill(waitMs, settings.signal);
     }
+  }
+
+  /**
+   * Detects that an index has been redefined. If this object has not declared the index, it cannot tell
+   * which definition its caller expects, and only warns.
+   */
+  private checkDefinition(index: MapIndex): void {
+    const declared = this.wanted.find(({ name }) => name === index.name);
+    const known = declared ?? this.queried?.get(index.name);
+    if (known !== undefined && isSameDefinition(known, index)) return;
+    if (declared === undefined) this.queried = (this.queried ?? new Map()).set(index.name, index);
+    if (known === undefined) return;
+    const [was, is] = [known, index].map(
+      ({ fields, codec }) =>
+        JSON.stringify(fields) +
+        (known.codec === index.codec ? '' : ` of the codec ${show(codec)}`),
+    );
+    const problem = `The index ${show(index.name)} of the map ${show(this.mapName)} was redefined from the fields ${was} to ${is}`;
+    if (declared !== undefined) {
+      const advice =
+        'Open the map again with the new definition. To change an index while older code is running, give the new index another name.';
+      throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
+    }
+    const advice =
+      'Queries now use the new definition. To make them fail instead, declare the index in the `indexes` option.';
+    this.environment.time.warn?.('RINGLET_INDEX_REDEFINED', `${problem}. ${advice}`);
   }
 
   /** Throws if the item that made an index fail still cannot be indexed. */
@@ -351,6 +364,13 @@ export class MapIndexes {
   }
 }
 
+async function failAfter(time: HostTime, waitMs: number): Promise<never> {
+  await time.sleep(waitMs, true);
+  const problem = 'The query timed out, because the index is still being built for existing items';
+  const advice = 'Retry later, or omit `timeoutMs` to wait until the index is complete.';
+  throw new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice });
+}
+
 /**
  * Returns the index with this name.
  *
@@ -372,89 +392,6 @@ function find(indexes: readonly MapIndex[], name: string, id?: number): MapIndex
   const advice =
     suggestion(name, names) || 'Declare it in the `indexes` option when you open the map.';
   throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
-}
-
-/** Returns an item's entries in one index. If it cannot be indexed, the error names its key. */
-function entriesOfItem(
-  map: ScannedMap,
-  indexes: readonly [MapIndex],
-  key: RecordKey,
-  { value }: Item,
-): readonly string[] {
-  try {
-    return (value && map.indexer(value, indexes))?.[0] ?? [];
-  } catch (error) {
-    throw failureError(indexes[0], failureOf(key, error), error);
-  }
-}
-
-/**
- * Yields the items that a range of index entries points to, in batches. Stale entries are skipped and
- * removed.
- *
- * @param scan The range of entries. Its limit counts items, not entries.
- * @returns The number of items.
- */
-export async function* scanIndex(
-  { indexes }: ItemAccess,
-  map: ScannedMap,
-  index: MapIndex,
-  scan: ItemScan,
-  reader: ItemReader,
-  settings: RequestSettings,
-): AsyncGenerator<IndexedRecord[], number, void> {
-  const itemPrefix = mapPrefix(map.name);
-  const entryOf = ({ key: entryKey, partition }: ListedKey): Entry => {
-    const { values, itemKey } = splitEntry(map.name, index, entryKey);
-    const key = recordKey(itemPrefix, itemKey);
-    const location = { partition: map.partitionOf(key), recordKey: key };
-    return { entryLocation: { partition, recordKey: entryKey }, values, location };
-  };
-  const indexList = [index] as const;
-  const isRight = ({ entryLocation, values, location }: Entry, item: Item): boolean => {
-    const entries = entriesOfItem(map, indexList, location.recordKey, item);
-    if (entries.includes(values)) return true;
-    // The index entry looks stale, but its item may be in the middle of a write. The store
-    // therefore verifies the entry again before it deletes it.
-    if (!reader.mayBeStale)
-      indexes.check(location, entryLocation, bindContext(map.indexer), settings).catch(() => {});
-    return false;
-  };
-  const { order, isHomeOnly = false } = scan;
-  let { from, to, limit } = scan;
-  const home = map.partitionOfEntry(index, from);
-  let totalCount = 0;
-  while (limit > 0) {
-    let [foundCount, entryCount] = [0, 0];
-    const found = reader.keys({ from, to, order, limit, home, isHomeOnly });
-    for await (const part of regroup(found, PARALLEL_COUNT)) {
-      const entries = mapList(part, entryOf);
-      const locations = mapList(entries, ({ location }) => location);
-      const items = await reader.readMany(locations, null);
-      const batch: IndexedRecord[] = [];
-      for (let at = 0; at < entries.length; at++) {
-        const entry = entries[at]!;
-        const item = items[at]!;
-        if (!isRight(entry, item)) continue;
-        batch.push({
-          key: entry.location.recordKey,
-          item,
-          entryKey: entry.entryLocation.recordKey,
-        });
-      }
-      foundCount += batch.length;
-      yield batch;
-      entryCount += part.length;
-      const last = part.at(-1)!.key;
-      if (order === 'ascending') from = keyAfter(last);
-      else to = last;
-    }
-    totalCount += foundCount;
-    if (entryCount < limit) break;
-    // Stale entries used up part of the limit, so the scan continues for the remaining items.
-    limit -= foundCount;
-  }
-  return totalCount;
 }
 
 /**

@@ -10,6 +10,7 @@ import {
 import { bytes, string } from '../../../core/base/codecs.ts';
 import { json } from '../../../core/base/json.ts';
 import { mapList } from '../../../core/base/map-list.ts';
+import type { HostTime } from '../../../core/base/time.ts';
 import { RingletError } from '../../../core/errors.ts';
 import { entriesOf } from './entry-keys.ts';
 import type { Indexer, ItemEntries } from './item-indexes.ts';
@@ -54,8 +55,13 @@ export function isDefaultIndexer(indexer: Indexer): boolean {
  *
  * @param codec The codec that the map was opened with. The REPL, the web UI and imports write raw
  * bytes.
+ * @param host Receives the warning about a path through an array.
  */
-export function indexerOf<T>(codec: Codec<T>, keyBytesMax: number): LocalIndexer {
+export function indexerOf<T>(
+  codec: Codec<T>,
+  keyBytesMax: number,
+  host?: Pick<HostTime, 'warn'>,
+): LocalIndexer {
   const isJson =
     codec.name === usual.name && boundedEncodeOf(codec) !== null && !hasCustomFields(codec);
   const indexer: LocalIndexer = (value, indexes) => {
@@ -75,7 +81,9 @@ export function indexerOf<T>(codec: Codec<T>, keyBytesMax: number): LocalIndexer
         advice: 'Write the value in the format of that codec.',
       });
     }
-    return mapList(indexes, (index) => entriesOf(index, decoded, keyBytesMax, reader.fieldAt));
+    return mapList(indexes, (index) =>
+      entriesOf(index, decoded, keyBytesMax, reader.fieldAt, host),
+    );
   };
   if (isJson && codec.decode === usual.decode) defaultIndexers.add(indexer);
   return indexer;
