@@ -381,6 +381,7 @@ export class Node extends NodeParts implements Actor {
       blocked: [...this.fill.blocked, ...this.handover.blocked],
       corrupt: this.trees.corruptData(),
       gaps: this.antiEntropy.gaps.statuses,
+      amnesic: this.metadata.amnesicPartitions,
       transfers: this.transfers.list(),
       strays: this.handover.strays,
       movedCount: transferRecordCount + syncReceivedCount + this.handover.counters.releaseSentCount,

@@ -39,6 +39,7 @@ import {
   behindEntry,
   encodeGap,
   type Gap,
+  isAmnesiaEntry,
   UNREPLICATED_KEY,
   WRITTEN_PREFIX,
 } from '../../lib/core/store/gaps.ts';
@@ -126,7 +127,7 @@ export class PartitionMetadata {
     for (const other of this.gaps.partitions) if (this.isOwned(other)) this.missed.add(other);
     const behind = this.metadata.get(NODE, BEHIND);
     if (behind !== null) this.fillBehind();
-    if (behind instanceof Uint8Array && behind[0] === AMNESIA[0]) this.markAmnesic();
+    if (behind !== null && isAmnesiaEntry({ key: BEHIND, record: behind })) this.markAmnesic();
     if (options.loss === 'nothing') return;
     // The records of a salvaged store are current, but it may have lost GC epochs.
     if (options.loss === 'gaps') this.isRejoining = true;
@@ -314,6 +315,10 @@ export class PartitionMetadata {
    */
   isBehind(partition: PartitionId): boolean {
     return this.behind.has(partition) || this.suspects.has(partition);
+  }
+
+  get amnesicPartitions(): PartitionId[] {
+    return [...this.amnesic];
   }
 
   hasAmnesiaIn(partition: PartitionId): boolean {

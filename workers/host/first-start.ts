@@ -1,13 +1,14 @@
 /**
  * Starts all nodes when a cluster is opened, and decides whether the cluster may open after a data
  * loss. A node that has lost all or part of its store recovers the missing records from the other
- * replicas. That is safe only if enough stores are intact.
+ * replicas. That is safe only if each partition has enough intact stores
+ * (`lib/core/runtime/loss-tolerance.ts`).
  *
  * Invariant: no corrupt file is quarantined and no missing file is replaced until it is known that
- * the other nodes can have every acknowledged write.
+ * the other nodes have every acknowledged write.
  */
 
-import type { ActorAddress, PartitionId } from '../../lib/core/base/address.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { defaultReplication, type Replication } from '../../lib/core/config/replication.ts';
 import {
   adviceOf,
@@ -16,11 +17,10 @@ import {
   problemOf,
   RingletError,
 } from '../../lib/core/errors.ts';
-import { diskOf, RingDisks } from '../../lib/core/ring/disks.ts';
 import type { MembershipState } from '../../lib/core/ring/membership.ts';
-import { preferenceList } from '../../lib/core/ring/preference-lists.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import type { RedundancyState } from '../../lib/core/runtime/disk-redundancy.ts';
+import { canServeRequests, haveAllWrites } from '../../lib/core/runtime/loss-tolerance.ts';
 import { MARK_MISSING, type OpenReport } from '../../lib/core/store/opening.ts';
 import { type ClusterFile, progressEntryOf, ringOf } from '../directory/cluster-file.ts';
 import { reportsFileLimit, reportsReadError } from '../store/store-errors.ts';
@@ -31,6 +31,8 @@ import type { Peers } from '../transport/thread-messages.ts';
 export interface StartedNode {
   /** The state in which the store was found when it was opened. */
   readonly open: OpenReport;
+  /** True if the node has lost commits, now or earlier, and has not restored them from its peers. */
+  readonly hasAmnesia: boolean;
   /** The membership that is saved in the node's store. */
   readonly ring: MembershipState;
 }
@@ -68,12 +70,13 @@ export async function startNodes(options: FirstStart): Promise<FirstOutcome[]> {
     const errors = errorsOf(outcomes);
     for (const error of errors)
       if (!isStoreLoss(error) && !isTransientDiskError(error)) throw error;
-    const intact = addresses.filter((_, index) => {
-      const outcome = outcomes[index]!;
-      return 'open' in outcome && !beginsEmpty(outcome.open);
-    });
     if (errors.length === 0) return outcomes;
-    if (canHaveAllWrites(ring, replication, intact, cover)) break;
+    const complete = addresses.filter((_, index) => {
+      const outcome = outcomes[index]!;
+      return 'open' in outcome && !outcome.hasAmnesia;
+    });
+    if (haveAllWrites(complete, ring, replication, cover)) break;
+    if (!errors.some(isStoreLoss) && canServeRequests(complete, ring, replication)) break;
     const delayMs = errors.some(reportsReadError) ? readRetryDelaysMs[retryCount] : undefined;
     if (delayMs === undefined) throw withDiskError(startupErrorOf(errors), errors);
     await hostTime.sleep(delayMs);
@@ -148,11 +151,6 @@ export function isStoreLoss(error: unknown): error is RingletError {
   );
 }
 
-/** True if a node starts with an empty store. */
-export function beginsEmpty({ status }: { readonly status: string }): boolean {
-  return status === 'created' || status === 'quarantined';
-}
-
 /**
  * Returns the error to throw when too many nodes cannot start. Its message states how many nodes
  * have lost data, because a single loss could have been repaired.
@@ -191,47 +189,11 @@ function withDiskError(startupError: unknown, errors: readonly unknown[]): unkno
 }
 
 /**
- * True if these nodes together can have every acknowledged write. They must include at least one
- * replica node of every partition. A second condition depends on the number of disks:
- *
- * - One disk: for at least one partition, the nodes include W replica nodes, or enough to overlap
- *   every write quorum.
- * - Several disks: all missing nodes are on the same disk, and that disk holds no sole replica of a
- *   write. If the disk does hold sole replicas, a single node may still be missing. That requires W
- *   of at least 2, and a second replica node on that disk for each of the node's partitions.
- */
-export function canHaveAllWrites(
-  ring: Ring,
-  { n, w }: Pick<Replication, 'n' | 'w'>,
-  nodes: readonly ActorAddress[],
-  { alone }: RedundancyState,
-): boolean {
-  const owning = ring.members.filter(({ weight }) => weight > 0);
-  const hasDisks = RingDisks.of(owning) !== null;
-  const lost = owning.filter(({ address }) => !nodes.includes(address));
-  const lostDisks = new Set(lost.map(diskOf));
-  const hadSoleReplicas = hasDisks && alone.some(({ disk }) => lostDisks.has(disk));
-  if ((hasDisks && lostDisks.size > 1) || (hadSoleReplicas && (lost.length > 1 || w < 2)))
-    return false;
-  const near = owning.filter((one) => lostDisks.has(diskOf(one))).map(({ address }) => address);
-  let hasQuorum = hasDisks;
-  for (let partition = 0; partition < ring.partitionCount; partition++) {
-    const owners = preferenceList(ring, partition as PartitionId, n);
-    const count = owners.filter((owner) => nodes.includes(owner)).length;
-    if (count === 0) return false;
-    const isSole = count < owners.length && owners.filter((one) => near.includes(one)).length < 2;
-    if (hadSoleReplicas && isSole) return false;
-    hasQuorum ||= count >= Math.min(w, owners.length - w + 1);
-  }
-  return hasQuorum;
-}
-
-/**
- * True if these nodes of a closed cluster together can have every acknowledged write (see
- * {@link canHaveAllWrites}). The write quorum W is not stored, so its default is assumed.
+ * True if these nodes of a closed cluster together have every acknowledged write (see
+ * {@link haveAllWrites}). The write quorum W is not stored, so its default is assumed.
  */
 export function canOpenWith(cluster: ClusterFile, ids: readonly string[]): boolean {
   const { members, replicationFactor: n, cover } = cluster;
   const addresses = members.filter(({ id }) => ids.includes(id)).map(({ address }) => address);
-  return canHaveAllWrites(ringOf(cluster), { n, w: defaultReplication(n).w }, addresses, cover);
+  return haveAllWrites(addresses, ringOf(cluster), { n, w: defaultReplication(n).w }, cover);
 }

@@ -42,7 +42,7 @@ export class HostCorruption {
     }
     const wasKilled = node.state === 'killed';
     // Only a running node can move its latest records from the write-ahead log to pages.
-    if (node.state !== 'up') await supervisor.start(address);
+    if (node.state !== 'up') await supervisor.startOrReplace(address);
     const state = wasKilled ? 'killed' : 'down';
     if (!(await this.closeStore(address, state, 'stopped to corrupt its file'))) {
       const problem = `corrupt(): node ${node.id} was started or stopped concurrently, so its file was not changed`;

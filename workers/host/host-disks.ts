@@ -18,9 +18,9 @@ import { diskOf } from '../../lib/core/ring/disks.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import type { NodeCondition } from '../../lib/core/runtime/disk-redundancy.ts';
 import type { DiskReport, FolderReport, HostEvent } from '../../lib/core/runtime/host.ts';
+import { haveAllWrites } from '../../lib/core/runtime/loss-tolerance.ts';
 import { FIRST_DISK } from '../directory/directory-layout.ts';
 import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/host-time.ts';
-import { canHaveAllWrites } from './first-start.ts';
 import type { HostedNode, HostParts } from './host-state.ts';
 import type { NodeSupervisor } from './node-supervisor.ts';
 import { isThreadGone, type Thread } from './thread-fleet.ts';
@@ -276,10 +276,10 @@ export class HostDisks {
     const addresses = readable.map(([address]) => address);
     if (
       unreadable.length === 0 ||
-      canHaveAllWrites(
+      haveAllWrites(
+        addresses,
         ring(),
         currentQuorums(clusterQuorums(config), ring().members),
-        addresses,
         redundancy.state,
       )
     )

@@ -82,7 +82,7 @@ export class HostRing {
       onNode(address, threadIndex);
       void threads.notifyAll('setNodeCount', nodes.count);
       await threads.notifyAll('assignNode', address, threadIndex);
-      await supervisor.start(address);
+      await supervisor.start(address, 'some');
     } catch (error) {
       if (phase.current !== 'closed') await this.retire(address, 'departed');
       throw error;
@@ -99,7 +99,8 @@ export class HostRing {
     if (node === undefined || node.isRetiring) return;
     node.isRetiring = true;
     await supervisor.kill(address, outcome === 'removed' ? 'removed' : 'has left');
-    await supervisor.notifyThread('forgetNode', address);
+    if (outcome === 'removed') await supervisor.giveUpStore(address, outcome);
+    else await supervisor.notifyThread('forgetNode', address);
     await threads.settled(node.threadIndex);
     // If the cluster has closed, the files are removed when it is next opened.
     if (phase.current === 'closed') return;

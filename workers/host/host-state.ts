@@ -72,6 +72,8 @@ export interface HostedNode {
   startingLife: number;
   /** The state that the node last reported, or `null` before its first start. */
   lastState: NodeState | null;
+  /** True if the application has wiped or removed the node since its last start. */
+  isStoreGivenUp: boolean;
   /**
    * True if the node is down and clients exclude it from their quorums, because its disk has
    * failed.
@@ -162,6 +164,7 @@ export class HostedNodes {
       isSuspect: false,
       startingLife: -1,
       lastState: null,
+      isStoreGivenUp: false,
       isExcluded: false,
       startProblem: null,
       storeLoss: null,

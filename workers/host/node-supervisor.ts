@@ -4,24 +4,26 @@
  *
  * Invariants:
  * 1. A node is announced as up only after its store is open and every thread knows that it is up.
- * 2. A store that has lost data is replaced only if the other nodes can have every acknowledged
- *    write.
+ * 2. A store that has lost data is replaced only if the other nodes have every acknowledged
+ *    write. A node that the application wipes or removes is exempt, but causes a warning.
  */
 import { existsSync } from 'node:fs';
 import type { SharedMemory } from '../../lib/api/client/direct-reads.ts';
 import type { NodeStatus } from '../../lib/api/client/node-health.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
+import { runDetached } from '../../lib/core/base/async-context.ts';
 import { clusterQuorums, currentQuorums } from '../../lib/core/config/replication.ts';
 import { decodeError } from '../../lib/core/error-serialization.ts';
 import { adviceOf, problemOf, quote, RingletError } from '../../lib/core/errors.ts';
 import { diskOf } from '../../lib/core/ring/disks.ts';
 import type { MembershipState } from '../../lib/core/ring/membership.ts';
 import type { LostStore } from '../../lib/core/runtime/host.ts';
+import { haveAllWrites } from '../../lib/core/runtime/loss-tolerance.ts';
 import { setTimeout } from '../system/host-time.ts';
 import { canceledStartError } from '../transport/control.ts';
 import type { NodeTask, Peers, StoreSettings, ThreadNotice } from '../transport/thread-messages.ts';
 import { DiskRetries } from './disk-retries.ts';
-import { canHaveAllWrites, isDiskError, isStoreLoss, type StartedNode } from './first-start.ts';
+import { isDiskError, isStoreLoss, type StartedNode } from './first-start.ts';
 import type { HostedNode, HostParts } from './host-state.ts';
 import type { StoreMigrations } from './store-migrations.ts';
 import { isThreadGone, type Thread } from './thread-fleet.ts';
@@ -72,11 +74,6 @@ export class NodeSupervisor {
     );
   }
 
-  /** True if the ring has another member. A node that is still joining does not count. */
-  private hasPeers(address: ActorAddress): boolean {
-    return this.options.ring().latest.ring.members.some((member) => member.address !== address);
-  }
-
   /**
    * Returns the thread of a node. @throws {RingletError} RINGLET_NODE_STOPPED if that thread is not
    * running
@@ -98,13 +95,9 @@ export class NodeSupervisor {
    * Opens a node's store and starts the node, killing it first if it is running. Also starts the
    * node's thread if that has exited.
    *
-   * @param peers Whether other nodes have the data that the store may have lost. By default they
-   * are assumed to have it.
+   * @param peers Whether other nodes have the data that the store may have lost.
    */
-  async start(
-    address: ActorAddress,
-    peers: Peers = this.hasPeers(address) ? 'some' : 'none',
-  ): Promise<StartedNode> {
+  async start(address: ActorAddress, peers: Peers): Promise<StartedNode> {
     const { nodes, directory } = this.options;
     const node = nodes.get(address);
     if (!this.mayStart(node)) throw directory.directories.errorOf(node.id);
@@ -158,6 +151,7 @@ export class NodeSupervisor {
     const { open, state, ring } = await started.finally(() => phase.checkNotClosed());
     this.checkLife(node, life);
     node.lastState = state;
+    node.isStoreGivenUp = false;
     // While the cluster is opening, the latest commits of all nodes are saved later, in a single
     // write of `cluster.json`.
     if (phase.current === 'open') {
@@ -185,7 +179,7 @@ export class NodeSupervisor {
         : open.detail;
       this.options.onEvent({ type: 'store', member: address, status, detail });
     }
-    return { open, ring };
+    return { open, ring, hasAmnesia: state.hasAmnesia };
   }
 
   /**
@@ -353,10 +347,10 @@ export class NodeSupervisor {
 
   /**
    * Starts a node. If its store has lost data, the store is replaced, but only if the other nodes
-   * can have all of that data. Otherwise the corrupt file is left untouched, because the files of
+   * have all of that data. Otherwise the corrupt file is left untouched, because the files of
    * the other nodes may turn out to be corrupt too.
    */
-  private async startOrReplace(address: ActorAddress): Promise<void> {
+  async startOrReplace(address: ActorAddress): Promise<void> {
     const { nodes } = this.options;
     try {
       await this.start(address, nodes.count > 1 ? 'unsure' : 'none');
@@ -371,29 +365,38 @@ export class NodeSupervisor {
   }
 
   /**
-   * True if the other nodes can have every acknowledged write. A node counts only if:
+   * True if the other nodes have every acknowledged write of a node's partitions. A node counts only if:
    * - it is up, or the application has killed it;
-   * - it does not know of any missing data;
-   * - its store file still exists, since the files of all nodes may have been deleted.
+   * - it is not recovering from a loss of its own;
+   * - its store still exists, since the files of all nodes may have been deleted.
    */
   private async canTolerateLossOf(address: ActorAddress): Promise<boolean> {
     const { config, directory, nodes, threads, phase, ring, redundancy } = this.options;
     phase.checkNotClosed();
-    const stats = (await threads.callAll('stats')).flatMap((thread) => thread.nodes);
-    const behind = new Set(
-      stats.filter(({ counters }) => counters.behindCount > 0).map((node) => node.address),
-    );
-    const complete = nodes.entries.filter(
-      ([other, { id, state }]) =>
-        other !== address &&
-        state !== 'down' &&
-        !behind.has(other) &&
-        existsSync(directory.filesOf(id).storePath),
-    );
+    const states = (await threads.callAll('nodeStates')).flat();
+    const complete = nodes.entries.filter(([other, node]) => {
+      if (other === address || node.state === 'down' || node.isStoreGivenUp) return false;
+      const polled = states.find((one) => one.address === other && one.life === node.life);
+      const { storePath } = directory.filesOf(node.id);
+      const hasStore = config.durability === 'memory' || existsSync(storePath);
+      return hasStore && (polled ?? node.lastState)?.hasAmnesia === false;
+    });
     const addresses = complete.map(([other]) => other);
     const latest = ring().latest.ring;
     const quorums = currentQuorums(clusterQuorums(config), latest.members);
-    return canHaveAllWrites(latest, quorums, addresses, redundancy.state);
+    return haveAllWrites(addresses, latest, quorums, redundancy.state, address);
+  }
+
+  /** Discards a killed node's in-memory data, and warns if writes may be lost with its store. */
+  async giveUpStore(address: ActorAddress, verb: 'wiped' | 'removed'): Promise<void> {
+    const node = this.options.nodes.get(address);
+    const hadStore = !node.isStoreGivenUp;
+    node.isStoreGivenUp = true;
+    await this.notifyThread('forgetNode', address);
+    // The check fails only if the cluster closes or a thread exits, which must not fail the caller.
+    if (!hadStore || (await this.canTolerateLossOf(address).catch(() => true))) return;
+    const text = `Node ${node.id} was ${verb}, but the other nodes may not have all of its writes. Keys can revert to older values, and indexes can miss items until you drop and recreate them. Run \`cluster.repair()\` with all nodes up before you give up another node.`;
+    runDetached(() => process.emitWarning(text, { code: 'RINGLET_WRITES_AT_RISK' }));
   }
 
   /** Reports a failed start, and schedules a retry if the error may be transient. */

@@ -417,7 +417,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   async restartNode(address: ActorAddress): Promise<void> {
     this.phase.checkNotClosed();
     if (this.isUp(address)) this.supervisor.setDown(address, 'down', 'restarted');
-    await this.supervisor.start(address);
+    await this.supervisor.startOrReplace(address);
   }
 
   async wipeNode(address: ActorAddress): Promise<void> {
@@ -430,7 +430,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       const killed = this.killNode(address);
       life = node.life;
       await killed;
-      await this.supervisor.notifyThread('forgetNode', address);
+      await this.supervisor.giveUpStore(address, 'wiped');
       this.phase.checkNotClosed();
       await directory.directories.recreateDirectoryOf(node.id);
     } while (node.life !== life);

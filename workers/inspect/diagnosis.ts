@@ -11,7 +11,7 @@ import { locateNode } from '../directory/node-location.ts';
 import type { NodeStore } from '../store/open-store.ts';
 import {
   type DirectorySurvey,
-  findLosses,
+  hasAmnesia,
   isForeign,
   isPartlyDamaged,
   type NodeReport,
@@ -42,7 +42,7 @@ export async function findLostRecords(
       if (!(await copyForInspection(source, files, signal)).isConsistent) return [];
       stores.set(id, openOffline(cluster, id, files, { verifies: fileCheck !== 'ok' }));
     }
-    const lostNodes = findLosses(cluster, nodes).lost.map(({ id }) => id);
+    const lostNodes = nodes.filter(hasAmnesia).map(({ id }) => id);
     const ranges = findLostRanges(cluster, await findDamage(stores, signal), lostNodes);
     return describeLostRanges(cluster, ranges, stores, queueOf);
   } finally {

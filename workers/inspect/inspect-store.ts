@@ -12,7 +12,7 @@ import { type PartitionId, type RecordKey, splitRecordKey } from '../../lib/core
 import { MalformedError } from '../../lib/core/base/bytes.ts';
 import { describeNames } from '../../lib/core/base/key.ts';
 import { decodeVersionSet, expiryOf, siblingCount } from '../../lib/core/clock/version-set.ts';
-import { gapOfEntry } from '../../lib/core/store/gaps.ts';
+import { gapOfEntry, isAmnesiaEntry } from '../../lib/core/store/gaps.ts';
 import {
   bySpace,
   partitionOfKeyspace,
@@ -100,6 +100,8 @@ export interface StoreContent {
   readonly transactionCount: number;
   /** The number of keys and key ranges that a salvage could not read, and that are not repaired yet. */
   readonly gapCount: number;
+  /** True if the node has lost commits earlier, and has not restored them from other nodes yet. */
+  readonly isRebuilding: boolean;
 }
 
 /**
@@ -138,6 +140,7 @@ export async function readContent(
     maps: versions.namesOf('map').map(([map, count]) => ({ map, count })),
     transactionCount,
     gapCount: versions.gapCount,
+    isRebuilding: versions.isRebuilding,
   };
 }
 
@@ -194,21 +197,22 @@ class SpaceTally {
       this.addCorrupt(partition, key);
       return;
     }
-    this.countGap(partition, { key, record });
+    this.observeMetadata(partition, { key, record });
     this.count++;
     this.bytes += key.length + record.length;
   }
 
   addCorrupt(partition: number, key: RecordKey): void {
-    this.countGap(partition, { key, record: CORRUPT });
+    this.observeMetadata(partition, { key, record: CORRUPT });
     this.damagedCount++;
     if (this.damaged.length === NAMED_COUNT_MAX) return;
     this.damaged.push({ partition, key: nameOf(this.space, key) });
   }
 
-  private countGap(partition: number, entry: StoreEntry): void {
-    if (this.space === 'notes' && gapOfEntry(partition as PartitionId, entry) !== null)
-      this.versions.gapCount++;
+  private observeMetadata(partition: number, entry: StoreEntry): void {
+    if (this.space !== 'notes') return;
+    if (gapOfEntry(partition as PartitionId, entry) !== null) this.versions.gapCount++;
+    this.versions.isRebuilding ||= isAmnesiaEntry(entry);
   }
 
   content(): SpaceContent {
@@ -225,6 +229,7 @@ class VersionTally {
   siblingCountMax = 0;
   transactionCount = 0;
   gapCount = 0;
+  isRebuilding = false;
   private readonly counts = { bucket: new Map<string, number>(), map: new Map<string, number>() };
   private readonly nowMs = Date.now();
 

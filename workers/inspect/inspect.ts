@@ -47,7 +47,7 @@ import {
 } from '../directory/directory-names.ts';
 import { openTemporaryDirectory } from '../directory/held-directory.ts';
 import { locateNode } from '../directory/node-location.ts';
-import { beginsEmpty, canOpenWith } from '../host/first-start.ts';
+import { canOpenWith } from '../host/first-start.ts';
 import { withSavedLoss } from '../store/loss-report.ts';
 import { withSalvageReport } from '../store/salvage/salvage-report.ts';
 import type { StoreCopy } from '../store/store-copy.ts';
@@ -475,7 +475,7 @@ export function combineReports(
 
 /**
  * Marks the nodes that have lost data as `refused`, unless the other nodes can have that data.
- * Opening the cluster applies the same rule (see `workers/host/first-start.ts`).
+ * Opening the cluster applies the same rule (see `lib/core/runtime/loss-tolerance.ts`).
  */
 function markUnrecoverable(
   cluster: ClusterFile,
@@ -483,7 +483,7 @@ function markUnrecoverable(
 ): readonly NodeReport[] {
   const lossy = nodes.filter((node) => hasLoss(node, cluster));
   if (lossy.length === 0) return nodes;
-  const intact = nodes.filter((node) => !lossy.includes(node) && !beginsEmpty(node.opening));
+  const intact = nodes.filter((node) => !lossy.includes(node) && !hasAmnesia(node));
   const ids = intact.map(({ id }) => id);
   if (canOpenWith(cluster, ids)) return nodes;
   return nodes.map((node) =>
@@ -505,6 +505,14 @@ function hasLoss(
   const isGranted =
     session !== null && !session.isClean && !session.isSameBoot && session.durability !== 'full';
   return opening.status === 'rolled-back' && !isGranted;
+}
+
+/** True if a node will start without some of its commits, because of a new or an earlier loss. */
+export function hasAmnesia({ opening, content }: NodeReport): boolean {
+  const lacksCommits = ['created', 'quarantined', 'rolled-back', 'refused'].includes(
+    opening.status,
+  );
+  return lacksCommits || content?.isRebuilding === true;
 }
 
 /** True if a store has gaps or corrupt records, or is corrupt and may be salvaged. */
@@ -539,16 +547,18 @@ export function findLosses(cluster: ClusterFile, nodes: readonly NodeReport[]): 
   const hasRecords = (node: NodeReport) => node.content !== null || isPartlyDamaged(node);
   const lost = nodes.filter(isLost).map(({ id, opening }) => ({ id, problem: opening.detail }));
   const left = nodes.filter((node) => !isLost(node) && hasRecords(node)).map(({ id }) => id);
+  const complete = nodes.filter((node) => left.includes(node.id) && !hasAmnesia(node));
+  const ids = complete.map(({ id }) => id);
   const ring = ringOf(cluster);
   const { intact = [], others = [] } = Object.groupBy(ring.members, ({ id }) =>
-    left.includes(id) ? 'intact' : 'others',
+    ids.includes(id) ? 'intact' : 'others',
   );
   const addresses = intact.map(({ address }) => address);
   const n = cluster.replicationFactor;
-  const mayMissWrites = lost.length > 0 && !canOpenWith(cluster, left);
+  const mayMissWrites = lost.length > 0 && !canOpenWith(cluster, ids);
   // The loss is limited to recent writes if the only problem is a lost disk with sole replicas.
   // Writes from before that disk began to run alone are also on another disk.
-  const isRecent = mayMissWrites && canOpenWith({ ...cluster, cover: { alone: [] } }, left);
+  const isRecent = mayMissWrites && canOpenWith({ ...cluster, cover: { alone: [] } }, ids);
   const alone = cluster.cover.alone.find(({ disk }) => others.some((one) => diskOf(one) === disk));
   const orphans = Array.from({ length: ring.partitionCount }, (_, id) =>
     preferenceList(ring, id as PartitionId, n),

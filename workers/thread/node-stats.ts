@@ -42,7 +42,7 @@ export function memoryUseOf(cells: readonly NodeCell[], isWorker: boolean): Memo
 }
 
 export function stateOf(cell: NodeCell, life: number): NodeState {
-  const { counters, peers } = nodeOf(cell);
+  const { counters, peers, metadata } = nodeOf(cell);
   const { incarnation, durableNumber: commitNumber } = cell.store;
   const { isReadOnly } = cell.store.stats();
   return {
@@ -50,6 +50,7 @@ export function stateOf(cell: NodeCell, life: number): NodeState {
     life,
     progress: isReadOnly ? null : { incarnation, commitNumber },
     hasForgotten: counters.amnesiaCount > 0,
+    hasAmnesia: metadata.amnesicPartitions.length > 0,
     isReadOnly,
     behindCount: counters.behindCount,
     gapCount: counters.gapCount,

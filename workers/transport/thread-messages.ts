@@ -158,6 +158,8 @@ export interface NodeState extends NonNullable<NodeCondition['stats']> {
    * True if the node has learned from its peers since it started that its store was rolled back.
    */
   readonly hasForgotten: boolean;
+  /** True while the node has lost commits, and has not restored them from its peers. */
+  readonly hasAmnesia: boolean;
   /** The number of gaps that salvage has left and that are not repaired yet. */
   readonly gapCount: number;
   /** The number of those gaps that no other node can fill. */

@@ -28,7 +28,7 @@ import type { GapStatus } from '../../core/runtime/host.ts';
 import { isSingleKey } from '../../core/store/gaps.ts';
 import { bucketKeyPrefix, mapKeyPrefix } from '../bucket/format.ts';
 import type { Client, ClientRepair } from '../client/client.ts';
-import { countHints, findDifferences, listGaps, type VerifyScope } from './verification.ts';
+import { countHints, findDifferences, type VerifyScope } from './verification.ts';
 
 /** Options for `cluster.repair`. */
 export interface RepairOptions {
@@ -215,7 +215,8 @@ class Repair {
   }
 
   /**
-   * Waits while the nodes close the gaps that corruption has left among the repaired keys.
+   * Waits while the nodes close the gaps that corruption has left among the repaired keys. It also waits
+   * for nodes that have lost commits to confirm their recovery, after which another node may be lost.
    * @returns the remaining gaps, or `null` if they are unknown
    */
   private async awaitGaps(): Promise<readonly GapStatus[] | null> {
@@ -228,9 +229,13 @@ class Repair {
     const endMs = time.nowMs + timeoutMs;
     for (;;) {
       checkAborted('repair()', signal);
-      const gaps = (await listGaps(verifyScope).catch(ignoreTransient))?.filter(isRepaired) ?? null;
+      const reports = await verifyScope.host.ringReports().catch(ignoreTransient);
+      const gaps = reports?.flatMap((report) => report.gaps).filter(isRepaired) ?? null;
+      const isRecovering =
+        gaps?.some(({ isLost }) => !isLost) ||
+        reports?.some(({ amnesic }) => amnesic.some((partition) => partitions.has(partition)));
       const canClose = verifyScope.nodes.every((node) => verifyScope.host.isUp(node));
-      if (!canClose || time.nowMs >= endMs || !gaps?.some(({ isLost }) => !isLost)) return gaps;
+      if (!canClose || time.nowMs >= endMs || !isRecovering) return gaps;
       await time.sleep(POLL_MS);
     }
   }

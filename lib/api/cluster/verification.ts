@@ -11,7 +11,6 @@ import { checkAborted, isRingletError } from '../../core/errors.ts';
 import type { PreferenceLists } from '../../core/ring/preference-lists.ts';
 import type {
   ClusterHost,
-  GapStatus,
   ListedSpace,
   ReplicaSummary,
   StoredReplica,
@@ -98,12 +97,8 @@ export async function verifyReplicas(
   options: VerifyOptions = {},
 ): Promise<VerifyReport> {
   const report = await new Verification(scope, options).run();
-  return { ...report, damagedCount: report.damagedCount + (await listGaps(scope)).length };
-}
-
-/** Returns the gaps of all running nodes. */
-export async function listGaps({ host }: VerifyScope): Promise<GapStatus[]> {
-  return (await host.ringReports()).flatMap(({ gaps }) => gaps);
+  const gaps = (await scope.host.ringReports()).flatMap((node) => node.gaps);
+  return { ...report, damagedCount: report.damagedCount + gaps.length };
 }
 
 /**

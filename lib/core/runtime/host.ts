@@ -180,6 +180,8 @@ export interface NodeRingReport {
   /** One corrupt key for each partition in which this node has corrupt application data. */
   readonly corrupt: readonly { readonly partition: PartitionId; readonly key: RecordKey }[];
   readonly gaps: readonly GapStatus[];
+  /** The partitions that the node has yet to restore after it lost commits. */
+  readonly amnesic: readonly PartitionId[];
   /** The node's incoming partition transfers. */
   readonly transfers: readonly TransferStatus[];
   /** The partitions that the node no longer replicates but still has records of. */

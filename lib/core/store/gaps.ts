@@ -52,6 +52,11 @@ export const behindEntry = { key: 'behind' as RecordKey, record: new Uint8Array(
 /** The value of that row if the cause is amnesia. */
 export const AMNESIA: Uint8Array = new Uint8Array([2]);
 
+/** True if a row of the metadata table records that the node has amnesia, or may have recorded it. */
+export function isAmnesiaEntry({ key, record }: StoreEntry): boolean {
+  return key === behindEntry.key && (record === CORRUPT || record[0] === AMNESIA[0]);
+}
+
 /**
  * The prefix of the metadata keys that mark records as written after a data loss was detected.
  * Marked records are kept when the older records are discarded. All other metadata keys are words,
