@@ -20,20 +20,17 @@ interface DeliveredChanges {
 export class WatchChecker {
   private readonly delivered = new Map<RecordKey, DeliveredChanges>();
   private readonly report: (problem: string) => void;
-  private readonly isWithinModel: boolean;
+  private readonly mayRevert: () => boolean;
 
-  /**
-   * @param isWithinModel False if faults may destroy more replicas than the quorums tolerate, so that
-   * items can revert to older values.
-   */
-  constructor(report: (checker: string, problem: string) => void, isWithinModel: boolean) {
+  /** @param mayRevert Returns true while items can revert to older values, because a loss was accepted. */
+  constructor(report: (checker: string, problem: string) => void, mayRevert: () => boolean) {
     this.report = (problem) => report('I22 told changes', problem);
-    this.isWithinModel = isWithinModel;
+    this.mayRevert = mayRevert;
   }
 
   readonly onChange = ({ recordKey, item, before }: StoredChange): void => {
     const last = this.delivered.get(recordKey);
-    if (last === undefined || !this.isWithinModel) {
+    if (last === undefined || this.mayRevert()) {
       // Earlier numbers are kept, because combined changes are all delivered before any completes.
       const sequenceNumbers = (last?.sequenceNumbers ?? new Set<number>()).add(item.ticket);
       this.delivered.set(recordKey, { sequenceNumbers, item });
@@ -61,7 +58,7 @@ export class WatchChecker {
    */
   onRead({ recordKey }: ItemLocation, { value }: Item): void {
     const last = this.delivered.get(recordKey);
-    if (last === undefined || isSame(value, last.item.value) || !this.isWithinModel) return;
+    if (last === undefined || isSame(value, last.item.value) || this.mayRevert()) return;
     this.report(
       `the value of ${describeKey(recordKey)} differs from the last change delivered to watchers`,
     );

@@ -30,7 +30,9 @@ import {
   classifyMissingStore,
   type HighWaterMark,
   knownDurableNumber,
+  mayLackLastCommits,
   mustRenewIncarnation,
+  type RecordedState,
   type OpenReport,
 } from '../../core/store/opening.ts';
 import { CORRUPT } from '../../core/store/partition-store.ts';
@@ -57,6 +59,11 @@ export interface OpenDiskOptions {
   readonly createIncarnation: () => number;
   /** True if other nodes hold replicas. Without peers, a store that has lost data fails to open. */
   readonly hasPeers: boolean;
+  /**
+   * True if the store must also fail to open after a loss that its files do not show, but not after one
+   * that its durability permits. A real host does that while it is unsure of the peers. @default false
+   */
+  readonly isUnsure?: boolean;
   /** Identifies the current boot of the machine. It changes after each power loss. */
   readonly bootId: string;
   /** True if the store last stopped because a read, write or fsync failed. @default false */
@@ -67,6 +74,9 @@ export interface OpenDiskOptions {
    */
   readonly startSync: StartSync | null;
 }
+
+/** Stands for the entry in `cluster.json` of a store that has been opened before. */
+const HAS_STARTED: RecordedState = { commitNumber: 0, incarnations: [] };
 
 /** An immutable snapshot of the files on a simulated disk. */
 export interface DiskImage {
@@ -126,12 +136,14 @@ export class SimulatedDisk {
   ): { file: DiskFile; report: OpenReport; incarnation: number } {
     const mark = files.mark.stored;
     const name = `the store of node ${this.options.nodeId}`;
+    const { isUnsure = false } = options;
+    const note = isUnsure && this.store !== null ? HAS_STARTED : null;
     if (files.file === null || files.file.isDamaged) {
       const report: OpenReport =
         files.file === null
-          ? classifyMissingStore(mark, false)
+          ? classifyMissingStore(mark, false, note)
           : { status: 'quarantined', detail: `${name} was damaged` };
-      checkLossIsRecoverable(report, mark, options.hasPeers, name);
+      checkLossIsRecoverable(report, mark ?? note, options.hasPeers, name);
       files.file = null;
       const file = this.create(files, options);
       return { file, report, incarnation: file.meta.incarnation };
@@ -154,7 +166,8 @@ export class SimulatedDisk {
       bootId,
       isSuspect,
     });
-    checkLossIsRecoverable(report, mark, options.hasPeers, name);
+    const isAccepted = options.hasPeers || (isUnsure && mayLackLastCommits(meta, bootId));
+    checkLossIsRecoverable(report, mark ?? note, isAccepted, name);
     if (file.isSalvaged && report.status !== 'rolled-back')
       report = { status: 'salvaged', detail: `${name} was corrupt` };
     file.isSalvaged &&= files.isFull;

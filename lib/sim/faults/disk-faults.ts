@@ -142,6 +142,7 @@ export class DiskFaults {
       return;
     }
     for (const node of world.nodes) model.recordDegraded(node);
+    model.recordAcceptedLoss();
   }
 
   rotRecord(kind: 'rot-record' | 'rot-hint'): void {

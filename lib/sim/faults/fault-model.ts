@@ -33,9 +33,11 @@
  * - **Not modeled** is an old store that is restored together with its high-water mark. A running
  *   peer that has seen later commits can tell the node about its loss. If all stores are restored
  *   at once, no node can detect it.
- * - **Exceeding the model**: some plans degrade more replicas than W tolerates. I1, I2 and I8 are
- *   then waived for the affected partitions for the rest of the run. I3, I5, I6, I13, I14 and I18
- *   are never waived.
+ * - **Exceeding the model**: some plans degrade more replicas than W tolerates. For buckets, I1, I2 and
+ *   I8 are then waived in the affected partitions for the rest of the run. Maps must instead fail
+ *   their requests, so their checks are waived only from the moment that a loss is accepted until the
+ *   recovery has finished. Removing a member and losing power without durability `full` count as
+ *   accepting a loss. I3, I5, I6, I13, I14 and I18 are never waived.
  */
 import type { ActorAddress, PartitionId } from '../../core/base/address.ts';
 import type { FaultKind, Plan } from '../plan/plan.ts';
@@ -114,8 +116,8 @@ export class FaultModel {
   private readonly partitions = new Map<PartitionId, PartitionState>();
   /** True if a whole shared disk has lost its data since the last repair. */
   private hasLostDisk = false;
-  /** The partitions in which the administrator has given up lost keys. No repair restores those. */
-  readonly acceptedLosses = new Set<PartitionId>();
+  /** True from the acceptance of a loss until {@link recordRecovery}. */
+  needsRecovery = false;
 
   constructor(options: FaultModelOptions) {
     this.options = options;
@@ -190,6 +192,21 @@ export class FaultModel {
       this.hasLostDisk ||
       state.everDegraded.size > 1
     );
+  }
+
+  /** Records that the administrator has given up data that may have no other replica. */
+  recordAcceptedLoss(): void {
+    this.needsRecovery = true;
+  }
+
+  /** Records that the replicas have converged since, and that the indexes have been reset. */
+  recordRecovery(): void {
+    this.needsRecovery = false;
+  }
+
+  /** True if the items of maps may revert to older values, and their indexes may miss them. */
+  get mayRevertItems(): boolean {
+    return this.needsRecovery && !this.options.isWithinModel;
   }
 
   /** Records a power loss, in which any node may have lost replicas that were not fsynced. */

@@ -26,6 +26,11 @@ export interface FaultScopeOptions {
   readonly log: (line: string) => void;
   /** Called if a node opens another node's store or wrongly rejects its own. */
   readonly onWrongOpen: (message: string) => void;
+  /**
+   * True if a node stays down while the others may lack the writes that it has lost. Otherwise, every
+   * loss is accepted at once. @default false
+   */
+  readonly checksPeers?: boolean;
 }
 
 /** The maximum duration of most faults. */
@@ -42,6 +47,7 @@ export class FaultScope {
   readonly counts = new Map<FaultKind, number>();
   /** For each node that is down, the virtual time at which the fault injector may restart it. */
   readonly downUntilMs = new Map<ActorAddress, number>();
+  private readonly checksPeers: boolean;
   private round = 0;
   private endMs = 0;
   private openError: unknown = null;
@@ -53,6 +59,7 @@ export class FaultScope {
     this.random = options.random;
     this.log = options.log;
     this.onWrongOpen = options.onWrongOpen;
+    this.checksPeers = options.checksPeers ?? false;
   }
 
   beginRound(endMs: number): void {
@@ -101,13 +108,13 @@ export class FaultScope {
    */
   open(node: ActorAddress): { report: OpenReport | null; openError: unknown } {
     this.openError = null;
-    const report = this.world.restart(node);
+    const report = this.world.restart(node, this.checksPeers);
     return { report, openError: this.openError };
   }
 
   /**
    * Restarts a node. It may fail to open its store only if the disk is full, or if it has lost data
-   * and has no peer to recover from. Any other failure is reported as a violation.
+   * that its peers may not have. Any other failure is reported as a violation.
    */
   restart(node: ActorAddress): void {
     const { world } = this;
@@ -116,14 +123,22 @@ export class FaultScope {
     const code = openError instanceof RingletError ? openError.code : null;
     if (code === 'RINGLET_DISK_FULL' && world.disk(node).isFull) return;
     const isLoss = code === 'RINGLET_STORE_ROLLED_BACK' || code === 'RINGLET_STORE_CORRUPT';
+    if (isLoss && this.checksPeers) return;
     if (isLoss && world.nodes.length === 1) {
-      world.disk(node).wipe('mark');
-      world.restart(node);
+      this.acceptLoss(node);
       return;
     }
     this.onWrongOpen(
       `${describeAddress(node)} failed to open its own store: ${messageOf(openError)}`,
     );
+  }
+
+  /** Starts a node with what is left of its store. Like `ringlet recover`, it deletes the mark to do so. */
+  acceptLoss(node: ActorAddress): void {
+    this.log(`nemesis: the loss of ${describeAddress(node)} is accepted`);
+    this.model.recordAcceptedLoss();
+    this.world.disk(node).wipe('mark');
+    this.world.restart(node);
   }
 
   stopIfUp(node: ActorAddress, reason: string): void {

@@ -8,8 +8,9 @@
  * `lib/sim/plan/plan.ts`, and the type checker shows where it must be handled.
  *
  * Invariants:
- * 1. After {@link Nemesis.heal}, no fault is active: all nodes are running, and all links, disks
- *    and clocks are healthy. Lost or corrupt records are not restored.
+ * 1. After {@link Nemesis.heal}, no fault is active: all links, disks and clocks are healthy,
+ *    and all nodes are running unless their loss must be accepted first. Lost or corrupt records are
+ *    not restored.
  * 2. A node that stops for any reason is restarted after a while.
  */
 
@@ -85,7 +86,8 @@ export class Nemesis {
     scope.endRound();
     world.heal();
     this.disks.onHealed();
-    for (const node of world.nodes) if (!world.isUp(node)) scope.restart(node);
+    // A node that has lost data may have to wait for the others, so it gets a second attempt.
+    if (this.restartStopped()) this.restartStopped();
     scope.log('nemesis: all faults are healed');
   }
 
@@ -98,6 +100,19 @@ export class Nemesis {
     const stopped = world.nodes.filter((node) => !world.isUp(node) && !this.dead.has(node));
     for (const node of stopped) this.scope.restart(node);
     return stopped.length > 0;
+  }
+
+  /**
+   * Starts the nodes that stay down after {@link heal}, because the others may lack their writes.
+   * @returns `false` if there were none
+   */
+  acceptLosses(): boolean {
+    const { world } = this.scope;
+    // Nodes can also stop shortly after they are healed, without any loss.
+    if (this.restartStopped()) this.restartStopped();
+    const lost = world.nodes.filter((node) => !world.isUp(node));
+    for (const node of lost) this.scope.acceptLoss(node);
+    return lost.length > 0;
   }
 
   /** Stops nodes and prevents them from being restarted. */

@@ -118,6 +118,7 @@ export class RingFaults {
     if (candidates.length === 0 || members.length <= memberCountMinOf(scope.plan)) return;
     const address = random.pick(candidates);
     model.recordDegraded(address);
+    if (!scope.plan.isWithinModel) model.recordAcceptedLoss();
     world.retireNode(address);
     const request: ChangeRequest = { type: 'remove', address };
     this.removed.set(address, request);
@@ -189,12 +190,13 @@ export class RingFaults {
    * corrupt records themselves before the change can finish.
    */
   private acceptLostKeys(node: ActorAddress): void {
-    const { world, log } = this.scope;
+    const { world, model, log } = this.scope;
     const { fill, handover } = world.node(node);
     for (const guard of [fill, handover]) {
       for (const partition of guard.blocked) {
         if (!hasLostKey(world, partition)) continue;
         log(`nemesis: ${describeAddress(node)} gives up the lost keys of partition ${partition}`);
+        model.recordAcceptedLoss();
         guard.acceptLoss(partition);
       }
     }

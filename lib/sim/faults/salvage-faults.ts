@@ -77,7 +77,7 @@ export function acceptLostGaps({ world, model, log }: FaultScope, node: ActorAdd
   for (const { partition, isLost } of actor.ringReport.gaps) {
     if (!isLost || !model.mayHaveLostMajority(partition)) continue;
     log(`nemesis: ${describeNodes([node])} accepts the loss of a gap in partition ${partition}`);
-    model.acceptedLosses.add(partition);
+    model.recordAcceptedLoss();
     actor.acceptLoss(partition);
   }
 }

@@ -250,17 +250,9 @@ export class MapSessions {
       world.runUntil(world.nowMs + RETRY_DELAY_MS, isOver);
       if (isIdle()) this.readAll();
     }
-    const partitions = new Map(
-      this.locations.map(({ recordKey, partition }) => [recordKey, partition] as const),
-    );
-    // If faults stay within what the quorums tolerate, every key is checked, even one that has lost
-    // a replica. Such a key must still be linearizable: a node reports that it has lost records,
-    // and reads then contact all replica nodes.
-    const isChecked = (key: RecordKey) => {
-      const partition = partitions.get(key)!;
-      if (plan.isWithinModel) return true;
-      return model.isIntact(partition) && !model.acceptedLosses.has(partition);
-    };
+    // An item must be linearizable however many replicas it has lost. A read that may miss its
+    // latest write has to fail until the loss is accepted.
+    const isChecked = () => !model.mayRevertItems;
     const earlierMaxima = this.processes.map(({ sequencer }) => sequencer.earlierMax);
     const found = this.history.check(isChecked, this.crashesNodes, earlierMaxima);
     if (found !== null) report(found.checker, found.problem);
@@ -286,22 +278,38 @@ export class MapSessions {
     }
   }
 
+  /** Stops the application, as the user must before accepting a loss. The next process starts idle. */
+  exit(): void {
+    this.process.crash();
+    this.process.abortRequests();
+    this.process = this.startProcess();
+  }
+
+  /** Declares the indexes as a starting application does, and checks all items and their entries. */
+  checkRecovered(): void {
+    if (this.isIndexed) this.declareIndexes();
+    this.check(true);
+  }
+
   private get isIndexed(): boolean {
     return Math.floor(this.options.plan.seed / 2) % INDEXED_RUNS === 0;
   }
 
   private declareIndexes(): void {
-    const { sequencer } = this.process;
+    const { sequencer, inFlight } = this.process;
+    const end = () => inFlight.delete(end);
     // Once an index is marked as complete, every item must have an entry in it.
     const onDone = () => {
+      end();
       for (const location of this.locations) this.readEntry(location, () => {});
     };
-    run(defineIndexes(sequencer, 'm', this.locations, this.settings), onDone, () => {});
+    inFlight.add(end);
+    run(defineIndexes(sequencer, 'm', this.locations, this.settings), onDone, end);
   }
 
   /** Verifies an item's index entries while writes to the item are blocked (I23). */
   private readEntry(location: ItemLocation, then: () => void): void {
-    const { world, report, sometimes } = this.options;
+    const { world, model, report, sometimes } = this.options;
     const { sequencer, inFlight } = this.process;
     const end = () => {
       inFlight.delete(end);
@@ -309,7 +317,7 @@ export class MapSessions {
     };
     const onDone = (problem: string | null) => {
       sometimes('maps: the entry of an item is looked for', true);
-      if (problem !== null) report('I23 indexes', problem);
+      if (problem !== null && !model.mayRevertItems) report('I23 indexes', problem);
       end();
     };
     inFlight.add(end);
@@ -348,12 +356,12 @@ export class MapSessions {
       this.scheduleNext();
       return;
     }
-    if (this.isIndexed && plan.isWithinModel && random.chance(INDEX_CHECK_RATE)) {
+    if (this.isIndexed && random.chance(INDEX_CHECK_RATE)) {
       this.readEntry(random.pick(this.locations), () => this.scheduleNext());
       return;
     }
     const { scanShare = 0 } = plan;
-    if (scanShare > 0 && plan.isWithinModel && random.chance(scanShare)) {
+    if (scanShare > 0 && random.chance(scanShare)) {
       this.scan(random.pick(this.locations));
       return;
     }

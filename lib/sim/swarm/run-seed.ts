@@ -11,7 +11,8 @@
  *    (`lib/sim/faults/`). The invariants that must hold despite faults are checked continuously: no
  *    value is invented, requests complete, and limits are respected.
  * 2. **Recovery.** All faults are healed, and the nodes repair their replicas on their own. The
- *    replicas must converge, and no acknowledged write may be lost. A plan can have several rounds
+ *    replicas must converge, and no acknowledged write may be lost. If nodes stay down because too
+ *    much is lost, the loss is accepted first (`recovery.ts`). A plan can have several rounds
  *    of these first two phases. Afterward, one node is isolated, and the others must continue
  *    without it (`isolated-node.ts`).
  * 3. **Liveness.** All but a few nodes fail permanently, and the survivors must serve every request
@@ -55,6 +56,7 @@ import { checkIsolatedNode } from './isolated-node.ts';
 import { checkLiveness } from './liveness.ts';
 import { checkLostDisk } from './lost-disk.ts';
 import { MapSessions, mapPartitionsOf, mapSessionsOf } from './map-sessions.ts';
+import { finishRecovery } from './recovery.ts';
 import { SwarmProbe } from './swarm-probe.ts';
 import { Workload } from './workload.ts';
 
@@ -258,6 +260,7 @@ class Run {
       random: this.split('nemesis'),
       log: (line) => this.log(line),
       onWrongOpen: (message) => report('I6 identity', message),
+      checksPeers: true,
     });
     const maps = new MapSessions({ ...shared, random: this.split('maps'), log });
     const invariants = new Invariants({
@@ -282,6 +285,8 @@ class Run {
       if (this.isOver || (round === plan.rounds && !hasRecovery)) break;
       invariants.checkAtRest();
       if (!this.isOver) maps.check(true);
+      if (!this.isOver && model.needsRecovery && mapSessionsOf(plan) > 0)
+        finishRecovery(shared, maps);
     }
     if (this.isOver) return;
     if (hasRecovery) {
@@ -326,6 +331,9 @@ class Run {
     maps.stop();
     nemesis.heal();
     maps.check(false);
+    if (this.isOver || !nemesis.acceptLosses()) return;
+    this.probe.sometimes('world: a cluster does not open until its loss is accepted', true);
+    maps.exit();
   }
 
   /**

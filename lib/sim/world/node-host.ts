@@ -26,6 +26,8 @@ import type { Ring } from '../../core/ring/ring.ts';
 import { RingCache } from '../../core/ring/ring-cache.ts';
 import type { Probe } from '../../core/runtime/actor.ts';
 import type { NodeCondition } from '../../core/runtime/disk-redundancy.ts';
+import { haveAllWrites } from '../../core/runtime/loss-tolerance.ts';
+import { clusterQuorums, currentQuorums } from '../../core/config/replication.ts';
 import { NodeCell } from '../../core/runtime/node-cell.ts';
 import { lossOf, mayBeCorrupt, type OpenReport } from '../../core/store/opening.ts';
 import { isDiskError } from '../disk/disk-failures.ts';
@@ -200,15 +202,16 @@ export class NodeHost {
 
   /**
    * Starts a node from the data on its disk.
+   * @param checksPeers If true, a store that has lost data opens only if the other nodes have that data.
    * @returns the store's open report, or `null` if the store failed to open
    */
-  start(address: ActorAddress): OpenReport | null {
+  start(address: ActorAddress, checksPeers = false): OpenReport | null {
     const { config, threads, router, memory, probe, observer } = this.options;
     const thread = threads[this.threadOf(address)]!;
     router.deliverAnnouncements(thread.index);
     router.deliverLocally();
     const random = this.options.random.split(`node ${address} ${this.startCount++}`);
-    const store = this.openStore(address, random);
+    const store = this.openStore(address, random, checksPeers && !this.canTolerateLossOf(address));
     if (store === null) return null;
     this.refreshMembership();
     const isFounding = !this.isBootstrapped;
@@ -244,13 +247,25 @@ export class NodeHost {
     return store.openReport;
   }
 
-  private openStore(node: ActorAddress, random: Prng): SimulatedStore | null {
+  /** Applies the rule of the real host (`workers/host/node-supervisor.ts`). */
+  private canTolerateLossOf(address: ActorAddress): boolean {
+    const complete = this.nodes.filter(
+      (node) => this.running[node]?.actor.metadata.amnesicPartitions.length === 0,
+    );
+    const ring = this.latestRing;
+    const quorums = currentQuorums(clusterQuorums(this.options.config), ring.members);
+    const redundancy = this.diskWatch?.cover.state ?? { alone: [] };
+    return haveAllWrites(complete, ring, quorums, redundancy, address);
+  }
+
+  private openStore(node: ActorAddress, random: Prng, isUnsure: boolean): SimulatedStore | null {
     const { clock, hasher, observer } = this.options;
     const machine = this.machines[node]!;
     try {
       const store = machine.disk.open({
         createIncarnation: () => drawIncarnation(random),
-        hasPeers: this.nodes.length > 1,
+        hasPeers: this.nodes.length > 1 && !isUnsure,
+        isUnsure,
         bootId: `boot ${clock.bootCount}`,
         isSuspect: machine.isSuspect,
         startSync: machine.startSync,

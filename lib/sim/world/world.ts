@@ -600,12 +600,14 @@ export class World {
   /**
    * Restarts a node that is down from the data on its disk.
    *
+   * @param checksPeers If true, a store that has lost data is rejected unless the running nodes have
+   * every acknowledged write, as in a real cluster.
    * @returns the state in which the node found its store, or `null` if it rejected the store and
    * stays down
    */
-  restart(node: ActorAddress): OpenReport | null {
+  restart(node: ActorAddress, checksPeers = false): OpenReport | null {
     assert(!this.isUp(node), 'the node is down');
-    const report = this.host.start(node);
+    const report = this.host.start(node, checksPeers);
     if (report !== null) this.host.announce(node, 'up');
     return report;
   }
