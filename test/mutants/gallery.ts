@@ -19,6 +19,7 @@ import { hintMutants } from './gallery/hints.ts';
 import { jobMutants } from './gallery/jobs.ts';
 import { listingMutants } from './gallery/listings.ts';
 import { locationMutants } from './gallery/locations.ts';
+import { lossMutants } from './gallery/losses.ts';
 import { majorityMutants } from './gallery/majorities.ts';
 import { mapMutants } from './gallery/maps.ts';
 import { quorumMutants } from './gallery/quorums.ts';
@@ -33,6 +34,7 @@ export const gallery: readonly Mutant[] = [
   ...versionMutants,
   ...storeMutants,
   ...gapMutants,
+  ...lossMutants,
   ...fsyncMutants,
   ...quorumMutants,
   ...majorityMutants,

@@ -60,7 +60,7 @@ export class ClusterNode<NodeStats> {
    * killed first.
    *
    * @throws {RingletError} RINGLET_STORE_*, RINGLET_DATADIR_* or RINGLET_FORMAT_NEWER if its files
-   * cannot be used. RINGLET_NODE_STOPPED if it is stopped again while it is starting.
+   * cannot be used, or have lost writes that the other nodes may not have. RINGLET_NODE_STOPPED if it is stopped again while it is starting.
    */
   async restart(): Promise<void> {
     await this.host.restartNode(this.address);
@@ -69,7 +69,7 @@ export class ClusterNode<NodeStats> {
   /**
    * Kills the node and deletes its files, as if its disk had been replaced. After {@link restart},
    * it starts empty and recovers its records from the other nodes. Data that only this node had is
-   * lost.
+   * lost. If there may be any, the process warning `RINGLET_WRITES_AT_RISK` is emitted.
    *
    * @throws {RingletError} RINGLET_DATADIR if the files cannot be deleted, or if the node's
    * directory is missing because its disk is not mounted.

@@ -33,11 +33,12 @@
  * - **Not modeled** is an old store that is restored together with its high-water mark. A running
  *   peer that has seen later commits can tell the node about its loss. If all stores are restored
  *   at once, no node can detect it.
- * - **Exceeding the model**: some plans degrade more replicas than W tolerates. For buckets, I1, I2 and
- *   I8 are then waived in the affected partitions for the rest of the run. Maps must instead fail
- *   their requests, so their checks are waived only from the moment that a loss is accepted until the
- *   recovery has finished. Removing a member and losing power without durability `full` count as
- *   accepting a loss. I3, I5, I6, I13, I14 and I18 are never waived.
+ * - **Exceeding the model**: some plans degrade more replicas than W tolerates. A write that reached a
+ *   majority must still not vanish without an error, until the administrator accepts a loss. Removing
+ *   a member and losing power without durability `full` count as accepting one. The checks of maps are
+ *   then waived until the recovery has finished. For buckets, I1, I2 and I8 are waived in the affected
+ *   partitions for the rest of the run, and with smaller or sloppy quorums as soon as the model is
+ *   exceeded. I3, I5, I6, I13, I14 and I18 are never waived.
  */
 import type { ActorAddress, PartitionId } from '../../core/base/address.ts';
 import type { FaultKind, Plan } from '../plan/plan.ts';
@@ -75,6 +76,8 @@ export interface PartitionReplicas {
   readonly syncedCountMin: number;
   /** True if replicas that are not fsynced yet can count toward a write quorum (DW < W). */
   readonly countsUnsynced: boolean;
+  /** True if every write is fsynced on a majority of the default replica nodes. @default false */
+  readonly isOnMajority?: boolean;
 }
 
 interface FaultModelOptions {
@@ -82,8 +85,9 @@ interface FaultModelOptions {
   /** The partitions that the workload writes to. */
   readonly partitions: ReadonlyMap<PartitionId, PartitionReplicas>;
   /**
-   * Called, at most once per partition, when more of its replicas may have lost data than its
-   * quorums tolerate.
+   * Called, at most once per partition, when its writes may be lost without an error. More of its
+   * replicas must have lost data than its quorums tolerate. If its writes are on a majority, a loss
+   * must also have been accepted.
    */
   readonly onModelExceeded: (partition: PartitionId) => void;
   /**
@@ -104,6 +108,7 @@ interface PartitionState extends PartitionReplicas {
   /** The nodes that have been degraded at any time of the run. */
   readonly everDegraded: Set<ActorAddress>;
   isModelExceeded: boolean;
+  isWaived: boolean;
   /**
    * True if a power loss since the last repair may have discarded acknowledged replicas that were
    * not fsynced.
@@ -127,6 +132,7 @@ export class FaultModel {
         degraded: new Set(),
         everDegraded: new Set(),
         isModelExceeded: false,
+        isWaived: false,
         hasLostUnsynced: false,
       });
     }
@@ -197,6 +203,7 @@ export class FaultModel {
   /** Records that the administrator has given up data that may have no other replica. */
   recordAcceptedLoss(): void {
     this.needsRecovery = true;
+    for (const [partition, state] of this.partitions) this.waiveIfDue(partition, state);
   }
 
   /** Records that the replicas have converged since, and that the indexes have been reset. */
@@ -220,12 +227,15 @@ export class FaultModel {
     if (state === undefined || !isHolder(state, node)) return;
     state.degraded.add(node);
     state.everDegraded.add(node);
-    if (
-      state.isModelExceeded ||
-      (state.degraded.size < state.syncedCountMin && this.isDiskRedundant(node))
-    )
-      return;
-    state.isModelExceeded = true;
+    state.isModelExceeded ||=
+      state.degraded.size >= state.syncedCountMin || !this.isDiskRedundant(node);
+    this.waiveIfDue(partition, state);
+  }
+
+  private waiveIfDue(partition: PartitionId, state: PartitionState): void {
+    if (!state.isModelExceeded || state.isWaived) return;
+    if (state.isOnMajority === true && !this.needsRecovery) return;
+    state.isWaived = true;
     this.options.onModelExceeded(partition);
   }
 

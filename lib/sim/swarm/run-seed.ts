@@ -506,7 +506,7 @@ interface ModelledKey {
  * keys.
  */
 function partitionReplicasOf(
-  { preferenceLists, nodes }: World,
+  { preferenceLists, nodes, config }: World,
   keys: readonly ModelledKey[],
   hasRingChanges: boolean,
 ) {
@@ -517,10 +517,14 @@ function partitionReplicasOf(
     const known = replicas.get(partition);
     const syncedCountMin = known?.syncedCountMin ?? bucket.syncedCountMin;
     const holders = known?.holders ?? [];
+    const { n } = bucket.replication;
+    const isOnMajority =
+      bucket.isStrict && n === config.replication.n && 2 * bucket.syncedCountMin > n;
     replicas.set(partition, {
       holders: hasRingChanges ? null : own.length > holders.length ? own : holders,
       syncedCountMin: Math.min(bucket.syncedCountMin, syncedCountMin),
       countsUnsynced: bucket.countsUnsynced || known?.countsUnsynced === true,
+      isOnMajority: isOnMajority && known?.isOnMajority !== false,
     });
   }
   return replicas;
