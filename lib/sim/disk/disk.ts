@@ -32,8 +32,8 @@ import {
   knownDurableNumber,
   mayLackLastCommits,
   mustRenewIncarnation,
-  type RecordedState,
   type OpenReport,
+  type RecordedState,
 } from '../../core/store/opening.ts';
 import { CORRUPT } from '../../core/store/partition-store.ts';
 import { type CommitFailure, PlannedFailure } from './disk-failures.ts';

@@ -36,7 +36,10 @@ export const lossMutants: readonly Mutant[] = [
     changes: [
       { file: 'actors/replica/partition-metadata.ts', replace: '[...this.amnesic]', by: '[]' },
     ],
-    test: { file: 'test/threads/files/lost-majority.test.ts', title: 'a node that is still recovering from a loss cannot stand in for a second one' },
+    test: {
+      file: 'test/threads/files/lost-majority.test.ts',
+      title: 'a node that is still recovering from a loss cannot stand in for a second one',
+    },
     seedCountMax: 0,
   },
   {
