@@ -12,7 +12,6 @@ import { moveBetween } from '../embedding/move/command/maps.ts';
 import { copiedMessage, problemLabels, sayOutcome } from '../embedding/move/command/outcome.ts';
 import { isSameLocation, parseLocation } from '../embedding/move/command/store-location.ts';
 import { environmentOptions } from '../embedding/move/environment.ts';
-import { showKey } from '../embedding/move/items.ts';
 import {
   listTables,
   type MoveOptions,
@@ -172,7 +171,7 @@ function remarkOnStreams(moves: readonly TableMove[], output: Output): void {
 function report(results: readonly TableResult[], seconds: number, output: Output): ExitStatus {
   for (const result of results) {
     const lines = result.differences.map(
-      ({ key, problem }) => `${problemLabels[problem]}: ${showKey(key)}`,
+      ({ key, problem }) => `${problemLabels[problem]}: ${JSON.stringify(key)}`,
     );
     sayOutcome(result.table, result, lines, output);
   }

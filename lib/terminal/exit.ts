@@ -15,6 +15,7 @@ import {
   problemOf,
 } from '../core/errors.ts';
 import { watchNpmParent } from './npm-parent.ts';
+import { printable } from './output.ts';
 
 export const ExitStatus = {
   Ok: 0,
@@ -98,7 +99,7 @@ export function exitStatusOf(error: unknown): ExitStatus {
 /** Formats an error as one line. */
 export function errorLine(error: unknown): string {
   const code = isRingletError(error) ? ` [${error.code}]` : '';
-  return `ringlet: ${messageOf(error).replace(/\s*\n\s*/g, ' ')}${code}`;
+  return `ringlet: ${printable(messageOf(error).replace(/\s*\n\s*/g, ' '))}${code}`;
 }
 
 /**

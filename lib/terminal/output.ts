@@ -1,6 +1,9 @@
 /**
  * The output of a command, which is either a human-readable report or, with `--json`, one JSON
  * object. Warnings and status messages go to stderr in both cases.
+ *
+ * Invariant: no control character other than a line feed or a tab is printed, so that stored keys,
+ * values and names cannot control the terminal.
  */
 import { clearProgress } from './progress.ts';
 
@@ -20,16 +23,30 @@ export function createOutput(isJson: boolean): Output {
     say: (line = '') => {
       if (isJson) return;
       clearProgress();
-      process.stdout.write(`${line}\n`);
+      process.stdout.write(`${printableLines(line)}\n`);
     },
     remark: (line) => {
       clearProgress();
-      process.stderr.write(`${line}\n`);
+      process.stderr.write(`${printableLines(line)}\n`);
     },
     result: (value) => {
-      if (isJson) process.stdout.write(`${JSON.stringify(value)}\n`);
+      if (isJson) process.stdout.write(`${printable(JSON.stringify(value))}\n`);
     },
   };
+}
+
+/**
+ * Replaces control characters, line separators and bidirectional overrides with JSON escapes, such
+ * as `\u001b`. A line of JSON keeps its meaning.
+ */
+export function printable(text: string): string {
+  const escaped = (one: string) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return text.replace(/[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu, escaped);
+}
+
+/** Works like {@link printable}, but keeps line feeds and tabs. */
+function printableLines(text: string): string {
+  return text.replace(/[^\n\t]+/g, printable);
 }
 
 /**

@@ -11,12 +11,6 @@ export function keyOf(item: Item, names: readonly string[]): Item {
   return Object.fromEntries(names.map((name) => [name, item[name]!]));
 }
 
-/** Formats a key as JSON, with terminal control characters escaped. */
-export function showKey(key: Item): string {
-  const escaped = (text: string) => `\\u${text.charCodeAt(0).toString(16).padStart(4, '0')}`;
-  return JSON.stringify(key).replace(/\p{Cc}/gu, escaped);
-}
-
 /** Returns a string that is the same for two items exactly if the items are equal. */
 export function canonicalText(item: Item): string {
   return JSON.stringify(canonicalItem(item));

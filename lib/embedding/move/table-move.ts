@@ -15,7 +15,7 @@ import {
   newChecksums,
   type Sides,
 } from './comparison.ts';
-import { canonicalText, type Item, showKey } from './items.ts';
+import { canonicalText, type Item } from './items.ts';
 import type { ProgressFile, TableProgress } from './progress-file.ts';
 import { newSegments, TableAccess, type Write } from './table-access.ts';
 import { creationOf, definitionDifferences, type TableDescription } from './table-definition.ts';
@@ -225,7 +225,9 @@ export class TableMove {
         'PutRequest' in write
           ? this.tables.to.keyOf(write.PutRequest.Item)
           : write.DeleteRequest.Key;
-      this.context.remark(`${this.name}: the target rejected the item ${showKey(key)}: ${message}`);
+      this.context.remark(
+        `${this.name}: the target rejected the item ${JSON.stringify(key)}: ${message}`,
+      );
     });
   }
 

@@ -5,6 +5,7 @@
 
 import type { Key } from '../../core/base/key.ts';
 import { InputError } from '../../terminal/exit.ts';
+import { printable } from '../../terminal/output.ts';
 import {
   type CollectionRef,
   type CommandOutput,
@@ -34,6 +35,8 @@ export function entryCommands(
   selection: Selection,
 ): ReplCommands {
   const { buckets, maps } = target;
+  const showKey = (key: string): string =>
+    selection.collection.kind === 'map' ? showItemName(key) : quoteUnprintable(key);
   const usedKinds = new Map<string, CollectionRef['kind']>();
   return {
     set: {
@@ -51,7 +54,10 @@ export function entryCommands(
       async run(key) {
         const { siblings, context } = await selection.entries.get(key!);
         selection.remember(key!, context);
-        return { text: siblings.length === 0 ? ['(nothing)'] : siblings, result: siblings };
+        // A single value keeps its line breaks, because they cannot be mistaken for siblings.
+        const isText = siblings.length === 1 && isPrintable(siblings[0]!.replaceAll('\n', ''));
+        const text = isText ? siblings : siblings.map(quoteUnprintable);
+        return { text: siblings.length === 0 ? ['(nothing)'] : text, result: siblings };
       },
     },
     put: {
@@ -88,7 +94,7 @@ export function entryCommands(
       about: 'list up to 1,000 keys, optionally only those with a prefix',
       async run(prefix = '') {
         const keys = selection.entries.keys({ prefix, limit: KEY_COUNT_MAX + 1 });
-        return list(keys, '(more keys not shown; use `keys PREFIX` to narrow the list)');
+        return list(keys, showKey, '(more keys not shown; use `keys PREFIX` to narrow the list)');
       },
     },
     find: {
@@ -99,7 +105,11 @@ export function entryCommands(
         const { entries } = selection;
         if (entries.find === undefined)
           throw new InputError('Buckets have no indexes. Switch to a map with `use map NAME`.');
-        return list(entries.find(index!, value, KEY_COUNT_MAX + 1), '(more keys not shown)');
+        return list(
+          entries.find(index!, value, KEY_COUNT_MAX + 1),
+          showKey,
+          '(more keys not shown)',
+        );
       },
     },
     watch: {
@@ -123,7 +133,7 @@ export function entryCommands(
         usedKinds.set(selection.collection.name, selection.collection.kind);
         const { collection, note } = await resolveCollection([first, second], target, usedKinds);
         selection.use(collection);
-        const text = `${collection.kind} ${collection.name}${note === null ? '' : ` (${note})`}`;
+        const text = `${collection.kind} ${quoteUnprintable(collection.name)}${note === null ? '' : ` (${note})`}`;
         return { text: [text], result: collection };
       },
     },
@@ -157,7 +167,9 @@ async function showChanges(
   const textOf = () =>
     seen.length === 0
       ? ['(no changes yet)']
-      : seen.map(({ key, value }) => `${key} ${value ?? '(deleted)'}`);
+      : seen.map(
+          ({ key, value }) => `${showItemName(key)} ${quoteUnprintable(value ?? '(deleted)')}`,
+        );
   let failure: unknown = null;
   const read = async () => {
     for await (const change of changes) {
@@ -179,14 +191,32 @@ async function showChanges(
  * Returns the output for a list of keys.
  * @param more The line that is appended if the list is truncated.
  */
-async function list(found: AsyncIterable<Key>, more: string): Promise<CommandOutput> {
+async function list(
+  found: AsyncIterable<Key>,
+  show: (key: string) => string,
+  more: string,
+): Promise<CommandOutput> {
   const keys: string[] = [];
   for await (const key of found) {
     keys.push(typeof key === 'string' ? key : `${Buffer.from(key).toString('hex')} (hex)`);
   }
   const shown = keys.slice(0, KEY_COUNT_MAX);
-  const text = keys.length > shown.length ? [...shown, more] : shown;
+  const text = [...shown.map(show), ...(keys.length > shown.length ? [more] : [])];
   return { text: keys.length === 0 ? ['(none)'] : text, result: shown };
+}
+
+function isPrintable(text: string): boolean {
+  return printable(text) === text;
+}
+
+/** Formats text that has control characters as a JSON string, which a command accepts as an argument. */
+function quoteUnprintable(text: string): string {
+  return isPrintable(text) ? text : printable(JSON.stringify(text));
+}
+
+/** Works like {@link quoteUnprintable} for the key of a map item, which may already be JSON. */
+function showItemName(name: string): string {
+  return /^[[{"]/.test(name) ? printable(name) : quoteUnprintable(name);
 }
 
 function listing(about: string, list: () => Promise<readonly string[]>): ReplCommand {
@@ -194,7 +224,7 @@ function listing(about: string, list: () => Promise<readonly string[]>): ReplCom
     about,
     async run() {
       const names = await list();
-      return { text: names.length === 0 ? ['(none)'] : names, result: names };
+      return { text: names.length === 0 ? ['(none)'] : names.map(quoteUnprintable), result: names };
     },
   };
 }

@@ -28,7 +28,7 @@ import {
   summarizeQueue,
 } from '../../embedding/jobs/queue-summary.ts';
 import { InputError } from '../../terminal/exit.ts';
-import { formatCount, formatTable, plural } from '../../terminal/output.ts';
+import { formatCount, formatTable, plural, printable } from '../../terminal/output.ts';
 import type { CommandOutput } from './command.ts';
 
 /**
@@ -262,9 +262,4 @@ function wordOf(name: string): string {
 /** Quotes a name, so that it does not read as a word of the surrounding sentence. */
 function quoted(name: string): string {
   return printable(JSON.stringify(name));
-}
-
-function printable(text: string): string {
-  const escaped = (one: string) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`;
-  return text.replace(/[\p{Cc}\p{Bidi_Control}]/gu, escaped);
 }

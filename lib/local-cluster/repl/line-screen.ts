@@ -3,6 +3,7 @@
  */
 import { clearScreenDown, type Interface, moveCursor } from 'node:readline';
 import { setTimeout } from 'node:timers/promises';
+import { printable } from '../../terminal/output.ts';
 import type { Screen } from './command.ts';
 
 /** The interval between two updates of the live view. */
@@ -38,7 +39,9 @@ export class LineScreen implements Screen {
     this.end ??= new AbortController();
     const signal = AbortSignal.any([this.end.signal, this.closed]);
     this.erase();
-    const shown = text.slice(0, stdout.rows - 2).map((line) => line.slice(0, stdout.columns - 1));
+    const shown = text
+      .slice(0, stdout.rows - 2)
+      .map((line) => printable(line).slice(0, stdout.columns - 1));
     for (const line of shown) stdout.write(`${line}\n`);
     this.height = shown.length;
     await setTimeout(REFRESH_MS, null, { signal }).catch(() => {});

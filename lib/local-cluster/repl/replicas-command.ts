@@ -1,5 +1,6 @@
 /** The REPL's `replicas` command, which shows the nodes that hold a key and their versions. */
 import type { KeyHolder } from '../../../workers/internal.ts';
+import { printable } from '../../terminal/output.ts';
 import type { ReplCommand, ReplTarget } from './command.ts';
 import type { Selection } from './selection.ts';
 import { readNodes, shownState } from './status-command.ts';
@@ -59,7 +60,7 @@ function summarize(holders: readonly KeyHolder<string>[]): string[] {
 function formatValue(value: string | null): string {
   if (value === null) return '(deleted)';
   if (value === '') return '""';
-  const line = value.slice(0, VALUE_LENGTH_MAX).replace(/\p{Cc}/gu, ' ');
+  const line = printable(value.slice(0, VALUE_LENGTH_MAX));
   return value.length > VALUE_LENGTH_MAX ? `${line}…` : line;
 }
 

@@ -7,7 +7,7 @@ import { shorten } from '../../core/base/check.ts';
 import { adviceOf, isRingletError, messageOf } from '../../core/errors.ts';
 import { ExitStatus } from '../../terminal/exit.ts';
 import { openScript, type Script } from '../../terminal/input/script.ts';
-import { plural } from '../../terminal/output.ts';
+import { plural, printable } from '../../terminal/output.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
 import type { ReplTarget } from './command.ts';
 import { LineScreen } from './line-screen.ts';
@@ -122,7 +122,7 @@ async function readInteractively(target: ReplTarget, terminal: Terminal): Promis
   const repl = createRepl(target, screen, signal);
   const records: CommandRecord[] = [];
   const prompt = (): void => {
-    lines.setPrompt(repl.prompt);
+    lines.setPrompt(printable(repl.prompt));
     lines.prompt();
   };
   prompt();
