@@ -8,7 +8,8 @@ import path from 'node:path';
 import { quote } from '../core/errors.ts';
 import { staticFiles } from '../local-cluster/web-ui/files.ts';
 import { LocalHttpServer } from '../local-cluster/web-ui/local-http-server.ts';
-import { ExitStatus, InputError, inputErrorOf } from '../terminal/exit.ts';
+import { asInput, ExitStatus, InputError } from '../terminal/exit.ts';
+import { writeOutputFile } from '../terminal/output-file.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 
 /** The options of `ringlet page`, as parsed by Commander. */
@@ -70,16 +71,10 @@ async function writePages(directory: string): Promise<void> {
       `${quote(present.target)} already exists and was not written by Ringlet. Choose another directory with --out.`,
     );
   }
-  try {
-    fs.mkdirSync(directory, { recursive: true });
-    for (const { target, file } of files) fs.writeFileSync(target, await file.read());
-  } catch (error) {
-    throw inputErrorOf(
-      `Cannot write to ${quote(directory)}`,
-      error,
-      'Choose a writable directory with --out.',
-    );
-  }
+  const advice = 'Choose a writable directory with --out.';
+  const create = () => fs.mkdirSync(directory, { recursive: true });
+  asInput(`Cannot write to ${quote(directory)}`, create, advice);
+  for (const { target, file } of files) writeOutputFile(target, await file.read(), advice);
 }
 
 function hasPages(directory: string): boolean {

@@ -2,7 +2,7 @@
  * `ringlet paper`: reproduces an experiment from the Dynamo paper, prints a table, and writes a CSV
  * file and a chart.
  */
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { drawChart } from '../benchmarking/charts/line-chart.ts';
 import type { Experiment, ExperimentReport } from '../benchmarking/paper/experiment.ts';
@@ -10,6 +10,7 @@ import { quote } from '../core/errors.ts';
 import { asInput, ExitStatus } from '../terminal/exit.ts';
 import { formatCsv } from '../terminal/input/csv.ts';
 import { formatTable } from '../terminal/output.ts';
+import { writeOutputFile } from '../terminal/output-file.ts';
 import { showProgress } from '../terminal/progress.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 
@@ -35,10 +36,8 @@ export async function paper(
     csv: resolve(out, `${experiment.name}.csv`),
     svg: resolve(out, `${experiment.name}.svg`),
   };
-  const write = (file: string, text: string) =>
-    asInput(`Cannot write to ${quote(file)}`, () => writeFileSync(file, text), advice);
-  write(files.csv, formatCsv(report.csv ?? report.table));
-  write(files.svg, drawChart({ ...report.chart, panels: [report.chart] }));
+  writeOutputFile(files.csv, formatCsv(report.csv ?? report.table), advice);
+  writeOutputFile(files.svg, drawChart({ ...report.chart, panels: [report.chart] }), advice);
 
   const { table, chart, notes = [], result, deviations } = report;
   const { expected } = experiment;

@@ -3,18 +3,11 @@
  * any other existing file is rejected.
  */
 
-import {
-  accessSync,
-  closeSync,
-  constants,
-  openSync,
-  readSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
+import { accessSync, closeSync, constants, openSync, readSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { quote } from '../../../core/errors.ts';
 import { asInput } from '../../../terminal/exit.ts';
+import { writeOutputFile } from '../../../terminal/output-file.ts';
 import { REPORT_MARK } from './page.ts';
 
 /** The number of bytes at the start of a file that are searched for the report's marker. */
@@ -45,11 +38,7 @@ export function checkReportFile(file: string): void {
 
 /** @throws {InputError} if the report cannot be written */
 export function writeReportFile(file: string, text: string): void {
-  asInput(
-    `Cannot write the report to ${quote(file)}`,
-    () => writeFileSync(file, text),
-    REPORT_ADVICE,
-  );
+  writeOutputFile(file, text, REPORT_ADVICE);
 }
 
 function readHead(file: string): string {
