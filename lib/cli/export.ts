@@ -3,19 +3,21 @@
  * writes its tables in DynamoDB's import format. If another process has locked the directory, or if
  * it is read-only, the command exports a temporary copy.
  */
-import { open, rm } from 'node:fs/promises';
+
 import { kindOfExportedLine } from '../../workers/internal.ts';
+import { zonesOptionOf } from '../core/config/zone-options.ts';
 import { codeOf } from '../core/errors.ts';
-import { writeImportFiles } from '../embedding/move/import-files.ts';
+import { writeImportFiles, writeTableExports } from '../embedding/move/import-files.ts';
 import type { Item } from '../embedding/move/items.ts';
 import { listTables } from '../embedding/move/move.ts';
 import { findTable } from '../embedding/move/table-settings.ts';
-import type { Replication } from '../index.ts';
+import type { ClusterConfig, Replication } from '../index.ts';
 import { surveyDataDirectory } from '../terminal/data-directory-survey.ts';
 import { ExitStatus, InputError, inputErrorOf } from '../terminal/exit.ts';
 import { remarkOnLostData } from '../terminal/lost-data.ts';
 import { remarkOnMigration } from '../terminal/migration-progress.ts';
-import { plural } from '../terminal/output.ts';
+import { type Output, plural, printable } from '../terminal/output.ts';
+import { createOutputFile } from '../terminal/output-file.ts';
 import { showProgress } from '../terminal/progress.ts';
 import { waitForHints } from '../terminal/repair.ts';
 import { useOrCopy } from '../terminal/use-or-copy.ts';
@@ -80,7 +82,7 @@ export async function exportDirectory(
       const r = given.replication?.r ?? (isCopy ? replicaCount : undefined);
       return writeLines(path, r, { given, terminal, write, isShown });
     });
-  return file === undefined ? run(toStdout) : withFile(file, run);
+  return file === undefined ? run(toStdout) : createOutputFile(file, failToWrite, run);
 }
 
 /**
@@ -109,6 +111,7 @@ async function writeLines(
     const lines = cluster.export({
       signal,
       full: given.full,
+      onWarning: (message) => output.remark(`Warning: ${message}`),
       ...(bucket.length > 0 && { buckets: bucket }),
       ...(map.length > 0 && { maps: map }),
       ...(r !== undefined && { r }),
@@ -121,17 +124,14 @@ async function writeLines(
       const kind = kindOfExportedLine(line);
       if (kind === 'key') count++;
       if (kind === 'end') endLine = `${line}\n`;
-      else chunk += `${line}\n`;
+      else chunk += `${isShown ? printable(line) : line}\n`;
       if (chunk.length < CHUNK_LENGTH) continue;
       await write(chunk);
       chunk = '';
     }
     await write(chunk);
-    const named = bucket.length > 0 ? 'bucket' : 'map';
-    const isDoubtful = count === 0 && bucket.length + map.length > 0;
-    output.remark(
-      `Exported ${plural(count, 'key')}.${isDoubtful ? ` Check the name of the ${named}.` : ''}`,
-    );
+    output.remark(`Exported ${plural(count, 'key')}.`);
+    if (given.full === true) remarkOnPlacement(cluster.config, output);
     // A bucket with a lower replication factor than the cluster's may have keys only on these nodes.
     const hasBuckets = bucket.length > 0 || map.length === 0;
     const down = hasBuckets ? cluster.nodeIds.filter((id) => !cluster.node(id).isUp) : [];
@@ -145,6 +145,23 @@ async function writeLines(
     if (endLine !== '') await write(endLine);
     return ExitStatus.Ok;
   });
+}
+
+/** Says how to give a copy the zones, racks, disks and weights of this cluster. */
+function remarkOnPlacement({ nodes }: ClusterConfig, output: Output): void {
+  const zones = zonesOptionOf(nodes);
+  const hasOwnPlacement = nodes.some(
+    ({ rack, weight }) => weight !== 1 || (zones === 0 && rack !== null),
+  );
+  if (hasOwnPlacement) {
+    output.remark(
+      'An export does not include the racks, disks and weights of the nodes. To keep them in a copy, create its data directory with `Cluster.open` before you import.',
+    );
+  } else if (zones !== 0) {
+    output.remark(
+      `An export does not include the zones of the nodes. To keep them in a copy, pass --zones ${zones} to the import that creates it.`,
+    );
+  }
 }
 
 /** Exports all tables of `ringlet serve` to `target`, in DynamoDB's import format. */
@@ -173,11 +190,16 @@ async function writeTables(
       after = page.LastEvaluatedKey;
     } while (after !== undefined);
   };
-  for (const name of await listTables(caller)) {
-    const table = (await findTable(caller, name))!;
-    const count = await writeImportFiles(target, table, readPages(name)).catch(rethrowFileError);
-    output.remark(`Exported ${plural(count, 'item')} from the table ${name}.`);
+  const names = await listTables(caller);
+  if (names.length === 0) {
+    output.remark(
+      'Warning: nothing was exported, because the data directory has no tables. To export its maps and buckets, omit --dynamodb.',
+    );
   }
+  await writeTableExports(target, names, async (name) => {
+    const count = await writeImportFiles(target, (await findTable(caller, name))!, readPages(name));
+    output.remark(`Exported ${plural(count, 'item')} from the table ${name}.`);
+  }).catch(rethrowFileError);
   await service.close();
 }
 
@@ -198,28 +220,10 @@ function toStdout(text: string): Promise<void> {
   return new Promise((resolve) => process.stdout.write(text, () => resolve()));
 }
 
-/**
- * Creates a new file, lets `work` write to it, and fsyncs it. If any step fails, the file is
- * deleted.
- */
-async function withFile<T>(file: string, work: (write: WriteText) => Promise<T>): Promise<T> {
-  const fail = (error: unknown) => {
-    const advice =
-      codeOf(error) === 'EEXIST'
-        ? 'An export never overwrites a file, so delete it or choose another name.'
-        : 'Check that the directory exists, is writable and has free space.';
-    throw inputErrorOf('Cannot write the export', error, advice);
-  };
-  const handle = await open(file, 'wx').catch(fail);
-  try {
-    const result = await work((text) => handle.appendFile(text).catch(fail));
-    await handle.sync().catch(fail);
-    await handle.close().catch(fail);
-    return result;
-  } catch (error) {
-    // A failed cleanup must not hide the reason for which the export failed.
-    await handle.close().catch(() => {});
-    await rm(file, { force: true }).catch(() => {});
-    throw error;
-  }
+function failToWrite(error: unknown): never {
+  const advice =
+    codeOf(error) === 'EEXIST'
+      ? 'An export never overwrites a file, so delete it or choose another name.'
+      : 'Check that the directory exists, is writable and has free space.';
+  throw inputErrorOf('Cannot write the export', error, advice);
 }

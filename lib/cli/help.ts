@@ -354,6 +354,8 @@ Examples:
 
 To copy a data directory into a new one with another replication factor:
   ringlet export ./data --full | ringlet import ./new --replication 5,3,3
+An export does not include the nodes or their zones, so also pass --nodes and
+--zones to the import.
 
 To create the table "users" in AWS from a table of "ringlet serve":
   ringlet export ./tables --dynamodb out
@@ -378,7 +380,8 @@ after the last line. A truncated file of "ringlet export --full" is an error.
 
 A DynamoDB export must have the format DYNAMODB_JSON. It becomes a table that
 "ringlet serve --data <dir>" serves. The options --nodes, --threads,
---replication, --partitions, --max-value-size and --seed cannot be used with it.
+--replication, --partitions, --zones, --max-value-size and --seed cannot be used
+with it.
 
 Examples:
   ringlet import ./data all.jsonl

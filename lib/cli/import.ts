@@ -103,12 +103,14 @@ export async function importDirectory(
       using _progress = showProgress('import', input.size, () => input.bytesRead);
       const onBadLine = (error: RingletError) => bad.add(withUnit(error, input));
       const options = { signal, ...(bad.areSkipped && { onBadLine }) };
-      const { writtenCount, unchangedCount } = await cluster.import(lines, options);
+      const result = await cluster.import(lines, options);
+      const { writtenCount, unchangedCount, expiredCount } = result;
       if (isFull) await buildTableIndexes(cluster, signal);
       const left = bad.count === 0 ? '' : `, ${plural(bad.count, 'invalid line')} skipped`;
       const unchanged = `${formatCount(unchangedCount)} unchanged`;
-      output.say(`${plural(writtenCount, 'key')} written, ${unchanged}${left}`);
-      output.result({ writtenCount, unchangedCount, badCount: bad.count });
+      const expired = expiredCount === undefined ? '' : `, ${formatCount(expiredCount)} expired`;
+      output.say(`${plural(writtenCount, 'key')} written, ${unchanged}${expired}${left}`);
+      output.result({ ...result, badCount: bad.count });
       return bad.count === 0 ? ExitStatus.Ok : ExitStatus.Failed;
     });
   } catch (error) {
@@ -146,6 +148,7 @@ function rejectClusterOptions(given: ImportArguments): void {
     'threads',
     'replication',
     'partitions',
+    'zones',
     'maxValueSize',
     'seed',
   ] as const) {

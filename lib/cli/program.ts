@@ -37,7 +37,7 @@ import {
 import { createOutput } from '../terminal/output.ts';
 import { RingletCommand } from '../terminal/ringlet-command.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
-import { addLocationOption } from '../terminal/zones.ts';
+import { addLocationOption, addZonesOption } from '../terminal/zones.ts';
 import { DYNAMO_PORT, PAGE_PORT, REDIS_PORT } from '../testing/serve/ports.ts';
 import { benchHelp } from './bench-help.ts';
 import { addBenchOptions } from './bench-options.ts';
@@ -370,7 +370,10 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
       '<dir>',
       'data directory; if another process has locked it, a temporary copy is exported',
     )
-    .argument('[file]', 'output file, which must not exist yet (default: stdout)')
+    .argument(
+      '[file]',
+      'output file, which must not exist yet and is created when the export has finished (default: stdout)',
+    )
     .option(
       '--full',
       'add lines without a key, so that an import detects truncation and restores the indexes of empty maps',
@@ -408,7 +411,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
       splitList,
     )
     .action(run(async () => (await import('./import.ts')).importDirectory));
-  addClusterOptionsWithoutData(importCommand)
+  addZonesOption(addClusterOptionsWithoutData(importCommand))
     .option(
       '--partitions <count>',
       'number of ring partitions in a new cluster, a power of two (default: 32, or more with over 8 nodes)',

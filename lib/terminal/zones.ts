@@ -29,18 +29,21 @@ export interface ZoneArguments {
 
 type ZoneConfig = Pick<ClusterConfig, 'nodes' | 'zoneLatencyMs' | 'zoneLatencies' | 'location'>;
 
+/** Adds `--zones` alone, for a command whose results do not depend on the latency. */
+export function addZonesOption(command: Command): Command {
+  return command.option(
+    '--zones <count|names>',
+    'spread the nodes, and the replicas of each key, across zones (data centers), such as 3 or us,eu,ap',
+    parseZones,
+  );
+}
+
 export function addZoneOptions(command: Command): Command {
-  return command
-    .option(
-      '--zones <count|names>',
-      'spread the nodes, and the replicas of each key, across zones (data centers), such as 3 or us,eu,ap',
-      parseZones,
-    )
-    .option(
-      '--zone-latency <time>',
-      'one-way delay of messages between nodes in different zones, such as 40ms; a list such as 5ms,us:eu=40ms,ap=100ms also sets it for a pair or a zone (default: 0ms)',
-      parseZoneLatency,
-    );
+  return addZonesOption(command).option(
+    '--zone-latency <time>',
+    'one-way delay of messages between nodes in different zones, such as 40ms; a list such as 5ms,us:eu=40ms,ap=100ms also sets it for a pair or a zone (default: 0ms)',
+    parseZoneLatency,
+  );
 }
 
 /** @param clients Names the clients that the option applies to. */

@@ -14,7 +14,7 @@ import { DynamoService } from '../../lib/testing/serve/dynamo/service.ts';
 import { noFaults } from '../../lib/testing/serve/faults.ts';
 import { openOwnCluster } from '../../lib/testing/serve/own-cluster.ts';
 import { keysOf, openThreads } from '../helpers/cluster/cluster-threads.ts';
-import { commandLine, runCommand } from '../helpers/command/command.ts';
+import { commandLine, runBriefly, runCommand } from '../helpers/command/command.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';
 
 /** These tests are not about timeouts, so a busy machine must not cause one. */
@@ -43,7 +43,10 @@ test('export writes a data directory to JSON Lines, and import reads them from s
   t.is(text, '{"bucket":"notes","key":"n","text":"milk\\u2028 of notes"}\n');
   const misspelt = createSession();
   t.is(await exportDirectory(from!, `${file}-0`, { bucket: ['note'] }, misspelt), ExitStatus.Ok);
-  t.deepEqual(misspelt.remarks, ['Exported 0 keys. Check the name of the bucket.']);
+  t.deepEqual(misspelt.remarks, [
+    'Warning: The bucket "note" is not in the export, because it is empty or does not exist. Did you mean "notes"?',
+    'Exported 0 keys.',
+  ]);
 
   const args = ['import', to!, '--nodes', '1', '--skip-bad', '--json'];
   const { status, stdout, stderr } = await runCommand(args, { input: `${text}\r\n{}\n${text}` });
@@ -108,6 +111,38 @@ test('export and import reject unusable paths before they create any files', asy
     code: 'RINGLET_DATADIR',
   });
   t.deepEqual(fs.readdirSync(parent), ['file']);
+});
+
+test('import names --max-value-size for a value that is too large', async (t) => {
+  const args = ['import', quickFolder(t), '--max-value-size', '1MiB'];
+  // The longer line is rejected before it is parsed.
+  for (const length of [2 ** 20 + 1, 2 ** 22]) {
+    const input = JSON.stringify({ map: 'files', key: 'k', text: 'x'.repeat(length) });
+    for (const flags of [[], ['--skip-bad']]) {
+      const { stderr } = await runBriefly([...args, ...flags], { input });
+      t.regex(stderr, /Line 1: .* is 1048576\. .*--max-value-size/);
+    }
+  }
+});
+
+test('a full export names the option with which its import keeps the zones', async (t) => {
+  const parent = quickFolder(t);
+  const [from, to, file] = ['from', 'to', 'lines.jsonl'].map((name) => path.join(parent, name));
+  const options = { nodes: 2, zones: ['us', 'eu'], threads: 0, ...patient };
+  await (await Cluster.open({ ...options, dataDir: from })).close();
+  const session = createSession();
+  await exportDirectory(from!, file, { bucket: [], full: true }, session);
+  const [flags] = /--zones \S+/.exec(session.remarks.join('\n'))!;
+  const { status, stderr } = await runBriefly([
+    'import',
+    to!,
+    file!,
+    '--nodes',
+    '2',
+    ...flags.split(' '),
+  ]);
+  t.is(status, 0, stderr);
+  await t.notThrowsAsync(async () => (await Cluster.open({ ...options, dataDir: to })).close());
 });
 
 /** Returns the keys and values in the export of a data directory. */

@@ -5,14 +5,16 @@
 
 import { INDEXED_PREFIX, type RecordKey } from '../../core/base/address.ts';
 import { flatten } from '../../core/base/batches.ts';
-import { checkBoolean, readOptions } from '../../core/base/check.ts';
+import { checkBoolean, checkFunction, readOptions } from '../../core/base/check.ts';
 import { publicKey, publicNames } from '../../core/base/key.ts';
 import { checkEach } from '../../core/base/lists.ts';
 import { quorumSize } from '../../core/base/quorum-size.ts';
-import type { Timing } from '../../core/base/time.ts';
+import { nearestName } from '../../core/base/suggestion.ts';
+import type { HostTime, Timing } from '../../core/base/time.ts';
 import { decodeVersionSet, withoutExpired } from '../../core/clock/version-set.ts';
-import { checkAborted, RingletError } from '../../core/errors.ts';
+import { checkAborted, quote, RingletError } from '../../core/errors.ts';
 import { bucketKeyPrefix, mapKeyPrefix } from '../bucket/format.ts';
+import { type BucketsOptions, listNames } from '../bucket/names.ts';
 import {
   type AllBucketsEnvironment,
   allKeys,
@@ -70,6 +72,13 @@ export interface ExportOptions {
   readonly timeoutMs?: number | undefined;
   /** Aborts the export, which then fails with RINGLET_ABORTED. */
   readonly signal?: AbortSignal | undefined;
+  /**
+   * Called for each name in `buckets` or `maps` that has nothing to export, because it is mistyped or
+   * empty. If the callback throws, the export fails with that error.
+   *
+   * @default emits the process warning `RINGLET_EXPORT_EMPTY`
+   */
+  readonly onWarning?: ((message: string) => void) | undefined;
 }
 
 const exportOptionNames = {
@@ -79,6 +88,7 @@ const exportOptionNames = {
   r: true,
   timeoutMs: true,
   signal: true,
+  onWarning: true,
 } as const;
 
 /** The part of a node's statistics that an export needs. */
@@ -89,7 +99,7 @@ export interface HintStats {
 
 interface ExportEnvironment extends AllBucketsEnvironment {
   readonly items: Pick<OwnItems, 'ready' | 'read' | 'unappliedWrites'>;
-  readonly time: AllBucketsEnvironment['time'] & Timing;
+  readonly time: AllBucketsEnvironment['time'] & Timing & Pick<HostTime, 'warn'>;
   /** Returns the number of undelivered hints on each node that is up, by node ID. */
   countHints(): Promise<ReadonlyMap<string, number>>;
 }
@@ -105,8 +115,9 @@ export async function* exportLines(
   options: ExportOptions,
 ): AsyncGenerator<string, void, void> {
   const given = readOptions('export option', options, exportOptionNames);
-  const { buckets, maps, full = false, ...wanted } = given;
+  const { buckets, maps, full = false, onWarning, ...wanted } = given;
   checkBoolean('full', full);
+  if (onWarning !== undefined) checkFunction('onWarning', onWarning);
   const settings = readAllBucketsSettings(environment, wanted);
   const isAll = buckets === undefined && maps === undefined;
   const bucketScans = isAll ? [allKeys.buckets] : scansOf('buckets', buckets);
@@ -117,7 +128,9 @@ export async function* exportLines(
     readsAll && bucketScans.length > 0 ? await awaitHints(environment, settings) : 0;
   if (full) yield BEGIN_LINE;
   let lineCount = 0;
+  const empty = { buckets: new Set(buckets), maps: new Set(maps) };
   for await (const record of recordsOf(environment, bucketScans, settings, scanRecords)) {
+    empty.buckets.delete(record.name);
     lineCount++;
     yield formatRecord(record);
   }
@@ -130,15 +143,50 @@ export async function* exportLines(
     for await (const record of recordsOf(environment, mapScans, settings, scanner)) {
       const indexes = definitions.get(record.name);
       definitions.delete(record.name);
+      empty.maps.delete(record.name);
       lineCount++;
       yield formatRecord(indexes === undefined ? record : { ...record, indexes });
     }
     for (const [map, indexes] of full ? definitions : []) {
+      empty.maps.delete(map);
       lineCount++;
       yield formatIndexesLine(map, indexes);
     }
   }
+  for (const message of await describeEmpty(environment, empty, wanted)) {
+    if (onWarning === undefined) environment.time.warn?.('RINGLET_EXPORT_EMPTY', message);
+    else onWarning(message);
+  }
   if (full) yield formatEndLine(lineCount);
+}
+
+/** Returns a warning for each name that had nothing to export, with the name that was probably meant. */
+async function describeEmpty(
+  environment: ExportEnvironment,
+  empty: Readonly<Record<'buckets' | 'maps', ReadonlySet<string>>>,
+  options: BucketsOptions,
+): Promise<string[]> {
+  if (empty.buckets.size + empty.maps.size === 0) return [];
+  // The names only improve the advice, so the export does not fail if they cannot be listed.
+  const namesOf = (kind: 'buckets' | 'maps') =>
+    listNames(kind, environment, options).catch((): string[] => []);
+  const known = { bucket: await namesOf('buckets'), map: await namesOf('maps') };
+  const describe = (kind: 'bucket' | 'map', name: string): string => {
+    const other = kind === 'map' ? 'bucket' : 'map';
+    const similar = nearestName(
+      name,
+      known[kind].filter((one) => one !== name),
+    );
+    const guess = similar === null ? 'Check the name.' : `Did you mean ${quote(similar)}?`;
+    const advice = known[other].includes(name)
+      ? `Did you mean the ${other} with that name?`
+      : guess;
+    return `The ${kind} ${quote(name)} is not in the export, because it is empty or does not exist. ${advice}`;
+  };
+  return [
+    ...Array.from(empty.buckets, (name) => describe('bucket', name)),
+    ...Array.from(empty.maps, (name) => describe('map', name)),
+  ];
 }
 
 async function chooseItemScanner(

@@ -53,6 +53,11 @@ export async function buildIndex(
   return problemOfIndex(imported, new ClusterMap(map, {}, environment).page(query));
 }
 
+/** Returns true for the error of a value that an index cannot accept. */
+export function isRejectedValue(error: unknown): error is RingletError {
+  return isRingletError(error) && /^RINGLET_(VALUE|KEY)_/.test(error.code);
+}
+
 async function problemOfIndex(
   { map, index }: ImportedIndex,
   work: Promise<unknown>,
@@ -61,8 +66,7 @@ async function problemOfIndex(
     await work;
     return null;
   } catch (cause) {
-    if (!isRingletError(cause) || !/^RINGLET_(VALUE_|KEY_|OPTION_INVALID)/.test(cause.code))
-      throw cause;
+    if (!isRejectedValue(cause) && !isRingletError(cause, 'RINGLET_OPTION_INVALID')) throw cause;
     const problem = `The items of the map ${show(map)} were imported, but its index ${show(index.name)} could not be restored. ${problemOf(cause)}`;
     const advice =
       cause.code === 'RINGLET_OPTION_INVALID'

@@ -19,7 +19,7 @@ import type { ItemLocation } from '../map/item-requests.ts';
 import { MapFormat } from '../map/map-format.ts';
 import { majorityOf } from '../map/quorum.ts';
 import type { BoundaryLine, IndexesLine } from './metadata-line.ts';
-import { type LineRecord, lineError, parseRecord } from './record-line.ts';
+import { type LineRecord, lineError, oversizedValue, parseRecord } from './record-line.ts';
 
 /**
  * A line may have this multiple of `siblingCountMax` siblings. An exported key can exceed that limit,
@@ -65,9 +65,7 @@ function checkRecord(record: LineRecord, taker: LineLimits): ImportedWrite {
   }
   for (const { bytes } of values) {
     if (bytes.length <= limits.valueBytesMax) continue;
-    throw new Error(
-      `The value is ${bytes.length} bytes, but the limit (valueBytesMax) is ${limits.valueBytesMax}`,
-    );
+    throw oversizedValue(`The value is ${bytes.length} bytes`, limits.valueBytesMax);
   }
   const written = { ...record, location };
   if (kind === 'map' && n !== null) {

@@ -13,7 +13,12 @@ import { bindContext } from '../../core/base/async-context.ts';
 import { equalBytes } from '../../core/base/bytes.ts';
 import { checkFunction, checkSignal, invalidOption, readOptions } from '../../core/base/check.ts';
 import { startInWindow } from '../../core/base/sliding-window.ts';
-import { decodeVersionSet, NO_EXPIRY, vectorOf } from '../../core/clock/version-set.ts';
+import {
+  decodeVersionSet,
+  NO_EXPIRY,
+  vectorOf,
+  withoutExpired,
+} from '../../core/clock/version-set.ts';
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
 import type { Replication } from '../../core/config/replication.ts';
@@ -25,21 +30,21 @@ import { retry } from '../client/retry.ts';
 import { withCompletedCount } from '../map/bulk/stopped-error.ts';
 import { hasSameValue, type Item, itemAt } from '../map/item.ts';
 import type { ItemAccess } from '../map/item-access.ts';
-import type { ItemLocation } from '../map/item-requests.ts';
 import { bulkWindowOf } from '../map/many-writes.ts';
 import type { MapEnvironment } from '../map/map-environment.ts';
 import { majorityOf } from '../map/quorum.ts';
-import { buildIndex, declareIndex, type ImportedIndex } from './import-indexes.ts';
+import { buildIndex, declareIndex, type ImportedIndex, isRejectedValue } from './import-indexes.ts';
 import { type ImportedWrite, isBlank, readLine, withLine } from './import-line.ts';
-import { type LineValue, valuesOf } from './record-line.ts';
+import { type LineValue, lineError, valuesOf } from './record-line.ts';
 import { TruncationCheck } from './truncation-check.ts';
 
 /** Options for `cluster.import`. */
 export interface ImportOptions {
   /**
    * Called for each invalid line with its error and its line number, starting at 1. The line is
-   * then skipped. It is also called for each index that cannot be restored, but not for a truncated
-   * export, which always fails. If the callback throws, the import fails with that error.
+   * then skipped. It is also called for each item that an existing index rejects and for each index
+   * that cannot be restored, but not for a truncated export, which always fails. If the callback
+   * throws, the import fails with that error.
    *
    * @default the import fails at the first invalid line
    */
@@ -63,6 +68,11 @@ export interface ImportResult {
   readonly unchangedCount: number;
   /** The number of invalid lines that were skipped, and of indexes that could not be restored. */
   readonly badCount: number;
+  /**
+   * The number of keys whose values had all expired. These keys do not exist after the import, even
+   * if they did before. The field is omitted if there are none.
+   */
+  readonly expiredCount?: number;
 }
 
 const importOptionNames = { onBadLine: true, timeoutMs: true, signal: true } as const;
@@ -99,7 +109,7 @@ class Importer {
   private readonly inFlight = new Map<RecordKey, Promise<void>>();
   private readonly indexes = new Map<string, ImportedIndex>();
   private readonly truncation = new TruncationCheck();
-  private readonly counts = { writtenCount: 0, unchangedCount: 0, badCount: 0 };
+  private readonly counts = { writtenCount: 0, unchangedCount: 0, badCount: 0, expiredCount: 0 };
   private lineCount = 0;
   private failure: { readonly error: unknown; readonly line: number } | null = null;
 
@@ -137,7 +147,8 @@ class Importer {
     const truncated = this.truncation.onEnd();
     if (truncated !== null) throw withLine(truncated, this.lineCount);
     await this.restoreIndexes();
-    return { ...this.counts };
+    const { expiredCount, ...counts } = this.counts;
+    return expiredCount === 0 ? counts : { ...counts, expiredCount };
   }
 
   /** Parses and validates the next line. Returns `null` if it has nothing to write. */
@@ -200,13 +211,26 @@ class Importer {
   }
 
   private async write(write: ImportedWrite, line: number): Promise<void> {
+    const { time } = this.environment;
+    const isLive = ({ expiresMs }: LineValue): boolean => expiresMs > time.wallMs;
+    const live = write.values.filter(isLive);
+    // A retry can find the value that an earlier attempt wrote, so any attempt to write counts.
+    let isWritten = false;
+    const onWrite = (): void => {
+      isWritten = true;
+    };
     try {
-      const isNew = await this.withRetries(write.replication, (settings) =>
-        this.replace(write, settings),
+      await this.withRetries(write.replication, (settings) =>
+        write.kind === 'map'
+          ? this.replaceItem(write, settings, onWrite)
+          : this.replaceSiblings(write, live, settings, onWrite),
       );
-      if (isNew) this.counts.writtenCount++;
+      if (!live.some(isLive)) this.counts.expiredCount++;
+      else if (isWritten) this.counts.writtenCount++;
       else this.counts.unchangedCount++;
     } catch (error) {
+      if (this.onBadLine !== undefined && isRejectedValue(error) && error.definite)
+        return this.reject(line, lineError(error));
       this.fail(line, error);
       throw error;
     }
@@ -223,50 +247,61 @@ class Importer {
     );
   }
 
-  /** Replaces a key's values. Returns `false` if the key already has the same ones. */
-  private async replace(
-    { kind, location, lastWriterWins, values }: ImportedWrite,
+  /**
+   * Replaces the values of a bucket's key, unless it already has the same values and settings.
+   *
+   * @param live The values of the line that have not expired.
+   */
+  private async replaceSiblings(
+    { location, lastWriterWins, replication, values }: ImportedWrite,
+    live: readonly LineValue[],
     settings: RequestSettings,
-  ): Promise<boolean> {
+    onWrite: () => void,
+  ): Promise<void> {
     const { client, time } = this.environment;
-    if (kind === 'map') return this.replaceItem(location, values[0]!, settings);
     const { partition, recordKey } = location;
     const endMs = time.nowMs + settings.timeoutMs;
     const read: Promise<IntactReplicas> = client.get(partition, recordKey, 'quorum', settings);
     const { record, preferred } = await read.catch((error) =>
       readIntactReplicas(error, this.environment, location, settings, endMs),
     );
-    const found = record === null ? [] : valuesOf(decodeVersionSet(record));
-    if (areSame(found, values)) return false;
+    const stored = record === null ? null : withoutExpired(decodeVersionSet(record), time.wallMs);
+    // A write can turn on last writer wins and raise the replication factor, but not undo either.
+    const hasSettings =
+      stored === null ||
+      ((stored.lastWriterWins || !lastWriterWins) && stored.replicationFactor >= replication.n);
+    if (hasSettings && areSame(stored === null ? [] : valuesOf(stored), live)) return;
+    onWrite();
     // All siblings are written with the context of the same read, so none replaces another.
     const context = vectorOf(record);
-    for (const { bytes: value, expiresMs } of values) {
+    for (const { bytes: value, expiresMs } of live.length > 0 ? live : values.slice(0, 1)) {
       const write = { value, expiresMs, context, preferred, lastWriterWins, isImport: true };
       await client.put(partition, recordKey, write, settings);
     }
-    return true;
   }
 
   private async replaceItem(
-    location: ItemLocation,
-    { bytes: value, expiresMs }: LineValue,
+    { location, values }: ImportedWrite,
     settings: RequestSettings,
-  ): Promise<boolean> {
+    onWrite: () => void,
+  ): Promise<void> {
     const { items, time } = this.environment;
+    const { bytes: value, expiresMs } = values[0]!;
     const wanted = { value, ttlMs: NO_EXPIRY, expiresMs };
-    let isNew = true;
     const decide = ([item]: readonly Item[]) => {
-      isNew = !hasSameValue(item!, itemAt({ value, expiresMs, sequenceNumber: 0 }, time.wallMs));
-      return [isNew ? wanted : null];
+      if (hasSameValue(item!, itemAt({ value, expiresMs, sequenceNumber: 0 }, time.wallMs)))
+        return [null];
+      onWrite();
+      return [wanted];
     };
     try {
       await items.change('import', [location], decide, settings);
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
       // The item is corrupt and cannot be read, so it is overwritten unconditionally.
+      onWrite();
       await items.set('import', location, wanted, settings);
     }
-    return isNew;
   }
 
   private fail(line: number, error: unknown): void {

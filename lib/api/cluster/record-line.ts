@@ -20,11 +20,12 @@ import {
   parseItemKey,
   parseKey,
 } from '../../core/base/json-form.ts';
-import { checkJsonLimits } from '../../core/base/json-limits.ts';
+import { checkJsonLimits, findExceededLimit } from '../../core/base/json-limits.ts';
 import { findJsonLoss } from '../../core/base/json-loss.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { NO_EXPIRY, siblingsOf, type VersionSet } from '../../core/clock/version-set.ts';
 import { adviceOf, messageOf, problemOf, RingletError, typeName } from '../../core/errors.ts';
+import { EXPIRES_MS_MIN } from '../map/expiry.ts';
 import type { WantedIndex } from '../map/index/map-index.ts';
 import {
   type BoundaryLine,
@@ -58,7 +59,7 @@ export interface LineValue {
 }
 
 interface ValueMembers extends ContentMembers {
-  readonly expiresMs?: number;
+  readonly expiresMs?: number | null;
 }
 
 interface LineMembers extends ValueMembers, IndexMembers {
@@ -191,7 +192,18 @@ function checkLineLimits(line: string | Uint8Array, valueBytesMax: number): void
     /"(?:json|text)"\s*:|,\s*"base64"\s*:/.test(head) && !head.includes('"siblings"');
   const hasTypes = /"(?:Date|Buffer)"\s*\}/.test(decode(line.slice(-LINE_DEPTH_MAX)));
   const bytesMax = isSingle && !hasTypes ? singleBytesMax : Number.POSITIVE_INFINITY;
-  checkJsonLimits('The line', line, { depthMax: LINE_DEPTH_MAX, bytesMax });
+  const limits = { depthMax: LINE_DEPTH_MAX, bytesMax };
+  if (line.length > bytesMax && findExceededLimit(line, limits) === 'size')
+    throw oversizedValue(`The line has a length of ${line.length}`, valueBytesMax);
+  checkJsonLimits('The line', line, limits);
+}
+
+/** Returns the error for a value that exceeds the cluster's limit. */
+export function oversizedValue(size: string, valueBytesMax: number): RingletError {
+  const problem = `${size}, but the limit for a value (valueBytesMax) is ${valueBytesMax}`;
+  const advice =
+    'Raise `limits.valueBytesMax`, or pass a larger --max-value-size to `ringlet import`.';
+  return new RingletError('RINGLET_VALUE_TOO_LARGE', problem, { advice });
 }
 
 function arrayLine(): RingletError {
@@ -282,7 +294,18 @@ function parseSiblings(siblings: unknown, value: ValueMembers): LineValue[] {
   });
 }
 
-function parseValue({ expiresMs, ...content }: ValueMembers): LineValue {
-  if (expiresMs !== undefined) checkInteger('expiresMs', expiresMs, 1, Number.MAX_SAFE_INTEGER);
-  return { bytes: parseBytes(content), expiresMs: expiresMs ?? NO_EXPIRY };
+/**
+ * The Unix time in seconds of September 2001. A smaller `expiresMs`, such as 1, is accepted as a time
+ * in the past.
+ */
+const EXPIRES_SECONDS_MIN = EXPIRES_MS_MIN / 1000;
+
+function parseValue({ expiresMs = null, ...content }: ValueMembers): LineValue {
+  if (expiresMs === null) return { bytes: parseBytes(content), expiresMs: NO_EXPIRY };
+  checkInteger('expiresMs', expiresMs, 1, Number.MAX_SAFE_INTEGER);
+  if (expiresMs >= EXPIRES_SECONDS_MIN && expiresMs < EXPIRES_MS_MIN) {
+    const problem = `Invalid expiresMs: got ${expiresMs}, expected a Unix time in milliseconds, not seconds`;
+    throw invalidLine(problem, 'Multiply it by 1000.');
+  }
+  return { bytes: parseBytes(content), expiresMs };
 }

@@ -28,7 +28,7 @@ export const expiryOptionNames = { ttlMs: true, expiresMs: true } as const;
  * The earliest accepted expiry time, in September 2001. A smaller number is probably in seconds by
  * mistake.
  */
-const EXPIRES_MS_MIN = 1e12;
+export const EXPIRES_MS_MIN = 1e12;
 
 /** The latest time that a `Date` can represent. */
 const EXPIRES_MS_MAX = 8.64e15;

@@ -24,6 +24,36 @@ import { creationOf, type TableDescription } from './table-definition.ts';
 /** The number of uncompressed bytes after which a new data file is started. */
 const FILE_BYTES = 256 * 1024 * 1024;
 
+/** The file in `AWSDynamoDB/` that exists until all tables are written. No table can have its name. */
+export const UNFINISHED_FILE = 'export in progress';
+
+/**
+ * Calls `writeTable` for each table. A failed export removes the tables that it has written, and a
+ * killed one leaves {@link UNFINISHED_FILE}, so that neither looks like an export of fewer tables.
+ */
+export async function writeTableExports(
+  directory: string,
+  names: readonly string[],
+  writeTable: (name: string) => Promise<void>,
+): Promise<void> {
+  if (names.length === 0) return;
+  const root = path.join(directory, 'AWSDynamoDB');
+  await mkdir(root, { recursive: true });
+  await writeFile(path.join(root, UNFINISHED_FILE), '', { flag: 'wx' });
+  const written: string[] = [];
+  try {
+    for (const name of names) {
+      await writeTable(name);
+      written.push(name);
+    }
+  } catch (error) {
+    for (const name of [...written, UNFINISHED_FILE])
+      await rm(path.join(root, name), { recursive: true });
+    throw error;
+  }
+  await rm(path.join(root, UNFINISHED_FILE));
+}
+
 /**
  * Writes the export files of a table, and returns the number of items.
  *

@@ -2,7 +2,7 @@
  * Handles the invalid lines of an import. The first one aborts the import, unless `--skip-bad` is
  * set, in which case they are skipped and counted.
  */
-import { problemOf } from '../../core/errors.ts';
+import { adviceOf, isRingletError, problemOf } from '../../core/errors.ts';
 import type { Output } from '../output.ts';
 
 /** The maximum number of invalid lines that are printed. The rest are only counted. */
@@ -25,6 +25,9 @@ export class BadLines {
    */
   add(error: Error): void {
     if (!this.areSkipped) throw error;
-    if (++this.count <= NAMED_COUNT_MAX) this.output.remark(problemOf(error));
+    if (++this.count > NAMED_COUNT_MAX) return;
+    // An oversized value is the one problem that an option fixes, so its advice is printed too.
+    const advice = isRingletError(error.cause, 'RINGLET_VALUE_TOO_LARGE') && adviceOf(error.cause);
+    this.output.remark(advice ? `${problemOf(error)}. ${advice}` : problemOf(error));
   }
 }

@@ -11,6 +11,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { readJsonText } from '../../../workers/system/json-file.ts';
+import { UNFINISHED_FILE } from '../../embedding/move/import-files.ts';
 import { asInput, InputError } from '../../terminal/exit.ts';
 
 /** An exported table and its data files. */
@@ -103,6 +104,11 @@ export function findTables(exportPath: string): ExportedTable[] {
 function findSummaries(directory: string, depth: number): string[] {
   const entries = fs.readdirSync(directory, { withFileTypes: true });
   if (entries.some(({ name }) => name === SUMMARY)) return [directory];
+  if (entries.some(({ name }) => name === UNFINISHED_FILE)) {
+    throw new InputError(
+      `${directory} is incomplete, because its export was killed or is still running. Export the tables again into a new directory.`,
+    );
+  }
   if (depth === 0) return [];
   return entries
     .filter((entry) => entry.isDirectory())

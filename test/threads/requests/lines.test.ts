@@ -10,6 +10,7 @@ import {
   string,
 } from '../../../lib/index.ts';
 import { keysOf } from '../../helpers/cluster/cluster-threads.ts';
+import { nextWarning } from '../../helpers/runner/next-warning.ts';
 
 const KEY_COUNT = 500;
 
@@ -30,6 +31,8 @@ function sorted(lines: readonly string[]): unknown[] {
 }
 
 const options = { threads: 1, partitions: 8, durability: 'normal' } as const;
+/** These tests are not about timeouts, so a busy machine must not cause one. */
+const inMemory = { threads: 0, durability: 'memory', requestTimeoutMs: 120_000 } as const;
 
 test('importing an export reproduces the buckets of the source, and is idempotent', async (t) => {
   await using source = await Cluster.open({ ...options, nodes: 3 });
@@ -160,6 +163,71 @@ test('an invalid line stops an import, or is skipped if onBadLine is set', async
   await t.throwsAsync(linesOf(cluster, { maps: [''] }), {
     message: /^maps\[0\]: Invalid map name/,
   });
+});
+
+test('an import rejects an expiry in seconds, and counts expired keys separately', async (t) => {
+  await using cluster = await Cluster.open({ ...inMemory, nodes: 1 });
+  const [pastMs, futureMs] = [Date.now() - 1000, Date.now() + 3_600_000];
+  for (const kind of ['map', 'bucket']) {
+    const lineOf = (key: string, expiresMs: number | null) =>
+      JSON.stringify({ [kind]: 'logins', key, json: 1, expiresMs });
+    await t.throwsAsync(cluster.import([lineOf('a', Math.round(futureMs / 1000))]), {
+      code: 'RINGLET_LINE_INVALID',
+      message: /^Line 1: .*milliseconds, not seconds/,
+    });
+    await cluster.import([lineOf('replaced', null)]);
+    const lines = [lineOf('replaced', pastMs), lineOf('absent', 1), lineOf('live', futureMs)];
+    const counts = { badCount: 0, expiredCount: 2 };
+    t.deepEqual(await cluster.import(lines), { ...counts, writtenCount: 1, unchangedCount: 0 });
+    t.deepEqual(await cluster.import(lines), { ...counts, writtenCount: 0, unchangedCount: 1 });
+    t.deepEqual(await linesOf(cluster, { [`${kind}s`]: ['logins'] }), [lines[2]]);
+  }
+  const siblings = [{ json: 1, expiresMs: pastMs }, { json: 2 }];
+  const partlyExpired = [JSON.stringify({ bucket: 'carts', key: 'k', siblings })];
+  t.like(await cluster.import(partlyExpired), { writtenCount: 1 });
+  t.like(await cluster.import(partlyExpired), { unchangedCount: 1 });
+});
+
+test('an import rewrites a key whose value is the same but whose settings are not', async (t) => {
+  await using cluster = await Cluster.open({ ...inMemory, nodes: 3 });
+  for (const settings of [{ n: 1 }, { n: 2 }, { n: 2, lastWriterWins: true }]) {
+    const lines = [JSON.stringify({ bucket: 'notes', key: 'k', ...settings, json: 1 })];
+    t.like(await cluster.import(lines), { writtenCount: 1 });
+    t.like(await cluster.import(lines), { unchangedCount: 1 });
+    t.deepEqual(await linesOf(cluster), lines);
+  }
+});
+
+test('onBadLine skips an item that an existing index rejects', async (t) => {
+  await using cluster = await Cluster.open({ ...inMemory, nodes: 1 });
+  await cluster.map('users', { indexes: { city: 'city' } }).set('ann', { city: 'Oslo' });
+  const lines = [{}, 'Rome'].map((city, key) =>
+    JSON.stringify({ map: 'users', key: `${key}`, json: { city } }),
+  );
+  const bad: unknown[] = [];
+  const result = await cluster.import(lines, {
+    onBadLine: ({ code }, line) => bad.push(code, line),
+  });
+  t.deepEqual(result, { writtenCount: 1, unchangedCount: 0, badCount: 1 });
+  t.deepEqual(bad, ['RINGLET_LINE_INVALID', 1]);
+  await t.throwsAsync(cluster.import(lines), { code: 'RINGLET_VALUE_TYPE', message: /^Line 1/ });
+});
+
+test('an export warns about each name that has nothing to export', async (t) => {
+  await using cluster = await Cluster.open({ ...inMemory, nodes: 1 });
+  await cluster.map('orders').set('k', 1);
+  await cluster.bucket('carts', { codec: string }).put('k', 'tea');
+  const warnings: string[] = [];
+  const onWarning = (message: string) => void warnings.push(message);
+  const names = { maps: ['orders', 'order', 'carts'], buckets: ['carts', 'zzz'] };
+  t.is((await linesOf(cluster, { ...names, onWarning })).length, 2);
+  t.is(warnings.length, 3);
+  t.regex(warnings[0]!, /^The bucket "zzz" is not in the export.* Check the name\.$/);
+  t.regex(warnings[1]!, /^The map "order" .* Did you mean "orders"\?$/);
+  t.regex(warnings[2]!, /^The map "carts" .* Did you mean the bucket with that name\?$/);
+  const warned = nextWarning(/RINGLET_EXPORT_EMPTY The map "ordres"/);
+  await linesOf(cluster, { maps: ['ordres'] });
+  await warned;
 });
 
 test('after a node joins, an import requires a quorum of the larger cluster', async (t) => {

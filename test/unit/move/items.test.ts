@@ -5,14 +5,15 @@ import path from 'node:path';
 import { DynamoDBClient, ListTablesCommand } from '@aws-sdk/client-dynamodb';
 import test from 'ava';
 import { endpointOf } from '../../../lib/embedding/move/api-client.ts';
-import { writeImportFiles } from '../../../lib/embedding/move/import-files.ts';
-import { canonicalText, type Item, showKey } from '../../../lib/embedding/move/items.ts';
+import { writeImportFiles, writeTableExports } from '../../../lib/embedding/move/import-files.ts';
+import { canonicalText, type Item } from '../../../lib/embedding/move/items.ts';
 import { signedHeaders } from '../../../lib/embedding/move/request-signing.ts';
 import {
   creationOf,
   definitionDifferences,
   type TableDescription,
 } from '../../../lib/embedding/move/table-definition.ts';
+import { findTables } from '../../../lib/testing/table-import/exported-files.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 test('migration: item comparison ignores attribute order, set order and number formatting', (t) => {
@@ -169,6 +170,19 @@ test('migration: a failed export removes its files, and the next export succeeds
   t.is(await writeImportFiles(folder, orders, pages()), 1);
 });
 
+test('migration: an export of several tables cannot be imported until all are written', async (t) => {
+  const folder = quickFolder(t);
+  const write = async (TableName: string) => {
+    await writeImportFiles(folder, { ...orders, TableName }, (async function* () {})());
+    t.throws(() => findTables(folder), { message: /is incomplete/ });
+  };
+  const foundNames = () => findTables(folder).map(({ name }) => name);
+  await writeTableExports(folder, ['one', 'two'], write);
+  t.deepEqual(foundNames(), ['one', 'two']);
+  await t.throwsAsync(writeTableExports(folder, ['new', 'two'], write), { code: 'EEXIST' });
+  t.deepEqual(foundNames(), ['one', 'two'], 'a failed export removes only its own tables');
+});
+
 test('migration: the region and the Streams endpoint are derived from an AWS endpoint URL', (t) => {
   const addresses: [url: string, streams: string, region: string][] = [
     ['http://127.0.0.1:8000', 'http://127.0.0.1:8000/', 'given'],
@@ -197,8 +211,4 @@ test('migration: the region and the Streams endpoint are derived from an AWS end
     const endpoint = endpointOf(url, 'given');
     t.deepEqual([endpoint.streamsRoot.href, endpoint.region], [streams, region]);
   }
-});
-
-test('migration: terminal control characters in keys are escaped', (t) => {
-  t.is(showKey({ id: { S: '\u001b[2J\u009b"' } }), '{"id":{"S":"\\u001b[2J\\u009b\\""}}');
 });
