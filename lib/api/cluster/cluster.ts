@@ -289,7 +289,11 @@ export class RunningCluster<NodeStats> extends MapAccess {
     lines: AsyncIterable<string | Uint8Array> | Iterable<string | Uint8Array>,
     options: ImportOptions = {},
   ): Promise<ImportResult> {
-    return importLines({ ...this.environment, items: this.items }, lines, options);
+    return importLines(
+      { ...this.environment, items: this.items, closed: this.closed.signal },
+      lines,
+      options,
+    );
   }
 
   /**

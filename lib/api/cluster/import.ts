@@ -98,6 +98,8 @@ export async function importLines(
 interface ImportEnvironment extends BucketEnvironment {
   readonly client: BucketEnvironment['client'] & MapEnvironment['client'] & Pick<Client, 'put'>;
   readonly items: ItemAccess;
+  /** Aborts when the application closes the cluster. */
+  readonly closed?: AbortSignal;
 }
 
 class Importer {
@@ -131,7 +133,7 @@ class Importer {
       countMax: Math.min(countMax, KEY_COUNT_MAX),
       bytesMax,
       bytesOf: ({ length }: string | Uint8Array) => length,
-      abort: { operation: 'import()', signal: this.signal },
+      abort: { operation: 'import()', signal: this.signal, closed: this.environment.closed },
     };
     let acceptedCount = 0;
     try {

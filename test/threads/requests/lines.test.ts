@@ -1,4 +1,5 @@
 /** Tests export and import on real threads. An import reproduces the content and is idempotent. */
+import { PassThrough } from 'node:stream';
 import test from 'ava';
 import {
   Cluster,
@@ -228,6 +229,14 @@ test('an export warns about each name that has nothing to export', async (t) => 
   const warned = nextWarning(/RINGLET_EXPORT_EMPTY The map "ordres"/);
   await linesOf(cluster, { maps: ['ordres'] });
   await warned;
+});
+
+test('an import that waits for an idle stream fails when the cluster closes', async (t) => {
+  const cluster = await Cluster.open({ ...inMemory, nodes: 1 });
+  const idle = new PassThrough({ objectMode: true });
+  const failed = t.throwsAsync(cluster.import(idle), { code: 'RINGLET_CLOSED' });
+  await cluster.close();
+  await failed;
 });
 
 test('after a node joins, an import requires a quorum of the larger cluster', async (t) => {
