@@ -10,32 +10,57 @@ export const pagePlaces = [
   'free list page',
   'pointer map page',
 ] as const;
+const pageGroups = ['first pages', 'several pages'] as const;
 const nodeFiles = ['log', 'SQLite WAL', 'mark'] as const;
+const wholeFiles = ['database file', ...nodeFiles, 'all files'] as const;
 const clusterFiles = ['cluster.json', 'spare cluster.json', 'lock file'] as const;
 const permanentFaults = ['flipped bit', 'zeros', 'unreadable block'] as const;
 const transientFaults = ['brief read error', 'write error', 'full disk'] as const;
+const fileFaults = [
+  'older copy in place',
+  'older copy renamed',
+  'foreign copy',
+  'truncation',
+  'deletion',
+] as const;
 const moments = ['closed', 'opening', 'serving', 'closing', 'backup'] as const;
+/** At the moment `crash`, the process dies right after the fault. */
+const fileMoments = ['closed', 'serving', 'closing', 'backup', 'crash'] as const;
 const nodeSets = [
   { faultyCount: 1, nodeCount: 1 },
   { faultyCount: 1, nodeCount: 3 },
   { faultyCount: 2, nodeCount: 3 },
   { faultyCount: 3, nodeCount: 3 },
+  { faultyCount: 1, nodeCount: 5 },
+  { faultyCount: 2, nodeCount: 5 },
 ];
 
 export type PagePlace = (typeof pagePlaces)[number];
-export type Place = PagePlace | (typeof nodeFiles | typeof clusterFiles)[number];
+export type Place =
+  | PagePlace
+  | (typeof pageGroups | typeof wholeFiles | typeof clusterFiles)[number];
 
 export interface Case {
   readonly place: Place;
-  readonly fault: (typeof permanentFaults | typeof transientFaults)[number];
-  readonly moment: (typeof moments)[number];
+  readonly fault: (typeof permanentFaults | typeof transientFaults | typeof fileFaults)[number];
+  readonly moment: (typeof moments | typeof fileMoments)[number];
   readonly faultyCount: number;
-  /** The number of nodes, which is also the replication factor. */
+  /** The number of nodes. The replication factor is 3, except on a single node. */
   readonly nodeCount: number;
 }
 
 export function isPermanent({ fault }: Case): boolean {
-  return permanentFaults.some((other) => other === fault);
+  return !transientFaults.some((other) => other === fault);
+}
+
+/** Returns true if the fault replaces, truncates or deletes entire files. */
+export function isFileFault({ fault }: Case): boolean {
+  return fileFaults.some((other) => other === fault);
+}
+
+/** Returns true for the places that are pages of the SQLite file. */
+export function isPage(place: Place): boolean {
+  return [...pagePlaces, ...pageGroups].some((other) => other === place);
 }
 
 /** Returns true for the files that a clean shutdown deletes. */
@@ -57,8 +82,25 @@ export function nameOf(one: Case): string {
   return Object.values(dimensionsOf(one)).join(', ');
 }
 
-export const cases: readonly Case[] = [...pagePlaces, ...nodeFiles, ...clusterFiles]
-  .flatMap((place) => nodeSets.map((nodes) => ({ place, ...nodes })))
+function product(
+  places: readonly Place[],
+  faults: readonly Case['fault'][],
+  times: readonly Case['moment'][],
+): Case[] {
+  return places
+    .flatMap((place) => nodeSets.map((nodes) => ({ place, ...nodes })))
+    .flatMap((one) => faults.map((fault) => ({ ...one, fault })))
+    .flatMap((one) => times.map((moment) => ({ ...one, moment })));
+}
+
+export const cases: readonly Case[] = [
+  ...product(
+    [...pagePlaces, ...nodeFiles, ...clusterFiles],
+    [...permanentFaults, ...transientFaults],
+    moments,
+  ),
+  ...product(pageGroups, permanentFaults, moments),
+  ...product(wholeFiles, fileFaults, fileMoments),
+]
   .filter(({ place, faultyCount, nodeCount }) => !isClusterFile(place) || faultyCount === nodeCount)
-  .flatMap((one) => [...permanentFaults, ...transientFaults].map((fault) => ({ ...one, fault })))
-  .flatMap((one) => moments.map((moment) => ({ ...one, moment })));
+  .filter(({ fault, nodeCount }) => fault !== 'foreign copy' || nodeCount > 1);

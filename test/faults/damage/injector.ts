@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import { type IoFault, IoFaults } from '../../helpers/disks/io-faults.ts';
-import { type Case, isClusterFile, isPermanent } from './cases.ts';
+import { type Case, isClusterFile, isLog, isPermanent } from './cases.ts';
 import { storedId } from './items.ts';
 import type { Impact, Ledger } from './ledger.ts';
 import { type Extent, overlaps, readIfExists, StoreLayout } from './store-layout.ts';
@@ -13,6 +13,8 @@ const BRIEF_MS_MAX = 1000;
 /** Half of the flips hit the first bytes of a page, row or file, where its structure is described. */
 const HEADER_BYTES = 24;
 const SQLITE_HEADER_BYTES = 108;
+/** The first six pages are the header, the pointer map and the roots of the tables. */
+const BAD_PAGE_COUNT_MAX = 8;
 
 interface Target extends Extent {
   readonly node: string;
@@ -22,6 +24,8 @@ interface Target extends Extent {
 export interface InjectorOptions {
   readonly case: Case;
   readonly dataDir: string;
+  /** All nodes, beginning with those that the fault hits. */
+  readonly nodes: readonly string[];
   readonly random: Prng;
   readonly ledger: Ledger;
   readonly trace: (line: string) => void;
@@ -46,38 +50,20 @@ export class Injector implements Disposable {
   }
 
   inject(): void {
-    const { case: one, random, ledger, trace } = this.options;
+    const { case: one, random, ledger } = this.options;
     const layouts = this.readLayouts();
     const hitKeys = new Set<string>();
     // A majority often loses the same records, whereas all nodes are damaged in different places.
     const wantsOverlap = one.faultyCount === 2 && random.chance(0.5);
-    for (const layout of random
-      .shuffle(layouts)
-      .slice(0, isClusterFile(one.place) ? 1 : one.faultyCount)) {
+    for (const layout of layouts.slice(0, isClusterFile(one.place) ? 1 : one.faultyCount)) {
       const candidates = random.shuffle(this.extentsOf(layout));
       const isWanted = (extent: Extent): boolean =>
         hitKeys.size === 0 ||
-        this.impactOf(layout, extent).keys.isDisjointFrom(hitKeys) !== wantsOverlap;
+        this.impactOf(layout, [extent]).keys.isDisjointFrom(hitKeys) !== wantsOverlap;
       const extent = candidates.find(isWanted) ?? candidates[0];
       if (extent === undefined) throw new Error(`node ${layout.node} has no ${one.place}`);
-      const target = {
-        ...this.narrow(extent),
-        node: layout.node,
-        inode: fs.statSync(extent.file).ino,
-      };
-      this.targets.push(target);
-      const { keys } = this.impactOf(layout, target);
-      for (const key of keys) {
-        hitKeys.add(key);
-        const id = storedId(key);
-        if (id !== null) this.hitIds.add(id);
-      }
-      const pages = this.pagesOf(layout, extent).map(
-        (page) => `, page ${page} of ${layout.pages.roles.get(page)?.table} at ${extent.start}`,
-      );
-      trace(
-        `${one.fault}: ${path.basename(target.file)}, bytes ${target.start} to ${target.end}${pages.join('')}, ${keys.size} records`,
-      );
+      for (const part of this.pageGroupOf(layout, candidates) ?? [extent])
+        for (const key of this.addTarget(layout, part)) hitKeys.add(key);
     }
     if (isPermanent(one)) ledger.recordDamage(this.impactsOn(layouts));
     for (const target of this.targets) this.damage(target);
@@ -97,6 +83,25 @@ export class Injector implements Disposable {
     for (const target of this.targets) this.damage(target);
   }
 
+  private addTarget(layout: StoreLayout, extent: Extent): ReadonlySet<string> {
+    const { case: one, trace } = this.options;
+    const target = {
+      ...this.narrow(extent),
+      node: layout.node,
+      inode: fs.statSync(extent.file).ino,
+    };
+    this.targets.push(target);
+    const { keys } = this.impactOf(layout, [target]);
+    for (const id of [...keys].map(storedId)) if (id !== null) this.hitIds.add(id);
+    const pages = this.pagesOf(layout, extent).map(
+      (page) => `, page ${page} of ${layout.pages.roles.get(page)?.table} at ${extent.start}`,
+    );
+    trace(
+      `${one.fault}: ${path.basename(target.file)}, bytes ${target.start} to ${target.end}${pages.join('')}, ${keys.size} records`,
+    );
+    return keys;
+  }
+
   clear(): void {
     for (const fault of this.ioFaults) fault.clear();
   }
@@ -106,8 +111,8 @@ export class Injector implements Disposable {
   }
 
   private readLayouts(): StoreLayout[] {
-    const { case: one, dataDir } = this.options;
-    return ['a', 'b', 'c'].slice(0, one.nodeCount).map((node) => new StoreLayout(dataDir, node));
+    const { nodes, dataDir } = this.options;
+    return nodes.map((node) => new StoreLayout(dataDir, node));
   }
 
   private extentsOf(layout: StoreLayout): Extent[] {
@@ -137,11 +142,24 @@ export class Injector implements Disposable {
       default: {
         const { size } = fs.statSync(layout.file);
         return [...pages.roles]
-          .filter(([, { place }]) => place === one.place)
+          .filter(([, { place }]) => place === one.place || one.place.endsWith(' pages'))
           .map(([page]) => layout.extentOf(page))
           .filter(({ end }) => end <= size);
       }
     }
+  }
+
+  /** Returns the pages of a case that damages several in one file, or `null` for other cases. */
+  private pageGroupOf(layout: StoreLayout, candidates: readonly Extent[]): Extent[] | null {
+    const { case: one, random } = this.options;
+    if (!one.place.endsWith(' pages')) return null;
+    const count = 2 + random.int(BAD_PAGE_COUNT_MAX - 1);
+    const first = Array.from({ length: count }, (_, index) => layout.extentOf(index + 1));
+    if (one.place === 'first pages') return first;
+    return [
+      random.pick(first),
+      ...candidates.filter(({ start }) => start >= first.at(-1)!.end).slice(0, count - 1),
+    ];
   }
 
   /** Picks a byte that is in use, and returns the part of the file around it that fails. */
@@ -156,7 +174,7 @@ export class Injector implements Disposable {
       start +
       (random.chance(0.5) || used.length === 0 ? random.int(headerBytes) : random.pick(used));
     if (one.fault === 'flipped bit') return { file, start: offset, end: offset + 1 };
-    if (one.fault === 'zeros' && random.chance(0.5)) return extent;
+    if (one.fault === 'zeros' && (one.place === 'first pages' || random.chance(0.5))) return extent;
     if (!isPermanent(one) && random.chance(0.5)) return { file, start: 0, end: 2 ** 32 };
     const blockStart = offset - (offset % BLOCK_BYTES);
     return { file, start: blockStart, end: blockStart + BLOCK_BYTES };
@@ -212,9 +230,8 @@ export class Injector implements Disposable {
 
   private impactsOn(layouts: readonly StoreLayout[]): Impact[] {
     return layouts.map((layout) => {
-      const target = this.targets.find(({ node }) => node === layout.node);
-      if (target !== undefined) return this.impactOf(layout, target);
-      return { layout, keys: new Set(), isUnbounded: this.options.case.place === 'cluster.json' };
+      const targets = this.targets.filter(({ node }) => node === layout.node);
+      return this.impactOf(layout, targets);
     });
   }
 
@@ -233,14 +250,21 @@ export class Injector implements Disposable {
     );
   }
 
-  private impactOf(layout: StoreLayout, extent: Extent): Impact {
-    const pages = this.pagesOf(layout, extent);
-    const damaged = [extent, ...pages.map((page) => layout.extentOf(page))];
-    const hit = [...layout.replicas.values()].filter(({ extents }) =>
-      extents.some((one) => damaged.some((other) => overlaps(one, other))),
-    );
+  private impactOf(layout: StoreLayout, extents: readonly Extent[]): Impact {
+    const { place } = this.options.case;
+    const pages = extents.flatMap((extent) => this.pagesOf(layout, extent));
+    const damaged = [...extents, ...pages.map((page) => layout.extentOf(page))];
+    const keysWith = (part: 'extents' | 'ancestors') =>
+      new Set(
+        [...layout.replicas.values()]
+          .filter((replica) =>
+            replica[part].some((one) => damaged.some((other) => overlaps(one, other))),
+          )
+          .map(({ key }) => key),
+      );
+    const destroyedKeys = keysWith('extents');
     // Nothing else lists the keys in a log, and no node starts without cluster.json.
-    const isUnbounded = ['log', 'SQLite WAL', 'cluster.json'].includes(this.options.case.place);
-    return { layout, keys: new Set(hit.map(({ key }) => key)), isUnbounded };
+    const isUnbounded = place === 'cluster.json' || (isLog(place) && extents.length > 0);
+    return { layout, keys: destroyedKeys.union(keysWith('ancestors')), destroyedKeys, isUnbounded };
   }
 }

@@ -15,28 +15,38 @@ import type { Template } from './templates.ts';
 
 /** The effect of permanent damage on one node. */
 export interface Impact {
-  readonly layout: StoreLayout;
+  readonly layout: Pick<StoreLayout, 'node' | 'replicas'>;
   /** The records whose replica on this node may be unreadable. */
   readonly keys: ReadonlySet<RecordKey>;
+  /** Those of the keys whose own bytes are damaged, so that salvage cannot find them either. */
+  readonly destroyedKeys: ReadonlySet<RecordKey>;
   /** True if the node may be unable to tell which records it has lost. */
   readonly isUnbounded: boolean;
+}
+
+function isMajority(nodes: readonly string[], matches: (node: string) => boolean): boolean {
+  return nodes.filter(matches).length > nodes.length / 2;
 }
 
 export class Ledger {
   /** The items of whose latest write no intact replica is left. */
   readonly lost = new Set<number>();
+  /** True while a node has a file of another node, which only `recover` sets aside. */
+  hasForeignFile = false;
+  /** The nodes that have lost commits, and have not reported that yet. */
+  readonly unreportedNodes = new Set<string>();
   private readonly histories: number[][];
   /** The versions that a read of each item may return. A failed write adds a second one. */
   private readonly allowed: number[][];
-  private readonly majority: number;
+  private readonly replicaNodes: Template['replicaNodes'];
   private readonly unboundedNodes = new Set<string>();
   private readonly doubtedKeys = new Set<RecordKey>();
   private readonly doubtedIds = new Set<number | null>();
 
-  constructor({ histories, nodeCount }: Template) {
+  constructor({ histories, replicaNodes }: Template) {
     this.histories = histories.map((history) => [...history]);
     this.allowed = histories.map((history) => history.slice(-1));
-    this.majority = (nodeCount >> 1) + 1;
+    this.replicaNodes = replicaNodes;
   }
 
   /** Performs and records a write. Each item may be written only once in a round. */
@@ -60,17 +70,18 @@ export class Ledger {
       if (isUnbounded) this.unboundedNodes.add(layout.node);
     for (const key of new Set(impacts.flatMap(({ keys }) => [...keys]))) {
       const id = storedId(key);
-      const doubting = impacts.filter(
-        ({ keys, layout }) => keys.has(key) || this.unboundedNodes.has(layout.node),
-      );
-      if (doubting.length < this.majority) continue;
+      const { partition } = impacts.flatMap(({ layout }) => layout.replicas.get(key) ?? [])[0]!;
+      const isInDoubt = (node: string): boolean =>
+        this.unboundedNodes.has(node) ||
+        impacts.some(({ keys, layout }) => layout.node === node && keys.has(key));
+      if (!isMajority(this.replicaNodes[partition] ?? [], isInDoubt)) continue;
       this.doubtedKeys.add(key);
       this.doubtedIds.add(id);
       if (id === null) continue;
-      const survives = impacts.some(({ keys, layout }) => {
+      const survives = impacts.some(({ destroyedKeys, layout }) => {
         const replica = layout.replicas.get(key);
         return (
-          !keys.has(key) &&
+          !destroyedKeys.has(key) &&
           replica !== undefined &&
           this.allowed[id]!.includes(storedVersion(replica.record))
         );
@@ -79,15 +90,31 @@ export class Ledger {
     }
   }
 
+  /** Records that only these nodes are sure to have their replicas, because the others lost files. */
+  recordSurvivors(intact: readonly StoreLayout[]): void {
+    if (this.mustOpen) return;
+    const replicas = intact.flatMap((layout) => [...layout.replicas.values()]);
+    const replicasById = Map.groupBy(replicas, ({ key }) => storedId(key));
+    for (const id of ids) {
+      const versions = replicasById.get(id)?.map(({ record }) => storedVersion(record)) ?? [];
+      if (!versions.some((version) => this.allowed[id]!.includes(version))) this.lost.add(id);
+    }
+  }
+
   acceptLoss(isPreviewed: (id: number) => boolean): void {
     for (const id of this.lost) if (isPreviewed(id)) this.allowed[id] = this.histories[id]!;
+    this.hasForeignFile = false;
+    this.unreportedNodes.clear();
     this.unboundedNodes.clear();
     this.doubtedKeys.clear();
     this.doubtedIds.clear();
   }
 
   get mustOpen(): boolean {
-    return this.unboundedNodes.size < this.majority;
+    const isUnbounded = (node: string): boolean => this.unboundedNodes.has(node);
+    return (
+      !this.hasForeignFile && !this.replicaNodes.some((nodes) => isMajority(nodes, isUnbounded))
+    );
   }
 
   get mustServeAll(): boolean {

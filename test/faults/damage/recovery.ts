@@ -33,7 +33,6 @@ export async function previewAndRecover(
 }
 
 function includes({ kind, name, key, from, to }: LostRecords, wanted: string): boolean {
-  if (kind === 'unknown') return true;
   if (kind !== 'map' || name !== 'items') return false;
   return `${key ?? from ?? wanted}` <= wanted && wanted <= `${key ?? to ?? wanted}`;
 }

@@ -8,14 +8,17 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import Database from 'better-sqlite3';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { type Cluster, type ClusterOptions, isRingletError } from '../../../lib/index.ts';
+import { copyLiveDirectory } from '../../helpers/store/live-copy.ts';
 import { PAUSE_MS_MAX, SHORT_IDLE_MS, SMALL_BUDGET_BYTES } from '../supervisor/small-budget.ts';
-import { type Case, isLog, isPermanent } from './cases.ts';
+import { type Case, isFileFault, isLog, isPage, isPermanent } from './cases.ts';
+import { FileInjector } from './file-injector.ts';
 import { Injector } from './injector.ts';
 import { ids, openCluster, writeItem } from './items.ts';
 import { Ledger } from './ledger.ts';
 import { attempt, checkExport, describeFailures, type FailedRead, readAll } from './reads.ts';
 import { previewAndRecover } from './recovery.ts';
-import { keepOnlyPinnedWals, type Template } from './templates.ts';
+import { nodeIdsOf } from './store-layout.ts';
+import { keepOnlyPinnedWals, LAGGING_NODE, type Template } from './templates.ts';
 
 /** The time that the cluster gets to heal. It exceeds the longest backoff between restarts. */
 const HEALING_MS_MAX = 40_000;
@@ -35,17 +38,29 @@ export interface RoundObserver {
   count(name: string): void;
 }
 
+/** Shuffles the nodes. Those that share a partition with a lagging node usually come first. */
+function faultOrderOf({ nodeCount, isLagging, replicaNodes }: Template, random: Prng): string[] {
+  const nodes = random.shuffle(nodeIdsOf(nodeCount));
+  if (!isLagging || random.chance(0.3)) return nodes;
+  const shared = random.pick(replicaNodes.filter((ids) => ids.includes(LAGGING_NODE)));
+  return [
+    ...new Set([...nodes.filter((id) => id !== LAGGING_NODE && shared.includes(id)), ...nodes]),
+  ];
+}
+
 export class Round {
   private readonly case: Case;
   private readonly dataDir: string;
   private readonly random: Prng;
   private readonly observer: RoundObserver;
   private readonly ledger: Ledger;
-  private readonly injector: Injector;
+  private readonly injector: Injector | FileInjector;
   private readonly options: ClusterOptions;
   private readonly unwritten: Set<number>;
   /** The length of the round's idle period, or 0 if it has none. */
   private readonly pauseMs: number;
+  /** True once a repair has confirmed that the files are intact. */
+  private isRepaired = false;
 
   constructor(plan: RoundPlan, templates: readonly Template[], observer: RoundObserver) {
     const { place, moment, nodeCount } = plan.case;
@@ -57,7 +72,9 @@ export class Round {
         (one) =>
           one.nodeCount === nodeCount &&
           (one.hasCrashed || !isLog(place)) &&
-          !(one.isLagging && needsOldWal),
+          !(one.isLagging && needsOldWal) &&
+          // On five nodes, a loss matters most if the remaining replica has missed writes.
+          (one.isLagging || needsOldWal || nodeCount < 5),
       ),
     );
     fs.cpSync(template.directory, dataDir, { recursive: true });
@@ -68,13 +85,17 @@ export class Round {
     this.observer = observer;
     this.ledger = new Ledger(template);
     this.unwritten = new Set(random.shuffle(ids));
-    this.injector = new Injector({
+    const injection = {
       case: plan.case,
       dataDir,
+      nodes: faultOrderOf(template, random.split('nodes')),
       random: random.split('fault'),
       ledger: this.ledger,
       trace: observer.trace,
-    });
+    };
+    this.injector = isFileFault(plan.case)
+      ? new FileInjector(injection, template.olderDirectories)
+      : new Injector(injection);
     // The injector can parse the files of running nodes only if those run on its own thread.
     const threads = moment === 'closed' ? 1 : 0;
     // The ledger cannot track records that a flush moves through an unreadable block.
@@ -110,7 +131,9 @@ export class Round {
       await this.recover();
       await this.restart();
     }
-    if (!injector.hasTakenEffect) this.observer.count('rounds in which no call hit the I/O error');
+    const [silent] = this.ledger.unreportedNodes;
+    if (silent !== undefined) throw new Error(`node ${silent} has not reported its lost commits`);
+    if (!injector.hasTakenEffect) this.observer.count('rounds whose fault had no effect');
     if (this.ledger.lost.size > 0) this.observer.count('rounds that hit every replica of a write');
   }
 
@@ -122,15 +145,48 @@ export class Round {
       if (fault === 'full disk') throw new Error('the cluster does not open on a full disk');
       return;
     }
-    if (moment !== 'closed' && moment !== 'opening') await this.write(cluster);
+    if (moment !== 'closed' && moment !== 'opening') await this.writeBeforeFault(cluster);
+    if (moment === 'crash') return this.crash(cluster);
     if (moment === 'serving') this.injector.inject();
     if (moment === 'backup') await this.backUp(cluster);
-    if (moment === 'closing') await this.injectDuring(this.close(cluster));
+    if (moment === 'closing') await this.closeDuringFault(cluster);
     else await this.serve(cluster);
     if (fault !== 'full disk' || moment !== 'closing') return;
     const reopened = await this.open();
     if (reopened === null) throw new Error('the cluster does not reopen on a full disk');
     await this.serve(reopened);
+  }
+
+  /** Before files are replaced, an intact node may miss these writes. */
+  private async writeBeforeFault(cluster: Cluster): Promise<void> {
+    const { injector, random } = this;
+    if (!(injector instanceof FileInjector)) return this.write(cluster);
+    // Without a flush, nothing makes SQLite read the replaced pages.
+    if (random.chance(0.4)) return;
+    injector.takeCopy();
+    const lagging = random.chance(0.5) ? injector.intactNodes[0] : undefined;
+    if (lagging !== undefined) await cluster.node(lagging).kill();
+    await this.write(cluster);
+    if (lagging !== undefined) await cluster.node(lagging).restart();
+  }
+
+  /** Leaves the files as a process does that is killed right after the fault. */
+  private async crash(cluster: Cluster): Promise<void> {
+    const { dataDir } = this;
+    const crashed = `${dataDir}-crashed`;
+    this.injector.inject();
+    await copyLiveDirectory(dataDir, crashed);
+    await this.close(cluster);
+    fs.copyFileSync(path.join(dataDir, 'ringlet.lock'), path.join(crashed, 'ringlet.lock'));
+    fs.rmSync(dataDir, { recursive: true });
+    fs.renameSync(crashed, dataDir);
+  }
+
+  private closeDuringFault(cluster: Cluster): Promise<void> {
+    if (!isFileFault(this.case)) return this.injectDuring(this.close(cluster));
+    // A file that is replaced after its store has closed is the case of the moment `closed`.
+    this.injector.inject();
+    return this.close(cluster);
   }
 
   private async injectDuring<Result>(operation: Promise<Result>): Promise<Result> {
@@ -157,6 +213,11 @@ export class Round {
     }
     await this.awaitReads(cluster, 'without a restart');
     if (!isPermanent(this.case)) await this.awaitRepair(cluster);
+    else if (isPage(this.case.place) && this.ledger.mustServeAll && this.random.chance(0.3)) {
+      await this.awaitRepair(cluster);
+      // A flush can still move records into a block that is unreadable but unused.
+      this.isRepaired = this.case.fault !== 'unreadable block';
+    }
     if (isCrashing)
       await Promise.all(cluster.nodeIds.map((id) => attempt(cluster.node(id).kill())));
     await this.close(cluster);
@@ -174,8 +235,13 @@ export class Round {
     if (this.ledger.mustServeAll) await this.awaitRepair(cluster);
     else await attempt(cluster.repair());
     const failures = await this.awaitReads(cluster, 'after a repair');
+    if (
+      this.isRepaired &&
+      cluster.events.recent.some((one) => one.type === 'store' && one.status === 'salvaged')
+    )
+      throw new Error('a file was still corrupt after a complete repair');
     await this.close(cluster);
-    return failures.length === 0;
+    return failures.length === 0 && !this.ledger.hasForeignFile;
   }
 
   private async recover(): Promise<void> {
@@ -273,7 +339,11 @@ export class Round {
     const cluster = await attempt(openCluster(this.options));
     trace(isRingletError(cluster) ? `open: ${cluster.code}: ${cluster.message}` : 'opened');
     if (isRingletError(cluster)) return null;
-    const traceEvent = (event: object): void => trace(JSON.stringify(event));
+    const traceEvent = (event: { node?: string; status?: string; type: string }): void => {
+      trace(JSON.stringify(event));
+      if (event.status === 'rolled-back' || event.status === 'quarantined')
+        this.ledger.unreportedNodes.delete(event.node!);
+    };
     cluster.events.recent
       .filter(({ type }) => type === 'store' || type === 'down')
       .forEach(traceEvent);

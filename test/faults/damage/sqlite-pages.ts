@@ -14,8 +14,10 @@ const NUMBER_BYTES = [0, 1, 2, 3, 4, 6, 8, 8, 0, 0];
 export interface Row {
   readonly id: number;
   readonly columns: readonly (number | Buffer)[];
-  /** The path from the table's root to the row, followed by its overflow pages. */
+  /** The page that holds the row, followed by its overflow pages. */
   readonly pages: readonly number[];
+  /** The pages that lead from the table's root to the row's page. */
+  readonly ancestors: readonly number[];
 }
 
 export class SqlitePages {
@@ -93,18 +95,18 @@ export class SqlitePages {
     const size = cell.varint();
     const id = hasId ? cell.varint() : 0;
     const localMax = hasId ? pageBytes - 35 : Math.floor(((pageBytes - 12) * 64) / 255) - 23;
-    if (size <= localMax) return { id, columns: columnsOf(cell.take(size)), pages: path };
+    const [ancestors, pages] = [path.slice(0, -1), path.slice(-1)];
+    if (size <= localMax) return { id, columns: columnsOf(cell.take(size)), pages, ancestors };
     const localMin = Math.floor(((pageBytes - 12) * 32) / 255) - 23;
     const local = localMin + ((size - localMin) % (pageBytes - 4));
     const parts = [cell.take(local <= localMax ? local : localMin)];
-    const pages = [...path];
     for (let next = cell.take(4).readUInt32BE(); next !== 0; ) {
       this.roles.set(next, { place: 'overflow page', table });
       pages.push(next);
       parts.push(this.page(next).subarray(4));
       next = this.page(next).readUInt32BE();
     }
-    return { id, columns: columnsOf(Buffer.concat(parts, size)), pages };
+    return { id, columns: columnsOf(Buffer.concat(parts, size)), pages, ancestors };
   }
 }
 

@@ -2,7 +2,11 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
-import { spaceOf } from '../../../lib/core/store/keyspace-id.ts';
+import {
+  type KeyspaceId,
+  partitionOfKeyspace,
+  spaceOf,
+} from '../../../lib/core/store/keyspace-id.ts';
 import { ifExists } from '../../../workers/system/lost-files.ts';
 import { logSuffixes } from '../../../workers/wal/file-names.ts';
 import {
@@ -26,8 +30,15 @@ export interface Extent {
 export interface Replica {
   readonly key: RecordKey;
   readonly record: Buffer;
-  /** The pages or the log row without which the replica cannot be read. */
+  readonly partition: number;
+  /** The pages or the log row that hold the replica. */
   readonly extents: readonly Extent[];
+  /** The pages through which SQLite finds the replica. Salvage must not need them. */
+  readonly ancestors: readonly Extent[];
+}
+
+export function nodeIdsOf(nodeCount: number): string[] {
+  return [...'abcde'.slice(0, nodeCount)];
 }
 
 export function overlaps(one: Extent, other: Extent): boolean {
@@ -55,11 +66,16 @@ export class StoreLayout {
     this.pages = new SqlitePages(fs.readFileSync(this.file), readIfExists(this.wal));
     const { tables } = this.pages;
     const values = new Map(tables.get('value')!.map((row) => [row.id, row]));
-    for (const { columns, pages } of tables.get('record')!) {
+    for (const { columns, pages, ancestors } of tables.get('record')!) {
       const key = (columns[1] as Buffer).toString('latin1') as RecordKey;
       const value = values.get(columns[2] as number);
-      const extents = [...pages, ...(value?.pages ?? [])].map((page) => this.extentOf(page));
-      this.replicas.set(key, { key, record: (value?.columns[2] ?? columns[3]) as Buffer, extents });
+      this.replicas.set(key, {
+        key,
+        record: (value?.columns[2] ?? columns[3]) as Buffer,
+        partition: partitionOfKeyspace(columns[0] as KeyspaceId),
+        extents: [...pages, ...(value?.pages ?? [])].map((page) => this.extentOf(page)),
+        ancestors: [...ancestors, ...(value?.ancestors ?? [])].map((page) => this.extentOf(page)),
+      });
     }
     this.readLogs(tables.get('meta')![0]!.columns[FLUSHED_COLUMN] as number);
   }
@@ -76,7 +92,13 @@ export class StoreLayout {
       this.logRows.push(extent);
       for (const { keyspaceId, key, record } of readRecords(body) ?? []) {
         if (spaceOf(keyspaceId) !== 'records') continue;
-        this.replicas.set(key, { key, record: Buffer.from(record), extents: [extent] });
+        this.replicas.set(key, {
+          key,
+          record: Buffer.from(record),
+          partition: partitionOfKeyspace(keyspaceId),
+          extents: [extent],
+          ancestors: [],
+        });
       }
     }
   }

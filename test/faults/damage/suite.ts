@@ -52,10 +52,10 @@ export const suite: Suite<Options> = {
     const directory = fs.realpathSync(openQuickFolder());
     process.on('exit', () => fs.rmSync(directory, { recursive: true, force: true, maxRetries: 3 }));
     await using builder = new Lane(run, 'builder', { directory });
-    const templates = [
-      ...(await builder.ask<Template[]>('build 1')),
-      ...(await builder.ask<Template[]>('build 3')),
-    ];
+    const templates: Template[] = [];
+    const planned = Array.from({ length: rounds }, (_, index) => caseOf(first + index));
+    for (const nodeCount of new Set(planned.map((one) => one.nodeCount)))
+      templates.push(...(await builder.ask<Template[]>(`build ${nodeCount}`)));
 
     const timelines = new Map<string, string[]>();
     async function runRound(lane: Lane, round: number): Promise<Outcome> {
