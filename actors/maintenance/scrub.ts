@@ -29,7 +29,7 @@ import { ScrubCursor } from './scrub-cursor.ts';
 import { TreeBuilder, type TreeBuilderOptions } from './tree-builder.ts';
 
 interface ScrubOptions extends TreeBuilderOptions {
-  readonly store: Pick<PartitionStore, 'get' | 'entries' | 'notes'>;
+  readonly store: Pick<PartitionStore, 'get' | 'entries' | 'notes' | 'dropCaches'>;
   readonly hints: Pick<HintTable, 'nextPartition' | 'entries' | 'drop'>;
   readonly limits: Pick<Limits, 'maintainCountMax'>;
   readonly background: Pick<Background, 'scrubPeriodMs'>;
@@ -209,6 +209,8 @@ export class Scrub {
       if (isSmall && !context.probe.buggify('scrub: resume in a small store')) cursor.moveTo(0);
       context.probe.sometimes('scrub: a pass continues after a restart', cursor.partition > 0);
     }
+    // A store that fits in its cache would otherwise never be read from the disk again.
+    if (phase.type === 'waiting') this.options.store.dropCaches?.();
     if (phase.type !== 'paused') {
       const leftFraction = 1 - cursor.partition / partitionCount;
       this.dueMs = context.nowMs;

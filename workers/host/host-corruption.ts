@@ -1,6 +1,6 @@
 /**
- * Restarts nodes so that they verify and salvage their files, either because a backup has found
- * corruption or because the application injects it. It also logs when a salvaged node is repaired.
+ * Restarts nodes so that they verify and salvage their files, either because a backup or a repair has
+ * found corruption or because the application injects it. It also logs when a salvaged node is repaired.
  *
  * Invariant: a node's files are changed only while its store is closed.
  */
@@ -74,14 +74,23 @@ export class HostCorruption {
     onEvent({ type: 'fault', fault: { type: 'corrupt', member: address } });
   }
 
+  /** Implements `ClusterHost.checkFiles`. */
+  async check(address: ActorAddress, isFull: boolean): Promise<void> {
+    const { nodes, supervisor } = this.options;
+    if (!supervisor.isUp(address)) return;
+    const { life } = nodes.get(address);
+    const problem = await supervisor.threadOf(address).control.call('checkStore', address, isFull);
+    if (problem === null || nodes.find(address)?.life !== life) return;
+    await this.salvage(address, `a repair has found corruption in its files: ${problem}`);
+  }
+
   /**
    * Makes a node verify its files, and salvage them if they are corrupt. A node that the application
    * has killed does so at its next start.
    */
-  async salvage(address: ActorAddress): Promise<void> {
+  async salvage(address: ActorAddress, reason: string): Promise<void> {
     const { config, nodes, supervisor } = this.options;
     const { id, state } = nodes.get(address);
-    const reason = 'a backup has found corruption in its files';
     if (state === 'up' && !(await this.closeStore(address, 'down', reason))) return;
     this.requestVerification(id);
     if (state === 'up' || (state === 'down' && config.restartNodes)) {

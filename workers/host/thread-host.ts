@@ -445,6 +445,10 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     await this.corruption.inject(address);
   }
 
+  checkFiles(address: ActorAddress, isFull: boolean): Promise<void> {
+    return this.corruption.check(address, isFull);
+  }
+
   async pauseNode(address: ActorAddress): Promise<void> {
     await this.supervisor.threadOf(address).control.call('pauseNode', address);
     this.memory.setPaused(address, true);
@@ -688,7 +692,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       controlOf: (threadIndex) => this.threads.get(threadIndex)?.control ?? null,
       callAll: (name, ...parameters) => this.callAll(name, ...parameters),
       members: () => this.ring.savedMembers(),
-      salvage: (address) => this.corruption.salvage(address),
+      salvage: (address) =>
+        this.corruption.salvage(address, 'a backup has found corruption in its files'),
     };
   }
 

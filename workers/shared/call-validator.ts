@@ -67,6 +67,7 @@ const parameterSchemas = {
   networkFaults: tuple(),
   stats: tuple(),
   diskReport: tuple(),
+  checkFiles: tuple(node, flag),
   listRecords: tuple(node, oneOf('records', 'hints'), partition, either(oneOf(null), text)),
   readHint: tuple(node, partition, text),
   ringReports: tuple(),

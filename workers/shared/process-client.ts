@@ -255,6 +255,7 @@ export class ProcessClient implements CurrentHost {
   readonly networkFaults = this.forward('networkFaults');
   readonly stats = this.forward('stats');
   readonly diskReport = this.forward('diskReport');
+  readonly checkFiles = this.forward('checkFiles');
   readonly listRecords = this.forward('listRecords');
   readonly readHint = this.forward('readHint');
   readonly ringReports = this.forward('ringReports');

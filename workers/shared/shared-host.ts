@@ -44,6 +44,7 @@ const readOnlyMethods: ReadonlySet<AsyncMethod> = new Set([
   'stats',
   'diskReport',
   'diskDelayMs',
+  'checkFiles',
   'listRecords',
   'readRecord',
   'readHint',
@@ -122,6 +123,7 @@ export class SharedHost implements HostHandle {
   readonly observeNetwork = this.withFailover('observeNetwork');
   readonly stats = this.withFailover('stats');
   readonly diskReport = this.withFailover('diskReport');
+  readonly checkFiles = this.withFailover('checkFiles');
   readonly listRecords = this.withFailover('listRecords');
   readonly readHint = this.withFailover('readHint');
   readonly readRecord = this.withFailover('readRecord');

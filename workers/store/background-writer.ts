@@ -244,6 +244,10 @@ export class BackgroundWriter {
   /** Schedules a checkpoint that also truncates SQLite's WAL. */
   requestWalTruncation(): void {
     this.database.checkpointer.isTruncationDue = true;
+    this.requestCheckpoint();
+  }
+
+  requestCheckpoint(): void {
     this.isCheckpointDue = true;
     this.hasWork = true;
   }

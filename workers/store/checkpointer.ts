@@ -30,6 +30,7 @@ import {
 import { syncFailure } from '../wal/write-ahead-log.ts';
 import { BackgroundFsync } from './background-fsync.ts';
 import type { HighWaterMarkFile } from './high-water-mark.ts';
+import type { OverwriteDetector } from './overwrite-detector.ts';
 import { pinWal, unpinWal } from './pinned-wal.ts';
 import { readSqliteWalId, WAL_FRAME_HEAD_BYTES } from './sqlite-wal.ts';
 import { tryWrite } from './store-errors.ts';
@@ -55,6 +56,7 @@ export class Checkpointer {
   onReady: (() => void) | null = null;
   /** True if the next checkpoint that copies the WAL also truncates it. */
   isTruncationDue = false;
+  private readonly overwrites: OverwriteDetector | undefined;
   private readonly connection: Database.Database;
   private readonly disk: Disk;
   private readonly markFile: HighWaterMarkFile;
@@ -72,7 +74,13 @@ export class Checkpointer {
   /** These stay open, because closing a descriptor of the database file releases SQLite's lock. */
   private readonly fsyncs = new Map<string, BackgroundFsync>();
 
-  constructor(connection: Database.Database, markFile: HighWaterMarkFile, disk: Disk = new Disk()) {
+  constructor(
+    connection: Database.Database,
+    markFile: HighWaterMarkFile,
+    disk: Disk = new Disk(),
+    overwrites?: OverwriteDetector,
+  ) {
+    this.overwrites = overwrites;
     this.disk = disk;
     this.connection = connection;
     this.markFile = markFile;
@@ -80,6 +88,12 @@ export class Checkpointer {
     this.measureWal = connection
       .prepare<[], [number, number, number]>('PRAGMA wal_checkpoint(NOOP)')
       .raw();
+  }
+
+  /** Call this after each transaction. It throws if a file has been overwritten. */
+  onWalWritten(): void {
+    const [, pageCount, copiedCount] = this.measureWal.get()!;
+    this.overwrites?.onWalWritten(copiedCount < pageCount ? pageCount : 0);
   }
 
   get isRunning(): boolean {
@@ -149,6 +163,17 @@ export class Checkpointer {
   /** Runs a complete checkpoint of a store that does no background work yet. */
   *runSteps(): DiskSteps {
     yield { runBlocking: () => this.run(), runInBackground: () => this.runInBackground() };
+  }
+
+  /**
+   * Checkpoints and restarts the WAL at the start of a session. A process that exits without closing the
+   * store makes SQLite copy the WAL unchecked, so the metadata row must not stay there.
+   */
+  *restartSteps(): DiskSteps {
+    yield* this.runSteps();
+    if (this.hasUncopiedPages) return;
+    this.durablePages = Number(tryWrite(() => this.beginWal(), this.connection.name));
+    yield* this.syncWal();
   }
 
   /** Completes all checkpoints, so that SQLite need not fsync when the connection closes. */
@@ -252,11 +277,15 @@ export class Checkpointer {
       if (id !== null)
         tryWrite(() => this.markFile.writeWalCheckpoint({ ...id, pageCount, isDone, fileNumber }));
     };
-    record(false);
-    const [{ checkpointed }] = this.connection.pragma('wal_checkpoint(PASSIVE)') as [
-      { readonly checkpointed: number },
-    ];
-    return () => record(checkpointed === pageCount);
+    const copy = (): boolean => {
+      record(false);
+      const [{ checkpointed }] = this.connection.pragma('wal_checkpoint(PASSIVE)') as [
+        { readonly checkpointed: number },
+      ];
+      return checkpointed === pageCount;
+    };
+    const isDone = this.overwrites?.guardCheckpoint(pageCount, copy) ?? copy();
+    return () => record(isDone);
   }
 
   /**
@@ -271,6 +300,7 @@ export class Checkpointer {
     const version = connection.pragma('user_version', { simple: true });
     // Unlike other statements, this pragma writes its page even if the value does not change.
     this.withoutFsync(() => connection.exec(`PRAGMA user_version=${version}`));
+    this.onWalWritten();
   }
 
   withoutFsync<T>(work: () => T): T {

@@ -14,6 +14,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { crc32 } from 'node:zlib';
 import type { HighWaterMark } from '../../lib/core/store/opening.ts';
 import { openPrivateFile } from '../system/sync-files.ts';
@@ -43,12 +44,19 @@ const CONTENT_SIZE = 28;
  */
 const WAL_CHECKPOINT_OFFSET = 2 * SLOT_DISTANCE;
 
+function inodeOf(file: string): number | undefined {
+  return fs.statSync(file, { throwIfNoEntry: false })?.ino;
+}
+
 /**
  * An open high-water mark file. A write costs one `pwrite` and no fsync
  * (`bench/micro/store.bench.ts`).
  */
 export class HighWaterMarkFile {
-  private readonly file: number;
+  private file: number;
+  private readonly name: string;
+  /** The inode of the mark's directory when the mark was opened. */
+  private readonly directoryInode: number | undefined;
   /** The bytes of the first slot, followed by zeros that erase the second slot's old position. */
   private readonly firstSector = Buffer.alloc(OLD_SLOT_DISTANCE + SLOT_SIZE);
   /** The buffer for the slot that is being read or written. */
@@ -68,6 +76,8 @@ export class HighWaterMarkFile {
    */
   private readonly before: HighWaterMark | null = null;
   private written: HighWaterMark | null;
+  /** The mark of this session's last write, or `null` if there is none or it has failed. */
+  private saved: HighWaterMark | null = null;
   /** True if the last session ended with an error that suggests a corrupt store file. */
   readonly needsVerification: boolean;
   /** The last recorded checkpoint of SQLite's WAL, or `null` if none is known. */
@@ -97,7 +107,9 @@ export class HighWaterMarkFile {
   /** Opens or creates the mark file, and reads both slots. */
   constructor(name: string, file = openPrivateFile(name)) {
     this.file = file;
+    this.name = name;
     try {
+      this.directoryInode = inodeOf(path.dirname(name));
       this.unsyncedDirectory = fs.fstatSync(this.file).size === 0 ? path.dirname(name) : null;
       const slots = [this.readSlot(0), this.readSecondSlot()];
       const [before, last] = slots
@@ -226,6 +238,7 @@ export class HighWaterMarkFile {
     if (this.hasOldSlot) this.moveOldSlot();
     this.writeCount++;
     this.written = mark;
+    this.saved = null;
     this.slot.writeDoubleLE(this.writeCount, 0);
     this.slot.writeDoubleLE(mark.commitNumber, 8);
     this.slot.writeDoubleLE(mark.incarnation, 16);
@@ -234,6 +247,29 @@ export class HighWaterMarkFile {
     const isFirst = this.writeCount % 2 === 0;
     const bytes = isFirst ? this.firstSector : this.slot;
     fs.writeSync(this.file, bytes, 0, bytes.length, isFirst ? 0 : SLOT_DISTANCE);
+    this.saved = mark;
+  }
+
+  /**
+   * Writes the mark again if another program has overwritten, replaced or deleted it. An older mark
+   * would hide the loss if the store's other files were restored with it. This does nothing if the
+   * directory has been replaced too, because it may now belong to another cluster.
+   */
+  *restore(): DiskSteps {
+    const { name, saved, walCheckpoint } = this;
+    if (saved === null || inodeOf(path.dirname(name)) !== this.directoryInode) return;
+    const found = new HighWaterMarkFile(name);
+    const isIntact = isDeepStrictEqual(found.stored, saved);
+    // Later writes must reach the file that now has the mark's name.
+    this.close();
+    this.file = found.file;
+    this.writeCount = Math.max(this.writeCount, found.writeCount);
+    if (isIntact) return;
+    this.unsyncedDirectory = path.dirname(name);
+    // Both slots are written, because the other one may be from another store.
+    for (const _ of [0, 1]) this.write(saved);
+    if (walCheckpoint !== null) this.writeWalCheckpoint(walCheckpoint);
+    yield* this.syncSteps();
   }
 
   sync(): void {

@@ -179,6 +179,8 @@ export type StoreMemoryUse = Pick<MemoryPlan, 'writeBufferBytes' | 'pageCacheByt
 export interface NodeStore extends PartitionStore {
   readonly memoryUse: StoreMemoryUse;
   readonly openReport: OpenReport;
+  /** Describes any corruption in the parts of the store's files that hold no records. */
+  findCorruption?(): DiskSteps<string | null>;
   /** Returns the procedure of `discard`, which stops the store and closes its files. */
   discardSteps(): DiskSteps;
   /** The driver with which `discard` runs that procedure. By default, it blocks the thread. */

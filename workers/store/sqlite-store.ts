@@ -67,10 +67,12 @@ import type { BatchedReplay } from './batched-replay.ts';
 import type { BufferPolicy } from './buffer-policy.ts';
 import { IdleCleanup } from './idle-cleanup.ts';
 import { LayeredBatchReader } from './layered-batch-reader.ts';
+import { findCorruption } from './live-check.ts';
 import type { NodeStore, NodeStoreOptions, StoreMemoryUse } from './node-store.ts';
 import { StoreBackup } from './store-backup.ts';
 import type { StoreDatabase } from './store-database.ts';
 import {
+  CorruptFileError,
   diskFullError,
   isCorruption,
   isReadError,
@@ -287,8 +289,14 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     if (this.session.meta.durability !== 'full') return true;
     if (this.isReadOnly) return false;
     return this.attempt('write to', () =>
-      tryWrite(() => runBlocking(this.session.allowLoss()), this.options.path),
+      tryWrite(() => this.changeMeta(this.session.allowLoss()), this.options.path),
     );
+  }
+
+  /** The metadata row must not stay in SQLite's WAL. See `Checkpointer.restartSteps`. */
+  private changeMeta(steps: DiskSteps): void {
+    runBlocking(steps);
+    this.writer.requestCheckpoint();
   }
 
   renewIncarnation(incarnation: number): void {
@@ -296,7 +304,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
       throw diskFullError(this.options.path);
     }
     this.attempt('record a new incarnation in', () =>
-      runBlocking(this.session.renewIncarnation(incarnation, this.durableNumber)),
+      this.changeMeta(this.session.renewIncarnation(incarnation, this.durableNumber)),
     );
   }
 
@@ -308,6 +316,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     const buffered = this.current.get(keyspaceId, key) ?? this.frozen?.get(keyspaceId, key);
     if (buffered) return isRemoval(buffered) ? null : buffered;
     try {
+      this.database.overwrites.checkPeriodically();
       const logged = this.replay?.index?.get(keyspaceId, key);
       if (logged) return isRemoval(logged) ? null : logged;
       const found = this.tables.get(keyspaceId, key);
@@ -394,6 +403,21 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     const { current, frozen, tables } = this;
     if (this.replay?.index) return [this.replay.index, tables];
     return frozen ? [layerOf(current), layerOf(frozen), tables] : [layerOf(current), tables];
+  }
+
+  dropCaches(): void {
+    this.attempt('read', () => this.database.connection.pragma('shrink_memory'));
+    this.tables.dropCache();
+  }
+
+  *findCorruption(): DiskSteps<string | null> {
+    const { database, tables, log, session } = this;
+    // A store cannot be salvaged on a full disk.
+    if (this.isReadOnly) return null;
+    // SQLite reads its header from the WAL, so only a checkpoint reaches the one in the file.
+    this.writer.requestCheckpoint();
+    this.onWork?.();
+    return yield* findCorruption({ database, tables, log, session });
   }
 
   // ---------------------------------------------------------------------------- Background flushes
@@ -526,7 +550,11 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
 
   backUp(target: StoreFiles, slicePages: number, after?: Promise<void>): StoreBackup {
     assert(this.options.writesDirectly !== true, 'every commit goes through the write-ahead log');
-    const source = { database: this.database.connection, log: this.log };
+    const source = {
+      database: this.database.connection,
+      overwrites: this.database.overwrites,
+      log: this.log,
+    };
     return new StoreBackup(source, target, slicePages, after);
   }
 
@@ -624,6 +652,8 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     this.frozen?.release();
     this.replay?.index?.release();
     const logClosed = new Promise<void>((resolve) => this.log.close(resolve));
+    // The mark is restored while SQLite's lock still keeps other sessions out.
+    yield* this.session.restoreMark();
     yield* this.database.close();
     // A blocked thread cannot wait for an fsync in flight, so the log files then close after it.
     yield { runBlocking: () => {}, runInBackground: () => logClosed };
@@ -656,6 +686,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   private attempt<T>(action: string, work: () => T): T {
     assert(this.state === 'open', 'a failed or closed store is not used');
     try {
+      if (action === 'read') this.database.overwrites.checkPeriodically();
       return work();
     } catch (error) {
       throw this.failed(action, error);
@@ -668,7 +699,8 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
    */
   private failed(action: string, error: unknown): RingletError {
     this.state = 'failed';
-    this.needsVerification ||= isCorruption(error) || isReadError(error);
+    this.needsVerification ||=
+      isCorruption(error) || isReadError(error) || error instanceof CorruptFileError;
     return storeError(error, action, this.options.path);
   }
 }

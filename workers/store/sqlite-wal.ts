@@ -43,6 +43,11 @@ const HEAD_BYTES = 32;
 export const WAL_FRAME_HEAD_BYTES = 24;
 const CHECKSUM_BYTES = 8;
 
+/** Returns the file offset of a frame of SQLite's WAL. */
+export function frameOffset(index: number, pageSize: number): number {
+  return HEAD_BYTES + index * (WAL_FRAME_HEAD_BYTES + pageSize);
+}
+
 /** Reads a byte range of an open file, or returns `null` if the file is too short. */
 type ReadPart = (offset: number, size: number) => Buffer | null;
 
@@ -133,7 +138,7 @@ function lacksPages(read: ReadPart, checkpoint: WalCheckpoint): boolean {
 function hasPages(read: ReadPart, pageCount: number, pageSize: number, checksum: LogChecksum) {
   const size = WAL_FRAME_HEAD_BYTES + pageSize;
   for (let index = 0; index < pageCount; index++) {
-    const page = read(HEAD_BYTES + index * size, size);
+    const page = read(frameOffset(index, pageSize), size);
     if (page === null) return false;
     // SQLite's checksum covers the first 8 bytes of the frame header and then the page. It skips
     // the frame's salt, which repeats that of the WAL header.

@@ -25,6 +25,7 @@ import { blocksSuffix, logSuffixes } from '../wal/file-names.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 import type { RunningBackup } from './node-store.ts';
+import type { OverwriteDetector } from './overwrite-detector.ts';
 import { removeTruncatedWal } from './sqlite-wal.ts';
 import { copyStore } from './store-copy.ts';
 import {
@@ -40,6 +41,7 @@ import { MetaWriter, readMeta } from './store-meta.ts';
 /** The components of a store that a backup reads. */
 interface BackupSource {
   readonly database: Database.Database;
+  readonly overwrites: OverwriteDetector;
   readonly log: WriteAheadLog;
 }
 
@@ -131,6 +133,8 @@ export class StoreBackup implements RunningBackup {
       // No turn has run since the last page was copied, so the WAL still has every commit that the
       // copy lacks.
       this.checkEnded();
+      // The copy of an overwritten file would have outdated records under the current metadata row.
+      if (this.source.database.open) this.source.overwrites.check();
       this.source.log.isHeldForBackup = true;
       this.copiedPages = this.totalPages;
       await Promise.all(syncs);

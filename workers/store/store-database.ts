@@ -11,6 +11,7 @@ import type { Disk } from '../wal/disk.ts';
 import type { DiskSteps } from '../wal/disk-steps.ts';
 import { Checkpointer } from './checkpointer.ts';
 import type { HighWaterMarkFile } from './high-water-mark.ts';
+import { OverwriteDetector } from './overwrite-detector.ts';
 import { tryWrite } from './store-errors.ts';
 import { PAGE_SIZE } from './store-file.ts';
 
@@ -24,12 +25,20 @@ const FREE_PAGES_MAX = 128;
 export class StoreDatabase {
   readonly connection: Database.Database;
   readonly checkpointer: Checkpointer;
+  readonly overwrites: OverwriteDetector;
   private readonly statements: ReturnType<typeof prepareStatements>;
 
   constructor(connection: Database.Database, markFile: HighWaterMarkFile, disk?: Disk) {
     this.connection = connection;
-    this.checkpointer = new Checkpointer(connection, markFile, disk);
     this.statements = prepareStatements(connection);
+    this.overwrites = new OverwriteDetector(connection);
+    try {
+      this.checkpointer = new Checkpointer(connection, markFile, disk, this.overwrites);
+      this.checkpointer.onWalWritten();
+    } catch (error) {
+      this.overwrites.close();
+      throw error;
+    }
   }
 
   /** Limits the size of the database file, which simulates a full disk. */
@@ -54,6 +63,7 @@ export class StoreDatabase {
       if (this.connection.inTransaction) this.statements.rollback.run();
       throw error;
     }
+    this.checkpointer.onWalWritten();
   }
 
   /**
@@ -115,8 +125,14 @@ export class StoreDatabase {
     } catch {
       // The WAL is kept unless its pages are durable, so the next session repeats the checkpoint.
     }
+    try {
+      this.overwrites.check();
+    } catch {
+      // The check has emptied the WAL, which SQLite would otherwise copy into an overwritten file.
+    }
     this.connection.close();
     this.checkpointer.close();
+    this.overwrites.close();
   }
 }
 

@@ -22,7 +22,7 @@ import {
   syncDirectorySteps,
   syncFileSteps,
 } from '../wal/disk-steps.ts';
-import { companionSuffixes } from '../wal/file-names.ts';
+import { companionSuffixes, pinnedWalSuffix } from '../wal/file-names.ts';
 import { setAsideMismatchedWal } from './mismatched-wal.ts';
 import type { NodeStoreOptions } from './node-store.ts';
 import { StorePages } from './pages/store-pages.ts';
@@ -228,6 +228,10 @@ export function openOwnStoreFile(
   options: NodeStoreOptions,
   checkpoint: WalCheckpoint | null,
 ): OpenStoreFile {
+  // SQLite would apply this node's WAL, with its metadata row, to the file of another node.
+  const hasWal = ['-wal', pinnedWalSuffix].some((suffix) => fs.existsSync(options.path + suffix));
+  const meta = hasWal ? StorePages.metaWithoutWal(options.path) : null;
+  if (meta !== null) checkOwner(options, meta);
   const file = openStoreFile(options.path, checkpoint, options.bootId);
   try {
     checkOwner(options, file.meta);

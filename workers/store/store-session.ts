@@ -28,7 +28,7 @@ import type { HighWaterMarkFile } from './high-water-mark.ts';
 import { type StoredReport, saveLossReport } from './loss-report.ts';
 import type { NodeStoreOptions } from './node-store.ts';
 import type { StoreDatabase } from './store-database.ts';
-import { isOutOfSpace, isSyncFailure } from './store-errors.ts';
+import { isOutOfSpace, isSyncFailure, tryWriteSteps } from './store-errors.ts';
 import { MetaWriter, type StoreMeta } from './store-meta.ts';
 import type { RecordTables } from './tables/record-tables.ts';
 
@@ -157,7 +157,11 @@ export class StoreSession {
       yield* this.claimFile();
       // The checkpoint rewrites the pages that the previous session may have failed to write or
       // fsync.
-      if (isSuspect) yield* this.database.checkpointer.runSteps();
+      const { checkpointer, connection } = this.database;
+      if (isSuspect) yield* checkpointer.runSteps();
+      // On a full disk, the store can accept writes although its file cannot grow.
+      else if (!this.isNew && !this.hasWritten)
+        yield* tryWriteSteps(checkpointer.restartSteps(), connection.name);
       this.hasWritten = true;
     } catch (error) {
       // A failed fsync is normally fatal, because acknowledged data may be lost. A store that was
@@ -278,6 +282,15 @@ export class StoreSession {
     } catch {
       // The error is ignored, because the caller is already reporting the failure. If it is not
       // recorded in the high-water mark file, the next session has to find it again.
+    }
+  }
+
+  /** Call this before the store closes, in case another program has replaced the mark. */
+  *restoreMark(): DiskSteps {
+    try {
+      yield* this.markFile.restore();
+    } catch {
+      // The next open reports a mark that is missing or unusable.
     }
   }
 

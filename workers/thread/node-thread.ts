@@ -49,6 +49,7 @@ import {
   type ThreadStats,
   type ThreadTask,
 } from '../transport/thread-messages.ts';
+import { runInBackground } from '../wal/disk-steps.ts';
 import { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 import type { IdleHeap } from './idle-heap.ts';
 import { MailboxRouter } from './mailbox-router.ts';
@@ -459,6 +460,22 @@ export class NodeThread {
     return this.readStore(address, (store) =>
       listReplicas(store, space, partition, after, hostTime.wallMs),
     );
+  }
+
+  /**
+   * Drops the caches of a node's store and, if `isFull`, checks the parts of its files that hold no records.
+   *
+   * @returns a description of the corruption, or `null` if none was found
+   */
+  async checkStore(address: ActorAddress, isFull: boolean): Promise<string | null> {
+    const store = this.readStore(address, (one) => {
+      one.dropCaches?.();
+      return one as NodeStore;
+    });
+    const steps = isFull ? store.findCorruption?.() : undefined;
+    return steps === undefined
+      ? null
+      : runInBackground(steps, this.lifecycle.queueOf(address).disk);
   }
 
   /** Reads one record directly from a node's store. */

@@ -173,6 +173,21 @@ export class WriteAheadLog implements FsyncListener {
     return rows;
   }
 
+  /** Reads the files of the open WAL, and returns false if a commit after this one is corrupt or missing. */
+  *hasCommitsAfter(after: number): DiskSteps<boolean> {
+    const { commitNumber, current } = this;
+    let foundNumber = after;
+    if (foundNumber === commitNumber) return true;
+    const scans: LogContent[] = [];
+    for (const file of [this.other, current])
+      scans.push(yield* scanLog(file.path, this.seed, after));
+    for (const { first, last } of scans.flatMap(({ segments }) => segments)) {
+      if (first.start > 0 && first.commitNumber <= foundNumber + 1)
+        foundNumber = Math.max(foundNumber, last.commitNumber);
+    }
+    return foundNumber >= commitNumber;
+  }
+
   /**
    * Prepares the WAL files for writing, and can be retried after a failure. The names of new files
    * become durable when the session claims the store, which fsyncs the directory.

@@ -8,6 +8,7 @@
  * 1. Only one partition is compared at a time, so the load of a repair does not grow with the ring.
  * 2. A repair is complete only if each partition has passed the check of `cluster.verify` since the last
  *    time that a node stopped or a hint was pending.
+ * 3. The replicas are read from the nodes' files, because a cached page can hide a corrupt one.
  */
 
 import type { PartitionId, RecordKey } from '../../core/base/address.ts';
@@ -193,6 +194,7 @@ class Repair {
 
   async run(onProgress: RepairOptions['onProgress']): Promise<RepairResult> {
     const { counts, partitions } = this;
+    await this.checkFiles();
     const { outageCount } = this.environment.client;
     const hadHints = (await this.countHints()) !== 0;
     let isComplete = true;
@@ -212,6 +214,16 @@ class Repair {
     const result = { ...counts, ...namesOf([...this.damaged]), isComplete };
     if (ranges.size === 0) return result;
     return { ...result, damagedPartitions: [...ranges].sort((a, b) => a - b) };
+  }
+
+  /** Checks one node at a time, because a node is down while it salvages its files. */
+  private async checkFiles(): Promise<void> {
+    const { verifyScope, config } = this.environment;
+    const isFull = this.partitions.length === config.partitions;
+    for (const node of verifyScope.nodes) {
+      checkAborted('repair()', this.request.signal);
+      await verifyScope.host.checkFiles(node, isFull).catch(ignoreTransient);
+    }
   }
 
   /**

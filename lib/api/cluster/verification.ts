@@ -68,7 +68,7 @@ export interface VerifyOptions {
 }
 
 export interface VerifyScope {
-  readonly host: Pick<ClusterHost<unknown>, 'isUp' | 'listRecords' | 'ringReports'>;
+  readonly host: Pick<ClusterHost<unknown>, 'isUp' | 'checkFiles' | 'listRecords' | 'ringReports'>;
   readonly nodes: readonly ActorAddress[];
   readonly partitionCount: number;
   readonly preferenceLists: PreferenceLists;

@@ -302,6 +302,12 @@ export interface ClusterHost<Stats> extends RingHost {
   ): Promise<() => Promise<void>>;
   stats(): Promise<Stats>;
   /**
+   * Makes a running node read its records from the disk again instead of from its caches.
+   *
+   * @param isFull True to also check the rest of its files, and to salvage them if they are corrupt.
+   */
+  checkFiles(address: ActorAddress, isFull: boolean): Promise<void>;
+  /**
    * Lists a page of the records in a node's store. For a hint, it describes the record that the
    * hint contains.
    *

@@ -242,6 +242,9 @@ export interface PartitionStore extends RecordSpace, BatchReader {
    */
   workInBackground?(onWork: () => void): void;
 
+  /** Makes later reads come from the store's files, so that they find corruption of cached pages. */
+  dropCaches?(): void;
+
   /** True while the node must not write, because background work has fallen behind (backpressure). */
   readonly isStalled?: boolean;
 

@@ -52,6 +52,7 @@ export interface FakeHost {
 export function scopeOf({ records, hints = [], down = new Set(), onList }: FakeHost): VerifyScope {
   const host: VerifyScope['host'] = {
     ringReports: async () => [],
+    checkFiles: async () => {},
     isUp: (node) => !down.has(node),
     async listRecords(node, space, partition, after) {
       onList?.(node, partition);

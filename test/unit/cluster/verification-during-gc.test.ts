@@ -59,6 +59,7 @@ for (const [title, records, divergedCount, missingCount] of cases) {
   test(title, async (t) => {
     const host: VerifyScope['host'] = {
       ringReports: async () => [],
+      checkFiles: async () => {},
       isUp: () => true,
       async listRecords(node, space, partition, after) {
         const store = openMemoryStore({ incarnation: 1, image: createMemoryImage() });

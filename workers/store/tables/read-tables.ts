@@ -1,6 +1,11 @@
 /** Reads and verifies all flushed records of a store, in order of keyspace ID and key. */
 import type { RecordKey } from '../../../lib/core/base/address.ts';
-import { type KeyspaceId, keyspaceIdOf, spaceNames } from '../../../lib/core/store/keyspace-id.ts';
+import {
+  type KeyspaceId,
+  keyspaceIdOf,
+  type SpaceName,
+  spaceNames,
+} from '../../../lib/core/store/keyspace-id.ts';
 import type { RecordTables, TableChange } from './record-tables.ts';
 
 /** The number of records that are read at a time. */
@@ -9,8 +14,11 @@ const PAGE_COUNT = 32;
 /** If a page has a record above this size, its values are read one at a time. */
 const LARGE_BYTES = 64 * 1024;
 
-export function* readTables(tables: RecordTables): Generator<TableChange> {
-  for (const space of spaceNames) {
+export function* readTables(
+  tables: RecordTables,
+  spaces: readonly SpaceName[] = spaceNames,
+): Generator<TableChange> {
+  for (const space of spaces) {
     let partition = tables.nextPartition(space, null);
     for (; partition !== null; partition = tables.nextPartition(space, partition)) {
       yield* readKeyspace(tables, keyspaceIdOf(space, partition));

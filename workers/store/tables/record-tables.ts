@@ -356,6 +356,11 @@ export class RecordTables implements Layer {
 
   /** Discards the loaded segments, which may have changes that the file does not have. */
   onRollback(): void {
+    this.dropCache();
+  }
+
+  /** Makes later calls read the manifest from the file again. */
+  dropCache(): void {
     this.loaded.clear();
   }
 
