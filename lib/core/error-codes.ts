@@ -375,7 +375,7 @@ export const errorCodes = {
   RINGLET_RECORD_CORRUPT: {
     definite: 'reads',
     advice:
-      'Write the key again or restore it from a backup. In a bucket, a read with a smaller `r` may still succeed.',
+      'Make sure that all nodes are up, run `cluster.repair()`, and retry. If the read still fails, restore a backup or run `ringlet recover`. Writing or deleting the key discards any value that could be recovered. In a bucket, a read with a smaller `r` may still succeed.',
   },
   /** The disk of a node or of a new directory is full. Reads still work. */
   RINGLET_DISK_FULL: {

@@ -194,7 +194,7 @@ export class LocationRouter {
         ? [`no node is up at ${place}`, 'Restart a node there, or use another location.']
         : [
             `${place} cannot reach ${need}`,
-            'Heal the network, restart the nodes that are down, or use another location.',
+            'Heal the network, restart any nodes that are down, or use another location.',
           ];
     return new RingletError('RINGLET_UNAVAILABLE', `${callName(caller)}: ${problem}`, { advice });
   }

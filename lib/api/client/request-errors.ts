@@ -52,10 +52,13 @@ const MOVED: Problem = [
 ];
 
 /** Only buckets have quorums that the application can lower. A map always needs a majority. */
-function quorumAdvice({ operation, subject }: FailedRequest): string {
+function quorumAdvice({ operation, subject }: FailedRequest, isAnyDown = false): string {
   const quorum = operation === 'put' ? 'write quorum `w`' : 'read quorum `r`';
   const lower = subject !== null && isBucketKey(subject) ? `, or lower the ${quorum}` : '';
-  return `Restart the nodes that are down or heal the network${lower}. Nodes can take a moment to reconnect, so retry with backoff.`;
+  const remedy = isAnyDown
+    ? 'Restart the nodes that are down or heal the network'
+    : 'Check `cluster.stats()` for nodes that are down, slow or unreachable';
+  return `${remedy}${lower}. Nodes can take a moment to reconnect, so retry with backoff.`;
 }
 
 /**
@@ -74,7 +77,8 @@ export function unavailableError(
   if (coordinatorId === undefined) {
     const counts = `${upCount} of ${members.length}`;
     const problem = `${call}: too few nodes are up (${counts}), and the request needs ${needOf(request, members)}`;
-    return new RingletError('RINGLET_UNAVAILABLE', problem, { advice: quorumAdvice(request) });
+    const advice = quorumAdvice(request, upCount < members.length);
+    return new RingletError('RINGLET_UNAVAILABLE', problem, { advice });
   }
   const ids = members.map((member) => member.id);
   const name = show(coordinatorId);
@@ -169,10 +173,14 @@ export function needOf(
   return `${count} ${count === 1 ? 'node' : 'nodes'}${primaries}`;
 }
 
+/** A read can fail although an intact replica exists, so the steps that lose nothing come first. */
+const CORRUPT_ADVICE =
+  'Make sure that all nodes are up, run `cluster.repair()`, and retry. If the read still fails, restore a backup, or run `ringlet recover` to review and accept the loss.';
+
 const LOST_RANGE: Problem = [
   'RINGLET_RECORD_CORRUPT',
   'some keys in the range may have been lost to corruption',
-  'Restore a backup, or accept the loss with `ringlet recover`.',
+  CORRUPT_ADVICE,
 ];
 
 /** Returns the error for a read or scan that failed with this status. */
@@ -206,7 +214,7 @@ export function readError(
             received < needed
               ? `only ${count} with intact data, and ${key} is corrupt on the others`
               : `the latest write of ${key} may have been lost to corruption`,
-            'Overwrite the key with set(), delete it, restore it from a backup, or accept the loss with `ringlet recover`.',
+            `${CORRUPT_ADVICE} Writing or deleting the key also ends the error, but discards any value that could be recovered.`,
           ],
     overloaded: ['RINGLET_OVERLOADED', 'the nodes are overloaded', OVERLOAD_ADVICE],
     moved: MOVED,

@@ -105,12 +105,14 @@ export interface DamagedItem {
 export interface RepairResult extends RepairCounts {
   /**
    * The bucket keys that could not be repaired, because one replica is corrupt and no replica that
-   * was asked is intact. Overwrite or delete these keys. At most 1,000 are listed per partition.
+   * was asked is intact. Repeat the repair with all nodes up before you overwrite or delete these
+   * keys. At most 1,000 are listed per partition.
    */
   readonly damagedKeys: readonly DamagedKey[];
   /**
    * The map items that could not be repaired, because one replica is corrupt and no replica that
-   * was asked is intact. Overwrite or delete these items.
+   * was asked is intact. Repeat the repair with all nodes up before you overwrite or delete these
+   * items.
    */
   readonly damagedItems: readonly DamagedItem[];
   /**

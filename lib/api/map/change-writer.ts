@@ -9,7 +9,7 @@
 import type { RecordKey } from '../../core/base/address.ts';
 import { callName } from '../../core/base/check.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
-import { isRingletError, RingletError } from '../../core/errors.ts';
+import { adviceOf, isRingletError, RingletError } from '../../core/errors.ts';
 import type { Client } from '../client/client.ts';
 import type { AppliedIntents } from './applied-intents.ts';
 import type { IntentRecords } from './intent-records.ts';
@@ -192,6 +192,5 @@ export class ChangeWriter {
 function asIndefinite(error: unknown, { caller }: TimedSettings): unknown {
   if (!isRingletError(error) || !error.definite) return error;
   const problem = `${callName(caller)}: the transaction could not be completed in time, and will be completed in the background`;
-  const advice = 'Check `cluster.events.recent` for nodes that are down.';
-  return new RingletError('RINGLET_TIMEOUT', problem, { cause: error, advice });
+  return new RingletError('RINGLET_TIMEOUT', problem, { cause: error, advice: adviceOf(error) });
 }

@@ -27,9 +27,9 @@ import { FailureStreak } from '../../core/base/failure-streak.ts';
 import type { StepTime } from '../../core/base/time.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import type { Replication } from '../../core/config/replication.ts';
-import { isRingletError, RingletError } from '../../core/errors.ts';
+import { adviceOf, isRingletError, problemOf, RingletError } from '../../core/errors.ts';
 import type { Ring } from '../../core/ring/ring.ts';
-import type { Client } from '../client/client.ts';
+import type { Client, ClientRepairResult } from '../client/client.ts';
 import type { FoundItem } from './item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
 import { run, runInBackground, type Steps, sleep, wait } from './steps.ts';
@@ -55,6 +55,23 @@ const FIRST_ATTEMPT_MS = 750;
 /** The backoff between background passes over the unresolved partitions. */
 const BACKOFF: Backoff = { firstMs: 100, maxMs: 10_000 };
 const COMPARISON_TIMEOUT_MS = 30_000;
+
+/** The reasons for an incomplete comparison, by the state of the replica nodes, with their advice. */
+const OBSTACLES = {
+  unresponsive: [
+    'a replica node is down or does not respond',
+    'Restart or replace it if `cluster.stats()` shows that it is down. Otherwise, reduce the load.',
+  ],
+  isolated: [
+    'a replica node cannot reach its peers',
+    'Heal the network, or reduce the load if the network has no faults.',
+  ],
+  overloaded: ['a replica node is overloaded', 'Wait, or reduce the load.'],
+  healthy: [
+    'all replica nodes respond, but their comparison did not finish',
+    'On a busy machine, wait or reduce the load. If the warning persists, check `cluster.events.recent` for disk or network faults.',
+  ],
+} as const;
 
 export class InDoubtWrites {
   private readonly options: InDoubtWritesOptions;
@@ -162,25 +179,32 @@ export class InDoubtWrites {
     );
     for (let retryCount = 0; ; retryCount++) {
       const { size } = this.partitions;
+      let cause: RingletError | null = null;
       for (const partition of [...this.partitions]) {
         if (this.isClosed) return;
-        if (yield* this.compare(partition)) this.partitions.delete(partition);
+        const error = yield* this.compare(partition);
+        if (error === null) this.partitions.delete(partition);
+        else cause = error;
       }
-      if (this.partitions.size < size) this.options.onResolved();
-      if (this.partitions.size === 0) return;
-      const problem = `The replicas of ${this.partitions.size} partitions cannot be compared`;
-      const advice = 'Restart or replace the nodes that are down. Map reads are slower until then.';
-      failures.add(new RingletError('RINGLET_UNAVAILABLE', problem, { advice }));
+      if (this.partitions.size < size) {
+        failures.reset();
+        this.options.onResolved();
+      }
+      if (cause === null) return;
+      const problem = `Map reads are slower, because the replicas of ${this.partitions.size} partitions have not been compared yet: ${problemOf(cause)}`;
+      failures.add(
+        new RingletError('RINGLET_UNAVAILABLE', problem, { cause, advice: adviceOf(cause) }),
+      );
       yield* sleep(this.options.time, backoffMs(BACKOFF, retryCount), true);
     }
   }
 
   /**
-   * Runs anti-entropy on a partition, and returns true if all of its replicas are then equal. A
-   * record that is corrupt on every replica is ignored, because it cannot resurrect a write and
-   * reading it fails.
+   * Runs anti-entropy on a partition, and returns `null` if all of its replicas are then equal, or
+   * else the reason. A record that is corrupt on every replica is ignored, because it cannot
+   * resurrect a write and reading it fails.
    */
-  private *compare(partition: PartitionId): Steps<boolean> {
+  private *compare(partition: PartitionId): Steps<RingletError | null> {
     const { client, replication, requests, settings } = this.options;
     const timeoutMs = COMPARISON_TIMEOUT_MS;
     const request = {
@@ -191,14 +215,10 @@ export class InDoubtWrites {
       timeoutMs,
       signal: null,
     };
-    const isDone = yield* wait<boolean>((onDone) =>
-      client.startRepair(
-        request,
-        ({ status }) => onDone(status === 'done' || status === 'damaged'),
-        () => onDone(false),
-      ),
+    const outcome = yield* wait<ClientRepairResult['status'] | RingletError>((onDone) =>
+      client.startRepair(request, ({ status }) => onDone(status), onDone),
     );
-    if (isDone) return true;
+    if (outcome === 'done' || outcome === 'damaged') return null;
     // The comparison may have failed because the client asked a node that no longer stores the
     // partition. Reading any key of the partition updates the client's view of the ring.
     const location = { partition, recordKey: INTENT_PREFIX as RecordKey };
@@ -209,6 +229,9 @@ export class InDoubtWrites {
         () => onDone(),
       ),
     );
-    return false;
+    if (typeof outcome !== 'string') return outcome;
+    const health = client.replicaHealthOf(partition, replication.n);
+    const [problem, advice] = OBSTACLES[outcome === 'overloaded' ? outcome : health];
+    return new RingletError('RINGLET_UNAVAILABLE', problem, { advice });
   }
 }

@@ -575,7 +575,7 @@ export class Sequencer {
     if (this.unfinished.size >= UNFINISHED_COUNT_MAX) {
       const problem = `${this.unfinished.size} earlier writes have an unknown outcome and must be completed first`;
       const advice =
-        'Check `cluster.events.recent` for nodes that are down, and retry when they are back.';
+        'Check `cluster.events.recent` for nodes that are down or have a full disk, and retry with backoff.';
       throw rejection(settings, 'RINGLET_OVERLOADED', problem, advice);
     }
     return this.parts.sequenceNumbers.take(above);

@@ -105,7 +105,7 @@ export class RingObstacles {
       'RINGLET_RECORD_CORRUPT',
       `The membership change is blocked, because ${describeKey(found.key)} is corrupt on node ${id} and could not be repaired`,
       {
-        advice: `Overwrite or delete that key, and any others that \`cluster.repair()\` lists. ${RESUME}`,
+        advice: `Run \`ringlet recover\` to see whether a value survives. Overwrite or delete the key only if you do not need that value. ${RESUME}`,
       },
     );
   }
