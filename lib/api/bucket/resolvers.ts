@@ -6,7 +6,7 @@
  */
 
 import { invalidOption, show } from '../../core/base/check.ts';
-import { RingletError } from '../../core/errors.ts';
+import { RingletError, typeName } from '../../core/errors.ts';
 import type { Resolver } from './options.ts';
 
 /** An object with a resolver for each field of `T`, as passed to `resolvers.fields()`. */
@@ -30,26 +30,33 @@ function union<Item>(siblings: readonly (readonly Item[])[]): Item[] {
 }
 
 /**
- * Returns the greatest of the siblings, which are numbers or strings. A string is greater than any
- * number.
+ * Returns the greatest of the siblings, which are numbers, bigints, dates or strings. A string is
+ * greater than any date, and a date is greater than any number.
  *
  * @example cluster.bucket('records', { codec: json<number>(), resolve: resolvers.greatest });
  */
-function greatest<Value extends number | string>(siblings: readonly Value[]): Value {
-  return siblings.reduce((best, other) => (compareScalars(other, best) > 0 ? other : best));
+function greatest<Value extends number | bigint | Date | string>(
+  siblings: readonly Value[],
+): Value {
+  return siblings.reduce((best, other) =>
+    (compareScalars(other, best) || compareText(textOf(other), textOf(best))) > 0 ? other : best,
+  );
 }
 
 /**
  * Returns a resolver that keeps the sibling with the greatest value in `field`, such as a
- * timestamp, an ISO date or a revision number. The other siblings are discarded. Ties are broken in
- * the same way for every reader.
+ * timestamp, a `Date`, an ISO date or a revision number. The other siblings are discarded. Ties are
+ * broken in the same way for every reader.
  *
- * @throws {RingletError} The resolver throws RINGLET_CONFLICT if a sibling is not an object.
+ * @throws {RingletError} RINGLET_OPTION_INVALID if `field` is not a string. The resolver throws
+ * RINGLET_CONFLICT if a sibling is not an object.
  * @example
  * const resolve = resolvers.latest<Page>('savedMs');
  * const pages = cluster.bucket('pages', { codec: json<Page>(), resolve });
  */
 function latest<T extends object>(field: keyof T & string): Resolver<T> {
+  if (typeof field !== 'string')
+    throw invalidOption('field', field, "a field name, as in resolvers.latest('savedMs')");
   const compare = (a: T, b: T) =>
     compareScalars(a[field], b[field]) || compareText(textOf(a), textOf(b));
   return (siblings) => {
@@ -127,26 +134,37 @@ function valuesOf(sibling: object, name: string): unknown[] {
 /** Returns canonical JSON with sorted object keys, so that equal values give equal strings. */
 function textOf(value: unknown): string {
   const sorted = (_: string, member: unknown) => {
+    // JSON cannot represent these values of the structured codec, and would make them look equal.
+    if (typeof member === 'bigint' || typeName(member) === 'RegExp' || isNonFinite(member))
+      return { [`\0${typeof member}`]: String(member) };
+    if (typeName(member) === 'Set' || typeName(member) === 'Map')
+      return { [`\0${typeName(member)}`]: Array.from(member as Iterable<unknown>, textOf).sort() };
     if (typeof member !== 'object' || member === null || Array.isArray(member)) return member;
     return Object.fromEntries(Object.entries(member).sort(([a], [b]) => compareText(a, b)));
   };
   return JSON.stringify(value, sorted) ?? '';
 }
 
+function isNonFinite(value: unknown): boolean {
+  return typeof value === 'number' && !Number.isFinite(value);
+}
+
 function compareText(a: string, b: string): number {
   return a === b ? 0 : a < b ? -1 : 1;
 }
 
-/** Orders values of other types first, then numbers, then strings. */
+/** Orders values of other types first, then booleans, numbers and bigints, dates, and strings. */
 function compareScalars(a: unknown, b: unknown): number {
   const [rankA, rankB] = [rankOf(a), rankOf(b)];
   if (rankA !== rankB || rankA === 0) return rankA - rankB;
-  return a === b ? 0 : (a as number) < (b as number) ? -1 : 1;
+  return Number((a as number) > (b as number)) - Number((a as number) < (b as number));
 }
 
 function rankOf(value: unknown): number {
-  if (typeof value === 'string') return 2;
-  return typeof value === 'number' && !Number.isNaN(value) ? 1 : 0;
+  if (typeof value === 'string') return 4;
+  if (typeName(value) === 'Date') return Number.isNaN(Number(value)) ? 0 : 3;
+  if (typeof value === 'bigint' || (typeof value === 'number' && !Number.isNaN(value))) return 2;
+  return typeof value === 'boolean' ? 1 : 0;
 }
 
 /**

@@ -62,6 +62,15 @@ function checkLaws<T>(title: string, value: fc.Arbitrary<T>, resolve: Resolver<T
 
 checkLaws<readonly unknown[]>('union', tags, resolvers.union);
 checkLaws<string | number>('greatest', scalar, resolvers.greatest);
+checkLaws<string | number | bigint | Date>(
+  'greatest, with dates and bigints',
+  fc.oneof(
+    scalar,
+    fc.bigInt({ min: -2n, max: 2n }),
+    fc.nat(2).map((timeMs) => new Date(timeMs)),
+  ),
+  resolvers.greatest,
+);
 checkLaws('latest', page, resolvers.latest<Page>('savedMs'));
 checkLaws('fields', page, pageResolver);
 checkLaws(
@@ -202,3 +211,29 @@ testProp(
     t.is(sum & ~possible, 0n, 'an increment was applied twice, or despite being rejected');
   },
 );
+
+test('resolvers compare dates and bigints by value, and tell sets and maps apart', (t) => {
+  const [early, late] = [new Date(1), new Date(2)];
+  t.is(resolvers.greatest([early, late]), late);
+  t.is(resolvers.greatest([9n, 10n]), 10n);
+  const drafts = [
+    { a: 'z', at: early },
+    { a: 'a', at: late },
+  ];
+  t.is(resolvers.latest<{ at: Date }>('at')(drafts, 'k').at, late);
+  const distinct = [
+    new Set([1]),
+    new Set([2]),
+    new Map([[1, 2]]),
+    1n,
+    1,
+    Number.NaN,
+    null,
+    /a/,
+    {},
+  ];
+  t.is(resolvers.union<unknown>([distinct, structuredClone(distinct)]).length, distinct.length);
+  const sets = [{ tags: new Set(['a']) }, { tags: new Set(['b']) }];
+  t.throws(() => resolvers.fields<object>({})(sets, 'k'), { code: 'RINGLET_CONFLICT' });
+  t.throws(() => resolvers.latest(drafts as never), { code: 'RINGLET_OPTION_INVALID' });
+});
