@@ -7,14 +7,14 @@
 /// <reference types="node" preserve="true" />
 import { AsyncResource } from 'node:async_hooks';
 import type { MessagePort } from 'node:worker_threads';
-import { assertNodeVersion } from '../workers/system/assert-node-version.ts';
-import { applyHeapLimit } from '../workers/system/heap-limit.ts';
-import { assertUnbundled, explainChangedPackage } from '../workers/thread/assert-unbundled.ts';
-// The real timers are captured at import, because a test may have faked them before `Cluster.open`.
-import '../workers/system/host-time.ts';
 import type { BackupOptions, BackupResult } from '../workers/host/cluster-backup.ts';
 import type { OpenedHost } from '../workers/host/open-host.ts';
 import { endWorkers, startWorkers } from '../workers/host/thread-worker.ts';
+import { assertNodeVersion } from '../workers/system/assert-node-version.ts';
+import { applyHeapLimit } from '../workers/system/heap-limit.ts';
+// The real timers are captured at import, because a test may have faked them before `Cluster.open`.
+import { hostTime } from '../workers/system/host-time.ts';
+import { assertUnbundled, explainChangedPackage } from '../workers/thread/assert-unbundled.ts';
 import { preloadServices, registerService } from '../workers/transport/load-service.ts';
 import type { LatencyReport, RequestLatencies } from '../workers/transport/request-latencies.ts';
 import type { NodeStats, ThreadStats } from '../workers/transport/thread-messages.ts';
@@ -201,7 +201,17 @@ export class Cluster extends RunningCluster<NodeStats> {
     assertNodeVersion();
     assertUnbundled();
     applyHeapLimit();
-    if (resolveConfig(options, { coreCount: 1, randomSeed: 0 }).shared) {
+    const config = resolveConfig(options, { coreCount: 1, randomSeed: 0 });
+    if (
+      config.dataDir === null &&
+      config.durability !== 'memory' &&
+      Object.hasOwn(options, 'dataDir')
+    ) {
+      const message =
+        'Cluster.open(): `dataDir` is undefined, so the data is deleted when the cluster closes. Pass a path, or omit `dataDir` if that is intended.';
+      hostTime.warn?.('RINGLET_OPTION_UNDEFINED', message);
+    }
+    if (config.shared) {
       const { openShared } = await import('../workers/shared/open-shared.ts').catch(failImport);
       const hostModule = await import('../workers/host/open-host.ts').catch(failImport);
       return new Cluster(await openShared(options), hostModule);

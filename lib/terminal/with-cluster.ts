@@ -42,7 +42,8 @@ export async function withCluster<T>(
   hasInjectedCorruption = false,
 ): Promise<T> {
   signal.throwIfAborted();
-  const { dataDir, shared = false } = options;
+  const { dataDir, ...others } = options;
+  const { shared = false } = others;
   // If an application hosts the shared directory, the command joins only as a client process. It
   // never takes over the nodes, even if the application exits first.
   const isClientProcess = shared && dataDir !== undefined && (await hasHostProcess(dataDir));
@@ -50,7 +51,7 @@ export async function withCluster<T>(
     ...remarkOnMigration(output),
     // A command gains nothing from a lower latency of its first requests.
     warmUpMs: 0,
-    ...withMemoryBudget(options, { memoryBudget }),
+    ...withMemoryBudget(dataDir === undefined ? others : options, { memoryBudget }),
     ...(isClientProcess && { host: false }),
   });
   remarkOnLostData(cluster, output, reportsStores);

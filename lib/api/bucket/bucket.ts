@@ -300,6 +300,7 @@ export class Bucket<T> {
   put(key: Key, value: T, options: PutOptions = noOptions): Promise<PutResult> {
     try {
       const given = readOptions('put option', options, putOptionNames);
+      this.warnIfUnconditional('bucket.put()', given);
       const write = this.writeOf(key, this.valueFormat.encode(value), given);
       return this.requests.put(write, this.settingsOf(given));
     } catch (error) {
@@ -319,6 +320,7 @@ export class Bucket<T> {
    */
   async delete(key: Key, options: DeleteOptions = noOptions): Promise<void> {
     const given = readOptions('delete option', options, deleteOptionNames);
+    this.warnIfUnconditional('bucket.delete()', given);
     await this.requests.delete(this.writeOf(key, null, given), this.settingsOf(given));
   }
 
@@ -346,6 +348,7 @@ export class Bucket<T> {
     const settings = this.settingsOf(readOptions('batch option', options, requestOptionNames));
     const writes = checkEach('operations', operations, (operation) => {
       const { type, key, value, ...given } = readOperation(operation);
+      this.warnIfUnconditional('bucket.batch()', operation as WriteBasis);
       const encoded = value === null ? null : this.valueFormat.encode(value.value);
       return { type, write: this.writeOf(key, encoded, given), bytes: encoded?.length ?? 0 };
     });
@@ -596,6 +599,11 @@ export class Bucket<T> {
   }
 
   /** Decodes a context token, and throws if it belongs to another key. */
+  private warnIfUnconditional(call: string, basis: WriteBasis): void {
+    if (basis !== noOptions && basis.context === undefined)
+      warnIfUndefined(this.environment.time, call, basis, 'ifContext');
+  }
+
   private seenOf({ hash }: Located, token: string): SeenContext {
     return decodeContextToken(token, hash, this.environment.limits.contextBytesMax);
   }

@@ -10,6 +10,7 @@ const effects = {
   group: 'covers all groups',
   prefix: 'is not restricted to a prefix',
   ifVersion: 'writes unconditionally',
+  ifContext: 'writes unconditionally',
 } as const;
 
 type Restriction = keyof typeof effects;

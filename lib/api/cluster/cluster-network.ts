@@ -5,6 +5,7 @@
 import type { ActorAddress } from '../../core/base/address.ts';
 import { checkFunction, invalidOption, readOptions, show } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
+import { rejectExtraArgument, rejectRestriction } from '../../core/base/ignored-arguments.ts';
 import { suggestion } from '../../core/base/suggestion.ts';
 import { RingletError } from '../../core/errors.ts';
 import type { LinkCounters } from '../../core/network/link.ts';
@@ -132,7 +133,9 @@ export class ClusterNetwork {
    * Creates a network partition, so that nodes can reach only the nodes in their own group. Nodes
    * that are not listed form one more group. Replaces any earlier partition.
    */
-  async partition(groups: readonly (readonly string[])[]): Promise<void> {
+  partition(groups: readonly (readonly string[])[]): Promise<void>;
+  async partition(groups: readonly (readonly string[])[], extra?: unknown): Promise<void> {
+    rejectExtraArgument('partition', extra, 'Pass all groups in one array.');
     const lists = checkList('groups', groups, 'arrays of node ids');
     await this.apply({ type: 'partition', groups: lists.map((ids) => this.addresses(ids)) });
   }
@@ -159,7 +162,9 @@ export class ClusterNetwork {
    * @throws {RingletError} RINGLET_FAULT_SPEC if either node does not exist.
    * @example await cluster.network.link('a', 'b').set({ loss: 0.1, latencyMs: 20 });
    */
-  link(from: string, to: string): LinkControl {
+  link(from: string, to: string): LinkControl;
+  link(from: string, to: string, extra?: unknown): LinkControl {
+    rejectExtraArgument('link', extra, 'Pass the settings to link(from, to).set().');
     const [sources, targets] = [this.addresses([from]), this.addresses([to])];
     const all = sources.flatMap((source) => targets.map((target) => ({ source, target })));
     // A single link from a node to itself is kept, so that it is rejected as invalid.
@@ -170,7 +175,10 @@ export class ClusterNetwork {
       set: (settings) =>
         awaitAll(links.map((link) => this.apply({ type: 'set-link', ...link, settings }))),
       reset: () => applyToAll('reset-link'),
-      hold: () => applyToAll('hold'),
+      hold: async (...args: unknown[]) => {
+        rejectRestriction('hold', 'holds all messages until release()', args);
+        return applyToAll('hold');
+      },
       release: () => applyToAll('release'),
     };
   }
@@ -204,7 +212,9 @@ export class ClusterNetwork {
   }
 
   /** Removes all network faults and rules, and delivers any held messages. */
-  async heal(): Promise<void> {
+  heal(): Promise<void>;
+  async heal(...args: unknown[]): Promise<void> {
+    rejectRestriction('heal', 'removes all network faults', args);
     await this.apply({ type: 'heal' });
   }
 

@@ -51,7 +51,9 @@ export class ClusterNode<NodeStats> {
    * Stops the node immediately, like a crash. Uncommitted writes in its store are lost, and it
    * sends no more messages. The promise resolves when its files are closed.
    */
-  async kill(): Promise<void> {
+  kill(): Promise<void>;
+  async kill(...args: unknown[]): Promise<void> {
+    rejectRestriction('kill', 'stops the node until restart()', args);
     await this.host.killNode(this.address);
   }
 
@@ -62,7 +64,9 @@ export class ClusterNode<NodeStats> {
    * @throws {RingletError} RINGLET_STORE_*, RINGLET_DATADIR_* or RINGLET_FORMAT_NEWER if its files
    * cannot be used, or have lost writes that the other nodes may not have. RINGLET_NODE_STOPPED if it is stopped again while it is starting.
    */
-  async restart(): Promise<void> {
+  restart(): Promise<void>;
+  async restart(...args: unknown[]): Promise<void> {
+    rejectRestriction('restart', 'restarts the node immediately with its files', args);
     await this.host.restartNode(this.address);
   }
 
@@ -102,7 +106,9 @@ export class ClusterNode<NodeStats> {
    *
    * @throws {RingletError} RINGLET_NODE_STOPPED if the node or its thread is not running.
    */
-  async pause(): Promise<void> {
+  pause(): Promise<void>;
+  async pause(...args: unknown[]): Promise<void> {
+    rejectRestriction('pause', 'suspends the node until resume()', args);
     await this.host.pauseNode(this.address);
   }
 

@@ -6,7 +6,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
 import type { ActorAddress } from '../../core/base/address.ts';
-import { checkInteger, readOptions } from '../../core/base/check.ts';
+import { checkInteger, invalidOption, readOptions } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
 import type { Key } from '../../core/base/key.ts';
 import type { ClusterConfig } from '../../core/config/cluster-config.ts';
@@ -21,6 +21,7 @@ import type { BucketOptions } from '../bucket/options.ts';
 import type { Client } from '../client/client.ts';
 import { closedError } from '../client/request-errors.ts';
 import { Session } from '../client/session.ts';
+import { ClusterMap, handleOf } from '../map/cluster-map.ts';
 import { restoreIndexEntry } from '../map/index/map-indexes.ts';
 import type { ItemAccess, OwnItems } from '../map/item-access.ts';
 import type { ItemLocation } from '../map/item-requests.ts';
@@ -332,6 +333,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
   async replicas<T>(bucket: Bucket<T>, key: Key): Promise<ReplicaView<T>[]> {
     const { host } = this;
     if (host.isClosed) throw closedError('replicas');
+    if (bucket instanceof ClusterMap) throw invalidOption('bucket', bucket, 'a bucket, not a map');
     const { partition, recordKey } = this.locate(bucket, key);
     const read = async ({ address, id }: HostNode): Promise<ReplicaView<T>> => {
       const record = host.isUp(address)
@@ -346,6 +348,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
    * Returns the ids of the nodes that store a key's replicas, in the order of the key's preference
    * list (Dynamo §4.3).
    *
+   * @param bucket The bucket or map that holds the key.
    * @param n The number of nodes to return. Defaults to the cluster's replication factor.
    * @throws {RingletError} RINGLET_OPTION_INVALID, and the same errors as `bucket.get` for an
    * invalid key.
@@ -357,7 +360,8 @@ export class RunningCluster<NodeStats> extends MapAccess {
     n = Math.min(this.config.replication.n, this.nodeIds.length),
   ): string[] {
     checkInteger('n', n, 1, this.nodeIds.length);
-    const { partition } = this.locate(bucket, key);
+    const { partition } =
+      bucket instanceof ClusterMap ? handleOf(bucket, key).location : this.locate(bucket, key);
     const owners = preferenceList(this.host.membership.ring, partition, n);
     return owners.map((node) => this.names.idOf(node));
   }

@@ -7,9 +7,9 @@ import { RingletError } from '../errors.ts';
 import { show } from './check.ts';
 
 const RESTRICTING_NAME =
-  /^((job|node|table)(Id|Name)?|id|name|state|key|group|prefix|map|bucket|partition|db)s?$|^(dryRun|only|except)$/i;
+  /^((job|node|table)(Id|Name)?|id|name|state|key|group|prefix|map|bucket|partition|db)s?$|^(dryRun|only|except|wipe|(after|delay|duration|for)(Ms)?)$/i;
 
-/** Returns true for an object literal with a property that selects something. */
+/** Returns true for an object literal with a property that selects something or sets a time. */
 export function isRestrictingObject(value: unknown): boolean {
   if (typeof value !== 'object' || value === null || 'type' in value) return false;
   const isLiteral = Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null;
@@ -22,6 +22,18 @@ function isRestricting(args: readonly unknown[]): boolean {
   // An exit code is usually 0, or is followed by a signal.
   if (typeof first === 'number') return first !== 0 && args.length === 1;
   return Array.isArray(first) || isRestrictingObject(first);
+}
+
+/**
+ * Rejects a further node, array or options object after the last parameter of a method. It accepts
+ * the index that `forEach` passes.
+ *
+ * @throws {RingletError} RINGLET_OPTION_INVALID
+ */
+export function rejectExtraArgument(method: string, extra: unknown, advice: string): void {
+  if (extra === undefined || typeof extra === 'number') return;
+  const problem = `${method}() cannot use the additional argument ${show(extra)}`;
+  throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
 }
 
 /**

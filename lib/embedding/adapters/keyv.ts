@@ -125,6 +125,8 @@ export class RingletStore {
    * it is omitted, `null` or more than 20 years, the value never expires.
    */
   async set(key: string, value: string, ttl?: number | null): Promise<boolean> {
+    if (typeof ttl === 'object' && ttl !== null)
+      throw invalidOption('ttl', ttl, 'a duration in milliseconds');
     const isLasting = ttl == null || ttl > TTL_MS_MAX;
     const ttlMs = isLasting ? Number.POSITIVE_INFINITY : Math.max(ttl, 1);
     await this.values.set(key, value, { ttlMs });
@@ -173,6 +175,7 @@ export class RingletStore {
 
   /** Deletes several keys and returns whether each one existed, in the same order. */
   async deleteMany(keys: readonly string[]): Promise<boolean[]> {
+    if (!Array.isArray(keys)) throw invalidOption('keys', keys, 'an array');
     try {
       return await requestEach('keys', keys, (key) => this.delete(key));
     } catch (error) {
@@ -208,7 +211,9 @@ export class RingletStore {
 const ONE_STORE_EACH = 'Create a separate RingletStore for each Keyv instance.';
 
 function prefixOf(namespace: string | null | undefined): string {
-  return namespace == null ? '' : `${namespace}:`;
+  if (namespace == null) return '';
+  if (typeof namespace === 'object') throw invalidOption('namespace', namespace, 'a string');
+  return `${namespace}:`;
 }
 
 // The storage behind the adapter, which is either a bucket or a map.

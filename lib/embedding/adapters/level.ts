@@ -7,12 +7,14 @@
  * collision and preserves the sort order.
  */
 import {
+  type AbstractClearOptions,
   type AbstractDatabaseOptions,
   AbstractIterator,
   type AbstractIteratorOptions,
   AbstractLevel,
 } from 'abstract-level';
 import { binaryStringOf } from '../../core/base/bytes.ts';
+import { invalidOption } from '../../core/base/check.ts';
 import { bytes } from '../../core/base/codecs.ts';
 import type { Key } from '../../core/base/key.ts';
 import type { Bucket, BucketSource, ScanOptions } from '../../index.ts';
@@ -35,6 +37,9 @@ interface LevelRange {
 type LevelOperation =
   | { readonly type: 'put'; readonly key: Uint8Array; readonly value: Uint8Array }
   | { readonly type: 'del'; readonly key: Uint8Array };
+
+/** The options with which other stores, or earlier versions of Level, select keys. */
+const IGNORED_SELECTIONS = ['prefix', 'start', 'end', 'key'];
 
 /** The bounds of a range, converted to bucket keys. */
 type StoredRange = { [Bound in 'gt' | 'gte' | 'lt' | 'lte']?: Uint8Array } & { reverse: boolean };
@@ -60,6 +65,21 @@ export class RingletLevel<K = string, V = string> extends AbstractLevel<Uint8Arr
     const bucket = lastValues(cluster, name, bytes);
     super({ encodings: { view: true }, has: true, implicitSnapshots: false }, options);
     this.bucket = bucket;
+  }
+
+  /**
+   * Deletes all entries, or those in a range. `abstract-level` ignores other selections, such as a
+   * key or a `prefix`, and would delete everything, so they are rejected.
+   *
+   * @throws {RingletError} RINGLET_OPTION_INVALID
+   */
+  override async clear<Bound = K>(options?: AbstractClearOptions<Bound>): Promise<void> {
+    const isKey =
+      typeof options === 'string' || Array.isArray(options) || ArrayBuffer.isView(options);
+    const name = isKey ? 'range' : IGNORED_SELECTIONS.find((one) => one in Object(options));
+    if (name === undefined) return super.clear(options ?? {});
+    const value: unknown = isKey ? options : Reflect.get(options!, name);
+    throw invalidOption(name, value, 'a range with the options gt, gte, lt and lte');
   }
 
   // abstract-level calls the underscore methods, and passes keys and values as bytes.

@@ -30,13 +30,20 @@ import { GROWTH_BYTES, type JobStore, movedTo } from './job-store.ts';
 import {
   type AddOptions,
   addOptionNames,
+  checkDueTime,
   checkId,
   checkJobOptions,
   type RepeatOptions,
   readMethodOptions,
   repeatOptionNames,
 } from './options.ts';
-import { checkRepetition, DELAY_MS_MAX, isSameRepetition, nextTime } from './repetition.ts';
+import {
+  checkRepetition,
+  DELAY_MS_MAX,
+  isSameRepetition,
+  nextTime,
+  warnOfAbbreviation,
+} from './repetition.ts';
 
 /** The id and the stored fields of a new job, without its task. */
 export interface Draft {
@@ -94,7 +101,7 @@ export class Enqueuer<Task> {
       fixedMs === undefined
         ? { dueMs: sinceMs + checkNumber('delayMs', delayMs, 0, DELAY_MS_MAX), sinceMs }
         : {
-            dueMs: checkNumber('dueMs', fixedMs, 0, sinceMs + DELAY_MS_MAX),
+            dueMs: checkDueTime(fixedMs, this.store.environment.time),
             ...(fixedMs <= sinceMs && { sinceMs }),
           };
     const isNow = fixedMs === undefined && delayMs === 0;
@@ -255,6 +262,7 @@ export class Enqueuer<Task> {
     const given = readMethodOptions('repeat option', options, repeatOptionNames);
     const sinceMs = store.wallMs;
     const repeat = checkRepetition(given, sinceMs);
+    warnOfAbbreviation(given.timeZone, repeat, store.environment.time);
     const dueMs = nextTime(repeat, sinceMs, sinceMs)!;
     const times = { dueMs, sinceMs, place: store.newSortKey(dueMs) };
     const wanted = { ...checkJobOptions(given), repeat };

@@ -134,6 +134,10 @@ export class JobQueue<Task> {
     this.name = name;
     this.options = checkQueueOptions(options);
     this.store = new JobStore(source, name, this.options);
+    if (options.rateMs !== undefined && !Object.hasOwn(options, 'rateMax')) {
+      const message = `The option \`rateMs\` has no effect ${this.store.label}. Also pass \`rateMax\` to limit the rate.`;
+      this.store.environment.time.warn?.('RINGLET_OPTION_SUSPICIOUS', message);
+    }
     this.controls = new Controls(this.store);
     this.enqueuer = new Enqueuer(this.store);
     ({ jobs: this.jobs, dead: this.dead, done: this.done } = this.store);
@@ -374,8 +378,8 @@ export class JobQueue<Task> {
    * @returns `false` if there is no dead job with this id, or if another job already uses the id
    * @throws {RingletError} the same errors as `cluster.transaction`
    */
-  revive(id: string): Promise<boolean> {
-    return this.controls.revive(id);
+  async revive(id: string): Promise<boolean> {
+    return this.controls.revive(checkId(id));
   }
 
   /**
@@ -480,7 +484,8 @@ function rejectSecondSelection(extra: unknown): void {
 export async function jobMetrics(
   queues: readonly Pick<JobQueue<never>, 'name' | 'stats'>[],
 ): Promise<string> {
-  if (!Array.isArray(queues)) throw invalidOption('queues', queues, 'an array of job queues');
+  if (!Array.isArray(queues) || queues.some((queue) => typeof queue?.stats !== 'function'))
+    throw invalidOption('queues', queues, 'an array of job queues');
   return formatStats(
     await Promise.all(queues.map(async (queue) => [queue.name, await queue.stats()] as const)),
   );

@@ -7,6 +7,7 @@ import {
   readOptions,
 } from '../../core/base/check.ts';
 import { equivalentName } from '../../core/base/suggestion.ts';
+import type { HostTime } from '../../core/base/time.ts';
 import { isRingletError, problemOf, RingletError } from '../../core/errors.ts';
 import { DELAY_MS_MAX, type Repetition } from './repetition.ts';
 
@@ -123,7 +124,8 @@ export interface AddOptions extends JobOptions {
   /** The delay until the job is due, in milliseconds. @default 0 */
   readonly delayMs?: number | undefined;
   /**
-   * The time at which the job is due, as Unix time in milliseconds. Use it instead of `delayMs`.
+   * The time at which the job is due, as Unix time in milliseconds. Use it instead of `delayMs`. A
+   * Unix time in seconds is rejected.
    */
   readonly dueMs?: number | undefined;
 }
@@ -276,6 +278,26 @@ export function checkJobOptions({ priority = 0, key, keepMs = 0, attemptsMax }: 
       attemptsMax: checkInteger('attemptsMax', attemptsMax, 1, COUNT_MAX),
     }),
   };
+}
+
+/** The range of Unix times in seconds from the year 2001 to 5138. In milliseconds, it ends in 1973. */
+const SECONDS_MIN = 1e9;
+const SECONDS_MAX = 1e11;
+
+/**
+ * Validates a `dueMs` option. A smaller number than a time in seconds is probably a delay, but an
+ * application may also use it to put a job first.
+ * @throws {RingletError} RINGLET_OPTION_INVALID
+ */
+export function checkDueTime(dueMs: number, host: HostTime): number {
+  checkNumber('dueMs', dueMs, 0, host.wallMs + DELAY_MS_MAX);
+  if (dueMs === 0 || dueMs >= SECONDS_MAX) return dueMs;
+  if (dueMs >= SECONDS_MIN)
+    throw invalidOption('dueMs', dueMs, 'a Unix time in milliseconds (not seconds)');
+  const message =
+    'The job option `dueMs` is a time in 1970, so the job is due immediately. For a delay, pass `delayMs`.';
+  host.warn?.('RINGLET_OPTION_SUSPICIOUS', message);
+  return dueMs;
 }
 
 function isKey(key: unknown): boolean {

@@ -1,6 +1,7 @@
 /** The schedules of recurring jobs: fixed intervals and cron expressions. */
 import { Cron } from 'croner';
 import { checkNumber, invalidOption, show } from '../../core/base/check.ts';
+import type { HostTime } from '../../core/base/time.ts';
 import { messageOf, RingletError } from '../../core/errors.ts';
 
 /** The schedule of a recurring job. Set exactly one of `everyMs` and `cron`. */
@@ -109,6 +110,17 @@ function checkZone(timeZone: string | undefined): string {
   } catch {
     throw invalidOption('timeZone', timeZone, "an IANA time zone such as 'Europe/Berlin' or 'UTC'");
   }
+}
+
+/** Node.js accepts some abbreviations as time zones, but reads `BST` as Bangladesh and `EST` as Panama. */
+export function warnOfAbbreviation(
+  given: string | undefined,
+  { timeZone }: Repetition,
+  host: HostTime,
+): void {
+  if (given === undefined || timeZone === 'UTC' || !/^[a-z]{3}$/i.test(given)) return;
+  const message = `repeat(): the abbreviation ${show(given)} is read as the time zone ${timeZone}. Pass an IANA name such as 'Europe/London' instead.`;
+  host.warn?.('RINGLET_OPTION_SUSPICIOUS', message);
 }
 
 export function isSameRepetition(one: Repetition, other: Repetition | undefined): boolean {

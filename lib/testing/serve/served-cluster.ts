@@ -1,6 +1,6 @@
 /** Starts and stops the DynamoDB and Redis servers of a cluster, which share one fault injector. */
 
-import { checkOneOf, invalidOption, readOptions } from '../../core/base/check.ts';
+import { checkInteger, checkOneOf, invalidOption, readOptions } from '../../core/base/check.ts';
 import { rejectRestriction } from '../../core/base/ignored-arguments.ts';
 import type { Cluster } from '../../index.ts';
 import { createControl } from './control.ts';
@@ -82,10 +82,13 @@ export async function openServed(
   healScope: HealScope = 'all',
 ): Promise<ServedCluster> {
   const given = readOptions('serve option', options, serveOptionNames);
-  const { port = DYNAMO_PORT, host, seed = 1 } = given;
-  const { redisPort = port === 0 ? 0 : REDIS_PORT } = given;
-  // Node.js would treat an empty host as all network interfaces.
-  if (host === '') throw invalidOption('host', host, 'a host name or an IP address');
+  const { host, seed = 1 } = given;
+  const port = checkPort('port', given.port ?? DYNAMO_PORT);
+  const redisPort = checkPort('redisPort', given.redisPort ?? (port === 0 ? 0 : REDIS_PORT));
+  if (!Number.isFinite(seed)) throw invalidOption('seed', seed, 'a number');
+  // Node.js would treat an empty or null host as all network interfaces.
+  if (host !== undefined && (typeof host !== 'string' || host === ''))
+    throw invalidOption('host', host, 'a host name or an IP address');
   const like = checkOneOf('like', given.like ?? 'dynamodb', ['dynamodb', 'alternator']);
   const reads = checkOneOf('redisReads', given.redisReads ?? 'last', ['last', 'any']);
   const check = like === 'alternator' ? checkAlternatorSupport : undefined;
@@ -191,4 +194,10 @@ export class ServedCluster {
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
+}
+
+/** Accepts the digits of an environment variable too. Node.js would read another string as a path. */
+function checkPort(name: string, port: unknown): number {
+  const isDigits = typeof port === 'string' && /^\d+$/.test(port);
+  return checkInteger(name, isDigits ? Number(port) : port, 0, 65_535);
 }

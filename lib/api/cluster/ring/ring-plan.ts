@@ -12,7 +12,7 @@
 import type { ActorAddress } from '../../../core/base/address.ts';
 import { readOptions, show } from '../../../core/base/check.ts';
 import { inspect } from '../../../core/base/console.ts';
-import { rejectRestriction } from '../../../core/base/ignored-arguments.ts';
+import { rejectExtraArgument, rejectRestriction } from '../../../core/base/ignored-arguments.ts';
 import type { StepTiming } from '../../../core/base/time.ts';
 import type { ClusterConfig } from '../../../core/config/cluster-config.ts';
 import { findBudgetProblem } from '../../../core/config/memory-minimum.ts';
@@ -191,7 +191,9 @@ export class RingPlan {
    * @throws {RingletError} RINGLET_NODE_UNKNOWN
    * @example cluster.plan().leave('b');
    */
-  leave(id: string): this {
+  leave(id: string): this;
+  leave(id: string, extra?: unknown): this {
+    rejectExtraArgument('leave', extra, 'Call leave() once for each node.');
     return this.addFor(id, ({ address }) => ({ type: 'leave', address }));
   }
 
@@ -210,8 +212,11 @@ export class RingPlan {
     const { ring, changes } = this.scope.host.membership;
     const members = [...membersAfter(ring.members, changes), ...ring.members];
     const { weight = 1, rack } = members.find((known) => known.id === old) ?? {};
-    const inherited = { ...(weight > 0 && { weight }), ...(!options?.folder && { rack }) };
-    return this.join(id, { ...inherited, ...options }).leave(old);
+    const inherited = {
+      ...(options?.weight === undefined && weight > 0 && { weight }),
+      ...(options?.rack === undefined && !options?.folder && { rack }),
+    };
+    return this.join(id, { ...options, ...inherited }).leave(old);
   }
 
   /**
@@ -222,7 +227,13 @@ export class RingPlan {
    * @throws {RingletError} RINGLET_NODE_UNKNOWN
    * @example cluster.plan().remove('b');
    */
-  remove(id: string): this {
+  remove(id: string): this;
+  remove(id: string, extra?: unknown): this {
+    rejectExtraArgument(
+      'remove',
+      extra,
+      'Call remove() once for each node, and use preview() for a dry run.',
+    );
     // Unlike other changes, a removal also applies to the nodes of a zone that are leaving.
     for (const member of zoneNamed(id, this.ids, this.members) ?? [id]) {
       this.addFor(member, ({ address }) => ({ type: 'remove', address }));
