@@ -22,7 +22,7 @@ import { inspectNodes, surveyDataDirectory } from '../terminal/data-directory-su
 import { ExitStatus, inputErrorOf } from '../terminal/exit.ts';
 import { formatCount, formatTable, type Output, plural } from '../terminal/output.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
-import { lostRecordLines } from './lost-records.ts';
+import { lostRecordLines, unboundedLossLine } from './lost-records.ts';
 
 interface InspectReport extends DirectoryReport {
   readonly lostRecords: readonly LostRecords[];
@@ -88,7 +88,10 @@ function sayReport(report: InspectReport, output: Output): void {
   }
   for (const problem of report.problems) output.say(problem);
   for (const line of lostRecordLines(report.lostRecords)) output.say(line);
-  if (report.lostRecords.length > 0)
+  const { cluster, nodes, isInUse } = report;
+  const isUnbounded = cluster !== null && !isInUse && findLosses(cluster, nodes).mayMissWrites;
+  if (isUnbounded) output.say(unboundedLossLine(nodes));
+  if (isUnbounded || report.lostRecords.length > 0)
     output.say('Restore a backup, or accept this loss with `ringlet recover`.');
   else if (isRepairable(report))
     output.say('No writes are lost. Run `ringlet recover` to repair the corruption.');

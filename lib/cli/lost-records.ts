@@ -1,5 +1,5 @@
 /** Formats the lost records in the reports of `ringlet inspect` and `ringlet recover`. */
-import type { LostRecords } from '../../workers/internal.ts';
+import type { LostRecords, NodeReport } from '../../workers/internal.ts';
 import { quote } from '../core/errors.ts';
 import { formatCount, plural } from '../terminal/output.ts';
 
@@ -21,6 +21,16 @@ export function lostRecordLines(records: readonly LostRecords[]): string[] {
     if (moreCount > 0) lines.push(`and ${formatCount(moreCount)} more, which --json lists`);
     return [`lost     ${subject}`, ...lines.map((line) => INDENT + line)];
   });
+}
+
+/** Describes the loss of entire files or logs, which can affect any bucket or map. */
+export function unboundedLossLine(nodes: readonly NodeReport[]): string {
+  const names = nodes.flatMap(({ content }) => [
+    ...(content?.buckets ?? []).map(({ bucket }) => `bucket ${quote(bucket)}`),
+    ...(content?.maps ?? []).map(({ map }) => `map ${quote(map)}`),
+  ]);
+  const known = names.length === 0 ? '' : `, including ${[...new Set(names)].sort().join(', ')}`;
+  return `at risk  an unknown number of keys of every bucket and map${known}`;
 }
 
 /** Returns a phrase such as `3 keys and up to 80 keys in 1 key range of map "users"`. */

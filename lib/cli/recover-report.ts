@@ -8,7 +8,7 @@ import {
 } from '../../workers/internal.ts';
 import { quote } from '../core/errors.ts';
 import type { Output } from '../terminal/output.ts';
-import { lostRecordLines, summarizeLostRecords } from './lost-records.ts';
+import { lostRecordLines, summarizeLostRecords, unboundedLossLine } from './lost-records.ts';
 
 export interface Diagnosis {
   readonly survey: DirectorySurvey;
@@ -35,7 +35,7 @@ export function sayPreview(
   for (const { id, problem } of losses.lost) say('lost', `node ${id}: ${problem}`);
   for (const problem of survey.problems) say('lost', `${problem} (its spare copy will be used)`);
   for (const line of lostRecordLines(loss.lostRecords)) output.say(line);
-  if (loss.isUnbounded) say('at risk', describeNames(diagnosis.nodes));
+  if (loss.isUnbounded) output.say(unboundedLossLine(diagnosis.nodes));
   say('missing', describeMissing(diagnosis, loss) ?? 'no writes');
   if (diagnosis.isUnfinished) say('plan', 'finish the recovery that was interrupted');
   for (const { path, nodes, trouble } of survey.folders) {
@@ -86,16 +86,6 @@ function describeMissing(
     parts.push(`${parts.length === 0 ? 'only' : 'any'} ${writes}`);
   }
   return parts.join('; ') || null;
-}
-
-/** The loss of an entire file or log can affect any bucket or map, including unknown ones. */
-function describeNames(nodes: readonly NodeReport[]): string {
-  const names = nodes.flatMap(({ content }) => [
-    ...(content?.buckets ?? []).map(({ bucket }) => `bucket ${quote(bucket)}`),
-    ...(content?.maps ?? []).map(({ map }) => `map ${quote(map)}`),
-  ]);
-  const known = names.length === 0 ? '' : `, including ${[...new Set(names)].sort().join(', ')}`;
-  return `an unknown number of keys of every bucket and map${known}`;
 }
 
 function describeNodeLoss({ sinceMs, lostShare }: AcceptedLoss, areAllReadable: boolean): string {

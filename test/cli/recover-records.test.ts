@@ -198,6 +198,23 @@ for (const [pageCount, damaged, removed, amount] of [
   );
 }
 
+test.serial('a map is named even if only its index entries survive', async (t) => {
+  const dataDir = await create(t, 1, (cluster) => usersOf(cluster).set('ann', { city: 'Oslo' }));
+  loseRecords(dataDir, 'a', (key) => key.startsWith(mapPrefix('users')), false);
+  const store = openOffline(findCluster(dataDir)!, 'a', storeFilesIn(dataDir, 'a'), {});
+  writeGap(store.notes, entirePartitionGap(store.nextPartition(null)!), 1);
+  store.close();
+  const { stdout } = await runCommand(['inspect', dataDir]);
+  t.regex(stdout, /^lost +map "users"\n +an unknown number of keys/m);
+});
+
+test.serial('inspect reports the loss of a whole file as a loss of unknown size', async (t) => {
+  const dataDir = await create(t, 1, (cluster) => cluster.map('items').set('key', 1));
+  fs.truncateSync(path.join(dataDir, 'a.db'));
+  const { stdout } = await runCommand(['inspect', dataDir]);
+  t.regex(stdout, /^at risk +an unknown number of keys of every bucket and map$/m);
+});
+
 test.serial('a repair discards unconfirmed records instead of spreading them', async (t) => {
   const dataDir = await create(t, 3, fillOrders);
   // To its peers, the rows of node a now look like deleted items whose tombstones were collected.

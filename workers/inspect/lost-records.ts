@@ -11,6 +11,7 @@ import {
   INTENT_PREFIX,
   keyAfter,
   MAP_START,
+  mapPrefix,
   type RecordKey,
   SEQUENCE_KEY,
   splitRecordKey,
@@ -151,6 +152,8 @@ function namedSections(stores: StoreSet, ranges: readonly LostRange[]): Section[
   const add = (key: RecordKey): Section => {
     const section = sectionOf(key);
     if (section.name !== null) sections.set(section.start, section);
+    if (section.kind === 'index' && section.name)
+      add(mapPrefix(splitRecordKey(key).name) as RecordKey);
     return section;
   };
   for (const bound of ranges.flatMap(({ from, to }) => [from, to]))
