@@ -5,38 +5,52 @@
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
-import { Command } from 'commander';
+import { Command, Option } from 'commander';
 import {
   compareWithBaseline,
   describeCheck,
+  hasFailed,
+  isInconclusive,
+  labelsOf,
 } from '../../lib/benchmarking/engine/baseline/check.ts';
 import { type Baseline, readBaseline } from '../../lib/benchmarking/engine/baseline/file.ts';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
 import { integer } from '../../lib/terminal/options.ts';
 import { formatTable } from '../../lib/terminal/output.ts';
 import { readArguments } from '../harness/command.ts';
-import type { Change } from './workload.ts';
+import { type Change, changeDescriptions } from './changes.ts';
 
-const regressions: readonly Change[] = ['half-speed', 'stalls', 'slow-tail', 'errors'];
+const UNCHANGED_PER_ROUND = 4;
 const FALSE_ALARM_SHARE_MAX = 1 / 20;
+const allChanges = Object.keys(changeDescriptions) as Change[];
 
-const given = readArguments<{ results: string; rounds: number; flags: string }>(
+const given = readArguments<{ results: string; rounds: number; flags: string; only?: Change[] }>(
   new Command('npm run bench -- verdicts')
     .description(
-      'Check that --baseline passes 19 of 20 unchanged runs, and fails every run with half the speed, a 400 ms stall every 2 s, 2.5 times the p99 or 5% errors. Use a quiet machine.',
+      'Check that --baseline passes 19 of 20 unchanged runs, and fails every run with a regression. An inconclusive check counts as neither. Use a quiet machine.',
     )
     .requiredOption('--results <directory>', 'save the runs here, and reuse those that exist')
     .option(
       '--rounds <count>',
-      'rounds of four unchanged runs and four regressions',
+      `rounds of ${UNCHANGED_PER_ROUND} unchanged runs and one run of each regression`,
       integer(1, 100),
       5,
     )
-    .option('--flags <text>', 'options for ringlet bench', '--warmup 5s --duration 5s'),
+    .addOption(new Option('--only <changes...>', 'check only these changes').choices(allChanges))
+    .option('--flags <text>', 'options for ringlet bench', '--warmup 5s --duration 5s')
+    .addHelpText(
+      'after',
+      `\nChanges:\n${allChanges.map((name) => `  ${name.padEnd(12)}${changeDescriptions[name]}`).join('\n')}`,
+    ),
 );
+const changes = given.only ?? allChanges;
+const regressions = changes.filter((change) => change !== 'unchanged');
+
+// Runs with other flags must not be mistaken for these.
+const directory = path.join(given.results, given.flags.replace(/\W+/g, '-').replace(/^-/, ''));
 
 function runOf(name: string, change: Change, baseline?: Baseline): Promise<Baseline> {
-  const file = path.join(given.results, `${name}.json`);
+  const file = path.join(directory, `${name}.json`);
   if (fs.existsSync(file)) return readBaseline(file);
   const args = [
     ...[path.join(import.meta.dirname, '../../lib/cli/main.ts'), 'bench'],
@@ -46,7 +60,9 @@ function runOf(name: string, change: Change, baseline?: Baseline): Promise<Basel
   const env = {
     ...process.env,
     RINGLET_VERDICTS_CHANGE: change,
-    RINGLET_VERDICTS_P99_MS: String(baseline?.metrics.find((one) => one.name === 'p99')?.value),
+    RINGLET_VERDICTS_BASELINE: JSON.stringify(
+      Object.fromEntries(baseline?.metrics.map(({ name, value }) => [name, value]) ?? []),
+    ),
   };
   execFileSync(process.execPath, args, { env });
   return readBaseline(file);
@@ -54,9 +70,14 @@ function runOf(name: string, change: Change, baseline?: Baseline): Promise<Basel
 
 const baseline = await runOf('baseline', 'unchanged');
 const checks: { change: Change; run: Baseline; outcome: string }[] = [];
-for (let round = 0; round < given.rounds; round++) {
-  for (const change of regressions.flatMap((one): Change[] => ['unchanged', one])) {
-    const name = `${checks.length + 1}-${change}`;
+for (let round = 1; round <= given.rounds; round++) {
+  // The unchanged runs alternate with the others, so that they sample the machine at different times.
+  const order = regressions.map((change): [Change, string] => [change, `${round}-${change}`]);
+  for (let index = UNCHANGED_PER_ROUND; index > 0 && changes.includes('unchanged'); index--) {
+    const position = Math.floor(((index - 1) * regressions.length) / UNCHANGED_PER_ROUND);
+    order.splice(position, 0, ['unchanged', `${round}-unchanged-${index}`]);
+  }
+  for (const [change, name] of order) {
     const run = await runOf(name, change, baseline);
     const check = compareWithBaseline(baseline, run.metrics);
     console.log(`${name}: ${describeCheck(check).headline}`);
@@ -67,7 +88,7 @@ for (let round = 0; round < given.rounds; round++) {
 const countOf = (change: string, outcome: string): number =>
   checks.filter((one) => one.change === change && one.outcome === outcome).length;
 const outcomes = ['passed', 'inconclusive', 'failed'];
-const rows = ['unchanged', ...regressions].map((change) => [
+const rows = changes.map((change) => [
   change,
   ...outcomes.map((outcome) => String(countOf(change, outcome))),
 ]);
@@ -79,9 +100,16 @@ const pairs = unchanged.flatMap((before) =>
     .filter((after) => after !== before)
     .map((after) => compareWithBaseline(before, after.metrics)),
 );
+const pairsWith = (outcome: string): number =>
+  pairs.filter((one) => one.outcome === outcome).length;
 console.log(
-  `\nWith each unchanged run as the baseline of the others, ${pairs.filter(({ passed }) => !passed).length} of ${pairs.length} checks failed.`,
+  `\nWith each unchanged run as the baseline of the others, ${pairsWith('failed')} of ${pairs.length} checks failed, and ${pairsWith('inconclusive')} were inconclusive.`,
 );
+const alarms = Map.groupBy(
+  pairs.flatMap(({ metrics }) => metrics.filter((one) => hasFailed(one) || isInconclusive(one))),
+  (one) => `${labelsOf([one])}: ${one.verdict}`,
+);
+for (const [cause, all] of alarms) console.log(`  ${cause} in ${all.length}`);
 
 const isReliable =
   unchanged.length - countOf('unchanged', 'passed') <= FALSE_ALARM_SHARE_MAX * unchanged.length &&

@@ -6,27 +6,43 @@ import {
   type WorkloadRandom,
 } from '../../lib/benchmarking/define-workload.ts';
 import { type ClusterMap, RingletError } from '../../lib/index.ts';
+import type { Change } from './changes.ts';
 
 type Request = () => Promise<unknown>;
-export type Change = 'unchanged' | 'half-speed' | 'stalls' | 'slow-tail' | 'errors';
+
+/** The two requests of an operation, a read that finds nothing, and both requests in turn. */
+type Requests = Record<'get' | 'update' | 'getAbsent' | 'both', Request>;
 
 const STALL = { periodMs: 2000, durationMs: 400 } as const;
-const baselineP99Ms = Number(process.env.RINGLET_VERDICTS_P99_MS);
+const baseline: Record<string, number> = JSON.parse(process.env.RINGLET_VERDICTS_BASELINE!);
 
-const changes: Record<Change, (request: Request, random: WorkloadRandom) => Promise<unknown>> = {
-  unchanged: (request) => request(),
-  'half-speed': (request) => request().then(request),
-  async stalls(request) {
+function spin(micros: number): void {
+  const endMs = performance.now() + micros / 1000;
+  while (performance.now() < endMs);
+}
+
+const changes: Record<Change, (requests: Requests, random: WorkloadRandom) => Promise<unknown>> = {
+  unchanged: ({ both }) => both(),
+  'half-speed': ({ both }) => both().then(both),
+  async stalls({ both }) {
     const remainingMs = STALL.durationMs - (performance.now() % STALL.periodMs);
     if (remainingMs > 0) await sleep(remainingMs);
-    await request();
+    await both();
   },
-  'slow-tail': (request, random) =>
-    random.chance(0.015) ? Promise.all([request(), sleep(2.5 * baselineP99Ms)]) : request(),
-  errors: (request, random) =>
+  'slow-tail': ({ both }, random) =>
+    random.chance(0.015) ? Promise.all([both(), sleep(2.5 * baseline.p99!)]) : both(),
+  'slow-third': ({ both }, random) =>
+    random.chance(1 / 3) ? Promise.all([both(), sleep(3 * baseline.p75!)]) : both(),
+  cpu({ both }) {
+    spin(1.5 * baseline.cpuMicrosPerOperation!);
+    return both();
+  },
+  'no-write': ({ get }) => get(),
+  'not-found': ({ getAbsent, update }) => getAbsent().then(update),
+  errors: ({ both }, random) =>
     random.chance(0.05)
       ? Promise.reject(new RingletError('RINGLET_TIMEOUT', 'This failure is injected.'))
-      : request(),
+      : both(),
 };
 const perform = changes[process.env.RINGLET_VERDICTS_CHANGE as Change];
 
@@ -38,11 +54,12 @@ const workload: Workload<ClusterMap<number>> = defineWorkload({
   },
   operations: {
     visit: {
-      run: ({ state, random, records }) =>
-        perform(async () => {
-          await state.get(`${random.int(records)}`);
-          await state.update(`${random.int(records)}`, (count = 0) => count + 1);
-        }, random),
+      run({ state, random, records }) {
+        const get = () => state.get(`${random.int(records)}`);
+        const getAbsent = () => state.get(`absent-${random.int(records)}`);
+        const update = () => state.update(`${random.int(records)}`, (count = 0) => count + 1);
+        return perform({ get, getAbsent, update, both: () => get().then(update) }, random);
+      },
     },
   },
 });

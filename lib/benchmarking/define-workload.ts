@@ -39,8 +39,8 @@ export interface WorkloadOperation<State> {
   readonly weight?: number | undefined;
   /**
    * Performs the operation once. A `RingletError`, or an error that was caused by one, counts as a
-   * failed operation. Any other error ends the benchmark. If it returns an iterator such as a scan,
-   * the benchmark reads it to its end.
+   * failed operation, and so does a failed write in `bucket.batch()`. Any other error ends the
+   * benchmark. If it returns an iterator such as a scan, the benchmark reads it to its end.
    */
   readonly run: (context: WorkloadContext<State>) => unknown;
 }

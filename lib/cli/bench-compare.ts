@@ -17,7 +17,7 @@ const EXAMPLES = '"3,1,1 3,2,2" or "api=bucket api=map"';
 const commonNames: ReadonlySet<string> = new Set<OptionName>([
   ...(['compare', 'against', 'workload', 'duration', 'warmup', 'at', 'timeline'] as const),
   ...(['slo', 'maxErrors', 'maxStale', 'baseline', 'saveBaseline', 'threshold'] as const),
-  ...(['data', 'load', 'loadOnly', 'seed', 'out', 'json'] as const),
+  ...(['failOnInconclusive', 'data', 'load', 'loadOnly', 'seed', 'out', 'json'] as const),
 ]);
 
 const aliases = new Map([

@@ -77,10 +77,10 @@ Examples:
   ringlet bench -P workloada --against sqlite --against redis://localhost
   ringlet bench --slo "p99<50ms" --target 2000 --compare "3,1,1 3,2,2"
   ringlet bench --node-capacity 500 --compare "nodes=3 nodes=6 nodes=12"
-  ringlet bench --workload shop.mts --baseline baseline.json --max-errors 0.1%
+  ringlet bench --workload shop.mts --baseline main.json --fail-on-inconclusive
 
 ${exitStatuses({
-  0: 'the benchmark finished, possibly with warnings or a baseline check\nthat was too noisy to judge',
+  0: 'the benchmark finished, possibly with warnings, or with an\ninconclusive baseline check unless --fail-on-inconclusive is given',
   1: 'a record failed to load, an operation always failed, most reads found\nno record, a target of --against stopped, filled up or could not be\ncleaned up, no side meets the SLO, a timeline had a lost write, a\nfailed event or replicas that did not converge, or the check of\n--baseline, --max-errors, --max-stale or a workload module failed',
 })}`,
 };

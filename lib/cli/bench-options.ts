@@ -149,13 +149,17 @@ export function addBenchOptions(command: Command): Command {
     .addOption(
       runOption(
         '--baseline <file>',
-        'compare with saved results, and fail if this run is slower or has more errors',
+        'compare with saved results, and fail if this run is slower, uses more CPU time, does less work or has more errors',
       ),
     )
     .option(
       '--threshold <percent>',
       `the slowdown that --baseline tolerates, even without noise (default: ${100 * benchDefaults.threshold}%)`,
       percentage(1000),
+    )
+    .option(
+      '--fail-on-inconclusive',
+      'also fail if the check of --baseline is inconclusive, or if a run with --save-baseline is too noisy or too short for a conclusive one',
     )
     .option('--out <file>', 'also write an HTML report with charts');
 }

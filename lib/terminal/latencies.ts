@@ -78,6 +78,11 @@ export class Latencies {
     return outcomes;
   }
 
+  /** Returns a percentile of the successful operations of one type, or 0 if there are none. */
+  percentileMs(kind: string, percent: number): number {
+    return this.kinds.get(kind)?.successes.percentileMs(percent) ?? 0;
+  }
+
   /** Returns the number of errors for each error code. */
   errorsByCode(): Record<string, number> {
     return Object.fromEntries(this.codes);

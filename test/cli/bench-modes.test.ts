@@ -137,6 +137,46 @@ test.serial(
   },
 );
 
+for (const [saved, other, difference] of [
+  ['--memory-budget 256MiB', '', /memoryBudget was 268435456 and is now not set/],
+  ['--slo p50<100s --target 20 --clients 64', '--slo p50<100s --target 20', /sloClients was 64/],
+  [
+    '--compare nodes=3 default --nodes 4',
+    '--compare nodes=3 default --nodes 5',
+    /sides\.1\.nodes was 4/,
+  ],
+] as const) {
+  test.serial(`a baseline with ${saved} rejects a run without that setting`, async (t) => {
+    const file = path.join(temporaryFolder(t), 'baseline.json');
+    await bench(`--duration 0.5 ${saved} --save-baseline`, file);
+    t.regex((await bench(`${other} --duration 0.5 --baseline`.trim(), file)).stderr, difference);
+  });
+}
+
+test.serial(
+  '--fail-on-inconclusive fails a check and a baseline with too few samples',
+  async (t) => {
+    const file = path.join(temporaryFolder(t), 'baseline.json');
+    const run = '-P workloadc -p operationcount=1';
+    t.like(await bench(`${run} --fail-on-inconclusive --save-baseline`, file), { status: 1 });
+    t.false(fs.existsSync(file));
+    const { stderr, ...saved } = await bench(`${run} --save-baseline`, file);
+    t.regex(stderr, /too few samples/);
+    // No machine is slower than this.
+    fs.writeFileSync(
+      file,
+      JSON.stringify({ ...saved, metrics: [{ ...saved.metrics[0], value: 0.001 }] }),
+    );
+    for (const [flags, status] of [
+      [run, 0],
+      [`${run} --fail-on-inconclusive`, 1],
+    ] as const) {
+      const baseline = { outcome: 'inconclusive', passed: status === 0 };
+      t.like(await bench(`${flags} --baseline`, file), { status, baseline });
+    }
+  },
+);
+
 test.serial(
   '--no-load rejects a directory without a cluster, and does not create it',
   async (t) => {

@@ -200,6 +200,38 @@ test.serial(
   },
 );
 
+test.serial(
+  'a baseline has the work of each operation, and a failed batch is an error',
+  async (t) => {
+    const text = `export default {
+    async setup({ cluster }) {
+      const bucket = cluster.bucket('b');
+      const { context } = await bucket.set('k', new Uint8Array(1));
+      await bucket.set('k', new Uint8Array(2));
+      return { bucket, write: { type: 'delete', key: 'k', ifContext: context } };
+    },
+    operations: {
+      read: { run: ({ state }) => state.bucket.getMany(['k', 'absent']) },
+      write: { async run({ state }) { await state.bucket.batch([state.write]); } },
+    } };`;
+    const { status, stdout } = await bench(
+      save('batch.js', text),
+      BRIEF,
+      '--seed=1',
+      '--json',
+      '--max-errors=0%',
+    );
+    const { errorsByCode, metrics } = JSON.parse(stdout);
+    t.deepEqual([status, Object.keys(errorsByCode)], [1, ['RINGLET_CONFLICT']]);
+    t.like(
+      Object.fromEntries(
+        metrics.map(({ name, value }: { name: string; value: number }) => [name, value]),
+      ),
+      { reads: 2, writes: 0, items: 1 },
+    );
+  },
+);
+
 const NEVER = 'new Promise(() => {})';
 const badModules: readonly (readonly [name: string, text: string | null, message: RegExp])[] = [
   ['missing.js', null, /the file does not exist/],

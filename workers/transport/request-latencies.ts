@@ -109,19 +109,22 @@ export class LatencyRecorder {
     this.failed.add(other.failed);
   }
 
+  /** Returns 0 if nothing has been recorded. */
+  percentileMs(percent: number): number {
+    return this.histogram.count === 0 ? 0 : this.histogram.percentile(percent) / UNITS_PER_MS;
+  }
+
   summary(): LatencySummary {
     const { histogram, succeeded, failed } = this;
     const { count } = histogram;
-    const percentile = (percent: number) =>
-      count === 0 ? 0 : histogram.percentile(percent) / UNITS_PER_MS;
     return {
       count,
       failedCount: failed.count,
       meanMs: count === 0 ? 0 : (succeeded.sumMs + failed.sumMs) / count,
-      p50Ms: percentile(50),
-      p99Ms: percentile(99),
-      p999Ms: percentile(99.9),
-      maxMs: percentile(100),
+      p50Ms: this.percentileMs(50),
+      p99Ms: this.percentileMs(99),
+      p999Ms: this.percentileMs(99.9),
+      maxMs: this.percentileMs(100),
     };
   }
 

@@ -44,6 +44,7 @@ export interface BenchArguments extends ClusterArguments {
   /** The path of a saved result to compare with. */
   readonly baseline?: string;
   readonly saveBaseline?: string;
+  readonly failOnInconclusive?: boolean;
   /** The smallest slowdown that is a regression. Like the next two limits, it is a fraction. */
   readonly threshold?: number;
   readonly maxErrors?: number;
@@ -101,6 +102,10 @@ export function checkArguments(given: BenchArguments): void {
     [
       given.threshold !== undefined && given.baseline === undefined,
       '--threshold needs --baseline. Pass a result that --save-baseline has saved.',
+    ],
+    [
+      given.failOnInconclusive && (given.baseline ?? saveBaseline) === undefined,
+      '--fail-on-inconclusive needs --baseline or --save-baseline. Add one of them.',
     ],
     [
       out !== undefined && saveBaseline !== undefined && resolve(out) === resolve(saveBaseline),

@@ -9,12 +9,12 @@ import type { ExitStatus } from '../../terminal/exit.ts';
 import type { Output } from '../../terminal/output.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
 import type { BenchArguments } from './arguments.ts';
-import { checkSameSettings } from './baseline/check.ts';
+import { environmentOf } from './baseline/environment.ts';
 import { checkBaselineTarget, readBaseline } from './baseline/file.ts';
 import { inheritOptions } from './baseline/inherited-options.ts';
+import { allSettingsOf, checkSameSettings } from './baseline/settings.ts';
 import { runComparison } from './comparison/comparison-run.ts';
 import { type BenchPlan, createPlan } from './plan.ts';
-import { settingsOf } from './report/descriptions.ts';
 import { checkReportFile } from './report/file.ts';
 import { publish } from './report/publish.ts';
 import { announce } from './report/summary.ts';
@@ -39,7 +39,9 @@ export async function runBenchmark(
   if (given.saveBaseline !== undefined) checkBaselineTarget(given.saveBaseline);
   return withTargets(plan, given, terminal, async (targets) => {
     const { config } = targets[0]!.ringlet!;
-    if (baseline !== null) checkSameSettings(baseline, settingsOf(plan, config));
+    const settings = allSettingsOf(plan, given, targets);
+    const environment = environmentOf(targets);
+    if (baseline !== null) checkSameSettings(baseline, settings);
     if (plan.events !== null)
       for (const target of targets) await checkTimeline(target.plan!, target.ringlet!);
     announce(plan, config, targets, output);
@@ -49,7 +51,8 @@ export async function runBenchmark(
     let status: ExitStatus;
     try {
       const results = await runMode(plan, sessions, output);
-      status = await publish({ plan, given, config, sessions, baseline }, results, terminal);
+      const setup = { plan, given, config, settings, environment, sessions, baseline };
+      status = await publish(setup, results, terminal);
     } catch (error) {
       await closeAll();
       throw error;

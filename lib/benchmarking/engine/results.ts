@@ -1,8 +1,9 @@
 /** The results that every mode of the benchmark returns. `report/publish.ts` reports them. */
 
-import type { OperationSummary } from '../../terminal/latencies.ts';
+import { round } from '../../terminal/output.ts';
 import type { Markup } from '../charts/markup.ts';
-import { errorMetricsOf, type Metric, stallMetricsOf } from './baseline/metric.ts';
+import { errorMetricsOf, type Metric, percents, stallMetricsOf } from './baseline/metric.ts';
+import { upperPercentOf } from './baseline/noise.ts';
 import type { Notice } from './report/notices.ts';
 import type { Condition } from './report/page.ts';
 import type { Measurement, Observations, PhaseReport } from './run/measurement.ts';
@@ -67,32 +68,54 @@ export function jsonOfSides(sessions: readonly Session[], results: readonly obje
 }
 
 /**
- * Returns the throughput and the stalls of a run, and the latencies and errors of each type of operation.
+ * Returns the throughput, the stalls and the CPU time of a run, and the latencies, work and errors of
+ * each type of operation.
  * @param opsPerSecond The throughput to use instead of the mean, such as the median of rounds.
  */
 export function metricsOf(side: string, measurement: Measurement, opsPerSecond?: number): Metric[] {
+  const { parts } = measurement;
   const run = measurement.report();
-  const metricOf = (operation: string | null, name: 'opsPerSecond' | 'p50' | 'p99'): Metric => {
-    const [total, ...parts] = [run, ...measurement.parts].flatMap((report): OperationSummary[] =>
-      operation === null ? [report] : summariesOf(report, operation),
-    );
-    const samples = parts.map((part) => part[name]);
-    const operations = total!.operations - total!.errors;
-    return { side, operation, name, value: total![name], operations, samples };
+  const operations = run.operations - run.errors;
+  const totalOf = (
+    name: 'opsPerSecond' | 'cpuMicrosPerOperation',
+    value: number | null,
+  ): Metric[] => {
+    const samples = parts.flatMap((part) => part[name] ?? []);
+    return value === null ? [] : [{ side, operation: null, name, value, operations, samples }];
   };
   return [
-    { ...metricOf(null, 'opsPerSecond'), value: opsPerSecond ?? run.opsPerSecond },
-    ...Object.keys(run.byOperation).flatMap((kind) => [
-      metricOf(kind, 'p50'),
-      metricOf(kind, 'p99'),
-    ]),
+    ...totalOf('opsPerSecond', opsPerSecond ?? run.opsPerSecond),
+    ...totalOf('cpuMicrosPerOperation', run.cpuMicrosPerOperation),
+    ...operationMetricsOf(side, measurement, run),
     ...stallMetricsOf(
       side,
-      run.operations - run.errors,
-      measurement.parts.map(({ max }) => max),
+      operations,
+      parts.map(({ max }) => max),
     ),
     ...errorMetricsOf(side, run.byOperation),
   ];
+}
+
+function operationMetricsOf(side: string, measurement: Measurement, run: PhaseReport): Metric[] {
+  return [...measurement.profiles()].flatMap(([operation, profile]) => {
+    const summary = run.byOperation[operation]!;
+    const operations = summary.operations - summary.errors;
+    // Slow operations are part of the workload only if most periods have some, unlike those of a stall.
+    const maxima = measurement.parts
+      .flatMap((part) => summariesOf(part, operation))
+      .map(({ max }) => max);
+    const usualMaxMs = maxima.sort((a, b) => a - b)[maxima.length >> 1] ?? 0;
+    return [...profile].map(([name, value]): Metric => {
+      const samples = measurement.partProfiles.flatMap(
+        (part) => part.get(operation)?.get(name) ?? [],
+      );
+      const metric = { side, operation, name, value, operations, samples };
+      if (!(name in percents)) return metric;
+      const percent = upperPercentOf(percents[name as keyof typeof percents], operations);
+      const upperMs = Math.min(usualMaxMs, measurement.latencies.percentileMs(operation, percent));
+      return { ...metric, stepRatio: round(upperMs / value, 3) };
+    });
+  });
 }
 
 /**

@@ -7,6 +7,13 @@ export function delay(durationMs: number): Promise<void> {
   return timerClock.sleep(durationMs);
 }
 
+let cpuMicros = 0;
+
+/** Adds to the CPU time that the process reports within {@link inVirtualTime}. */
+export function spendCpu(micros: number): void {
+  cpuMicros += micros;
+}
+
 /** Replaces the clocks of the process while `run` is pending, so the calling test must be serial. */
 export async function inVirtualTime<T>(run: () => Promise<T>): Promise<T> {
   let nowMs = 0;
@@ -16,7 +23,8 @@ export async function inVirtualTime<T>(run: () => Promise<T>): Promise<T> {
       const dueMs = nowMs + Math.max(0, durationMs);
       timers.splice(timers.findLastIndex((timer) => timer.dueMs <= dueMs) + 1, 0, { dueMs, wake });
     });
-  const originals = [exactClock.sleep, timerClock.sleep] as const;
+  const originals = [exactClock.sleep, timerClock.sleep, process.cpuUsage] as const;
+  process.cpuUsage = () => ({ user: cpuMicros, system: 0 });
   [performance.now, exactClock.sleep, timerClock.sleep] = [() => nowMs, sleep, sleep];
   let isRunning = true;
   const advance = async (): Promise<void> => {
@@ -34,7 +42,7 @@ export async function inVirtualTime<T>(run: () => Promise<T>): Promise<T> {
     return await run();
   } finally {
     isRunning = false;
-    [exactClock.sleep, timerClock.sleep] = originals;
+    [exactClock.sleep, timerClock.sleep, process.cpuUsage] = originals;
     // The original method is on the prototype, where the simulator expects to find it.
     Reflect.deleteProperty(performance, 'now');
   }

@@ -1,5 +1,6 @@
 /** A baseline check fails for a slowdown, but not for noise. */
 import test from 'ava';
+import { drawCheck } from '../../../lib/benchmarking/engine/baseline/chart.ts';
 import {
   baselineWarningOf,
   compareWithBaseline,
@@ -36,6 +37,7 @@ const stalls = (...periods: number[]) =>
     1000,
     steady.map((_, period) => (periods.includes(period) ? 300 : 20)),
   )[0]!;
+const work = (name: Metric['name'], count: number) => metric(name, count, [1, 1, 1]);
 const uneven = [0.8, 0.8, 0.9, 1, 1, 1, 1, 1.1, 1.2, 1.2];
 const twoSpikes = [1, 0.05, 0.05, 0.05, 0.05, 1, 0.05, 0.05, 0.05, 0.05];
 
@@ -99,8 +101,19 @@ const cases: [title: string, before: Metric, after: Metric | null, verdict: stri
   ['an SLO that was never met', slo(0), slo(0), 'not compared'],
   ['zero throughput', rate(1000, noisy), rate(0, steady, 0), 'regressed'],
   ['a latency without operations', metric('p50', 1), metric('p50', 0, [], 0), 'missing'],
+  ['a p99.9 with two stalls', metric('p999', 20), metric('p999', 420, twoSpikes), 'transient'],
+  ['a mean with two stalls', metric('mean', 20), metric('mean', 60, twoSpikes), 'too noisy'],
+  ['a noisy p90', metric('p90', 20, twoSpikes), metric('p90', 20, twoSpikes), 'ok'],
+  ['a p95 that crosses a step', { ...metric('p95', 2), stepRatio: 10 }, metric('p95', 20), 'ok'],
+  ['four writes instead of five', work('writes', 5), work('writes', 4), 'regressed'],
+  ['more reads', work('reads', 1), work('reads', 2), 'ok'],
+  ['a scan that finds nothing', work('items', 20), work('items', 0), 'regressed'],
+  ['fewer misses of a cache', metric('reads', 0.3, uneven), metric('reads', 0.2), 'ok'],
+  ['no misses of a cache', metric('reads', 0.3, noisy), metric('reads', 0), 'regressed'],
+  ['a rare write that did not occur', work('writes', 0.00005), work('writes', 0), 'ok'],
+  ['a single operation', rate(1000, steady, 1), rate(1000, steady, 1), 'too few samples'],
   ['an absent operation', rate(1000), null, 'missing'],
-  ['an absent rare operation', rate(1, steady, 2), null, 'not compared'],
+  ['an absent rare operation', metric('p50', 1, steady, 2), null, 'too few samples'],
 ];
 
 for (const [title, before, after, verdict] of cases) {
@@ -114,7 +127,9 @@ for (const [title, before, after, verdict] of cases) {
 
 test('a lower threshold finds a smaller slowdown, and the report names the metric', (t) => {
   const baseline = baselineOf(rate(1000), { ...rate(1000), side: 'R=1' });
-  const check = compareWithBaseline(baseline, [{ ...rate(800), side: 'R=1' }, rate(1000)], 0.2);
+  const check = compareWithBaseline(baseline, [{ ...rate(800), side: 'R=1' }, rate(1000)], {
+    threshold: 0.2,
+  });
   const { headline, table, notes } = describeCheck(check);
   t.is(headline, 'The baseline check failed for 1 metric: read throughput (R=1).');
   t.deepEqual(table[2]!.slice(1), ['1,000 ops/s', '800 ops/s', '1.25×', '1.20×', 'regressed']);
@@ -134,6 +149,34 @@ test('a side with new errors is never reported as improved', (t) => {
   const check = compareWithBaseline(baselineOf(rate(1000), errors(0)), [rate(3000), errors(0.5)]);
   t.like(check, { outcome: 'failed', metrics: [{ verdict: 'ok' }, { verdict: 'regressed' }] });
   t.is(describeCheck(check).table[2]!.join(), 'read error rate,0%,50%,-,0.1%,regressed');
+});
+
+test('a side that does less work is never reported as improved', (t) => {
+  const baseline = baselineOf(rate(1000), work('writes', 2));
+  const check = compareWithBaseline(baseline, [rate(3000), work('writes', 1)]);
+  t.like(check, { outcome: 'failed', metrics: [{ verdict: 'ok' }, { verdict: 'regressed' }] });
+  t.is(
+    describeCheck(check).table[2]!.join(),
+    'read keys written,2 per op,1 per op,-,≥ 1.82 per op,regressed',
+  );
+  t.regex(JSON.stringify(drawCheck(check)), /Work lost/);
+});
+
+test('against a baseline without counts of work, only a faster operation without calls fails', (t) => {
+  const outcomeOf = (p50: number, writes: number) =>
+    compareWithBaseline(baselineOf(metric('p50', 10)), [
+      ...[metric('p50', p50), metric('p90', 1000)],
+      ...[work('reads', 0), work('writes', writes)],
+    ]).outcome;
+  t.deepEqual([outcomeOf(1, 0), outcomeOf(1, 1), outcomeOf(10, 0)], ['failed', 'passed', 'passed']);
+});
+
+test('only the parts of the environment that a baseline describes are compared', (t) => {
+  const baseline = { ...baselineOf(rate(1000)), environment: { cores: 2, noLoad: false } };
+  const environment = { cores: 2, noLoad: true, nodeFlags: '--jitless' };
+  t.deepEqual(compareWithBaseline(baseline, [rate(1000)], { environment }).environmentChanges, [
+    'noLoad was false and is now true',
+  ]);
 });
 
 test('a new baseline gets a warning only if it is too noisy for a conclusive check', (t) => {

@@ -3,11 +3,11 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import {
-  checkSameSettings,
   compareWithBaseline,
   describeCheck,
 } from '../../../lib/benchmarking/engine/baseline/check.ts';
 import { readBaseline, saveBaseline } from '../../../lib/benchmarking/engine/baseline/file.ts';
+import { checkSameSettings } from '../../../lib/benchmarking/engine/baseline/settings.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { InputError } from '../../../lib/terminal/exit.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
@@ -96,6 +96,18 @@ test('the baseline check reports each setting that differs, except the seed and 
   t.throws(
     () => checkSameSettings(baseline, { ...same, target: 5, replication: { n: 3, r: 1, w: 2 } }),
     inputError(/: target was not set and is now 5; replication\.r was 2 and is now 1\. /),
+  );
+});
+
+test('the memory budget of an earlier baseline comes from its command', async (t) => {
+  const saved = JSON.parse(latest);
+  const command = `${saved.command} --memory-budget 1000`;
+  const baseline = await readBaseline(fileWith(t, JSON.stringify({ ...saved, command })));
+  const same = { ...saved.settings, memoryBudget: 1000, partitions: 64, sides: [{}] };
+  checkSameSettings(baseline, same);
+  t.throws(
+    () => checkSameSettings(baseline, { ...same, memoryBudget: null }),
+    inputError(/: memoryBudget was 1000 and is now not set\. /),
   );
 });
 

@@ -2,24 +2,55 @@
 import type { Markup } from '../../charts/markup.ts';
 import { drawBars } from '../report/charts.ts';
 import { formatShare } from '../report/descriptions.ts';
-import { type BaselineCheck, hasFailed, labelsOf } from './check.ts';
+import { type BaselineCheck, hasFailed, labelsOf, type MetricCheck } from './check.ts';
+import { isShare, isWork } from './metric.ts';
 
 const ROW_COUNT_MAX = 6;
 
-/** Draws the error rates if one has regressed, and otherwise the slowdowns, if there are any. */
+const formatPercent = (percent: number): string => formatShare(percent / 100);
+
+/** Returns the percentage by which a count is below the baseline's. */
+function lossOf(count: number | null, { baseline }: MetricCheck): number | null {
+  return count === null || !baseline ? null : Math.max(0, 100 - (100 * count) / baseline);
+}
+
+/** The kinds of chart. The first one that has a regression is drawn, or else the last. */
+const charts = [
+  {
+    title: 'Error and not-found rates (%)',
+    includes: isShare,
+    barOf: ({ value, allowed }: MetricCheck) => [value && 100 * value, allowed && 100 * allowed],
+    format: formatPercent,
+  },
+  {
+    title: 'Work lost relative to the baseline (%)',
+    includes: isWork,
+    barOf: (metric: MetricCheck) => [metric.value, metric.allowed].map((n) => lossOf(n, metric)),
+    format: formatPercent,
+  },
+  {
+    title: 'Slowdown relative to the baseline',
+    includes: () => true,
+    barOf: ({ slowdown, allowed }: MetricCheck) => [slowdown, allowed],
+    format: (ratio: number) => `${ratio.toFixed(2)}×`,
+  },
+];
+
 export function drawCheck({ metrics }: BaselineCheck): Markup | null {
-  const errorRates = metrics.filter(({ name }) => name === 'errorShare');
-  const showsErrors = errorRates.some(({ verdict }) => verdict === 'regressed');
-  const rows = (showsErrors ? errorRates : metrics)
+  const regressed = metrics.filter(({ verdict }) => verdict === 'regressed');
+  const { title, includes, barOf, format } =
+    charts.find((chart) => regressed.some(chart.includes)) ?? charts.at(-1)!;
+  const rows = metrics
+    .filter(includes)
     .flatMap((metric) => {
-      const value = showsErrors ? metric.value : metric.slowdown;
-      if (value === null || metric.allowed === null) return [];
+      const [value = null, limit = null] = barOf(metric);
+      if (value === null || limit === null) return [];
       return {
         label: labelsOf([metric]),
         note: metric.verdict,
         isNoteStrong: metric.verdict !== 'ok',
         value,
-        limit: metric.allowed,
+        limit,
         hasFailed: hasFailed(metric),
       };
     })
@@ -30,17 +61,5 @@ export function drawCheck({ metrics }: BaselineCheck): Markup | null {
   const shown = rows.slice(0, ROW_COUNT_MAX);
   const scope =
     shown.length < rows.length ? `, worst ${shown.length} of ${rows.length} metrics` : '';
-  if (!showsErrors) {
-    return drawBars(
-      `Slowdown relative to the baseline${scope}`,
-      shown,
-      (ratio) => `${ratio.toFixed(2)}×`,
-    );
-  }
-  const percentages = shown.map((row) => ({
-    ...row,
-    value: 100 * row.value,
-    limit: 100 * row.limit,
-  }));
-  return drawBars(`Error rate (%)${scope}`, percentages, (percent) => formatShare(percent / 100));
+  return drawBars(`${title}${scope}`, shown, format);
 }

@@ -1,91 +1,91 @@
-/** Compares the settings and the metrics of a run with those of a baseline, and describes the outcome. */
-import { isDeepStrictEqual } from 'node:util';
-import { shorten, show } from '../../../core/base/check.ts';
-import { quote } from '../../../core/errors.ts';
-import { InputError } from '../../../terminal/exit.ts';
+/** Compares the metrics of a run with those of a baseline, and describes the outcome. */
 import { formatCount, formatMs, plural, round } from '../../../terminal/output.ts';
 import { benchDefaults } from '../defaults.ts';
 import { formatShare } from '../report/descriptions.ts';
-import { environmentOf } from './environment.ts';
-import { type Baseline, isFields } from './file.ts';
-import { isLatency, type Metric, type MetricId, metricLabels } from './metric.ts';
-import { isNoisyBaseline, type Judgment, judge } from './verdict.ts';
+import { type Environment, environmentOf } from './environment.ts';
+import type { Baseline } from './file.ts';
+import {
+  isLatency,
+  isShare,
+  isWork,
+  type Metric,
+  type MetricId,
+  type MetricName,
+  metricLabels,
+  oneLine,
+} from './metric.ts';
+import { differencesOf } from './settings.ts';
+import { type Judgment, judge, SAMPLES_MIN } from './verdict.ts';
 
-interface MetricCheck extends MetricId, Judgment {
+export interface MetricCheck extends MetricId, Judgment {
   readonly baseline: number | null;
   readonly value: number | null;
 }
 
 export interface BaselineCheck {
-  /** False if a metric has regressed or is missing. */
+  /** False if a metric has regressed or is missing, or with `--fail-on-inconclusive`, cannot be judged. */
   readonly passed: boolean;
-  /** A check that passes is inconclusive if a metric is too noisy to judge. */
+  /** A check without a regression is inconclusive if a metric is too noisy or has too few samples. */
   readonly outcome: 'passed' | 'failed' | 'inconclusive';
   readonly threshold: number;
   readonly metrics: readonly MetricCheck[];
   readonly environmentChanges: readonly string[];
 }
 
-/** @throws {InputError} that names each setting that differs from the baseline's */
-export function checkSameSettings(baseline: Baseline, settings: Record<string, unknown>): void {
-  const ignored = { seed: null, source: null };
-  // The baseline went through JSON, which changes values such as Infinity.
-  const current: unknown = JSON.parse(JSON.stringify({ ...settings, ...ignored }));
-  const differences = differencesOf({ ...baseline.settings, ...ignored }, current);
-  if (differences.length === 0) return;
-  throw new InputError(
-    `The baseline ${quote(baseline.file)} has different settings: ${differences.join('; ')}. Use the same settings, or create a new baseline with --save-baseline.`,
-  );
+interface CheckOptions {
+  /** The tolerated slowdown as a fraction: 0.3 allows a ratio of 1.3. */
+  readonly threshold?: number;
+  readonly failOnInconclusive?: boolean;
+  readonly environment?: Partial<Environment>;
 }
 
-/** An absent field equals `null`, so that a release can add a setting without invalidating baselines. */
-function differencesOf(
-  before: unknown = null,
-  after: unknown = null,
-  path: string[] = [],
-): string[] {
-  if (isDeepStrictEqual(before, after)) return [];
-  if ([before, after].every(isFields) || [before, after].every(Array.isArray)) {
-    const old = new Map(Object.entries(before as object));
-    const current = new Map(Object.entries(after as object));
-    return [...new Set([...old.keys(), ...current.keys()])].flatMap((key) =>
-      differencesOf(old.get(key), current.get(key), [...path, key]),
-    );
-  }
-  const [was, is] = [before, after].map((value) => {
-    if (typeof value !== 'object') return show(value);
-    return value === null ? 'not set' : 'set';
-  });
-  return [oneLine(`${shorten(path.join('.'))} was ${was} and is now ${is}`)];
-}
-
-/** @param threshold The tolerated slowdown as a fraction: 0.3 allows a ratio of 1.3. */
 export function compareWithBaseline(
   baseline: Baseline,
   metrics: readonly Metric[],
-  threshold: number = benchDefaults.threshold,
+  options: CheckOptions = {},
 ): BaselineCheck {
+  const { threshold = benchDefaults.threshold, environment = environmentOf() } = options;
   const [old, current] = [byId(baseline.metrics), byId(metrics)];
   const judged = [...new Map([...old, ...current])].map(([id, { side, operation, name }]) => {
     const [before, after] = [old.get(id), current.get(id)];
     const values = { baseline: before?.value ?? null, value: after?.value ?? null };
     return { side, operation, name, ...values, ...judge(before, after, threshold) };
   });
-  // Operations that fail leave more capacity for the others, which is no improvement.
-  const newErrors = judged.filter((one) => one.name === 'errorShare' && hasFailed(one));
-  const checks = judged.map(
+  const verified = judged.map(
+    (one): MetricCheck => (hasStoppedWorking(one, judged) ? { ...one, verdict: 'regressed' } : one),
+  );
+  // Operations that fail or do less leave more capacity for the others, which is no improvement.
+  const shortfalls = verified.filter(
+    (one) => hasFailed(one) && (isShare(one) || isWork(one) || one.verdict === 'missing'),
+  );
+  const checks = verified.map(
     (one): MetricCheck =>
-      one.verdict === 'improved' && newErrors.some(({ side }) => side === one.side)
+      one.verdict === 'improved' && shortfalls.some(({ side }) => side === one.side)
         ? { ...one, verdict: 'ok' }
         : one,
   );
-  const environmentChanges = differencesOf(
-    { ...baseline.environment, date: null },
-    { ...environmentOf(), date: null },
-  );
-  const passed = !checks.some(hasFailed);
-  const outcome = !passed ? 'failed' : checks.some(isTooNoisy) ? 'inconclusive' : 'passed';
+  // The baseline of an earlier release describes less of its environment.
+  const environmentChanges = Object.entries(environment)
+    .filter(([name]) => name !== 'date' && name in baseline.environment)
+    .flatMap(([name, value]) => differencesOf(baseline.environment[name], value, [name]));
+  const isConclusive = !checks.some(isInconclusive);
+  const outcome = checks.some(hasFailed) ? 'failed' : isConclusive ? 'passed' : 'inconclusive';
+  const passed = options.failOnInconclusive ? outcome === 'passed' : outcome !== 'failed';
   return { passed, outcome, threshold, metrics: checks, environmentChanges };
+}
+
+/**
+ * The baseline of an earlier release has no counts of work. An operation that now makes no call and
+ * has become clearly faster is assumed to have made some.
+ */
+function hasStoppedWorking(metric: MetricCheck, all: readonly MetricCheck[]): boolean {
+  if (metric.name !== 'reads' || metric.baseline !== null || metric.value !== 0) return false;
+  const side = all.filter((one) => one.side === metric.side);
+  const own = side.filter((one) => one.operation === metric.operation);
+  const isIdleAndFaster = (scope: readonly MetricCheck[], speed: MetricName): boolean =>
+    scope.every((one) => !isWork(one) || one.value === 0) &&
+    scope.some(({ name, verdict }) => name === speed && verdict === 'improved');
+  return isIdleAndFaster(own, 'p50') || isIdleAndFaster(side, 'opsPerSecond');
 }
 
 function byId(metrics: readonly Metric[]): Map<string, Metric> {
@@ -96,8 +96,8 @@ export function hasFailed({ verdict }: MetricCheck): boolean {
   return verdict === 'regressed' || verdict === 'missing';
 }
 
-function isTooNoisy({ verdict }: MetricCheck): boolean {
-  return verdict === 'too noisy';
+export function isInconclusive({ verdict }: Judgment): boolean {
+  return verdict === 'too noisy' || verdict === 'too few samples';
 }
 
 /** Describes a check in plain text. The first row of the table is its header. */
@@ -108,49 +108,74 @@ export function describeCheck(check: BaselineCheck): {
 } {
   const { metrics, outcome } = check;
   const failed = metrics.filter(hasFailed);
-  const noisy = metrics.filter(isTooNoisy);
   const headline = {
-    passed: 'The baseline check passed: no slowdown or error rate exceeds its allowance.',
+    passed:
+      'The baseline check passed: it found no regression in speed, CPU time, errors or work done.',
     failed: `The baseline check failed for ${plural(failed.length, 'metric')}: ${firstLabelsOf(failed)}.`,
-    inconclusive: `The baseline check is inconclusive: it found no clear regression, but the runs are too noisy to judge ${firstLabelsOf(noisy)}.`,
+    inconclusive: `The baseline check is inconclusive: it found no clear regression, but the runs ${describeDoubts(metrics)}.`,
   }[outcome];
-  const rows = metrics.map((metric) => [
-    labelsOf([metric]),
-    formatValue(metric, metric.baseline),
-    formatValue(metric, metric.value),
-    metric.slowdown === null ? '-' : `${metric.slowdown.toFixed(2)}×`,
-    formatAllowance(metric),
-    metric.verdict,
-  ]);
+  const rows = metrics
+    .filter(isListed)
+    .map((metric) => [
+      labelsOf([metric]),
+      formatValue(metric, metric.baseline),
+      formatValue(metric, metric.value),
+      metric.slowdown === null ? '-' : `${metric.slowdown.toFixed(2)}×`,
+      formatAllowance(metric),
+      metric.verdict,
+    ]);
   const header = ['metric', 'baseline', 'this run', 'slowdown', 'allowed', 'result'];
   return { headline, table: [header, ...rows], notes: notesOf(check) };
 }
 
+/** The table omits what only one run has measured, and the kinds of work that neither has done. */
+function isListed(metric: MetricCheck): boolean {
+  if (metric.verdict === 'not compared') return false;
+  return !isWork(metric) || metric.baseline !== 0 || metric.value !== 0;
+}
+
+/** Completes a sentence whose subject is the runs. */
+function describeDoubts(metrics: readonly (MetricId & Judgment)[]): string {
+  const few = metrics.filter(({ verdict }) => verdict === 'too few samples');
+  return few.length > 0
+    ? `have too few samples to judge ${firstLabelsOf(few)}`
+    : `are too noisy to judge ${firstLabelsOf(metrics.filter(isInconclusive))}`;
+}
+
 function notesOf({ metrics, environmentChanges }: BaselineCheck): string[] {
   const notes: string[] = [];
-  if (metrics.some(isTooNoisy)) {
+  const having = (...verdicts: Judgment['verdict'][]) =>
+    metrics.filter(({ verdict }) => verdicts.includes(verdict));
+  if (having('regressed').some(isWork)) {
+    notes.push(
+      'An operation did less work than in the baseline, so their speeds are not comparable. If that is intended, save a new baseline.',
+    );
+  }
+  if (having('too few samples').length > 0) {
+    notes.push(
+      `Both runs need ${SAMPLES_MIN.total} successful operations, and ${SAMPLES_MIN.operation} of each type. Use a longer --duration, also for the baseline.`,
+    );
+  }
+  if (having('too noisy').length > 0) {
     notes.push(
       'A metric is too noisy if it varies widely within either run, or comes from too few operations. Use a longer --warmup and --duration or a quieter machine, also for the baseline.',
     );
   }
-  const absent = metrics.filter(
-    ({ verdict }) => verdict === 'missing' || verdict === 'not compared',
-  );
+  if (having('transient').length > 0)
+    notes.push('A transient slowdown occurred in too few periods of the run to fail the check.');
+  const absent = having('missing', 'not compared');
   if (absent.length > 0)
-    notes.push(`At least one of the two runs has no measurement of ${labelsOf(absent)}.`);
-  if (environmentChanges.length > 0) {
-    notes.push(
-      `The baseline is from a different machine or version: ${environmentChanges.join('; ')}.`,
-    );
-  }
+    notes.push(`At least one of the two runs has no measurement of ${firstLabelsOf(absent)}.`);
+  if (environmentChanges.length > 0)
+    notes.push(`The baseline is from a different environment: ${environmentChanges.join('; ')}.`);
   return notes;
 }
 
 /** Returns a warning if no unchanged run can get a conclusive result against a new baseline. */
 export function baselineWarningOf(metrics: readonly Metric[]): string | null {
-  const noisy = metrics.filter(isNoisyBaseline);
-  if (noisy.length === 0) return null;
-  return `This baseline is too noisy to judge ${firstLabelsOf(noisy)}, so a check of an unchanged run will be inconclusive. Save it again with a longer --warmup and --duration, or on a quieter machine.`;
+  const judged = metrics.map((metric) => ({ ...metric, ...judge(metric, metric, 0) }));
+  if (!judged.some(isInconclusive)) return null;
+  return `The measurements ${describeDoubts(judged)}, so a check of an unchanged run would be inconclusive. Save the baseline again with a longer --warmup and --duration, or on a quieter machine.`;
 }
 
 const HEADLINE_LABELS_MAX = 3;
@@ -167,19 +192,18 @@ export function labelsOf(metrics: readonly MetricId[]): string {
   return oneLine(labels.join(', '));
 }
 
-function formatAllowance({ name, allowed }: MetricCheck): string {
+function formatAllowance(metric: MetricCheck): string {
+  const { allowed } = metric;
   if (allowed === null) return '-';
-  return name === 'errorShare' ? formatShare(allowed) : `${allowed.toFixed(2)}×`;
+  if (isWork(metric)) return `≥ ${formatValue(metric, allowed)}`;
+  return isShare(metric) ? formatShare(allowed) : `${allowed.toFixed(2)}×`;
 }
 
 function formatValue(metric: MetricId, value: number | null): string {
   if (value === null) return '-';
-  if (metric.name === 'errorShare') return formatShare(value);
+  if (isShare(metric)) return formatShare(value);
   if (isLatency(metric)) return `${formatMs(value)} ms`;
-  return `${value < 100 ? round(value, 1) : formatCount(value)} ops/s`;
-}
-
-/** Keeps control characters in names from reaching the terminal. */
-function oneLine(text: string): string {
-  return text.replace(/\p{Cc}+/gu, ' ');
+  if (isWork(metric)) return `${round(value, 2)} per op`;
+  const unit = metric.name === 'cpuMicrosPerOperation' ? 'µs' : 'ops/s';
+  return `${value < 100 ? round(value, 1) : formatCount(value)} ${unit}`;
 }

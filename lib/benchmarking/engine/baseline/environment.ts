@@ -1,6 +1,8 @@
-/** The software and machine of a benchmark. Results get shared, so they have no host name or path. */
+/** The software, machine and storage of a benchmark. Results get shared, so they have no host name or path. */
+import fs from 'node:fs';
 import os from 'node:os';
 import { packageVersion } from '../../../../workers/system/version.ts';
+import type { Target } from '../targets/target.ts';
 
 export interface Environment {
   readonly ringlet: string;
@@ -9,11 +11,25 @@ export interface Environment {
   readonly cpu: string;
   readonly cores: number;
   readonly memoryGiB: number;
+  /** The memory limit of the container, from which the default memory budget is derived. */
+  readonly memoryLimitMiB: number | null;
+  /** The flags of Node.js, without the values that could be paths. */
+  readonly nodeFlags: string;
+  /** The type of the file system that holds the first cluster, as `statfs` reports it. */
+  readonly fileSystem: string | null;
+  /** True if the run used the records of an earlier one, and so began with cold caches. */
+  readonly noLoad: boolean;
+  /** The durability and the replicas of each server of `--against`. */
+  readonly servers: readonly string[];
   /** The time of the run in ISO 8601 format. */
   readonly date: string;
 }
 
-export function environmentOf(): Environment {
+export function environmentOf(targets: readonly Target[] = []): Environment {
+  const limitBytes = process.constrainedMemory();
+  const dataDir = targets[0]?.ringlet?.config.dataDir;
+  const { NODE_OPTIONS, RINGLET_NODE_OPTIONS } = process.env;
+  const flags = [...process.execArgv, NODE_OPTIONS, RINGLET_NODE_OPTIONS].join(' ');
   return {
     ringlet: packageVersion,
     node: process.versions.node,
@@ -21,6 +37,14 @@ export function environmentOf(): Environment {
     cpu: os.cpus()[0]?.model.trim() ?? 'unknown',
     cores: os.availableParallelism(),
     memoryGiB: Math.round(os.totalmem() / 2 ** 30),
+    memoryLimitMiB:
+      limitBytes > 0 && limitBytes < os.totalmem() ? Math.round(limitBytes / 2 ** 20) : null,
+    nodeFlags: flags.match(/(?<!\S)--[\w-]+(=\d+(?!\S))?/g)?.join(' ') ?? '',
+    fileSystem: dataDir ? `0x${fs.statfsSync(dataDir).type.toString(16)}` : null,
+    noLoad: targets.some(({ isLoaded }) => isLoaded),
+    servers: targets
+      .filter(({ isInProcess }) => !isInProcess)
+      .map(({ durability, replicas }) => `${durability}, replicas: ${replicas}`),
     date: new Date().toISOString(),
   };
 }

@@ -14,10 +14,13 @@ import { readText } from '../../../terminal/input/text-input.ts';
 import { checkOutputFile, writeOutputFile } from '../../../terminal/output-file.ts';
 import { type ErrorCounts, errorMetricsOf, type Metric, metricLabels } from './metric.ts';
 
-/** Format 2 added the metrics `errorShare` and `stall`, and the setting `arrivals`. */
+/**
+ * Format 2 added the metrics `errorShare` and `stall`, and the setting `arrivals`. Later metrics and
+ * settings are optional, and are compared only if the baseline has them.
+ */
 export const RESULT_FORMAT = 2;
 
-type Fields = Readonly<Record<string, unknown>>;
+export type Fields = Readonly<Record<string, unknown>>;
 
 export interface Baseline {
   readonly file: string;
@@ -92,7 +95,7 @@ function parse(text: string): Omit<Baseline, 'file'> {
   if (!isFields(settings)) throw invalidField('settings');
   if (!Array.isArray(metrics) || !metrics.every(isMetric)) throw invalidField('metrics');
   if (!metrics.some(({ value }) => value > 0)) throw new Error('the run has no measurements');
-  if (format > 1) return { environment, settings, metrics };
+  if (format > 1) return { environment, settings: { ...budgetIn(result), ...settings }, metrics };
   const hasFixedRate = typeof settings.target === 'number';
   const isOpenLoop = hasFixedRate || settings.slo !== undefined;
   return {
@@ -100,6 +103,13 @@ function parse(text: string): Omit<Baseline, 'file'> {
     settings: isOpenLoop ? { arrivals: 'uniform', ...settings } : settings,
     metrics: [...metrics, ...errorMetricsIn(result, hasFixedRate)],
   };
+}
+
+/** The first results of format 2 state their memory budget only in their command. */
+function budgetIn({ command }: Fields): Fields {
+  if (typeof command !== 'string') return {};
+  const bytes = / --memory-budget (\d+)/.exec(command)?.[1];
+  return { memoryBudget: bytes === undefined ? null : Number(bytes) };
 }
 
 /** Derives the error rates of a result of format 1 from its counts of operations. */
@@ -151,14 +161,16 @@ function isResult(value: unknown): value is Fields {
 
 function isMetric(metric: unknown): metric is Metric {
   if (!isFields(metric)) return false;
-  const { side, operation, name, value, operations, samples } = metric;
+  const { side, operation, name, value, operations, samples, stepRatio = 1 } = metric;
   return (
     typeof side === 'string' &&
     (operation === null || typeof operation === 'string') &&
     typeof name === 'string' &&
     Object.hasOwn(metricLabels, name) &&
     Array.isArray(samples) &&
-    [value, operations, ...samples].every((number) => isNumber(number, 0, Number.MAX_SAFE_INTEGER))
+    [value, operations, stepRatio, ...samples].every((number) =>
+      isNumber(number, 0, Number.MAX_SAFE_INTEGER),
+    )
   );
 }
 

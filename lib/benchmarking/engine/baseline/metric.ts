@@ -2,11 +2,35 @@
 
 export const metricLabels = {
   opsPerSecond: 'throughput',
-  p50: 'p50',
-  p99: 'p99',
   maxOpsPerSecond: 'throughput within the SLO',
+  mean: 'mean',
+  p25: 'p25',
+  p50: 'p50',
+  p75: 'p75',
+  p90: 'p90',
+  p95: 'p95',
+  p99: 'p99',
+  p999: 'p99.9',
   stall: 'recurring stall',
+  cpuMicrosPerOperation: 'CPU time per operation',
+  reads: 'keys read',
+  writes: 'keys written',
+  items: 'items found',
   errorShare: 'error rate',
+  notFoundShare: 'not-found rate',
+} as const;
+
+export type MetricName = keyof typeof metricLabels;
+
+/** The latency percentiles of each operation. */
+export const percents = {
+  p25: 25,
+  p50: 50,
+  p75: 75,
+  p90: 90,
+  p95: 95,
+  p99: 99,
+  p999: 99.9,
 } as const;
 
 export interface Metric {
@@ -14,19 +38,32 @@ export interface Metric {
   readonly side: string;
   /** The name of the operation, or `null` for all operations together. */
   readonly operation: string | null;
-  readonly name: keyof typeof metricLabels;
-  /** A latency in milliseconds, a throughput in operations per second, or a fraction of errors. */
+  readonly name: MetricName;
+  /**
+   * A latency in milliseconds, a throughput in operations per second, a CPU time in microseconds, a
+   * mean count per operation, or a fraction of the operations.
+   */
   readonly value: number;
   /** The number of operations from which the value was computed. */
   readonly operations: number;
   /** The same figure in each period or round. For an SLO search, these are its two bounds. */
   readonly samples: readonly number[];
+  /** For a percentile, the factor by which it rises if slightly more operations are slow. */
+  readonly stepRatio?: number;
 }
 
 export type MetricId = Pick<Metric, 'side' | 'operation' | 'name'>;
 
 export function isLatency({ name }: MetricId): boolean {
-  return name === 'p50' || name === 'p99' || name === 'stall';
+  return name in percents || name === 'mean' || name === 'stall';
+}
+
+export function isWork({ name }: MetricId): boolean {
+  return name === 'reads' || name === 'writes' || name === 'items';
+}
+
+export function isShare({ name }: MetricId): boolean {
+  return name === 'errorShare' || name === 'notFoundShare';
 }
 
 export function isThroughput({ name }: MetricId): boolean {
@@ -64,4 +101,9 @@ export function stallMetricsOf(
   );
   if (pairs.length === 0) return [];
   return [{ side, operation: null, name: 'stall', value: Math.max(...pairs), operations, samples }];
+}
+
+/** Keeps control characters in names from reaching the terminal. */
+export function oneLine(text: string): string {
+  return text.replace(/\p{Cc}+/gu, ' ');
 }

@@ -4,9 +4,13 @@
  * The estimate is the spread of the samples, not their standard error. A shared machine stays slow
  * for seconds or minutes, so whole runs differ by about as much as their periods do.
  *
+ * Every metric is another chance of a false alarm. The throughput, p50 and p99 detect a general
+ * slowdown. The other metrics have wider allowances, and must exceed them in several periods, so that
+ * a slow machine rarely fails one of them alone.
+ *
  * Invariant: the allowance depends only on the baseline, and noise cannot raise it above a cap.
  */
-import { isLatency, type Metric } from './metric.ts';
+import { isLatency, isThroughput, type Metric } from './metric.ts';
 
 export type SpeedMetric = Metric & { readonly name: keyof typeof tolerances };
 
@@ -14,22 +18,45 @@ interface Tolerance {
   /** The range of the allowance. Tail latencies vary more between runs than within one. */
   readonly min: number;
   readonly max: number;
-  /** The increase in latency that can result from scheduling and garbage collection alone. */
-  readonly increaseMs: number;
+  /** The increase, in the metric's unit, that scheduling and garbage collection alone can cause. */
+  readonly increase: number;
   /** With fewer operations, a few slow ones determine the figure. */
   readonly operationsMin: number;
-  /** The spread of the samples above which a run is too noisy to judge. */
-  readonly spreadMax: number;
+  /** The spread of the samples above which a run is too noisy to judge. @default no limit */
+  readonly spreadMax?: number;
+  /** The fraction of the periods that must exceed the allowance too. @default 0 */
+  readonly periodShareMin?: number;
 }
 
 /** After a change to these values, run `npm run bench -- verdicts`. */
 const tolerances = {
-  opsPerSecond: { min: 1, max: 1.5, increaseMs: 0, operationsMin: 100, spreadMax: 2 },
-  maxOpsPerSecond: { min: 1.5, max: 1.5, increaseMs: 0, operationsMin: 0, spreadMax: 2 },
-  p50: { min: 1, max: 1.7, increaseMs: 0.05, operationsMin: 100, spreadMax: 2 },
-  p99: { min: 2, max: 2, increaseMs: 1, operationsMin: 1000, spreadMax: 5 },
-  stall: { min: 3, max: 3, increaseMs: 100, operationsMin: 0, spreadMax: Number.POSITIVE_INFINITY },
+  opsPerSecond: { min: 1, max: 1.5, increase: 0, operationsMin: 100, spreadMax: 2 },
+  maxOpsPerSecond: { min: 1.5, max: 1.5, increase: 0, operationsMin: 0, spreadMax: 2 },
+  p50: { min: 1, max: 1.7, increase: 0.05, operationsMin: 100, spreadMax: 2 },
+  p99: { min: 2, max: 2, increase: 1, operationsMin: 1000, spreadMax: 5 },
+  stall: { min: 3, max: 3, increase: 100, operationsMin: 0 },
+  mean: { min: 1.6, max: 1.8, increase: 0.25, operationsMin: 100, periodShareMin: 0.3 },
+  p25: { min: 2, max: 2, increase: 0.1, operationsMin: 100, periodShareMin: 0.3 },
+  p75: { min: 1.7, max: 2, increase: 0.25, operationsMin: 100, periodShareMin: 0.3 },
+  p90: { min: 2, max: 2, increase: 0.5, operationsMin: 100, periodShareMin: 0.3 },
+  p95: { min: 2, max: 2, increase: 1, operationsMin: 200, periodShareMin: 0.3 },
+  p999: { min: 3, max: 3, increase: 10, operationsMin: 1000, periodShareMin: 0.5 },
+  cpuMicrosPerOperation: {
+    min: 1.6,
+    max: 1.8,
+    increase: 5,
+    operationsMin: 100,
+    periodShareMin: 0.5,
+  },
 } as const satisfies Record<string, Tolerance>;
+
+function toleranceOf({ name }: SpeedMetric): Tolerance {
+  return tolerances[name];
+}
+
+export function isSpeed(metric: Metric): metric is SpeedMetric {
+  return metric.name in tolerances;
+}
 
 /** The fraction of the samples at each end that is ignored, so that one stall hides no regression. */
 const OUTLIER_FRACTION = 0.15;
@@ -43,18 +70,36 @@ function ratioOf(dividend: number, divisor: number): number {
 
 /** Returns a ratio that is 2 both for half the baseline's throughput and for twice its latency. */
 export function slowdownOf(baseline: Metric, value: number): number {
-  return isLatency(baseline) ? ratioOf(value, baseline.value) : ratioOf(baseline.value, value);
+  return isThroughput(baseline) ? ratioOf(baseline.value, value) : ratioOf(value, baseline.value);
 }
 
 /** Returns the largest slowdown that counts as noise, as a ratio of at least 1. */
 export function allowanceOf(baseline: SpeedMetric): number {
-  const { name, value, operations } = baseline;
-  const { min, max, increaseMs } = tolerances[name];
+  const { value, operations, stepRatio = 1 } = baseline;
+  const { min, max, increase } = toleranceOf(baseline);
   const [low, high] = rangeOf(baseline);
   const samplingError = Math.exp(3 / Math.sqrt(Math.max(1, operations)));
   // An unchanged run is as noisy as the baseline, and independent errors add in quadrature.
   const noise = Math.max(ratioOf(high, low), samplingError) ** Math.SQRT2;
-  return Math.max(min, Math.min(noise, max), ratioOf(value + increaseMs, value));
+  const allowance = Math.max(min, Math.min(noise, max));
+  // If 5% of the operations miss a cache, chance decides whether the p95 is a hit or a miss.
+  const step = stepRatio > max ? stepRatio : 1;
+  return Math.max(step * allowance, ratioOf(value + increase, value));
+}
+
+/**
+ * Returns the highest percentile of a run that an unchanged run could report in place of `percent`.
+ * The fraction of slow operations may differ by 20% plus its sampling error, and at most by half.
+ */
+export function upperPercentOf(percent: number, operations: number): number {
+  const share = Math.min(percent, 100 - percent) / 100;
+  const standardError = Math.sqrt((share * (1 - share)) / Math.max(1, operations));
+  return percent + 100 * Math.min(share / 2, 0.2 * share + 4 * standardError);
+}
+
+/** True if too few periods are slow to tell a regression from a disturbance of the machine. */
+export function isTransient(metric: SpeedMetric, slowCount: number): boolean {
+  return slowCount < (toleranceOf(metric).periodShareMin ?? 0) * metric.samples.length;
 }
 
 export function hasFewOperations({ name, operations }: SpeedMetric): boolean {
@@ -63,15 +108,15 @@ export function hasFewOperations({ name, operations }: SpeedMetric): boolean {
 
 /** True if the periods of a run differ so much that its figure could hide a regression. */
 export function isUnsteady(metric: SpeedMetric): boolean {
-  const { spreadMax, increaseMs } = tolerances[metric.name];
+  const { spreadMax = Number.POSITIVE_INFINITY, increase } = toleranceOf(metric);
   const [low, trimmedHigh] = rangeOf(metric);
   // A stall in one period can determine the p99 of the whole run.
   const high = isLatency(metric) ? Math.max(trimmedHigh, metric.value) : trimmedHigh;
-  return ratioOf(high, low) > spreadMax && high - low > increaseMs;
+  return ratioOf(high, low) > spreadMax && high - low > increase;
 }
 
 /** Returns the lowest and the highest sample that are not outliers. */
-function rangeOf(metric: Metric): [low: number, high: number] {
+export function rangeOf(metric: Metric): [low: number, high: number] {
   // A period without operations has a throughput of zero, but no latency.
   const sorted = metric.samples
     .filter((sample) => sample > 0 || !isLatency(metric))

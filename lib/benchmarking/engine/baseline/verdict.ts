@@ -1,21 +1,32 @@
 /** Judges one metric of a run against the same metric of a baseline. */
 import { round } from '../../../terminal/output.ts';
-import { isLatency, isThroughput, type Metric } from './metric.ts';
+import { isLatency, isThroughput, isWork, type Metric } from './metric.ts';
 import {
   allowanceOf,
   hasFewOperations,
+  isSpeed,
+  isTransient,
   isUnsteady,
   type SpeedMetric,
   slowdownOf,
 } from './noise.ts';
+import { judgeWork } from './work.ts';
 
 export interface Judgment {
-  /** The slowdown and the noise are ratios. They are `null` for errors, and without a measurement. */
+  /** The slowdown and the noise are ratios. They are `null` unless a speed was compared. */
   readonly slowdown: number | null;
   readonly noise: number | null;
-  /** The highest slowdown or error rate that passes. */
+  /** The highest slowdown or rate that passes, or the lowest amount of work. */
   readonly allowed: number | null;
-  readonly verdict: 'ok' | 'improved' | 'regressed' | 'too noisy' | 'missing' | 'not compared';
+  readonly verdict:
+    | 'ok'
+    | 'improved'
+    | 'transient'
+    | 'regressed'
+    | 'missing'
+    | 'too noisy'
+    | 'too few samples'
+    | 'not compared';
 }
 
 const NO_FIGURES = { slowdown: null, noise: null, allowed: null } as const;
@@ -23,17 +34,40 @@ const NO_FIGURES = { slowdown: null, noise: null, allowed: null } as const;
 /** An operation that ran fewer times in the baseline can be absent from a run by chance. */
 const EXPECTED_OPERATIONS_MIN = 10;
 
+/** The successful operations that a conclusive check needs, in total and of each type. */
+export const SAMPLES_MIN = { total: 100, operation: 30 } as const;
+
 /** A slowdown or speedup above this ratio is not attributed to noise. */
 const CLEAR_RATIO = 10;
 
 /** A slowdown of few operations is also a regression if it occurs in most periods, and in this many. */
 const SLOW_PERIODS_MIN = 7;
 
-/** The error rate may rise by half or by `count` errors, but within the range from `min` to `max`. */
-const ERROR_MARGIN = { min: 0.001, max: 0.02, count: 5 } as const;
+/** A rate may rise by half or by `count` operations, but within the range from `min` to `max`. */
+const ERROR_MARGIN = { min: 0.001, max: 0.02, count: 5 };
+
+/** Reads of new records race with their replication, so this rate depends on timing. */
+const NOT_FOUND_MARGIN = { min: 0.02, max: 0.05, count: 5 };
 
 /** @param threshold The tolerated slowdown as a fraction: 0.3 allows a ratio of 1.3. */
 export function judge(
+  before: Metric | undefined,
+  after: Metric | undefined,
+  threshold: number,
+): Judgment {
+  const judgment = compare(before, after, threshold);
+  const hasPassed = judgment.verdict !== 'regressed' && judgment.verdict !== 'missing';
+  const isTooFew = hasPassed && [before, after].some(hasTooFewSamples);
+  return isTooFew ? { ...judgment, verdict: 'too few samples' } : judgment;
+}
+
+/** One metric stands for the samples of each operation, so that a lack of them is reported once. */
+function hasTooFewSamples(metric: Metric | undefined): boolean {
+  if (metric?.name !== 'p50' && metric?.name !== 'opsPerSecond') return false;
+  return metric.operations < SAMPLES_MIN[metric.operation === null ? 'total' : 'operation'];
+}
+
+function compare(
   before: Metric | undefined,
   after: Metric | undefined,
   threshold: number,
@@ -42,30 +76,21 @@ export function judge(
     return { ...NO_FIGURES, verdict: 'not compared' };
   if (after === undefined || !isMeasured(after)) {
     const isRare = before.operation !== null && before.operations < EXPECTED_OPERATIONS_MIN;
-    if (isRare || before.name === 'stall') return { ...NO_FIGURES, verdict: 'not compared' };
+    const isOptional = before.name === 'stall' || before.name === 'cpuMicrosPerOperation';
+    if (isRare || isOptional) return { ...NO_FIGURES, verdict: 'not compared' };
     return {
       ...NO_FIGURES,
       verdict: after?.value === 0 && isThroughput(after) ? 'regressed' : 'missing',
     };
   }
-  return isSpeed(before) && isSpeed(after)
-    ? judgeSpeed(before, after, threshold)
-    : judgeErrors(before, after);
+  if (isSpeed(before) && isSpeed(after)) return judgeSpeed(before, after, threshold);
+  return isWork(before) ? judgeWork(before, after) : judgeShare(before, after);
 }
 
 function isMeasured(metric: Metric): boolean {
   return (
     Number.isFinite(metric.value) && (isThroughput(metric) ? metric.value : metric.operations) > 0
   );
-}
-
-/** True if a check against this metric would be inconclusive even for an identical run. */
-export function isNoisyBaseline(metric: Metric): boolean {
-  return judge(metric, metric, 0).verdict === 'too noisy';
-}
-
-function isSpeed(metric: Metric): metric is SpeedMetric {
-  return isLatency(metric) || isThroughput(metric);
 }
 
 function judgeSpeed(before: SpeedMetric, after: SpeedMetric, threshold: number): Judgment {
@@ -79,6 +104,9 @@ function judgeSpeed(before: SpeedMetric, after: SpeedMetric, threshold: number):
   };
   if (slowdown > allowed) {
     const slowCount = after.samples.filter((sample) => slowdownOf(before, sample) > allowed).length;
+    // A single long stall can raise the mean severalfold, but so can a regression that is rare.
+    if (isTransient(after, slowCount))
+      return { ...figures, verdict: before.name === 'mean' ? 'too noisy' : 'transient' };
     // The samples of an SLO check are its two or three complete steps.
     const isSloCheck = before.operation === null && isLatency(before);
     const isPersistent =
@@ -93,8 +121,8 @@ function judgeSpeed(before: SpeedMetric, after: SpeedMetric, threshold: number):
   return { ...figures, verdict: isFaster ? 'improved' : 'ok' };
 }
 
-function judgeErrors({ value, operations }: Metric, after: Metric): Judgment {
-  const { min, max, count } = ERROR_MARGIN;
+function judgeShare({ name, value, operations }: Metric, after: Metric): Judgment {
+  const { min, max, count } = name === 'errorShare' ? ERROR_MARGIN : NOT_FOUND_MARGIN;
   const standardError = Math.sqrt((2 * value * Math.max(0, 1 - value)) / Math.max(1, operations));
   const margin = Math.min(max, Math.max(min, value / 2, count / operations)) + 3 * standardError;
   const figures = { ...NO_FIGURES, allowed: round(Math.min(1, value + margin), 6) };

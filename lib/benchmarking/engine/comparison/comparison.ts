@@ -74,8 +74,6 @@ export async function compareSessions(sessions: readonly Session[]): Promise<Mea
     for (const [index, session] of number % 2 === 0 ? entries.toReversed() : entries) {
       const part = await session.measure(round);
       if (signal.aborted) return totals;
-      // A server's CPU time is not visible here, and an open loop spends CPU time polling its clock.
-      if (!session.target.isInProcess || plan.targetPerSecond !== null) part.cpuMicros = 0;
       parts[index] = part;
       doneCount++;
     }

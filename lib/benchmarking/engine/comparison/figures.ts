@@ -99,13 +99,15 @@ export function figuresOf(plan: BenchPlan, sides: readonly SideRounds[]): Settin
     const first = index === 0 ? undefined : sides[0];
     const { notStarted, notFound, errorsByCode, cache, consistency, nodeLoad } = own.run;
     const cpuTimes = own.rounds.flatMap(({ cpuMicrosPerOperation }) => cpuMicrosPerOperation ?? []);
+    // The CPU time of an open loop is an estimate, which is too rough to rank the sides.
+    const hasCpuTime = cpuTimes.length > 0 && plan.targetPerSecond === null;
     const byOperation = Object.keys(own.run.byOperation).map(
       (kind) => [kind, summarize(ofKind(own, kind)!, first && ofKind(first, kind), 'p50')] as const,
     );
     return {
       ...sideOf(own.side),
       ...summarize(own, first, measureOf(plan)),
-      cpuMicrosPerOperation: cpuTimes.length === 0 ? null : spreadOf(cpuTimes),
+      cpuMicrosPerOperation: hasCpuTime ? spreadOf(cpuTimes) : null,
       byOperation: Object.fromEntries(byOperation),
       ...{ notStarted, notFound, errorsByCode, cache, consistency, nodeLoad },
     };

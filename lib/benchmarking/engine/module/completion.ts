@@ -1,20 +1,47 @@
-/** Makes sure that the measured time of a module's operation includes its work. */
+/** Makes sure that the measured time of a module's operation includes its work, and finds the errors in its result. */
 import { isPromise } from 'node:util/types';
+import {
+  CAUSE_DEPTH_MAX,
+  isError,
+  isRingletError,
+  type RingletError,
+} from '../../../core/errors.ts';
 import type { Cluster } from '../../../index.ts';
 import { readCountsOf } from '../probes/read-cache.ts';
+import type { Calls } from './calls.ts';
 
 /**
  * Waits for the work that an operation has returned: a promise, a lazy iterator such as a scan, or
  * an array of those.
+ * @param calls Receives the errors that the operation has returned instead of throwing them.
  */
-export async function complete(returned: unknown): Promise<void> {
+export async function complete(returned: unknown, calls?: Calls): Promise<void> {
   const result: unknown = await returned;
   if (typeof result === 'function') throw new Error('it returned a function instead of calling it');
   if (Array.isArray(result)) {
-    if (result.some(isPending)) await Promise.all(result.filter(isPending).map(complete));
+    for (const one of result) noteError(one, calls);
+    if (result.some(isPending))
+      await Promise.all(result.filter(isPending).map((one) => complete(one, calls)));
   } else if (isLazy(result)) {
     for await (const _ of result);
-  }
+  } else noteError(result, calls);
+}
+
+/** Recognizes an error, and a rejection in the result of `Promise.allSettled`. */
+function noteError(value: unknown, calls: Calls | undefined): void {
+  if (typeof value !== 'object' || value === null) return;
+  const reason = value instanceof Error ? value : 'reason' in value ? value.reason : null;
+  const error = reason === null ? null : ringletErrorIn(reason);
+  if (error !== null) calls?.addFailure(error);
+}
+
+/** Returns the first `RingletError` among an error and its causes. */
+export function ringletErrorIn(
+  error: unknown,
+  depth: number = CAUSE_DEPTH_MAX,
+): RingletError | null {
+  if (isRingletError(error)) return error;
+  return isError(error) && depth > 0 ? ringletErrorIn(error.cause, depth - 1) : null;
 }
 
 function isPending(value: unknown): boolean {

@@ -7,18 +7,13 @@ import { setMaxListeners } from 'node:events';
 import { setImmediate } from 'node:timers/promises';
 import { Prng } from '../../../core/base/prng.ts';
 import { untilAborted } from '../../../core/base/until-aborted.ts';
-import {
-  asSentence,
-  CAUSE_DEPTH_MAX,
-  isError,
-  isRingletError,
-  quote,
-  type RingletError,
-} from '../../../core/errors.ts';
+import { asSentence, quote } from '../../../core/errors.ts';
 import type { Cluster } from '../../../index.ts';
 import { untilInterrupted } from '../../../terminal/with-cluster.ts';
 import type { WorkloadContext } from '../../define-workload.ts';
-import { complete, IdleDetector } from './completion.ts';
+import type { Task } from '../run/task.ts';
+import { Calls, instrumentApi } from './calls.ts';
+import { complete, IdleDetector, ringletErrorIn } from './completion.ts';
 import type { Definition } from './definition.ts';
 import type { Step, Supervisor } from './supervisor.ts';
 
@@ -38,7 +33,7 @@ export interface RunningWorkload {
    * Draws an operation. Its `run` rejects with a `RingletError`, which counts as a failed operation,
    * or with an `InputError`, which must end the benchmark.
    */
-  next(): { readonly kind: string; run(): Promise<undefined> };
+  next(): Task;
   /** Returns the names of the operations that have never waited for a request. */
   idleOperations(): string[];
   /** The module's check after the run, if it has one. It resolves to the problem, or to `null`. */
@@ -59,6 +54,7 @@ export async function startWorkload(
     supervisor.throwIfFailed();
     return untilAborted(supervisor.call(step, work, expectedOf), signal);
   };
+  instrumentApi(cluster);
   const random = new Prng(seed);
   const mix = random.split('mix');
   const stop = new AbortController();
@@ -74,17 +70,20 @@ export async function startWorkload(
   const choices = operations.map(({ name, weight, run }) => {
     const step: Step = { label: `operation ${quote(name)}`, limit: 'operationTimeoutMs' };
     const detector = new IdleDetector();
-    const work = () => detector.observe(complete(run(context)));
+    const work = (calls: Calls) => () =>
+      detector.observe(calls.record(() => complete(run(context), calls)));
     weightSum += weight;
     return {
       kind: name,
       detector,
       upperBound: weightSum,
       // A RingletError may be transient, so it is fatal only if the second attempt fails too.
-      trial: () => call(step, work, ringletErrorIn).catch(() => call(step, work)),
-      run: async (): Promise<undefined> => {
+      trial: () =>
+        call(step, work(new Calls()), ringletErrorIn).catch(() => call(step, work(new Calls()))),
+      async run(calls: Calls): Promise<undefined> {
         supervisor.throwIfFailed();
-        await supervisor.call(step, work, ringletErrorIn);
+        await supervisor.call(step, work(calls), ringletErrorIn);
+        if (calls.failure !== undefined) throw calls.failure;
       },
     };
   });
@@ -123,7 +122,8 @@ export async function startWorkload(
     next() {
       const draw = mix.float();
       const { kind, run } = choices.find(({ upperBound }) => draw < upperBound) ?? choices.at(-1)!;
-      return { kind, run };
+      const work = new Calls();
+      return { kind, work, run: () => run(work) };
     },
     idleOperations: () => choices.filter(({ detector }) => detector.isIdle).map(({ kind }) => kind),
     verify: hooks.verify === undefined ? null : async () => call(hookStep('verify'), check),
@@ -133,10 +133,4 @@ export async function startWorkload(
 
 function hookStep(name: keyof Definition['hooks']): Step {
   return { label: `${name}()`, limit: 'hookTimeoutMs' };
-}
-
-/** Returns the first `RingletError` among an error and its causes. */
-function ringletErrorIn(error: unknown, depth = CAUSE_DEPTH_MAX): RingletError | null {
-  if (isRingletError(error)) return error;
-  return isError(error) && depth > 0 ? ringletErrorIn(error.cause, depth - 1) : null;
 }

@@ -6,7 +6,7 @@
  */
 import type { Markup } from '../../charts/markup.ts';
 import { drawCheck } from '../baseline/chart.ts';
-import { type BaselineCheck, describeCheck, hasFailed } from '../baseline/check.ts';
+import { type BaselineCheck, describeCheck, hasFailed, isInconclusive } from '../baseline/check.ts';
 import type { Violation } from '../limits.ts';
 import { hasCapacity } from '../plan.ts';
 import type { ModeReport, SideResult } from '../results.ts';
@@ -69,11 +69,13 @@ function caveatsOf(notices: readonly Notice[]): string[] {
 function applyFindings(side: SideResult, { sessions, violations, check }: Findings): SideResult {
   const session = sessions.find(({ target }) => target.label === side.label)!;
   const metrics = (check?.metrics ?? []).filter((one) => [side.label, ''].includes(one.side));
+  const doubts = [...new Set(metrics.filter(isInconclusive).map(({ verdict }) => verdict))];
   return {
     ...side,
     misses: [
       ...(side.misses ?? []).filter((miss) => miss !== 'invalid'),
       ...(metrics.some(hasFailed) ? ['baseline'] : []),
+      ...(check?.outcome === 'inconclusive' && !check.passed ? doubts : []),
     ],
     failures: [
       ...(invalidityOf(session) === null ? [] : ['invalid']),
@@ -84,7 +86,7 @@ function applyFindings(side: SideResult, { sessions, violations, check }: Findin
       ...(session.signal.aborted ? ['incomplete'] : []),
       ...side.warnings,
       ...caveatsOf(validityNoticesOf(session)),
-      ...(metrics.some(({ verdict }) => verdict === 'too noisy') ? ['too noisy'] : []),
+      ...doubts,
     ],
   };
 }

@@ -62,6 +62,7 @@ export function reproducingCommand(
     ...(varies(plan, 'zones', 'zoneLatency')
       ? givenZoneFlags(given)
       : zoneFlags({ ...config, location: null })),
+    ...(given.failOnInconclusive && given.baseline ? ['--fail-on-inconclusive'] : []),
     ...(given.versioned ? ['--versioned'] : []),
     ...(given.strict ? ['--strict'] : []),
     ...(plan.isLoadOnly ? ['--load-only'] : ['--out', 'report.html']),

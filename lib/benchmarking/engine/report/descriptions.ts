@@ -201,7 +201,7 @@ export function eventTextsOf({ events }: BenchPlan): string[] | undefined {
   return events?.map(({ atSeconds, command }) => `${atSeconds}s ${command}`);
 }
 
-/** Returns the settings that `--json` prints. Two runs are comparable if these are equal. */
+/** Returns the settings of one side for `--json`. */
 export function settingsOf(plan: BenchPlan, config: ClusterConfig): Record<string, unknown> {
   const { workload, module, compared, others, objectives } = plan;
   const ycsb = {

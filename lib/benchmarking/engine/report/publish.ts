@@ -8,8 +8,8 @@ import { ExitStatus } from '../../../terminal/exit.ts';
 import type { Terminal } from '../../../terminal/with-cluster.ts';
 import type { BenchArguments } from '../arguments.ts';
 import { baselineWarningOf, compareWithBaseline, describeCheck } from '../baseline/check.ts';
-import { environmentOf } from '../baseline/environment.ts';
-import { type Baseline, RESULT_FORMAT, saveBaseline } from '../baseline/file.ts';
+import type { Environment } from '../baseline/environment.ts';
+import { type Baseline, type Fields, RESULT_FORMAT, saveBaseline } from '../baseline/file.ts';
 import { type Violation, violationsOf } from '../limits.ts';
 import type { BenchPlan } from '../plan.ts';
 import type { Results } from '../results.ts';
@@ -17,7 +17,7 @@ import { failureOf, type Session } from '../run/session.ts';
 import { invalidityOf, validityNoticesOf } from '../validity.ts';
 import { answerOf } from './answer.ts';
 import { reproducingCommand } from './command.ts';
-import { conditionsOf, settingsOf } from './descriptions.ts';
+import { conditionsOf } from './descriptions.ts';
 import { writeReportFile } from './file.ts';
 import { capacityNoticesOf, locationNoticesOf, workloadNoticesOf } from './notices.ts';
 import { observationsOf } from './observations.ts';
@@ -30,6 +30,8 @@ interface Setup {
   readonly given: BenchArguments;
   /** The configuration of the first side's cluster. */
   readonly config: ClusterConfig;
+  readonly settings: Fields;
+  readonly environment: Environment;
   readonly sessions: readonly Session[];
   readonly baseline: Baseline | null;
 }
@@ -39,7 +41,7 @@ export async function publish(
   results: Results,
   terminal: Terminal,
 ): Promise<ExitStatus> {
-  const { plan, given, config, sessions, baseline } = setup;
+  const { plan, given, config, settings, environment, sessions, baseline } = setup;
   const { output, signal } = terminal;
   const { runs, metrics, page } = results;
   const sides = sessions.map(({ target }) => target);
@@ -55,9 +57,11 @@ export async function publish(
   ];
   const isComplete = failureOf(sessions) === null && !signal.aborted;
   const compared =
-    baseline && isComplete ? compareWithBaseline(baseline, metrics, given.threshold) : null;
+    baseline && isComplete
+      ? compareWithBaseline(baseline, metrics, { ...given, environment })
+      : null;
   // An invalid run can fail a baseline check, but it cannot pass one.
-  const check = failure !== null && compared?.passed ? null : compared;
+  const check = failure !== null && compared?.outcome !== 'failed' ? null : compared;
   const hasPassed =
     results.hasPassed &&
     isComplete &&
@@ -96,16 +100,16 @@ export async function publish(
     ...{ notices, failure, violations, baseline: check, passed: hasPassed },
     interrupted: signal.aborted,
     workload: plan.name,
-    settings: settingsOf(plan, config),
+    settings,
     command: command.join(' '),
-    ...{ format: RESULT_FORMAT, environment: environmentOf(), metrics },
+    ...{ format: RESULT_FORMAT, environment, metrics },
   };
   output.result(json);
   if (failure !== null) output.remark(`ringlet: ${failure}`);
   if (given.saveBaseline !== undefined) {
+    const warning = baselineWarningOf(metrics);
     if (hasPassed) {
       saveBaseline(given.saveBaseline, json);
-      const warning = baselineWarningOf(metrics);
       if (warning !== null) output.remark(`Warning: ${warning}`);
       output.say(`\nbaseline  ${resolve(given.saveBaseline)}`);
     } else output.remark('The baseline was not saved, because the run failed or was interrupted.');
@@ -132,14 +136,23 @@ export async function publish(
   return hasPassed ? ExitStatus.Ok : ExitStatus.Failed;
 }
 
-/** Returns a violation for each limit that a side exceeds, and for each failed check of a module. */
-async function findViolations({ plan, sessions }: Setup, { runs }: Results): Promise<Violation[]> {
+/**
+ * Returns a violation for each limit that a side exceeds, for each failed check of a module, and for a
+ * new baseline against which every check with `--fail-on-inconclusive` would fail.
+ */
+async function findViolations(
+  { plan, given, sessions }: Setup,
+  { runs, metrics }: Results,
+): Promise<Violation[]> {
   // With an SLO, the limits decide which steps and sides pass instead.
   const violations = plan.objectives === null ? runs.flatMap((run) => violationsOf(plan, run)) : [];
   for (const session of sessions) {
+    const { label } = session.target;
     const message = await session.verify();
-    if (message !== null)
-      violations.push({ label: session.target.label, reason: 'verification', message });
+    if (message !== null) violations.push({ label, reason: 'verification', message });
+    if (!given.failOnInconclusive || given.saveBaseline === undefined) continue;
+    const warning = baselineWarningOf(metrics.filter(({ side }) => [label, ''].includes(side)));
+    if (warning !== null) violations.push({ label, reason: 'inconclusive', message: warning });
   }
   return violations;
 }

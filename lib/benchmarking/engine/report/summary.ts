@@ -109,7 +109,7 @@ export function describeCpu(
   { cpuMicrosPerOperation: micros }: PhaseReport,
 ): string | null {
   if (micros === null) return null;
-  const polling = targetPerSecond === null ? '' : ' and its polling';
+  const polling = targetPerSecond === null ? '' : ' but not its polling';
   const time = micros < 100 ? micros.toFixed(1) : formatCount(micros);
   return `${time} µs per operation (all threads, including the load generator${polling})`;
 }

@@ -5,8 +5,9 @@
  * Invariant: memory does not depend on the number of operations.
  */
 import type { Cluster } from '../../../index.ts';
-import { Latencies, type OperationSummary } from '../../../terminal/latencies.ts';
+import { addCounts, Latencies, type OperationSummary } from '../../../terminal/latencies.ts';
 import { round } from '../../../terminal/output.ts';
+import { type MetricName, percents } from '../baseline/metric.ts';
 import { type ConsistencyReport, ReadCounts } from '../consistency/read-counts.ts';
 import {
   NodeLoad,
@@ -36,8 +37,8 @@ export interface PhaseReport extends OperationSummary, Observations {
    */
   readonly notStarted: number;
   /**
-   * The user and system CPU time of all threads of this process, including the load generator, in
-   * microseconds per successful operation. It is `null` if it was not measured.
+   * The user and system CPU time of all threads of this process, including the load generator but not
+   * its polling, in microseconds per successful operation. It is `null` if it was not measured.
    */
   readonly cpuMicrosPerOperation: number | null;
   readonly byOperation: Record<string, OperationSummary>;
@@ -56,9 +57,17 @@ export async function sampleCluster(cluster: Cluster): Promise<ClusterSample> {
   return { ...readCountsOf(cluster), nodes: await sampleNodes(cluster) };
 }
 
+/** The figures of one type of operation that a baseline compares. */
+export type Profile = ReadonlyMap<MetricName, number>;
+
+/** The sums over the successful operations of one type. */
+type Sums = Partial<Record<'reads' | 'writes' | 'items' | 'notFoundShare', number>>;
+
 export class Measurement {
   /** The results of the periods that were merged into this one. Their spread is the run's noise. */
   readonly parts: PhaseReport[] = [];
+  /** The profiles of the same periods. */
+  readonly partProfiles: ReadonlyMap<string, Profile>[] = [];
   seconds = 0;
   /** The part of `seconds` that does not count toward the throughput. See `full-load.ts`. */
   drainSeconds = 0;
@@ -69,18 +78,31 @@ export class Measurement {
   notFound = 0;
   /** The cluster's own count of reads of absent keys, which also covers workload modules. */
   absentKeyReads = 0;
-  private readonly latencies = new Latencies();
+  readonly latencies: Latencies = new Latencies();
+  private readonly sums = new Map<string, Sums>();
   private readonly readCounts = new ReadCounts();
   private readonly cache = { reads: 0, hits: 0 };
   private nodeLoad: NodeLoad | null = null;
   private nodeCapacity: number | null = null;
 
-  record({ kind, latencyMs, errorCode, result }: Sample): void {
+  record({ kind, latencyMs, errorCode, result, work }: Sample): void {
     this.latencies.recordOutcome(kind, latencyMs, errorCode);
+    if (work !== undefined && errorCode === null) {
+      const sums = this.sumsOf(kind);
+      sums.reads = (sums.reads ?? 0) + work.reads;
+      sums.writes = (sums.writes ?? 0) + work.writes;
+      sums.items = (sums.items ?? 0) + work.items;
+    }
     if (result === undefined) return;
+    const sums = this.sumsOf(kind);
+    sums.notFoundShare = (sums.notFoundShare ?? 0) + Number(!result.isFound);
     this.reads += 1;
     if (!result.isFound) this.notFound += 1;
     this.readCounts.record(result);
+  }
+
+  private sumsOf(kind: string): Sums {
+    return this.sums.get(kind) ?? this.sums.set(kind, {}).get(kind)!;
   }
 
   /** Records what the cluster did between two samples. */
@@ -95,6 +117,8 @@ export class Measurement {
 
   merge(part: Measurement): void {
     this.parts.push(part.report());
+    this.partProfiles.push(part.profiles());
+    for (const [kind, sums] of part.sums) this.sums.set(kind, addCounts([this.sumsOf(kind), sums]));
     this.seconds += part.seconds;
     this.drainSeconds += part.drainSeconds;
     this.notStarted += part.notStarted;
@@ -110,6 +134,21 @@ export class Measurement {
     this.nodeCapacity = part.nodeCapacity;
     this.nodeLoad ??= new NodeLoad();
     this.nodeLoad.merge(part.nodeLoad);
+  }
+
+  /** Returns the profile of each type of operation that has succeeded. */
+  profiles(): Map<string, Profile> {
+    const profiles = new Map<string, Profile>();
+    for (const [kind, { operations, errors, mean }] of Object.entries(this.latencies.byKind(0))) {
+      if (operations === errors) continue;
+      const figures = new Map([['mean', mean]]);
+      for (const [name, percent] of Object.entries(percents))
+        figures.set(name, round(this.latencies.percentileMs(kind, percent), 3));
+      for (const [name, sum] of Object.entries(this.sumsOf(kind)))
+        figures.set(name, round(sum / (operations - errors), 6));
+      profiles.set(kind, figures as Map<MetricName, number>);
+    }
+    return profiles;
   }
 
   report(): PhaseReport {

@@ -5,6 +5,21 @@ import type { Timing } from '../../../core/base/time.ts';
 /** The time by which a Node.js timer can fire late. */
 const TIMER_MS = 2;
 
+/** An iteration of the event loop that takes longer than this has done more than polling. */
+const IDLE_ITERATION_MS_MAX = 0.02;
+
+let pollingMs = 0;
+
+/**
+ * Returns the CPU time of this process in microseconds, without an estimate of the time for which
+ * {@link exactClock} has polled. Polling fills the idle time of the thread, so it would hide any change
+ * in the work that the thread does.
+ */
+export function busyCpuMicros(): number {
+  const { user, system } = process.cpuUsage();
+  return user + system - 1000 * pollingMs;
+}
+
 /**
  * A clock that polls at the end of each sleep, so that it wakes on time. With timers alone, every
  * latency of an open-loop run would be up to a millisecond too high.
@@ -14,9 +29,13 @@ export const exactClock: Timing = {
     return performance.now();
   },
   async sleep(durationMs) {
-    const endMs = performance.now() + durationMs;
-    for (let left = durationMs; left > 0; left = endMs - performance.now()) {
-      await (left > TIMER_MS ? setTimeout(left - TIMER_MS) : setImmediate());
+    let nowMs = performance.now();
+    const endMs = nowMs + durationMs;
+    while (nowMs < endMs) {
+      const [startMs, leftMs] = [nowMs, endMs - nowMs];
+      await (leftMs > TIMER_MS ? setTimeout(leftMs - TIMER_MS) : setImmediate());
+      nowMs = performance.now();
+      if (nowMs - startMs < IDLE_ITERATION_MS_MAX) pollingMs += nowMs - startMs;
     }
   },
 };

@@ -10,7 +10,7 @@ import { StoreError } from '../targets/store.ts';
 import { Schedule } from './arrivals.ts';
 import { closedLoopLoad, openLoopLoad } from './full-load.ts';
 import { Measurement } from './measurement.ts';
-import { createEventLoopPause, exactClock, timerClock } from './pacing.ts';
+import { busyCpuMicros, createEventLoopPause, exactClock, timerClock } from './pacing.ts';
 import { type PhaseCounts, showPhaseProgress } from './phase-progress.ts';
 import type { Sample, Task, TaskResult } from './task.ts';
 
@@ -37,6 +37,8 @@ export interface Phase {
   readonly secondsMax: number | null;
   /** The number of equal periods that the measurement reports as its `parts`. @default 1 */
   readonly partCount?: number;
+  /** True if the target runs in another process, whose CPU time is not visible here. */
+  readonly isRemote?: boolean;
   /** The clock that paces an open loop. @default {@link exactClock} */
   readonly clock?: Timing;
   /** Called just before the first operation. */
@@ -74,9 +76,9 @@ export async function runPhase(
   let isReported = false;
   using _progress = showPhaseProgress(phase, counts);
   phase.onBegin?.();
-  const startCpu = process.cpuUsage();
+  const cpuMicros = phase.isRemote ? () => 0 : busyCpuMicros;
   const startMs = performance.now();
-  const parts = [{ measurement: new Measurement(), startMs }];
+  const parts = [{ measurement: new Measurement(), startMs, startCpu: cpuMicros() }];
   const endMs = startMs + secondsMax * 1000 + catchUpMs;
   let interruptedMs = signal.aborted ? startMs : Number.POSITIVE_INFINITY;
   using _listener = addAbortListener(signal, () => {
@@ -98,7 +100,7 @@ export async function runPhase(
       const progress = Math.max(startedCount / countMax, (evenMs - startMs) / (endMs - startMs));
       if (progress * partCount >= nextPart) {
         nextPart = Math.floor(progress * partCount) + 1;
-        parts.push({ measurement: new Measurement(), startMs: evenMs });
+        parts.push({ measurement: new Measurement(), startMs: evenMs, startCpu: cpuMicros() });
       }
       return { task: nextTask(), index: startedCount++, result: undefined };
     },
@@ -107,7 +109,13 @@ export async function runPhase(
     },
     finish({ task, index, result }, latencyMs, error) {
       if (isReported) return;
-      const sample = { kind: task.kind, latencyMs, errorCode: codeOf(error), result };
+      const sample = {
+        kind: task.kind,
+        latencyMs,
+        errorCode: codeOf(error),
+        result,
+        work: task.work,
+      };
       parts.at(-1)!.measurement.record(sample);
       fullLoad.onFinished?.(index, latencyMs);
       phase.onFinished?.(sample, startedCount - counts.succeeded - counts.failed);
@@ -118,9 +126,7 @@ export async function runPhase(
     if (!signal.aborted || error !== signal.reason) throw error;
   });
   isReported = true;
-  const { user, system } = process.cpuUsage(startCpu);
-  const total = mergeParts(parts, performance.now());
-  total.cpuMicros = user + system;
+  const total = mergeParts(parts, performance.now(), cpuMicros());
   const seconds = signal.aborted ? null : fullLoad.secondsFor(startedCount);
   total.drainSeconds = Math.max(0, total.seconds - (seconds ?? total.seconds));
   if (isOpenLoop) {
@@ -131,12 +137,14 @@ export async function runPhase(
 }
 
 function mergeParts(
-  parts: readonly { measurement: Measurement; startMs: number }[],
+  parts: readonly { measurement: Measurement; startMs: number; startCpu: number }[],
   endMs: number,
+  endCpu: number,
 ): Measurement {
   const total = new Measurement();
-  for (const [index, { measurement, startMs }] of parts.entries()) {
+  for (const [index, { measurement, startMs, startCpu }] of parts.entries()) {
     measurement.seconds = ((parts[index + 1]?.startMs ?? endMs) - startMs) / 1000;
+    measurement.cpuMicros = (parts[index + 1]?.startCpu ?? endCpu) - startCpu;
     total.merge(measurement);
   }
   return total;

@@ -124,6 +124,7 @@ export class Session {
       arrivalRandom,
       count,
       secondsMax,
+      isRemote: !this.target.isInProcess,
       ...changes,
     };
     const tasks = this.ycsb ?? this.module!;

@@ -4,8 +4,17 @@
 export interface Task {
   /** The name under which the operation is reported. */
   readonly kind: string;
+  /** The work that `run` has done. Only the operations of a workload module count it. */
+  readonly work?: Work;
   /** Rejects with a RingletError or a StoreError if the operation fails. Other errors end the run. */
   run(): Promise<TaskResult | undefined>;
+}
+
+/** The keys that an operation read and wrote, and the items that it found. A scan is one read. */
+export interface Work {
+  readonly reads: number;
+  readonly writes: number;
+  readonly items: number;
 }
 
 /** What an operation observed when it read from the target. */
@@ -23,4 +32,5 @@ export interface Sample {
   readonly latencyMs: number;
   readonly errorCode: string | null;
   readonly result: TaskResult | undefined;
+  readonly work?: Work | undefined;
 }

@@ -4,11 +4,11 @@
  * in the machine's load affect all of them alike.
  */
 import { formatCount, type Output, plural } from '../../../terminal/output.ts';
-import { errorMetricsOf, type Metric } from '../baseline/metric.ts';
+import { isShare, isWork, type Metric } from '../baseline/metric.ts';
 import { printPhases, printSection } from '../report/summary.ts';
-import { jsonOfSides, type Results } from '../results.ts';
-import type { PhaseReport } from '../run/measurement.ts';
-import { failureOf, type Session } from '../run/session.ts';
+import { jsonOfSides, metricsOf, type Results } from '../results.ts';
+import type { Measurement, PhaseReport } from '../run/measurement.ts';
+import { failureOf, PART_COUNT, type Session } from '../run/session.ts';
 import { expectStoredRecords } from '../timeline/timeline.ts';
 import { decidingStepOf, notesOf, type Outcome, stepHead, stepRow } from './outcome.ts';
 import { drawOutcomes, latencySectionOf } from './report.ts';
@@ -24,6 +24,9 @@ const LOWEST_SHARE = 1 / 1000;
 
 /** The width of the numeric columns. It is fixed because each row is printed when its step ends. */
 const COLUMN_WIDTH = 9;
+
+/** The metrics of the run behind each step and each estimate of the peak rate. */
+const measuredMetrics = new WeakMap<Step | PhaseReport, Metric[]>();
 
 export async function runSlo(sessions: readonly Session[], output: Output): Promise<Results> {
   const about = (label: string, text: string) => (sessions.length > 1 ? `${label}: ${text}` : text);
@@ -60,7 +63,7 @@ export async function runSlo(sessions: readonly Session[], output: Output): Prom
       return step === undefined ? [] : [{ ...step, label: outcome.label }];
     }),
     metrics: outcomes.flatMap((outcome) =>
-      metricsOf(outcome, outcomes.length > 1 ? outcome.label : ''),
+      sloMetricsOf(outcome, outcomes.length > 1 ? outcome.label : ''),
     ),
     notices: [],
     problems: problemsOf(outcomes),
@@ -79,7 +82,9 @@ async function prepare(session: Session, output: Output): Promise<PhaseReport | 
     printPhases(plan, session.load, null, output);
   await session.warmUp();
   if (signal.aborted || plan.targetPerSecond !== null) return null;
-  const peak = (await session.measure({ label: 'peak' })).report();
+  const measurement = await session.measure({ label: 'peak', partCount: PART_COUNT });
+  const peak = measurement.report();
+  measuredMetrics.set(peak, metricsOf('', measurement));
   await settle(session, peak.opsPerSecond);
   return peak;
 }
@@ -108,8 +113,12 @@ function searchInTurns(
     const steps: Step[] = [];
     const tryRate = async (rate: number): Promise<boolean | null> => {
       turn = turn.then(async () => {
-        const step = await runStep(session, rate);
+        let measurement!: Measurement;
+        const step = await runStep(session, rate, (measured) => {
+          measurement = measured;
+        });
         if (step === null) return null;
+        measuredMetrics.set(step, metricsOf('', measurement));
         printRow(label, stepRow(step, steps.length));
         steps.push(step);
         if (!step.passed) await settle(session, step.opsPerSecond);
@@ -182,20 +191,30 @@ function jsonOf(outcome: Outcome): object {
   };
 }
 
-/** Returns the highest rate of a search, or the latencies and errors at a fixed rate. */
-function metricsOf(outcome: Outcome, side: string): Metric[] {
-  const { rate, failedRate, targetPerSecond, steps } = outcome;
+/**
+ * Returns the metrics of the deciding step at a fixed rate. A search ends at another rate in each run,
+ * so it has that rate, and the CPU time, work and errors of its closed loop.
+ */
+function sloMetricsOf(outcome: Outcome, side: string): Metric[] {
+  const { rate, failedRate, targetPerSecond, steps, peak } = outcome;
   const step = decidingStepOf(outcome);
   if (step === undefined) return [];
   const common = { side, operation: null, operations: step.operations - step.errors };
+  const measured = (measuredMetrics.get(peak ?? step) ?? [])
+    .filter(({ name }) => name !== 'opsPerSecond')
+    .map((metric) => ({ ...metric, side }));
   if (targetPerSecond === null) {
-    return rate === null
-      ? []
-      : [{ ...common, name: 'maxOpsPerSecond', value: rate, samples: [rate, failedRate ?? rate] }];
+    if (rate === null) return [];
+    return [
+      { ...common, name: 'maxOpsPerSecond', value: rate, samples: [rate, failedRate ?? rate] },
+      ...measured.filter(
+        (one) => isWork(one) || isShare(one) || one.name === 'cpuMicrosPerOperation',
+      ),
+    ];
   }
   const latencies = (['p50', 'p99'] as const).map((name) => {
     const samples = steps.map(({ latenciesMs }) => latenciesMs[name]!);
     return { ...common, name, value: step.latenciesMs[name]!, samples };
   });
-  return [...latencies, ...errorMetricsOf(side, step.byOperation)];
+  return [...latencies, ...measured];
 }

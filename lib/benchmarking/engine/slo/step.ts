@@ -6,9 +6,9 @@
 import { formatCount } from '../../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
 import { burstCountOf } from '../run/arrivals.ts';
-import type { Observations, PhaseReport } from '../run/measurement.ts';
+import type { Measurement, Observations, PhaseReport } from '../run/measurement.ts';
 import type { Phase } from '../run/phase.ts';
-import type { Session } from '../run/session.ts';
+import { PART_COUNT, type Session } from '../run/session.ts';
 import { failuresOf } from '../timeline/results.ts';
 import { Timeline } from '../timeline/timeline.ts';
 import { invalidityOf } from '../validity.ts';
@@ -98,13 +98,22 @@ export function failIfInvalid(session: Session, step: Step): Step {
   return { ...step, passed: false, failures: [...step.failures, 'invalid'] };
 }
 
-/** Runs one step, and resolves to `null` if it is interrupted. */
-export async function runStep(session: Session, rate: number): Promise<Step | null> {
+/**
+ * Runs one step, and resolves to `null` if it is interrupted.
+ * @param onMeasured Receives the measurement, which has more detail than the step.
+ */
+export async function runStep(
+  session: Session,
+  rate: number,
+  onMeasured?: (measurement: Measurement) => void,
+): Promise<Step | null> {
   const { plan, signal } = session;
   if (signal.aborted) return null;
   const { phase, judge } = prepareStep(plan, rate);
   const timeline = plan.events && new Timeline(session);
-  const step = failIfInvalid(session, judge((await (timeline ?? session).measure(phase)).report()));
+  const measurement = await (timeline ?? session).measure({ ...phase, partCount: PART_COUNT });
+  onMeasured?.(measurement);
+  const step = failIfInvalid(session, judge(measurement.report()));
   const results = await timeline?.finish();
   if (signal.aborted) return null;
   return results === undefined ? step : { ...step, timelineFailures: failuresOf(results) };
