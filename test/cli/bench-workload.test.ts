@@ -222,7 +222,7 @@ test.serial(
       '--max-errors=0%',
     );
     const { errorsByCode, metrics } = JSON.parse(stdout);
-    t.deepEqual([status, Object.keys(errorsByCode)], [1, ['RINGLET_CONFLICT']]);
+    t.deepEqual([status, Object.keys(errorsByCode)], [1, ['RINGLET_CONTEXT_STALE']]);
     t.like(
       Object.fromEntries(
         metrics.map(({ name, value }: { name: string; value: number }) => [name, value]),
@@ -231,6 +231,19 @@ test.serial(
     );
   },
 );
+
+test.serial("the tutorial's CI recipe fails if a run is too short to judge", async (t) => {
+  const page = fs.readFileSync(path.join(projectFolder, 'docs/tutorial-benchmark.md'), 'utf8');
+  const recipe = /file=bench-ci\.sh\nnpx ringlet bench([^`]*)/.exec(page)![1]!;
+  const file = path.join(folder, 'recipe.json');
+  const paths: Record<string, string> = { 'bank.ts': example, 'baseline.json': file };
+  const flags = recipe.match(/[^\s\\]+/g)!.map((word) => paths[word] ?? word);
+  const short = ['--warmup=0', BRIEF, '--target=10'];
+  await bench(example, ...short, `--save-baseline=${file}`);
+  const { status, stdout } = await bench(example, ...flags, ...short);
+  t.regex(stdout, /too few samples/);
+  t.is(status, 1);
+});
 
 const NEVER = 'new Promise(() => {})';
 const badModules: readonly (readonly [name: string, text: string | null, message: RegExp])[] = [

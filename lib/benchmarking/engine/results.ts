@@ -2,7 +2,13 @@
 
 import { round } from '../../terminal/output.ts';
 import type { Markup } from '../charts/markup.ts';
-import { errorMetricsOf, type Metric, percents, stallMetricsOf } from './baseline/metric.ts';
+import {
+  errorMetricsOf,
+  isWork,
+  type Metric,
+  percents,
+  stallMetricsOf,
+} from './baseline/metric.ts';
 import { upperPercentOf } from './baseline/noise.ts';
 import type { Notice } from './report/notices.ts';
 import type { Condition } from './report/page.ts';
@@ -110,6 +116,7 @@ function operationMetricsOf(side: string, measurement: Measurement, run: PhaseRe
         (part) => part.get(operation)?.get(name) ?? [],
       );
       const metric = { side, operation, name, value, operations, samples };
+      if (isWork(metric)) return { ...metric, operations: measurement.countedOf(operation) };
       if (!(name in percents)) return metric;
       const percent = upperPercentOf(percents[name as keyof typeof percents], operations);
       const upperMs = Math.min(usualMaxMs, measurement.latencies.percentileMs(operation, percent));

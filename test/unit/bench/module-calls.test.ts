@@ -1,7 +1,11 @@
 /** The calls of a workload module are attributed to the operation that made them. */
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
-import { Calls, instrumentApi } from '../../../lib/benchmarking/engine/module/calls.ts';
+import {
+  CallSampler,
+  Calls,
+  instrumentApi,
+} from '../../../lib/benchmarking/engine/module/calls.ts';
 import { complete } from '../../../lib/benchmarking/engine/module/completion.ts';
 import { JobQueue } from '../../../lib/embedding/adapters/jobs.ts';
 import { Cluster, Counters, json } from '../../../lib/index.ts';
@@ -56,9 +60,9 @@ test('concurrent operations each count their own reads, writes and items', async
 
 test('an error in a result is a failure of the operation, unless a retry resolves it', async (t) => {
   const cases: [run: () => unknown, code: string | undefined][] = [
-    [() => bucket.batch([conflict]), 'RINGLET_CONFLICT'],
-    [async () => void (await bucket.batch([conflict])), 'RINGLET_CONFLICT'],
-    [() => bucket.batch([conflict]).then(() => bucket.set('else', 1)), 'RINGLET_CONFLICT'],
+    [() => bucket.batch([conflict]), 'RINGLET_CONTEXT_STALE'],
+    [async () => void (await bucket.batch([conflict])), 'RINGLET_CONTEXT_STALE'],
+    [() => bucket.batch([conflict]).then(() => bucket.set('else', 1)), 'RINGLET_CONTEXT_STALE'],
     [() => bucket.batch([conflict]).then(() => bucket.set('stale', 4)), undefined],
     [() => Promise.allSettled([map.get('a'), fail()]), 'RINGLET_CURSOR_INVALID'],
     [() => fail().catch((error: unknown) => error), 'RINGLET_CURSOR_INVALID'],
@@ -67,4 +71,15 @@ test('an error in a result is a failure of the operation, unless a retry resolve
   ];
   for (const [run, code] of cases)
     t.is<unknown, unknown>((await callsOf(run)).failure?.code, code, String(run));
+});
+
+test('a frequent operation is sampled until it writes', async (t) => {
+  const sampler = new CallSampler();
+  const countOf = (length: number) =>
+    Array.from({ length }).filter(() => sampler.isNextCounted()).length;
+  t.is(countOf(20_000), 20_000);
+  sampler.observe(await callsOf(() => map.get('a')));
+  t.is(countOf(170), 10);
+  sampler.observe(await callsOf(() => bucket.set('written', 1)));
+  t.is(countOf(170), 170);
 });

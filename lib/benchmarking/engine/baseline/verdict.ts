@@ -76,7 +76,8 @@ function compare(
     return { ...NO_FIGURES, verdict: 'not compared' };
   if (after === undefined || !isMeasured(after)) {
     const isRare = before.operation !== null && before.operations < EXPECTED_OPERATIONS_MIN;
-    const isOptional = before.name === 'stall' || before.name === 'cpuMicrosPerOperation';
+    // If an operation is missing, its latencies report that.
+    const isOptional = isWork(before) || ['stall', 'cpuMicrosPerOperation'].includes(before.name);
     if (isRare || isOptional) return { ...NO_FIGURES, verdict: 'not compared' };
     return {
       ...NO_FIGURES,

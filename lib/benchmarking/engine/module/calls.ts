@@ -54,6 +54,29 @@ export class Calls implements Work {
   }
 }
 
+/** The executions of a read-only operation that are all counted, and the interval of later samples. */
+const SAMPLING = { afterCount: 20_000, interval: 17 } as const;
+
+/**
+ * Selects the executions of one operation whose calls are counted. Counting would noticeably slow down
+ * a cached read, so an operation is sampled for as long as it has never been seen to write or fail.
+ */
+export class CallSampler {
+  private count = 0;
+  private isReadOnly = true;
+
+  isNextCounted(): boolean {
+    this.count += 1;
+    return (
+      !this.isReadOnly || this.count <= SAMPLING.afterCount || this.count % SAMPLING.interval === 0
+    );
+  }
+
+  observe(calls: Calls): void {
+    this.isReadOnly &&= calls.writes === 0 && calls.failure === undefined;
+  }
+}
+
 const current = new AsyncLocalStorage<Calls | undefined>();
 
 type Collection = { readonly name: string };

@@ -12,7 +12,7 @@ import type { Cluster } from '../../../index.ts';
 import { untilInterrupted } from '../../../terminal/with-cluster.ts';
 import type { WorkloadContext } from '../../define-workload.ts';
 import type { Task } from '../run/task.ts';
-import { Calls, instrumentApi } from './calls.ts';
+import { CallSampler, Calls, instrumentApi } from './calls.ts';
 import { complete, IdleDetector, ringletErrorIn } from './completion.ts';
 import type { Definition } from './definition.ts';
 import type { Step, Supervisor } from './supervisor.ts';
@@ -70,20 +70,29 @@ export async function startWorkload(
   const choices = operations.map(({ name, weight, run }) => {
     const step: Step = { label: `operation ${quote(name)}`, limit: 'operationTimeoutMs' };
     const detector = new IdleDetector();
-    const work = (calls: Calls) => () =>
-      detector.observe(calls.record(() => complete(run(context), calls)));
+    const sampler = new CallSampler();
+    const work = () => detector.observe(complete(run(context)));
     weightSum += weight;
     return {
       kind: name,
       detector,
       upperBound: weightSum,
       // A RingletError may be transient, so it is fatal only if the second attempt fails too.
-      trial: () =>
-        call(step, work(new Calls()), ringletErrorIn).catch(() => call(step, work(new Calls()))),
-      async run(calls: Calls): Promise<undefined> {
-        supervisor.throwIfFailed();
-        await supervisor.call(step, work(calls), ringletErrorIn);
-        if (calls.failure !== undefined) throw calls.failure;
+      trial: () => call(step, work, ringletErrorIn).catch(() => call(step, work)),
+      next(): Task {
+        const [calls, isCounted] = [new Calls(), sampler.isNextCounted()];
+        const start = () => complete(run(context), calls);
+        const counted = () => detector.observe(isCounted ? calls.record(start) : start());
+        return {
+          kind: name,
+          work: isCounted ? calls : undefined,
+          async run(): Promise<undefined> {
+            supervisor.throwIfFailed();
+            await supervisor.call(step, counted, ringletErrorIn);
+            sampler.observe(calls);
+            if (calls.failure !== undefined) throw calls.failure;
+          },
+        };
       },
     };
   });
@@ -121,9 +130,7 @@ export async function startWorkload(
   return {
     next() {
       const draw = mix.float();
-      const { kind, run } = choices.find(({ upperBound }) => draw < upperBound) ?? choices.at(-1)!;
-      const work = new Calls();
-      return { kind, work, run: () => run(work) };
+      return (choices.find(({ upperBound }) => draw < upperBound) ?? choices.at(-1)!).next();
     },
     idleOperations: () => choices.filter(({ detector }) => detector.isIdle).map(({ kind }) => kind),
     verify: hooks.verify === undefined ? null : async () => call(hookStep('verify'), check),

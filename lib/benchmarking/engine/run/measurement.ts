@@ -60,8 +60,8 @@ export async function sampleCluster(cluster: Cluster): Promise<ClusterSample> {
 /** The figures of one type of operation that a baseline compares. */
 export type Profile = ReadonlyMap<MetricName, number>;
 
-/** The sums over the successful operations of one type. */
-type Sums = Partial<Record<'reads' | 'writes' | 'items' | 'notFoundShare', number>>;
+/** The sums over the successful operations of one type that were counted, and their number. */
+type Sums = Partial<Record<'count' | 'reads' | 'writes' | 'items' | 'notFoundShare', number>>;
 
 export class Measurement {
   /** The results of the periods that were merged into this one. Their spread is the run's noise. */
@@ -89,16 +89,23 @@ export class Measurement {
     this.latencies.recordOutcome(kind, latencyMs, errorCode);
     if (work !== undefined && errorCode === null) {
       const sums = this.sumsOf(kind);
+      sums.count = (sums.count ?? 0) + 1;
       sums.reads = (sums.reads ?? 0) + work.reads;
       sums.writes = (sums.writes ?? 0) + work.writes;
       sums.items = (sums.items ?? 0) + work.items;
     }
     if (result === undefined) return;
     const sums = this.sumsOf(kind);
+    sums.count = (sums.count ?? 0) + 1;
     sums.notFoundShare = (sums.notFoundShare ?? 0) + Number(!result.isFound);
     this.reads += 1;
     if (!result.isFound) this.notFound += 1;
     this.readCounts.record(result);
+  }
+
+  /** Returns the number of operations of one type whose work or result was counted. */
+  countedOf(kind: string): number {
+    return this.sumsOf(kind).count ?? 0;
   }
 
   private sumsOf(kind: string): Sums {
@@ -144,8 +151,8 @@ export class Measurement {
       const figures = new Map([['mean', mean]]);
       for (const [name, percent] of Object.entries(percents))
         figures.set(name, round(this.latencies.percentileMs(kind, percent), 3));
-      for (const [name, sum] of Object.entries(this.sumsOf(kind)))
-        figures.set(name, round(sum / (operations - errors), 6));
+      const { count = 0, ...sums } = this.sumsOf(kind);
+      for (const [name, sum] of Object.entries(sums)) figures.set(name, round(sum / count, 6));
       profiles.set(kind, figures as Map<MetricName, number>);
     }
     return profiles;

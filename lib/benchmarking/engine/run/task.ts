@@ -4,8 +4,8 @@
 export interface Task {
   /** The name under which the operation is reported. */
   readonly kind: string;
-  /** The work that `run` has done. Only the operations of a workload module count it. */
-  readonly work?: Work;
+  /** The work that `run` has done. Only a workload module counts it, and may do so for a sample. */
+  readonly work?: Work | undefined;
   /** Rejects with a RingletError or a StoreError if the operation fails. Other errors end the run. */
   run(): Promise<TaskResult | undefined>;
 }
