@@ -10,7 +10,7 @@ import {
   type SpeedMetric,
   slowdownOf,
 } from './noise.ts';
-import { judgeWork } from './work.ts';
+import { workMinOf } from './work.ts';
 
 export interface Judgment {
   /** The slowdown and the noise are ratios. They are `null` unless a speed was compared. */
@@ -120,6 +120,12 @@ function judgeSpeed(before: SpeedMetric, after: SpeedMetric, threshold: number):
   const isFaster =
     !hasFewOperations(before) && 1 / slowdown > Math.max(allowed, allowanceOf(after));
   return { ...figures, verdict: isFaster ? 'improved' : 'ok' };
+}
+
+/** More work is no regression in itself. Its cost appears in the other metrics. */
+function judgeWork(before: Metric, after: Metric): Judgment {
+  const allowed = round(workMinOf(before, after.operations), 6);
+  return { ...NO_FIGURES, allowed, verdict: after.value < allowed ? 'regressed' : 'ok' };
 }
 
 function judgeShare({ name, value, operations }: Metric, after: Metric): Judgment {
