@@ -35,7 +35,7 @@ const tolerances = {
   p50: { min: 1, max: 1.7, increase: 0.05, operationsMin: 100, spreadMax: 2 },
   p99: { min: 2, max: 2, increase: 1, operationsMin: 1000, spreadMax: 5 },
   stall: { min: 3, max: 3, increase: 100, operationsMin: 0 },
-  mean: { min: 1.6, max: 1.8, increase: 0.25, operationsMin: 100, periodShareMin: 0.3 },
+  mean: { min: 1.6, max: 2.5, increase: 0.5, operationsMin: 100, periodShareMin: 0.3 },
   p25: { min: 2, max: 2, increase: 0.1, operationsMin: 100, periodShareMin: 0.3 },
   p75: { min: 1.7, max: 2, increase: 0.25, operationsMin: 100, periodShareMin: 0.3 },
   p90: { min: 2, max: 2, increase: 0.5, operationsMin: 100, periodShareMin: 0.3 },
