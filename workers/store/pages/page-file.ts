@@ -41,8 +41,12 @@ export class PageFile {
     this.descriptor = fs.openSync(path, 'r');
   }
 
-  /** Makes the pages in SQLite's WAL override those of the file. */
-  *applyWal(checkpoint: WalCheckpoint | null): DiskSteps {
+  /**
+   * Makes the pages in SQLite's WAL override those of the file.
+   *
+   * @param newerPage A page that has changed in the file since its last complete checkpoint.
+   */
+  *applyWal(checkpoint: WalCheckpoint | null, newerPage: number | null): DiskSteps {
     const walPath = this.path + (needsPinnedWal(this.path) ? pinnedWalSuffix : '-wal');
     if (checkpoint !== null && isWalTruncated(walPath, checkpoint)) {
       if (checkpoint.isDone) return;
@@ -52,9 +56,11 @@ export class PageFile {
     if (this.walDescriptor === null) return;
     const frames: [pageNumber: number, offset: number][] = [];
     let [committedCount, copiedCount, committedPageCount] = [0, 0, Number.POSITIVE_INFINITY];
+    let isCorrupt = false;
     for (const frame of readWalFrames(this.walDescriptor, this.pageSize)) {
       const { pageNumber, offset, isValid } = frame;
       frames.push([pageNumber, offset]);
+      isCorrupt ||= !isValid;
       if (isValid && frame.pageCount > 0)
         [committedCount, committedPageCount] = [frames.length, frame.pageCount];
       // The first page proves nothing, because it is also written without a change.
@@ -64,6 +70,9 @@ export class PageFile {
     }
     // SQLite ignores the frames after the last intact commit, even if a checkpoint has copied some.
     this.isTorn ||= copiedCount > committedCount;
+    // The corruption may have hit the very frames that were copied.
+    if (isCorrupt && newerPage !== null)
+      this.isTorn ||= !frames.slice(0, committedCount).some(([number]) => number === newerPage);
     const pageCountMax = 2 * (this.pageCount + frames.length);
     for (const [pageNumber, offset] of this.isTorn ? frames : frames.slice(0, committedCount)) {
       if (pageNumber > pageCountMax) continue;

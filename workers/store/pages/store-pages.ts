@@ -51,7 +51,10 @@ export class StorePages {
   static *open(path: string, checkpoint: WalCheckpoint | null): DiskSteps<StorePages> {
     const file = new PageFile(path, StorePages.pageSizeOf(path));
     try {
-      yield* file.applyWal(checkpoint);
+      const withoutWal = new StorePages(file);
+      const isNewer =
+        checkpoint !== null && (withoutWal.meta?.writtenNumber ?? 0) > (checkpoint.fileNumber ?? 0);
+      yield* file.applyWal(checkpoint, isNewer ? withoutWal.rootOf('meta') : null);
       return new StorePages(file);
     } catch (error) {
       file.close();
