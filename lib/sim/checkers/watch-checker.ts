@@ -10,6 +10,9 @@ import type { StoredChange } from '../../api/map/watch/change-feed.ts';
 import type { RecordKey } from '../../core/base/address.ts';
 import { equalBytes, NO_BYTES } from '../../core/base/bytes.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
+import type { FaultModel } from '../faults/fault-model.ts';
+
+type Losses = Pick<FaultModel, 'isExceeded' | 'mayRevertItems'>;
 
 interface DeliveredChanges {
   readonly sequenceNumbers: Set<number>;
@@ -20,17 +23,16 @@ interface DeliveredChanges {
 export class WatchChecker {
   private readonly delivered = new Map<RecordKey, DeliveredChanges>();
   private readonly report: (problem: string) => void;
-  private readonly mayRevert: () => boolean;
+  private readonly losses: Losses;
 
-  /** @param mayRevert Returns true while items can revert to older values, because a loss was accepted. */
-  constructor(report: (checker: string, problem: string) => void, mayRevert: () => boolean) {
+  constructor(report: (checker: string, problem: string) => void, losses: Losses) {
     this.report = (problem) => report('I22 told changes', problem);
-    this.mayRevert = mayRevert;
+    this.losses = losses;
   }
 
   readonly onChange = ({ recordKey, item, before }: StoredChange): void => {
     const last = this.delivered.get(recordKey);
-    if (last === undefined || this.mayRevert()) {
+    if (last === undefined || this.losses.mayRevertItems) {
       // Earlier numbers are kept, because combined changes are all delivered before any completes.
       const sequenceNumbers = (last?.sequenceNumbers ?? new Set<number>()).add(item.ticket);
       this.delivered.set(recordKey, { sequenceNumbers, item });
@@ -41,7 +43,9 @@ export class WatchChecker {
       this.report(`a change to ${name} was delivered to watchers twice`);
     if (item.ticket < last.item.ticket)
       this.report(`changes to ${name} were delivered to watchers out of order`);
-    if (!isSame(before, last.item.value))
+    // A write that replaces an unreadable item cannot report the previous value.
+    const isUnknown = before === null && this.losses.isExceeded;
+    if (!isUnknown && !isSame(before, last.item.value))
       this.report(`a change to ${name} was not delivered to watchers`);
     last.sequenceNumbers.add(item.ticket);
     last.item = item;
@@ -58,7 +62,7 @@ export class WatchChecker {
    */
   onRead({ recordKey }: ItemLocation, { value }: Item): void {
     const last = this.delivered.get(recordKey);
-    if (last === undefined || isSame(value, last.item.value) || this.mayRevert()) return;
+    if (last === undefined || isSame(value, last.item.value) || this.losses.mayRevertItems) return;
     this.report(
       `the value of ${describeKey(recordKey)} differs from the last change delivered to watchers`,
     );

@@ -211,6 +211,11 @@ export class FaultModel {
     this.needsRecovery = false;
   }
 
+  /** True if some partition has lost more replicas than its quorums tolerate. */
+  get isExceeded(): boolean {
+    return this.partitions.values().some((state) => state.isModelExceeded);
+  }
+
   /** True if the items of maps may revert to older values, and their indexes may miss them. */
   get mayRevertItems(): boolean {
     return this.needsRecovery && !this.options.isWithinModel;

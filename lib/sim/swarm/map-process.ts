@@ -107,7 +107,7 @@ export class MapProcess {
 
   /** Watches all items of the map, and checks the changes that are delivered (I22). */
   watch({ model, report }: Pick<SharedRun, 'model' | 'report'>): void {
-    const watchChecker = new WatchChecker(report, () => model.mayRevertItems);
+    const watchChecker = new WatchChecker(report, model);
     const prefix = mapPrefix('m');
     const [from, to] = [prefix as RecordKey, keyAfterPrefix(prefix) as RecordKey];
     this.sequencer.changes.add({ from, to, onChange: watchChecker.onChange });

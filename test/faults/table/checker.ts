@@ -146,7 +146,7 @@ export class TableChecker {
     this.report.count('watch events checked', this.told.length);
     const problems: string[] = [];
     const report = (checker: string, problem: string) => problems.push(`${checker}: ${problem}`);
-    const watch = new WatchChecker(report, () => false);
+    const watch = new WatchChecker(report, { isExceeded: false, mayRevertItems: false });
     const tell = (key: string, sequenceNumber: number, value: Found, before: Found) => {
       const change = {
         item: itemOf(sequenceNumber, value),

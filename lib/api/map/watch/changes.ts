@@ -13,8 +13,8 @@ export interface ItemChange<T, K extends ItemKey = ItemKey> extends ItemEntry<T>
   /** The key of the item that changed. */
   readonly key: K;
   /**
-   * The item's previous value. It is `undefined` if the item did not exist, or if the write started
-   * before `map.watch()` was called.
+   * The item's previous value. It is `undefined` if the item did not exist, if that value was lost to
+   * corruption, or if the write started before `map.watch()` was called.
    */
   readonly before: T | undefined;
   /**
