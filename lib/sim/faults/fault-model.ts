@@ -213,7 +213,7 @@ export class FaultModel {
 
   /** True if some partition has lost more replicas than its quorums tolerate. */
   get isExceeded(): boolean {
-    return this.partitions.values().some((state) => state.isModelExceeded);
+    return [...this.partitions.values()].some((state) => state.isModelExceeded);
   }
 
   /** True if the items of maps may revert to older values, and their indexes may miss them. */
