@@ -125,6 +125,8 @@ export interface BackupHost {
   readonly callAll: ThreadFleet['callAll'];
   /** Returns the current members and ring in the form that `cluster.json` stores. */
   members(): ClusterMembers;
+  /** Returns true if the other nodes have every acknowledged write of a node's partitions. */
+  canTolerateLossOf(address: ActorAddress): Promise<boolean>;
   /** Makes a node verify its files, and salvage them if they are corrupt. */
   salvage(address: ActorAddress): Promise<void>;
 }
@@ -235,7 +237,8 @@ class ClusterBackup {
   }
 
   /**
-   * Verifies the copied stores, and returns the nodes that have corrupt records or gaps.
+   * Verifies the copied stores, and returns the nodes that have corrupt records or gaps, or whose
+   * missing store may have had the only replica of a write.
    *
    * @throws {RingletError} RINGLET_STORE_CORRUPT
    */
@@ -254,6 +257,9 @@ class ClusterBackup {
     const ids = copied
       .filter((_, index) => hasUnrepairedLoss(verdicts[index]!))
       .map(({ id }) => id);
+    for (const { address, id } of this.nodes.filter((node) => !copied.includes(node))) {
+      if (!(await this.host.canTolerateLossOf(address))) ids.push(id);
+    }
     if (ids.length === 0 || this.options.isLastAttempt === true) return ids;
     const problem = `backup(): these nodes have lost records: ${ids.join(', ')}`;
     throw new RingletError('RINGLET_STORE_CORRUPT', problem, { advice: REPAIR_ADVICE });

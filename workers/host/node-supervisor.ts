@@ -370,7 +370,7 @@ export class NodeSupervisor {
    * - it is not recovering from a loss of its own;
    * - its store still exists, since the files of all nodes may have been deleted.
    */
-  private async canTolerateLossOf(address: ActorAddress): Promise<boolean> {
+  async canTolerateLossOf(address: ActorAddress): Promise<boolean> {
     const { config, directory, nodes, threads, phase, ring, redundancy } = this.options;
     phase.checkNotClosed();
     const states = (await threads.callAll('nodeStates')).flat();

@@ -692,6 +692,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       controlOf: (threadIndex) => this.threads.get(threadIndex)?.control ?? null,
       callAll: (name, ...parameters) => this.callAll(name, ...parameters),
       members: () => this.ring.savedMembers(),
+      canTolerateLossOf: (address) => this.supervisor.canTolerateLossOf(address),
       salvage: (address) =>
         this.corruption.salvage(address, 'a backup has found corruption in its files'),
     };

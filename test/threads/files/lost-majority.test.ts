@@ -73,3 +73,16 @@ for (const verb of ['wiped', 'removed']) {
     t.regex(warning.message, new RegExp(`^Node b was ${verb}`));
   });
 }
+
+test('a backup reports that two nodes have lost their files', async (t) => {
+  const { cluster, lose } = await openWithLaggingNode(t);
+  await cluster.node('c').restart();
+  for (const id of ['a', 'b']) await cluster.node(id).kill();
+  lose('a');
+  await t.notThrowsAsync(cluster.backup(temporaryFolder(t)));
+  lose('b');
+  await t.throwsAsync(cluster.backup(temporaryFolder(t)), {
+    code: 'RINGLET_STORE_CORRUPT',
+    message: /replaces no intact backup.*a, b/,
+  });
+});
