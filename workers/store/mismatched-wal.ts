@@ -1,19 +1,20 @@
 /**
- * Detects that a store's SQLite file was replaced by an older copy while SQLite's WAL was left in place.
+ * Detects that either a store's SQLite file or SQLite's WAL was replaced while the other was left in place.
  * SQLite would apply that WAL to any file, and the result would mix current pages with outdated ones.
  */
 import fs from 'node:fs';
 import { renameFile } from '../system/rename-file.ts';
 import { pinnedWalSuffix } from '../wal/file-names.ts';
 import { StorePages } from './pages/store-pages.ts';
-import type { WalCheckpoint } from './sqlite-wal.ts';
+import { isOfOtherFile, type WalCheckpoint } from './sqlite-wal.ts';
 
-/** Renames a WAL that belongs to a newer state of the file. Call this before SQLite opens the file. */
+/** Renames a WAL that belongs to another state of the file. Call this before SQLite opens the file. */
 export function setAsideMismatchedWal(storePath: string, checkpoint: WalCheckpoint | null): void {
-  const fileNumber = checkpoint?.fileNumber ?? 0;
   const logs = [`${storePath}-wal`, storePath + pinnedWalSuffix].filter(fs.existsSync);
-  if (fileNumber === 0 || logs.length === 0) return;
-  const meta = StorePages.metaWithoutWal(storePath);
-  if (meta === null || meta.writtenNumber >= fileNumber) return;
+  if (checkpoint === null || logs.length === 0) return;
+  const { fileNumber = 0 } = checkpoint;
+  const meta = fileNumber === 0 ? null : StorePages.metaWithoutWal(storePath);
+  const isFileOlder = meta !== null && meta.writtenNumber < fileNumber;
+  if (!isFileOlder && !isOfOtherFile(storePath, checkpoint)) return;
   for (const log of logs) renameFile(log, `${log}.mismatched`);
 }

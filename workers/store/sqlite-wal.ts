@@ -96,6 +96,25 @@ export function hasOtherSchema(storePath: string, walPath: string): boolean {
   return cookie !== null && readPart(storePath, SCHEMA_COOKIE, 4)?.equals(cookie) === false;
 }
 
+/** The range in a database's first page of its page count and its free list. */
+const [SIZES_OFFSET, SIZES_BYTES] = [28, 12];
+
+/**
+ * Returns true if a WAL has only the first page, with which an idle store restarts it, but is from
+ * another session and describes a file of another size. SQLite would truncate the file to that size.
+ */
+export function isOfOtherFile(storePath: string, checkpoint: WalCheckpoint): boolean {
+  const sizes = readFrom(logOf(storePath), (read) => {
+    const head = read(0, HEAD_BYTES);
+    if (head === null || idIn(head).chain === checkpoint.chain) return null;
+    const nextSalt = read(frameOffset(1, head.readUInt32BE(8)) + 8, 8);
+    if (read(HEAD_BYTES, 4)?.readUInt32BE() !== 1 || nextSalt?.equals(head.subarray(16, 24)))
+      return null;
+    return read(HEAD_BYTES + WAL_FRAME_HEAD_BYTES + SIZES_OFFSET, SIZES_BYTES);
+  });
+  return sizes !== null && readPart(storePath, SIZES_OFFSET, SIZES_BYTES)?.equals(sizes) === false;
+}
+
 function idIn(head: Buffer): SqliteWalId {
   const number = head.readUInt32BE(12);
   // SQLite increments both the restart counter and the first half of the salt whenever it restarts

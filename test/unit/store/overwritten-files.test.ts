@@ -192,3 +192,18 @@ posixTest('a store restores a mark that was deleted while it was open', (t) => {
   store.close();
   t.is(statusOf(open()), 'opened');
 });
+
+posixTest('the SQLite WAL of an earlier session does not truncate the file', (t) => {
+  const { file, open } = createChurnFile(t);
+  const first = open();
+  const older = fs.readFileSync(`${file}-wal`);
+  first.close();
+  const store = open();
+  churn(store, ROUND_COMMITS);
+  store.close();
+  overwrite(`${file}-wal`, older);
+  const reopened = open({ hasPeers: false });
+  t.is(reopened.openReport.status, 'opened');
+  t.true(isChurned(reopened));
+  reopened.discard();
+});
