@@ -23,9 +23,7 @@ export class FileInjector implements Disposable {
 
   /** Copies the open cluster, so that an older copy can also come from the current session. */
   takeCopy(): void {
-    const { case: one, dataDir } = this.options;
-    // Only the process knows that the files of one session, including the mark, are outdated.
-    if (one.place === 'all files' && one.moment === 'crash') return;
+    const { dataDir } = this.options;
     fs.cpSync(dataDir, `${dataDir}-older`, {
       recursive: true,
       filter: (file) => !/\.(lock|sock)$/.test(file),
@@ -92,7 +90,10 @@ export class FileInjector implements Disposable {
       log: logSuffixes.map((suffix) => `${node}.db${suffix}`),
       mark: [`marks/${node}.mark`],
     };
-    const { place } = this.options.case;
+    const { place, fault, moment } = this.options.case;
+    // Only a running node can tell that its mark was restored together with its other files.
+    if (place === 'all files' && fault.startsWith('older') && ['closed', 'crash'].includes(moment))
+      files.mark = [];
     return Object.entries(files).flatMap(([name, names]) =>
       place === name || place === 'all files' ? names : [],
     );
