@@ -220,6 +220,8 @@ export class NodeLifecycle {
         cell.store.close();
       } catch (error) {
         errors.push(error);
+        // If the node's last reads have failed, its store is still open.
+        this.discard(cell.self, (cell.store as NodeStore).discardSteps(), true);
       }
     }
     await Promise.all([...this.queues.keys()].map((address) => this.kill(address)));
