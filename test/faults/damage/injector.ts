@@ -55,13 +55,15 @@ export class Injector implements Disposable {
     const hitKeys = new Set<string>();
     // A majority often loses the same records, whereas all nodes are damaged in different places.
     const wantsOverlap = one.faultyCount === 2 && random.chance(0.5);
-    for (const layout of layouts.slice(0, isClusterFile(one.place) ? 1 : one.faultyCount)) {
+    // Among five nodes, some have too few records for every kind of page.
+    const eligible = layouts.filter((layout) => this.extentsOf(layout).length > 0);
+    if (eligible.length === 0) throw new Error(`no node has a ${one.place}`);
+    for (const layout of eligible.slice(0, isClusterFile(one.place) ? 1 : one.faultyCount)) {
       const candidates = random.shuffle(this.extentsOf(layout));
       const isWanted = (extent: Extent): boolean =>
         hitKeys.size === 0 ||
         this.impactOf(layout, [extent]).keys.isDisjointFrom(hitKeys) !== wantsOverlap;
-      const extent = candidates.find(isWanted) ?? candidates[0];
-      if (extent === undefined) throw new Error(`node ${layout.node} has no ${one.place}`);
+      const extent = candidates.find(isWanted) ?? candidates[0]!;
       for (const part of this.pageGroupOf(layout, candidates) ?? [extent])
         for (const key of this.addTarget(layout, part)) hitKeys.add(key);
     }

@@ -338,6 +338,8 @@ export class Round {
     const { trace } = this.observer;
     const cluster = await attempt(openCluster(this.options));
     trace(isRingletError(cluster) ? `open: ${cluster.code}: ${cluster.message}` : 'opened');
+    if (isRingletError(cluster, 'RINGLET_DATADIR_LOCKED') && this.case.place !== 'lock file')
+      throw cluster;
     if (isRingletError(cluster)) return null;
     const traceEvent = (event: { node?: string; status?: string; type: string }): void => {
       trace(JSON.stringify(event));
