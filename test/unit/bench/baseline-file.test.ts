@@ -6,20 +6,24 @@ import {
   compareWithBaseline,
   describeCheck,
 } from '../../../lib/benchmarking/engine/baseline/check.ts';
-import { readBaseline, saveBaseline } from '../../../lib/benchmarking/engine/baseline/file.ts';
+import {
+  RESULT_FORMAT,
+  readBaseline,
+  saveBaseline,
+} from '../../../lib/benchmarking/engine/baseline/file.ts';
+import { metricLabels } from '../../../lib/benchmarking/engine/baseline/metric.ts';
 import { checkSameSettings } from '../../../lib/benchmarking/engine/baseline/settings.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { InputError } from '../../../lib/terminal/exit.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
-const text = fs.readFileSync(
-  new URL('../../data/bench-result-format-1.json', import.meta.url),
-  'utf8',
-);
-const latest = fs.readFileSync(
-  new URL('../../data/bench-result-format-2.json', import.meta.url),
-  'utf8',
-);
+const archived = (format: number) =>
+  fs.readFileSync(
+    new URL(`../../data/bench-result-format-${format}.json`, import.meta.url),
+    'utf8',
+  );
+const text = archived(1);
+const second = archived(2);
 const sample = JSON.parse(text);
 const changed = (fields: object) => JSON.stringify({ ...sample, ...fields });
 const inputError = (message: RegExp) => ({ instanceOf: InputError, message });
@@ -45,7 +49,7 @@ test('a baseline of format 1 is read and replaced in each encoding that a shell 
 test('a baseline of format 2 has error rates, and those of format 1 come from its counts', async (t) => {
   const byOperation = { visit: { operations: 200, errors: 10 } };
   for (const [content, side, value] of [
-    [latest, '', 0],
+    [second, '', 0],
     [changed({ byOperation }), '', 0.05],
     [changed({ settings: { target: 5 }, slo: { steps: [{ byOperation }] } }), '', 0.05],
     [changed({ comparison: [{ label: 'A', byOperation }] }), 'A', 0.05],
@@ -56,13 +60,21 @@ test('a baseline of format 2 has error rates, and those of format 1 come from it
   }
 });
 
+test('the archived baseline of the current format is read with all its metrics', async (t) => {
+  const current = archived(RESULT_FORMAT);
+  const { metrics } = await readBaseline(fileWith(t, current));
+  t.like(JSON.parse(current), { format: RESULT_FORMAT, metrics });
+  // Earlier releases cannot read a new metric, so it requires a new format and a new archive.
+  t.deepEqual([RESULT_FORMAT, Object.keys(metricLabels).length], [3, 17]);
+});
+
 test('an unusable baseline is rejected with the reason', async (t) => {
   for (const [content, message] of [
     ['', /is empty/],
     [text.slice(0, 200), /truncated/],
     ['{"format":1,"settings":{}}', /not a result/],
     [JSON.stringify({ settings: sample.settings }), /earlier release/],
-    [changed({ format: 3, settings: 0 }), /format 3.*newer release/],
+    [changed({ format: 4, settings: 0 }), /format 4.*newer release/],
     [changed({ failure: 'The load failed.' }), /results are invalid/],
     [changed({ interrupted: true }), /interrupted/],
     [changed({ metrics: undefined }), /no measurements/],
@@ -100,7 +112,7 @@ test('the baseline check reports each setting that differs, except the seed and 
 });
 
 test('the memory budget of an earlier baseline comes from its command', async (t) => {
-  const saved = JSON.parse(latest);
+  const saved = JSON.parse(second);
   const command = `${saved.command} --memory-budget 1000`;
   const baseline = await readBaseline(fileWith(t, JSON.stringify({ ...saved, command })));
   const same = { ...saved.settings, memoryBudget: 1000, partitions: 64, sides: [{}] };
@@ -120,7 +132,7 @@ test('a randomly corrupted baseline gives an input error or a readable compariso
     const damage = (key: string, value: unknown) =>
       key !== '' && random.int(40) === 0 ? random.pick(values) : value;
     const original =
-      round % 2 === 0 ? sample : { ...sample, format: 2, metrics: JSON.parse(latest).metrics };
+      round % 2 === 0 ? sample : { ...sample, format: 2, metrics: JSON.parse(second).metrics };
     const bytes = Buffer.from(JSON.stringify(original, damage));
     if (round % 3 === 0) bytes[random.int(bytes.length)] = random.int(256);
     fs.writeFileSync(file, bytes);

@@ -15,10 +15,11 @@ import { checkOutputFile, writeOutputFile } from '../../../terminal/output-file.
 import { type ErrorCounts, errorMetricsOf, type Metric, metricLabels } from './metric.ts';
 
 /**
- * Format 2 added the metrics `errorShare` and `stall`, and the setting `arrivals`. Later metrics and
- * settings are optional, and are compared only if the baseline has them.
+ * Format 2 added the metrics `errorShare` and `stall`, and the setting `arrivals`. Format 3 added
+ * more percentiles, the mean, the CPU time, the work done and further settings. Metrics and settings
+ * are compared only if the baseline has them.
  */
-export const RESULT_FORMAT = 2;
+export const RESULT_FORMAT = 3;
 
 export type Fields = Readonly<Record<string, unknown>>;
 
@@ -105,7 +106,7 @@ function parse(text: string): Omit<Baseline, 'file'> {
   };
 }
 
-/** The first results of format 2 state their memory budget only in their command. */
+/** Results of format 2 state their memory budget only in their command. */
 function budgetIn({ command }: Fields): Fields {
   if (typeof command !== 'string') return {};
   const bytes = / --memory-budget (\d+)/.exec(command)?.[1];
