@@ -28,6 +28,29 @@ test("a queue's name stays reserved after a restart and an import, and older ite
   }
 });
 
+test("an item that resembles a record of another of the queue's maps does not let a queue take the name", async (t) => {
+  await using cluster = await Cluster.open(small);
+  const done = { doneMs: 5, attempts: 1 };
+  const waiting = { state: 'waiting', dueMs: 5, attempts: 1 };
+  const cases = [
+    ['a', '', done],
+    ['b', ': dead', done],
+    ['c', ': done', waiting],
+    ['d', ': held', waiting],
+  ] as const;
+  for (const [name, suffix, item] of cases) {
+    const map = cluster.map(name + suffix);
+    await map.set('first', item);
+    await t.throwsAsync(new JobQueue(cluster, name).add('task'), { message: /holds other data/ });
+    await map.set('second', 'Hello');
+  }
+});
+
+test('a queue whose own name ends with a suffix stores its jobs', async (t) => {
+  await using cluster = await Cluster.open(small);
+  for (const name of ['a: done', 'b: held']) t.true(await new JobQueue(cluster, name).add('task'));
+});
+
 test('a queue and a map that start to write concurrently do not both succeed', async (t) => {
   await using cluster = await Cluster.open(small);
   const outcomes = await Promise.allSettled([

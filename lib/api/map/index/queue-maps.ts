@@ -44,9 +44,18 @@ export function withoutQueueSuffix(map: string): string | null {
 
 /** True if a value has the fields of a job in any state. */
 export function hasJobFields(value: unknown): boolean {
-  const { state, dueMs, doneMs, attempts } = Object(value) as Record<string, unknown>;
+  return hasPendingOrDeadFields(value) || hasDoneFields(value);
+}
+
+function hasPendingOrDeadFields(value: unknown): boolean {
+  const { state, dueMs, attempts } = Object(value) as Record<string, unknown>;
   const hasState = state === 'waiting' || state === 'running' || state === 'dead';
-  return typeof (hasState ? dueMs : doneMs) === 'number' && typeof attempts === 'number';
+  return hasState && typeof dueMs === 'number' && typeof attempts === 'number';
+}
+
+function hasDoneFields(value: unknown): boolean {
+  const { doneMs, attempts } = Object(value) as Record<string, unknown>;
+  return typeof doneMs === 'number' && typeof attempts === 'number';
 }
 
 /** Parses a stored JSON value without restoring dates and buffers. Other bytes give `undefined`. */
@@ -58,10 +67,12 @@ export function parseRecord(value: Uint8Array): unknown {
   }
 }
 
-function isQueueRecord(map: string, value: Uint8Array): boolean {
+/** True if a value has the fields of the records that `queue` stores in `map`. */
+function isQueueRecord(queue: string, map: string, value: Uint8Array): boolean {
   const record = parseRecord(value);
-  if (hasJobFields(record)) return true;
-  return map.endsWith(HELD_SUFFIX) && ['holders', 'leaseMs'].some((name) => name in Object(record));
+  const suffix = map.slice(queue.length);
+  if (suffix === HELD_SUFFIX) return ['holders', 'leaseMs'].some((name) => name in Object(record));
+  return suffix === DONE_SUFFIX ? hasDoneFields(record) : hasPendingOrDeadFields(record);
 }
 
 /**
@@ -76,8 +87,8 @@ export function checkQueueWrite(
   value: Uint8Array | null,
   old: Uint8Array | null,
 ): void {
-  if (value === null || isQueueRecord(map, value)) return;
-  if (old !== null && !isQueueRecord(map, old)) return;
+  if (value === null || isQueueRecord(queue, map, value)) return;
+  if (old !== null && !isQueueRecord(queue, map, old)) return;
   const problem = `Cannot write to the map ${quote(map)}, because it belongs to the job queue ${quote(queue)}`;
   const advice = `Use another name for the map or the queue. If the queue is no longer used, release its name with map(${quote(queue)}).removeIndex("${QUEUE_INDEX.name}").`;
   throw new RingletError('RINGLET_VALUE_TYPE', problem, { advice });
@@ -142,7 +153,7 @@ export async function sampleQueue(
       for await (const batch of reader.list({ from, to, order: 'ascending', limit })) {
         for (const { key, item } of batch) {
           if (item.value === null) continue;
-          if (isQueueRecord(map, item.value)) sample.hasRecords = true;
+          if (isQueueRecord(queue, map, item.value)) sample.hasRecords = true;
           else sample.foreignKey ??= key;
         }
       }
