@@ -284,6 +284,12 @@ const maintenanceCases: Cases<Cluster> = {
     covers: ['VerifyOptions.onProgress'],
     run: (cluster, { see }) => cluster.verify({ onProgress: see }),
   },
+  'the warning of an export': {
+    covers: ['ExportOptions.onWarning'],
+    async run(cluster, { see }) {
+      for await (const _ of cluster.export({ maps: ['missing'], onWarning: see }));
+    },
+  },
   'an import': {
     covers: ['RunningCluster.import', 'ImportOptions.onBadLine'],
     run(cluster, { see }) {
