@@ -37,6 +37,7 @@ test('pause(), wipe() and similar methods reject a filter argument, but ignore e
     [new Error('no')],
     [0],
     [{ type: 'down', node: 'a' }],
+    [{ durationMs: 5 }],
   ];
   for (const args of events) {
     await call(queue, 'pause', ...args);
@@ -46,7 +47,7 @@ test('pause(), wipe() and similar methods reject a filter argument, but ignore e
   t.deepEqual(await Promise.all(['b', 'a'].map(queue.remove, queue)), [0, 1]);
 });
 
-test('faults, ring plans and serve() reject arguments that they would ignore or misread', async (t) => {
+test('faults and ring plans take effect despite an extra argument, and warn of it', async (t) => {
   await using cluster = await Cluster.open({ nodes: 3, threads: 1, partitions: 8 });
   const [node, { network }] = [cluster.node('a'), cluster];
   const calls: [object, string, ...unknown[]][] = [
@@ -59,13 +60,32 @@ test('faults, ring plans and serve() reject arguments that they would ignore or 
     [network.link('a', 'b'), 'hold', 100],
     [cluster.plan(), 'leave', 'a', 'b'],
     [cluster.plan(), 'remove', 'a', { dryRun: true }],
-    [cluster, 'replicas', cluster.map('teas'), 'green'],
-    [{ serve }, 'serve', cluster, { port: 0, redisPort: 65_536 }],
-    [{ serve }, 'serve', cluster, { port: 0, host: null }],
-    [{ serve }, 'serve', cluster, { port: 0, seed: 'one' }],
   ];
-  for (const args of calls) await t.throwsAsync(call(...args), invalid, args[1]);
-  t.deepEqual([node.isUp, await network.faults()], [true, []]);
+  for (const args of calls) {
+    const warned = nextWarning(new RegExp(`SUSPICIOUS ${args[1]}.. ignores an extra argument`));
+    await call(...args);
+    await within(warned, () => `${args[1]}() did not warn`);
+  }
+  await network.heal();
+  await call(node, 'kill', 'test');
+  t.false(node.isUp);
+  await Promise.resolve('a version').then(node.restart.bind(node));
+  t.true(node.isUp);
+});
+
+test('replicas() rejects a map, and serve() rejects an invalid port or seed', async (t) => {
+  await using cluster = await Cluster.open({ nodes: 1, partitions: 8 });
+  await t.throwsAsync(call(cluster, 'replicas', cluster.map('teas'), 'green'), invalid);
+  await t.throwsAsync(serve(cluster, { port: 0, redisPort: 65_536 }), invalid);
+  await t.throwsAsync(serve(cluster, { port: 0, seed: Number.NaN }), invalid);
+});
+
+test('serve() uses the default host instead of a null host, and warns of it', async (t) => {
+  await using cluster = await Cluster.open({ nodes: 1, partitions: 8 });
+  const warned = nextWarning(/SUSPICIOUS.*`host` is null/);
+  await using served = await serve(cluster, { port: 0, host: null as never });
+  t.is(new URL(served.url).hostname, '127.0.0.1');
+  await within(warned, () => 'serve() did not warn');
 });
 
 test('preferenceList() locates the item of a map, and replace() inherits undefined options', async (t) => {
@@ -87,7 +107,6 @@ test('queues and adapters reject arguments that they would misread, and keep oth
   const [keyv, level] = [new RingletStore(cluster, 'keyv'), new RingletLevel(cluster, 'level')];
   await Promise.all([keyv.set('a', 'kept'), level.put('a', 'kept')]);
   const calls: [object, string, ...unknown[]][] = [
-    [queue, 'add', 'task', { dueMs: Math.floor(Date.now() / 1000) + 3600 }],
     [queue, 'revive', ['a', 'b']],
     [{ jobMetrics }, 'jobMetrics', ['mails']],
     [keyv, 'set', 'a', 'value', new Date()],
@@ -99,11 +118,16 @@ test('queues and adapters reject arguments that they would misread, and keep oth
   ];
   for (const args of calls) await t.throwsAsync(call(...args), invalid, args[1]);
   t.deepEqual([await keyv.get('a'), await level.get('a')], ['kept', 'kept']);
+  t.deepEqual(await call(keyv, 'deleteMany', new Set(['a'])), [true]);
+});
 
+test('the session store lists and clears a session that has no cookie', async (t) => {
+  await using cluster = await Cluster.open({ nodes: 1, partitions: 8 });
   const sessions = new SessionStore(cluster);
-  await cluster.map('sessions').set('keynote', { room: 1 });
+  await promisify(sessions.set).call(sessions, 'ann', { user: 1 } as never);
+  t.is(await promisify(sessions.length).call(sessions), 1);
   await promisify(sessions.clear).call(sessions);
-  t.deepEqual(await cluster.map('sessions').get('keynote'), { room: 1 });
+  t.falsy(await promisify(sessions.get).call(sessions, 'ann'));
 });
 
 test('an option that is probably a mistake is accepted with a warning', async (t) => {
@@ -118,7 +142,7 @@ test('an option that is probably a mistake is accepted with a warning', async (t
   await using cluster = await Cluster.open({ nodes: 1, partitions: 8, dataDir: undefined });
   await cluster.bucket('teas', { codec: string }).put('green', 'hot', { ifContext: undefined });
   const queue = new JobQueue(cluster, 'reports', { rateMs: 1000 });
-  t.true(await queue.add('task', { dueMs: 60_000 }));
+  for (const dueMs of [1_700_000_000, 60_000]) t.true(await queue.add('task', { dueMs }));
   await queue.repeat('nightly', 'task', { cron: '0 2 * * *', timeZone: 'BST' });
   await within(warnings, () => 'a warning is missing');
 });

@@ -48,14 +48,14 @@ function greatest<Value extends number | bigint | Date | string>(
  * timestamp, a `Date`, an ISO date or a revision number. The other siblings are discarded. Ties are
  * broken in the same way for every reader.
  *
- * @throws {RingletError} RINGLET_OPTION_INVALID if `field` is not a string. The resolver throws
+ * @throws {RingletError} RINGLET_OPTION_INVALID if `field` is not a field name. The resolver throws
  * RINGLET_CONFLICT if a sibling is not an object.
  * @example
  * const resolve = resolvers.latest<Page>('savedMs');
  * const pages = cluster.bucket('pages', { codec: json<Page>(), resolve });
  */
 function latest<T extends object>(field: keyof T & string): Resolver<T> {
-  if (typeof field !== 'string')
+  if (typeof field !== 'string' && typeof field !== 'number')
     throw invalidOption('field', field, "a field name, as in resolvers.latest('savedMs')");
   const compare = (a: T, b: T) =>
     compareScalars(a[field], b[field]) || compareText(textOf(a), textOf(b));

@@ -5,8 +5,9 @@
 import type { ActorAddress } from '../../core/base/address.ts';
 import { checkFunction, invalidOption, readOptions, show } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
-import { rejectExtraArgument, rejectRestriction } from '../../core/base/ignored-arguments.ts';
+import { warnIfIgnored } from '../../core/base/ignored-arguments.ts';
 import { suggestion } from '../../core/base/suggestion.ts';
+import type { HostTime } from '../../core/base/time.ts';
 import { RingletError } from '../../core/errors.ts';
 import type { LinkCounters } from '../../core/network/link.ts';
 import type { Verdict } from '../../core/network/observers.ts';
@@ -120,10 +121,17 @@ export type NetworkHost = Pick<
 export class ClusterNetwork {
   private readonly names: NodeNames;
   private readonly host: NetworkHost;
+  private readonly time: Pick<HostTime, 'warn'>;
   private readonly onListenerError: OnListenerError | undefined;
 
   /** For internal use. Get the instance from `cluster.network`. */
-  constructor(names: NodeNames, host: NetworkHost, onListenerError?: OnListenerError) {
+  constructor(
+    names: NodeNames,
+    host: NetworkHost,
+    onListenerError?: OnListenerError,
+    time: Pick<HostTime, 'warn'> = {},
+  ) {
+    this.time = time;
     this.onListenerError = onListenerError;
     this.names = names;
     this.host = host;
@@ -134,8 +142,8 @@ export class ClusterNetwork {
    * that are not listed form one more group. Replaces any earlier partition.
    */
   partition(groups: readonly (readonly string[])[]): Promise<void>;
-  async partition(groups: readonly (readonly string[])[], extra?: unknown): Promise<void> {
-    rejectExtraArgument('partition', extra, 'Pass all groups in one array.');
+  async partition(groups: readonly (readonly string[])[], ...extra: unknown[]): Promise<void> {
+    warnIfIgnored(this.time, 'partition', extra, 'Pass all groups in one array.');
     const lists = checkList('groups', groups, 'arrays of node ids');
     await this.apply({ type: 'partition', groups: lists.map((ids) => this.addresses(ids)) });
   }
@@ -163,8 +171,8 @@ export class ClusterNetwork {
    * @example await cluster.network.link('a', 'b').set({ loss: 0.1, latencyMs: 20 });
    */
   link(from: string, to: string): LinkControl;
-  link(from: string, to: string, extra?: unknown): LinkControl {
-    rejectExtraArgument('link', extra, 'Pass the settings to link(from, to).set().');
+  link(from: string, to: string, ...extra: unknown[]): LinkControl {
+    warnIfIgnored(this.time, 'link', extra, 'Pass the settings to link(from, to).set().');
     const [sources, targets] = [this.addresses([from]), this.addresses([to])];
     const all = sources.flatMap((source) => targets.map((target) => ({ source, target })));
     // A single link from a node to itself is kept, so that it is rejected as invalid.
@@ -176,7 +184,7 @@ export class ClusterNetwork {
         awaitAll(links.map((link) => this.apply({ type: 'set-link', ...link, settings }))),
       reset: () => applyToAll('reset-link'),
       hold: async (...args: unknown[]) => {
-        rejectRestriction('hold', 'holds all messages until release()', args);
+        warnIfIgnored(this.time, 'hold', args, 'It holds all messages until release().');
         return applyToAll('hold');
       },
       release: () => applyToAll('release'),
@@ -214,7 +222,7 @@ export class ClusterNetwork {
   /** Removes all network faults and rules, and delivers any held messages. */
   heal(): Promise<void>;
   async heal(...args: unknown[]): Promise<void> {
-    rejectRestriction('heal', 'removes all network faults', args);
+    warnIfIgnored(this.time, 'heal', args, 'It removes all network faults.');
     await this.apply({ type: 'heal' });
   }
 

@@ -3,7 +3,8 @@
 import type { ActorAddress } from '../../core/base/address.ts';
 import { invalidOption } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
-import { rejectRestriction } from '../../core/base/ignored-arguments.ts';
+import { rejectRestriction, warnIfIgnored } from '../../core/base/ignored-arguments.ts';
+import type { HostTime } from '../../core/base/time.ts';
 import { checkDiskDelay } from '../../core/config/disk-delay.ts';
 import type { Durability } from '../../core/config/durability.ts';
 import type { ClusterHost } from '../../core/runtime/host.ts';
@@ -24,6 +25,7 @@ export class ClusterNode<NodeStats> {
   readonly id: string;
   private readonly address: ActorAddress;
   private readonly durability: Durability;
+  private readonly time: Pick<HostTime, 'warn'>;
   private readonly host: ClusterHost<readonly HostThreadStats<NodeStats>[]>;
 
   /** For internal use. Get an instance from `cluster.node(id)`. */
@@ -32,11 +34,13 @@ export class ClusterNode<NodeStats> {
     address: ActorAddress,
     host: ClusterHost<readonly HostThreadStats<NodeStats>[]>,
     durability: Durability,
+    time: Pick<HostTime, 'warn'> = {},
   ) {
     this.id = id;
     this.address = address;
     this.host = host;
     this.durability = durability;
+    this.time = time;
   }
 
   /**
@@ -53,7 +57,7 @@ export class ClusterNode<NodeStats> {
    */
   kill(): Promise<void>;
   async kill(...args: unknown[]): Promise<void> {
-    rejectRestriction('kill', 'stops the node until restart()', args);
+    warnIfIgnored(this.time, 'kill', args, 'It stops the node until restart().');
     await this.host.killNode(this.address);
   }
 
@@ -62,11 +66,12 @@ export class ClusterNode<NodeStats> {
    * killed first.
    *
    * @throws {RingletError} RINGLET_STORE_*, RINGLET_DATADIR_* or RINGLET_FORMAT_NEWER if its files
-   * cannot be used, or have lost writes that the other nodes may not have. RINGLET_NODE_STOPPED if it is stopped again while it is starting.
+   * cannot be used, or have lost writes that the other nodes may not have. RINGLET_NODE_STOPPED
+   * if it is stopped again while it is starting.
    */
   restart(): Promise<void>;
   async restart(...args: unknown[]): Promise<void> {
-    rejectRestriction('restart', 'restarts the node immediately with its files', args);
+    warnIfIgnored(this.time, 'restart', args, 'It restarts the node immediately with its files.');
     await this.host.restartNode(this.address);
   }
 
@@ -108,7 +113,7 @@ export class ClusterNode<NodeStats> {
    */
   pause(): Promise<void>;
   async pause(...args: unknown[]): Promise<void> {
-    rejectRestriction('pause', 'suspends the node until resume()', args);
+    warnIfIgnored(this.time, 'pause', args, 'It suspends the node until resume().');
     await this.host.pauseNode(this.address);
   }
 

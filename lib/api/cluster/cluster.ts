@@ -147,7 +147,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
     );
     const { client, time, traceScope: scope, onListenerError } = parts.environment;
     this.events = new ClusterEvents(onListenerError);
-    this.network = new ClusterNetwork(this.names, parts.host, onListenerError);
+    this.network = new ClusterNetwork(this.names, parts.host, onListenerError, time);
     const nameOf = (node: ActorAddress) => this.names.idOf(node);
     const onUnderReplicated = underReplicationListener(this.events, nameOf);
     this.environment = { ...parts.environment, onUnderReplicated };
@@ -308,7 +308,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
     const zone = this.names.zoneNamed(id)?.map((member) => this.node(member));
     if (zone !== undefined) return zoneHandle(id, zone, nodeFaults, awaitAll);
     const address = this.names.addressOf(id, 'RINGLET_NODE_UNKNOWN');
-    return new ClusterNode(id, address, this.host, this.config.durability);
+    return new ClusterNode(id, address, this.host, this.config.durability, this.environment.time);
   }
 
   /**

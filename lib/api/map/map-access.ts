@@ -31,9 +31,6 @@ export interface MapStore extends Pick<MapAccess, 'map' | 'transaction'> {
   close(): Promise<void> | void;
 }
 
-/** The options of a map with one particular `keyType`. */
-type Keyed<T, Type> = MapOptions<T> & { readonly keyType: Type };
-
 /** The base class that provides `map()` and `transaction()` to clusters, clients and tables. */
 export abstract class MapAccess {
   /** Internal. The services that all maps of this cluster or client share. */
@@ -44,32 +41,32 @@ export abstract class MapAccess {
   /** Opens a map whose keys are strings. */
   map<T = unknown, K = unknown>(
     name: string,
-    options: Keyed<T, 'string'>,
+    options: MapOptions<T> & { readonly keyType: 'string' },
   ): ClusterMap<T, K & string>;
   /** Opens a map whose keys are bytes. */
   map<T = unknown, K = unknown>(
     name: string,
-    options: Keyed<T, 'bytes'>,
+    options: MapOptions<T> & { readonly keyType: 'bytes' },
   ): ClusterMap<T, K & Uint8Array>;
   /** Opens a map whose keys are `[string, string]` pairs. */
   map<T = unknown, K = unknown>(
     name: string,
-    options: Keyed<T, readonly ['string', 'string']>,
+    options: MapOptions<T> & { readonly keyType: readonly ['string', 'string'] },
   ): ClusterMap<T, K & readonly [group: string, key: string]>;
   /** Opens a map whose keys are `[string, Uint8Array]` pairs. */
   map<T = unknown, K = unknown>(
     name: string,
-    options: Keyed<T, readonly ['string', 'bytes']>,
+    options: MapOptions<T> & { readonly keyType: readonly ['string', 'bytes'] },
   ): ClusterMap<T, K & readonly [group: string, key: Uint8Array]>;
   /** Opens a map whose keys are `[Uint8Array, string]` pairs. */
   map<T = unknown, K = unknown>(
     name: string,
-    options: Keyed<T, readonly ['bytes', 'string']>,
+    options: MapOptions<T> & { readonly keyType: readonly ['bytes', 'string'] },
   ): ClusterMap<T, K & readonly [group: Uint8Array, key: string]>;
   /** Opens a map whose keys are `[Uint8Array, Uint8Array]` pairs. */
   map<T = unknown, K = unknown>(
     name: string,
-    options: Keyed<T, readonly ['bytes', 'bytes']>,
+    options: MapOptions<T> & { readonly keyType: readonly ['bytes', 'bytes'] },
   ): ClusterMap<T, K & readonly [group: Uint8Array, key: Uint8Array]>;
   /**
    * Opens a map, a collection of items with atomic, linearizable reads and writes. A map does not

@@ -5,15 +5,20 @@
  */
 import { RingletError } from '../errors.ts';
 import { show } from './check.ts';
+import type { HostTime } from './time.ts';
 
 const RESTRICTING_NAME =
-  /^((job|node|table)(Id|Name)?|id|name|state|key|group|prefix|map|bucket|partition|db)s?$|^(dryRun|only|except|wipe|(after|delay|duration|for)(Ms)?)$/i;
+  /^((job|node|table)(Id|Name)?|id|name|state|key|group|prefix|map|bucket|partition|db)s?$|^(dryRun|only|except)$/i;
 
-/** Returns true for an object literal with a property that selects something or sets a time. */
-export function isRestrictingObject(value: unknown): boolean {
+/** Returns true for an object literal that is not an event. */
+function isOptionsObject(value: unknown): value is object {
   if (typeof value !== 'object' || value === null || 'type' in value) return false;
-  const isLiteral = Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null;
-  return isLiteral && Object.keys(value).some((name) => RESTRICTING_NAME.test(name));
+  return Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null;
+}
+
+/** Returns true for an object literal with a property that selects something. */
+export function isRestrictingObject(value: unknown): boolean {
+  return isOptionsObject(value) && Object.keys(value).some((name) => RESTRICTING_NAME.test(name));
 }
 
 function isRestricting(args: readonly unknown[]): boolean {
@@ -25,15 +30,17 @@ function isRestricting(args: readonly unknown[]): boolean {
 }
 
 /**
- * Rejects a further node, array or options object after the last parameter of a method. It accepts
- * the index that `forEach` passes.
- *
- * @throws {RingletError} RINGLET_OPTION_INVALID
+ * Warns if the arguments after a method's last parameter look like a selection or like options. It
+ * does not throw, because a method that is used as a callback can receive any argument.
  */
-export function rejectExtraArgument(method: string, extra: unknown, advice: string): void {
-  if (extra === undefined || typeof extra === 'number') return;
-  const problem = `${method}() cannot use the additional argument ${show(extra)}`;
-  throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
+export function warnIfIgnored(
+  host: Pick<HostTime, 'warn'>,
+  method: string,
+  extra: readonly unknown[],
+  advice: string,
+): void {
+  if (!isRestricting(extra) && !isOptionsObject(extra[0])) return;
+  host.warn?.('RINGLET_OPTION_SUSPICIOUS', `${method}() ignores an extra argument. ${advice}`);
 }
 
 /**

@@ -8,7 +8,7 @@
 
 import { RingletError, typeName } from '../errors.ts';
 import { binaryStringOf, bytesOfBinaryString, bytesOfText, isBytes } from './bytes.ts';
-import { checkInteger, noOptions, readOptions, shorten } from './check.ts';
+import { checkInteger, shorten } from './check.ts';
 import { builtInEncode, type Codec, readOnlyDecode, valueTooLarge } from './codec.ts';
 import { JSON_DEPTH_MAX } from './json-limits.ts';
 
@@ -38,11 +38,11 @@ const decodeJson = readOnlyDecode((encoded: Uint8Array): unknown => {
  * omitted, and -0 is read back as 0.
  *
  * @param options.depthMax The maximum nesting depth, from 1 to 1000. The default is 64.
- * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN
+ * @throws {RingletError} RINGLET_OPTION_INVALID
  * @example const carts = cluster.bucket('carts', { codec: json<Cart>() });
  */
-export function json<T>(options: { readonly depthMax?: number } = noOptions): Codec<T> {
-  const { depthMax = DEPTH_DEFAULT } = readOptions('json option', options, { depthMax: true });
+export function json<T>(options: { readonly depthMax?: number } = {}): Codec<T> {
+  const { depthMax = DEPTH_DEFAULT } = options;
   checkInteger('depthMax', depthMax, 1, JSON_DEPTH_MAX);
   return Object.freeze({
     name: 'json',

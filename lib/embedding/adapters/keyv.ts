@@ -175,7 +175,8 @@ export class RingletStore {
 
   /** Deletes several keys and returns whether each one existed, in the same order. */
   async deleteMany(keys: readonly string[]): Promise<boolean[]> {
-    if (!Array.isArray(keys)) throw invalidOption('keys', keys, 'an array');
+    // A string is iterable too, so each of its characters would be deleted as a key.
+    if (typeof keys === 'string') throw invalidOption('keys', keys, 'an array');
     try {
       return await requestEach('keys', keys, (key) => this.delete(key));
     } catch (error) {
@@ -212,7 +213,8 @@ const ONE_STORE_EACH = 'Create a separate RingletStore for each Keyv instance.';
 
 function prefixOf(namespace: string | null | undefined): string {
   if (namespace == null) return '';
-  if (typeof namespace === 'object') throw invalidOption('namespace', namespace, 'a string');
+  if (typeof namespace === 'object' && `${namespace}` === '[object Object]')
+    throw invalidOption('namespace', namespace, 'a string');
   return `${namespace}:`;
 }
 

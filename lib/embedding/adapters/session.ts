@@ -241,8 +241,7 @@ export class SessionStore extends EventEmitter {
 
   private async *entries(): AsyncGenerator<[id: string, session: StoredSession], void, void> {
     for await (const [id, session] of this.sessions.entries()) {
-      // The map may also hold items of the application, which `clear()` must not destroy.
-      if (session?.cookie !== undefined) yield [id as string, session];
+      if (session !== DESTROYED) yield [id as string, session];
     }
   }
 }

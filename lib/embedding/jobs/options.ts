@@ -125,7 +125,7 @@ export interface AddOptions extends JobOptions {
   readonly delayMs?: number | undefined;
   /**
    * The time at which the job is due, as Unix time in milliseconds. Use it instead of `delayMs`. A
-   * Unix time in seconds is rejected.
+   * Unix time in seconds causes a warning.
    */
   readonly dueMs?: number | undefined;
 }
@@ -280,22 +280,19 @@ export function checkJobOptions({ priority = 0, key, keepMs = 0, attemptsMax }: 
   };
 }
 
-/** The range of Unix times in seconds from the year 2001 to 5138. In milliseconds, it ends in 1973. */
-const SECONDS_MIN = 1e9;
+/** A Unix time in seconds is below this value until the year 5138. In milliseconds, it is in 1973. */
 const SECONDS_MAX = 1e11;
 
 /**
- * Validates a `dueMs` option. A smaller number than a time in seconds is probably a delay, but an
+ * Validates a `dueMs` option. A small number is probably a delay or a time in seconds, but an
  * application may also use it to put a job first.
  * @throws {RingletError} RINGLET_OPTION_INVALID
  */
 export function checkDueTime(dueMs: number, host: HostTime): number {
   checkNumber('dueMs', dueMs, 0, host.wallMs + DELAY_MS_MAX);
   if (dueMs === 0 || dueMs >= SECONDS_MAX) return dueMs;
-  if (dueMs >= SECONDS_MIN)
-    throw invalidOption('dueMs', dueMs, 'a Unix time in milliseconds (not seconds)');
   const message =
-    'The job option `dueMs` is a time in 1970, so the job is due immediately. For a delay, pass `delayMs`.';
+    'The job option `dueMs` is a time before 1974, so the job is due immediately. Pass a Unix time in milliseconds, not seconds, or pass `delayMs` for a delay.';
   host.warn?.('RINGLET_OPTION_SUSPICIOUS', message);
   return dueMs;
 }

@@ -1,5 +1,6 @@
 /** Starts and stops the DynamoDB and Redis servers of a cluster, which share one fault injector. */
 
+import { hostTime } from '../../../workers/system/host-time.ts';
 import { checkInteger, checkOneOf, invalidOption, readOptions } from '../../core/base/check.ts';
 import { rejectRestriction } from '../../core/base/ignored-arguments.ts';
 import type { Cluster } from '../../index.ts';
@@ -82,11 +83,17 @@ export async function openServed(
   healScope: HealScope = 'all',
 ): Promise<ServedCluster> {
   const given = readOptions('serve option', options, serveOptionNames);
-  const { host, seed = 1 } = given;
+  const { seed = 1 } = given;
+  const host = given.host ?? undefined;
   const port = checkPort('port', given.port ?? DYNAMO_PORT);
   const redisPort = checkPort('redisPort', given.redisPort ?? (port === 0 ? 0 : REDIS_PORT));
   if (!Number.isFinite(seed)) throw invalidOption('seed', seed, 'a number');
   // Node.js would treat an empty or null host as all network interfaces.
+  if (given.host === null) {
+    const message =
+      'The serve option `host` is null, so the servers accept only local connections. Omit it, or pass an address.';
+    hostTime.warn?.('RINGLET_OPTION_SUSPICIOUS', message);
+  }
   if (host !== undefined && (typeof host !== 'string' || host === ''))
     throw invalidOption('host', host, 'a host name or an IP address');
   const like = checkOneOf('like', given.like ?? 'dynamodb', ['dynamodb', 'alternator']);

@@ -88,7 +88,7 @@ export function testBulkUpdates(test: Suite): void {
     const rejected = await fail((n) => (n === 6 || n === 8 ? { tag: {} } : undefined));
     t.is(rejected.code, 'RINGLET_VALUE_TYPE');
     const earlier = mine.updateMany(() => ({ n: -1 }), { ...range, lt: keyAt(3), cursor });
-    await t.throwsAsync(earlier, { code: 'RINGLET_CURSOR_INVALID' });
+    t.like(await earlier, { updated: 0 });
     const later = { group: 'g', gt: keyAt(11), cursor };
     t.like(await mine.updateMany(() => ({ n: -1 }), later), { updated: 0 });
     await theirs.delete(keys[8]!);

@@ -77,16 +77,11 @@ test('no codec stores a Promise, or a `withExpiry` wrapper in a bucket', async (
     await t.throwsAsync(cluster.settle<unknown>(write()), { code: 'RINGLET_VALUE_TYPE' });
 });
 
-test('`setMany` rejects an entry with a third element', async (t) => {
-  const { cluster, map } = open();
-  for (const entry of [
-    ['ann', 'order 1', { total: 20 }],
-    ['token', 1, { ttlMs: 1000 }],
-  ]) {
-    const message = /^entries\[0\]: Invalid entry: got an array of length 3/;
-    await t.throwsAsync(cluster.settle(map.setMany([entry as never])), { message });
-  }
-  t.is(await cluster.settle(map.count()), 0);
+test('`setMany` stores an entry with a third element, and warns that it ignores the element', async (t) => {
+  const { cluster, warnings, map } = open();
+  await cluster.settle(map.setMany([['token', 1, { ttlMs: 1000 }] as never]));
+  t.is(await cluster.settle(map.get('token')), 1);
+  t.regex(warnings.join(), /^setMany\(\) ignores the third element/);
 });
 
 test('a write keeps its key if the caller reuses the buffer while indexes are declared', async (t) => {
@@ -115,6 +110,18 @@ test('`clear` and `updateMany` reject a group that is a getter of a class', asyn
   await t.throwsAsync(cluster.settle(map.updateMany(() => 2, new Tenant())), inherited);
 });
 
-test('`json()` rejects an option that it would ignore', (t) => {
-  t.throws(() => json({ schema: {} } as never), { code: 'RINGLET_OPTION_UNKNOWN' });
+test('`updateMany` warns of a cursor that is past the end of its range', async (t) => {
+  const { cluster, warnings, map } = open();
+  await cluster.settle(map.set('z', 1));
+  const cursors: (string | null)[] = [];
+  await cluster.settle(
+    map.updateMany(() => 2, { onProgress: ({ cursor }) => void cursors.push(cursor) }),
+  );
+  const [cursor] = cursors;
+  t.like(await cluster.settle(map.updateMany(() => 3, { lt: 'm', cursor })), { updated: 0 });
+  t.regex(warnings.join(), /the cursor is past the end of the range/);
+});
+
+test('`json()` ignores an unknown option', (t) => {
+  t.is(json({ schema: {} } as never).name, 'json');
 });

@@ -12,7 +12,7 @@
 import type { ActorAddress } from '../../../core/base/address.ts';
 import { readOptions, show } from '../../../core/base/check.ts';
 import { inspect } from '../../../core/base/console.ts';
-import { rejectExtraArgument, rejectRestriction } from '../../../core/base/ignored-arguments.ts';
+import { rejectRestriction, warnIfIgnored } from '../../../core/base/ignored-arguments.ts';
 import type { StepTiming } from '../../../core/base/time.ts';
 import type { ClusterConfig } from '../../../core/config/cluster-config.ts';
 import { findBudgetProblem } from '../../../core/config/memory-minimum.ts';
@@ -192,8 +192,8 @@ export class RingPlan {
    * @example cluster.plan().leave('b');
    */
   leave(id: string): this;
-  leave(id: string, extra?: unknown): this {
-    rejectExtraArgument('leave', extra, 'Call leave() once for each node.');
+  leave(id: string, ...extra: unknown[]): this {
+    warnIfIgnored(this.scope.time, 'leave', extra, 'Call leave() once for each node.');
     return this.addFor(id, ({ address }) => ({ type: 'leave', address }));
   }
 
@@ -228,8 +228,9 @@ export class RingPlan {
    * @example cluster.plan().remove('b');
    */
   remove(id: string): this;
-  remove(id: string, extra?: unknown): this {
-    rejectExtraArgument(
+  remove(id: string, ...extra: unknown[]): this {
+    warnIfIgnored(
+      this.scope.time,
       'remove',
       extra,
       'Call remove() once for each node, and use preview() for a dry run.',

@@ -12,7 +12,7 @@ import {
   startInWindow,
   type TaskSource,
 } from '../../../core/base/sliding-window.ts';
-import { indefinite, isRingletError, RingletError } from '../../../core/errors.ts';
+import { indefinite, isRingletError } from '../../../core/errors.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import type { ExpiryOptions, ValueWithExpiry } from '../expiry.ts';
 import { bulkWindowOf, type PlannedWrite } from '../many-writes.ts';
@@ -46,11 +46,10 @@ function planWrite<T>(target: BulkTarget<T>, entry: Entry<T>, expiry: ExpiryOpti
   // A string can be destructured too: 'ab' would become the key `a` with the value `b`.
   if (!Array.isArray(entry)) throw invalidOption('entry', entry, 'a [key, value] pair');
   if (entry.length > 2) {
-    const problem = `Invalid entry: got an array of length ${entry.length}, expected a [key, value] pair`;
-    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
-      advice:
-        'Write a grouped key as [[group, key], value], and use withExpiry() to set the expiry of one entry.',
-    });
+    target.environment.time.warn?.(
+      'RINGLET_OPTION_SUSPICIOUS',
+      'setMany() ignores the third element of an entry. Write a grouped key as [[group, key], value], and use withExpiry() to set the expiry of one entry.',
+    );
   }
   return { location: target.format.locate(entry[0]), next: target.encode(entry[1], expiry) };
 }

@@ -8,7 +8,6 @@
  */
 import type { RecordKey } from '../../../core/base/address.ts';
 import { decodeCursor, encodeCursor } from '../../../core/base/cursor.ts';
-import { RingletError } from '../../../core/errors.ts';
 import type { Listing } from '../../bucket/page.ts';
 import type { ListedRecord } from '../item-reads.ts';
 import type { ClearOptions } from '../options.ts';
@@ -40,12 +39,10 @@ export class UpdateCursor {
       (this.prefix + decodeCursor(this.listing.scope, part)) as RecordKey;
     const [last = null, ...unfinished] = cursor === null ? [] : parts.map(keyOf);
     if (last !== null && last >= to) {
-      const problem =
-        'updateMany(): the cursor is past the end of the range, so it belongs to another range';
-      throw new RingletError('RINGLET_CURSOR_INVALID', problem, {
-        advice:
-          'Pass the bounds of the interrupted call, and keep a separate cursor for each range.',
-      });
+      map.environment.time.warn?.(
+        'RINGLET_OPTION_SUSPICIOUS',
+        'updateMany(): the cursor is past the end of the range, so the call skips the items before it. Keep a separate cursor for each range.',
+      );
     }
     this.last = last;
     this.unfinished = new Set(unfinished.filter((key) => key >= from && key < to));
