@@ -151,6 +151,7 @@ export class NodeSupervisor {
     const { open, state, ring } = await started.finally(() => phase.checkNotClosed());
     this.checkLife(node, life);
     node.lastState = state;
+    node.hadAmnesia = state.hasAmnesia;
     node.isStoreGivenUp = false;
     // While the cluster is opening, the latest commits of all nodes are saved later, in a single
     // write of `cluster.json`.
@@ -231,8 +232,14 @@ export class NodeSupervisor {
 
   /** Stops a node immediately, as a crash would. The node is not restarted automatically. */
   async kill(address: ActorAddress, reason: string): Promise<void> {
+    const node = this.options.nodes.get(address);
     this.setDown(address, 'killed', reason);
-    await this.notifyThread('killNode', address);
+    const { life } = node;
+    const thread = this.options.threads.get(node.threadIndex);
+    const hasAmnesia = await thread?.control.call('killNode', address).catch((error: unknown) => {
+      if (!isThreadGone(error)) throw error;
+    });
+    if (node.life === life) node.hadAmnesia = hasAmnesia ?? node.hadAmnesia;
   }
 
   /**
@@ -378,8 +385,12 @@ export class NodeSupervisor {
       if (other === address || node.state === 'down' || node.isStoreGivenUp) return false;
       const polled = states.find((one) => one.address === other && one.life === node.life);
       const { storePath } = directory.filesOf(node.id);
-      const hasStore = config.durability === 'memory' || existsSync(storePath);
-      return hasStore && (polled ?? node.lastState)?.hasAmnesia === false;
+      // An in-memory node on a worker thread loses its store when it is killed.
+      const hasStore =
+        config.durability === 'memory'
+          ? node.state === 'up' || config.threads === 0
+          : existsSync(storePath);
+      return hasStore && !(polled?.hasAmnesia ?? node.hadAmnesia);
     });
     const addresses = complete.map(([other]) => other);
     const latest = ring().latest.ring;

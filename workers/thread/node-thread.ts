@@ -159,9 +159,16 @@ export class NodeThread {
 
   // ------------------------------------------------------ Starting, stopping and controlling nodes
 
-  /** Stops a node or cancels its start, and resolves when its files are closed. */
-  killNode(address: ActorAddress, mayBlock = false): Promise<void> {
-    return this.lifecycle.kill(address, mayBlock);
+  /**
+   * Stops a node or cancels its start, and resolves when its files are closed.
+   * @returns whether the node had amnesia, or `null` if it was not running
+   */
+  async killNode(address: ActorAddress, mayBlock = false): Promise<boolean | null> {
+    const cell = this.runner.get(address);
+    const hasAmnesia =
+      cell === undefined ? null : nodeOf(cell).metadata.amnesicPartitions.length > 0;
+    await this.lifecycle.kill(address, mayBlock);
+    return hasAmnesia;
   }
 
   /** Works like {@link killNode}, but first flushes the node's write buffer if possible. */

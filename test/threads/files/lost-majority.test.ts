@@ -61,6 +61,17 @@ test('after a repair, another node can lose its files', async (t) => {
   }
 });
 
+test('a repaired node has all of its writes even while it is killed', async (t) => {
+  const { cluster, lose } = await openWithLaggingNode(t);
+  await cluster.node('c').restart();
+  await cluster.node('a').wipe();
+  await cluster.node('a').restart();
+  await cluster.repair();
+  for (const id of ['a', 'b']) await cluster.node(id).kill();
+  lose('b');
+  await t.notThrowsAsync(cluster.node('b').restart());
+});
+
 for (const verb of ['wiped', 'removed']) {
   test(`a warning names the node with which too many replicas are ${verb}`, async (t) => {
     const { cluster } = await openWithLaggingNode(t);
