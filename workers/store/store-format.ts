@@ -30,11 +30,11 @@ const createMetaTableSql =
 /** The format of new files, which is stored in SQLite's `user_version`. Older files are migrated. */
 export const STORE_FORMAT_VERSION = 6;
 
-/** The format of a salvaged file. Earlier releases must reject it, because they would ignore its gaps. */
+/** The first format of salvaged files. Earlier releases must reject it, because they would ignore its gaps. */
 export const SALVAGED_FORMAT_VERSION = 8;
 
-/** A file with a newer format than this is rejected. */
-export const STORE_FORMAT_VERSION_MAX: number = SALVAGED_FORMAT_VERSION;
+/** The format that salvage writes, which adds unconfirmed records. A file with a newer one is rejected. */
+export const STORE_FORMAT_VERSION_MAX = 9;
 
 /** Creates the tables of a new file. */
 export function createTables(database: Database.Database, version = STORE_FORMAT_VERSION): void {

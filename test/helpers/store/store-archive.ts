@@ -5,7 +5,7 @@
  * the code in PROJECT writes. Never regenerate the archive of a released format.
  *
  * The archive of format 7 was written with a `PART_BYTES_MAX` of 16 KiB, so that it has split records.
- * That of format 8 was written with `--salvaged`, so that it is a salvaged file with one gap.
+ * Those of formats 8 and 9 were written with `--salvaged`, so that each is a salvaged file with one gap.
  */
 import fs from 'node:fs';
 import os from 'node:os';

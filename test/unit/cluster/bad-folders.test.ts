@@ -102,7 +102,7 @@ const folderRows: readonly FolderRow[] = [
   {
     title: 'a store of a newer format',
     code: 'RINGLET_FORMAT_NEWER',
-    message: /a\.db": the file has format version 99, .* up to 8/,
+    message: /a\.db": the file has format version 99, .* up to 9/,
     spoil: (folder) => setFormat(path.join(folder, 'a.db'), 99, 3),
   },
   {

@@ -231,7 +231,7 @@ test('salvage does not hide a rollback or adopt the file of another node', (t) =
 
 test('a flipped bit of the format version is corruption, and a newer file is rejected unchanged', (t) => {
   const fixture = new SalvageFixture(t, 10);
-  // Bit 0 turns format 6 into 7, which is harmless. The first salvage raises the format to 8.
+  // Bit 0 turns format 6 into 7, which is harmless. The first salvage raises the format to 9.
   for (const bits of [
     [1, 2, 3, 19, 31],
     [0, 1, 3, 4],
@@ -245,7 +245,7 @@ test('a flipped bit of the format version is corruption, and a newer file is rej
   }
   const database = new Database(fixture.file);
   const meta = readMeta(database);
-  new MetaWriter(database.exec('PRAGMA user_version = 9')).write(meta);
+  new MetaWriter(database.exec('PRAGMA user_version = 10')).write(meta);
   database.close();
   const files = fixture.files();
   t.throws(() => fixture.open(), { code: 'RINGLET_FORMAT_NEWER' });
@@ -265,11 +265,12 @@ test('a corrupt file of formats 1 to 5 is not mistaken for an empty store', (t) 
   }
 });
 
-test('salvage reads the archives of formats 7 and 8, with their split records and gaps', (t) => {
+test('salvage reads the archives of formats 7 to 9, with their split records and gaps', (t) => {
   const fixture = new SalvageFixture(t, 0);
   for (const [format, lost] of [
     [7, []],
     [8, ['lost']],
+    [9, ['lost']],
   ] as const) {
     fixture.restore(new Map());
     unpackStore(format, fixture.folder);

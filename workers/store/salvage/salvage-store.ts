@@ -24,7 +24,7 @@ import { StorePages } from '../pages/store-pages.ts';
 import { ReplacementFile } from '../replacement-file.ts';
 import { isDiskFull, writeReason } from '../store-errors.ts';
 import { checkOwner, firstUnusedNumber } from '../store-file.ts';
-import { SALVAGED_FORMAT_VERSION } from '../store-format.ts';
+import { STORE_FORMAT_VERSION_MAX } from '../store-format.ts';
 import type { TableChange } from '../tables/record-tables.ts';
 import { bytesOf } from '../tables/statements.ts';
 import { examineBlocks } from '../unreadable-blocks.ts';
@@ -76,7 +76,7 @@ export function* salvageStore(options: NodeStoreOptions, problem: string): DiskS
     yield* values.load(pages.rootOf('value'));
     const { partitionCount = PARTITION_COUNT_MAX } = options;
     const rows = new SalvagedRows({ pages, tree, values, orphans, log, partitionCount });
-    target.create(log.meta, options.diskPagesMax?.(), SALVAGED_FORMAT_VERSION);
+    target.create(log.meta, options.diskPagesMax?.(), STORE_FORMAT_VERSION_MAX);
     const reportProgress = throttleProgress(() =>
       options.onSalvageProgress?.({
         migratedBytes: Math.min(target.size, totalBytes - 1),
