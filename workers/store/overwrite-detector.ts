@@ -10,9 +10,9 @@
  * - The last page of a checkpoint in the middle of a flush, which leaves that row unchanged.
  * - The header of the WAL's last frame, which has a checksum of all frames.
  *
- * SQLite always checkpoints when it closes, so the detector empties the WAL after an overwrite. The next
- * open then finds the SQLite file as the other program left it. It replays the store's own logs if they
- * continue that file, and reports a rollback otherwise.
+ * SQLite always checkpoints when it closes, so after an overwrite the detector copies the WAL aside and
+ * empties it. The next open then finds the SQLite file as the other program left it. It replays the
+ * store's own logs if they continue that file, and reports a rollback otherwise.
  */
 import fs from 'node:fs';
 import type Database from 'better-sqlite3';
@@ -61,10 +61,7 @@ export class OverwriteDetector {
 
   /** @throws {CorruptFileError} if a file has been overwritten, now or at an earlier check */
   check(): void {
-    const found = fs.statSync(this.connection.name, { bigint: true, throwIfNoEntry: false });
-    this.checkSamples(
-      found !== undefined && found.ino !== fs.fstatSync(this.file, { bigint: true }).ino,
-    );
+    this.checkSamples(hasOtherFile(this.connection.name, this.file));
   }
 
   /** A cheaper check for reads, which a file that was renamed over the open one does not affect. */
@@ -84,7 +81,17 @@ export class OverwriteDetector {
       this.error ??= new CorruptFileError(`${name} was ${change} while it was open`);
     }
     if (this.error === null) return;
-    fs.ftruncateSync(wal);
+    const path = `${this.connection.name}-wal`;
+    // If the whole directory was renamed and replaced, the open files still belong together.
+    const isIntact = !isFileChanged && !this.differs(wal, walSample) && hasOtherFile(path, wal);
+    if (!isIntact && fs.fstatSync(wal).size > 0) {
+      try {
+        fs.copyFileSync(path, `${path}.mismatched`);
+      } catch {
+        // The WAL must be emptied even if the disk has no room for a copy.
+      }
+      fs.ftruncateSync(wal);
+    }
     throw this.error;
   }
 
@@ -168,4 +175,10 @@ export class OverwriteDetector {
     fs.closeSync(this.file);
     fs.closeSync(this.wal);
   }
+}
+
+/** True if a path now names another file than the open one. */
+function hasOtherFile(path: string, descriptor: number): boolean {
+  const found = fs.statSync(path, { bigint: true, throwIfNoEntry: false });
+  return found !== undefined && found.ino !== fs.fstatSync(descriptor, { bigint: true }).ino;
 }
