@@ -73,6 +73,11 @@ export async function exportDirectory(
     await useOrCopy(survey.path, terminal, (path) => writeTables(path, dynamodb, terminal));
     return ExitStatus.Ok;
   }
+  if (file?.endsWith('.gz') === true) {
+    terminal.output.remark(
+      'Warning: The file is not compressed, despite its name. To compress it, omit the file and pipe the export to gzip.',
+    );
+  }
   const isShown = file === undefined && process.stdout.isTTY === true;
   const replicaCount = survey.cluster?.replicationFactor;
   const run = (write: WriteText) =>

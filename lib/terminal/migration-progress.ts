@@ -24,7 +24,9 @@ export function remarkOnMigration(output: Output): Pick<ClusterOptions, 'onMigra
     output.remark(
       migratedBytes === 0
         ? start
-        : `${isSalvage ? 'Salvaged' : 'Migrated'} ${percent}% of node ${node}.`,
+        : isSalvage
+          ? `Examined ${percent}% of the corrupt store of node ${node}.`
+          : `Migrated ${percent}% of node ${node}.`,
     );
   };
   return { onMigrationProgress };

@@ -41,6 +41,9 @@ test('export writes a data directory to JSON Lines, and import reads them from s
   t.deepEqual(session.remarks, ['Exported 1 key.']);
   const text = fs.readFileSync(file!, 'utf8');
   t.is(text, '{"bucket":"notes","key":"n","text":"milk\\u2028 of notes"}\n');
+  const zipped = createSession();
+  await exportDirectory(from!, `${file}.gz`, { bucket: ['notes'] }, zipped);
+  t.regex(zipped.remarks[0]!, /^Warning: The file is not compressed/);
   const misspelt = createSession();
   t.is(await exportDirectory(from!, `${file}-0`, { bucket: ['note'] }, misspelt), ExitStatus.Ok);
   t.deepEqual(misspelt.remarks, [

@@ -28,6 +28,7 @@ import { type IntactReplicas, readIntactReplicas } from '../bucket/intact-replic
 import type { Client, RequestSettings } from '../client/client.ts';
 import { retry } from '../client/retry.ts';
 import { withCompletedCount } from '../map/bulk/stopped-error.ts';
+import { EXPIRES_MS_MIN } from '../map/expiry.ts';
 import { hasSameValue, type Item, itemAt } from '../map/item.ts';
 import type { ItemAccess } from '../map/item-access.ts';
 import { bulkWindowOf } from '../map/many-writes.ts';
@@ -216,6 +217,11 @@ class Importer {
     const { time } = this.environment;
     const isLive = ({ expiresMs }: LineValue): boolean => expiresMs > time.wallMs;
     const live = write.values.filter(isLive);
+    if (write.values.some(({ expiresMs }) => expiresMs < EXPIRES_MS_MIN)) {
+      const message =
+        'An imported line has an `expiresMs` in 1970, so its key is deleted. The field is a Unix time, not a duration.';
+      time.warn?.('RINGLET_OPTION_SUSPICIOUS', message);
+    }
     // A retry can find the value that an earlier attempt wrote, so any attempt to write counts.
     let isWritten = false;
     const onWrite = (): void => {

@@ -168,6 +168,15 @@ export function testIndexes(test: Suite): void {
     await warned;
   });
 
+  test('two bounds of different types span those types, with a warning', async (t, stores) => {
+    const index = `mixed ${crypto.randomUUID()}`;
+    const [map] = stores.both({ indexes: { [index]: 'at' } });
+    await map.set('k', { at: new Date('2020') });
+    const warned = nextWarning(new RegExp(`^RINGLET_OPTION_SUSPICIOUS .*${index}`));
+    t.is(await found(map, { index, gte: new Date('2009'), lt: '2010' }), 'k');
+    await warned;
+  });
+
   test('a bound without a sort order is rejected, and so is a query of a bulk method', async (t, stores) => {
     const [map] = stores.both({ indexes: { a: ['a', 'b'] } });
     for (const value of [Number.NaN, new Date(Number.NaN), {}, [undefined], new Array(1), [[1]]]) {

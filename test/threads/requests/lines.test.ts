@@ -1,4 +1,5 @@
 /** Tests export and import on real threads. An import reproduces the content and is idempotent. */
+
 import { PassThrough } from 'node:stream';
 import test from 'ava';
 import {
@@ -187,6 +188,14 @@ test('an import rejects an expiry in seconds, and counts expired keys separately
   const partlyExpired = [JSON.stringify({ bucket: 'carts', key: 'k', siblings })];
   t.like(await cluster.import(partlyExpired), { writtenCount: 1 });
   t.like(await cluster.import(partlyExpired), { unchangedCount: 1 });
+});
+
+test('an import warns of an expiry that looks like a duration', async (t) => {
+  await using cluster = await Cluster.open({ ...inMemory, nodes: 1 });
+  const warned = nextWarning(/^RINGLET_OPTION_SUSPICIOUS .*not a duration/);
+  const line = JSON.stringify({ map: 'm', key: 'k', json: 1, expiresMs: 3_600_000 });
+  t.like(await cluster.import([line]), { expiredCount: 1 });
+  await warned;
 });
 
 test('an import rewrites a key whose value is the same but whose settings are not', async (t) => {

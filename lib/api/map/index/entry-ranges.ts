@@ -80,6 +80,12 @@ export function encodeConditions(query: IndexQuery, bytesMax: number): Condition
   };
 }
 
+/** True if the bounds on the first bounded field have different types, apart from `null`. */
+export function mixesTypes({ bounds }: Conditions): boolean {
+  const firsts = bounds.map(({ values }) => values[0]!).filter((value) => value !== ENCODED_NULL);
+  return new Set(firsts.map((value) => typeRangeOf(value)[0])).size > 1;
+}
+
 /** @throws {RingletError} RINGLET_OPTION_INVALID if the index has too few fields for the conditions. */
 export function selectEntries(
   map: string,

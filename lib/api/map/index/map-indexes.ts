@@ -31,7 +31,7 @@ import type { IndexQuery } from '../options.ts';
 import { readWindowOf } from '../read-window.ts';
 import { type BulkTarget, backfillIndexes, purgeIndex } from './backfill.ts';
 import { entryBytesMax, entryPartition } from './entry-keys.ts';
-import { encodeConditions, selectEntries } from './entry-ranges.ts';
+import { encodeConditions, mixesTypes, selectEntries } from './entry-ranges.ts';
 import type { IndexAccess } from './index-access.ts';
 import { failureError } from './index-failure.ts';
 import { entriesOfItem, type IndexedRecord, type ScannedMap, scanIndex } from './index-scan.ts';
@@ -211,6 +211,10 @@ export class MapIndexes {
       const problem = `A query of the index ${show(name)} has an empty array for \`equals\`, which matches every item`;
       const advice = 'Pass the values of the leading fields, or omit `equals`.';
       time.warn?.('RINGLET_INDEX_EMPTY_EQUALS', `${problem}. ${advice}`);
+    }
+    if (mixesTypes(conditions)) {
+      const problem = `The bounds of a query of the index ${show(name)} have different types, so at least one of them does not limit the values`;
+      time.warn?.('RINGLET_OPTION_SUSPICIOUS', `${problem}. Give both the type of the field.`);
     }
     const index = await this.awaitComplete(name, waitMs, settings);
     const { start, ranges, isHomeOnly } = selectEntries(this.map.name, index, conditions);
