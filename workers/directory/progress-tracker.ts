@@ -24,8 +24,9 @@ interface NodeProgress {
 }
 
 /**
- * Records in `cluster.json` which nodes have started. With several directories it also records each
- * node's latest commit, so that the other directories reveal when one was rolled back as a whole.
+ * Records in `cluster.json` which nodes have started, and their latest commits. The host does so when a
+ * node starts and when the cluster closes. With several directories it also does so periodically, so
+ * that the other directories reveal when one was rolled back as a whole.
  */
 export class ProgressTracker {
   private readonly directories: ClusterDirectories;
@@ -58,9 +59,7 @@ export class ProgressTracker {
 
   private nextEntry({ id, progress }: NodeProgress): ProgressEntry {
     const entry = this.of(id) ?? newProgressEntry(id);
-    // With a single directory, recording commits could not reveal a rollback, because
-    // `cluster.json` would be rolled back together with the stores.
-    if (progress === null || !this.directories.areSeveral) return entry;
+    if (progress === null) return entry;
     const { incarnation, commitNumber } = progress;
     if (entry.incarnations[0] === incarnation && entry.commitNumber >= commitNumber) return entry;
     const incarnations = [...new Set([incarnation, ...entry.incarnations])];

@@ -120,11 +120,10 @@ export class HostDisks {
    */
   async end(): Promise<void> {
     this.stop();
-    const { threads, supervisor, directory } = this.options;
+    const { supervisor, directory } = this.options;
     const endMs = hostTime.nowMs + CATCH_UP_MS_MAX;
     for (;;) {
-      const responses = Promise.all(threads.running.map((thread) => this.pollThread(thread)));
-      await Promise.race([responses, hostTime.sleep(CHECK_INTERVAL_MS, true)]);
+      await this.pollNodes();
       this.updateRedundancy();
       const mayCatchUp = this.conditions().every(({ stats }) => stats?.isReadOnly === false);
       const isAwaited = mayCatchUp && this.report().sinceMs !== null;
@@ -162,6 +161,12 @@ export class HostDisks {
     for (const thread of threads.running)
       void this.pollThread(thread).then(() => this.checkRedundancy());
   };
+
+  /** Refreshes the last known state of the nodes, except on threads that do not respond soon. */
+  async pollNodes(): Promise<void> {
+    const responses = this.options.threads.running.map((thread) => this.pollThread(thread));
+    await Promise.race([Promise.all(responses), hostTime.sleep(CHECK_INTERVAL_MS, true)]);
+  }
 
   private async pollThread(thread: Thread): Promise<void> {
     if (this.polledThreads.has(thread)) return;

@@ -197,7 +197,7 @@ export class NodeSupervisor {
     );
   }
 
-  private get runningNodes(): HostedNode[] {
+  get runningNodes(): HostedNode[] {
     return this.options.nodes.entries.map(([, node]) => node).filter(({ state }) => state === 'up');
   }
 

@@ -117,6 +117,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   private readonly commits = new CommitQueue();
   /** The first error of a thread or node while the host was opening. */
   private openError: Error | null = null;
+  /** True once the cluster has opened, unless another process has taken its directory since. */
+  private ownsDirectory = false;
   /**
    * The nodes whose stores failed while the host was opening. They are restarted once it is open.
    */
@@ -244,6 +246,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     this.supervisor.saveProgress();
     if (config.dataDir !== null) directory.directories.renewFile();
     this.phase.current = 'open';
+    this.ownsDirectory = true;
     const known = started.flatMap((node) => ('ring' in node ? [node.ring] : []));
     for (const [index, node] of started.entries()) {
       if ('error' in node) this.supervisor.onStartFailed(addresses[index]!, node.error);
@@ -742,6 +745,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     const problem = 'another process has taken the data folder';
     for (const { address } of this.nodes) this.onStatus(address, 'down', problem);
     this.phase.current = 'closed';
+    this.ownsDirectory = false;
     this.disks.stop();
     const ends = this.threads.running.map(({ runner }) => runner.end(new Error(problem)));
     this.closing = Promise.all(ends).then(() => this.stopAll());
@@ -761,8 +765,14 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
         const late = hostTime.sleep(this.options.config.controlTimeoutMs, true);
         await Promise.race([this.backup.catch(() => {}), late]);
       }
+      const savesProgress =
+        this.ownsDirectory && !this.disks.isActive && this.options.config.dataDir !== null;
       if (this.disks.isActive) await this.disks.end();
+      else if (savesProgress) await this.disks.pollNodes();
+      const running = this.supervisor.runningNodes;
       await this.threads.stopAll();
+      // This comes last, because the stores fail to close if the directory has been replaced.
+      if (savesProgress) this.supervisor.saveProgress(running);
     } catch (error) {
       // A store that fails to close in a temporary directory is not an error, because the directory
       // is about to be removed. Such a failure can occur if a system cleanup job has deleted an

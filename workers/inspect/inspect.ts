@@ -29,6 +29,7 @@ import {
   evidenceOf,
   type FoundStore,
   type HighWaterMark,
+  MARK_MISSING,
   type OpenReport,
   type RecordedState,
 } from '../../lib/core/store/opening.ts';
@@ -285,11 +286,10 @@ async function inspectStore(
   signal: AbortSignal,
 ): Promise<StoreReport> {
   const note = survey.cluster && progressEntryOf(survey.cluster, node.id);
-  const predict = (report: OpenReport) => predictOpening(report, copy.mark, survey);
+  const predict = (report: OpenReport) => predictOpening(report, copy.mark ?? note, survey);
   if (copy.fileBytes === null) {
     const report = classifyMissingStore(copy.mark, hasCompanion(source.storePath), note);
-    const opening = predictOpening(report, copy.mark ?? note, survey);
-    return { opening, fileCheck: null, session: null, content: null };
+    return { opening: predict(report), fileCheck: null, session: null, content: null };
   }
   try {
     // This checks the original and not the copy, so that an error about a newer format names the
@@ -499,7 +499,10 @@ function hasLoss(
   { id, mark, opening, session, fileBytes }: NodeReport,
   cluster: ClusterFile,
 ): boolean {
-  if (mark === null) return fileBytes === null && progressEntryOf(cluster, id) !== null;
+  if (mark === null) {
+    if (progressEntryOf(cluster, id) === null || opening.detail === MARK_MISSING) return false;
+    if (fileBytes === null) return true;
+  }
   if (opening.isAccepted === true) return false;
   if (opening.status === 'quarantined') return true;
   const isGranted =

@@ -254,7 +254,12 @@ function* replaceCorrupt(
   problem: string,
 ): DiskSteps<FoundFile> {
   const found: OpenReport = { status: 'quarantined', detail: problem };
-  checkLossIsRecoverable(found, mark, options.hasPeers ?? true, quote(options.path));
+  checkLossIsRecoverable(
+    found,
+    mark ?? options.note ?? null,
+    options.hasPeers ?? true,
+    quote(options.path),
+  );
   const detail = `${problem}; the file was renamed to ${quote(yield* setAside(options.path))}`;
   return { file: yield* createOwnFile(options), report: { status: 'quarantined', detail } };
 }

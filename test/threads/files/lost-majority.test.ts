@@ -36,6 +36,18 @@ test('a cluster of five does not open after two nodes have lost their files', as
   t.like(JSON.parse(stdout), { mayMissWrites: true, isRecovered: false });
 });
 
+test('two unreadable files are noticed even if their marks are missing', async (t) => {
+  const { cluster, options } = await openWithLaggingNode(t);
+  await cluster.close();
+  for (const id of ['a', 'b']) {
+    fs.truncateSync(`${options.dataDir}/${id}.db`);
+    fs.rmSync(`${options.dataDir}/marks/${id}.mark`);
+  }
+  await t.throwsAsync(Cluster.open(options), { code: 'RINGLET_STORE_CORRUPT' });
+  const { stdout } = await runCommand(['recover', options.dataDir, '--yes', '--json']);
+  t.like(JSON.parse(stdout), { mayMissWrites: true, isRecovered: true });
+});
+
 test('a node that is still recovering from a loss cannot stand in for a second one', async (t) => {
   const { cluster, options, lose } = await openWithLaggingNode(t);
   // Node `a` cannot finish its recovery while `b` and `c` are down.
@@ -48,6 +60,32 @@ test('a node that is still recovering from a loss cannot stand in for a second o
   await t.throwsAsync(Cluster.open(options), rolledBack);
   const { stdout } = await runCommand(['recover', options.dataDir, '--json']);
   t.like(JSON.parse(stdout), { mayMissWrites: true });
+});
+
+test('older copies of two nodes are noticed even if their marks are restored too', async (t) => {
+  const { cluster, options } = await openWithLaggingNode(t);
+  await cluster.close();
+  const older = temporaryFolder(t);
+  fs.cpSync(options.dataDir, older, { recursive: true });
+  {
+    await using reopened = await Cluster.open(options);
+    await reopened.map('m').clear();
+  }
+  for (const file of ['a.db', 'b.db', 'marks/a.mark', 'marks/b.mark'])
+    fs.copyFileSync(`${older}/${file}`, `${options.dataDir}/${file}`);
+  await t.throwsAsync(Cluster.open(options), rolledBack);
+  const { stdout } = await runCommand(['recover', options.dataDir, '--json']);
+  t.like(JSON.parse(stdout), { mayMissWrites: true });
+  fs.rmSync(`${options.dataDir}/marks`, { recursive: true });
+  await t.throwsAsync(Cluster.open(options), rolledBack);
+  const { status, stdout: recovered } = await runCommand([
+    'recover',
+    options.dataDir,
+    '--yes',
+    '--json',
+  ]);
+  t.is(status, 0);
+  t.like(JSON.parse(recovered), { mayMissWrites: true, isRecovered: true });
 });
 
 test('after a repair, another node can lose its files', async (t) => {
