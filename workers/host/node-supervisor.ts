@@ -48,6 +48,7 @@ interface NodeSupervisorOptions extends HostParts {
 export class NodeSupervisor {
   private readonly options: NodeSupervisorOptions;
   private readonly diskRetries = new DiskRetries();
+  private readonly starts = new Set<Promise<unknown>>();
 
   constructor(options: NodeSupervisorOptions) {
     this.options = options;
@@ -105,12 +106,15 @@ export class NodeSupervisor {
     node.state = 'down';
     node.isAtRest = false;
     node.startingLife = life;
+    const started = this.startLife(address, life, peers);
+    this.starts.add(started);
     try {
-      return await this.startLife(address, life, peers);
+      return await started;
     } catch (error) {
       node.storeLoss = isStoreLoss(error) ? error : null;
       throw error;
     } finally {
+      this.starts.delete(started);
       if (node.startingLife === life) node.startingLife = -1;
     }
   }
@@ -365,7 +369,11 @@ export class NodeSupervisor {
       const node = nodes.get(address);
       const { life, state } = node;
       if (!isStoreLoss(error) || state === 'killed') throw error;
-      if (!(await this.canTolerateLossOf(address))) throw error;
+      if (!(await this.canTolerateLossOf(address))) {
+        // A node that is starting concurrently counts only once its store has opened.
+        await Promise.allSettled(this.starts);
+        if (!(await this.canTolerateLossOf(address))) throw error;
+      }
       this.checkLife(node, life);
       await this.start(address, 'some');
     }

@@ -40,14 +40,21 @@ for (const nodes of [1, 3]) {
     }
   });
 
-  test.serial(
-    `${nodes} stores that look closed but have no marks open with a warning`,
-    async (t) => {
-      const options = await copyOpenCluster(t, nodes, 2, /\.(json|db)$/);
-      const warned = once(process, 'warning');
+  test.serial(`${nodes} SQLite files of an open cluster do not open on their own`, async (t) => {
+    const options = await copyOpenCluster(t, nodes, 2, /\.(json|db)$/);
+    await t.throwsAsync(Cluster.open(options), { code: 'RINGLET_STORE_ROLLED_BACK' });
+  });
+
+  test.serial(`${nodes} closed stores without their marks open with a warning`, async (t) => {
+    const options = { dataDir: temporaryFolder(t), nodes, threads: 0, partitions: 8 };
+    {
       await using cluster = await Cluster.open(options);
-      t.like(await warned, [{ code: 'RINGLET_DATA_UNVERIFIED' }]);
-      t.is(await cluster.map('m').get('key 1'), 1);
-    },
-  );
+      await cluster.map('m').set('key', 1);
+    }
+    fs.rmSync(path.join(options.dataDir, 'marks'), { recursive: true });
+    const warned = once(process, 'warning');
+    await using cluster = await Cluster.open(options);
+    t.like(await warned, [{ code: 'RINGLET_DATA_UNVERIFIED' }]);
+    t.is(await cluster.map('m').get('key'), 1);
+  });
 }

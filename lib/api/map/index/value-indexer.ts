@@ -13,6 +13,7 @@ import { mapList } from '../../../core/base/map-list.ts';
 import type { HostTime } from '../../../core/base/time.ts';
 import { RingletError } from '../../../core/errors.ts';
 import { entriesOf } from './entry-keys.ts';
+import { isQueueIndex } from './internal-indexes.ts';
 import type { Indexer, ItemEntries } from './item-indexes.ts';
 import { lacksField } from './json-fields.ts';
 import type { MapIndex } from './map-index.ts';
@@ -82,7 +83,13 @@ export function indexerOf<T>(
       });
     }
     return mapList(indexes, (index) =>
-      entriesOf(index, decoded, keyBytesMax, reader.fieldAt, host),
+      entriesOf(
+        index,
+        decoded,
+        keyBytesMax,
+        reader.fieldAt,
+        isQueueIndex(index) ? undefined : host,
+      ),
     );
   };
   if (isJson && codec.decode === usual.decode) defaultIndexers.add(indexer);
