@@ -72,8 +72,6 @@ export interface HostedNode {
   startingLife: number;
   /** The state that the node last reported, or `null` before its first start. */
   lastState: NodeState | null;
-  /** False if the node had all of its commits when it last started or was killed. */
-  hadAmnesia: boolean;
   /** True if the application has wiped or removed the node since its last start. */
   isStoreGivenUp: boolean;
   /**
@@ -166,7 +164,6 @@ export class HostedNodes {
       isSuspect: false,
       startingLife: -1,
       lastState: null,
-      hadAmnesia: true,
       isStoreGivenUp: false,
       isExcluded: false,
       startProblem: null,

@@ -155,7 +155,6 @@ export class NodeSupervisor {
     const { open, state, ring } = await started.finally(() => phase.checkNotClosed());
     this.checkLife(node, life);
     node.lastState = state;
-    node.hadAmnesia = state.hasAmnesia;
     node.isStoreGivenUp = false;
     // While the cluster is opening, the latest commits of all nodes are saved later, in a single
     // write of `cluster.json`.
@@ -190,9 +189,9 @@ export class NodeSupervisor {
   /**
    * Records in `cluster.json` that nodes have started, and their latest commits.
    *
-   * @param nodes The nodes to record. The default is all nodes that are up.
+   * @param nodes The nodes to record. The default is {@link nodesWithState}.
    */
-  saveProgress(nodes: readonly HostedNode[] = this.runningNodes): void {
+  saveProgress(nodes: readonly HostedNode[] = this.nodesWithState): void {
     const { config, directory, phase } = this.options;
     if (config.durability === 'memory') return;
     directory.progressTracker.update(
@@ -201,8 +200,11 @@ export class NodeSupervisor {
     );
   }
 
-  get runningNodes(): HostedNode[] {
-    return this.options.nodes.entries.map(([, node]) => node).filter(({ state }) => state === 'up');
+  /** The nodes that are up or were killed by the application, and whose last state is known. */
+  get nodesWithState(): HostedNode[] {
+    return this.options.nodes.entries
+      .map(([, node]) => node)
+      .filter((node) => node.state !== 'down' && node.lastState !== null && !node.isStoreGivenUp);
   }
 
   /**
@@ -240,10 +242,10 @@ export class NodeSupervisor {
     this.setDown(address, 'killed', reason);
     const { life } = node;
     const thread = this.options.threads.get(node.threadIndex);
-    const hasAmnesia = await thread?.control.call('killNode', address).catch((error: unknown) => {
+    const state = await thread?.control.call('killNode', address).catch((error: unknown) => {
       if (!isThreadGone(error)) throw error;
     });
-    if (node.life === life) node.hadAmnesia = hasAmnesia ?? node.hadAmnesia;
+    if (node.life === life) node.lastState = state ?? node.lastState;
   }
 
   /**
@@ -398,7 +400,7 @@ export class NodeSupervisor {
         config.durability === 'memory'
           ? node.state === 'up' || config.threads === 0
           : existsSync(storePath);
-      return hasStore && !(polled?.hasAmnesia ?? node.hadAmnesia);
+      return hasStore && (polled ?? node.lastState)?.hasAmnesia === false;
     });
     const addresses = complete.map(([other]) => other);
     const latest = ring().latest.ring;

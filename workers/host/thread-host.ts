@@ -769,10 +769,10 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
         this.ownsDirectory && !this.disks.isActive && this.options.config.dataDir !== null;
       if (this.disks.isActive) await this.disks.end();
       else if (savesProgress) await this.disks.pollNodes();
-      const running = this.supervisor.runningNodes;
+      const nodes = this.supervisor.nodesWithState;
       await this.threads.stopAll();
       // This comes last, because the stores fail to close if the directory has been replaced.
-      if (savesProgress) this.supervisor.saveProgress(running);
+      if (savesProgress) this.supervisor.saveProgress(nodes);
     } catch (error) {
       // A store that fails to close in a temporary directory is not an error, because the directory
       // is about to be removed. Such a failure can occur if a system cleanup job has deleted an

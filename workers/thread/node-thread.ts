@@ -161,14 +161,13 @@ export class NodeThread {
 
   /**
    * Stops a node or cancels its start, and resolves when its files are closed.
-   * @returns whether the node had amnesia, or `null` if it was not running
+   * @returns the node's last state, or `null` if it was not running
    */
-  async killNode(address: ActorAddress, mayBlock = false): Promise<boolean | null> {
+  async killNode(address: ActorAddress, mayBlock = false): Promise<NodeState | null> {
     const cell = this.runner.get(address);
-    const hasAmnesia =
-      cell === undefined ? null : nodeOf(cell).metadata.amnesicPartitions.length > 0;
+    const state = cell === undefined ? null : stateOf(cell, this.lifecycle.lifeOf(address));
     await this.lifecycle.kill(address, mayBlock);
-    return hasAmnesia;
+    return state;
   }
 
   /** Works like {@link killNode}, but first flushes the node's write buffer if possible. */

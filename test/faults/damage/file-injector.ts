@@ -91,9 +91,8 @@ export class FileInjector implements Disposable {
       mark: [`marks/${node}.mark`],
     };
     const { place, fault, moment } = this.options.case;
-    // Only a running node can tell that its mark was restored together with its other files.
-    if (place === 'all files' && fault.startsWith('older') && ['closed', 'crash'].includes(moment))
-      files.mark = [];
+    // After a crash, nothing shows that a mark was restored together with the node's other files.
+    if (place === 'all files' && fault.startsWith('older') && moment === 'crash') files.mark = [];
     return Object.entries(files).flatMap(([name, names]) =>
       place === name || place === 'all files' ? names : [],
     );

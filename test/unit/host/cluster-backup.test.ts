@@ -104,6 +104,7 @@ function openHost(missedCount: number) {
     storeFailureCount: () => 0,
     controlOf: () => ({ call }),
     members: () => ({}),
+    canTolerateLossOf: async () => true,
     async callAll(name: string) {
       if (name !== 'releaseTurns') return [];
       cutCount++;
