@@ -6,17 +6,20 @@
  *
  * The archive of format 7 was written with a `PART_BYTES_MAX` of 16 KiB, so that it has split records.
  * Those of formats 8 and 9 were written with `--salvaged`, so that each is a salvaged file with one gap.
+ * In format 9, that gap has an unconfirmed record.
  */
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { brotliCompressSync, brotliDecompressSync } from 'node:zlib';
+import { keyAfter } from '../../../lib/core/base/address.ts';
+import { entirePartitionGap, writeGap } from '../../../lib/core/store/gaps.ts';
 import type { SpaceName } from '../../../lib/core/store/keyspace-id.ts';
 import type { PartitionStore } from '../../../lib/core/store/partition-store.ts';
+import { unconfirmedEntry } from '../../../lib/core/store/unconfirmed.ts';
 import {
   bytesOf,
-  damageText,
   flipByte,
   keyOf,
   partitionId,
@@ -92,9 +95,11 @@ async function packStore(project: string, isSalvaged: boolean): Promise<void> {
   const records = archivedRecords();
   if (isSalvaged) {
     const first = openNodeStore(options);
-    first.put(partitionId(5), keyOf('lost'), bytesOf('a lost record'));
+    const [partition, from] = [partitionId(5), keyOf('lost')];
+    writeGap(first.notes, { ...entirePartitionGap(partition), from, to: keyAfter(from) }, 1);
+    const { key, record } = unconfirmedEntry(from, [bytesOf('a lost record')]);
+    first.notes.put(partition, key, record);
     first.close();
-    damageText(file, 'a lost record');
     flipByte(file, 0);
   }
   for (const rest of [0, 2, 4]) {

@@ -4,6 +4,7 @@ import test from 'ava';
 import Database from 'better-sqlite3';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { behindEntry, readGaps, removeGap } from '../../../lib/core/store/gaps.ts';
+import { unconfirmedOf } from '../../../lib/core/store/unconfirmed.ts';
 import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
 import { WAL_FRAME_HEAD_BYTES } from '../../../workers/store/sqlite-wal.ts';
 import { PAGE_SIZE, USER_VERSION_OFFSET } from '../../../workers/store/store-format.ts';
@@ -282,6 +283,7 @@ test('salvage reads the archives of formats 7 to 9, with their split records and
       readGaps(store.notes).map(({ from }) => from),
       lost,
     );
+    t.is([...unconfirmedOf(store)].length, format === 9 ? 1 : 0);
     store.close();
   }
 });
