@@ -111,6 +111,8 @@ export async function runBulkSeed(
         await time.sleep(RETRY_DELAY_MS);
         // An fsync that started before the faults were healed can stop its node afterward.
         if (!world.nodes.every((node) => world.isUp(node))) faults.heal();
+        // A real host announces each new ring. Without that, the client could wait for a removed node.
+        world.tellClients();
       }
     }
   };
