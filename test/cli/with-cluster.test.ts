@@ -50,6 +50,8 @@ test('corruption that is detected on close fails a command, unless the command i
         const map = cluster.map<string>('m');
         const keys = Array.from({ length: 3000 }, (_, index) => `key ${index}`);
         await Promise.all(keys.map((key) => map.set(key, 'v'.repeat(2000))));
+        // A node that runs background work would notice the damage before it closes.
+        await cluster.node('a').pause();
         const file = path.join(cluster.dataDir, 'a.db');
         for (const name of [file, `${file}-wal`]) {
           if (fs.existsSync(name)) fs.writeFileSync(name, Buffer.alloc(fs.statSync(name).size, 7));

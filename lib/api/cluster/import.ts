@@ -11,7 +11,13 @@
 import type { RecordKey } from '../../core/base/address.ts';
 import { bindContext } from '../../core/base/async-context.ts';
 import { equalBytes } from '../../core/base/bytes.ts';
-import { checkFunction, checkSignal, invalidOption, readOptions } from '../../core/base/check.ts';
+import {
+  checkFunction,
+  checkSignal,
+  invalidOption,
+  readOptions,
+  show,
+} from '../../core/base/check.ts';
 import { startInWindow } from '../../core/base/sliding-window.ts';
 import {
   decodeVersionSet,
@@ -218,8 +224,7 @@ class Importer {
     const isLive = ({ expiresMs }: LineValue): boolean => expiresMs > time.wallMs;
     const live = write.values.filter(isLive);
     if (write.values.some(({ expiresMs }) => expiresMs < EXPIRES_MS_MIN)) {
-      const message =
-        'An imported line has an `expiresMs` in 1970, so its key is deleted. The field is a Unix time, not a duration.';
+      const message = `An imported line of the ${write.kind} ${show(write.name)} has an \`expiresMs\` in 1970, so its key is deleted. The field is a Unix time, not a duration.`;
       time.warn?.('RINGLET_OPTION_SUSPICIOUS', message);
     }
     // A retry can find the value that an earlier attempt wrote, so any attempt to write counts.

@@ -36,17 +36,20 @@ export function testKeyTypes(test: Suite): void {
     t.deepEqual(key, ids[1]);
   });
 
-  test('a pair of types applies to the group and the key', async (t, { one, name }) => {
-    const map = one.map<number>(name, { keyType: ['string', 'bytes'] });
-    const keys = ids.map((id) => ['ann', id] as const);
-    await one.transaction(
-      keys.map((key) => [map, key] as const),
-      () => [0, 1, 2, 3],
-    );
-    const listed: (readonly [string, Uint8Array])[] = await listOf(map.keys({ group: 'ann' }));
-    t.deepEqual(listed, keys);
-    t.is(await map.count({ gt: 'ann', lte: keys[1] }), 2);
-  });
+  test.needing('transactions')(
+    'a pair of types applies to the group and the key',
+    async (t, { one, name }) => {
+      const map = one.map<number>(name, { keyType: ['string', 'bytes'] });
+      const keys = ids.map((id) => ['ann', id] as const);
+      await one.transaction(
+        keys.map((key) => [map, key] as const),
+        () => [0, 1, 2, 3],
+      );
+      const listed: (readonly [string, Uint8Array])[] = await listOf(map.keys({ group: 'ann' }));
+      t.deepEqual(listed, keys);
+      t.is(await map.count({ gt: 'ann', lte: keys[1] }), 2);
+    },
+  );
 
   test('a key that does not match the `keyType` is rejected', async (t, { one, name }) => {
     const map = one.map<number>(name, { keyType: 'string' });

@@ -12,7 +12,7 @@ const reserved = { code: 'RINGLET_VALUE_TYPE', message: /belongs to the job queu
 export function testQueueNames(suite: Suite): void {
   const test = suite.needing('transactions');
 
-  test('a queue cannot take the name of a map that has items', async (t, { one, other, name }) => {
+  suite('a queue cannot take the name of a map that has items', async (t, { one, other, name }) => {
     for (const [at, suffix] of suffixes.entries()) {
       const posts = one.map(`${name}${at}${suffix}`);
       await posts.set('first', { title: 'Hello' });

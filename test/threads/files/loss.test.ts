@@ -11,6 +11,7 @@ import { Cluster, type RingletError, string } from '../../../lib/index.ts';
 import { salvageStore } from '../../../workers/store/salvage/salvage-store.ts';
 import { PAGE_SIZE } from '../../../workers/store/store-file.ts';
 import { openThreads } from '../../helpers/cluster/cluster-threads.ts';
+import { runCommand } from '../../helpers/command/command.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
 import { snapshotOf } from '../../helpers/store/data-folder.ts';
@@ -102,12 +103,12 @@ test('if all nodes detect corruption at run time, each salvages its store, and o
   t.regex((await after.get('k1')).siblings[0]!, /^value of k1,/);
 });
 
-test('a cluster in which two of three nodes lost their stores opens only after their high-water marks are deleted', async (t) => {
+test('a cluster in which two of three nodes lost their stores opens only after the loss is accepted', async (t) => {
   const dataDir = await filledFolder(t, 3);
   for (const id of ['a', 'b']) fs.truncateSync(`${dataDir}/${id}.db`, 0);
   await t.throwsAsync(Cluster.open({ dataDir }), { code: 'RINGLET_STORE_CORRUPT' });
   t.false(fs.readdirSync(dataDir).some((name) => name.includes('corrupt')));
-  for (const id of ['a', 'b']) fs.rmSync(`${dataDir}/marks/${id}.mark`);
+  t.like(await runCommand(['recover', dataDir, '--yes']), { status: 0 });
   await countKeys(dataDir);
   t.true(fs.existsSync(`${dataDir}/a.db.corrupt-1`));
 });

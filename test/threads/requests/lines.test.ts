@@ -192,8 +192,8 @@ test('an import rejects an expiry in seconds, and counts expired keys separately
 
 test('an import warns of an expiry that looks like a duration', async (t) => {
   await using cluster = await Cluster.open({ ...inMemory, nodes: 1 });
-  const warned = nextWarning(/^RINGLET_OPTION_SUSPICIOUS .*not a duration/);
-  const line = JSON.stringify({ map: 'm', key: 'k', json: 1, expiresMs: 3_600_000 });
+  const warned = nextWarning(/^RINGLET_OPTION_SUSPICIOUS .*"durations".*not a duration/);
+  const line = JSON.stringify({ map: 'durations', key: 'k', json: 1, expiresMs: 3_600_000 });
   t.like(await cluster.import([line]), { expiredCount: 1 });
   await warned;
 });
