@@ -117,6 +117,27 @@ test('the initial listing of a watch includes an in-flight write once it is ackn
   t.deepEqual(told, ['a is 2', 'a: 2 3']);
 });
 
+test('a watch reports an in-doubt item that appears after its initial listing', async (t) => {
+  const { cluster, map, crash } = open();
+  await cluster.settle(map.set('old', 1));
+  const [reached, ...others] = cluster.nodeIds.map((id) => cluster.node(id));
+  for (const node of others) node.pause();
+  map.set('new', 2).catch(() => {});
+  await cluster.run(500);
+  crash();
+  for (const node of [reached!, ...others]) node.crash();
+  // The simulated client outlives the process, so its request must expire first.
+  await cluster.run(60_000);
+  for (const node of others) node.restart();
+  replaceSequencer(cluster);
+  const { told } = follow(cluster.map<number>('m').watch({ initial: true }));
+  await cluster.run(10_000);
+  t.deepEqual(told, ['old is 1']);
+  reached!.restart();
+  await cluster.run(60_000);
+  t.deepEqual(told, ['old is 1', 'new: undefined 2']);
+});
+
 test('a watch does not report an in-flight delete of an item that its initial listing omitted', async (t) => {
   for (const isTogether of [true, false]) {
     const { cluster, map, delays } = open();

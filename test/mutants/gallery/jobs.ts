@@ -23,6 +23,7 @@ export const jobMutants: readonly Mutant[] = [
   {
     ...liveness,
     id: 'watch-trusts-feed',
+    test: { file: 'test/sim/watch-interruptions.test.ts', title: 'an in-doubt item that appears' },
     bug: 'A watch never reports the in-doubt items that its initial scan missed.',
     changes: [
       {
