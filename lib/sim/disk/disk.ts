@@ -103,6 +103,11 @@ export class SimulatedDisk {
     return this.files.file?.commitNumber ?? 0;
   }
 
+  /** For internal use. True if the store file exists, even if it is corrupt. */
+  get hasStore(): boolean {
+    return this.files.file !== null;
+  }
+
   /** The number of commits that would survive a power loss. */
   get durableCount(): number {
     return this.files.file?.durableNumber ?? 0;

@@ -95,6 +95,8 @@ export class NodeHost {
   readonly running: (RunningNode | null)[] = [];
   private readonly names: string[] = [];
   private readonly down = new Set<ActorAddress>();
+  /** The nodes that had no amnesia when they stopped, and have not tried to start since. */
+  private readonly stoppedComplete = new Set<ActorAddress>();
   /** The newest membership state that the host has learned from a running node. */
   private membership: MembershipRecord;
   private startCount = 0;
@@ -212,6 +214,7 @@ export class NodeHost {
     router.deliverLocally();
     const random = this.options.random.split(`node ${address} ${this.startCount++}`);
     const store = this.openStore(address, random, checksPeers && !this.canTolerateLossOf(address));
+    this.stoppedComplete.delete(address);
     if (store === null) return null;
     this.refreshMembership();
     const isFounding = !this.isBootstrapped;
@@ -247,11 +250,16 @@ export class NodeHost {
     return store.openReport;
   }
 
-  /** Applies the rule of the real host (`workers/host/node-supervisor.ts`). */
+  /**
+   * Applies the rule of the real host (`workers/host/node-supervisor.ts`). A node that has stopped
+   * counts like one that the application has killed, until it fails to open its store.
+   */
   private canTolerateLossOf(address: ActorAddress): boolean {
-    const complete = this.nodes.filter(
-      (node) => this.running[node]?.actor.metadata.amnesicPartitions.length === 0,
-    );
+    const isComplete = (node: ActorAddress): boolean =>
+      this.isUp(node)
+        ? this.runningNode(node).actor.metadata.amnesicPartitions.length === 0
+        : this.stoppedComplete.has(node) && this.machine(node).disk.hasStore;
+    const complete = this.nodes.filter((node) => node !== address && isComplete(node));
     const ring = this.latestRing;
     const quorums = currentQuorums(clusterQuorums(this.options.config), ring.members);
     const redundancy = this.diskWatch?.cover.state ?? { alone: [] };
@@ -352,6 +360,8 @@ export class NodeHost {
     isFailure: boolean,
     willRestart = false,
   ): void {
+    if (this.running[node]?.actor.metadata.amnesicPartitions.length === 0)
+      this.stoppedComplete.add(node);
     this.running[node] = null;
     this.options.observer.onNode?.({ type: 'stopped', node, reason, isFailure });
     this.announce(node, 'down', willRestart ? 'returning' : 'down');

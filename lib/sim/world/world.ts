@@ -600,7 +600,7 @@ export class World {
   /**
    * Restarts a node that is down from the data on its disk.
    *
-   * @param checksPeers If true, a store that has lost data is rejected unless the running nodes have
+   * @param checksPeers If true, a store that has lost data is rejected unless the other nodes have
    * every acknowledged write, as in a real cluster.
    * @returns the state in which the node found its store, or `null` if it rejected the store and
    * stays down

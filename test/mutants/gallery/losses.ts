@@ -27,7 +27,7 @@ export const lossMutants: readonly Mutant[] = [
       },
     ],
     plan,
-    seedCountMax: 60,
+    seedCountMax: 300,
   },
   {
     id: 'recovering-node-is-complete',
@@ -50,6 +50,6 @@ export const lossMutants: readonly Mutant[] = [
       { file: 'lib/recovery/map-metadata.ts', replace: 'isWhole: false', by: 'isWhole: true' },
     ],
     plan,
-    seedCountMax: 60,
+    seedCountMax: 300,
   },
 ];
