@@ -86,8 +86,7 @@ export class Nemesis {
     scope.endRound();
     world.heal();
     this.disks.onHealed();
-    // A node that has lost data may have to wait for the others, so it gets a second attempt.
-    if (this.restartStopped()) this.restartStopped();
+    this.restartAll();
     scope.log('nemesis: all faults are healed');
   }
 
@@ -109,10 +108,15 @@ export class Nemesis {
   acceptLosses(): boolean {
     const { world } = this.scope;
     // Nodes can also stop shortly after they are healed, without any loss.
-    if (this.restartStopped()) this.restartStopped();
+    this.restartAll();
     const lost = world.nodes.filter((node) => !world.isUp(node));
     for (const node of lost) this.scope.acceptLoss(node);
     return lost.length > 0;
+  }
+
+  /** Restarts the stopped nodes in two passes, because one that has lost data may need the others. */
+  private restartAll(): void {
+    if (this.restartStopped()) this.restartStopped();
   }
 
   /** Stops nodes and prevents them from being restarted. */

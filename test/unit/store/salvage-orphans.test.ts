@@ -82,7 +82,7 @@ test('an orphaned row is current if the value table or the pointer map confirms 
   for (const number of [1, 2, 3, 4]) fixture.damage(number);
   t.is(fixture.countLost(), root!.ncell);
 
-  // Of the record and value tables, only the record leaves keep their entries in the pointer map.
+  // The pointer map still lists the leaves of the record table, but no other page of records or values.
   fixture.restore(intact);
   const parents = others.filter(({ pagetype }) => pagetype === 'internal');
   for (const { pageno } of parents) {

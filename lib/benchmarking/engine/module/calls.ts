@@ -139,7 +139,7 @@ const bucketCounters: Record<string, Counter> = {
   },
 };
 
-/** What a queue contains depends on the speed of its workers, so its items are not counted. */
+/** The counters of a job queue. They omit the items found, which depend on the speed of its workers. */
 const queueCounters: Record<string, Counter> = Object.fromEntries([
   ...['add', 'enqueue', 'repeat', 'revive', 'retry', 'cancel', 'remove'].map((name) => [
     name,
