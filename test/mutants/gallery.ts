@@ -1,7 +1,7 @@
 /**
  * The mutants for mutation testing of the simulator. Each is a source change that introduces a bug:
  * one that similar databases have had, or one that targets a specific invariant. Every invariant
- * has at least one. The simulator must detect each mutant within its seed budget, so a surviving
+ * has at least one. The simulator must detect each mutant within a few seeds, so a surviving
  * mutant reveals a bug in a checker.
  */
 

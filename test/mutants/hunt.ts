@@ -7,12 +7,26 @@ import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
 import { inParallel } from '../../lib/core/base/parallel.ts';
 import type { Plan } from '../../lib/sim/plan/plan.ts';
-import { seedsOf } from './known-seeds.ts';
 import type { Change } from './loader.ts';
-import type { Mutant, NamedTest } from './mutant.ts';
+import { invariantOf, type Mutant, type NamedTest } from './mutant.ts';
+
+/**
+ * The number of seeds within which every mutant must be detected. Any change to the protocol gives
+ * each seed a new schedule, so no particular seed can be relied on. If half of all seeds detect a
+ * mutant, it survives this many once in a million changes.
+ */
+export const SEED_COUNT = 20;
+
+/** The seeds to run against each mutant. */
+export interface Search {
+  readonly firstSeed: number;
+  readonly seedCount: number;
+  /** If true, the search continues after the first detection, to count the seeds that detect it. */
+  readonly isExhaustive: boolean;
+}
 
 /** One run of the simulator. */
-interface HuntRun {
+export interface HuntRun {
   readonly seed: number;
   readonly plan: Partial<Plan>;
   readonly isTwice: boolean;
@@ -26,12 +40,14 @@ interface HuntRun {
 export interface Hunt {
   readonly changes: readonly Change[];
   readonly runs: readonly HuntRun[];
+  /** The checkers whose findings end the search. */
+  readonly checkers: readonly string[];
   readonly scenario: string | null;
   readonly powerCuts: Mutant['powerCuts'] | null;
   readonly test: NamedTest | null;
 }
 
-/** The first violation that was detected in a mutant. */
+/** A violation that was detected in a mutant. */
 export interface Found {
   /** The failing seed, or `null` if a scenario or a test detected the bug. */
   readonly seed: number | null;
@@ -44,14 +60,14 @@ export interface Found {
 export interface HuntResult {
   /** The number of seeds that were run, including the one that detected the bug. */
   readonly seedCount: number;
-  readonly found: Found | null;
+  readonly findings: readonly Found[];
   readonly wallMs: number;
 }
 
 export interface Outcome extends HuntResult {
   readonly mutant: Mutant;
-  /** True if the mutant was detected by one of its expected checkers. */
-  readonly isCaught: boolean;
+  /** The findings of the mutant's expected checkers. It has survived if there are none. */
+  readonly detections: readonly Found[];
 }
 
 /**
@@ -64,25 +80,24 @@ const short: Partial<Plan> = {
   scanShare: 0,
 };
 
-/** Returns the number of the violated invariant, such as `I4` for `I4 convergence`. */
-function invariantOf({ checker }: Found): string {
-  return checker.split(' ')[0]!;
-}
-
 /**
  * Runs the simulator against each mutant, and calls `onOutcome` as each one finishes.
  * @returns the outcomes in the order of `mutants`
  */
 export async function huntMutants(
   mutants: readonly Mutant[],
-  onOutcome: (outcome: Outcome) => void = () => {},
+  { firstSeed, seedCount, isExhaustive }: Search,
+  onOutcome: (outcome: Outcome) => void,
 ): Promise<Outcome[]> {
   return huntEach(mutants, async (mutant) => {
     const { changes, scenario = null, powerCuts = null, test = null } = mutant;
-    const runs = seedsOf(mutant).map((seed) => runOf(mutant, seed));
-    const result = await hunt({ changes, runs, scenario, powerCuts, test });
-    const isCaught = result.found !== null && mutant.checkers.includes(invariantOf(result.found));
-    const outcome = { ...result, mutant, isCaught };
+    const runs = Array.from({ length: seedCount }, (_, index) => runOf(mutant, firstSeed + index));
+    const checkers = isExhaustive ? [] : mutant.checkers;
+    const result = await hunt({ changes, runs, checkers, scenario, powerCuts, test });
+    const detections = result.findings.filter(({ checker }) =>
+      mutant.checkers.includes(invariantOf(checker)),
+    );
+    const outcome = { ...result, mutant, detections };
     onOutcome(outcome);
     return outcome;
   });
@@ -91,23 +106,29 @@ export async function huntMutants(
 /**
  * Runs the unmodified code with the seeds and tests that detected mutants. A violation there is a real
  * bug, and may be the actual reason why a mutant seemed to be detected.
- * @returns at most one violation per core and per test
  */
 export async function huntSound(outcomes: readonly Outcome[]): Promise<Found[]> {
-  const runs = outcomes.flatMap(({ mutant, found }) =>
-    found === null || found.seed === null ? [] : [runOf(mutant, found.seed)],
+  const runs = outcomes.flatMap(({ mutant, findings }) =>
+    findings.flatMap(({ seed }) => (seed === null ? [] : [runOf(mutant, seed)])),
   );
   const shares = Array.from({ length: availableParallelism() }, (_, core) =>
     runs.filter((_run, index) => index % availableParallelism() === core),
   );
   const tests = new Set(outcomes.flatMap(({ mutant }) => mutant.test ?? []));
-  const unmodified: Hunt = { changes: [], runs: [], scenario: null, powerCuts: null, test: null };
+  const unmodified: Hunt = {
+    changes: [],
+    runs: [],
+    checkers: [],
+    scenario: null,
+    powerCuts: null,
+    test: null,
+  };
   const hunts = [
     ...shares.map((share) => ({ ...unmodified, runs: share })),
     ...[...tests].map((test) => ({ ...unmodified, test })),
   ];
   const results = await huntEach(hunts, hunt);
-  return results.flatMap(({ found }) => found ?? []);
+  return results.flatMap(({ findings }) => findings);
 }
 
 function runOf({ plan, isRunTwice = false, isBulk = false }: Mutant, seed: number): HuntRun {

@@ -3,12 +3,11 @@
  * detected it and after how many seeds. It exits with status 1 if a mutant survives, if only an
  * unexpected checker detects it, or if the unmodified code violates an invariant.
  */
-import { Command, Option } from 'commander';
+import { Command, InvalidArgumentError, Option } from 'commander';
 import { formatTable } from '../../lib/terminal/output.ts';
 import { gallery } from './gallery.ts';
-import { huntMutants, huntSound, type Outcome } from './hunt.ts';
-import { saveSeeds } from './known-seeds.ts';
-import type { Mutant } from './mutant.ts';
+import { huntMutants, huntSound, type Outcome, SEED_COUNT } from './hunt.ts';
+import { invariantOf, type Mutant } from './mutant.ts';
 
 type Detector = 'simulator' | 'tests';
 
@@ -30,14 +29,21 @@ const command = new Command('npm run verify -- mutants')
     ]),
   )
   .option('--assume-tests-pass', 'do not rerun the named tests on the unmodified code')
-  .option('--save-seeds', 'save the seeds that detected the mutants, to try them first next time')
+  .option('--from <seed>', 'the first seed', parseCount, 1)
+  .option('--seeds <count>', 'the number of seeds for each mutant', parseCount, SEED_COUNT)
+  .option(
+    '--rates',
+    'run all seeds and count those that detect each mutant; skip the unmodified code',
+  )
   .option('--json', 'print the result as one JSON object')
   .addHelpText('after', help)
   .parse();
 const options = command.opts<{
   only?: Detector;
   assumeTestsPass?: true;
-  saveSeeds?: true;
+  from: number;
+  seeds: number;
+  rates?: true;
   json?: true;
 }>();
 
@@ -46,20 +52,17 @@ const mutants = chooseMutants(command.args).filter(
 );
 if (mutants.length === 0) command.error('None of these mutants matches --only.');
 
-const outcomes = await huntMutants(mutants, (outcome) => {
-  const { mutant, found } = outcome;
-  if (!options.json)
-    console.error(`${mutant.id}: ${found?.message ?? 'survived (no checker detected the bug)'}`);
+const { from: firstSeed, seeds: seedCount, rates: isExhaustive = false } = options;
+const outcomes = await huntMutants(mutants, { firstSeed, seedCount, isExhaustive }, (outcome) => {
+  const message =
+    outcome.detections[0]?.message ?? 'survived (no expected checker detected the bug)';
+  if (!options.json) console.error(`${outcome.mutant.id}: ${message}`);
 });
-const findings = await huntSound(
-  outcomes.filter(({ mutant }) => !options.assumeTestsPass || mutant.test === undefined),
-);
-if (options.saveSeeds) {
-  const seeds = outcomes
-    .filter(({ isCaught }) => isCaught)
-    .map(({ mutant, found }) => [mutant.id, found?.seed ?? 1]);
-  saveSeeds(Object.fromEntries(seeds));
-}
+const findings = isExhaustive
+  ? []
+  : await huntSound(
+      outcomes.filter(({ mutant }) => !options.assumeTestsPass || mutant.test === undefined),
+    );
 
 if (options.json) {
   console.log(JSON.stringify({ mutants: outcomes.map(toJson), findingsInSoundCode: findings }));
@@ -71,8 +74,13 @@ if (options.json) {
   for (const found of findings)
     console.log(`Violation in the unmodified code: ${JSON.stringify(found)}`);
 }
-const isGood = findings.length === 0 && outcomes.every(({ isCaught }) => isCaught);
+const isGood = findings.length === 0 && outcomes.every(({ detections }) => detections.length > 0);
 process.exitCode = isGood ? 0 : 1;
+
+function parseCount(text: string): number {
+  if (!/^[1-9]\d*$/.test(text)) throw new InvalidArgumentError('Expected a positive integer.');
+  return Number(text);
+}
 
 /** Returns the mutants with the given IDs, or all mutants if no ID is given. */
 function chooseMutants(names: readonly string[]): readonly Mutant[] {
@@ -88,18 +96,21 @@ function detectorOf({ test, powerCuts }: Mutant): Detector {
   return test === undefined && powerCuts === undefined ? 'simulator' : 'tests';
 }
 
-function toRow({ mutant, seedCount, found, isCaught, wallMs }: Outcome): string[] {
-  const remark = isCaught ? '' : ` (expected ${mutant.checkers.join(', ')})`;
+function toRow({ mutant, seedCount, findings, detections, wallMs }: Outcome): string[] {
+  const others = findings.filter((found) => !detections.includes(found));
+  const names = new Set(others.map(({ checker }) => invariantOf(checker)));
+  const remark = names.size === 0 ? '' : ` (unexpected: ${[...names].join(', ')})`;
   return [
     mutant.id,
-    String(seedCount),
-    found === null ? 'SURVIVED' : `${found.checker}${remark}`,
-    String(found?.step ?? ''),
+    seedCount === 0 ? '' : `${detections.length} of ${seedCount}`,
+    `${detections[0]?.checker ?? 'SURVIVED'}${remark}`,
+    String(detections[0]?.step ?? ''),
     (wallMs / 1000).toFixed(1),
   ];
 }
 
-function toJson({ mutant, seedCount, found, isCaught, wallMs }: Outcome): object {
+function toJson({ mutant, seedCount, findings, detections, wallMs }: Outcome): object {
   const { id, bug, checkers } = mutant;
-  return { id, bug, checkers, seedCount, found, isCaught, wallMs: Math.round(wallMs) };
+  const detectionCount = detections.length;
+  return { id, bug, checkers, seedCount, detectionCount, findings, wallMs: Math.round(wallMs) };
 }

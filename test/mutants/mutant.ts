@@ -18,7 +18,7 @@ export interface Mutant {
    */
   readonly checkers: readonly [string, ...string[]];
   readonly changes: readonly Change[];
-  /** Plan overrides that expose the bug sooner. */
+  /** Plan overrides with which most seeds expose the bug. */
   readonly plan?: Partial<Plan>;
   /** True if the bug is detected only by running a seed twice and comparing the runs. */
   readonly isRunTwice?: boolean;
@@ -26,7 +26,7 @@ export interface Mutant {
   readonly isBulk?: boolean;
   /**
    * The script in `test/scenario/` whose output the bug changes. It is for bugs that random faults
-   * within the fault model do not trigger.
+   * rarely or never trigger.
    */
   readonly scenario?: string;
   /**
@@ -34,13 +34,13 @@ export interface Mutant {
    * store, which the simulator does not run. See `test/helpers/store/power-losses.ts`.
    */
   readonly powerCuts?: 'full' | 'normal';
-  /**
-   * The test that must fail with the bug and pass without it. Such a mutant has the checker `test`,
-   * and a `seedCountMax` of 0.
-   */
+  /** The test that must fail with the bug and pass without it. Its checker is `test`. */
   readonly test?: NamedTest;
-  /** The number of seeds, starting at 1, within which the bug must be detected. */
-  readonly seedCountMax: number;
+}
+
+/** Returns the name by which mutants refer to a checker, such as `I4` for `I4 convergence`. */
+export function invariantOf(checker: string): string {
+  return checker.split(' ')[0]!;
 }
 
 /** A plan with R + W <= N. Reads may be stale, so lost writes are detected only after recovery. */

@@ -17,7 +17,6 @@ export const antiEntropyMutants: readonly Mutant[] = [
         by: 'const trees = this.partitions.get(partition);\n    if (false && trees !== undefined &&',
       },
     ],
-    seedCountMax: 50,
   },
   {
     id: 'tree-hashes-outline',
@@ -31,7 +30,6 @@ export const antiEntropyMutants: readonly Mutant[] = [
       },
     ],
     plan: { valueBytes: 64 },
-    seedCountMax: 20,
   },
   {
     id: 'stale-snapshot-is-restored',
@@ -45,7 +43,6 @@ export const antiEntropyMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...threeCopies, faults: ['crash'], faultsPerSecond: 4 },
-    seedCountMax: 30,
   },
   {
     id: 'tree-build-races-writes',
@@ -74,7 +71,6 @@ export const antiEntropyMutants: readonly Mutant[] = [
       faultsPerSecond: 4,
       buggify: true,
     },
-    seedCountMax: 60,
   },
   {
     id: 'owners-are-not-compared',
@@ -88,7 +84,6 @@ export const antiEntropyMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...threeCopies, strict: true, faults: ['partition', 'wipe', 'crash'] },
-    seedCountMax: 100,
   },
   {
     id: 'differences-count-as-writes',
@@ -102,6 +97,5 @@ export const antiEntropyMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...threeCopies, strict: true, faults: ['partition', 'wipe', 'crash'] },
-    seedCountMax: 100,
   },
 ];

@@ -8,7 +8,6 @@ const failover = 'lib/api/client/failover.ts';
 const detection = {
   checkers: ['I28'],
   plan: { nodes: 1, n: 1, zones: 0, faults: [], durationMs: 100 },
-  seedCountMax: 500,
 } as const satisfies Partial<Mutant>;
 
 export const availabilityMutants: readonly Mutant[] = [

@@ -16,7 +16,6 @@ export const batchedGetMutants: readonly Mutant[] = [
       },
     ],
     test: { file, title: 'a stale or missing replica' },
-    seedCountMax: 0,
   },
   {
     id: 'batched-get-ignores-loss',
@@ -30,6 +29,5 @@ export const batchedGetMutants: readonly Mutant[] = [
       },
     ],
     test: { file, title: 'two nodes that have lost a key' },
-    seedCountMax: 0,
   },
 ];

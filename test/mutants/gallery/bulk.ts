@@ -7,7 +7,6 @@ const bulk = {
   checkers: ['I29'],
   isBulk: true,
   plan: { ...threeCopies, faults: ['delay', 'crash'], latencyMs: 1, jitterMs: 2, timeoutMs: 400 },
-  seedCountMax: 20,
 } as const;
 
 export const bulkMutants: readonly Mutant[] = [

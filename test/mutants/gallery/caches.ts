@@ -18,7 +18,6 @@ export const cacheMutants: readonly Mutant[] = [
       },
     ],
     test: { file, title: 'only while a majority responds' },
-    seedCountMax: 0,
   },
   {
     id: 'shortcut-ignores-hints',
@@ -26,7 +25,6 @@ export const cacheMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [{ file: shortcuts, replace: 'strict ? owners : null', by: 'owners' }],
     test: { file, title: 'a hint affects only' },
-    seedCountMax: 0,
   },
   {
     id: 'shortcut-hides-link-faults',
@@ -40,7 +38,6 @@ export const cacheMutants: readonly Mutant[] = [
       },
     ],
     test: { file, title: 'a link fault affects only' },
-    seedCountMax: 0,
   },
   {
     id: 'shortcut-with-an-old-ring',
@@ -48,7 +45,6 @@ export const cacheMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [{ file: shortcuts, replace: 'ringEpoch !== lists.ring.epoch', by: 'false' }],
     test: { file, title: 'an outdated ring' },
-    seedCountMax: 0,
   },
   {
     id: 'cache-forgets-earlier-outages',
@@ -56,7 +52,6 @@ export const cacheMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [{ file: outages, replace: 'outage > ignoredCount', by: 'outage > checkedCount' }],
     test: { file, title: 'restarted one by one' },
-    seedCountMax: 0,
   },
   {
     id: 'cache-outlives-a-removed-node',
@@ -64,7 +59,6 @@ export const cacheMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [{ file: outages, replace: 'return everyPartition;', by: '' }],
     test: { file, title: 'lost with a removed node' },
-    seedCountMax: 0,
   },
   {
     id: 'cache-outlives-a-rollback',
@@ -78,7 +72,6 @@ export const cacheMutants: readonly Mutant[] = [
       },
     ],
     test: { file, title: 'withdraws its cached records' },
-    seedCountMax: 0,
   },
   {
     id: 'get-trusts-wiped-nodes',
@@ -92,6 +85,5 @@ export const cacheMutants: readonly Mutant[] = [
       },
     ],
     test: { file: 'test/unit/client/reread.test.ts', title: 'only wiped replicas respond' },
-    seedCountMax: 0,
   },
 ];

@@ -21,7 +21,6 @@ export const deleteMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...deletes, faults: ['partition', 'crash', 'pause'] },
-    seedCountMax: 500,
   },
   {
     id: 'collected-by-time',
@@ -35,7 +34,6 @@ export const deleteMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...deletes, faults: ['partition', 'crash'] },
-    seedCountMax: 300,
   },
   {
     id: 'collected-what-came-since',
@@ -43,7 +41,6 @@ export const deleteMutants: readonly Mutant[] = [
     checkers: ['I1', 'I2', 'I5'],
     changes: [{ file: collectionMember, replace: 'if (!isSame) continue;', by: '' }],
     plan: { ...deletes, strict: false, sessionShare: 0, faults: ['delay'], latencyMs: 15 },
-    seedCountMax: 1_000,
   },
   {
     id: 'collected-in-a-known-epoch',
@@ -57,7 +54,6 @@ export const deleteMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'deletes/collection-heard-of-early',
-    seedCountMax: 0,
   },
   {
     id: 'collected-in-doubt',
@@ -71,7 +67,6 @@ export const deleteMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'deletes/collect-after-power-loss',
-    seedCountMax: 0,
   },
   {
     id: 'late-record-is-taken',
@@ -85,7 +80,6 @@ export const deleteMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...deletes, faults: ['clog', 'swizzle', 'pause', 'delay'], jitterMs: 100 },
-    seedCountMax: 1_000,
   },
   {
     id: 'floor-is-forgotten',
@@ -99,7 +93,6 @@ export const deleteMutants: readonly Mutant[] = [
       },
     ],
     plan: deletes,
-    seedCountMax: 100,
   },
   {
     id: 'read-across-a-collection',
@@ -113,7 +106,6 @@ export const deleteMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'deletes/read-across-collection',
-    seedCountMax: 0,
   },
   {
     id: 'expired-for-the-leader',
@@ -127,7 +119,6 @@ export const deleteMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'versions/time-to-live',
-    seedCountMax: 0,
   },
   {
     id: 'expired-with-its-past',
@@ -143,7 +134,6 @@ export const deleteMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'versions/time-to-live',
-    seedCountMax: 0,
   },
   {
     id: 'collected-once',
@@ -151,6 +141,5 @@ export const deleteMutants: readonly Mutant[] = [
     checkers: ['I17', 'I2'],
     changes: [{ file: tombstoneSearch, replace: 'if (!scan.hasRemainder) return;', by: 'return;' }],
     plan: { ...deletes, faults: ['partition', 'loss', 'crash'], loss: 0.3 },
-    seedCountMax: 200,
   },
 ];

@@ -45,7 +45,6 @@ export const directWriteMutants: readonly Mutant[] = [
       faults: ['crash', 'pause', 'power-loss'],
       faultsPerSecond: 6,
     },
-    seedCountMax: 200,
   },
   {
     id: 'direct-reply-before-fsync',
@@ -59,7 +58,6 @@ export const directWriteMutants: readonly Mutant[] = [
       },
     ],
     plan: powerLosses,
-    seedCountMax: 200,
   },
   {
     id: 'direct-write-needs-one-disk',
@@ -67,7 +65,6 @@ export const directWriteMutants: readonly Mutant[] = [
     checkers: ['I24'],
     changes: [{ file: client, replace: '= spansDisks ? disks : null;', by: '= null;' }],
     plan: { ...direct, nodes: 3, disks: 2, isWithinModel: true },
-    seedCountMax: 50,
   },
   {
     id: 'rejected-direct-write-counts',
@@ -81,7 +78,6 @@ export const directWriteMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...direct, faults: ['join', 'leave'], faultsPerSecond: 2, gossipMs: 100 },
-    seedCountMax: 200,
   },
   {
     id: 'down-replica-is-not-repaired',
@@ -98,7 +94,6 @@ export const directWriteMutants: readonly Mutant[] = [
       file: 'test/unit/client/direct-writes.test.ts',
       title: 'a write goes to the live majority while a replica node is down',
     },
-    seedCountMax: 0,
   },
   {
     id: 'late-reply-keeps-deferring',
@@ -109,6 +104,5 @@ export const directWriteMutants: readonly Mutant[] = [
       file: 'test/unit/client/direct-writes.test.ts',
       title: 'a late reply stops the deferral',
     },
-    seedCountMax: 0,
   },
 ];

@@ -48,7 +48,6 @@ export const diskMutants: readonly Mutant[] = [
       },
     ],
     plan: twoDisks,
-    seedCountMax: 50,
   },
   {
     id: 'excused-node-is-not-behind',
@@ -62,7 +61,6 @@ export const diskMutants: readonly Mutant[] = [
       },
     ],
     plan: twoDisks,
-    seedCountMax: 400,
   },
   {
     id: 'lone-disk-is-excused',
@@ -80,7 +78,6 @@ export const diskMutants: readonly Mutant[] = [
     ],
     // With one node on each disk, the second change is harmless on its own.
     plan: { ...twoDisks, nodes: 2 },
-    seedCountMax: 50,
   },
   {
     id: 'returned-disk-answers-alone',
@@ -88,6 +85,5 @@ export const diskMutants: readonly Mutant[] = [
     checkers: ['I8', 'I7', 'I2'],
     changes: [readsWithoutWholeDisk],
     plan: twoDisks,
-    seedCountMax: 400,
   },
 ];

@@ -16,7 +16,6 @@ export const fsyncMutants: readonly Mutant[] = [
       },
     ],
     test: { file: pendingFsyncs, title: 'pending write on the coordinator' },
-    seedCountMax: 0,
   },
   {
     id: 'replica-ignores-pending-write',
@@ -30,7 +29,6 @@ export const fsyncMutants: readonly Mutant[] = [
       },
     ],
     test: { file: pendingFsyncs, title: 'pending write on another replica' },
-    seedCountMax: 0,
   },
   {
     id: 'read-ignores-pending-hint',
@@ -44,7 +42,6 @@ export const fsyncMutants: readonly Mutant[] = [
       },
     ],
     test: { file: pendingFsyncs, title: 'pending hint' },
-    seedCountMax: 0,
   },
   {
     id: 'pending-write-forgotten-early',
@@ -58,7 +55,6 @@ export const fsyncMutants: readonly Mutant[] = [
       },
     ],
     test: { file: pendingFsyncs, title: 'after many other keys are written' },
-    seedCountMax: 0,
   },
   {
     id: 'acknowledged-with-earlier-fsync',
@@ -72,7 +68,6 @@ export const fsyncMutants: readonly Mutant[] = [
       },
     ],
     test: { file: pendingFsyncs, title: 'an fsync releases only' },
-    seedCountMax: 0,
   },
   {
     id: 'busy-thread-counts-as-slow-disk',
@@ -86,6 +81,5 @@ export const fsyncMutants: readonly Mutant[] = [
       },
     ],
     test: { file: 'test/unit/store/fsync-timer.test.ts', title: 'a busy thread' },
-    seedCountMax: 0,
   },
 ];

@@ -23,7 +23,6 @@ export const gapMutants: readonly Mutant[] = [
       durationMs: 2000,
       operationsPerSecond: 50,
     },
-    seedCountMax: 40,
   },
   {
     id: 'get-ignores-gaps',
@@ -37,7 +36,6 @@ export const gapMutants: readonly Mutant[] = [
       },
     ],
     test: { file: FILE, title: 'overwritten (known: fingerprints)' },
-    seedCountMax: 0,
   },
   {
     id: 'scan-ignores-gaps',
@@ -51,7 +49,6 @@ export const gapMutants: readonly Mutant[] = [
       },
     ],
     test: { file: FILE, title: 'overwritten (known: fingerprints)' },
-    seedCountMax: 0,
   },
   {
     id: 'sync-closes-lost-gaps',
@@ -65,7 +62,6 @@ export const gapMutants: readonly Mutant[] = [
       },
     ],
     test: { file: FILE, title: 'overwritten (known: fingerprints)' },
-    seedCountMax: 0,
   },
   {
     id: 'wiped-node-inherits-no-gaps',
@@ -79,7 +75,6 @@ export const gapMutants: readonly Mutant[] = [
       },
     ],
     test: { file: FILE, title: 'a wiped node' },
-    seedCountMax: 0,
   },
   {
     id: 'gaps-have-the-default-factor',
@@ -93,7 +88,6 @@ export const gapMutants: readonly Mutant[] = [
       },
     ],
     test: { file: FILE, title: 'a bucket with one replica' },
-    seedCountMax: 0,
   },
   {
     id: 'ring-change-ignores-gaps',
@@ -107,7 +101,6 @@ export const gapMutants: readonly Mutant[] = [
       },
     ],
     test: { file: FILE, title: 'evidence of a loss (N=1)' },
-    seedCountMax: 0,
   },
   {
     id: 'outdated-record-repairs',
@@ -121,7 +114,6 @@ export const gapMutants: readonly Mutant[] = [
       },
     ],
     test: { file: FILE, title: 'an outdated replica does not replace' },
-    seedCountMax: 0,
   },
   {
     id: 'salvage-counts-as-amnesia',
@@ -135,7 +127,6 @@ export const gapMutants: readonly Mutant[] = [
       },
     ],
     test: { file: FILE, title: 'lost its GC epoch' },
-    seedCountMax: 0,
   },
   {
     id: 'lost-intents-block-recovery',
@@ -149,6 +140,5 @@ export const gapMutants: readonly Mutant[] = [
       },
     ],
     test: { file: FILE, title: 'lost internal records' },
-    seedCountMax: 0,
   },
 ];

@@ -21,7 +21,6 @@ export const hintMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...threeCopies, strict: true, faults: ['partition', 'crash', 'pause'] },
-    seedCountMax: 300,
   },
   {
     id: 'hint-goes-when-sent',
@@ -36,7 +35,6 @@ export const hintMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...threeCopies, strict: false, w: 1, r: 1, faults: ['crash', 'loss'], loss: 0.3 },
-    seedCountMax: 500,
   },
   {
     id: 'hint-goes-with-old-answer',
@@ -55,7 +53,6 @@ export const hintMutants: readonly Mutant[] = [
       faultsPerSecond: 8,
       jitterMs: 100,
     },
-    seedCountMax: 600,
   },
   {
     id: 'hint-waits-for-nobody',
@@ -72,7 +69,6 @@ export const hintMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...threeCopies, strict: false, faults: ['crash', 'partition'] },
-    seedCountMax: 50,
   },
   {
     id: 'refused-copy-is-forgotten',
@@ -86,7 +82,6 @@ export const hintMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'hints/hints-full',
-    seedCountMax: 0,
   },
   {
     id: 'lost-hint-is-kept-quiet',
@@ -94,7 +89,6 @@ export const hintMutants: readonly Mutant[] = [
     checkers: ['scenario'],
     changes: [{ file: handoff, replace: 'this.reportDropped(context);', by: '' }],
     scenario: 'files/rot-hint',
-    seedCountMax: 0,
   },
   {
     id: 'hints-are-forgotten',
@@ -108,7 +102,6 @@ export const hintMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...threeCopies, strict: false, faults: ['crash'], faultsPerSecond: 8 },
-    seedCountMax: 100,
   },
   {
     id: 'hints-without-limit',
@@ -122,7 +115,6 @@ export const hintMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...threeCopies, strict: false, hintCountMax: 1, keys: 12, faults: ['crash'] },
-    seedCountMax: 100,
   },
   {
     id: 'loss-reads-as-deletion',
@@ -136,7 +128,6 @@ export const hintMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'quorum/session-after-loss',
-    seedCountMax: 0,
   },
   {
     id: 'session-is-not-asked',
@@ -157,7 +148,6 @@ export const hintMutants: readonly Mutant[] = [
       sessionShare: 1,
       faults: ['partition', 'crash'],
     },
-    seedCountMax: 200,
   },
 
   {
@@ -166,7 +156,6 @@ export const hintMutants: readonly Mutant[] = [
     checkers: ['scenario'],
     changes: [{ file: coordinator, replace: 'gets.hedge(context);', by: ';' }],
     scenario: 'quorum/hedged-read',
-    seedCountMax: 0,
   },
   {
     id: 'hint-bounces-without-pause',
@@ -180,6 +169,5 @@ export const hintMutants: readonly Mutant[] = [
       },
     ],
     test: { file: 'test/unit/maintenance/hinted-handoff.test.ts', title: 'keeps sending back' },
-    seedCountMax: 0,
   },
 ];

@@ -4,7 +4,6 @@ import type { Mutant } from '../mutant.ts';
 const liveness = {
   checkers: ['test'],
   test: { file: 'test/sim/jobs/faults.test.ts', title: 'every stored job runs' },
-  seedCountMax: 0,
 } as const;
 
 export const jobMutants: readonly Mutant[] = [

@@ -34,7 +34,6 @@ export const listingMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...scans, faults: ['wipe', 'crash', 'partition'] },
-    seedCountMax: 400,
   },
   {
     id: 'scan-expires-by-node-clock',
@@ -61,7 +60,6 @@ export const listingMutants: readonly Mutant[] = [
       loss: 0.2,
       directWriteShare: 0,
     },
-    seedCountMax: 400,
   },
   {
     id: 'count-summary-misses-a-write',
@@ -75,7 +73,6 @@ export const listingMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...scans, faults: ['loss'] },
-    seedCountMax: 100,
   },
   {
     id: 'count-summary-ignores-clock-steps',
@@ -89,7 +86,6 @@ export const listingMutants: readonly Mutant[] = [
       },
     ],
     test: { file: 'test/unit/replica/count-index.test.ts', title: 'counts match a model' },
-    seedCountMax: 0,
   },
   {
     id: 'scan-confirms-any-digest',
@@ -109,7 +105,6 @@ export const listingMutants: readonly Mutant[] = [
       loss: 0.2,
       directWriteShare: 0,
     },
-    seedCountMax: 100,
   },
   {
     id: 'merged-page-loses-its-end',
@@ -123,7 +118,6 @@ export const listingMutants: readonly Mutant[] = [
       },
     ],
     test: { file: 'test/sim/merged-pages.test.ts', title: 'a client lists every key' },
-    seedCountMax: 0,
   },
   {
     id: 'merged-page-skips-live-partition',
@@ -140,7 +134,6 @@ export const listingMutants: readonly Mutant[] = [
       file: 'test/unit/replica/deleted-ranges.test.ts',
       title: 'writes and GC (partitions: 3)',
     },
-    seedCountMax: 0,
   },
   {
     id: 'merged-page-of-other-replicas',
@@ -154,7 +147,6 @@ export const listingMutants: readonly Mutant[] = [
       },
     ],
     test: { file: 'test/sim/merged-pages.test.ts', title: 'a ring change has separated' },
-    seedCountMax: 0,
   },
   {
     id: 'direct-pages-miss-skipped-tombstone',
@@ -168,7 +160,6 @@ export const listingMutants: readonly Mutant[] = [
       },
     ],
     test: { file: 'test/sim/merged-pages.test.ts', title: 'a client does not list a stale value' },
-    seedCountMax: 0,
   },
   {
     id: 'direct-pages-of-different-epochs',
@@ -182,7 +173,6 @@ export const listingMutants: readonly Mutant[] = [
       },
     ],
     test: { file: 'test/sim/merged-pages.test.ts', title: 'different GC epochs' },
-    seedCountMax: 0,
   },
   {
     id: 'range-accepts-any-record',
@@ -199,7 +189,6 @@ export const listingMutants: readonly Mutant[] = [
       file: 'test/sim/listing-digests.test.ts',
       title: 'falls back to quorum reads if a node reverts',
     },
-    seedCountMax: 0,
   },
   {
     id: 'range-keeps-one-digest',
@@ -213,7 +202,6 @@ export const listingMutants: readonly Mutant[] = [
       },
     ],
     test: { file: 'test/sim/listing-digests.test.ts', title: 'a range scan merges the records' },
-    seedCountMax: 0,
   },
   {
     id: 'direct-pages-not-compared',
@@ -227,7 +215,6 @@ export const listingMutants: readonly Mutant[] = [
       },
     ],
     test: { file: 'test/sim/listing-digests.test.ts', title: 'if the replicas differ' },
-    seedCountMax: 0,
   },
   {
     id: 'direct-pages-of-another-ring',
@@ -237,7 +224,6 @@ export const listingMutants: readonly Mutant[] = [
       { file: 'actors/request/replica-scans.ts', replace: 'if (!isSameRing) return null;', by: '' },
     ],
     test: { file: 'test/sim/listing-digests.test.ts', title: 'an outdated ring' },
-    seedCountMax: 0,
   },
   {
     id: 'direct-pages-of-wiped-nodes',
@@ -254,7 +240,6 @@ export const listingMutants: readonly Mutant[] = [
       file: 'test/sim/listing-digests.test.ts',
       title: 'pages of nodes that have lost',
     },
-    seedCountMax: 0,
   },
   {
     id: 'deleted-range-hides-a-write',
@@ -268,6 +253,5 @@ export const listingMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...scans, mapSessions: 0, faults: [] },
-    seedCountMax: 20,
   },
 ];

@@ -12,7 +12,6 @@ export const locationMutants: readonly Mutant[] = [
       { file: 'lib/api/map/sequencer.ts', replace: 'if (error !== null) throw error;', by: '' },
     ],
     test: { file, title: 'every map request on the minority side' },
-    seedCountMax: 0,
   },
   {
     id: 'cut-off-write-keeps-lock',
@@ -26,7 +25,6 @@ export const locationMutants: readonly Mutant[] = [
       },
     ],
     test: { file, title: 'an in-flight write from the minority side' },
-    seedCountMax: 0,
   },
   {
     id: 'location-fails-after-heal',
@@ -40,7 +38,6 @@ export const locationMutants: readonly Mutant[] = [
       },
     ],
     test: { file, title: 'requests succeed as soon as' },
-    seedCountMax: 0,
   },
   {
     id: 'forwarding-is-free',
@@ -50,6 +47,5 @@ export const locationMutants: readonly Mutant[] = [
       { file: 'lib/api/client/requests.ts', replace: 'dueMs: nowMs + delayMs', by: 'dueMs: nowMs' },
     ],
     test: { file, title: 'a client located at a node' },
-    seedCountMax: 0,
   },
 ];

@@ -27,7 +27,6 @@ export const lossMutants: readonly Mutant[] = [
       },
     ],
     plan,
-    seedCountMax: 300,
   },
   {
     id: 'recovering-node-is-complete',
@@ -40,7 +39,6 @@ export const lossMutants: readonly Mutant[] = [
       file: 'test/threads/files/lost-majority.test.ts',
       title: 'a node that is still recovering from a loss cannot stand in for a second one',
     },
-    seedCountMax: 0,
   },
   {
     id: 'recovery-keeps-indexes',
@@ -50,6 +48,5 @@ export const lossMutants: readonly Mutant[] = [
       { file: 'lib/recovery/map-metadata.ts', replace: 'isWhole: false', by: 'isWhole: true' },
     ],
     plan,
-    seedCountMax: 300,
   },
 ];

@@ -33,7 +33,6 @@ export const majorityMutants: readonly Mutant[] = [
     checkers: ['I19', 'I20', 'I22', 'I23'],
     changes: [{ file: 'lib/api/map/quorum.ts', replace: ' w: MAJORITY,', by: ' w: 1,' }],
     plan: { ...growth, faults: ['join', 'clog', 'partition'], faultsPerSecond: 3 },
-    seedCountMax: 80,
   },
   {
     id: 'local-quorum-keeps-old-majority',
@@ -47,6 +46,5 @@ export const majorityMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...growth, nodes: 2, zones: 2, zoneLatencyMs: 0, local: true, n: 6, mapSessions: 0 },
-    seedCountMax: 20,
   },
 ];

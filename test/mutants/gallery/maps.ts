@@ -75,7 +75,6 @@ export const mapMutants: readonly Mutant[] = [
       },
     ],
     plan: contended,
-    seedCountMax: 100,
   },
   {
     id: 'batch-reports-an-unstored-value',
@@ -89,7 +88,6 @@ export const mapMutants: readonly Mutant[] = [
       },
     ],
     plan: contended,
-    seedCountMax: 100,
   },
   {
     id: 'combined-write-is-cached-early',
@@ -106,7 +104,6 @@ export const mapMutants: readonly Mutant[] = [
       file: 'test/sim/map-hot-keys.test.ts',
       title: 'a read does not return a combined write',
     },
-    seedCountMax: 0,
   },
   {
     id: 'write-in-doubt-is-forgotten',
@@ -120,7 +117,6 @@ export const mapMutants: readonly Mutant[] = [
       },
     ],
     plan: items,
-    seedCountMax: 200,
   },
   {
     id: 'read-recalls-a-replaced-write',
@@ -139,7 +135,6 @@ export const mapMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...items, faults: ['pause'], loss: 0 },
-    seedCountMax: 10,
   },
   {
     id: 'change-in-doubt-is-not-told',
@@ -153,7 +148,6 @@ export const mapMutants: readonly Mutant[] = [
       },
     ],
     plan: items,
-    seedCountMax: 50,
   },
   {
     id: 'change-is-told-too-soon',
@@ -172,7 +166,6 @@ export const mapMutants: readonly Mutant[] = [
       },
     ],
     plan: items,
-    seedCountMax: 50,
   },
   {
     id: 'entry-is-not-awaited',
@@ -186,7 +179,6 @@ export const mapMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...items, nodes: 8, faults: ['partition', 'crash'], faultsPerSecond: 8 },
-    seedCountMax: 300,
   },
   {
     id: 'later-index-counts-as-whole',
@@ -200,7 +192,6 @@ export const mapMutants: readonly Mutant[] = [
       },
     ],
     plan: items,
-    seedCountMax: 300,
   },
   {
     id: 'unindexable-write-keeps-index',
@@ -217,7 +208,6 @@ export const mapMutants: readonly Mutant[] = [
       file: 'test/sim/index-interruptions.test.ts',
       title: 'an unindexable write during a backfill',
     },
-    seedCountMax: 0,
   },
   {
     id: 'second-queue-for-a-key',
@@ -237,7 +227,6 @@ export const mapMutants: readonly Mutant[] = [
       },
     ],
     plan: items,
-    seedCountMax: 50,
   },
   {
     id: 'old-write-replaces-newer',
@@ -252,7 +241,6 @@ export const mapMutants: readonly Mutant[] = [
       },
     ],
     plan: items,
-    seedCountMax: 300,
   },
   {
     id: 'transaction-without-intent',
@@ -267,7 +255,6 @@ export const mapMutants: readonly Mutant[] = [
       },
     ],
     plan: items,
-    seedCountMax: 300,
   },
   {
     id: 'items-are-sent-with-the-intent',
@@ -282,7 +269,6 @@ export const mapMutants: readonly Mutant[] = [
       { file: transaction, replace: 'import { all,', by: 'import { all, runInBackground,' },
     ],
     plan: items,
-    seedCountMax: 200,
   },
   {
     id: 'intent-outlives-a-delete',
@@ -305,7 +291,6 @@ export const mapMutants: readonly Mutant[] = [
       latencyMs: 1,
       jitterMs: 1,
     },
-    seedCountMax: 200,
   },
   {
     id: 'dead-process-writes-later',
@@ -320,7 +305,6 @@ export const mapMutants: readonly Mutant[] = [
       },
     ],
     test: inDoubtRead,
-    seedCountMax: 0,
   },
   {
     id: 'silent-node-has-a-write',
@@ -334,7 +318,6 @@ export const mapMutants: readonly Mutant[] = [
       },
     ],
     test: inDoubtRead,
-    seedCountMax: 0,
   },
   {
     id: 'rewrite-hides-in-doubt-write',
@@ -348,7 +331,6 @@ export const mapMutants: readonly Mutant[] = [
       },
     ],
     test: { file: 'test/sim/map-full-disk.test.ts', title: 'hides an in-doubt write' },
-    seedCountMax: 0,
   },
   {
     id: 'bulk-update-resurrects-item',
@@ -365,7 +347,6 @@ export const mapMutants: readonly Mutant[] = [
       file: 'test/sim/many-items.test.ts',
       title: 'does not bring back an item that is deleted after its scan',
     },
-    seedCountMax: 0,
   },
   {
     id: 'warm-up-changes-versions',
@@ -382,6 +363,5 @@ export const mapMutants: readonly Mutant[] = [
       file: 'test/sim/map-in-doubt-writes.test.ts',
       title: 'a warm-up that reaches its time limit after a crash changes no version',
     },
-    seedCountMax: 0,
   },
 ];

@@ -27,7 +27,6 @@ export const quorumMutants: readonly Mutant[] = [
         by: "const outcome = core.tally.succeeded >= core.tally.needed - 1 ? 'met' : quorumOutcome(core.tally);",
       },
     ],
-    seedCountMax: 200,
   },
   {
     id: 'one-reply-short',
@@ -40,7 +39,6 @@ export const quorumMutants: readonly Mutant[] = [
         by: "switch (tally.succeeded >= tally.needed - 1 ? 'met' : quorumOutcome(tally)) {",
       },
     ],
-    seedCountMax: 200,
   },
   {
     id: 'lost-copies-make-a-quorum',
@@ -55,7 +53,6 @@ export const quorumMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'files/read-of-lost-copies',
-    seedCountMax: 0,
   },
   {
     id: 'lost-pages-make-a-quorum',
@@ -69,7 +66,6 @@ export const quorumMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'files/read-of-lost-copies',
-    seedCountMax: 0,
   },
   {
     id: 'reply-counts-twice',
@@ -96,7 +92,6 @@ export const quorumMutants: readonly Mutant[] = [
       duplication: 0.5,
       loss: 0.3,
     },
-    seedCountMax: 300,
   },
   {
     id: 'repeated-copy-counts-twice',
@@ -113,7 +108,6 @@ export const quorumMutants: readonly Mutant[] = [
       file: 'test/unit/request/put-coordinator.test.ts',
       title: 'a write and its retransmission counts once',
     },
-    seedCountMax: 0,
   },
   {
     id: 'refusal-counts-as-copy',
@@ -126,7 +120,6 @@ export const quorumMutants: readonly Mutant[] = [
         by: 'addAcknowledgement(request.core, slot, true)',
       },
     ],
-    seedCountMax: 300,
   },
   {
     id: 'too-few-copies-are-synced',
@@ -141,7 +134,6 @@ export const quorumMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'disk/two-synced',
-    seedCountMax: 0,
   },
   {
     id: 'early-answer-is-forgotten',
@@ -155,7 +147,6 @@ export const quorumMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'disk/power-loss-unsynced',
-    seedCountMax: 0,
   },
   {
     id: 'refusal-counts-as-missing',
@@ -169,7 +160,6 @@ export const quorumMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'load/refused-read',
-    seedCountMax: 0,
   },
   {
     id: 'reply-to-an-earlier-round',
@@ -183,7 +173,6 @@ export const quorumMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'deletes/read-across-collection',
-    seedCountMax: 0,
   },
   {
     id: 'read-returns-first',
@@ -196,7 +185,6 @@ export const quorumMutants: readonly Mutant[] = [
         by: 'merged ??= record;',
       },
     ],
-    seedCountMax: 200,
   },
   {
     id: 'reply-to-an-earlier-life',
@@ -222,7 +210,6 @@ export const quorumMutants: readonly Mutant[] = [
       latencyMs: 1,
       jitterMs: 100,
     },
-    seedCountMax: 500,
   },
 
   // ------------------------------------------------------------------------------- read repair
@@ -238,7 +225,6 @@ export const quorumMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'quorum/read-repair',
-    seedCountMax: 0,
   },
   {
     id: 'merge-writes-again',
@@ -256,7 +242,6 @@ export const quorumMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    seedCountMax: 50,
   },
   {
     id: 'repair-of-the-sound',
@@ -280,7 +265,6 @@ export const quorumMutants: readonly Mutant[] = [
       },
     ],
     plan: { durationMs: 500 },
-    seedCountMax: 50,
   },
 
   // ------------------------------------------------------------------------------- direct reads
@@ -296,7 +280,6 @@ export const quorumMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...threeCopies, strict: true, ownQuorumShare: 0, faults: [] },
-    seedCountMax: 50,
   },
   {
     id: 'any-digest-confirmed',
@@ -310,7 +293,6 @@ export const quorumMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...threeCopies, strict: true, ownQuorumShare: 0, valueBytes: 500, readRepairSample: 0 },
-    seedCountMax: 50,
   },
   {
     id: 'direct-read-of-one-copy',
@@ -324,6 +306,5 @@ export const quorumMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...threeCopies, strict: true, ownQuorumShare: 0 },
-    seedCountMax: 600,
   },
 ];

@@ -24,7 +24,6 @@ export const requestMutants: readonly Mutant[] = [
         by: ") ? 'pending' : 'unavailable';",
       },
     ],
-    seedCountMax: 200,
   },
   {
     id: 'timeout-is-definite',
@@ -55,7 +54,6 @@ export const requestMutants: readonly Mutant[] = [
       faultsPerSecond: 4,
       timeoutMs: 200,
     },
-    seedCountMax: 200,
   },
   {
     id: 'stop-is-definite',
@@ -69,7 +67,6 @@ export const requestMutants: readonly Mutant[] = [
       },
     ],
     plan: { faults: ['crash', 'thread-death'] },
-    seedCountMax: 200,
   },
   {
     id: 'no-deadline',
@@ -83,7 +80,6 @@ export const requestMutants: readonly Mutant[] = [
       },
     ],
     plan: { faults: ['pause'], durationMs: 1_000 },
-    seedCountMax: 100,
   },
   {
     id: 'cut-off-is-kept-to-itself',
@@ -97,7 +93,6 @@ export const requestMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...threeCopies, strict: true, faults: [], durationMs: 1_000 },
-    seedCountMax: 50,
   },
   {
     id: 'passed-on-under-another-name',
@@ -111,7 +106,6 @@ export const requestMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...threeCopies, faults: ['partition'], faultsPerSecond: 4, durationMs: 8_000 },
-    seedCountMax: 100,
   },
   {
     id: 'held-for-ever',
@@ -125,7 +119,6 @@ export const requestMutants: readonly Mutant[] = [
       },
     ],
     plan: { faults: ['pause'], clients: 1, clientSentCountMax: 1, clientHeldCountMax: 1000 },
-    seedCountMax: 100,
   },
   {
     id: 'write-sent-twice',
@@ -139,7 +132,6 @@ export const requestMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...weakQuorums, w: 3, faults: ['partition'], faultsPerSecond: 4 },
-    seedCountMax: 100,
   },
   {
     id: 'begun-write-asked-elsewhere',
@@ -153,7 +145,6 @@ export const requestMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...weakQuorums, w: 3, strict: true, faults: ['partition'], faultsPerSecond: 4 },
-    seedCountMax: 100,
   },
   {
     id: 'joiners-refuse',
@@ -167,7 +158,6 @@ export const requestMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'ring/joiners-take-over',
-    seedCountMax: 1,
   },
   {
     id: 'never-forgotten',
@@ -184,7 +174,6 @@ export const requestMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    seedCountMax: 100,
   },
   {
     id: 'mailbox-without-limit',
@@ -198,7 +187,6 @@ export const requestMutants: readonly Mutant[] = [
       },
     ],
     plan: { n: 3, mailboxCountMax: 8 },
-    seedCountMax: 100,
   },
 
   // ------------------------------------------------------------------------------- liveness
@@ -213,7 +201,6 @@ export const requestMutants: readonly Mutant[] = [
         by: 'createTally(ownerCount, ownerCount, quorum.primariesNeeded);',
       },
     ],
-    seedCountMax: 100,
   },
   {
     id: 'client-wants-all',
@@ -226,7 +213,6 @@ export const requestMutants: readonly Mutant[] = [
         by: 'if (owners.length < lists.of(partition, n).length) return null;',
       },
     ],
-    seedCountMax: 100,
   },
   {
     id: 'lagging-node-is-never-probed',
@@ -243,7 +229,6 @@ export const requestMutants: readonly Mutant[] = [
       file: 'test/unit/client/node-choice.test.ts',
       title: 'a lagging node receives only probes',
     },
-    seedCountMax: 0,
   },
   {
     id: 'down-for-ever',
@@ -257,7 +242,6 @@ export const requestMutants: readonly Mutant[] = [
       },
     ],
     plan: { faults: ['crash', 'thread-death'], faultsPerSecond: 8 },
-    seedCountMax: 100,
   },
   {
     id: 'awaited-nodes-stop-the-clock',
@@ -271,7 +255,6 @@ export const requestMutants: readonly Mutant[] = [
       },
     ],
     plan: { faults: ['thread-death', 'crash'], faultsPerSecond: 8 },
-    seedCountMax: 100,
   },
 
   // ------------------------------------------------------------------------------- determinism
@@ -287,7 +270,6 @@ export const requestMutants: readonly Mutant[] = [
         by: ': candidates[Math.floor(Math.random() * candidates.length)]!;',
       },
     ],
-    seedCountMax: 10,
   },
   {
     id: 'memory-of-another-run',
@@ -303,7 +285,6 @@ export const requestMutants: readonly Mutant[] = [
     ],
     plan: { durationMs: 100 },
     isRunTwice: true,
-    seedCountMax: 10,
   },
 
   // ------------------------------------------------------------------------------- failover
@@ -322,7 +303,6 @@ export const requestMutants: readonly Mutant[] = [
       file: 'test/unit/client/failover.test.ts',
       title: 'a put that its coordinator has started is not repeated',
     },
-    seedCountMax: 0,
   },
   {
     id: 'withdrawn-write-stays-queued',
@@ -339,7 +319,6 @@ export const requestMutants: readonly Mutant[] = [
       file: 'test/unit/client/failover.test.ts',
       title: 'a resumed node does not apply the writes that were withdrawn',
     },
-    seedCountMax: 0,
   },
   {
     id: 'repeated-delete-is-definite',
@@ -352,7 +331,6 @@ export const requestMutants: readonly Mutant[] = [
       file: 'test/unit/client/failover.test.ts',
       title: 'a delete that cannot be repeated fails with an indefinite error',
     },
-    seedCountMax: 0,
   },
   {
     id: 'capacity-ignores-backlog',
@@ -366,7 +344,6 @@ export const requestMutants: readonly Mutant[] = [
       },
     ],
     test: { file: 'test/sim/node-capacity.test.ts', title: 'the replica that no quorum needs' },
-    seedCountMax: 0,
   },
   {
     id: 'capacity-hides-queue',
@@ -374,6 +351,5 @@ export const requestMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [{ file: 'actors/node.ts', replace: 'context.queuedOperations', by: 'undefined' }],
     test: { file: 'test/sim/node-capacity.test.ts', title: 'a map scales' },
-    seedCountMax: 0,
   },
 ];

@@ -26,7 +26,6 @@ export const ringMutants: readonly Mutant[] = [
       },
     ],
     plan: { durationMs: 100 },
-    seedCountMax: 50,
   },
 
   // ------------------------------------------------------------------------------- the ring
@@ -42,7 +41,6 @@ export const ringMutants: readonly Mutant[] = [
       },
     ],
     plan: ringChanges,
-    seedCountMax: 50,
   },
   {
     id: 'writes-miss-new-owners',
@@ -57,7 +55,6 @@ export const ringMutants: readonly Mutant[] = [
       },
     ],
     plan: ringChanges,
-    seedCountMax: 300,
   },
   {
     id: 'owner-without-records',
@@ -66,7 +63,6 @@ export const ringMutants: readonly Mutant[] = [
     changes: [{ file: intake, replace: 'return this.lacking.length === 0 &&', by: 'return' }],
     // With a single replica, no other node can mask the missing records.
     plan: { ...ringChanges, n: 1, r: 1, w: 1 },
-    seedCountMax: 300,
   },
   {
     id: 'change-counted-where-it-was-heard',
@@ -80,7 +76,6 @@ export const ringMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'ring/change-asked-again',
-    seedCountMax: 0,
   },
   {
     id: 'records-lost-in-release',
@@ -95,7 +90,6 @@ export const ringMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...ringChanges, strict: false, n: 1, r: 1, w: 1 },
-    seedCountMax: 300,
   },
   {
     id: 'hint-for-departed-node',
@@ -109,7 +103,6 @@ export const ringMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'hints/hint-for-removed-owner',
-    seedCountMax: 0,
   },
   {
     id: 'copy-goes-with-its-hint',
@@ -117,7 +110,6 @@ export const ringMutants: readonly Mutant[] = [
     checkers: ['scenario'],
     changes: [{ file: replicaServer, replace: 'copy.hintFor === null', by: 'false' }],
     scenario: 'ring/copy-before-its-ring',
-    seedCountMax: 0,
   },
   {
     id: 'scan-beyond-the-nearest-end',
@@ -131,7 +123,6 @@ export const ringMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'files/scan-of-stale-replica',
-    seedCountMax: 0,
   },
   {
     id: 'tombstone-without-value',
@@ -150,7 +141,6 @@ export const ringMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'files/scan-of-stale-replica',
-    seedCountMax: 0,
   },
   {
     id: 'slow-reply-counts-as-lost',
@@ -160,7 +150,6 @@ export const ringMutants: readonly Mutant[] = [
       { file: 'actors/replica/loss-detector.ts', replace: 'path.confirmedMs > sentMs', by: 'true' },
     ],
     test: { file: 'test/sim/slow-links.test.ts', title: 'low bandwidth: a replacement' },
-    seedCountMax: 0,
   },
   {
     id: 'lost-reply-counts-as-slow',
@@ -174,7 +163,6 @@ export const ringMutants: readonly Mutant[] = [
       },
     ],
     test: { file: 'test/sim/slow-links.test.ts', title: 'a lost batch' },
-    seedCountMax: 0,
   },
   {
     id: 'handover-trusts-digest',
@@ -182,7 +170,6 @@ export const ringMutants: readonly Mutant[] = [
     checkers: ['test'],
     changes: [{ file: release, replace: "? 'value' : 'digest'", by: "? 'digest' : 'digest'" }],
     test: { file: 'test/sim/corrupt-handover.test.ts', title: 'a handover repairs a receiver' },
-    seedCountMax: 0,
   },
   {
     id: 'ring-change-drops-corrupt-key',
@@ -199,7 +186,6 @@ export const ringMutants: readonly Mutant[] = [
       file: 'test/threads/files/flipped-bits.test.ts',
       title: 'with n=1, a leave reports a lost key',
     },
-    seedCountMax: 0,
   },
   {
     id: 'processes-commit-concurrently',
@@ -212,6 +198,5 @@ export const ringMutants: readonly Mutant[] = [
       file: 'test/threads/shared/control.test.ts',
       title: 'nodes that several processes add',
     },
-    seedCountMax: 0,
   },
 ];

@@ -33,7 +33,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     plan: { faults: ['crash', 'wipe'] },
-    seedCountMax: 200,
   },
   {
     id: 'rolled-back-keeps-its-name',
@@ -52,7 +51,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     plan: { durability: 'normal', faults: ['power-loss', 'rot-journal'] },
-    seedCountMax: 200,
   },
   {
     id: 'lost-power-keeps-its-name',
@@ -66,7 +64,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     plan: { durability: 'full', syncMs: 5, faults: ['power-loss'], faultsPerSecond: 8 },
-    seedCountMax: 200,
   },
   {
     id: 'lost-log-is-not-missed',
@@ -80,7 +77,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     plan: { nodes: 4, n: 3, r: 1, w: 3, faults: ['rot-journal'], faultsPerSecond: 8 },
-    seedCountMax: 200,
   },
   {
     id: 'coordinator-trusts-its-memory',
@@ -95,7 +91,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'versions/amnesia-coordinating',
-    seedCountMax: 0,
   },
   {
     id: 'siblings-without-limit',
@@ -109,7 +104,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'versions/blind-writes',
-    seedCountMax: 0,
   },
   {
     id: 'replica-trusts-its-memory',
@@ -123,7 +117,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'versions/amnesia-replicating',
-    seedCountMax: 0,
   },
   {
     id: 'damaged-is-none',
@@ -137,7 +130,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     plan: { faults: ['rot-record'] },
-    seedCountMax: 200,
   },
   {
     id: 'damaged-counts-as-missing',
@@ -151,7 +143,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'files/rot-only-copy',
-    seedCountMax: 0,
   },
   {
     id: 'peers-are-not-believed',
@@ -165,7 +156,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'files/restored-folder',
-    seedCountMax: 0,
   },
   {
     id: 'names-a-commit-it-never-makes',
@@ -179,7 +169,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'quorum/write-passed-on-known',
-    seedCountMax: 0,
   },
   {
     id: 'takes-part-at-once',
@@ -194,7 +183,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'files/restored-folder',
-    seedCountMax: 0,
   },
   {
     id: 'restored-copy-is-kept',
@@ -217,7 +205,6 @@ export const storeMutants: readonly Mutant[] = [
       faults: ['restore'],
       faultsPerSecond: 4,
     },
-    seedCountMax: 250,
   },
   {
     id: 'epoch-is-not-told',
@@ -237,7 +224,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'deletes/restore-before-collection',
-    seedCountMax: 0,
   },
   {
     id: 'foreign-store-is-opened',
@@ -245,7 +231,6 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['I6'],
     changes: [{ file: disk, replace: 'if (nodeId !== this.options.nodeId) {', by: 'if (false) {' }],
     plan: { faults: ['clone'] },
-    seedCountMax: 50,
   },
 
   // ------------------------------------------------------------------------------- durability
@@ -273,7 +258,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     plan: { faults: ['io-error', 'crash'] },
-    seedCountMax: 200,
   },
   {
     id: 'reply-before-sync',
@@ -288,7 +272,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     plan: { durability: 'full', syncMs: 5, faults: ['power-loss'] },
-    seedCountMax: 200,
   },
   {
     id: 'late-answer-before-sync',
@@ -302,7 +285,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'disk/late-copy',
-    seedCountMax: 0,
   },
   {
     id: 'late-copy-is-never-synced',
@@ -316,7 +298,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'disk/late-sync',
-    seedCountMax: 0,
   },
   {
     id: 'answer-rests-on-less',
@@ -330,7 +311,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     plan: { durability: 'full', syncMs: 5, faults: ['power-loss'] },
-    seedCountMax: 200,
   },
   {
     id: 'older-sync-counts',
@@ -344,7 +324,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     powerCuts: 'full',
-    seedCountMax: 10,
   },
   {
     id: 'sync-counts-before-it-ends',
@@ -358,7 +337,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     powerCuts: 'full',
-    seedCountMax: 10,
   },
   {
     id: 'gathered-sync-is-forgotten',
@@ -372,7 +350,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     powerCuts: 'full',
-    seedCountMax: 10,
   },
   {
     id: 'old-rows-of-a-log-count',
@@ -392,7 +369,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     powerCuts: 'full',
-    seedCountMax: 10,
   },
   {
     id: 'idle-store-truncates-needed-log',
@@ -406,7 +382,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     test: { file: 'test/unit/store/idle-cleanup.test.ts', title: 'until a follower has read it' },
-    seedCountMax: 0,
   },
   {
     id: 'log-is-used-again-too-soon',
@@ -425,7 +400,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     powerCuts: 'full',
-    seedCountMax: 10,
   },
   {
     id: 'background-open-skips-fsyncs',
@@ -439,7 +413,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     powerCuts: 'full',
-    seedCountMax: 10,
   },
   {
     id: 'background-close-skips-fsync',
@@ -453,7 +426,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     powerCuts: 'full',
-    seedCountMax: 10,
   },
   {
     id: 'tables-are-ahead-of-the-log',
@@ -467,7 +439,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     powerCuts: 'normal',
-    seedCountMax: 10,
   },
   {
     id: 'commit-error-is-ignored',
@@ -482,7 +453,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     plan: { faults: ['io-error'] },
-    seedCountMax: 200,
   },
   // ------------------------------------------------------------------------------- corruption
   {
@@ -497,7 +467,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     test: { file: 'test/unit/store/field-flips.test.ts', title: 'in the tables' },
-    seedCountMax: 0,
   },
   {
     id: 'merged-scan-ignores-the-manifest',
@@ -511,7 +480,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     test: { file: 'test/unit/store/batch-reads.test.ts', title: 'a hidden row' },
-    seedCountMax: 0,
   },
   {
     id: 'merged-scan-reads-a-partition-once',
@@ -525,7 +493,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     test: { file: 'test/unit/store/batch-reads.test.ts', title: 'of the SQLite store' },
-    seedCountMax: 0,
   },
   {
     id: 'run-trusts-corrupt-keys',
@@ -539,7 +506,6 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     test: { file: 'test/unit/store/field-flips.test.ts', title: 'sorted runs' },
-    seedCountMax: 0,
   },
   {
     id: 'scheduler-ignores-admission',
@@ -556,6 +522,5 @@ export const storeMutants: readonly Mutant[] = [
       file: 'test/unit/runtime/background-scheduler.test.ts',
       title: 'admission control lowers',
     },
-    seedCountMax: 0,
   },
 ];

@@ -18,7 +18,6 @@ export const versionMutants: readonly Mutant[] = [
       },
     ],
     plan: weakQuorums,
-    seedCountMax: 100,
   },
   {
     id: 'set-keeps-siblings',
@@ -33,7 +32,6 @@ export const versionMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...threeCopies, keys: 1, setShare: 0.5 },
-    seedCountMax: 20,
   },
   {
     id: 'sibling-explosion',
@@ -46,7 +44,6 @@ export const versionMutants: readonly Mutant[] = [
         by: 'const kept = isEqualVector(known, context) ? [] : [...set.siblings];',
       },
     ],
-    seedCountMax: 100,
   },
   {
     id: 'clock-truncation',
@@ -63,7 +60,6 @@ export const versionMutants: readonly Mutant[] = [
   }`,
       },
     ],
-    seedCountMax: 200,
   },
   {
     id: 'merge-takes-incoming',
@@ -77,7 +73,6 @@ export const versionMutants: readonly Mutant[] = [
         by: 'const joined = incoming;',
       },
     ],
-    seedCountMax: 100,
   },
   {
     id: 'merge-keeps-both',
@@ -90,7 +85,6 @@ export const versionMutants: readonly Mutant[] = [
         by: 'if (order < 0) kept.push(siblingA!);',
       },
     ],
-    seedCountMax: 100,
   },
   {
     id: 'merge-drops-concurrent',
@@ -103,7 +97,6 @@ export const versionMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    seedCountMax: 100,
   },
   {
     id: 'tombstone-loses',
@@ -123,7 +116,6 @@ export const versionMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...weakQuorums, deleteShare: 0.5, keys: 12, operationsPerSecond: 20 },
-    seedCountMax: 100,
   },
   {
     id: 'tombstone-forgets',
@@ -137,7 +129,6 @@ export const versionMutants: readonly Mutant[] = [
   if (set?.siblings.every(({ value }) => value === null) === true) return empty;`,
       },
     ],
-    seedCountMax: 200,
   },
   {
     id: 'reply-hides-siblings',
@@ -151,7 +142,6 @@ export const versionMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...weakQuorums, sessionShare: 0 },
-    seedCountMax: 200,
   },
   {
     id: 'double-coordination',
@@ -170,7 +160,6 @@ export const versionMutants: readonly Mutant[] = [
         : updateVersionSet(held, contextOf(incoming), this.options.floor.actor, { ...first, timestamp: 0 });`,
       },
     ],
-    seedCountMax: 100,
   },
   {
     id: 'repeated-write-counts-twice',
@@ -197,7 +186,6 @@ export const versionMutants: readonly Mutant[] = [
       },
     ],
     plan: { nodes: 3, n: 3, r: 2, w: 2, faults: [], buggify: false },
-    seedCountMax: 50,
   },
   {
     id: 'wall-clock-timestamps',
@@ -221,6 +209,5 @@ export const versionMutants: readonly Mutant[] = [
       },
     ],
     plan: { lastWriterWins: true, faults: ['clock-skew', 'clock-jump'] },
-    seedCountMax: 100,
   },
 ];

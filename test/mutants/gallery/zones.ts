@@ -40,7 +40,6 @@ export const zoneMutants: readonly Mutant[] = [
       },
     ],
     plan: healthy,
-    seedCountMax: 3,
   },
   {
     id: 'zone-latency-hedges-gets',
@@ -54,7 +53,6 @@ export const zoneMutants: readonly Mutant[] = [
       },
     ],
     plan: healthy,
-    seedCountMax: 3,
   },
   {
     id: 'zone-latency-hedges-scans',
@@ -64,7 +62,6 @@ export const zoneMutants: readonly Mutant[] = [
       { file: 'actors/request/scan-coordinator.ts', replace: 'zones.roundTripTo(node)', by: '0' },
     ],
     plan: healthy,
-    seedCountMax: 3,
   },
   {
     id: 'zone-latency-is-suspected',
@@ -78,7 +75,6 @@ export const zoneMutants: readonly Mutant[] = [
       },
     ],
     plan: healthy,
-    seedCountMax: 3,
   },
   {
     id: 'zone-latency-causes-failover',
@@ -92,7 +88,6 @@ export const zoneMutants: readonly Mutant[] = [
       },
     ],
     plan: healthy,
-    seedCountMax: 3,
   },
   {
     id: 'reads-ignore-zones',
@@ -106,7 +101,6 @@ export const zoneMutants: readonly Mutant[] = [
       },
     ],
     plan: healthy,
-    seedCountMax: 3,
   },
   {
     id: 'reads-ignore-distance',
@@ -114,7 +108,6 @@ export const zoneMutants: readonly Mutant[] = [
     checkers: ['I26'],
     changes: [{ file: 'actors/request/node-selection.ts', replace: 'zones.isUneven', by: 'false' }],
     plan: { ...healthy, unevenZones: true },
-    seedCountMax: 3,
   },
   {
     id: 'hedge-ignores-farthest-zone',
@@ -128,7 +121,6 @@ export const zoneMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...healthy, unevenZones: true },
-    seedCountMax: 3,
   },
   {
     id: 'local-quorum-crosses-zones',
@@ -142,7 +134,6 @@ export const zoneMutants: readonly Mutant[] = [
       },
     ],
     plan: healthy,
-    seedCountMax: 3,
   },
   {
     id: 'local-write-stays-in-zone',
@@ -156,7 +147,6 @@ export const zoneMutants: readonly Mutant[] = [
       },
     ],
     plan: healthy,
-    seedCountMax: 3,
   },
   {
     id: 'local-write-counts-other-zones',
@@ -170,7 +160,6 @@ export const zoneMutants: readonly Mutant[] = [
       },
     ],
     plan: localQuorums,
-    seedCountMax: 20,
   },
   {
     id: 'local-write-ignores-ring-change',
@@ -184,6 +173,5 @@ export const zoneMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...localQuorums, faults: ['delay', 'join'] },
-    seedCountMax: 40,
   },
 ];
