@@ -4,6 +4,7 @@
  */
 import test from 'ava';
 import { isThere, readText } from './helpers/project/project-files.ts';
+import { layersOutOfOrder } from './helpers/project/tidy-layers.ts';
 import {
   checkAny,
   checkCauses,
@@ -71,6 +72,8 @@ const fileRules: readonly FileRule[] = [
         "import { openHost } from '../../../workers/internal.ts';",
       ],
       ['lib/simulator.ts', "import { openHost } from '../workers/host/open-host.ts';"],
+      ['lib/terminal/output.ts', "import { serve } from '../testing/serve/serve.ts';"],
+      ['lib/testing/serve/serve.ts', "import { Output } from '../../terminal/output.ts';"],
       ['lib/new.ts', 'export {};'],
     ],
   },
@@ -257,4 +260,11 @@ test('the lockfiles contain no download URLs', (t) => {
   for (const file of ['package-lock.json', 'bench/peers/package-lock.json']) {
     t.deepEqual(checkLock(JSON.parse(readText(file))), [], file);
   }
+});
+
+test('the ranks of the layers follow the source layout in ARCHITECTURE.md', (t) => {
+  const rows = readText('ARCHITECTURE.md').matchAll(/^\|[\w ]+\| `([^`]+)` \|/gm);
+  const paths = [...rows].map((row) => row[1]!);
+  t.notDeepEqual(layersOutOfOrder(paths.toReversed()), []);
+  t.deepEqual(layersOutOfOrder(paths), []);
 });

@@ -5,22 +5,6 @@
  */
 
 import type { Cluster, ClusterConfig, ClusterOptions } from '../index.ts';
-import { cartCodec, mergeCarts } from '../local-cluster/demo/carts/cart.ts';
-import { type CartCheck, CartReplay } from '../local-cluster/demo/carts/cart-replay.ts';
-import {
-  type InvoiceSurvey,
-  readInvoices,
-  surveyInvoices,
-} from '../local-cluster/demo/carts/invoices.ts';
-import {
-  CHAOS_ANTI_ENTROPY_MS,
-  Chaos,
-  type ChaosCounts,
-  checkChaos,
-  checkNoOtherData,
-  REPAIR_MS_MAX,
-} from '../local-cluster/demo/chaos/chaos.ts';
-import { FaultInjector } from '../local-cluster/demo/chaos/fault-injector.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
 import {
   type ClusterArguments,
@@ -32,6 +16,18 @@ import { formatCount, formatTable, type Output, plural, round } from '../termina
 import { showProgress } from '../terminal/progress.ts';
 import { isRepaired, type Repair, waitUntilRepaired } from '../terminal/repair.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
+import { cartCodec, mergeCarts } from './demo/carts/cart.ts';
+import { type CartCheck, CartReplay } from './demo/carts/cart-replay.ts';
+import { type InvoiceSurvey, readInvoices, surveyInvoices } from './demo/carts/invoices.ts';
+import {
+  CHAOS_ANTI_ENTROPY_MS,
+  Chaos,
+  type ChaosCounts,
+  checkChaos,
+  checkNoOtherData,
+  REPAIR_MS_MAX,
+} from './demo/chaos/chaos.ts';
+import { FaultInjector } from './demo/chaos/fault-injector.ts';
 
 /** The options of `ringlet replay carts`, as parsed by Commander. */
 export interface ReplayArguments extends ClusterArguments {

@@ -6,14 +6,14 @@
  */
 import { once } from 'node:events';
 import { type Cluster, type ClusterOptions, isRingletError } from '../index.ts';
+import { openPage } from '../local-cluster/servers/open-page.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
-import { listen, remarkOnQuorums } from '../terminal/listen.ts';
 import { remarkOnLostData } from '../terminal/lost-data.ts';
 import { remarkOnMigration } from '../terminal/migration-progress.ts';
 import { type ClusterArguments, clusterLine } from '../terminal/options.ts';
-import { openPage } from '../terminal/page.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 import { remarkOnIgnoredZones, zoneOptionsOf } from '../terminal/zones.ts';
+import { listen, remarkOnQuorums } from '../testing/listen.ts';
 import { type FaultOptions, openOwnCluster } from '../testing/serve/own-cluster.ts';
 import { REDIS_PORT } from '../testing/serve/ports.ts';
 

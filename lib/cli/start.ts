@@ -9,12 +9,16 @@ import { messageOf } from '../core/errors.ts';
 import { replTargetOf } from '../local-cluster/repl/cluster-target.ts';
 import type { CollectionRef } from '../local-cluster/repl/command.ts';
 import { runSession } from '../local-cluster/repl/session.ts';
+import { openPage } from '../local-cluster/servers/open-page.ts';
+import {
+  openServers,
+  type ServerArguments,
+  serverOptionsOf,
+} from '../local-cluster/servers/open-servers.ts';
 import type { ExitStatus } from '../terminal/exit.ts';
 import { openScript } from '../terminal/input/script.ts';
 import { remarkOnLastRun } from '../terminal/last-run.ts';
 import { type ClusterArguments, clusterLine, clusterOptionsOf } from '../terminal/options.ts';
-import { openPage } from '../terminal/page.ts';
-import { openServers, type ServerArguments, serverOptionsOf } from '../terminal/start-servers.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 
 /** The options of `ringlet start`, as parsed by Commander. */

@@ -7,14 +7,14 @@
  * it contains its recorded numbers.
  */
 import { hostTime } from '../../workers/system/host-time.ts';
-import { FaultInjector, minoritySplit } from '../local-cluster/demo/chaos/fault-injector.ts';
-import { basketCodec, mergeBaskets, Shoppers } from '../local-cluster/demo/shoppers.ts';
 import { ExitStatus } from '../terminal/exit.ts';
 import { addCounts, Latencies, type OperationSummary } from '../terminal/latencies.ts';
 import { type ClusterArguments, clusterOptionsOf, clusterSettings } from '../terminal/options.ts';
 import { formatCount, formatMs, formatTable, type Output, plural } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
+import { FaultInjector, minoritySplit } from './demo/chaos/fault-injector.ts';
+import { basketCodec, mergeBaskets, Shoppers } from './demo/shoppers.ts';
 
 /** The options of `ringlet tour`, as parsed by Commander. */
 export interface TourArguments extends ClusterArguments {

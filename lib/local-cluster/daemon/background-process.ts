@@ -18,9 +18,9 @@ import {
 import { remarkOnLastRun } from '../../terminal/last-run.ts';
 import { clusterLine, clusterOptionsOf } from '../../terminal/options.ts';
 import type { Output } from '../../terminal/output.ts';
-import { openPage } from '../../terminal/page.ts';
-import { openServers, serverOptionsOf } from '../../terminal/start-servers.ts';
 import { type Terminal, withCluster } from '../../terminal/with-cluster.ts';
+import { openPage } from '../servers/open-page.ts';
+import { openServers, serverOptionsOf } from '../servers/open-servers.ts';
 import { watchDirectories } from './directory-watch.ts';
 import { alreadyRunningError, type BackgroundTask, type StartupMessage } from './messages.ts';
 

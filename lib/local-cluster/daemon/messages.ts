@@ -2,7 +2,7 @@
 import { quote } from '../../core/errors.ts';
 import { type ExitStatus, InputError } from '../../terminal/exit.ts';
 import type { ClusterArguments } from '../../terminal/options.ts';
-import type { ServerArguments } from '../../terminal/start-servers.ts';
+import type { ServerArguments } from '../servers/open-servers.ts';
 
 /** The environment variable that marks the background process, and has its task as JSON. */
 export const ARGUMENTS_VARIABLE = 'RINGLET_BACKGROUND_ARGUMENTS';

@@ -8,7 +8,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { type InputError, inputErrorOf } from '../../terminal/exit.ts';
-import { listen } from '../../terminal/listen.ts';
+import { listen } from '../listen.ts';
 import type { FaultOptions, FaultsMet } from '../serve/fault-options.ts';
 import { Forwarding } from '../serve/forwarding.ts';
 import { DYNAMO_PORT } from '../serve/ports.ts';

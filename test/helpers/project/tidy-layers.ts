@@ -10,7 +10,10 @@ interface Layer {
   readonly path: string;
 }
 
-/** The layers by rank, lowest first. Layers of the same rank do not import each other. */
+/**
+ * The layers by rank, lowest first. Layers of the same rank do not import each other. The ranks
+ * subdivide the rows of the table in ARCHITECTURE.md, and must keep its order.
+ */
 const ranks: readonly (readonly string[])[] = [
   ['lib/core/error-codes.ts'],
   ['lib/core/errors.ts'],
@@ -21,11 +24,15 @@ const ranks: readonly (readonly string[])[] = [
   ['lib/core/protocol/'],
   ['lib/core/network/', 'lib/core/store/'],
   ['lib/core/runtime/', 'lib/core/scan/'],
-  ['actors/replica/', 'lib/api/client/'],
-  ['actors/ring/', 'actors/maintenance/', 'lib/api/bucket/'],
-  ['lib/api/map/'],
-  ['actors/request/', 'lib/api/cluster/', 'lib/recovery/'],
+  ['actors/replica/'],
+  ['actors/ring/', 'actors/maintenance/'],
+  ['actors/request/'],
   ['actors/'],
+  ['lib/api/client/'],
+  ['lib/api/bucket/'],
+  ['lib/api/map/'],
+  ['lib/api/cluster/'],
+  ['lib/recovery/'],
   ['lib/sim/disk/', 'lib/sim/plan/'],
   ['lib/sim/world/'],
   ['lib/sim/faults/'],
@@ -40,39 +47,41 @@ const ranks: readonly (readonly string[])[] = [
   ['workers/host/'],
   ['workers/follow/', 'workers/inspect/', 'workers/shared/'],
   ['workers/recover/'],
+  ['workers/internal.ts'],
   ['lib/embedding/jobs/'],
-  ['lib/index.ts', 'lib/simulator.ts', 'workers/internal.ts'],
-  [
-    'lib/benchmarking/charts/',
-    'lib/testing/serve/',
-    'lib/embedding/dynamodb-maps/',
-    'lib/embedding/move/',
-  ],
-  ['lib/embedding/adapters/', 'lib/benchmarking/define-workload.ts', 'lib/local-cluster/web-ui/'],
-  ['examples/', 'lib/terminal/'],
+  ['lib/index.ts'],
+  ['lib/simulator.ts'],
+  ['lib/terminal/'],
   ['lib/terminal/input/'],
+  ['lib/embedding/adapters/', 'lib/embedding/dynamodb-maps/', 'lib/embedding/move/'],
+  ['lib/embedding/move/command/'],
+  ['lib/testing/serve/'],
+  ['lib/testing/listen.ts', 'lib/testing/table-import/'],
   ['lib/testing/try/'],
   ['lib/testing/setup/'],
-  [
-    'lib/local-cluster/daemon/',
-    'lib/cli/continuous-backup/',
-    'lib/local-cluster/repl/',
-    'lib/cli/seed-runner/',
-    'lib/local-cluster/web-ui/browser/',
-  ],
+  ['lib/local-cluster/web-ui/'],
+  ['lib/local-cluster/web-ui/browser/', 'lib/local-cluster/servers/'],
+  ['lib/local-cluster/daemon/', 'lib/local-cluster/repl/'],
+  ['lib/benchmarking/charts/', 'lib/benchmarking/define-workload.ts'],
   ['lib/benchmarking/engine/'],
-  [
-    'lib/benchmarking/paper/',
-    'lib/local-cluster/demo/',
-    'lib/embedding/move/command/',
-    'lib/testing/table-import/',
-  ],
-  ['lib/cli/'],
+  ['lib/benchmarking/paper/'],
+  ['lib/cli/continuous-backup/', 'lib/cli/demo/', 'lib/cli/seed-runner/'],
+  ['lib/cli/', 'examples/'],
   ['bench/'],
   ['test/'],
 ];
 
 const layers: readonly Layer[] = ranks.flatMap((row, rank) => row.map((path) => ({ rank, path })));
+
+/** Returns the layers that do not rank above all layers of the earlier paths, or are in no path. */
+export function layersOutOfOrder(paths: readonly string[]): string[] {
+  const rowOf = (layer: Layer) => paths.findIndex((path) => isWithin(layer.path, path));
+  const shipped = layers.filter(({ path }) => /^(?:lib|actors|workers)\//.test(path));
+  const isMisplaced = (layer: Layer) =>
+    rowOf(layer) < 0 ||
+    shipped.some((other) => rowOf(other) < rowOf(layer) && other.rank >= layer.rank);
+  return shipped.filter(isMisplaced).map(({ path }) => path);
+}
 
 /** Layers below this rank use no threads, files, clocks or packages. See {@link hostNames}. */
 export const HOST_RANK = layers.find(({ path }) => path === 'workers/system/')!.rank;
@@ -133,12 +142,12 @@ const refusals: readonly Refusal[] = [
   },
   {
     paths: ['actors/'],
-    imports: ['lib/core/network/', 'lib/api/client/', 'lib/api/bucket/', 'lib/api/cluster/'],
+    imports: ['lib/core/network/'],
     names: ['Date', 'Promise', 'queueMicrotask', 'async', 'await'],
-    rule: 'no links, promises, dates or code of applications: a node is a function of its input',
+    rule: 'no links, promises or dates: a node is a function of its input',
   },
   {
-    paths: ['lib/api/client/', 'lib/api/bucket/', 'lib/api/cluster/'],
+    paths: ['lib/api/'],
     imports: ['actors/'],
     names: [],
     rule: 'no `actors/`: applications reach nodes by messages alone',
@@ -151,7 +160,7 @@ const refusals: readonly Refusal[] = [
   },
   {
     paths: ['lib/simulator.ts'],
-    imports: ['workers/'],
+    imports: ['workers/', 'lib/index.ts'],
     names: [],
     rule: 'no `workers/`: the simulator runs in browsers',
   },
@@ -166,6 +175,19 @@ const refusals: readonly Refusal[] = [
     imports: ['workers/internal.ts', 'lib/sim/'],
     names: [],
     rule: 'no inner entries of `workers/` and `lib/sim/`: they use what every application can',
+  },
+  {
+    paths: [
+      'lib/embedding/adapters/',
+      'lib/embedding/dynamodb-maps/',
+      'lib/testing/serve/',
+      'lib/local-cluster/web-ui/',
+      'lib/benchmarking/define-workload.ts',
+      'examples/',
+    ],
+    imports: ['lib/terminal/'],
+    names: [],
+    rule: 'no `lib/terminal/`: they run inside applications, which own the terminal',
   },
 ];
 

@@ -1,7 +1,6 @@
 /** Shopping carts, and the replay of invoices as carts. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import { RingletError } from '../../../lib/core/errors.ts';
 import {
   type Cart,
   type CartLine,
@@ -10,8 +9,9 @@ import {
   idOf,
   linesOf,
   mergeCarts,
-} from '../../../lib/local-cluster/demo/carts/cart.ts';
-import { CartReplay } from '../../../lib/local-cluster/demo/carts/cart-replay.ts';
+} from '../../../lib/cli/demo/carts/cart.ts';
+import { CartReplay } from '../../../lib/cli/demo/carts/cart-replay.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
 import { SiblingStore } from '../../helpers/cluster/sibling-store.ts';
 import '../../helpers/runner/same-cases.ts';
 

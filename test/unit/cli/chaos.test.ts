@@ -1,10 +1,7 @@
 /** Faults for a cluster on threads, and the plan of `--chaos`. */
 import test from 'ava';
-import { drawChaosPlan } from '../../../lib/local-cluster/demo/chaos/chaos-plan.ts';
-import {
-  FaultInjector,
-  minoritySplit,
-} from '../../../lib/local-cluster/demo/chaos/fault-injector.ts';
+import { drawChaosPlan } from '../../../lib/cli/demo/chaos/chaos-plan.ts';
+import { FaultInjector, minoritySplit } from '../../../lib/cli/demo/chaos/fault-injector.ts';
 import { faultTarget } from '../../helpers/command/fault-target.ts';
 
 test('fault injector: each fault is reverted exactly once, at shutdown at the latest', async (t) => {

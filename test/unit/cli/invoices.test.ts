@@ -6,7 +6,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { readInvoices, surveyInvoices } from '../../../lib/local-cluster/demo/carts/invoices.ts';
+import { readInvoices, surveyInvoices } from '../../../lib/cli/demo/carts/invoices.ts';
 
 const never = new AbortController().signal;
 

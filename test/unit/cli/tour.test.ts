@@ -5,7 +5,7 @@ import {
   basketCodec,
   mergeBaskets,
   Shoppers,
-} from '../../../lib/local-cluster/demo/shoppers.ts';
+} from '../../../lib/cli/demo/shoppers.ts';
 import { SiblingStore } from '../../helpers/cluster/sibling-store.ts';
 
 const never = new AbortController().signal;

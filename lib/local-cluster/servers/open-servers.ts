@@ -2,10 +2,10 @@
  * The DynamoDB and Redis servers of `ringlet start`, through which an application uses the cluster
  * while the user injects faults in the REPL.
  */
-import type { Cluster, ClusterOptions } from '../index.ts';
-import { DYNAMO_PORT, REDIS_PORT } from '../testing/serve/ports.ts';
-import type { ServedCluster } from '../testing/serve/serve.ts';
-import type { Output } from './output.ts';
+import type { Cluster, ClusterOptions } from '../../index.ts';
+import type { Output } from '../../terminal/output.ts';
+import { DYNAMO_PORT, REDIS_PORT } from '../../testing/serve/ports.ts';
+import type { ServedCluster } from '../../testing/serve/serve.ts';
 
 /** The server options of `ringlet start`. A port is `true` if its option has no number. */
 export interface ServerArguments {
@@ -20,7 +20,7 @@ function hasServers({ port, redisPort }: ServerArguments): boolean {
 /** Returns the cluster options that the servers need. */
 export async function serverOptionsOf(given: ServerArguments): Promise<ClusterOptions> {
   if (!hasServers(given)) return {};
-  const { KEY_BYTES_MAX } = await import('../testing/serve/own-cluster.ts');
+  const { KEY_BYTES_MAX } = await import('../../testing/serve/own-cluster.ts');
   return { limits: { keyBytesMax: KEY_BYTES_MAX } };
 }
 
@@ -36,7 +36,7 @@ export async function openServers(
   output: Output,
 ): Promise<ServedCluster | null> {
   if (!hasServers(given)) return null;
-  const { listen, remarkOnQuorums } = await import('./listen.ts');
+  const { listen, remarkOnQuorums } = await import('../../testing/listen.ts');
   const port = given.port === true ? DYNAMO_PORT : (given.port ?? 0);
   const redisPort = given.redisPort === true ? REDIS_PORT : (given.redisPort ?? 0);
   const server = await listen(cluster, { port, redisPort }, null, 'own');

@@ -2,11 +2,11 @@
  * Implements the `--page` option of several commands, which serves the web UI for their cluster on
  * localhost.
  */
-import type { Cluster } from '../index.ts';
-import type { PageServer } from '../local-cluster/web-ui/server.ts';
-import type { ServedCluster } from '../testing/serve/serve.ts';
-import { InputError } from './exit.ts';
-import type { Output } from './output.ts';
+import type { Cluster } from '../../index.ts';
+import { InputError } from '../../terminal/exit.ts';
+import type { Output } from '../../terminal/output.ts';
+import type { ServedCluster } from '../../testing/serve/serve.ts';
+import type { PageServer } from '../web-ui/server.ts';
 
 /**
  * Starts the web UI if `--page` was given, and prints its URL.
@@ -21,7 +21,7 @@ export async function openPage(
   server: ServedCluster | null = null,
 ): Promise<PageServer | null> {
   if (port === undefined) return null;
-  const { PageServer } = await import('../local-cluster/web-ui/server.ts');
+  const { PageServer } = await import('../web-ui/server.ts');
   try {
     const page = await PageServer.open(cluster, { port: port === true ? 0 : port, server });
     output.remark(`The web UI is at ${page.url}`);

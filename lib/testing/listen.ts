@@ -5,11 +5,11 @@
 
 import { MAJORITY, quorumSize } from '../core/base/quorum-size.ts';
 import type { Cluster, ClusterConfig } from '../index.ts';
-import type { FaultSelector } from '../testing/serve/fault-selector.ts';
-import type { HealScope } from '../testing/serve/link-faults.ts';
-import { openServed, type ServedCluster, type ServeOptions } from '../testing/serve/own-cluster.ts';
-import { InputError } from './exit.ts';
-import type { Output } from './output.ts';
+import { InputError } from '../terminal/exit.ts';
+import type { Output } from '../terminal/output.ts';
+import type { FaultSelector } from './serve/fault-selector.ts';
+import type { HealScope } from './serve/link-faults.ts';
+import { openServed, type ServedCluster, type ServeOptions } from './serve/own-cluster.ts';
 
 /**
  * Starts the servers for a cluster.
