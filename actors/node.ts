@@ -99,7 +99,7 @@ export class Node extends NodeParts implements Actor {
   start(context: Context): void {
     this.ids.start(context.random);
     this.replica.start(context);
-    context.probe.sometimes('node: starts from a shutdown snapshot', this.snapshot.isRestored);
+    context.probe.sometimes('node: a shutdown snapshot is restored', this.snapshot.isRestored);
     this.rejoinCheck.tick(context);
     this.gossip.tick(context);
     const peers = addressesOf(this.ring).filter(
@@ -328,7 +328,10 @@ export class Node extends NodeParts implements Actor {
     { client, request }: RoutedRequest,
   ): void {
     const owner = isClientAddress(source) ? this.firstOwnerOf(request) : context.self;
-    context.probe.sometimes('node: sends a request on to an owner', owner !== context.self);
+    context.probe.sometimes(
+      'node: a request is forwarded to a replica node',
+      owner !== context.self,
+    );
     if (owner === context.self) this.receive(context, client, request);
     else context.send(owner, routedRequest({ client, request }));
   }

@@ -216,7 +216,7 @@ export class AntiEntropy {
   // -------------------------------------------------------------------------- responding to peers
 
   onSyncRoots(context: Context, source: ActorAddress, message: SyncRoots): void {
-    const isBuilding = context.probe.buggify('anti-entropy: answer that no tree is complete');
+    const isBuilding = context.probe.buggify('anti-entropy: report that the trees are incomplete');
     const states = message.ranges.map((range, index) => {
       const state = isBuilding ? 'building' : this.stateOf(context, range);
       const hasCorruptData = this.options.trees.hasCorruptData(range);
@@ -489,7 +489,10 @@ export class AntiEntropy {
       else if (otherOwners(this.options, partition).every((owner) => peers.includes(owner))) {
         if (this.gaps.needsSecondSweep(partition, sweep.corruptOnPeers.has(partition))) continue;
         if (!this.gaps.onSynced(context, partition, sweep.lossesIn(partition))) continue;
-        context.probe.sometimes('anti-entropy: an owed partition is in sync', true);
+        context.probe.sometimes(
+          'anti-entropy: a partition that required a sync has converged',
+          true,
+        );
         this.options.metadata.finishSync(partition, syncRequestCount);
         this.counts.syncSettledCount++;
         if (sweep.corruptOnPeers.has(partition)) this.corruptOnPeers.add(partition);
@@ -542,7 +545,7 @@ export class AntiEntropy {
   private expireRepairs(context: Context): void {
     for (const sweep of [...this.manualSweeps]) {
       if (context.nowMs < sweep.plan.request!.deadlineMs) continue;
-      context.probe.sometimes('anti-entropy: a sweep by hand has no more time', true);
+      context.probe.sometimes('anti-entropy: a manual repair times out', true);
       if (this.sweep === sweep) {
         this.comparison!.fail();
         this.endComparison();

@@ -238,7 +238,7 @@ export class Collector {
     const { partition, keys } = found;
     // Skipping the precheck simulates a member that passes it but acquires stale data before the
     // keys are confirmed.
-    if (context.probe.buggify('collector: do not ask whether members are clear')) {
+    if (context.probe.buggify('tombstone GC: do not ask whether members are clear')) {
       this.beginRound(context, found);
       return;
     }
@@ -310,7 +310,7 @@ export class Collector {
     const round = this.acceptReply(source, message.requestId, false);
     if (round === null) return;
     const { partition, epoch, confirmed, waiting } = round;
-    context.probe.sometimes('collector: a member is not clear', !message.isClear);
+    context.probe.sometimes('tombstone GC: a member may still hold old records', !message.isClear);
     if (!message.isClear) {
       // The leader adopts the member's GC epoch, so that the next attempt uses a higher epoch. The
       // precheck (epoch 0) is an exception. No member may see a higher epoch until all members are
@@ -353,7 +353,7 @@ export class Collector {
   private removeConfirmed(context: Context, round: GcRound): void {
     const { keys, digests } = confirmedOf(round);
     const unconfirmedCount = round.keys.length - keys.length;
-    context.probe.sometimes('collector: a member has another record', unconfirmedCount > 0);
+    context.probe.sometimes('tombstone GC: a member has a different record', unconfirmedCount > 0);
     if (unconfirmedCount > 0) {
       this.counts.collectUnconfirmedCount += unconfirmedCount;
       this.search.markRemainder();
@@ -373,7 +373,7 @@ export class Collector {
   /** Removes the leader's own tombstones, after all other members have removed theirs. */
   private finishRound(context: Context, round: GcRound): void {
     const { removedCount, isComplete } = this.participant.remove(context, round.partition, round);
-    context.probe.sometimes('collector: deleted keys are collected', removedCount > 0);
+    context.probe.sometimes('tombstone GC: tombstones are removed', removedCount > 0);
     if (!isComplete) this.search.markRemainder();
     this.round = null;
   }
@@ -381,7 +381,7 @@ export class Collector {
   private checkRound(context: Context): void {
     if (this.round === null) return;
     if (!this.canCollect) {
-      context.probe.sometimes('collector: a member goes down', true);
+      context.probe.sometimes('tombstone GC: a member goes down during a round', true);
       this.counts.collectDownCount++;
       this.fail(context);
       return;
@@ -391,7 +391,7 @@ export class Collector {
     const isOverdue = [...waiting.keys()].some((member) =>
       losses.detectTimeout(context, member, beganMs, REPLY_TIMEOUT_MS),
     );
-    if (!isOverdue && !context.probe.buggify('collector: give up waiting')) {
+    if (!isOverdue && !context.probe.buggify('tombstone GC: give up waiting')) {
       for (const [member, sentMs] of waiting) {
         if (context.nowMs - sentMs < RESEND_MS) continue;
         if (losses.detectLoss(context, member, sentMs))

@@ -100,7 +100,7 @@ export class GcParticipant {
   onCollectCheck(context: Context, source: ActorAddress, message: CollectCheck): void {
     const last = this.lastReplies.get(source);
     const isRepeated = last?.requestId === message.requestId;
-    context.probe.sometimes('collector: a question comes twice', isRepeated);
+    context.probe.sometimes('tombstone GC: a check is duplicated', isRepeated);
     const createReply = isRepeated ? last : this.createReply(context, message);
     this.lastReplies.set(source, createReply);
     context.send(source, createReply);
@@ -124,7 +124,7 @@ export class GcParticipant {
   private saveEpoch(context: Context, partition: PartitionId, epoch: CollectionEpoch): boolean {
     const { metadata } = this.options;
     const isNew = epoch > metadata.epochOf(partition);
-    context.probe.sometimes('collector: an epoch is known before it is asked for', !isNew);
+    context.probe.sometimes('tombstone GC: a member learns of an epoch before its check', !isNew);
     // If this node may have lost data of the partition, it must not adopt the epoch here, because
     // its stale records would then look current. `Replica.observeEpoch` discards those records
     // first.
@@ -179,7 +179,7 @@ export class GcParticipant {
         continue;
       }
       const isSame = this.canCollect(entry, wallMs) && this.matchesDigest(named, index, entry);
-      context.probe.sometimes('collector: a record changed before its collection', !isSame);
+      context.probe.sometimes('tombstone GC: a record changes before its removal', !isSame);
       if (!isSame) continue;
       if (expiryOf(decodeVersionSet(record)) > wallMs) {
         if (removal.pruneVector(context, partition, key)) this.shortenedCount++;

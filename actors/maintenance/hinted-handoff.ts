@@ -252,7 +252,7 @@ export class HintedHandoff {
   // ---------------------------------------------------------------------- scanning the hint table
 
   private scan(context: Context): void {
-    if (context.probe.buggify('handoff: not now')) return;
+    if (context.probe.buggify('handoff: skip a scan')) return;
     if (context.nowMs < this.pausedUntilMs) return;
     const { skippedCount } = this;
     for (let left = context.sliceOf(SCAN_COUNT_MAX); left > 0; left--) {
@@ -309,7 +309,7 @@ export class HintedHandoff {
     hint: Hint | typeof CORRUPT,
   ): boolean {
     if (hint === CORRUPT) {
-      context.probe.sometimes('handoff: a hint is damaged', true);
+      context.probe.sometimes('handoff: a hint is corrupt', true);
       this.hints.drop(context, partition, key);
       return true;
     }
@@ -419,14 +419,14 @@ export class HintedHandoff {
         return;
       case 'stale':
         this.counters.handoffStaleCount++;
-        context.probe.sometimes('handoff: a target knows of a later collection', true);
+        context.probe.sometimes('handoff: a target has a later GC epoch', true);
         if (!this.options.replica.observeEpoch(context, partition, epoch))
           this.backOff(context, target);
         return;
       case 'disk-full':
       case 'overloaded':
         this.counters.handoffRefusedCount++;
-        context.probe.sometimes('handoff: a target refuses', true);
+        context.probe.sometimes('handoff: a target rejects a hint', true);
         this.backOff(context, target);
         return;
       default:
@@ -441,7 +441,7 @@ export class HintedHandoff {
   }
 
   private expireDeliveries(context: Context): void {
-    const isEarly = context.probe.buggify('handoff: send again at once');
+    const isEarly = context.probe.buggify('handoff: resend at once');
     for (const [requestId, delivery] of this.deliveries) {
       if (!isEarly) {
         if (context.nowMs - delivery.sentMs < REPLY_TIMEOUT_MS) return;
@@ -450,7 +450,7 @@ export class HintedHandoff {
       }
       this.forget(requestId, delivery);
       if (isEarly) continue;
-      context.probe.sometimes('handoff: a target does not answer', true);
+      context.probe.sometimes('handoff: a target does not respond', true);
       this.backOff(context, delivery.target);
     }
   }

@@ -244,7 +244,7 @@ export class RangeComparison {
     if (request === null || context.nowMs - request.sentMs < RESEND_MS) return;
     const isLost = losses.detectLoss(context, this.plan.peer, request.sentMs);
     if (isLost ? request.retryCount === RETRY_COUNT_MAX : this.hasTimedOut(context, request)) {
-      context.probe.sometimes('anti-entropy: a peer does not answer', true);
+      context.probe.sometimes('anti-entropy: a peer does not respond', true);
       this.fail();
     } else if (isLost) this.retry(context, request);
   }
@@ -410,7 +410,10 @@ export class RangeComparison {
       const { state, hasCorruptData, loss, epoch } = states[index] ?? UNKNOWN;
       if (hasCorruptData) this.corruptOnPeer.push(range);
       this.addLoss(range, loss);
-      context.probe.sometimes('anti-entropy: a peer has no complete tree', state === 'building');
+      context.probe.sometimes(
+        'anti-entropy: a peer is still building its Merkle tree',
+        state === 'building',
+      );
       const isLater = epoch > replica.epochOf(range.partition);
       const isEpochSaved = replica.observeEpoch(context, range.partition, epoch);
       if (state === 'building' || !isEpochSaved) this.handleMissingTree(range);
@@ -452,7 +455,7 @@ export class RangeComparison {
       return;
     }
     const isClear = left.every((byte) => byte === 0);
-    context.probe.sometimes('anti-entropy: leaves differed for a moment', isClear);
+    context.probe.sometimes('anti-entropy: a difference between leaves is transient', isClear);
     const dueMs = context.nowMs + ARRIVAL_MS;
     if (!isClear) this.suspected.push({ type: 'leaves', range, suspects: left, dueMs });
     this.selectNextStep(context);
@@ -540,7 +543,7 @@ export class RangeComparison {
     if (this.repeated.length === 0) return null;
     const ranges = this.repeated.splice(0);
     const isBetter = this.foundCount < this.earlierFoundCount;
-    context.probe.sometimes('anti-entropy: a comparison gets nowhere', !isBetter);
+    context.probe.sometimes('anti-entropy: a comparison makes no progress', !isBetter);
     if (!isBetter || this.roundCount === ROUND_COUNT_MAX) {
       const { isThorough } = this.plan;
       this.unsynced.push(...ranges.filter((range) => !isThorough || !this.lossy.has(range)));

@@ -95,7 +95,7 @@ export class RangeKeys {
     isThorough: boolean,
   ): KeyList {
     const { partition } = range;
-    const isTiny = context.probe.buggify('anti-entropy: name one key at a time');
+    const isTiny = context.probe.buggify('anti-entropy: list one key at a time');
     const countMax = isTiny ? 1 : context.sliceOf(this.options.limits.syncCountMax);
     const keys: RecordKey[] = [];
     const digests = new Uint8Array(countMax * DIGEST_BYTES);
@@ -154,7 +154,7 @@ export class RangeKeys {
         wanted.push(key);
         return true;
       }
-      context.probe.sometimes('anti-entropy: two owners have a key differently', isListed);
+      context.probe.sometimes('anti-entropy: two replicas of a key differ', isListed);
       if (isListed) wanted.push(key);
       this.sendRecord(context, requester, partition, key, record);
       sentCount++;
@@ -162,7 +162,10 @@ export class RangeKeys {
       return sentBytes < STEP_BYTES_MAX;
     });
     if (through === null) wanted.push(...keys.slice(index));
-    context.probe.sometimes('anti-entropy: an answer ends within the interval', through !== null);
+    context.probe.sometimes(
+      'anti-entropy: a response covers only part of a range',
+      through !== null,
+    );
     return { through, wanted, sentCount };
   }
 
@@ -235,7 +238,7 @@ export class RangeKeys {
     // Marking the key as corrupt makes the scrub (the background check for corruption) rescan the
     // partition and schedule its repair.
     const isNew = this.options.trees.markCorrupt(partition, key);
-    context.probe.sometimes('anti-entropy: found a damaged record', isNew);
+    context.probe.sometimes('anti-entropy: a record is corrupt', isNew);
   }
 }
 

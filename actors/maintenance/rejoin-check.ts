@@ -149,7 +149,10 @@ export class RejoinCheck {
     };
     const { query } = this;
     if (nowMs - query.beganMs >= WAIT_MS_MAX) {
-      context.probe.sometimes('recall: a node goes on in doubt', !this.hasWaited);
+      context.probe.sometimes(
+        'rejoin: a node continues without the GC epochs of all peers',
+        !this.hasWaited,
+      );
       this.hasWaited = true;
     }
     if (nowMs - query.sentMs < (this.hasWaited ? SLOW_RESEND_MS : RESEND_MS)) return;
@@ -186,7 +189,7 @@ export class RejoinCheck {
 
   private endIfAllAreRejoining(context: Context, { rejoining, epochs }: EpochQuery): void {
     if (!this.others.every((member) => rejoining.has(member))) return;
-    context.probe.sometimes('recall: all members have forgotten something', rejoining.size > 0);
+    context.probe.sometimes('rejoin: all members have lost commits', rejoining.size > 0);
     this.applyEpochs(context, epochs);
   }
 
@@ -201,7 +204,7 @@ export class RejoinCheck {
     );
     // If the disk is full, the node remains in the rejoining state and asks again.
     if (!areSaved || !metadata.finishRejoining()) return;
-    context.probe.sometimes('recall: a node knows again what was collected', true);
+    context.probe.sometimes('rejoin: a node recovers its GC epochs', true);
     this.query = null;
     this.hasWaited = false;
     this.updateWaiting(context);

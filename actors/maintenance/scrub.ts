@@ -315,7 +315,7 @@ export class Scrub {
     const page = hints.entries(phase.partition, phase.after, wantedCount);
     for (const { key, hint } of page) {
       if (hint !== CORRUPT) continue;
-      context.probe.sometimes('scrub: found a damaged hint', true);
+      context.probe.sometimes('scrub: a hint is corrupt', true);
       this.corruptHintCount++;
       hints.drop(context, phase.partition, key);
     }

@@ -63,7 +63,7 @@ export class TreeBuilder {
     const { trees } = this.options;
     if (trees.scanned === null) {
       const { invalidPartition } = trees;
-      context.probe.sometimes('scrub: built trees again', invalidPartition !== null);
+      context.probe.sometimes('scrub: Merkle trees are rebuilt', invalidPartition !== null);
       trees.beginScan(invalidPartition ?? this.requested.values().next().value!);
     }
     const { partition, position } = trees.scanned!;
@@ -86,7 +86,7 @@ export class TreeBuilder {
     const { counters } = this;
     const { corruptCount, strayCount, isBuilt, isMismatch } = this.options.trees.endScan();
     this.requested.delete(partition);
-    context.probe.sometimes('scrub: found damage', corruptCount > 0);
+    context.probe.sometimes('scrub: a record is corrupt', corruptCount > 0);
     counters.scrubCorruptCount += corruptCount;
     if (isBuilt) counters.scrubBuiltCount++;
     if (isMismatch) counters.scrubMismatchCount++;

@@ -249,7 +249,7 @@ export class HintTable {
     const hint = this.get(partition, key);
     if (hint === null || hint === CORRUPT) return;
     const isSame = equalBytes(hint.record, record);
-    context.probe.sometimes('hints: one grew while it was handed over', !isSame);
+    context.probe.sometimes('handoff: a hint changes while it is in flight', !isSame);
     if (!isSame) return;
     const left = hint.targets.filter((other) => other !== target);
     this.replaceTargets(partition, key, hint, left);
@@ -276,7 +276,7 @@ export class HintTable {
    */
   drop(context: Context, partition: PartitionId, key: RecordKey): boolean {
     if (this.get(partition, key) !== CORRUPT) return true;
-    context.probe.sometimes('hints: one is given up', true);
+    context.probe.sometimes('handoff: a hint is dropped', true);
     if (!this.options.floor.retireIncarnation() || !this.hints.remove(partition, key)) return false;
     this.options.pending.onChange(key);
     this.account(partition, key, null);

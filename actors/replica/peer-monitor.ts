@@ -96,13 +96,13 @@ export class PeerMonitor {
     progress.observe(source, message.progress);
     this.options.onProgress(context, source);
     if (!progress.isBehind(message.heard)) return;
-    context.probe.sometimes('node: a peer knows more of its store than there is', true);
+    context.probe.sometimes('node: a peer reveals a rollback', true);
     this.options.onAmnesia(context);
   }
 
   /** Notifies the other components of the node that a peer's health has changed. */
   report(context: Context, { peer, to }: HealthChange): void {
-    context.probe.sometimes(`detector: a member is found ${to}`, true);
+    context.probe.sometimes(`detector: a member is marked ${to}`, true);
     // Requests in flight are not notified when a peer is detected as down, because they have
     // already tried other nodes and may still get its reply.
     if (to !== 'down') this.options.onReachable(context, peer);

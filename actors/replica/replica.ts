@@ -389,7 +389,7 @@ export class Replica {
     //    longer knows.
     if (counterOf(put.context, actor) > Math.max(counterOf(known, actor), counterFloor)) {
       if (this.isReadOnly) return DISK_FULL;
-      context.probe.sometimes('replica: finds when coordinating that it forgot a write', true);
+      context.probe.sometimes('replica: a context reveals a lost write', true);
       this.onAmnesia(context);
       return { status: 'unknown-dot' };
     }
@@ -492,7 +492,7 @@ export class Replica {
     //    collected.
     const ownEpoch = metadata.epochOf(partition);
     const isStale = epoch < ownEpoch;
-    context.probe.sometimes('replica: a record is from before a collection', isStale);
+    context.probe.sometimes('replica: a record has an outdated GC epoch', isStale);
     if (isStale) {
       this.counters.staleCount++;
       return 'stale';
@@ -512,7 +512,7 @@ export class Replica {
     const stored = hintFor === null ? own : hints.read(partition, key);
     if (!collected.isEmptyAt(context.nowMs) && stored !== CORRUPT) {
       const isCollected = collected.has(partition, key, record, context.nowMs);
-      context.probe.sometimes('replica: a copy of what was collected comes late', isCollected);
+      context.probe.sometimes('replica: a write arrives after its garbage collection', isCollected);
       // A recently collected record is ignored, with one exception. GC may only have pruned the
       // version vector of a live record. If this node now stores nothing for that key, it has lost
       // or discarded the value and needs the record.
@@ -557,7 +557,7 @@ export class Replica {
     const hasNewData = merged !== current;
     if (!hasNewData && hintFor === null) return this.confirmStored(partition, key);
     if (contextOf(merged).length > VECTOR_COUNT_MAX) return 'overloaded';
-    context.probe.sometimes('replica: both sides of a merge had news', merged !== incoming);
+    context.probe.sometimes('replica: a merge combines concurrent versions', merged !== incoming);
     const bytes = merged === incoming ? record : encodeVersionSet(merged);
     // A hint is stored again even if its record is unchanged, because it may gain a target.
     const status = this.storeRecord(context, partition, key, stored, bytes, hintFor, complete);
@@ -616,7 +616,7 @@ export class Replica {
     counters.siblingCountMax ||= 1;
     counters.vectorCountMax = Math.max(counters.vectorCountMax, vectorCountOf(record));
     if (before === CORRUPT) {
-      context.probe.sometimes('replica: a damaged record is replaced', true);
+      context.probe.sometimes('replica: a corrupt record is replaced', true);
       counters.replacedCount++;
       // The new record may be older than the corrupt one, and thus older than what this node has
       // acknowledged, so the partition needs anti-entropy.
@@ -681,7 +681,7 @@ export class Replica {
     // node read its replication factor, and hand it over.
     if (hintFor !== null && store.outlines.get(partition, key)?.record === CORRUPT) hintFor = null;
     const isGone = hintFor !== null && hints.read(partition, key) === null;
-    context.probe.sometimes('replica: a hint was handed over before its repair', isGone);
+    context.probe.sometimes('replica: a hint is delivered before its repair', isGone);
     if (isGone) return;
     const wasWritten = metadata.isWrittenSince(partition, key);
     this.merge(context, partition, key, record, epoch, hintFor);
@@ -747,10 +747,7 @@ export class Replica {
     const { metadata, removal } = this.options;
     if (epoch <= metadata.epochOf(partition)) return true;
     if (metadata.suspects.has(partition)) {
-      context.probe.sometimes(
-        'replica: a partition that fell behind a collection is emptied',
-        true,
-      );
+      context.probe.sometimes('replica: a partition that missed a GC round is emptied', true);
       if (!removal.discardSuspect(context, partition)) return false;
       this.counters.emptiedCount++;
     }
@@ -787,7 +784,7 @@ export class Replica {
     // Unknown dots are expected after the store has dropped or replaced a corrupt record.
     if (floor.isIncarnationRetired) return true;
     if (this.isReadOnly) return false;
-    context.probe.sometimes('replica: finds when replicating that it forgot a write', true);
+    context.probe.sometimes('replica: a replicated record reveals a lost write', true);
     this.onAmnesia(context);
     return true;
   }
@@ -829,7 +826,7 @@ export class Replica {
    */
   private observeTimestamp(context: Context, incoming: VersionSet): void {
     const verdict = this.clock.observe(timestampOf(incoming), context.wallMs);
-    context.probe.sometimes("replica: another's clock is too far ahead", verdict !== 'accepted');
+    context.probe.sometimes("replica: a peer's clock is too far ahead", verdict !== 'accepted');
     if (verdict === 'too-far-ahead') this.counters.skewCount++;
   }
 }

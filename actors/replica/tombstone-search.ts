@@ -239,7 +239,7 @@ export class TombstoneSearch {
 
   private beginScan(context: Context): PartitionScan | null {
     this.addExpired(context);
-    const isEarly = context.probe.buggify('collector: begin at once');
+    const isEarly = context.probe.buggify('tombstone GC: begin at once');
     for (const [partition, { readyMs, failureCount }] of this.candidates) {
       if (!isEarly && context.nowMs < readyMs) continue;
       // The partition is removed from the candidates before its scan, so that a delete during the

@@ -58,7 +58,7 @@ export class DirectWriteServer {
 
     const isChanging = ring.current.planned !== null || gossip.isDeparting;
     const hasMoved = isChanging || ringEpoch !== ring.ring.epoch;
-    context.probe.sometimes('node: a direct write meets a ring change', hasMoved);
+    context.probe.sometimes('node: a direct write races with a ring change', hasMoved);
     if (hasMoved) {
       if (ringEpoch < ring.ring.epoch) gossip.updateClient(context, client);
       context.send(client, rejectionOfDirectPut(message, 'moved'));

@@ -82,7 +82,7 @@ export class ReplicaServer {
       const commitNumber = pending.awaitedCommit(question.partition, question.key);
       // The reply is also split so that no result waits for the fsync of another key.
       if (bytes >= bytesMax || (commitNumber !== awaited && answers.length > 0)) {
-        context.probe.sometimes('node: answers to reads take several messages', true);
+        context.probe.sometimes('node: read results span several messages', true);
         const reply = replicaGetReply({ requestId, status: 'read', load, first, answers });
         context.send(source, reply, awaited);
         first += answers.length;
@@ -141,7 +141,7 @@ export class ReplicaServer {
   private hasMoved(context: Context, source: ActorAddress, ringEpoch: number): boolean {
     const { ring, gossip } = this.options;
     const hasMoved = ringEpoch !== 0 && ringEpoch < ring.current.settled.epoch;
-    context.probe.sometimes('node: a coordinator reads by a ring that is no more', hasMoved);
+    context.probe.sometimes('node: a read uses an outdated ring', hasMoved);
     if (hasMoved) gossip.updateMember(context, source);
     return hasMoved;
   }
@@ -183,7 +183,7 @@ export class ReplicaServer {
 
   private store(context: Context, requestId: RequestId, copy: ReplicaWrite): ReplicaWriteStatus {
     const { replica, gossip } = this.options;
-    if (gossip.isDeparting || context.probe.buggify('node: refuse a write of another')) {
+    if (gossip.isDeparting || context.probe.buggify('node: reject a replica write')) {
       return 'overloaded';
     }
     const { partition, key, record, epoch } = copy;

@@ -31,7 +31,7 @@ export function rejectionReason(
   primariesNeeded: number,
 ): 'overloaded' | 'unavailable' | null {
   if (ownLoad.waitingCount >= coordinatorCountMax) return 'overloaded';
-  if (context.probe.buggify('coordinator: refuse as overloaded')) return 'overloaded';
+  if (context.probe.buggify('coordinator: reject as overloaded')) return 'overloaded';
   const ownersUp = countUp(peers, owners);
   if (ownersUp < primariesNeeded) return 'unavailable';
   if (ownersUp >= needed) return null;

@@ -312,7 +312,7 @@ export class ScanCoordinator {
     if (isReliableQuorum(scan.tally, scan.behind.length)) return false;
     this.queryRemaining(context, scan);
     const isAwaited = awaitsOwner(this.shared, context, scan);
-    context.probe.sometimes('coordinator: a scan waits for an owner that lost nothing', isAwaited);
+    context.probe.sometimes('coordinator: a scan waits for an intact replica', isAwaited);
     return isAwaited;
   }
 
@@ -340,7 +340,7 @@ export class ScanCoordinator {
         isOutdated = true;
     }
     if (!isOutdated) return false;
-    context.probe.sometimes('coordinator: a scan begins anew for a collection', true);
+    context.probe.sometimes('coordinator: a scan restarts after a GC round', true);
     this.restart(context, scan);
     return true;
   }
@@ -387,7 +387,7 @@ export class ScanCoordinator {
     const { wanted } = scan;
     const key = firstSkippedValue(scan.pages, wanted.order);
     context.probe.sometimes(
-      'coordinator: a scan finds a value that an owner left out',
+      'coordinator: a scan finds a value that a replica omitted',
       key !== null,
     );
     if (key === null) return false;
@@ -407,7 +407,7 @@ export class ScanCoordinator {
     const { ring } = this.shared;
     for (const scan of [...this.scans.values()]) {
       if (!scan.awaitsRing) continue;
-      context.probe.sometimes('coordinator: a scan begins anew for another ring', true);
+      context.probe.sometimes('coordinator: a scan restarts after a ring change', true);
       const { wanted, replicationFactor, zone } = scan.message;
       const partition = wanted.partitions[0]!;
       const local = ring.localReaders(partition, replicationFactor, zone);
@@ -512,7 +512,7 @@ export class ScanCoordinator {
     if (!isStalled(this.shared, context, nodes, scan.tally)) return;
     if (this.queryRemaining(context, scan) || scan.isStalled) return;
     scan.isStalled = true;
-    context.probe.sometimes('coordinator: a scan is passed on', true);
+    context.probe.sometimes('coordinator: a scan fails over', true);
     const { requestId } = scan.message;
     context.send(scan.client, requestStalled({ requestId, made: null }));
   }
@@ -522,7 +522,7 @@ export class ScanCoordinator {
    * reply was lost.
    */
   private resend(context: Context, scan: ScanRequest): void {
-    context.probe.sometimes('coordinator: a scan asks the same owner once more', true);
+    context.probe.sometimes('coordinator: a replica scan is resent', true);
     for (const [slot, state] of scan.tally.states.entries()) {
       if (state === ReplyState.inFlight) this.send(context, scan, scan.owners[slot]!);
     }

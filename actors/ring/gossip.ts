@@ -140,7 +140,7 @@ export class Gossip {
     const { settled, planned } = this.ring.current;
     const own = settled.members.find(({ address }) => address === self);
     if (own === undefined || own.weight > 0 || planned !== null || !isEmpty()) return;
-    context.probe.sometimes('gossip: a node that has left departs', true);
+    context.probe.sometimes('gossip: a leaving node asks to depart', true);
     this.add(context, 1 + random.uint32(), { type: 'depart', address: self });
     this.advance(context);
   }
@@ -198,7 +198,7 @@ export class Gossip {
   onGossipState(context: Context, source: ActorAddress, message: GossipState): void {
     const state = decodeMembershipState(message.state);
     const isChanged = this.merge(state);
-    context.probe.sometimes('gossip: a member knew more', isChanged);
+    context.probe.sometimes('gossip: a peer has a newer membership', isChanged);
     const needsAnswer = message.wantsAnswer && !this.membership.isSumOf(state);
     this.advance(context);
     if (needsAnswer && this.known.isSaved) {
@@ -236,7 +236,7 @@ export class Gossip {
   onChangeRing(context: Context, client: ActorAddress, message: ChangeRing): void {
     const { requestId, changes, heard } = message;
     const isChanged = heard !== null && this.merge(decodeMembershipState(heard));
-    context.probe.sometimes('gossip: a client knew more than a member', isChanged);
+    context.probe.sometimes('gossip: a client has a newer membership', isChanged);
     const { state } = this.membership;
     const hasRoom = state.changes.length + changes.length <= CHANGE_COUNT_MAX;
     if (hasRoom) for (const { id, request } of changes) this.add(context, id, request);

@@ -184,7 +184,7 @@ export class PartitionHandover {
     const { offer } = this;
     if (offer !== null) {
       if (!this.isLost(context, offer)) return context.sliceOf(WORK_MS);
-      context.probe.sometimes('release: an owner does not answer', true);
+      context.probe.sometimes('handover: a replica node does not respond', true);
       this.withdrawOffer();
       return RETRY_MS;
     }
@@ -296,7 +296,7 @@ export class PartitionHandover {
   }
 
   private discardCorrupt(context: Context, partition: PartitionId, key: RecordKey): void {
-    context.probe.sometimes('release: a record is damaged', true);
+    context.probe.sometimes('handover: a record is corrupt', true);
     if (this.options.removal.release(partition, { key, record: CORRUPT }))
       this.requestSync(context, partition);
   }
@@ -354,7 +354,7 @@ export class PartitionHandover {
         offer.rejected.add(index);
         continue;
       }
-      context.probe.sometimes('release: an owner lacks a record', true);
+      context.probe.sometimes('handover: a replica node is missing a record', true);
       const requestId = ids.take();
       this.sent.set(requestId, { owner: source, index });
       offer.sentMs = context.nowMs;
@@ -395,9 +395,9 @@ export class PartitionHandover {
       if (isCorrupt && entry.record === CORRUPT) this.discardCorrupt(context, partition, key);
       if (isCorrupt || entry.record === CORRUPT) continue;
       const isSame = isDigestOfEntry(digests, index * DIGEST_BYTES, entry);
-      context.probe.sometimes('release: a record changed after it was offered', !isSame);
+      context.probe.sometimes('handover: a record changes after it is offered', !isSame);
       if (isSame && removal.release(partition, entry)) this.counters.releasedCount++;
     }
-    context.probe.sometimes('release: records go to their new owners', true);
+    context.probe.sometimes('handover: records move to their new replica nodes', true);
   }
 }

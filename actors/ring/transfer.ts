@@ -275,7 +275,7 @@ export class Transfers {
     }
     for (const [requestId, transfer] of this.reads) {
       if (!this.isLost(context, transfer)) continue;
-      context.probe.sometimes('transfer: an owner does not answer', true);
+      context.probe.sometimes('transfer: a replica node does not respond', true);
       this.reads.delete(requestId);
       transfer.avoided.add(transfer.source!);
       transfer.timeoutCount = Math.min(TIMEOUT_COUNT_MAX, transfer.timeoutCount + 1);
@@ -373,7 +373,7 @@ export class Transfers {
   onTransferReadReply(context: Context, source: ActorAddress, message: TransferReadReply): boolean {
     const transfer = this.reads.get(message.requestId);
     const isLate = transfer === undefined || transfer.source !== source;
-    context.probe.sometimes('transfer: a batch comes late', isLate);
+    context.probe.sometimes('transfer: a batch arrives late', isLate);
     if (isLate) return false;
     this.reads.delete(message.requestId);
     transfer.timeoutCount = 0;
@@ -401,7 +401,7 @@ export class Transfers {
     const isHopeless = this.sourcesOf(transfer).every(
       (owner) => transfer.avoided.has(owner) || peers.healthOf(owner) === 'down',
     );
-    context.probe.sometimes('transfer: all owners are behind', isHopeless);
+    context.probe.sometimes('transfer: all replica nodes are behind', isHopeless);
     if (isHopeless) transfer.state = 'canceled';
   }
 
@@ -410,7 +410,7 @@ export class Transfers {
     const { partition } = transfer;
     const { replica } = this.options;
     if (!replica.repairAll(context, partition, after, keys, records, content.epoch)) {
-      context.probe.sometimes('transfer: a batch is refused', true);
+      context.probe.sometimes('transfer: a batch is rejected', true);
       if (hasEnded(transfer)) return;
       this.cancelRead(transfer);
       this.batches = this.batches.filter((batch) => batch.transfer !== transfer);
@@ -425,7 +425,7 @@ export class Transfers {
     transfer.bytes += bytes;
     if (through !== null || transfer.state !== 'merging') return;
     transfer.state = 'filled';
-    context.probe.sometimes('transfer: a partition is filled', true);
+    context.probe.sometimes('transfer: a partition is complete', true);
   }
 
   // ------------------------------------------------------------------------------ serving batches

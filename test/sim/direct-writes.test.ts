@@ -362,7 +362,7 @@ test('simulator runs cover direct writes and their fallback to a coordinator [sl
   };
   let unseen = [
     'client: a direct write needs a coordinator',
-    'node: a direct write meets a ring change',
+    'node: a direct write races with a ring change',
   ];
   for (let seed = 1; seed <= 20 && unseen.length > 0; seed++) {
     const { sometimes, violation } = runSeed(drawPlan(seed, plan));

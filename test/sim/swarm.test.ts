@@ -47,9 +47,9 @@ test('all invariants hold when entire disks fail in clusters with two and three 
   for (const report of reports) t.is(describeViolation(report), null);
   const seen = new Set(reports.flatMap(({ sometimes }) => Object.keys(sometimes)));
   for (const kind of ['full', 'hanging', 'gone', 'empty', 'older']) {
-    t.true(seen.has(`disks: a whole disk is ${kind}`), kind);
+    t.true(seen.has(`disks: an entire disk is ${kind}`), kind);
   }
-  t.true(seen.has('disks: one of two is gone for good'));
+  t.true(seen.has('disks: one of two disks fails permanently'));
 });
 
 test('the invariants hold with zones, zone latency and local quorums [slow]', (t) => {

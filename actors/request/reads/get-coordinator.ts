@@ -205,7 +205,7 @@ export class GetCoordinator {
     const { status, first, answers } = reply;
     const isRejected = status !== 'read';
     const message = this.batches.matchReply(context, source, reply, answers.length);
-    context.probe.sometimes('coordinator: a reply to a read came twice', message === null);
+    context.probe.sometimes('coordinator: a reply to a read is duplicated', message === null);
     if (message === null) return;
     const { waiters, sentMs } = message;
     const { peers, zones } = this.shared;
@@ -233,7 +233,10 @@ export class GetCoordinator {
     answer: ReplicaReadResult | null,
   ): void {
     if (!addResponse(request.core, slot, answer)) return;
-    context.probe.sometimes('coordinator: a reply came late', request.state === 'answered');
+    context.probe.sometimes(
+      'coordinator: a reply arrives after the read quorum',
+      request.state === 'answered',
+    );
     if (answer !== null) {
       request.hasLoss ||= answer.isBehind;
       if (!answer.isCorrupt) request.fastest ??= source;
@@ -248,7 +251,7 @@ export class GetCoordinator {
       const slot = slotOf(request, peer);
       if (slot < 0 || request.core.tally.states[slot] !== ReplyState.inFlight) continue;
       abandon(request.core.tally, slot);
-      context.probe.sometimes('coordinator: a read goes on without a member that stopped', true);
+      context.probe.sometimes('coordinator: a read continues without a stopped member', true);
       this.advance(context, request);
     }
   }
@@ -288,7 +291,7 @@ export class GetCoordinator {
     if (core.epochMax <= epoch) return false;
     if (!hasOldRecord(core) && (firstRound === null || firstRound.record === null)) return false;
     if (!this.shared.replica.observeEpoch(context, message.partition, core.epochMax)) return false;
-    context.probe.sometimes('coordinator: a read begins anew for a collection', true);
+    context.probe.sometimes('coordinator: a read restarts after a GC round', true);
     this.startOver(context, request);
     return true;
   }
@@ -313,7 +316,7 @@ export class GetCoordinator {
     const { ring } = this.shared;
     for (const request of this.unanswered.all()) {
       if (!request.awaitsRing) continue;
-      context.probe.sometimes('coordinator: a read begins anew for another ring', true);
+      context.probe.sometimes('coordinator: a read restarts after a ring change', true);
       const { partition, replicationFactor, zone } = request.message;
       const local = ring.localReaders(partition, replicationFactor, zone);
       request.owners = local?.owners ?? ring.readers(partition, replicationFactor);
@@ -411,7 +414,7 @@ export class GetCoordinator {
     const { owners, startedMs, message, core } = request;
     const { tally } = core;
     const isAwaited = awaitsOwner(this.shared, context, { owners, tally, startedMs, message });
-    context.probe.sometimes('coordinator: a read waits for an owner that lost nothing', isAwaited);
+    context.probe.sometimes('coordinator: a read waits for an intact replica', isAwaited);
     return isAwaited;
   }
 
@@ -430,7 +433,7 @@ export class GetCoordinator {
       request.isSearching = true;
       counters.sessionSearchCount++;
     }
-    context.probe.sometimes('coordinator: a read asks on for its session', true);
+    context.probe.sometimes('coordinator: a session read queries more nodes', true);
     if (core.tally.outstanding > 0) return 'pending';
     if (this.targets.queryOwner(context, request) || this.targets.queryFallback(context, request)) {
       return this.statusOf(context, request);
@@ -451,7 +454,7 @@ export class GetCoordinator {
    *   had replied, but before its own reply.
    */
   private queryOwnersAgain(context: Context, request: CoordinatedGet): 'pending' {
-    context.probe.sometimes('coordinator: a read asks the owners once more', true);
+    context.probe.sometimes('coordinator: a read queries the replica nodes again', true);
     const { length: count } = request.owners;
     request.firstRound = { record: mergedRecord(request.core) };
     this.restart(context, request, createGetCore(count, count, count));
@@ -519,7 +522,7 @@ export class GetCoordinator {
    */
   private awaitLateReplies(context: Context, request: CoordinatedGet): void {
     if (this.answered.count >= this.shared.coordinatorCountMax) {
-      context.probe.sometimes('coordinator: the oldest late read gives way', true);
+      context.probe.sometimes('coordinator: the oldest completed read is evicted', true);
       this.end(context, this.answered.first!);
     }
     request.deadlineMs = context.nowMs + LATE_REPLY_MS + this.shared.zones.roundTripMs;
@@ -583,7 +586,7 @@ export class GetCoordinator {
     if (request.isStalled) return this.targets.replaceDownFallback(context, request);
     if (this.targets.queryForUnresponsive(context, request)) return;
     request.isStalled = true;
-    context.probe.sometimes('coordinator: a read is passed on', true);
+    context.probe.sometimes('coordinator: a read fails over', true);
     context.send(client, requestStalled({ requestId: message.requestId, made: null }));
   }
 
@@ -608,7 +611,7 @@ export class GetCoordinator {
         continue;
       }
       this.shared.counters.timeoutCount++;
-      context.probe.sometimes('coordinator: a read is overdue', true);
+      context.probe.sometimes('coordinator: a read times out', true);
       this.finish(context, request, request.isSearching ? 'behind' : 'timeout');
     }
     this.batches.forgetEnded();

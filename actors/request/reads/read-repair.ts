@@ -38,21 +38,21 @@ export class ReadRepair {
     // round would reject it. Such a record may also appear concurrent with the version that
     // replaced it.
     const isOld = hasOldRecord(core);
-    context.probe.sometimes('read repair: a collection came between the answers', isOld);
+    context.probe.sometimes('read repair: the replies have different GC epochs', isOld);
     if (isOld) return;
     const found = mergedRecord(core);
     if (found === null) return;
     const merged = withReplicationFactor(found, replicationFactor);
-    context.probe.sometimes('read repair: a key gets more copies', merged !== found);
+    context.probe.sometimes('read repair: a key gets more replicas', merged !== found);
     const stale = staleSlots(core, merged);
     if (stale.length === 0) return;
-    context.probe.sometimes('read repair: a replica was behind', true);
+    context.probe.sometimes('read repair: a replica is stale', true);
     // The merged record may be a view into a received frame, and the message must outlive that
     // frame.
     const record = copyBytes(merged);
     for (const slot of stale) {
       const isOwner = slot < owners.length;
-      context.probe.sometimes('read repair: a hint was behind', !isOwner);
+      context.probe.sometimes('read repair: a hint is stale', !isOwner);
       const node = isOwner ? owners[slot]! : fallbacks[slot - owners.length]!;
       const hintFor = isOwner ? null : absentOwner(read);
       const { epoch } = core;

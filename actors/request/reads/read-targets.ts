@@ -48,7 +48,7 @@ export class ReadTargets {
       return;
     }
     if (held === null) return;
-    context.probe.sometimes('coordinator: a read begins with a hint of its own', true);
+    context.probe.sometimes('coordinator: a read starts from a local hint', true);
     request.fallbacks = [...request.fallbacks, context.self];
     this.addLocal(context, request, addReader(request.core), held);
   }
@@ -59,7 +59,7 @@ export class ReadTargets {
     slot: number,
     held: HeldRecord,
   ): void {
-    context.probe.sometimes('coordinator: its own copy is damaged', held === CORRUPT);
+    context.probe.sometimes('coordinator: the local replica is corrupt', held === CORRUPT);
     const { replica, metadata } = this.shared;
     const { partition, key } = request.message;
     const isBehind = metadata.isBehindAt(partition, key);
@@ -142,7 +142,7 @@ export class ReadTargets {
       .filter((candidate) => !owners.includes(candidate));
     const node = nextFallback(peers, candidates, fallbacks);
     if (node === null) return false;
-    context.probe.sometimes('coordinator: a read asks a fallback', true);
+    context.probe.sometimes('coordinator: a read queries a fallback', true);
     request.fallbacks = [...fallbacks, node];
     const slot = addReader(request.core);
     if (node !== context.self) this.send(context, request, slot, node);
@@ -181,7 +181,7 @@ export class ReadTargets {
   resend(context: Context, request: CoordinatedGet): void {
     for (const [slot, state] of request.core.tally.states.entries()) {
       if (state !== ReplyState.inFlight) continue;
-      context.probe.sometimes('coordinator: a read asks the same node once more', true);
+      context.probe.sometimes('coordinator: a replica read is resent', true);
       this.enqueue(context, request, slot, nodeAt(request, slot));
     }
   }

@@ -160,7 +160,7 @@ export class PutCoordinator {
     }
     const core = createPutCore(owners.length, quorum, voters.length);
     const request = this.createRequest(context, client, message, owners, core, own);
-    context.probe.sometimes('coordinator: a write begins at a fallback', !isOwner);
+    context.probe.sometimes('coordinator: a fallback coordinates a write', !isOwner);
     // The local replica counts before its commit, because the outbox holds the response until the
     // fsync.
     const slot = isOwner ? ownSlot : addFallbackFor(request, context.self, absent);
@@ -203,7 +203,7 @@ export class PutCoordinator {
       if (isOnOtherDisk ? peers.isConfirmedDown(node, context.nowMs) : peers.isDown(node)) {
         abandon(core.tally, owner);
         const isTaken = this.targets.handOff(context, request, owner, own);
-        context.probe.sometimes('coordinator: a fallback stands in for a dead owner', isTaken);
+        context.probe.sometimes('coordinator: a fallback replaces a node that is down', isTaken);
         continue;
       }
       markSent(core.tally, owner);
@@ -248,9 +248,9 @@ export class PutCoordinator {
   onReplicaPutReply(context: Context, source: ActorAddress, reply: ReplicaPutReply): void {
     const isLate = reply.answer === 'late';
     const message = this.batches.matchReply(context, source, reply, 0, isLate);
-    context.probe.sometimes('coordinator: a reply to a write came twice', message === null);
+    context.probe.sometimes('coordinator: a reply to a write is duplicated', message === null);
     context.probe.sometimes(
-      'coordinator: a copy counts before it is synced',
+      'coordinator: a replica counts before its fsync',
       reply.answer === 'early',
     );
     if (message === null) return;
@@ -273,7 +273,7 @@ export class PutCoordinator {
       if (status !== 'stored') {
         request.sawFullDisk ||= status === 'disk-full';
         const isTaken = this.targets.replace(context, request, slot);
-        context.probe.sometimes('coordinator: a fallback stands in for one that refuses', isTaken);
+        context.probe.sometimes('coordinator: a fallback replaces a node that rejects', isTaken);
       }
       this.advance(context, request);
     }
@@ -329,7 +329,7 @@ export class PutCoordinator {
     }
     if (isEveryReplicaSafe(core) || core.tally.outstanding === 0) this.end(context, request);
     else if (this.answered.count > this.shared.coordinatorCountMax) {
-      context.probe.sometimes('coordinator: the oldest late write gives way', true);
+      context.probe.sometimes('coordinator: the oldest acknowledged write is evicted', true);
       this.end(context, this.answered.first!);
     }
   }
@@ -344,7 +344,7 @@ export class PutCoordinator {
     request.deadlineMs = context.nowMs + LATE_PUT_MS;
     ownLoad.waitingCount--;
     context.probe.sometimes(
-      'coordinator: a write is short of copies although enough members are up',
+      'coordinator: a write misses its quorum although enough members are up',
       status === 'quorum-unmet' && countUp(peers, owners) >= needed,
     );
     const isStored = status === 'stored';
@@ -390,7 +390,7 @@ export class PutCoordinator {
   ): PutStatus | null {
     const { ring, counters } = this.shared;
     if (!isOwner && message.ringEpoch !== 0 && message.ringEpoch < ring.ring.epoch) {
-      context.probe.sometimes('coordinator: a client writes to who is no owner any more', true);
+      context.probe.sometimes('coordinator: a write reaches a former replica node', true);
       return 'moved';
     }
     const { leastNeeded, leastPrimaries } = quorum;
@@ -468,7 +468,7 @@ export class PutCoordinator {
       if (request.state === 'ended') continue;
       const slot = slotOf(request, peer);
       if (slot < 0 || !abandon(request.core.tally, slot)) continue;
-      context.probe.sometimes('coordinator: a write goes on without a member that stopped', true);
+      context.probe.sometimes('coordinator: a write continues without a stopped member', true);
       this.targets.replace(context, request, slot);
       this.advance(context, request);
     }
@@ -489,7 +489,7 @@ export class PutCoordinator {
       const isOverdue = context.nowMs >= request.deadlineMs;
       if (isOverdue || context.probe.buggify('coordinator: end a write early')) {
         this.shared.counters.timeoutCount++;
-        context.probe.sometimes('coordinator: a write is overdue', isOverdue);
+        context.probe.sometimes('coordinator: a write times out', isOverdue);
         const hasQuorum = putStatus(request.core, true) === 'stored';
         const isStored = hasQuorum && !this.awaitsSecondDisk(context, request);
         this.respond(context, request, isStored ? 'stored' : 'timeout');
@@ -526,7 +526,7 @@ export class PutCoordinator {
     for (let owner = 0; owner < request.owners.length; owner++) {
       if (isSafe(request.core, owner) || this.expectsLateReply(context, request, owner)) continue;
       const isTaken = this.targets.handOff(context, request, owner);
-      context.probe.sometimes('coordinator: a fallback stands in for a silent owner', isTaken);
+      context.probe.sometimes('coordinator: a fallback replaces an unresponsive node', isTaken);
     }
     if (request.state === 'unanswered') this.advance(context, request);
   }
@@ -569,7 +569,7 @@ export class PutCoordinator {
   private returnToClient(context: Context, request: CoordinatedPut): void {
     const { client, clientRequestId: requestId, dot, after } = request;
     const sent = this.targets.currentRecord(context, request);
-    context.probe.sometimes('coordinator: a write is passed on', sent !== null);
+    context.probe.sometimes('coordinator: a write fails over', sent !== null);
     if (sent === null) return;
     const { record, epoch } = sent;
     context.send(

@@ -56,7 +56,7 @@ export class PutTargets {
     while (core.tally.succeeded + core.tally.outstanding < core.quorum.leastNeeded) {
       const node = nextFallback(this.shared.peers, this.fallbacksOf(request), fallbacks);
       if (node === null) return;
-      context.probe.sometimes('coordinator: a fallback stands in for a removed member', true);
+      context.probe.sometimes('coordinator: a fallback replaces a removed member', true);
       // A hint needs a target, and the removed member is no longer a replica node, so the hint is
       // held for the first replica node.
       this.send(context, request, addFallbackFor(request, node, 0), sent);
@@ -135,7 +135,7 @@ export class PutTargets {
     if (!replica.observeEpoch(context, partition, epoch)) return false;
     const sent = this.currentRecord(context, request);
     if (sent === null) return false;
-    context.probe.sometimes('coordinator: a write is sent again in a later epoch', true);
+    context.probe.sometimes('coordinator: a write is resent in a later GC epoch', true);
     request.resent = [...resent, node];
     this.send(context, request, slot, sent);
     return true;
@@ -150,7 +150,7 @@ export class PutTargets {
     if (sent === null) return;
     for (const [slot, state] of request.core.tally.states.entries()) {
       if (state !== ReplyState.inFlight) continue;
-      context.probe.sometimes('coordinator: an owner is sent a copy once more', true);
+      context.probe.sometimes('coordinator: a replica write is resent', true);
       this.send(context, request, slot, sent);
     }
   }
@@ -166,7 +166,7 @@ export class PutTargets {
     if (!(record instanceof Uint8Array)) return null;
     const known = counterOf(contextOf(decodeVersionSet(record)), dot.actor);
     context.probe.sometimes(
-      'coordinator: a write is gone before its copies are made',
+      'coordinator: a write is lost before it is replicated',
       known < dot.counter,
     );
     return known < dot.counter ? null : { record, epoch: replica.epochOf(partition) };
@@ -199,7 +199,7 @@ export class PutTargets {
     const sent = known ?? this.currentRecord(context, request);
     if (sent === null) return false;
     const node = nextFallback(peers, this.fallbacksOf(request), fallbacks);
-    context.probe.sometimes('coordinator: no fallback is left for a copy', node === null);
+    context.probe.sometimes('coordinator: no fallback is available', node === null);
     if (node === null) return false;
     counters.fallbackCount++;
     this.send(context, request, addFallbackFor(request, node, owner), sent);
@@ -213,7 +213,7 @@ export class PutTargets {
   scheduleRepair(context: Context, request: CoordinatedPut): void {
     const { self, metadata, replica } = this.shared;
     const { partition, key, owners, core } = request;
-    context.probe.sometimes('coordinator: a copy is owed', true);
+    context.probe.sometimes('coordinator: a missed replica is left to anti-entropy', true);
     if (owners.includes(self)) {
       metadata.requireSync(partition);
       return;

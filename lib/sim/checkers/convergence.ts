@@ -48,10 +48,13 @@ export class Convergence {
    */
   countDivergence(): void {
     const { keys, sometimes } = this.run;
-    sometimes('invariants: replicas differed at rest', !keys.every(this.isEqualEverywhere));
-    sometimes('invariants: a hint was left at rest', this.hintCount > 0);
+    sometimes(
+      'invariants: replicas differ in an idle cluster',
+      !keys.every(this.isEqualEverywhere),
+    );
+    sometimes('invariants: a hint remains in an idle cluster', this.hintCount > 0);
     const hasDeleted = keys.some((located) => this.hasTombstone(located));
-    sometimes('invariants: a deleted key was left at rest', hasDeleted);
+    sometimes('invariants: a tombstone remains in an idle cluster', hasDeleted);
   }
 
   /**

@@ -54,7 +54,7 @@ export class SharedDiskFaults {
 
   private recordFault(kind: (typeof kinds)[number], disk: string, durationMs: number): void {
     const nodes = describeNodes(this.nodesOf(disk));
-    this.sometimes(`disks: a whole disk is ${kind}`, true);
+    this.sometimes(`disks: an entire disk is ${kind}`, true);
     this.scope.log(`nemesis: ${disk} (${nodes}) is ${kind} for ${durationMs} ms`);
   }
 

@@ -66,7 +66,7 @@ export function checkLiveness(options: LivenessOptions): void {
   if (world.clients.some(({ ring }) => ring.epoch > world.ring.epoch)) return;
   world.tellClients();
   const servedKeys = served([...core]);
-  sometimes('liveness: a core served keys while others were dead', dead.length > 0);
+  sometimes('liveness: the survivors serve keys while others are down', dead.length > 0);
   for (const located of servedKeys) {
     if (!isOver()) checkServed(options, located);
   }

@@ -43,7 +43,7 @@ export function checkLostDisk(options: LivenessOptions, maps: MapSessions): void
   kill(world.nodes.filter((node) => plannedDiskOf(plan, node) === lost));
   const left = world.nodes.filter((node) => world.isUp(node));
   const isExcluded = cover.excusable === lost;
-  sometimes('disks: one of two is gone for good', isExcluded);
+  sometimes('disks: one of two disks fails permanently', isExcluded);
   for (const located of keys) {
     const isGuaranteed = disks.length === 2 && located.bucket.replication.n >= 2;
     if (!isOver() && (isGuaranteed || isServable(world, located, left)))

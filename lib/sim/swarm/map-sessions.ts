@@ -316,7 +316,7 @@ export class MapSessions {
       then();
     };
     const onDone = (problem: string | null) => {
-      sometimes('maps: the entry of an item is looked for', true);
+      sometimes('maps: the index entry of an item is checked', true);
       if (problem !== null && !model.mayRevertItems) report('I23 indexes', problem);
       end();
     };

@@ -294,7 +294,7 @@ class Run {
       checkIsolatedNode({ ...shared, workload, random: this.split('cut off'), log });
       if (this.isOver) return;
     }
-    sometimes('liveness: a core goes on in the middle of things', !hasRecovery);
+    sometimes('liveness: the survivors continue without a recovery phase', !hasRecovery);
     const kill = nemesis.killPermanently.bind(nemesis);
     const restartStopped = nemesis.restartStopped.bind(nemesis);
     const last = {
@@ -437,7 +437,7 @@ class Run {
     const { status } = event.report;
     this.probe.sometimes('world: a store is recovered', status === 'recovered');
     this.probe.sometimes('world: a store is rolled back', status === 'rolled-back');
-    this.probe.sometimes('world: a store is set aside', status === 'quarantined');
+    this.probe.sometimes('world: a store is quarantined', status === 'quarantined');
     this.probe.sometimes('world: a store is suspect', status === 'suspect');
   }
 

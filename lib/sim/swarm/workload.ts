@@ -386,7 +386,7 @@ class SwarmSession {
     this.end('get');
     oracle.failRead(read, world.nowMs);
     const isBehind = error.code === 'RINGLET_SESSION_BEHIND';
-    sometimes('sessions: a session has seen more than can be reached', isBehind);
+    sometimes('sessions: a session is ahead of the reachable replicas', isBehind);
     if (!error.definite)
       report('I18 dishonest error', `a read failed with an indefinite error: ${error.message}`);
     this.log(() => `read failed: ${error.code}`);
@@ -489,9 +489,9 @@ class SwarmSession {
     const isStored = write.dot !== null;
     sometimes('sessions: an indefinite write was stored', !error.definite && isStored);
     sometimes('sessions: an indefinite write was not stored', !error.definite && !isStored);
-    sometimes('sessions: a write met a full disk', error.code === 'RINGLET_DISK_FULL');
-    sometimes('sessions: a write met too much load', error.code === 'RINGLET_OVERLOADED');
-    sometimes('sessions: a write met too few nodes', error.code === 'RINGLET_UNAVAILABLE');
+    sometimes('sessions: a write fails on a full disk', error.code === 'RINGLET_DISK_FULL');
+    sometimes('sessions: a write fails because of overload', error.code === 'RINGLET_OVERLOADED');
+    sometimes('sessions: a write fails without a quorum', error.code === 'RINGLET_UNAVAILABLE');
     sometimes('sessions: a write lost its coordinator', error.code === 'RINGLET_NODE_STOPPED');
     this.log(() => `write w${write.id} failed: ${error.code}`);
     this.scheduleNext(FAILURE_BACKOFF_MS);

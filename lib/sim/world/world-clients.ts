@@ -74,7 +74,10 @@ export class WorldClients {
       probe,
       forcesDirectWrite: () => directWrites.chance(this.options.directWriteShare),
       onEnded: (operation, _latencyMs, _hasFailed, _requestId, end) => {
-        probe.sometimes('client: a read asks no node', operation === 'get' && end === null);
+        probe.sometimes(
+          'client: a read is served from the cache',
+          operation === 'get' && end === null,
+        );
       },
     });
   }

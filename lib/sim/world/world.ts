@@ -776,7 +776,7 @@ export class World {
     // still correct. An observer does not count as a fault, because tracing must not change the
     // run.
     const isOff =
-      !this.network.isFaultFree && !this.probe.buggify('host: read directly beside links');
+      !this.network.isFaultFree && !this.probe.buggify('host: read directly despite link faults');
     this.memory.setLinkFaults(isOff);
     for (const client of this.clients) client.onNetworkCommands([resolved]);
     this.router.deliverLocally();

@@ -266,7 +266,7 @@ test('tombstone GC resurrects no deleted value and loses no write under random f
   );
   t.true(collectedCount > 100, `${collectedCount}`);
   t.true(shortenedCount > 20, `${shortenedCount}`);
-  t.true(seen.has('collector: an epoch is known before it is asked for'));
-  t.true(seen.has('handoff: a target knows of a later collection'));
-  t.true(seen.has('replica: a record is from before a collection'));
+  t.true(seen.has('tombstone GC: a member learns of an epoch before its check'));
+  t.true(seen.has('handoff: a target has a later GC epoch'));
+  t.true(seen.has('replica: a record has an outdated GC epoch'));
 });

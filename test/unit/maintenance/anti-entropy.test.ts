@@ -140,7 +140,7 @@ test('anti-entropy: differences caused by in-flight writes do not trigger transf
     if (number === 250) others[0]!.remove(P, lost);
     write(number);
   }
-  t.true(fixture.seen.has('anti-entropy: leaves differed for a moment'));
+  t.true(fixture.seen.has('anti-entropy: a difference between leaves is transient'));
   t.deepEqual(distinct(fixture.keysSent()), [lost]);
 });
 
@@ -155,7 +155,7 @@ test('anti-entropy: conflicting versions are merged into siblings on all replica
   sweepAll(fixture);
   t.true(fixture.isConverged);
   t.is(siblingCount(decodeVersionSet(first!.read(P, key) as Uint8Array)), 2);
-  t.true(fixture.seen.has('anti-entropy: two owners have a key differently'));
+  t.true(fixture.seen.has('anti-entropy: two replicas of a key differ'));
 });
 
 test('anti-entropy: a record on a single replica spreads to the others', (t) => {
@@ -175,7 +175,7 @@ test('anti-entropy: a peer that is still building its Merkle tree is retried lat
   second!.trees.invalidate(P);
   first!.metadata.requireSync(P);
   fixture.run(3_000);
-  t.true(fixture.seen.has('anti-entropy: a peer has no complete tree'));
+  t.true(fixture.seen.has('anti-entropy: a peer is still building its Merkle tree'));
   t.not(first!.metadata.syncReason(P), null);
   t.truthy(first!.read(P, keyOf('k05')), 'the third replica also has the record');
   fixture.postponed = null;
@@ -212,7 +212,7 @@ test('anti-entropy: retries to a replica with a full disk are rate-limited', (t)
   first!.metadata.requireSync(P);
   fixture.run(5_000);
   t.not(first!.metadata.syncReason(P), null);
-  t.true(fixture.seen.has('anti-entropy: a comparison gets nowhere'));
+  t.true(fixture.seen.has('anti-entropy: a comparison makes no progress'));
   const sentCount = fixture.keysSent().length;
   t.true(sentCount >= 4 && sentCount <= 3 * 5, `${sentCount} in five seconds`);
   second!.isFull = false;
@@ -298,7 +298,7 @@ test('anti-entropy: messages stay within their key and byte limits', (t) => {
       bursts.delete(link);
     }
   }
-  t.true(fixture.seen.has('anti-entropy: an answer ends within the interval'));
+  t.true(fixture.seen.has('anti-entropy: a response covers only part of a range'));
 });
 
 test('anti-entropy: a partition converges when it is compared in batches of two keys', (t) => {

@@ -523,7 +523,7 @@ test('hinted handoff: after a retransmission, only the latest acknowledgment cou
   const rig = new Rig();
   rig.add(keyOf(0), [first]);
   rig.tick();
-  rig.forced.add('handoff: send again at once');
+  rig.forced.add('handoff: resend at once');
   rig.tick();
   rig.forced.clear();
   const [one, two] = rig.take();
@@ -535,7 +535,7 @@ test('hinted handoff: after a retransmission, only the latest acknowledgment cou
 test('hinted handoff: a skipped scan is made up on the next tick', (t) => {
   const rig = new Rig();
   rig.add(keyOf(0), [first]);
-  rig.forced.add('handoff: not now');
+  rig.forced.add('handoff: skip a scan');
   rig.tick();
   t.is(rig.sent.length, 0);
   rig.forced.clear();

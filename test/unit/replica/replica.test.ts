@@ -43,7 +43,7 @@ const [k, l] = ['\x01bk', '\x01bl'] as [RecordKey, RecordKey];
 const [b, c] = [nodeAddress(1), nodeAddress(2)];
 const other = createActorId(1, 77);
 /** The probe ID for discarding the records of a rolled-back partition. */
-const EMPTIED = 'replica: a partition that fell behind a collection is emptied';
+const EMPTIED = 'replica: a partition that missed a GC round is emptied';
 
 interface WriteOptions extends PutOptions {
   readonly partition?: PartitionId;
