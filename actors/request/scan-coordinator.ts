@@ -446,7 +446,8 @@ export class ScanCoordinator {
     if (candidates.length === 0) return false;
     const node = prefersFirstReplicas(scan.wanted)
       ? candidates[0]!
-      : load.choose(candidates, context.random, needsOtherThread);
+      : (context.probe.choose?.(candidates) ??
+        load.choose(candidates, context.random, needsOtherThread));
     markSent(scan.tally, scan.owners.indexOf(node));
     this.send(context, scan, node);
     return true;

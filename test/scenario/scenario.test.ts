@@ -1,6 +1,7 @@
 /**
  * Runs every script in the subdirectories, and compares the output of its commands with the
  * expected output in the script. The first line of a script is a comment that titles its test.
+ * Each script also runs with other random streams, which must not change its output.
  * After an intended change, `npx ava test/scenario/scenario.test.ts -- --rewrite` updates the
  * expected output. Review the diff.
  */
@@ -29,12 +30,13 @@ for (const name of names) {
     const now = runScript(`test/scenario/${name}.txt`, written);
     if (shouldRewrite) fs.writeFileSync(file, now);
     else t.is(now, written, 'the output has changed; if that is intended, run with --rewrite');
+    t.is(runScript(`test/scenario/${name}.txt`, now, 2), now, 'the output depends on chance');
   });
 }
 
 /** A script with one block after the one that opens the cluster; its first command is on line 5. */
 function scriptOf(...commands: string[]): string {
-  return ['cluster nodes=3', '----', 'ok', '', ...commands, '----', ''].join('\n');
+  return ['cluster nodes=3 => ok', '----', 'ok', '', ...commands, '----', ''].join('\n');
 }
 
 test('scenario runner: rewriting the expected output of a script is idempotent', (t) => {
@@ -44,8 +46,10 @@ test('scenario runner: rewriting the expected output of a script is idempotent',
 });
 
 test('scenario runner: a rewrite replaces the expected output, and keeps comments and blank lines', (t) => {
-  const script = '# one\ncluster nodes=1\n----\nold\nlines\n\n# two\n\nnodes\n# three\n----\nold\n';
-  const expected = '# one\ncluster nodes=1\n----\nok\n\n# two\n\nnodes\n# three\n----\na up\n';
+  const script =
+    '# one\ncluster nodes=1 => ok\n----\nold\nlines\n\n# two\n\nnodes\n# three\n----\nold\n';
+  const expected =
+    '# one\ncluster nodes=1 => ok\n----\nok\n\n# two\n\nnodes\n# three\n----\na up\n';
   t.is(runScript('s.txt', script), expected);
 });
 
@@ -72,6 +76,11 @@ const wrong: readonly (readonly [command: string, message: string])[] = [
   ['counters hedgeCoutn', 'there is no counter hedgeCoutn. Did you mean `hedgeCount`?'],
   ['cluster nodse=3', 'Unknown option "nodse". Did you mean `nodes`?'],
   ['expect k = v', 'c holds (nothing), not v'],
+  ['nodes => a down', 'expected `a down`, but the command printed:\na up'],
+  ['nodes => a u', 'expected `a u`'],
+  ['nodes => ok', 'expected `ok`'],
+  ['reached handoff: a hint is dropped', 'the script has not reached "handoff: a hint is dropped"'],
+  ['until nothing', 'the script has not reached "nothing"'],
   ['put k v q=2', 'unknown option `q`'],
   ['put k v pw=3', 'The primary write quorum pw=3 is greater than the write quorum w=2'],
   ['rot-hint a k', 'a has no hint of k'],
@@ -92,6 +101,11 @@ for (const [command, message] of wrong) {
 test('scenario runner: a script fails if it ends with a request in flight', (t) => {
   const script = scriptOf('start put k v', 'run 0ms', 'start put k v');
   t.throws(() => runScript('s.txt', script), { message: 's.txt:9: requests still in flight: 1' });
+});
+
+test('scenario runner: a cluster that does not assert its case is rejected', (t) => {
+  const script = scriptOf('cluster nodes=1', 'get k');
+  t.throws(() => runScript('s.txt', script), { message: /must assert that it reaches its case/ });
 });
 
 test('scenario runner: a command block without its terminator is rejected', (t) => {

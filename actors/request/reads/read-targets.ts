@@ -117,7 +117,8 @@ export class ReadTargets {
     if (candidates.length === 0) return false;
     const node = context.probe.buggify('coordinator: ask regardless of load')
       ? candidates[0]!
-      : this.shared.load.choose(candidates, context.random, this.shared.needsOtherThread);
+      : (context.probe.choose?.(candidates) ??
+        this.shared.load.choose(candidates, context.random, this.shared.needsOtherThread));
     this.send(context, request, request.owners.indexOf(node), node);
     return true;
   }

@@ -82,8 +82,8 @@ interface ClientOptions {
   /** Serves reads from the shared-memory cache where possible. @default null */
   readonly direct?: DirectReads | null;
   readonly onEnded?: EndListener;
-  /** Counts rare states for the simulator. */
-  readonly probe?: Pick<Probe, 'sometimes'>;
+  /** The simulator's hooks. */
+  readonly probe?: Pick<Probe, 'sometimes' | 'choose'>;
   /**
    * Lets the simulator send a map write directly although the links have faults, a node is paused or
    * the ring is changing. That can happen in a real cluster until the client notices.
@@ -108,7 +108,7 @@ export class Client {
   constructor(options: ClientOptions) {
     this.options = options;
     const { address, ring, random, link, limits, onEnded = ignoreEnd } = options;
-    this.nodes = new NodeSelector({ ring, random, link });
+    this.nodes = new NodeSelector({ ring, random, link, probe: options.probe });
     this.shortcuts = new ReadShortcuts(this.nodes);
     const firstId = 1 + random.int(2 ** 20) * 2 ** 32;
     const { nodes } = this;

@@ -23,6 +23,7 @@ import type { Replication } from '../../core/config/replication.ts';
 import { RingDisks } from '../../core/ring/disks.ts';
 import { PreferenceLists } from '../../core/ring/preference-lists.ts';
 import type { Ring } from '../../core/ring/ring.ts';
+import type { Probe } from '../../core/runtime/actor.ts';
 import { LoadEstimates } from '../../core/runtime/load.ts';
 import type { ClientLink } from './client-link.ts';
 import { LocationRouter } from './location-router.ts';
@@ -41,6 +42,7 @@ interface NodeSelectorOptions {
   readonly ring: Ring;
   readonly random: Prng;
   readonly link: Pick<ClientLink, 'threadOf'>;
+  readonly probe?: Pick<Probe, 'choose'> | undefined;
 }
 
 export class NodeSelector {
@@ -157,7 +159,10 @@ export class NodeSelector {
       : health.withoutSlow(eligible, nowMs);
     this.owners = owners;
     this.needed = needed;
-    return this.load.choose(candidates, this.options.random, this.needsOtherThread);
+    const { probe, random } = this.options;
+    return (
+      probe?.choose?.(candidates) ?? this.load.choose(candidates, random, this.needsOtherThread)
+    );
   }
 
   /**

@@ -15,6 +15,7 @@
 import { type ActorAddress, NODE_COUNT_MAX } from '../../core/base/address.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
 import type { ClientPutReply, RequestStalled } from '../../core/protocol/messages.ts';
+import type { Probe } from '../../core/runtime/actor.ts';
 import type { Reply } from './client-link.ts';
 import type { NodeSelector } from './node-selector.ts';
 import { type ClientRequest, NO_NODES, triedNodesOf } from './request.ts';
@@ -39,6 +40,7 @@ interface RejectionRetriesOptions {
   readonly router: RequestRouter;
   readonly sender: RequestSender;
   readonly window: SendWindow;
+  readonly probe: Pick<Probe, 'sometimes'>;
   /** False if the client's queue is disabled. */
   readonly mayQueue: boolean;
 }
@@ -125,6 +127,7 @@ export class RejectionRetries {
   }
 
   private onOverloaded(request: ClientRequest, node: ActorAddress): void {
+    this.options.probe.sometimes('client: a request is retried after overload', true);
     this.options.window.onRejected(request.bytes);
     const { countsWaiting, firstSentMs, settings } = request;
     if (countsWaiting) return;

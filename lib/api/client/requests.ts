@@ -113,7 +113,7 @@ export class ClientRequests {
     const { router, sender, window } = this;
     this.failover = new Failover({ nodes, router, sender, probe });
     this.adminFailover = new AdminFailover({ nodes, link, sender, nextId: this.nextId });
-    this.retries = new RejectionRetries({ nodes, router, sender, window, mayQueue });
+    this.retries = new RejectionRetries({ nodes, router, sender, window, probe, mayQueue });
   }
 
   /** The number of requests in flight. */

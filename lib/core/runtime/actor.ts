@@ -27,6 +27,8 @@ export interface Probe {
    * be true at least once.
    */
   sometimes(id: string, condition: boolean): void;
+  /** Lets a test choose a coordinator or a replica, which load balancing otherwise picks at random. */
+  choose?(candidates: readonly ActorAddress[]): ActorAddress;
 }
 
 /**

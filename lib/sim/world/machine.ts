@@ -4,9 +4,7 @@
  * elsewhere.
  */
 
-import type { Prng } from '../../core/base/prng.ts';
 import type { Durability } from '../../core/config/durability.ts';
-import { drawExponential } from '../../core/network/latency.ts';
 import { NodeMeter } from '../../core/runtime/node-meter.ts';
 import { SimulatedDisk } from '../disk/disk.ts';
 import type { StartSync } from '../disk/simulated-store.ts';
@@ -26,7 +24,7 @@ interface MachineOptions {
   readonly durability: Durability;
   /** The mean duration of an fsync, or 0 if commits are durable immediately. */
   readonly syncMs: number;
-  readonly random: Prng;
+  readonly drawSyncMs: (meanMs: number) => number;
   /** Runs `action` after `durationMs` of virtual time. */
   readonly after: (durationMs: number, action: () => void) => void;
 }
@@ -65,10 +63,10 @@ export class Machine {
    * The function that simulates an fsync on this machine, or `null` if commits never wait for one.
    */
   get startSync(): StartSync | null {
-    const { durability, syncMs, random, after } = this.options;
+    const { durability, syncMs, drawSyncMs, after } = this.options;
     if (durability !== 'full' || syncMs + this.slowSyncMs === 0) return null;
     return (done) => {
-      after((syncMs + this.slowSyncMs) * drawExponential(random), () => done(null));
+      after(drawSyncMs(syncMs + this.slowSyncMs), () => done(null));
     };
   }
 }

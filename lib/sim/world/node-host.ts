@@ -61,9 +61,8 @@ interface NodeHostOptions {
   readonly router: SimulatedRouter;
   /** The cluster's initial ring. */
   readonly ring: Ring;
-  /** The random number generator for the nodes. Disks use the separate `diskRandom`. */
   readonly random: Prng;
-  readonly diskRandom: Prng;
+  readonly drawSyncMs: (meanMs: number) => number;
   /** The mean duration of an fsync, or 0 if commits are durable immediately. */
   readonly syncMs: number;
   readonly durabilityOf: (nodeId: string) => Durability;
@@ -184,13 +183,13 @@ export class NodeHost {
    * @returns the address of the node that will run on it
    */
   addMachine(nodeId: string): ActorAddress {
-    const { clock, durabilityOf, syncMs, diskRandom, memory, schedule } = this.options;
+    const { clock, durabilityOf, syncMs, drawSyncMs, memory, schedule } = this.options;
     const address = nodeAddress(this.machines.length);
     const machine = new Machine({
       nodeId,
       durability: durabilityOf(nodeId),
       syncMs,
-      random: diskRandom,
+      drawSyncMs,
       after: (durationMs, action) => schedule(clock.nowMs + durationMs, action),
     });
     this.machines.push(machine);

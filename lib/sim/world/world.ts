@@ -40,6 +40,7 @@ import { type ClusterConfig, threadCountOf } from '../../core/config/cluster-con
 import type { ClusterOptions } from '../../core/config/cluster-options.ts';
 import type { Durability } from '../../core/config/durability.ts';
 import { resolveConfig } from '../../core/config/resolve-config.ts';
+import { drawExponential } from '../../core/network/latency.ts';
 import { Network } from '../../core/network/network.ts';
 import type { VerdictEvent, VerdictFilter } from '../../core/network/observers.ts';
 import { resolveCommand } from '../../core/network/resolve-command.ts';
@@ -94,6 +95,10 @@ export interface WorldOptions extends ClusterOptions {
    * @default 0
    */
   readonly syncMs?: number | undefined;
+  /** Returns the duration of an fsync, given the mean. @default an exponential distribution */
+  readonly drawSyncMs?: ((meanMs: number) => number) | undefined;
+  /** The seed of all randomness except the placement of keys. @default `seed` */
+  readonly scheduleSeed?: number | undefined;
   /**
    * Returns the durability level of a node, so that nodes can have different levels.
    *
@@ -183,6 +188,8 @@ export class World {
       clients = 1,
       scheduler = { type: 'random' },
       syncMs = 0,
+      drawSyncMs = (meanMs) => meanMs * drawExponential(this.diskRandom),
+      scheduleSeed,
       durabilityOf = () => this.config.durability,
       readsDirectly = false,
       directWriteShare = 0,
@@ -195,7 +202,7 @@ export class World {
     this.config = config;
     this.observer = observer;
     this.probe = probe;
-    const random = new Prng(seed);
+    const random = new Prng(scheduleSeed ?? seed);
     this.diskRandom = random.split('disks');
     this.runQueue = new RunQueue(createScheduler(scheduler, random.split('scheduler')));
     const ring = createRing({
@@ -205,7 +212,7 @@ export class World {
       hashSeed: createHashSeed(seed),
     });
     this.network = new Network({
-      seed,
+      seed: scheduleSeed ?? seed,
       heldCountMax: limits.networkHeldCountMax,
       zoneLatency: config,
     });
@@ -220,7 +227,7 @@ export class World {
       this.createThread(index),
     );
     const schedule = (timeMs: number, action: () => void) => this.schedule(timeMs, action);
-    const { router, threads, memory, hasher, diskRandom } = this;
+    const { router, threads, memory, hasher } = this;
     const shared = { config, ring, router, probe, clock: this, schedule };
     this.host = new NodeHost({
       ...shared,
@@ -228,7 +235,7 @@ export class World {
       memory,
       hasher,
       observer,
-      diskRandom,
+      drawSyncMs,
       syncMs,
       durabilityOf,
       random: random.split('nodes'),

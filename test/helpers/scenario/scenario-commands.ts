@@ -9,6 +9,7 @@ import { defaultBackground } from '../../../lib/core/config/background.ts';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { createTraceFilter } from '../../../lib/sim/world/trace.ts';
 import type { RequestWords, Scenario } from './scenario.ts';
+import { assertionCommands } from './scenario-assertions.ts';
 import { faultCommands } from './scenario-faults.ts';
 import { ringCommands } from './scenario-ring.ts';
 import {
@@ -144,7 +145,7 @@ function startRequest(scenario: Scenario, words: readonly string[], options: Opt
     throw new Error('expected put KEY VALUE, delete KEY or get KEY [all]');
   }
   if (request.context !== undefined || request.coordinator !== undefined) {
-    throw new Error('a get takes no context, and the client chooses its coordinator');
+    throw new Error('a get takes no context, and `prefer` chooses its coordinator');
   }
   return scenario.get(key, third === undefined ? 'quorum' : 'all', request);
 }
@@ -178,7 +179,7 @@ function parseCopies(text: string | undefined): number | undefined {
 const worldCommands: Readonly<Record<string, Command>> = {
   cluster: {
     usage:
-      '[nodes=5] [n=] [r=] [w=] [pr=] [pw=] [dw=] [strict=] [seed=1] [scheduler=ordered] and any option, limit or background period of a cluster',
+      '[nodes=5] [n=] [r=] [w=] [pr=] [pw=] [dw=] [strict=] [seed=1] and any option, limit or background period of a cluster',
     words: [0, 0],
     options: 'any',
     run: (scenario, _, options) => openCluster(scenario, options),
@@ -195,12 +196,11 @@ const worldCommands: Readonly<Record<string, Command>> = {
     },
   },
   show: { usage: 'KEY', words: [1, 1], run: (scenario, [key]) => scenario.show(key!) },
-  expect: {
-    usage: 'KEY = VALUE|(deleted)|(nothing) …',
-    words: [3, MANY],
-    run: (scenario, [key, sign, ...values]) => {
-      if (sign !== '=') throw new Error('usage: expect KEY = VALUE …');
-      scenario.expectValues(key!, values);
+  prefer: {
+    usage: 'NODES; load balancing picks these coordinators and replicas, in this order',
+    words: [1, 1],
+    run: (scenario, [names]) => {
+      scenario.probe.preferred = parseNodes(scenario, names!);
     },
   },
   nodes: {
@@ -230,12 +230,9 @@ const groups = {
  */
 const SELDOM_MS = 86_400_000;
 
-/** Opens a cluster that by default has one thread per node and as little randomness as possible. */
+/** Opens a cluster that by default has one thread per node. Its seed only places the keys. */
 function openCluster(scenario: Scenario, options: Options): void {
-  const { scheduler = 'ordered', lastWriterWins = 'false', nodes = '5', ...others } = options;
-  if (scheduler !== 'ordered' && scheduler !== 'random') {
-    throw new Error(`scheduler: got ${scheduler}, expected ordered or random`);
-  }
+  const { lastWriterWins = 'false', nodes = '5', ...others } = options;
   if (lastWriterWins !== 'true' && lastWriterWins !== 'false') {
     throw new Error(`lastWriterWins: got ${lastWriterWins}, expected true or false`);
   }
@@ -256,7 +253,7 @@ function openCluster(scenario: Scenario, options: Options): void {
     threads: Number(nodes),
     ...rest,
     nodes: Number(nodes),
-    scheduler: { type: scheduler },
+    scheduler: { type: 'ordered' },
     lastWriterWins: lastWriterWins === 'true',
     replication,
     background,
@@ -293,6 +290,7 @@ function withSuggestion(problem: string, name: string, known: readonly string[])
 
 const commands: Readonly<Record<string, Command>> = {
   ...worldCommands,
+  ...assertionCommands,
   ...requestCommands,
   ...workCommands,
   ...faultCommands,

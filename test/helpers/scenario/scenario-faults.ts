@@ -13,6 +13,16 @@ import {
   parseValue,
 } from './scenario-words.ts';
 
+/** These generators make a disk fault hit the earliest or the latest possible commit. */
+const firstCommit = Object.assign(new Prng(0), { int: () => 0 });
+const lastCommit = Object.assign(new Prng(0), { int: (count: number) => count - 1 });
+
+/** Names for the messages of the read path, so that scripts do not depend on its protocol. */
+const kindGroups: Readonly<Record<string, MessageKindName[]>> = {
+  reads: ['ReplicaGet', 'ReplicaScan'],
+  'read-replies': ['ReplicaGetReply', 'ReplicaScanReply'],
+};
+
 const nodeCommands: Readonly<Record<string, Command>> = {
   crash: onNodes('up', ({ world }, node) => world.crash(node)),
   restart: onNodes('down', ({ world }, node) => world.restart(node)),
@@ -35,13 +45,16 @@ const nodeCommands: Readonly<Record<string, Command>> = {
     scenario.wipeRow(scenario.downNode(scenario.world.nameOf(node)), key);
   }),
   'rot-journal': {
-    usage: 'NODE cut|hole',
+    usage: 'NODE cut|hole; `cut` loses the last commit, and `hole` the first',
     words: [2, 2],
     run: (scenario, [name, how]) => {
       if (how !== 'cut' && how !== 'hole') throw new Error('usage: rot-journal NODE cut|hole');
       const node = scenario.downNode(name!);
       const { world } = scenario;
-      scenario.printLost(node, world.disk(node).rotJournal(new Prng(world.config.seed), how));
+      scenario.printLost(
+        node,
+        world.disk(node).rotJournal(how === 'cut' ? lastCommit : firstCommit, how),
+      );
     },
   },
   image: {
@@ -69,7 +82,13 @@ const nodeCommands: Readonly<Record<string, Command>> = {
       scenario.world.disk(scenario.downNode(to!)).putBack(image);
     },
   },
-  'lose-power': { usage: '', words: [0, 0], run: (scenario) => scenario.losePower() },
+  'lose-power': {
+    usage: '[keep=NODES]; all other nodes lose the commits that they have not fsynced',
+    words: [0, 0],
+    options: ['keep'],
+    run: (scenario, _, { keep }) =>
+      losePower(scenario, keep === undefined ? [] : parseNodes(scenario, keep)),
+  },
   'kill-thread': onThread((scenario, thread) => scenario.world.killThread(thread)),
   'restart-thread': onThread((scenario, thread) => scenario.world.restartThread(thread)),
   clock: {
@@ -129,6 +148,19 @@ function onThread(act: (scenario: Scenario, thread: number) => void): Command {
       }
     },
   };
+}
+
+function losePower(scenario: Scenario, keeping: readonly ActorAddress[]): void {
+  const { world } = scenario;
+  for (const node of world.nodes) if (world.isUp(node)) world.crash(node, 'power loss');
+  for (const node of world.nodes) {
+    scenario.printLost(
+      node,
+      world.disk(node).losePower(keeping.includes(node) ? lastCommit : firstCommit),
+    );
+  }
+  // The disks have nothing left to lose at random, so this only reboots the machine.
+  world.losePower();
 }
 
 function setClock(scenario: Scenario, name: string, how: string): void {
@@ -204,7 +236,7 @@ function onLinks(
 /** Creates a command that adds a network rule for certain message kinds on certain links. */
 function onMessages(type: 'drop' | 'hold' | 'delay' | 'duplicate'): Command {
   return {
-    usage: 'KINDS NODES -> NODES [by=TIME] [as=NAME]',
+    usage: 'KINDS|reads|read-replies NODES -> NODES [by=TIME] [as=NAME]',
     words: [4, 4],
     options: ['by', 'as'],
     run: (scenario, [kinds, ...links], { as, by = '0ms' }) => {
@@ -214,7 +246,10 @@ function onMessages(type: 'drop' | 'hold' | 'delay' | 'duplicate'): Command {
       const rule: MessageRuleOptions = {
         sources,
         targets,
-        kinds: kinds === '*' ? null : (kinds!.split(',') as MessageKindName[]),
+        kinds:
+          kinds === '*'
+            ? null
+            : kinds!.split(',').flatMap((kind) => kindGroups[kind] ?? (kind as MessageKindName)),
         verdict: isTimed ? { type, delayMs } : { type },
       };
       scenario.world.applyNetwork({ type: 'rule', id: as ?? scenario.nextRuleName(), rule });

@@ -6,13 +6,19 @@
  *     ----
  *     put k v: stored by b [b1:1]
  *
+ * Each cluster of a script must assert that it reaches its case, because expected output can be
+ * rewritten without notice. `COMMAND => TEXT` asserts that the command prints the text, and
+ * `reached PROBE` that a rare state has occurred.
+ *
  * The commands are in `test/helpers/scenario/scenario-commands.ts`.
  *
  * Invariant: the result is the script itself with its output regenerated. A test compares the two
  * texts, and an update writes the new one.
  */
 import { Scenario } from './scenario.ts';
+import { assertPrinted } from './scenario-assertions.ts';
 import { executeCommand } from './scenario-commands.ts';
+import { NO_OUTPUT } from './scenario-words.ts';
 
 /** The error for an invalid or failed script command. Its message starts with the file and line. */
 export class ScriptError extends Error {
@@ -20,9 +26,6 @@ export class ScriptError extends Error {
 }
 
 const SEPARATOR = '----';
-
-/** The output of a block that prints nothing. */
-const NO_OUTPUT = 'ok';
 
 /** The limit for `repeat`, which keeps tests fast. */
 const REPEAT_COUNT_MAX = 10_000;
@@ -35,12 +38,13 @@ interface Line {
 /**
  * Runs a script.
  * @param file The script's name, for error messages.
+ * @param scheduleSeed The seed of the random streams, which must not affect the output.
  * @returns the script with the actual output of its commands
  * @throws {ScriptError} if a command is invalid or fails, an expectation does not hold, or a node
  * fails unexpectedly
  */
-export function runScript(file: string, text: string): string {
-  const scenario = new Scenario();
+export function runScript(file: string, text: string, scheduleSeed = 1): string {
+  const scenario = new Scenario(scheduleSeed);
   const result: string[] = [];
   const lines = text.split('\n').map((line, index): Line => ({ number: index + 1, text: line }));
   const lastLine = lines.at(-1)!;
@@ -89,10 +93,18 @@ function runBlock(file: string, scenario: Scenario, block: readonly Line[]): str
   const repeated = count === null ? commands : commands.slice(1);
   let output: string[] = [];
   for (let round = 0; round < rounds; round++) {
-    for (const line of repeated) located(file, line, () => executeCommand(scenario, line.text));
-    output = scenario.takeOutput();
+    output = repeated.flatMap((line) => located(file, line, () => runLine(scenario, line)));
   }
   return output.length === 0 ? [NO_OUTPUT] : output;
+}
+
+/** Runs a command, checks the assertions that follow it, and returns its output. */
+function runLine(scenario: Scenario, { text }: Line): string[] {
+  const [command, ...assertions] = text.split(' => ');
+  executeCommand(scenario, command!);
+  const output = scenario.takeOutput();
+  for (const expected of assertions) assertPrinted(scenario, output, expected);
+  return output;
 }
 
 function repeatCount(file: string, line: Line): number | null {
@@ -105,9 +117,9 @@ function repeatCount(file: string, line: Line): number | null {
   throw new ScriptError(`${file}:${line.number}: usage: repeat COUNT, at most ${REPEAT_COUNT_MAX}`);
 }
 
-function located(file: string, { number }: Line, action: () => void): void {
+function located<T>(file: string, { number }: Line, action: () => T): T {
   try {
-    action();
+    return action();
   } catch (cause) {
     const message = cause instanceof Error ? cause.message : String(cause);
     throw new ScriptError(`${file}:${number}: ${message}`, { cause });

@@ -36,6 +36,9 @@ export function splitOptions(parts: readonly string[]): { words: string[]; optio
   return { words, options };
 }
 
+/** The output of a block or command that prints nothing. */
+export const NO_OUTPUT = 'ok';
+
 /** Parses a number or a boolean, and returns any other string unchanged. */
 export function parseValue(text: string): unknown {
   if (text === 'true' || text === 'false') return text === 'true';

@@ -2,7 +2,8 @@
  * The simulated cluster that a scenario script drives. Requests print their outcomes, and scripts
  * refer to contexts, disk images and nodes by name.
  *
- * Invariant: the output depends only on the commands.
+ * Invariant: the output depends only on the commands, and not on the random streams. The script
+ * chooses coordinators, replicas and lost commits, and every fsync of a disk takes the same time.
  */
 import { decodeHint } from '../../../actors/replica/hint-table.ts';
 import type {
@@ -19,17 +20,14 @@ import {
   expiryOf,
   NO_EXPIRY,
   siblingsOf,
+  type VersionSet,
   withoutExpired,
 } from '../../../lib/core/clock/version-set.ts';
 import type { VersionVector } from '../../../lib/core/clock/version-vector.ts';
 import type { Given } from '../../../lib/core/config/option-group.ts';
 import { type Replication, resolveReplication } from '../../../lib/core/config/replication.ts';
 import type { RingletError } from '../../../lib/core/errors.ts';
-import {
-  describeAddress,
-  describeValue,
-  describeVector,
-} from '../../../lib/core/protocol/describe.ts';
+import { describeAddress, describeValue } from '../../../lib/core/protocol/describe.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';
 import { CORRUPT, type StoredRecord } from '../../../lib/core/store/partition-store.ts';
 import type { DiskImage } from '../../../lib/sim/disk/disk.ts';
@@ -40,6 +38,7 @@ import {
 } from '../../../lib/sim/world/stored-keys.ts';
 import { MessageTrace, type TraceFilter } from '../../../lib/sim/world/trace.ts';
 import { World, type WorldObserver, type WorldOptions } from '../../../lib/sim/world/world.ts';
+import { ScriptedProbe } from '../cluster/scripted-probe.ts';
 import { rotRecord } from '../store/rot-record.ts';
 import { ScenarioNames, scenarioKey } from './scenario-names.ts';
 
@@ -81,8 +80,8 @@ const POLL_MS = 10;
  */
 const LATE_MS_MAX = 100;
 
-/** Splits a trace line into its time and text, and drops its step number. */
-const TRACE_LINE = /^\s*\d+\s+([\d.]+) {2}(.*)$/;
+/** Captures the text of a trace line, which follows its step number and time. */
+const TRACE_LINE = /^\s*\d+\s+[\d.]+ {2}(.*)$/;
 
 /**
  * Matches the lines that `trace on` omits, because the messages already show the same information.
@@ -93,6 +92,11 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 export class Scenario {
+  probe = new ScriptedProbe();
+  /** True once the script has asserted that the current cluster reached the case that it is about. */
+  hasAssertedCase = false;
+  private readonly scheduleSeed: number;
+  private traceStartMs = 0;
   private opened: World | null = null;
   private lastWriterWins = false;
   private names = new ScenarioNames();
@@ -109,6 +113,10 @@ export class Scenario {
   /** The session state for each combination of session name and key. */
   private readonly sessions = new Map<string, SessionKey>();
 
+  constructor(scheduleSeed: number) {
+    this.scheduleSeed = scheduleSeed;
+  }
+
   /**
    * Opens a new cluster and waits until it is idle. Throws if the previous cluster had a failure.
    */
@@ -116,20 +124,28 @@ export class Scenario {
     this.end();
     this.lastWriterWins = lastWriterWins;
     this.names = new ScenarioNames();
+    this.probe = new ScriptedProbe();
+    this.hasAssertedCase = false;
     this.contexts.clear();
     this.images.clear();
     this.sessions.clear();
     this.traceFilter = null;
     this.opened = this.openWorld(options);
     this.quiet();
+    this.probe.reached.clear();
   }
 
   private openWorld(options: WorldOptions): World {
     const events = new MessageTrace({
-      write: (line) => this.print(line.replace(TRACE_LINE, '$2')),
+      write: (line) => this.print(line.replace(TRACE_LINE, '$1')),
     });
     const trace = new MessageTrace({
-      write: (line) => this.print(line.replace(TRACE_LINE, '$1  $2')),
+      write: (line) => {
+        const elapsedMs = this.world.nowMs - this.traceStartMs;
+        this.print(
+          `${elapsedMs.toFixed(0)}ms  ${this.names.traceLine(line.replace(TRACE_LINE, '$1'))}`,
+        );
+      },
       filter: (text, noise) => this.traceFilter?.(text, noise) ?? false,
     });
     const observer: WorldObserver = {
@@ -149,19 +165,25 @@ export class Scenario {
       },
     };
     this.opened = null;
-    const world = new World({ ...options, observer });
+    const { probe, scheduleSeed } = this;
+    const world = new World({ ...options, observer, probe, scheduleSeed, drawSyncMs: (ms) => ms });
     trace.follow(world);
     return world;
   }
 
   /**
    * Checks that the cluster is in a clean final state.
-   * @throws {Error} if a node failed unexpectedly, or a request is still in flight
+   * @throws {Error} if a node failed unexpectedly, a request is still in flight, or the script
+   * has not asserted its case
    */
   end(): void {
     const [failure] = this.opened?.failures ?? [];
     if (failure !== undefined) throw failure.error;
     if (this.pendingCount > 0) throw new Error(`requests still in flight: ${this.pendingCount}`);
+    if (this.opened !== null && !this.hasAssertedCase)
+      throw new Error(
+        'each cluster must assert that it reaches its case, with `reached`, `until` or `=>`',
+      );
   }
 
   get world(): World {
@@ -172,15 +194,16 @@ export class Scenario {
   // ------------------------------------------------------------------------------- output
 
   print(line: string): void {
-    this.output.push(this.names.rename(line).trimEnd());
+    this.output.push(line.trimEnd());
   }
 
   takeOutput(): string[] {
     return this.output.splice(0);
   }
 
-  /** Sets the filter for the trace lines that are printed from now on. `null` turns tracing off. */
+  /** Prints the matching trace lines, with the time since this call. `null` turns tracing off. */
   trace(filter: TraceFilter | 'messages' | null): void {
+    this.traceStartMs = this.world.nowMs;
     this.traceFilter =
       filter === 'messages' ? (text, noise) => noise === null && !COMMON_NOISE.test(text) : filter;
   }
@@ -256,7 +279,7 @@ export class Scenario {
       const onDone = ({ context: after, dot, coordinator }: ClientPutResult) => {
         known?.onWritten(context, after, dot);
         this.remember(words.as, after === null ? null : { vector: after, coordinator });
-        const what = after === null ? 'with siblings' : describeVector(after);
+        const what = after === null ? 'with siblings' : this.names.vector(after);
         onEnd(`stored by ${describeAddress(coordinator)} ${what}`);
       };
       const onFailed = (error: RingletError) => onEnd(describeFailedPut(error));
@@ -275,7 +298,7 @@ export class Scenario {
         const vector = record === null ? [] : contextOf(decodeVersionSet(record));
         known?.onRead(vector, required);
         this.remember(words.as, { vector, coordinator: preferred });
-        const values = record === null ? [] : shownValues(record, world.wallMs);
+        const values = record === null ? [] : shownValues(this.names.decode(record), world.wallMs);
         onEnd(values.length === 0 ? 'nothing' : values.join(' '));
       };
       const onFailed = (error: RingletError) => onEnd(error.code);
@@ -304,7 +327,9 @@ export class Scenario {
         const entries = keys.map((found, index) => {
           const record = records[index]!;
           const values =
-            record === null ? '(key only)' : shownValues(record, world.wallMs).join(' ');
+            record === null
+              ? '(key only)'
+              : shownValues(this.names.decode(record), world.wallMs).join(' ');
           return `${splitRecordKey(found).key} ${values}`;
         });
         onEnd([...entries, through === null ? 'end of scan' : 'more may follow'].join(', '));
@@ -465,16 +490,6 @@ export class Scenario {
     return image;
   }
 
-  /** Simulates a power loss of the machine, and prints how many commits each disk lost. */
-  losePower(): void {
-    const { world } = this;
-    const before = world.nodes.map((node) => world.disk(node).commitCount);
-    world.losePower();
-    for (const [index, node] of world.nodes.entries()) {
-      this.printLost(node, before[index]! - world.disk(node).commitCount);
-    }
-  }
-
   printLost(node: ActorAddress, commitCount: number): void {
     if (commitCount > 0) this.print(`${describeAddress(node)}  lost ${commitCount} of its commits`);
   }
@@ -581,8 +596,8 @@ function describeFailedPut({ code, definite }: RingletError): string {
   return `${code}, ${definite ? 'not stored' : 'may be stored'}`;
 }
 
-function shownValues(record: Uint8Array, nowMs: number): string[] {
-  return siblingsOf(withoutExpired(decodeVersionSet(record), nowMs))
+function shownValues(set: VersionSet, nowMs: number): string[] {
+  return siblingsOf(withoutExpired(set, nowMs))
     .filter(({ value }) => value !== null)
     .map(({ value }) => describeValue(value));
 }
