@@ -15,8 +15,8 @@
  *    and resends the record. No hint is dropped because of its age (see
  *    `actors/maintenance/collector.ts`).
  * 3. Each target may use only part of the deliveries in flight, and has its own backoff after a
- *    rejection or loss. Overdue deliveries pause their own target, and do not count against the
- *    shared limits. One target therefore cannot block the others.
+ *    rejection, a loss or a misdirected hint. Overdue deliveries pause their own target, and do not
+ *    count against the shared limits. One target therefore cannot block the others.
  * 4. If the replica nodes of a key have changed, the record goes to the current ones.
  */
 import {
@@ -110,13 +110,11 @@ interface Delivery {
   isOverdue: boolean;
 }
 
-/**
- * The backoff of a target that rejected a hint or timed out. Nothing is sent to it until `endMs`.
- */
+/** The backoff of a target. Nothing is sent to it until `endMs`. */
 interface TargetBackoff {
   readonly endMs: number;
-  /** The number of backoffs in a row before this one. */
-  readonly retryCount: number;
+  /** The number of backoffs that have started since the last successful delivery. */
+  count: number;
 }
 
 /** A delivery is overdue after this time. It is repeated only if it turns out to be lost. */
@@ -136,8 +134,6 @@ const SCAN_COUNT_MAX = 256;
  * hints probably have the same targets.
  */
 const SKIP_COUNT_MAX = 16;
-/** Deliveries pause for one tick interval after this many misdirected writes. */
-const MISDIRECTED_COUNT_MAX = 256;
 
 export class HintedHandoff {
   private readonly options: HintedHandoffOptions;
@@ -172,8 +168,6 @@ export class HintedHandoff {
   private hasWork = false;
   /** True if the last pass over the hint table found no deliverable hint. */
   private isExhausted = false;
-  private misdirectedCount = 0;
-  private pausedUntilMs = 0;
   /** The traced writes that left hints on this node. */
   readonly tracedHints = new TracedHints();
   readonly counters: HandoffCounters = {
@@ -207,15 +201,6 @@ export class HintedHandoff {
     const wasExhausted = this.isExhausted;
     this.expectWork();
     return wasExhausted;
-  }
-
-  /**
-   * Counts a write whose sender wrongly took this node for a replica node. Nodes whose rings differ
-   * can pass such a hint back and forth, and without a pause they would do so in a tight loop.
-   */
-  onMisdirectedWrite(nowMs: number): void {
-    if (++this.misdirectedCount % MISDIRECTED_COUNT_MAX === 0)
-      this.pausedUntilMs = nowMs + this.options.background.handoffMs;
   }
 
   /** Starts delivering a peer's hints immediately when the peer is up again. */
@@ -253,7 +238,6 @@ export class HintedHandoff {
 
   private scan(context: Context): void {
     if (context.probe.buggify('handoff: skip a scan')) return;
-    if (context.nowMs < this.pausedUntilMs) return;
     const { skippedCount } = this;
     for (let left = context.sliceOf(SCAN_COUNT_MAX); left > 0; left--) {
       if (this.skippedCount - skippedCount >= SKIP_COUNT_MAX) return;
@@ -405,10 +389,12 @@ export class HintedHandoff {
   private finish(context: Context, delivery: Delivery, reply: ReplicaPutReply): void {
     const { status, epoch } = statusOfWrite(reply, 0);
     const { target, partition, key, record } = delivery;
+    const backoff = this.backoffs.get(target);
     switch (status) {
       case 'stored':
         this.counters.handoffDeliveredCount++;
-        this.backoffs.delete(target);
+        // A running backoff continues, or two misdirected hints that cross would never wait.
+        if (backoff !== undefined) backoff.count = 0;
         this.hints.acknowledge(context, partition, key, record, target);
         if (!this.tracedHints.isEmpty && this.hints.get(partition, key) === null) {
           this.tracedHints.forget(delivery);
@@ -475,14 +461,13 @@ export class HintedHandoff {
   }
 
   /** Starts a target's next backoff. Failures during a backoff do not extend it. */
-  private backOff(context: Context, target: ActorAddress): void {
-    const backOff = this.backoffs.get(target);
-    if (backOff !== undefined && context.nowMs < backOff.endMs) return;
-    const retryCount = backOff === undefined ? 0 : backOff.retryCount + 1;
-    const backoff = { firstMs: this.options.background.handoffMs, maxMs: BACKOFF_MS_MAX };
+  backOff(context: Context, target: ActorAddress): void {
+    const { endMs = 0, count = 0 } = this.backoffs.get(target) ?? {};
+    if (context.nowMs < endMs) return;
+    const limits = { firstMs: this.options.background.handoffMs, maxMs: BACKOFF_MS_MAX };
     this.backoffs.set(target, {
-      endMs: context.nowMs + backoffMs(backoff, retryCount),
-      retryCount,
+      endMs: context.nowMs + backoffMs(limits, count),
+      count: count + 1,
     });
   }
 }

@@ -2,7 +2,7 @@
  * The replica side of requests: serves reads, scans and replicated writes for the coordinators on
  * other nodes (Dynamo §4.5, §4.6).
  */
-import type { ActorAddress, RequestId } from '../../lib/core/base/address.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
 import {
   type ReplicaGet,
@@ -167,7 +167,7 @@ export class ReplicaServer {
     const others: ReplicaWriteResult[] = [];
     for (let index = 0; index < copies.length; index++) {
       const copy = copies[index]!;
-      const status = this.store(context, requestId, copy);
+      const status = this.store(context, message, copy);
       // Only the coordinator of a write sends its progress.
       if (status === 'stored' && message.progress !== null)
         replica.onClientWrite(copy.partition, copy.key);
@@ -181,7 +181,7 @@ export class ReplicaServer {
     context.send(source, replicaPutReply({ requestId, load, answer, status: 'stored', others }));
   }
 
-  private store(context: Context, requestId: RequestId, copy: ReplicaWrite): ReplicaWriteStatus {
+  private store(context: Context, message: ReplicaPut, copy: ReplicaWrite): ReplicaWriteStatus {
     const { replica, gossip } = this.options;
     if (gossip.isDeparting || context.probe.buggify('node: reject a replica write')) {
       return 'overloaded';
@@ -189,7 +189,7 @@ export class ReplicaServer {
     const { partition, key, record, epoch } = copy;
     const hintFor = this.hintTarget(context, copy);
     const status = replica.merge(context, partition, key, record, epoch, hintFor);
-    if (hintFor !== null && status === 'stored') this.onHint(context, requestId, copy, hintFor);
+    if (hintFor !== null && status === 'stored') this.onHint(context, message, copy, hintFor);
     return status;
   }
 
@@ -215,14 +215,16 @@ export class ReplicaServer {
 
   private onHint(
     context: Context,
-    requestId: RequestId,
+    { requestId, progress }: ReplicaPut,
     copy: ReplicaWrite,
     hintFor: ActorAddress,
   ): void {
     const { handoff, onHandoffDue } = this.options;
     if (copy.hintFor === null) {
-      this.keepForAll(copy);
-      handoff.onMisdirectedWrite(context.nowMs);
+      const targets = this.keepForAll(copy);
+      // A write without progress was forwarded by a node other than its coordinator. Without a
+      // backoff, nodes whose rings differ would pass it around in a tight loop.
+      if (progress === null) for (const target of targets) handoff.backOff(context, target);
     }
     handoff.tracedHints.add(copy, traceIdOf(requestId));
     if (handoff.onHintAdded(hintFor)) onHandoffDue(context);
@@ -232,12 +234,15 @@ export class ReplicaServer {
    * Makes all replica nodes the targets of a hint. This is needed if the sender uses a different
    * ring and took this node for a replica node. Targeting only the first replica node is not
    * enough: that node may be the sender, which already has the record.
+   * @returns the targets
    */
-  private keepForAll({ partition, key }: ReplicaWrite): void {
+  private keepForAll({ partition, key }: ReplicaWrite): readonly ActorAddress[] {
     const { hints, ring } = this.options;
     const held = hints.read(partition, key);
-    if (!(held instanceof Uint8Array)) return;
+    if (!(held instanceof Uint8Array)) return [];
     // The stored hint may have a higher replication factor than the record that just arrived.
-    hints.retarget(partition, key, ring.owners(partition, replicationFactorOf(held)));
+    const targets = ring.owners(partition, replicationFactorOf(held));
+    hints.retarget(partition, key, targets);
+    return targets;
   }
 }

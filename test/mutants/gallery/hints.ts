@@ -158,16 +158,23 @@ export const hintMutants: readonly Mutant[] = [
     scenario: 'quorum/hedged-read',
   },
   {
-    id: 'hint-bounces-without-pause',
+    id: 'hint-bounces-without-backoff',
     bug: 'nodes with different rings pass a hint back and forth in a tight loop',
-    checkers: ['test'],
+    checkers: ['scenario'],
     changes: [
       {
-        file: 'actors/maintenance/hinted-handoff.ts',
-        replace: 'context.nowMs < this.pausedUntilMs',
-        by: 'false',
+        file: 'actors/request/replica-server.ts',
+        replace: 'handoff.backOff(context, target)',
+        by: '',
       },
     ],
-    test: { file: 'test/unit/maintenance/hinted-handoff.test.ts', title: 'keeps sending back' },
+    scenario: 'hints/hint-bounces',
+  },
+  {
+    id: 'delivery-ends-backoff',
+    bug: 'two misdirected hints that cross end the backoffs of each other',
+    checkers: ['test'],
+    changes: [{ file: handoff, replace: 'backoff.count = 0', by: 'this.backoffs.delete(target)' }],
+    test: { file: 'test/unit/maintenance/hinted-handoff.test.ts', title: 'does not end a backoff' },
   },
 ];

@@ -543,21 +543,15 @@ test('hinted handoff: a skipped scan is made up on the next tick', (t) => {
   t.is(rig.sent.length, 1);
 });
 
-test('a hint that its target keeps sending back is not resent in a tight loop', (t) => {
+test('a successful delivery does not end a backoff that started while it was in flight', (t) => {
   const rig = new Rig();
-  const returnHint = () => {
-    rig.add(keyOf(0), [first]);
-    rig.handoff.onMisdirectedWrite(rig.nowMs);
-    rig.handoff.onHintAdded(first);
-    rig.tick();
-  };
-  returnHint();
-  let count = 0;
-  for (; rig.sent.length > 0 && count < 1000; count++) {
-    rig.answer(rig.sent.shift()!);
-    returnHint();
-  }
-  t.true(count > 1 && count < 1000, `${count} deliveries`);
+  rig.add(keyOf(0), [first]);
+  rig.tick();
+  rig.add(keyOf(1), [first]);
+  rig.handoff.backOff(rig.context, first);
+  rig.answer(rig.sent.shift()!);
+  rig.tick();
+  t.deepEqual(rig.sent, []);
   rig.run(3 * HANDOFF_MS);
-  t.is(rig.hints.count, 0, 'the hint is delivered after the pause');
+  t.is(rig.hints.count, 0);
 });
