@@ -132,12 +132,12 @@ test('a scan does not resurrect keys from a replica that missed their deletes [s
     const { partition, key } = fixture.locate(name);
     world.cell(late).store.put(partition, key, record);
   }
-  fixture.forget();
-  // A varying pair of the three replicas responds.
-  for (let count = 0; count < 8; count++) {
+  // With one of the other nodes paused, the quorum must include the stale replica.
+  for (const node of nodes.slice(0, 2)) {
+    world.pause(node);
     t.deepEqual(await cluster.settle(list()), keys.slice(350));
+    world.resume(node);
   }
-  t.true(fixture.sentOf('ReplicaScan').some(({ target }) => target === late));
 });
 
 class Fixture {

@@ -1,10 +1,10 @@
 /** The changes that `map.watch` reports, in virtual time. `lib/sim/checkers/watch-checker.ts` checks them under faults. */
 import test from 'ava';
 import { Prng } from '../../lib/core/base/prng.ts';
-import { MessageKind } from '../../lib/core/protocol/messages.ts';
 import type { ClusterMap, ItemChange, ItemChanges, ItemKey } from '../../lib/index.ts';
 import type { WorldObserver } from '../../lib/sim/world/observers.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
+import { isScanRequest } from '../helpers/cluster/read-traffic.ts';
 import { seed as firstSeed } from '../helpers/runner/seed.ts';
 
 type Change = ItemChange<number>;
@@ -218,7 +218,7 @@ test('watches share one scan for expiry times, and skip it if no item can expire
   let readCount = 0;
   const observer: WorldObserver = {
     onMessage: ({ message }) => {
-      if (message.kind === MessageKind.ClientScan) readCount++;
+      if (isScanRequest(message)) readCount++;
     },
   };
   const cluster = SimulatedCluster.open({ nodes: 3, partitions: 8, observer });

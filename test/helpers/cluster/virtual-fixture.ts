@@ -36,6 +36,8 @@ export class VirtualFixture {
   readonly bucket: Bucket<string>;
   /** The messages sent since the start or the last call to {@link forget}. */
   readonly sent: ObservedEnvelope[] = [];
+  /** Called for each message before it arrives. It must not run the simulation. */
+  onSent: ((envelope: ObservedEnvelope) => void) | null = null;
 
   /**
    * Opens the cluster. By default, no reads are randomly sampled for read repair across all
@@ -46,7 +48,12 @@ export class VirtualFixture {
       readRepairSample: 0,
       scheduler: { type: 'ordered' },
       ...options,
-      observer: { onMessage: (envelope) => this.sent.push(envelope) },
+      observer: {
+        onMessage: (envelope) => {
+          this.sent.push(envelope);
+          this.onSent?.(envelope);
+        },
+      },
     });
     this.world = this.cluster.world;
     this.bucket = this.cluster.bucket(BUCKET, { codec: string, lastWriterWins });

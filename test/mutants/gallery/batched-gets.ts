@@ -1,7 +1,7 @@
-/** Mutants of batched gets, in which the client compares the replicas itself. */
+/** Mutants of batched gets, in which the client compares the replicas itself, and of their fallback. */
 import type { Mutant } from '../mutant.ts';
 
-const file = 'test/sim/batched-gets.test.ts';
+const file = 'test/sim/reads/faults.test.ts';
 
 export const batchedGetMutants: readonly Mutant[] = [
   {
@@ -15,7 +15,7 @@ export const batchedGetMutants: readonly Mutant[] = [
         by: 'true',
       },
     ],
-    test: { file, title: 'a stale or missing replica' },
+    test: { file, title: 'bucket getMany, direct: one replica has missed' },
   },
   {
     id: 'batched-get-ignores-loss',
@@ -28,6 +28,19 @@ export const batchedGetMutants: readonly Mutant[] = [
         by: 'false',
       },
     ],
-    test: { file, title: 'two nodes that have lost a key' },
+    test: { file, title: 'bucket getMany: two nodes that have lost a key' },
+  },
+  {
+    id: 'listed-value-read-sloppily',
+    bug: 'a page reads a large value from fallback nodes, which do not have it, and omits its key',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/bucket/scan.ts',
+        replace: "key, 'quorum', settings)",
+        by: "key, 'quorum', { ...given, replication: { ...given.replication, strict: false } })",
+      },
+    ],
+    test: { file, title: 'instead of omitting a large value' },
   },
 ];

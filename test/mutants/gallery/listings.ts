@@ -117,7 +117,7 @@ export const listingMutants: readonly Mutant[] = [
         by: 'pages.push({ begin: reply.begin, page: { ...page, through: null } });',
       },
     ],
-    test: { file: 'test/sim/merged-pages.test.ts', title: 'a client lists every key' },
+    test: { file: 'test/sim/reads/listings.test.ts', title: 'a direct listing has every key' },
   },
   {
     id: 'merged-page-skips-live-partition',
@@ -146,7 +146,7 @@ export const listingMutants: readonly Mutant[] = [
         by: 'false',
       },
     ],
-    test: { file: 'test/sim/merged-pages.test.ts', title: 'a ring change has separated' },
+    test: { file: 'test/sim/reads/listings.test.ts', title: 'the client has missed a ring change' },
   },
   {
     id: 'direct-pages-miss-skipped-tombstone',
@@ -159,7 +159,10 @@ export const listingMutants: readonly Mutant[] = [
         by: 'false',
       },
     ],
-    test: { file: 'test/sim/merged-pages.test.ts', title: 'a client does not list a stale value' },
+    test: {
+      file: 'test/sim/reads/listings.test.ts',
+      title: 'a direct listing omits a stale value',
+    },
   },
   {
     id: 'direct-pages-of-different-epochs',
@@ -172,7 +175,7 @@ export const listingMutants: readonly Mutant[] = [
         by: ' || epochs[index] === null',
       },
     ],
-    test: { file: 'test/sim/merged-pages.test.ts', title: 'different GC epochs' },
+    test: { file: 'test/unit/client/direct-pages.test.ts', title: 'different GC epochs' },
   },
   {
     id: 'range-accepts-any-record',
@@ -185,10 +188,7 @@ export const listingMutants: readonly Mutant[] = [
         by: 'false',
       },
     ],
-    test: {
-      file: 'test/sim/listing-digests.test.ts',
-      title: 'falls back to quorum reads if a node reverts',
-    },
+    test: { file: 'test/sim/reads/faults.test.ts', title: 'bucket page: a replica reverts' },
   },
   {
     id: 'range-keeps-one-digest',
@@ -201,7 +201,10 @@ export const listingMutants: readonly Mutant[] = [
         by: '? other : placeholder',
       },
     ],
-    test: { file: 'test/sim/listing-digests.test.ts', title: 'a range scan merges the records' },
+    test: {
+      file: 'test/sim/reads/faults.test.ts',
+      title: 'page, coordinated: one replica has missed',
+    },
   },
   {
     id: 'direct-pages-not-compared',
@@ -214,7 +217,10 @@ export const listingMutants: readonly Mutant[] = [
         by: 'mergeReplicas(pages.slice(0, 1), order)',
       },
     ],
-    test: { file: 'test/sim/listing-digests.test.ts', title: 'if the replicas differ' },
+    test: {
+      file: 'test/sim/reads/faults.test.ts',
+      title: 'bucket page, direct: one replica has missed',
+    },
   },
   {
     id: 'direct-pages-of-another-ring',
@@ -223,7 +229,7 @@ export const listingMutants: readonly Mutant[] = [
     changes: [
       { file: 'actors/request/replica-scans.ts', replace: 'if (!isSameRing) return null;', by: '' },
     ],
-    test: { file: 'test/sim/listing-digests.test.ts', title: 'an outdated ring' },
+    test: { file: 'test/unit/client/direct-pages.test.ts', title: 'an outdated ring' },
   },
   {
     id: 'direct-pages-of-wiped-nodes',
@@ -237,8 +243,8 @@ export const listingMutants: readonly Mutant[] = [
       },
     ],
     test: {
-      file: 'test/sim/listing-digests.test.ts',
-      title: 'pages of nodes that have lost',
+      file: 'test/sim/reads/faults.test.ts',
+      title: 'bucket page: two nodes that have lost a key',
     },
   },
   {

@@ -7,6 +7,7 @@ import {
 } from '../../../lib/benchmarking/engine/probes/read-cache.ts';
 import { MessageKind } from '../../../lib/core/protocol/messages.ts';
 import { Cluster, type ClusterOptions, json } from '../../../lib/index.ts';
+import { requestedKeys } from '../../helpers/cluster/read-traffic.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
@@ -14,15 +15,13 @@ import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 const KEY = 'counted-key';
 
 async function open(t: ExecutionContext, options: ClusterOptions = {}) {
-  // A hedged request arrives twice with the same ID.
-  const received = { gets: new Set<number>(), directPuts: 0 };
+  // A hedged request arrives twice with the same ID. Different kinds of requests may share an ID.
+  const received = { gets: new Set<string>(), directPuts: 0 };
   const { receive } = Node.prototype;
   Node.prototype.receive = function (context, source, message) {
-    if (message.kind === MessageKind.ClientGet && message.key.includes(KEY)) {
-      received.gets.add(message.requestId);
+    if ('requestId' in message && requestedKeys(message).some((key) => key.includes(KEY))) {
+      received.gets.add(`${message.kind} ${message.requestId}`);
     }
-    // Batches have their own sequence of IDs, which overlaps that of single gets.
-    if (message.kind === MessageKind.BatchGet) received.gets.add(-message.requestId);
     if (message.kind === MessageKind.DirectPut) received.directPuts++;
     receive.call(this, context, source, message);
   };

@@ -1,6 +1,7 @@
 /** A fault disables caches and direct requests only for the partitions that it affects. */
 import test from 'ava';
 import type { RequestSettings } from '../../../lib/api/client/client.ts';
+import type { ReadShortcuts } from '../../../lib/api/client/read-shortcuts.ts';
 import type { ClusterEnvironment } from '../../../lib/api/cluster/cluster.ts';
 import { ClusterMap } from '../../../lib/api/map/cluster-map.ts';
 import { openItems } from '../../../lib/api/map/open-items.ts';
@@ -9,6 +10,7 @@ import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.t
 import { EMPTY_VECTOR } from '../../../lib/core/clock/version-vector.ts';
 import type { NetworkCommandOptions } from '../../../lib/core/network/rules.ts';
 import type { ChangeRequest } from '../../../lib/core/ring/ring-change.ts';
+import { readTrafficOf } from '../../helpers/cluster/read-traffic.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 
 const keys = Array.from({ length: 40 }, (_, index) => `k${index}`);
@@ -19,9 +21,10 @@ async function open(nodes = 5, n = 3) {
   const { cluster, world } = fixture;
   const client = world.clients[0]!;
   await cluster.run(1000);
+  const shortcuts: ReadShortcuts = Reflect.get(client, 'shortcuts');
   const readersOf = (key: string, strict = true) => {
     const settings = { replication: { ...majorityOf({ n }), strict }, required: EMPTY_VECTOR };
-    return client.directReaders(fixture.locate(key).partition, settings as RequestSettings);
+    return shortcuts.replicasOf(fixture.locate(key).partition, settings as RequestSettings);
   };
   /** Returns the keys whose reads need a coordinator. */
   const blocked = (strict = true) => keys.filter((key) => readersOf(key, strict) === null);
@@ -38,7 +41,7 @@ async function open(nodes = 5, n = 3) {
   const read = async () => {
     fixture.forget();
     const values = await fixture.settle(Promise.all(keys.map((key) => map.get(key))));
-    return { values, requestCount: fixture.sentOf('ClientGet').length };
+    return { values, requestCount: readTrafficOf(fixture.sent).requests.length };
   };
   const control = async (id: string, action: 'kill' | 'pause' | 'wipe' | 'restart') => {
     cluster.node(id)[action]();
@@ -92,16 +95,6 @@ for (const action of ['kill', 'pause'] as const) {
     await t.throwsAsync(fixture.settle(map.get('k0', { timeoutMs: 200 })));
   });
 }
-
-test('an idle client scans few nodes, and a busy client spreads its scans', async (t) => {
-  const { fixture, client, readersOf } = await open(3);
-  const countNodes = () => new Set(keys.flatMap((key) => readersOf(key)!)).size;
-  t.is(countNodes(), 2);
-  const write = fixture.bucket.put('k0', 'v');
-  t.is(client.pendingCount, 1);
-  t.is(countNodes(), 3);
-  await fixture.settle(write);
-});
 
 test('a starting node is skipped until it has finished its rejoin check', async (t) => {
   const { readersOf, blocked, control, keysOn } = await open();
@@ -209,7 +202,7 @@ test('a node that discovers a rollback withdraws its cached records', async (t) 
   const isCached = async () => {
     fixture.forget();
     await fixture.settle(fixture.bucket.get('k0', { r: 3 }));
-    return fixture.sentOf('ClientGet').length === 0;
+    return readTrafficOf(fixture.sent).requests.length === 0;
   };
   await fixture.putEverywhere('k0', 'v');
   t.deepEqual([await isCached(), await isCached()], [false, true]);

@@ -1,7 +1,7 @@
 /** Tests the sequencer: the order of changes, their deadlines and their errors. */
 
 import test from 'ava';
-import type { RequestSettings } from '../../../lib/api/client/client.ts';
+import type { RequestSettings, ScanResult } from '../../../lib/api/client/client.ts';
 import { REMOVAL } from '../../../lib/api/map/item-change.ts';
 import type { ItemLocation } from '../../../lib/api/map/item-requests.ts';
 import { Sequencer } from '../../../lib/api/map/sequencer.ts';
@@ -20,6 +20,7 @@ import { encodeVersionSet, NO_EXPIRY } from '../../../lib/core/clock/version-set
 import type { ActorId } from '../../../lib/core/clock/version-vector.ts';
 import { resolveConfig } from '../../../lib/core/config/resolve-config.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
+import { emptyPage } from '../../../lib/core/protocol/messages.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';
 import { siblingValueOf } from '../../helpers/cluster/item-bytes.ts';
 import { membershipWith } from '../../helpers/protocol/ring-plan-fixture.ts';
@@ -98,15 +99,7 @@ class Fixture {
         onDone({ ...found, preferred: node });
       });
     const startScan: Fake['startScan'] = (...[, settings, onDone]) =>
-      this.answer(settings, () =>
-        onDone({
-          page: { keys: [], partitions: [], records: [], through: null },
-          direct: null,
-          mustSplit: false,
-          count: 0,
-          coordinator: node,
-        }),
-      );
+      this.answer(settings, () => onDone({ page: emptyPage as ScanResult['page'] } as ScanResult));
     const startPut: Fake['startPut'] = (...[, key, , settings, onDone, onFailed]) => {
       if (key === itemKey) this.writeCount++;
       this.answer(settings, () => {

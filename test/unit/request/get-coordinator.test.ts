@@ -1,6 +1,7 @@
 /** Tests the read coordinator in virtual time: replica selection, hedging and read repair. */
 import { nodeAddress } from '../../../lib/core/base/address.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
+import { readTrafficOf } from '../../helpers/cluster/read-traffic.ts';
 import { checkError, checkIdle, requestsAlone } from '../../helpers/cluster/request-checks.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 import test from '../../helpers/runner/serial.ts';
@@ -11,7 +12,7 @@ test('a read queries exactly R replicas, including the coordinator', async (t) =
     await fixture.putEverywhere('k', 'v');
     fixture.forget();
     t.is((await fixture.settle(fixture.bucket.get('k', { r }))).value, 'v');
-    t.is(fixture.sentOf('ReplicaGet').length, r - 1);
+    t.is(readTrafficOf(fixture.sent).peerRequests.length, r - 1);
     await checkIdle(t, fixture);
   }
 });
@@ -23,7 +24,7 @@ test('a read queries all N replicas with fanout `all` or when it is sampled for 
     fixture.forget();
     const fanout = readRepairSample === 1 ? 'quorum' : 'all';
     await fixture.settle(fixture.bucket.get('k', { r: 1, fanout }));
-    t.is(fixture.sentOf('ReplicaGet').length, 2);
+    t.is(readTrafficOf(fixture.sent).peerRequests.length, 2);
   }
 });
 
@@ -31,26 +32,22 @@ test('a hedged read bypasses a slow replica and ignores its late reply', async (
   const fixture = new VirtualFixture({ seed: 4, nodes: 3, hedgeAfterMs: 10 });
   const { cluster, world, bucket } = fixture;
   await fixture.putEverywhere('k', 'v');
-  const slow = nodeAddress(0);
-  world.applyNetwork({
-    type: 'rule',
-    id: 'slow',
-    rule: { targets: [slow], kinds: ['ReplicaGet'], verdict: { type: 'delay', delayMs: 300 } },
-  });
-  let hedgedCount = 0;
-  for (let count = 0; count < 12; count++) {
-    const startMs = cluster.nowMs;
-    t.is((await fixture.settle(bucket.get('k'))).value, 'v');
-    const tookMs = cluster.nowMs - startMs;
-    t.true(tookMs <= 32, `took ${tookMs} ms, expected the delay plus at most one timer tick`);
-    if (tookMs >= 10) hedgedCount++;
-  }
-  t.true(hedgedCount > 0, 'some reads queried the slow replica first');
-  const counted = fixture.nodes.reduce((sum, n) => sum + world.node(n).counters.hedgeCount, 0);
-  t.is(counted, hedgedCount);
   fixture.forget();
+  // Only the first request is delayed, whichever replica the coordinator chooses for it.
+  await cluster.network.setDefault({ latencyMs: 300 });
+  const startMs = cluster.nowMs;
+  const read = bucket.get('k', { coordinator: 'a' });
+  await cluster.run(1);
+  await cluster.network.setDefault({ latencyMs: 0 });
+  t.is((await fixture.settle(read)).value, 'v');
+  const tookMs = cluster.nowMs - startMs;
+  t.true(
+    tookMs >= 10 && tookMs <= 32,
+    `took ${tookMs} ms, expected the delay plus at most one tick`,
+  );
+  t.is(world.node(nodeAddress(0)).counters.hedgeCount, 1);
   await cluster.run(1_000);
-  t.true(fixture.sentOf('ReplicaGetReply').length > 0, 'the late replies arrived');
+  t.is(readTrafficOf(fixture.sent).peerReplies.length, 2, 'the late reply arrived');
   t.deepEqual(fixture.sentOf('ReplicaPut'), []);
   await checkIdle(t, fixture);
 });
@@ -105,9 +102,9 @@ test('read repair updates a coordinator that missed a write', async (t) => {
     world.crash(stale);
     await fixture.putEverywhere(key, 'v');
     world.restart(stale);
-    fixture.forget();
-    do await fixture.settle(bucket.get(key));
-    while (fixture.lastCoordinator('ClientGet') !== stale);
+    await cluster.run(20);
+    t.is(fixture.valuesAt(stale, key), undefined);
+    await fixture.settle(bucket.get(key, { coordinator: world.nameOf(stale) }));
     await cluster.run(1_000);
     t.deepEqual(fixture.valuesAt(stale, key), ['v']);
   }
@@ -118,9 +115,8 @@ test('read repair also uses replies that arrive after the quorum', async (t) => 
   const fixture = new VirtualFixture({ seed: 9, nodes: 3, hedgeAfterMs: 1_000, background });
   const { cluster, world, bucket } = fixture;
   const stale = nodeAddress(2);
-  const keys = Array.from({ length: 8 }, (_, index) => `k${index}`);
   world.crash(stale);
-  for (const key of keys) await fixture.putEverywhere(key, 'v');
+  await fixture.putEverywhere('k', 'v');
   world.restart(stale);
   world.applyNetwork({
     type: 'rule',
@@ -130,20 +126,10 @@ test('read repair also uses replies that arrive after the quorum', async (t) => 
   // Blocks anti-entropy, so that only read repair can deliver the missed write.
   const rule = { kinds: ['SyncRoots'], verdict: { type: 'drop' } } as const;
   world.applyNetwork({ type: 'rule', id: 'apart', rule });
-  let lateCount = 0;
-  for (const key of keys) {
-    await fixture.settle(bucket.get(key, { fanout: 'all' }));
-    if (fixture.lastCoordinator('ClientGet') === stale) continue;
-    t.is(
-      fixture.valuesAt(stale, key),
-      undefined,
-      'the read returned before the stale replica replied',
-    );
-    await cluster.run(1_000);
-    t.deepEqual(fixture.valuesAt(stale, key), ['v']);
-    lateCount++;
-  }
-  t.true(lateCount > 0);
+  await fixture.settle(bucket.get('k', { fanout: 'all', coordinator: 'a' }));
+  t.is(fixture.valuesAt(stale, 'k'), undefined, 'the read did not wait for the stale replica');
+  await cluster.run(1_000);
+  t.deepEqual(fixture.valuesAt(stale, 'k'), ['v']);
 });
 
 test('read repair writes nothing if the replicas agree', async (t) => {
@@ -206,12 +192,11 @@ test('a read immediately skips corrupt replicas, and the next write goes to the 
   for (const node of fixture.nodes) {
     if (node !== sound) world.cell(node).store.get = () => CORRUPT;
   }
-  for (let count = 0; count < 12; count++) {
+  for (const coordinator of cluster.nodeIds) {
     const startMs = cluster.nowMs;
-    const { value, context } = await fixture.settle(bucket.get('k', { r: 1 }));
+    const { value, context } = await fixture.settle(bucket.get('k', { r: 1, coordinator }));
     t.is(value, 'v');
     t.true(cluster.nowMs - startMs < 5);
-    const coordinator = fixture.lastCoordinator('ClientGet');
     await fixture.settle(bucket.put('k', 'v', { context, w: 3 }));
     t.is(fixture.lastCoordinator('ClientPut'), sound, `read through ${coordinator}`);
   }

@@ -1,0 +1,170 @@
+/**
+ * Tests that every kind of read returns the latest acknowledged writes under faults. Each fault hits
+ * every node in turn, so it does not matter which replicas a read chooses, or which messages it sends.
+ */
+import test from 'ava';
+import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { a, b, c, nodesOn } from '../../helpers/cluster/on-disks.ts';
+import { eachRound, keysUpTo, ReadFixture, readPaths } from '../../helpers/cluster/read-fixture.ts';
+import type { FixtureOptions } from '../../helpers/cluster/virtual-fixture.ts';
+import { listOf } from '../../helpers/runner/list-of.ts';
+
+const nodes = [a, b, c];
+const othersThan = (node: ActorAddress) => nodes.filter((other) => other !== node);
+
+// The latest writes have deleted the first key, inserted the second, and updated the others.
+const keys = keysUpTo(10);
+const [deletedKey, insertedKey] = keys as [string, string];
+const liveKeys = keys.slice(1);
+const values = liveKeys.map((key) => `new ${key}`);
+const limit = keys.length;
+
+const mapOf = ({ cluster }: ReadFixture) =>
+  cluster.map<{ text: string }>('m', { indexes: { text: 'text' } });
+const items = values.map((text) => ({ text }));
+
+async function scanBucket({ bucket }: ReadFixture, options = {}): Promise<string[]> {
+  return (await listOf(bucket.entries(options))).flatMap(([, { siblings }]) => siblings);
+}
+
+/** Each kind of read, with its expected result. */
+const reads = {
+  'bucket get': [async ({ bucket }) => (await bucket.get(insertedKey)).value, values[0]],
+  'bucket getMany': [
+    async ({ bucket }) => (await bucket.getMany(keys)).map(({ value }) => value),
+    [undefined, ...values],
+  ],
+  'bucket page': [(on) => scanBucket(on, { limit }), values],
+  'bucket scan': [(on) => scanBucket(on, { reverse: true }), values.toReversed()],
+  'bucket keys': [({ bucket }) => listOf(bucket.keys()), liveKeys],
+  'map getMany': [(on) => mapOf(on).getMany(keys), [undefined, ...items]],
+  'map page': [(on) => listOf(mapOf(on).values({ limit })), items],
+  'map count': [(on) => mapOf(on).count({ gt: deletedKey }), items.length],
+  'map index query': [(on) => listOf(mapOf(on).values({ index: 'text' })), items],
+} satisfies Record<string, [(on: ReadFixture) => Promise<unknown>, unknown]>;
+type ReadName = keyof typeof reads;
+
+/** Writes the data for a read. `revert` makes a node miss the latest writes. */
+async function open(name: ReadName, options: Partial<FixtureOptions> = {}) {
+  const fixture = await ReadFixture.open(options);
+  const { bucket, world } = fixture;
+  const map = name.startsWith('map') ? mapOf(fixture) : null;
+  const set = (key: string, text: string) => map?.set(key, { text }) ?? bucket.set(key, text);
+  await fixture.replicate(keys.filter((key) => key !== insertedKey).map((key) => set(key, 'old')));
+  const revert = fixture.snapshot();
+  const writes = liveKeys.map((key, index) => set(key, values[index]!));
+  await fixture.replicate([...writes, (map ?? bucket).delete(deletedKey)]);
+  const [start, expected] = reads[name];
+  return { fixture, world, revert, expected, read: () => fixture.settle<unknown>(start(fixture)) };
+}
+
+for (const name of Object.keys(reads) as ReadName[]) {
+  for (const [path, options] of readPaths) {
+    test(`${name}, ${path}: one replica has missed an insert, updates and a delete`, async (t) => {
+      for (const node of nodes) {
+        const { revert, read, expected } = await open(name, options);
+        revert(node);
+        t.deepEqual(await read(), expected, `node ${node}`);
+      }
+    });
+  }
+}
+
+for (const name of ['bucket getMany', 'bucket page'] as const) {
+  test(`${name}: two nodes that have lost a key do not make it look absent`, async (t) => {
+    for (const intact of nodes) {
+      const { fixture, world, read } = await open(name);
+      const { partition, key } = fixture.locate(insertedKey);
+      for (const node of othersThan(intact)) {
+        world.store(node).remove(partition, key);
+        world.node(node).metadata.gaps.addKey(partition, key, null);
+      }
+      await t.throwsAsync(read(), { code: 'RINGLET_RECORD_CORRUPT' });
+    }
+  });
+
+  test(`${name}: a replica reverts to older records during the read`, async (t) => {
+    for (const node of nodes) {
+      for (const inject of eachRound()) {
+        const { fixture, revert, read, expected } = await open(name);
+        inject(fixture, () => revert(node));
+        t.deepEqual(await read(), expected, `node ${node}`);
+      }
+    }
+  });
+
+  for (const [fault, delayMsMax] of [
+    ['crash', 100],
+    ['pause', 1000],
+  ] as const) {
+    test(`${name}: a ${fault} of a node during the read delays it only briefly`, async (t) => {
+      for (const node of nodes) {
+        for (const inject of eachRound()) {
+          const { fixture, world, read, expected } = await open(name);
+          const beganMs = world.nowMs;
+          inject(fixture, () => world[fault](node));
+          t.deepEqual(await read(), expected, `node ${node}`);
+          t.true(world.nowMs - beganMs < delayMsMax, `${world.nowMs - beganMs} ms`);
+          t.is(world.clients[0]!.pendingCount, 0);
+        }
+      }
+    });
+
+    test(`${name}: a stale replica does not count twice after a ${fault} of another`, async (t) => {
+      for (const stale of nodes) {
+        for (const node of othersThan(stale)) {
+          const { fixture, world, revert, read, expected } = await open(name);
+          revert(stale);
+          const [inject] = eachRound();
+          inject!(fixture, () => world[fault](node));
+          t.deepEqual(await read(), expected, `nodes ${stale} and ${node}`);
+        }
+      }
+    });
+  }
+
+  test(`${name}: the nodes of one disk miss a write, and then restart`, async (t) => {
+    const { fixture, world, read, expected } = await open(name, { nodes: nodesOn('xyx') });
+    await fixture.replicate([fixture.bucket.set(insertedKey, 'old')]);
+    for (const node of [a, c]) world.crash(node);
+    await fixture.cluster.run(100);
+    await fixture.settle(fixture.bucket.set(insertedKey, values[0]!));
+    t.deepEqual(await read(), expected);
+    for (const node of [a, c]) world.restart(node);
+    t.deepEqual(await read(), expected);
+  });
+}
+
+test('map page: two nodes are wiped after the client has chosen its replicas', async (t) => {
+  for (const intact of nodes) {
+    const { fixture, world, read, expected } = await open('map page');
+    const [inject] = eachRound();
+    inject!(fixture, () => {
+      for (const node of othersThan(intact)) {
+        world.crash(node);
+        world.disk(node).wipe();
+        world.restart(node);
+      }
+    });
+    t.deepEqual(await read(), expected, `node ${intact}`);
+  }
+});
+
+test('a page fails instead of omitting a large value whose current replicas stop responding', async (t) => {
+  for (const inject of eachRound()) {
+    const fixture = await ReadFixture.open({ nodes: 5 });
+    const [stale, ...current] = fixture.replicasOf('k');
+    const revert = fixture.snapshot();
+    await fixture.fill(['k'], 70_000);
+    // The stale replica and a fallback node could form a sloppy quorum, which would not find the key.
+    revert(stale!);
+    let isInjected = false;
+    inject(fixture, () => {
+      isInjected = true;
+      for (const node of current) fixture.world.pause(node);
+    });
+    const page = scanBucket(fixture, { limit: 1 });
+    const found = await fixture.settle(page).catch(() => 'failed');
+    t.deepEqual(found, isInjected ? 'failed' : ['k'.padEnd(70_000)]);
+  }
+});

@@ -1,0 +1,137 @@
+/** Tests that listings of many pages and partitions are exact although no replica is up to date. */
+import test from 'ava';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { keysUpTo, ReadFixture, readPaths } from '../../helpers/cluster/read-fixture.ts';
+import { listOf } from '../../helpers/runner/list-of.ts';
+import { seed } from '../../helpers/runner/seed.ts';
+
+const keys = keysUpTo(320);
+
+function list({ cluster, bucket }: ReadFixture, options = {}): Promise<unknown[]> {
+  return cluster.settle(listOf(bucket.keys(options)));
+}
+
+for (const [path, options] of readPaths) {
+  test(`a ${path} listing has every key although each one is missing on one replica`, async (t) => {
+    t.log(`seed ${seed}`);
+    const random = new Prng(seed);
+    const fixture = await ReadFixture.open({ ...options, nodes: 5, partitions: 32 });
+    await fixture.fill(keys);
+    for (const name of keys) {
+      const { partition, key } = fixture.locate(name);
+      fixture.world.store(random.pick(fixture.replicasOf(name))).remove(partition, key);
+    }
+    t.deepEqual(await list(fixture), keys);
+    t.deepEqual(await list(fixture, { reverse: true }), keys.toReversed());
+    for (let round = 0; round < 20; round++) {
+      const [start, limit] = [random.int(keys.length), 1 + random.int(30)];
+      const found = await list(fixture, { gte: keys[start], limit });
+      t.deepEqual(found, keys.slice(start, start + limit));
+    }
+  });
+
+  test(`a ${path} listing omits a stale value among many tombstones`, async (t) => {
+    for (const index of [0, 1, 2]) {
+      const fixture = await ReadFixture.open(options);
+      await fixture.fill(keys.slice(0, 110));
+      const revert = fixture.snapshot();
+      await fixture.replicate(keys.slice(0, 100).map((key) => fixture.bucket.delete(key)));
+      revert(fixture.nodes[index]!, (key) => key.endsWith(keys[0]!));
+      t.deepEqual(await list(fixture, { limit: 3, r: 3 }), keys.slice(100, 103));
+    }
+  });
+}
+
+test('a listing is complete if the client has missed a ring change', async (t) => {
+  const fixture = await ReadFixture.open({ partitions: 32 });
+  const { world, nodes } = fixture;
+  await fixture.fill(keys);
+  fixture.join(['d', 'e', 'f']);
+  t.true(world.clients[0]!.ring.epoch < world.node(nodes[0]!).ring.ring.epoch);
+  t.deepEqual(await list(fixture), keys);
+});
+
+test('a scan honors a tombstone if the other replicas have no record and the old value', async (t) => {
+  const live = keys.slice(0, 40);
+  for (const [missing, stale] of ['01', '02', '10', '12', '20', '21']) {
+    const fixture = await ReadFixture.open();
+    const { bucket, nodes } = fixture;
+    await fixture.fill(live);
+    const removeRecords = fixture.snapshot();
+    // With several keys, the stores keep some values with their keys, and some apart.
+    const deleted = [...'abcdef'];
+    await fixture.fill(deleted);
+    const restoreValues = fixture.snapshot();
+    await fixture.replicate(deleted.map((key) => bucket.delete(key)));
+    removeRecords(nodes[Number(missing)]!);
+    restoreValues(nodes[Number(stale)]!);
+    const found = await fixture.settle(
+      listOf(bucket.entries({ r: 3, reverse: true, limit: 1000 })),
+    );
+    t.deepEqual(found.map(([key]) => key).reverse(), live);
+  }
+});
+
+test('counts and ranges are exact although every replica has missed writes', async (t) => {
+  t.log(`seed ${seed}`);
+  const random = new Prng(seed);
+  const fixture = await ReadFixture.open({ readsDirectly: false });
+  const { cluster, nodes } = fixture;
+  const map = cluster.map<string>('m');
+  const keys = keysUpTo(600);
+  const model = new Map(keys.map((key) => [key, key.padEnd(300)]));
+  await fixture.replicate([map.setMany([...model])]);
+  const revert = fixture.snapshot();
+  for (const key of random.shuffle(keys).slice(0, 40)) {
+    const kind = random.pick(['delete', 'expire', 'update'] as const);
+    if (kind === 'delete') await cluster.settle(map.delete(key));
+    else await cluster.settle(map.set(key, 'new', kind === 'expire' ? { ttlMs: 100 } : {}));
+    if (kind === 'update') model.set(key, 'new');
+    else model.delete(key);
+  }
+  await cluster.run(1000);
+  for (const node of nodes) revert(node, (key) => Number(key.at(-1)) % nodes.length === node);
+  t.is(await cluster.settle(map.count()), model.size);
+  t.deepEqual(await cluster.settle(listOf(map.entries())), [...model]);
+  for (let round = 0; round < 10; round++) {
+    const [gte, limit, reverse] = [random.pick(keys), 1 + random.int(40), random.chance(0.5)];
+    const range = [...model].filter(([key]) => key >= gte);
+    t.is(await cluster.settle(map.count({ gte })), range.length);
+    t.deepEqual(
+      await cluster.settle(listOf(map.entries({ gte, limit, reverse }))),
+      (reverse ? range.reverse() : range).slice(0, limit),
+    );
+  }
+});
+
+test('concurrent calls of clear() count each item once', async (t) => {
+  const fixture = await ReadFixture.open();
+  const map = fixture.cluster.map('m');
+  await fixture.replicate(keysUpTo(30).map((key) => map.set(key, key)));
+  const [first, second] = await fixture.settle(Promise.all([map.clear(), map.clear()]));
+  t.is(first + second, 30);
+  t.is(await fixture.settle(map.count()), 0);
+});
+
+test('single-replica reads follow a ring change', async (t) => {
+  const fixture = await ReadFixture.open({ replication: { n: 1 } });
+  const map = fixture.cluster.map('m');
+  const keys = keysUpTo(30);
+  await fixture.replicate(keys.map((key) => map.set(key, key)));
+  const copy = 'oldest';
+  const check = async () => {
+    for (const read of [
+      () => Promise.all(keys.map((key) => map.get(key, { copy }))),
+      () => listOf(map.values({ copy })),
+    ]) {
+      const { result, requests, peerRequests } = await fixture.measure(read);
+      t.deepEqual(result, keys);
+      t.is(new Set(requests.map(({ target }) => target)).size, fixture.nodes.length);
+      t.is(peerRequests.length, 0);
+    }
+  };
+  await check();
+  fixture.join(['d']);
+  fixture.world.tellClients();
+  await check();
+});
