@@ -19,8 +19,8 @@ import {
   type SpaceName,
   spaceOf,
 } from '../../lib/core/store/keyspace-id.ts';
-import { isRemoval } from '../../lib/core/store/layers.ts';
 import { CORRUPT, type StoreEntry } from '../../lib/core/store/partition-store.ts';
+import { isRemoval } from '../../lib/core/store/removal-marker.ts';
 import { LegacyReader } from '../store/legacy/legacy-reader.ts';
 import { checkPages } from '../store/store-file.ts';
 import { formatOf, STORE_FORMAT_VERSION } from '../store/store-format.ts';

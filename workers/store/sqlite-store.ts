@@ -35,14 +35,8 @@ import { assert } from '../../lib/core/base/assert.ts';
 import type { RingletError } from '../../lib/core/errors.ts';
 import type { FsyncTimer } from '../../lib/core/store/fsync-timer.ts';
 import type { KeyspaceId, SpaceName } from '../../lib/core/store/keyspace-id.ts';
+import { listKeyspace, nextLivePartition } from '../../lib/core/store/keyspace-listing.ts';
 import { KeyspaceStore, type PageBounds } from '../../lib/core/store/keyspace-store.ts';
-import {
-  isRemoval,
-  type Layer,
-  layeredEntries,
-  layeredNextPartition,
-  REMOVAL,
-} from '../../lib/core/store/layers.ts';
 import type { OpenReport } from '../../lib/core/store/opening.ts';
 import {
   type Backlog,
@@ -57,6 +51,7 @@ import {
   type StoreScan,
   type StoreStats,
 } from '../../lib/core/store/partition-store.ts';
+import { isRemoval, REMOVAL } from '../../lib/core/store/removal-marker.ts';
 import { performance } from '../system/host-time.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
 import { type DiskSteps, runBlocking } from '../wal/disk-steps.ts';
@@ -66,7 +61,7 @@ import { BackgroundWriter } from './background-writer.ts';
 import type { BatchedReplay } from './batched-replay.ts';
 import type { BufferPolicy } from './buffer-policy.ts';
 import { IdleCleanup } from './idle-cleanup.ts';
-import { LayeredBatchReader } from './layered-batch-reader.ts';
+import { LayeredReader } from './layered-reader.ts';
 import { findCorruption } from './live-check.ts';
 import type { NodeStore, NodeStoreOptions, StoreMemoryUse } from './node-store.ts';
 import { StoreBackup } from './store-backup.ts';
@@ -355,37 +350,33 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   }
 
   entries(keyspaceId: KeyspaceId, ...page: PageBounds): StoreEntry[] {
-    // The layers are merged first, so that no value is read that a write buffer replaces.
-    return this.list(() =>
-      this.tables.withValues(keyspaceId, layeredEntries(this.layers(), keyspaceId, ...page)),
-    );
+    return this.list(() => this.layers().entries(keyspaceId, page));
   }
 
   protected override listOutlines(keyspaceId: KeyspaceId, ...page: PageBounds): OutlineEntry[] {
-    const layers = this.layers(({ outlineLayer }) => outlineLayer);
-    return this.list(() => layeredEntries(layers, keyspaceId, ...page));
+    return this.list(() => listKeyspace(this.layers(), keyspaceId, page, 'outline'));
   }
 
   override scanOutlines(scan: StoreScan): PartitionEntry[] {
-    return this.list(() => this.batchReader().scanOutlines(scan));
+    return this.list(() => this.layers().scanOutlines(scan));
   }
 
   override getOutlines(keys: readonly PartitionKey[]): (PartitionEntry | null)[] {
     this.getCount += keys.length;
-    return this.list(() => this.batchReader().getOutlines(keys));
+    return this.list(() => this.layers().getOutlines(keys));
   }
 
   override readRecords(entries: readonly PartitionEntry[]): StoreEntry['record'][] {
-    const records = this.attempt('read', () => this.batchReader().readRecords(entries));
+    const records = this.attempt('read', () => this.layers().readRecords(entries));
     records.forEach((record, index) => {
       if (record === CORRUPT && entries[index]!.record !== CORRUPT) this.corruptCount++;
     });
     return records;
   }
 
-  private batchReader(): LayeredBatchReader {
+  private layers(): LayeredReader {
     const { current, frozen, tables, replay } = this;
-    return new LayeredBatchReader(frozen ? [current, frozen] : [replay?.index ?? current], tables);
+    return new LayeredReader(frozen ? [current, frozen] : [replay?.index ?? current], tables);
   }
 
   private list<Entry extends StoreEntry | null>(read: () => Entry[]): Entry[] {
@@ -396,13 +387,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   }
 
   nextPartitionIn(space: SpaceName, after: PartitionId | null): PartitionId | null {
-    return this.attempt('read', () => layeredNextPartition(this.layers(), space, after));
-  }
-
-  private layers(layerOf = (buffer: WriteBuffer): Layer => buffer): Layer[] {
-    const { current, frozen, tables } = this;
-    if (this.replay?.index) return [this.replay.index, tables];
-    return frozen ? [layerOf(current), layerOf(frozen), tables] : [layerOf(current), tables];
+    return this.attempt('read', () => nextLivePartition(this.layers(), space, after));
   }
 
   dropCaches(): void {

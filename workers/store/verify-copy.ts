@@ -6,8 +6,8 @@
 import { messageOf } from '../../lib/core/errors.ts';
 import { gapOfEntry } from '../../lib/core/store/gaps.ts';
 import { partitionOfKeyspace, spaceOf } from '../../lib/core/store/keyspace-id.ts';
-import { isRemoval } from '../../lib/core/store/layers.ts';
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
+import { isRemoval } from '../../lib/core/store/removal-marker.ts';
 import { readBootId } from '../system/boot-id.ts';
 import type { CopyVerdict, StoreFiles } from '../transport/thread-messages.ts';
 import { runBlocking } from '../wal/disk-steps.ts';

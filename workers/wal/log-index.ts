@@ -5,9 +5,9 @@
 import { crc32 } from 'node:zlib';
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { KeyspaceId, SpaceName } from '../../lib/core/store/keyspace-id.ts';
-import type { Layer } from '../../lib/core/store/layers.ts';
+import type { BufferLayer, EntryContent } from '../../lib/core/store/merged-scan.ts';
 import { OWN_OUTLINE_BYTES_MAX, outlineEntryOf } from '../../lib/core/store/outline.ts';
-import type { OutlineEntry, StoreEntry } from '../../lib/core/store/partition-store.ts';
+import type { OutlineEntry } from '../../lib/core/store/partition-store.ts';
 import { changedLogError, type RowSource, readAgain } from './logged-rows.ts';
 import { WriteBuffer } from './write-buffer.ts';
 
@@ -20,7 +20,7 @@ const POINTER_BYTES = 15;
 /** The first byte of an entry that contains the record itself instead of a pointer. */
 const INLINE = Uint8Array.of(0xff);
 
-export class LogIndex implements Layer {
+export class LogIndex implements BufferLayer {
   private readonly buffer = new WriteBuffer();
   private readonly paths: string[] = [];
   private readonly pointer = Buffer.alloc(POINTER_BYTES);
@@ -85,10 +85,10 @@ export class LogIndex implements Layer {
     return this.buffer.sortedKeys(keyspaceId);
   }
 
-  entries(...page: Parameters<Layer['entries']>): StoreEntry[] {
-    return this.buffer
-      .entries(...page)
-      .map(({ key, record }) => ({ key, record: this.recordOf(record as Uint8Array) }));
+  entryAt(keyspaceId: KeyspaceId, index: number, content: EntryContent): OutlineEntry {
+    const key = this.sortedKeys(keyspaceId)[index]!;
+    if (content === 'outline') return this.getOutline(keyspaceId, key)!;
+    return { key, record: this.get(keyspaceId, key)! };
   }
 
   nextPartition(space: SpaceName, after: PartitionId | null): PartitionId | null {

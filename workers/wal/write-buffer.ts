@@ -14,7 +14,7 @@
  *    a constant. Later puts incrementally move live records out of old blocks.
  */
 
-import type { KeyOrder, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
 import { allocateBytes, readBinaryString, writeBinaryString } from '../../lib/core/base/bytes.ts';
 import { LARGE_VALUE_BYTES } from '../../lib/core/base/padded-bytes.ts';
@@ -24,10 +24,9 @@ import {
   nextPartitionOf,
   type SpaceName,
 } from '../../lib/core/store/keyspace-id.ts';
-import type { Layer } from '../../lib/core/store/layers.ts';
+import type { BufferLayer, EntryContent } from '../../lib/core/store/merged-scan.ts';
 import { OWN_OUTLINE_BYTES_MAX, outlineEntryOf } from '../../lib/core/store/outline.ts';
-import type { OutlineEntry, StoreEntry } from '../../lib/core/store/partition-store.ts';
-import { pageOfSorted } from '../../lib/core/store/sorted-records.ts';
+import type { OutlineEntry } from '../../lib/core/store/partition-store.ts';
 import { RECORD_HEAD_BYTES_MAX, ROW_HEAD_BYTES } from './log-file.ts';
 import { allocateBlock, freeBlock } from './memory-blocks.ts';
 
@@ -115,7 +114,7 @@ interface SortedKeyspace {
 }
 
 /** Holds the newest record of each recently written key. A removed key has the record `REMOVAL`. */
-export class WriteBuffer implements Layer {
+export class WriteBuffer implements BufferLayer {
   /** The number of distinct keys in the buffer. */
   count = 0;
   /** The total size of the buffer's keys and their newest records. */
@@ -535,35 +534,14 @@ export class WriteBuffer implements Layer {
     return { keys, nextEntry: number };
   }
 
-  entries(...page: Parameters<Layer['entries']>): StoreEntry[] {
-    return this.findPage(...page).map(({ key, record }) => ({
-      key,
-      record: this.recordAt(record),
-    }));
-  }
-
-  /** The buffer as a layer whose entries are outlines, so that listing keys copies no large values. */
-  readonly outlineLayer: Layer = {
-    entries: (...page) =>
-      this.findPage(...page).map(({ key, record }) => this.outlineAt(record, key)),
-    nextPartition: (space, after) => this.nextPartition(space, after),
-  };
-
-  /** Lists a page of keys, with the offsets of their index entries in place of the records. */
-  private findPage(
-    keyspaceId: KeyspaceId,
-    after: RecordKey | null,
-    countMax: number,
-    order: KeyOrder = 'ascending',
-    through: RecordKey | null = null,
-  ): { key: RecordKey; record: number }[] {
-    const sorted = this.sortedKeyspace(keyspaceId);
-    if (sorted === null) return [];
-    const { keys, entries } = sorted;
-    return pageOfSorted(keys, { after, through }, countMax, order, (index) => {
-      if (entries[index]! < 0) entries[index] = this.find(keyspaceId, keys[index]!);
-      return entries[index]!;
-    });
+  entryAt(keyspaceId: KeyspaceId, index: number, content: EntryContent): OutlineEntry {
+    const { keys, entries } = this.sorted.get(keyspaceId)!;
+    const key = keys[index]!;
+    if (entries[index]! < 0) entries[index] = this.find(keyspaceId, key);
+    const entry = entries[index]!;
+    return content === 'outline'
+      ? this.outlineAt(entry, key)
+      : { key, record: this.recordAt(entry) };
   }
 
   nextPartition(space: SpaceName, after: PartitionId | null): PartitionId | null {

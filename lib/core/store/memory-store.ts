@@ -5,13 +5,13 @@
  * A {@link MemoryImage} holds the state that a disk would keep. To simulate a crash, discard the
  * store and open another one on the same image.
  */
-import type { KeyOrder, PartitionId, RecordKey } from '../base/address.ts';
+import type { PartitionId, RecordKey } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
 import { copyBytes } from '../base/bytes.ts';
 import type { KeyspaceId, SpaceName } from './keyspace-id.ts';
-import { KeyspaceStore } from './keyspace-store.ts';
-import { isRemoval, layeredEntries, layeredNextPartition, REMOVAL } from './layers.ts';
-import { bufferCursors, isEmptyScan, mergeCursors } from './merged-scan.ts';
+import { listKeyspace, nextLivePartition, type StoreLayers } from './keyspace-listing.ts';
+import { KeyspaceStore, type PageBounds } from './keyspace-store.ts';
+import { bufferCursors, inPartition, isEmptyScan, mergeCursors } from './merged-scan.ts';
 import { ObjectBuffer } from './object-buffer.ts';
 import type {
   PartitionEntry,
@@ -21,6 +21,7 @@ import type {
   StoreScan,
   StoreStats,
 } from './partition-store.ts';
+import { isRemoval, REMOVAL } from './removal-marker.ts';
 
 /**
  * The state of an in-memory store that survives a simulated crash: all commits, and the incarnation
@@ -131,29 +132,25 @@ class MemoryStore extends KeyspaceStore implements PartitionStore {
     return false;
   }
 
-  entries(
-    keyspaceId: KeyspaceId,
-    after: RecordKey | null,
-    countMax: number,
-    order?: KeyOrder,
-    through?: RecordKey | null,
-  ): StoreEntry[] {
+  entries(keyspaceId: KeyspaceId, ...page: PageBounds): StoreEntry[] {
     assert(this.isOpen, 'the store is closed');
-    return layeredEntries(this.layers(), keyspaceId, after, countMax, order, through);
+    return listKeyspace(this.layers(), keyspaceId, page, 'record');
   }
 
   override scanOutlines(scan: StoreScan): PartitionEntry[] {
     assert(this.isOpen, 'the store is closed');
-    return isEmptyScan(scan) ? [] : mergeCursors(bufferCursors(this.layers(), scan), scan);
+    if (isEmptyScan(scan)) return [];
+    const cursors = bufferCursors(this.layers().buffers, scan.partitions, scan, 'outline');
+    return mergeCursors(cursors, scan, inPartition);
   }
 
   nextPartitionIn(space: SpaceName, after: PartitionId | null): PartitionId | null {
     assert(this.isOpen, 'the store is closed');
-    return layeredNextPartition(this.layers(), space, after);
+    return nextLivePartition(this.layers(), space, after);
   }
 
-  private layers(): ObjectBuffer[] {
-    return [this.pending, this.image.committed];
+  private layers(): StoreLayers {
+    return { buffers: [this.pending, this.image.committed] };
   }
 
   allowLoss(): boolean {

@@ -1,11 +1,14 @@
 /**
- * Scans that merge several partitions of a store into one page. Each layer of each partition
- * contributes a cursor, and a record is decoded or copied only when the merge reaches its key.
+ * The merge behind all scans of a store, which combines its layers (write buffers and tables) and
+ * its partitions into one page. Each layer of each keyspace contributes a cursor, and a record is
+ * decoded or copied only when the merge reaches its key. If several layers contain a key, the newest
+ * one wins, and a removal marker in it hides the older records.
  *
- * Invariant: a page is shorter than requested only if no more records follow.
+ * Invariant: a page is shorter than requested only if no more records follow, even if many records
+ * were removed.
  */
 import { isBefore, type PartitionId, type RecordKey } from '../base/address.ts';
-import { isRemoval } from './layers.ts';
+import type { KeyspaceId, SpaceName } from './keyspace-id.ts';
 import {
   CORRUPT,
   type OutlineEntry,
@@ -13,47 +16,60 @@ import {
   type PartitionEntry,
   type StoreScan,
 } from './partition-store.ts';
+import { isRemoval } from './removal-marker.ts';
 import { lowerBound } from './sorted-records.ts';
 
 /** A cursor's reads may grow to this size even for a smaller page, to skip removed keys quickly. */
 const SKIP_COUNT = 64;
 
-/** Iterates over one layer of one partition from the start of a scan. It may pass the scan's end. */
+/** The bounds of a page. If `to` is `null`, it has no upper bound. */
+export interface ScanRange extends Pick<StoreScan, 'from' | 'order' | 'countMax'> {
+  readonly to: RecordKey | null;
+}
+
+export type EntryContent = 'outline' | 'record';
+
+/** Iterates over one layer of one keyspace from the start of a scan. It may pass the scan's end. */
 export interface ScanCursor {
-  readonly partition: PartitionId;
+  readonly keyspaceId: KeyspaceId;
   /** The current key, or `undefined` at the end. */
   readonly key: RecordKey | undefined;
-  /** Returns the outline or removal marker of the current key. */
+  /** Returns the entry or removal marker of the current key. */
   read(): OutlineEntry;
   /** @param neededCount The number of entries that the page still needs. */
   advance(neededCount: number): void;
 }
 
+/** @param keyspaceId A keyspace of the table of replicas, whose ID equals its partition. */
 export function inPartition(
-  partition: PartitionId,
+  keyspaceId: KeyspaceId,
   { key, record, complete }: OutlineEntry,
 ): PartitionEntry {
-  return { partition, key, record, complete };
+  return { partition: keyspaceId as PartitionId, key, record, complete };
 }
 
 /**
  * Merges cursors into the page of a scan.
  *
- * @param cursors If several cursors of a partition have the same key, the first one wins.
+ * @param cursors If several cursors of a keyspace have the same key, the first one wins.
  */
-export function mergeCursors(cursors: readonly ScanCursor[], scan: StoreScan): PartitionEntry[] {
+export function mergeCursors<Entry>(
+  cursors: readonly ScanCursor[],
+  scan: ScanRange,
+  toEntry: (keyspaceId: KeyspaceId, entry: OutlineEntry) => Entry,
+): Entry[] {
   const queue = new CursorQueue(cursors, scan);
-  const page: PartitionEntry[] = [];
+  const page: Entry[] = [];
   let lastKey: RecordKey | undefined;
-  let lastPartition = -1;
+  let lastKeyspaceId = -1;
   for (let index = queue.pop(); index !== undefined; index = queue.pop()) {
     const cursor = cursors[index]!;
-    if (cursor.partition !== lastPartition || cursor.key !== lastKey) {
+    if (cursor.keyspaceId !== lastKeyspaceId || cursor.key !== lastKey) {
       lastKey = cursor.key;
-      lastPartition = cursor.partition;
+      lastKeyspaceId = cursor.keyspaceId;
       const entry = cursor.read();
       if (entry.record === CORRUPT || !isRemoval(entry.record)) {
-        if (page.push(inPartition(cursor.partition, entry)) === scan.countMax) break;
+        if (page.push(toEntry(cursor.keyspaceId, entry)) === scan.countMax) break;
       }
     }
     cursor.advance(scan.countMax - page.length);
@@ -62,14 +78,14 @@ export function mergeCursors(cursors: readonly ScanCursor[], scan: StoreScan): P
   return page;
 }
 
-/** A priority queue of the indexes of cursors, ordered by key, partition and index. */
+/** A priority queue of the indexes of cursors, ordered by key, keyspace and index. */
 class CursorQueue {
   private readonly cursors: readonly ScanCursor[];
-  private readonly scan: StoreScan;
+  private readonly scan: ScanRange;
   /** The next cursor is at the end. */
   private readonly sorted: number[] = [];
 
-  constructor(cursors: readonly ScanCursor[], scan: StoreScan) {
+  constructor(cursors: readonly ScanCursor[], scan: ScanRange) {
     this.cursors = cursors;
     this.scan = scan;
     for (let index = 0; index < cursors.length; index++) this.add(index);
@@ -82,16 +98,16 @@ class CursorQueue {
   /** Adds a cursor unless it has left the scan's range. */
   add(index: number): void {
     const { sorted, cursors, scan } = this;
-    const { key, partition } = cursors[index]!;
-    if (key === undefined || (scan.order === 'ascending' ? key >= scan.to : key < scan.from))
-      return;
+    const { key, keyspaceId } = cursors[index]!;
+    if (key === undefined) return;
+    if (scan.order === 'ascending' ? scan.to !== null && key >= scan.to : key < scan.from) return;
     let low = 0;
     for (let high = sorted.length; low < high; ) {
       const middle = (low + high) >>> 1;
       const other = cursors[sorted[middle]!]!;
       const isEarlier =
         key === other.key
-          ? (partition - other.partition || index - sorted[middle]!) < 0
+          ? (keyspaceId - other.keyspaceId || index - sorted[middle]!) < 0
           : isBefore(key, other.key!, scan.order);
       if (isEarlier) low = middle + 1;
       else high = middle;
@@ -101,43 +117,54 @@ class CursorQueue {
   }
 }
 
-/** A layer of a store whose keys are all in memory. Its outlines include removal markers. */
+/** A layer of a store whose keys are all in memory. Its entries include removal markers. */
 export interface BufferLayer {
-  sortedKeys(partition: PartitionId): readonly RecordKey[];
-  getOutline(partition: PartitionId, key: RecordKey): OutlineEntry | null;
+  sortedKeys(keyspaceId: KeyspaceId): readonly RecordKey[];
+  /** Reads the key at an index of {@link sortedKeys}. The layer must not have changed since. */
+  entryAt(keyspaceId: KeyspaceId, index: number, content: EntryContent): OutlineEntry;
+  /** Returns the first partition after `after` for which the layer has entries in a table. */
+  nextPartition(space: SpaceName, after: PartitionId | null): PartitionId | null;
 }
 
-/** Opens a cursor on each partition that has keys in a layer, in the order of the layers. */
-export function bufferCursors(layers: readonly BufferLayer[], scan: StoreScan): ScanCursor[] {
+/** Opens a cursor on each keyspace that has keys in a layer, in the order of the layers. */
+export function bufferCursors(
+  layers: readonly BufferLayer[],
+  keyspaceIds: readonly KeyspaceId[],
+  range: ScanRange,
+  content: EntryContent,
+): ScanCursor[] {
   const cursors: ScanCursor[] = [];
   for (const layer of layers) {
-    for (const partition of scan.partitions) {
-      if (layer.sortedKeys(partition).length > 0)
-        cursors.push(new BufferCursor(layer, partition, scan));
+    for (const keyspaceId of keyspaceIds) {
+      if (layer.sortedKeys(keyspaceId).length > 0)
+        cursors.push(new BufferCursor(layer, keyspaceId, range, content));
     }
   }
   return cursors;
 }
 
 class BufferCursor implements ScanCursor {
-  readonly partition: PartitionId;
+  readonly keyspaceId: KeyspaceId;
   key: RecordKey | undefined;
   private readonly layer: BufferLayer;
+  private readonly content: EntryContent;
   private readonly keys: readonly RecordKey[];
   private readonly step: number;
   private index: number;
 
-  constructor(layer: BufferLayer, partition: PartitionId, { from, to, order }: StoreScan) {
-    this.partition = partition;
+  constructor(layer: BufferLayer, keyspaceId: KeyspaceId, range: ScanRange, content: EntryContent) {
+    this.keyspaceId = keyspaceId;
     this.layer = layer;
-    this.keys = layer.sortedKeys(partition);
-    this.step = order === 'ascending' ? 1 : -1;
-    this.index = this.step > 0 ? lowerBound(this.keys, from) - 1 : lowerBound(this.keys, to);
+    this.content = content;
+    this.keys = layer.sortedKeys(keyspaceId);
+    this.step = range.order === 'ascending' ? 1 : -1;
+    if (this.step > 0) this.index = lowerBound(this.keys, range.from) - 1;
+    else this.index = range.to === null ? this.keys.length : lowerBound(this.keys, range.to);
     this.advance();
   }
 
   read(): OutlineEntry {
-    return this.layer.getOutline(this.partition, this.key!)!;
+    return this.layer.entryAt(this.keyspaceId, this.index, this.content);
   }
 
   advance(): void {
@@ -159,12 +186,12 @@ export function firstReadCount(countMax: number, partitionCount: number): number
 /** A layer of a store that is read in pages of rows, in the order of one scan. */
 export interface PagedLayer<Row> {
   /** Returns fewer than `countMax` rows only at the end of the scan's range. */
-  readAfter(partition: PartitionId, after: RecordKey, countMax: number): Row[];
-  decode(partition: PartitionId, row: Row): OutlineEntry;
+  readAfter(keyspaceId: KeyspaceId, after: RecordKey, countMax: number): Row[];
+  decode(keyspaceId: KeyspaceId, row: Row): OutlineEntry;
 }
 
 export class PagedCursor<Row extends { readonly key: RecordKey }> implements ScanCursor {
-  readonly partition: PartitionId;
+  readonly keyspaceId: KeyspaceId;
   key: RecordKey | undefined;
   private readonly layer: PagedLayer<Row>;
   private rows: Row[];
@@ -172,8 +199,8 @@ export class PagedCursor<Row extends { readonly key: RecordKey }> implements Sca
   private index = 0;
 
   /** @param rows The first rows. If there are fewer than `readCount`, no more follow. */
-  constructor(layer: PagedLayer<Row>, partition: PartitionId, rows: Row[], readCount: number) {
-    this.partition = partition;
+  constructor(layer: PagedLayer<Row>, keyspaceId: KeyspaceId, rows: Row[], readCount: number) {
+    this.keyspaceId = keyspaceId;
     this.key = rows[0]?.key;
     this.layer = layer;
     this.rows = rows;
@@ -181,13 +208,13 @@ export class PagedCursor<Row extends { readonly key: RecordKey }> implements Sca
   }
 
   read(): OutlineEntry {
-    return this.layer.decode(this.partition, this.rows[this.index]!);
+    return this.layer.decode(this.keyspaceId, this.rows[this.index]!);
   }
 
   advance(neededCount: number): void {
     if (++this.index === this.rows.length && this.rows.length >= this.readCount) {
       this.readCount = Math.min(2 * this.readCount, Math.max(neededCount, SKIP_COUNT));
-      this.rows = this.layer.readAfter(this.partition, this.key!, this.readCount);
+      this.rows = this.layer.readAfter(this.keyspaceId, this.key!, this.readCount);
       this.index = 0;
     }
     this.key = this.rows[this.index]?.key;
@@ -200,7 +227,7 @@ export function scanEachPartition(source: OutlineSource, scan: StoreScan): Parti
   const { partitions, from, to, order } = scan;
   const [start, end] = order === 'ascending' ? [from, to] : [to, from];
   const layer: PagedLayer<OutlineEntry> = {
-    readAfter: (partition, after, count) => source.entries(partition, after, count, order, end),
+    readAfter: (id, after, count) => source.entries(id as PartitionId, after, count, order, end),
     decode: (_, entry) => entry,
   };
   const readCount = firstReadCount(scan.countMax, partitions.length);
@@ -209,7 +236,7 @@ export function scanEachPartition(source: OutlineSource, scan: StoreScan): Parti
     const rows = layer.readAfter(partition, start, readCount);
     return new PagedCursor(layer, partition, first === null ? rows : [first, ...rows], readCount);
   });
-  return mergeCursors(cursors, scan);
+  return mergeCursors(cursors, scan, inPartition);
 }
 
 export function isEmptyScan({ from, to, countMax }: StoreScan): boolean {

@@ -5,17 +5,18 @@
  *
  * Invariant: every keyspace in the buffer has at least one key.
  */
-import type { KeyOrder, PartitionId, RecordKey } from '../base/address.ts';
+import type { PartitionId, RecordKey } from '../base/address.ts';
 import { type KeyspaceId, nextPartitionOf, type SpaceName } from './keyspace-id.ts';
-import { isRemoval, type Layer } from './layers.ts';
+import type { BufferLayer } from './merged-scan.ts';
 import type { StoreEntry } from './partition-store.ts';
+import { isRemoval } from './removal-marker.ts';
 import { SortedRecords } from './sorted-records.ts';
 
 /**
  * Holds the latest record of each key, which may be a `REMOVAL` marker. The buffer is unbounded, so
  * the caller must monitor `count` and `bytes`.
  */
-export class ObjectBuffer implements Layer {
+export class ObjectBuffer implements BufferLayer {
   /** The number of keys in the buffer. */
   count = 0;
   /** The total size in bytes of the keys and records in the buffer. */
@@ -24,11 +25,6 @@ export class ObjectBuffer implements Layer {
 
   get(keyspaceId: KeyspaceId, key: RecordKey): Uint8Array | null {
     return this.buffered.get(keyspaceId)?.get(key) ?? null;
-  }
-
-  getOutline(keyspaceId: KeyspaceId, key: RecordKey): StoreEntry | null {
-    const record = this.get(keyspaceId, key);
-    return record && { key, record };
   }
 
   /** Stores `record` without copying it, so the caller must not modify it afterward. */
@@ -65,14 +61,10 @@ export class ObjectBuffer implements Layer {
     return this.buffered.get(keyspaceId)?.keys() ?? [];
   }
 
-  entries(
-    keyspaceId: KeyspaceId,
-    after: RecordKey | null,
-    countMax: number,
-    order: KeyOrder = 'ascending',
-    through: RecordKey | null = null,
-  ): StoreEntry[] {
-    return this.buffered.get(keyspaceId)?.entries(after, countMax, order, through) ?? [];
+  entryAt(keyspaceId: KeyspaceId, index: number): StoreEntry {
+    const records = this.buffered.get(keyspaceId)!;
+    const key = records.keys()[index]!;
+    return { key, record: records.get(key)! };
   }
 
   nextPartition(space: SpaceName, after: PartitionId | null): PartitionId | null {

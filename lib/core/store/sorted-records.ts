@@ -3,7 +3,6 @@
  * sorted again after a key is removed or is inserted anywhere but at the end.
  */
 import type { KeyOrder, RecordKey } from '../base/address.ts';
-import type { KeyInterval } from '../base/key-interval.ts';
 import { upperBound } from '../base/search.ts';
 
 interface Entry<Content> {
@@ -60,42 +59,19 @@ export class SortedRecords<Content> {
     order: KeyOrder,
     through: RecordKey | null = null,
   ): Entry<Content>[] {
-    const keys = this.keys();
-    return pageOfSorted(
-      keys,
-      { after, through },
-      countMax,
-      order,
-      (index) => this.records.get(keys[index]!)!,
-    );
+    const sorted = this.keys();
+    const isAscending = order === 'ascending';
+    const bound = isAscending ? upperBound : lowerBound;
+    const [low, high] = isAscending ? [after, through] : [through, after];
+    const start = low === null ? 0 : bound(sorted, low);
+    const end = high === null ? sorted.length : bound(sorted, high);
+    const page: Entry<Content>[] = [];
+    for (let offset = 0; offset < Math.min(countMax, end - start); offset++) {
+      const index = isAscending ? start + offset : end - 1 - offset;
+      page.push({ key: sorted[index]!, record: this.records.get(sorted[index]!)! });
+    }
+    return page;
   }
-}
-
-/**
- * Returns the entries of the first `countMax` keys of an interval, whose bounds are in the given
- * order.
- *
- * @param sorted Distinct keys in ascending order.
- * @param recordAt Returns the record of the key at an index of `sorted`.
- */
-export function pageOfSorted<Content>(
-  sorted: readonly RecordKey[],
-  { after, through }: KeyInterval,
-  countMax: number,
-  order: KeyOrder,
-  recordAt: (index: number) => Content,
-): Entry<Content>[] {
-  const isAscending = order === 'ascending';
-  const bound = isAscending ? upperBound : lowerBound;
-  const [low, high] = isAscending ? [after, through] : [through, after];
-  const start = low === null ? 0 : bound(sorted, low);
-  const end = high === null ? sorted.length : bound(sorted, high);
-  const page: Entry<Content>[] = [];
-  for (let offset = 0; offset < Math.min(countMax, end - start); offset++) {
-    const index = isAscending ? start + offset : end - 1 - offset;
-    page.push({ key: sorted[index]!, record: recordAt(index) });
-  }
-  return page;
 }
 
 /** Returns the index of the first key that is not less than `key`. */

@@ -22,7 +22,6 @@ import {
   spaceOf,
 } from '../../core/store/keyspace-id.ts';
 import { KeyspaceStore, type PageBounds } from '../../core/store/keyspace-store.ts';
-import { isRemoval } from '../../core/store/layers.ts';
 import { minHighWaterMark, type OpenReport, type SessionMeta } from '../../core/store/opening.ts';
 import {
   type Backlog,
@@ -34,6 +33,7 @@ import {
   type StoreEntry,
   type StoreStats,
 } from '../../core/store/partition-store.ts';
+import { isRemoval } from '../../core/store/removal-marker.ts';
 import {
   diskFull,
   markInjected,

@@ -5,8 +5,9 @@ import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
 import type { KeyspaceId } from '../../../lib/core/store/keyspace-id.ts';
-import { REMOVAL } from '../../../lib/core/store/layers.ts';
+import type { BufferLayer } from '../../../lib/core/store/merged-scan.ts';
 import { ObjectBuffer } from '../../../lib/core/store/object-buffer.ts';
+import { REMOVAL } from '../../../lib/core/store/removal-marker.ts';
 import { ROW_HEAD_BYTES, readRecords } from '../../../workers/wal/log-file.ts';
 import { WriteBuffer } from '../../../workers/wal/write-buffer.ts';
 import '../../helpers/runner/same-cases.ts';
@@ -20,6 +21,11 @@ const step = fc.record({
   record: fc.oneof(fc.constant(REMOVAL), fc.uint8Array({ minLength: 1, maxLength: 300 })),
   isLast: fc.boolean(),
 });
+
+function entriesOf(layer: BufferLayer, keyspaceId: KeyspaceId, start = 0, end?: number) {
+  const keys = layer.sortedKeys(keyspaceId).slice(start, end);
+  return keys.map((_, offset) => layer.entryAt(keyspaceId, start + offset, 'record'));
+}
 
 testProp(
   'the write buffer returns the newest record of each key, and logs all writes in order',
@@ -43,16 +49,16 @@ testProp(
       // Keys that come after a list are put into it.
       t.deepEqual(buffer.sortedKeys(keyspaceId), model.sortedKeys(keyspaceId));
       // A scan remembers where it found each key, and later puts must not invalidate that.
-      const order = key.length % 2 === 0 ? 'ascending' : 'descending';
-      const page = [keyspaceId, key, 5, order] as const;
-      t.true(isDeepStrictEqual(buffer.entries(...page), model.entries(...page)));
+      const index = model.sortedKeys(keyspaceId).indexOf(key);
+      const page = [keyspaceId, Math.max(0, index - 3), index + 3] as const;
+      t.true(isDeepStrictEqual(entriesOf(buffer, ...page), entriesOf(model, ...page)));
     }
     t.is(buffer.count, model.count);
     t.is(buffer.bytes, model.bytes);
     t.deepEqual(buffer.keyspaceIds(), model.keyspaceIds());
     for (const keyspaceId of keyspaceIds) {
       t.deepEqual(buffer.sortedKeys(keyspaceId), model.sortedKeys(keyspaceId));
-      t.deepEqual(buffer.entries(keyspaceId, null, 1000), model.entries(keyspaceId, null, 1000));
+      t.deepEqual(entriesOf(buffer, keyspaceId), entriesOf(model, keyspaceId));
       t.is(buffer.get(keyspaceId, 'none' as RecordKey), null);
     }
     // Later writes have not modified the bytes that earlier reads returned.

@@ -13,7 +13,7 @@ import {
   type PartitionStore,
   type StoreScan,
 } from '../../../lib/core/store/partition-store.ts';
-import { LayeredBatchReader } from '../../../workers/store/layered-batch-reader.ts';
+import { LayeredReader } from '../../../workers/store/layered-reader.ts';
 import { RowOrderError } from '../../../workers/store/store-errors.ts';
 import {
   createRecordTablesSql,
@@ -134,7 +134,7 @@ function createTables(t: ExecutionContext) {
     tables.write([{ keyspaceId: partition, key, record: bytesOf(key.repeat(100)) }]);
   }
   statements.length = 0;
-  return { database, statements, reader: new LayeredBatchReader([], tables) };
+  return { database, statements, reader: new LayeredReader([], tables) };
 }
 
 test('a page, its values and a batch of keys each take one statement', (t) => {

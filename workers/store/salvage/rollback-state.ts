@@ -11,7 +11,7 @@ import {
   partitionOfKeyspace,
   spaceOf,
 } from '../../../lib/core/store/keyspace-id.ts';
-import { REMOVAL } from '../../../lib/core/store/layers.ts';
+import { REMOVAL } from '../../../lib/core/store/removal-marker.ts';
 import type { TableChange } from '../tables/record-tables.ts';
 import { keysIn, SUSPECT_KEY } from './lost-metadata.ts';
 

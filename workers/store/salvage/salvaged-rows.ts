@@ -20,8 +20,8 @@ import {
   type SpaceName,
   spaceNames,
 } from '../../../lib/core/store/keyspace-id.ts';
-import { REMOVAL } from '../../../lib/core/store/layers.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
+import { REMOVAL } from '../../../lib/core/store/removal-marker.ts';
 import { unconfirmedEntry } from '../../../lib/core/store/unconfirmed.ts';
 import type { PageTree } from '../pages/page-tree.ts';
 import type { StorePages } from '../pages/store-pages.ts';

@@ -29,7 +29,6 @@ import {
   spaceNames,
   spaceOf,
 } from '../../../lib/core/store/keyspace-id.ts';
-import { isRemoval, type Layer } from '../../../lib/core/store/layers.ts';
 import {
   firstReadCount,
   inPartition,
@@ -47,6 +46,7 @@ import {
   type StoreEntry,
   type StoreScan,
 } from '../../../lib/core/store/partition-store.ts';
+import { isRemoval } from '../../../lib/core/store/removal-marker.ts';
 import { RowOrderError } from '../store-errors.ts';
 import { BatchQueries } from './batch-queries.ts';
 import {
@@ -100,7 +100,7 @@ export function isSeparate(entry: PartitionEntry): entry is SeparateEntry {
 }
 
 /** The record tables of an open store file. The methods pass on SQLite's errors. */
-export class RecordTables implements Layer {
+export class RecordTables {
   private readonly keys: Readonly<Record<SpaceName, KeyTable>>;
   private readonly batches: BatchQueries;
   private readonly values: ValueTable;
@@ -223,15 +223,29 @@ export class RecordTables implements Layer {
   // -------------------------------------------------------------------------------------- Scanning
 
   /** Lists outlines. {@link withValues} completes them. */
-  entries(
+  entries(keyspaceId: KeyspaceId, after: RecordKey | null, countMax: number): TableEntry[] {
+    const rows = this.readPage(keyspaceId, { after, through: null }, countMax, 'ascending');
+    return rows.map((row) => this.outlineIn(keyspaceId, row));
+  }
+
+  /** Opens a cursor on the outlines of one keyspace, and reads its first `countMax` rows. */
+  openCursor(
     keyspaceId: KeyspaceId,
     after: RecordKey | null,
     countMax: number,
     order: KeyOrder = 'ascending',
     through: RecordKey | null = null,
-  ): TableEntry[] {
+  ): ScanCursor {
     const rows = this.readPage(keyspaceId, { after, through }, countMax, order);
-    return rows.map((row) => this.outlineIn(keyspaceId, row));
+    return new PagedCursor(this.pagedLayer(order, through), keyspaceId, rows, countMax);
+  }
+
+  private pagedLayer(order: KeyOrder, through: RecordKey | null): PagedLayer<KeyRow> {
+    return {
+      readAfter: (keyspaceId, after, countMax) =>
+        this.readPage(keyspaceId, { after, through }, countMax, order),
+      decode: (keyspaceId, row) => this.outlineIn(keyspaceId, row),
+    };
   }
 
   private readPage(
@@ -293,11 +307,7 @@ export class RecordTables implements Layer {
       count > OVERRUN_COUNT_MAX &&
       partitions.some((partition) => !this.segmentsOf(partition).hasKeysBetween(from, to, count));
     const interval = { after: start, through: needsEnd ? end : null };
-    const layer: PagedLayer<KeyRow> = {
-      readAfter: (partition, after, countMax) =>
-        this.readPage(partition, { after, through: end }, countMax, order),
-      decode: (partition, row) => this.outlineIn(partition, row),
-    };
+    const layer = this.pagedLayer(order, end);
     const rowCount = rowCountOf(interval, count);
     // The statement for one partition encodes its rows more cheaply.
     const found =

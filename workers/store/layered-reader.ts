@@ -1,7 +1,9 @@
-/** Batched reads of a store on disk, which combine its write buffers with its tables. */
+/** Scans and batched reads of a store on disk, which combine its write buffers with its tables. */
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
-import { isRemoval } from '../../lib/core/store/layers.ts';
+import type { KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
+import { listKeyspace, type StoreLayers } from '../../lib/core/store/keyspace-listing.ts';
+import type { PageBounds } from '../../lib/core/store/keyspace-store.ts';
 import {
   type BufferLayer,
   bufferCursors,
@@ -18,15 +20,17 @@ import type {
   StoreEntry,
   StoreScan,
 } from '../../lib/core/store/partition-store.ts';
+import { isRemoval } from '../../lib/core/store/removal-marker.ts';
 import { isSeparate, type RecordTables } from './tables/record-tables.ts';
 
 interface RecordBuffer extends BufferLayer {
   get(partition: PartitionId, key: RecordKey): Uint8Array | null;
+  getOutline(partition: PartitionId, key: RecordKey): OutlineEntry | null;
 }
 
-export class LayeredBatchReader implements BatchReader {
-  private readonly buffers: readonly RecordBuffer[];
-  private readonly tables: RecordTables;
+export class LayeredReader implements BatchReader, StoreLayers {
+  readonly buffers: readonly RecordBuffer[];
+  readonly tables: RecordTables;
 
   /** @param buffers The unflushed records, newest buffer first. */
   constructor(buffers: readonly RecordBuffer[], tables: RecordTables) {
@@ -34,10 +38,16 @@ export class LayeredBatchReader implements BatchReader {
     this.tables = tables;
   }
 
+  entries(keyspaceId: KeyspaceId, page: PageBounds): StoreEntry[] {
+    // The layers are merged first, so that no value is read that a write buffer replaces.
+    const merged: StoreEntry[] = listKeyspace(this, keyspaceId, page, 'record');
+    return this.tables.withValues(keyspaceId, merged);
+  }
+
   scanOutlines(scan: StoreScan): PartitionEntry[] {
     if (isEmptyScan(scan)) return [];
-    const cursors = bufferCursors(this.buffers, scan).concat(this.tables.openCursors(scan));
-    return mergeCursors(cursors, scan);
+    const buffered = bufferCursors(this.buffers, scan.partitions, scan, 'outline');
+    return mergeCursors(buffered.concat(this.tables.openCursors(scan)), scan, inPartition);
   }
 
   getOutlines(keys: readonly PartitionKey[]): (PartitionEntry | null)[] {

@@ -1,0 +1,67 @@
+/** Lists a single keyspace of a layered store, with the merge of `merged-scan.ts`. */
+import { keyAfter, type PartitionId, type RecordKey } from '../base/address.ts';
+import { type KeyspaceId, keyspaceIdOf, type SpaceName } from './keyspace-id.ts';
+import type { PageBounds } from './keyspace-store.ts';
+import {
+  type BufferLayer,
+  bufferCursors,
+  type EntryContent,
+  mergeCursors,
+  type ScanCursor,
+  type ScanRange,
+} from './merged-scan.ts';
+import type { OutlineEntry } from './partition-store.ts';
+
+/** The flushed records of a store. Its cursors always return outlines. */
+interface TableLayer extends Pick<BufferLayer, 'nextPartition'> {
+  openCursor(keyspaceId: KeyspaceId, ...page: PageBounds): ScanCursor;
+}
+
+export interface StoreLayers {
+  /** The unflushed records, newest buffer first. */
+  readonly buffers: readonly BufferLayer[];
+  readonly tables?: TableLayer;
+}
+
+const FIRST_KEY = '' as RecordKey;
+
+/**
+ * Lists the live records of a keyspace, with the same paging as `RecordSpace.entries`.
+ *
+ * @param content What to read of a buffered record.
+ */
+export function listKeyspace(
+  { buffers, tables }: StoreLayers,
+  keyspaceId: KeyspaceId,
+  page: PageBounds,
+  content: EntryContent,
+): OutlineEntry[] {
+  const range = rangeOf(...page);
+  if (range.countMax === 0) return [];
+  const cursors = bufferCursors(buffers, [keyspaceId], range, content);
+  if (tables !== undefined) cursors.push(tables.openCursor(keyspaceId, ...page));
+  return mergeCursors(cursors, range, (_, entry) => entry);
+}
+
+function rangeOf(...[after, countMax, order = 'ascending', through = null]: PageBounds): ScanRange {
+  if (order === 'descending') return { from: through ?? FIRST_KEY, to: after, order, countMax };
+  const from = after === null ? FIRST_KEY : keyAfter(after);
+  return { from, to: through === null ? null : keyAfter(through), order, countMax };
+}
+
+/** Returns the first partition after `after` that has a record which has not been removed. */
+export function nextLivePartition(
+  layers: StoreLayers,
+  space: SpaceName,
+  after: PartitionId | null,
+): PartitionId | null {
+  for (let partition = after; ; ) {
+    const candidates = [...layers.buffers, layers.tables]
+      .map((layer) => layer?.nextPartition(space, partition) ?? null)
+      .filter((next) => next !== null);
+    if (candidates.length === 0) return null;
+    partition = Math.min(...candidates) as PartitionId;
+    const keyspaceId = keyspaceIdOf(space, partition);
+    if (listKeyspace(layers, keyspaceId, [null, 1], 'record').length > 0) return partition;
+  }
+}
