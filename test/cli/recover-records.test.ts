@@ -2,7 +2,6 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import Database from 'better-sqlite3';
 import {
   INDEXED_PREFIX,
   isIndexKey,
@@ -28,6 +27,7 @@ import { listed } from '../helpers/jobs/simulated-process.ts';
 import { needing } from '../helpers/runner/prerequisites.ts';
 import { snapshotOf } from '../helpers/store/data-folder.ts';
 import { temporaryFolder } from '../helpers/store/store-fixture.ts';
+import { FIRST_PAGES, rootOf, StoredRows, tables } from '../helpers/store/table-layout.ts';
 
 interface User {
   readonly city: string;
@@ -132,13 +132,11 @@ test.serial('recover reports the range of keys that a corrupt page has hidden', 
     cluster.map('items').setMany(keys.map((key) => [key, key])),
   );
   const file = path.join(dataDir, 'a.db');
-  const database = new Database(file);
-  const [start, size] = database
-    .prepare(`SELECT pgoffset, pgsize FROM dbstat WHERE name = 'record' AND pagetype = 'leaf'`)
-    .raw()
-    .all()[1] as [number, number];
-  database.close();
-  fs.writeFileSync(file, fs.readFileSync(file).fill(0, start, start + size));
+  const { pageno } = new StoredRows(file)
+    .pages()
+    .filter(({ name, pagetype }) => name === tables.records && pagetype === 'leaf')[1]!;
+  const start = (pageno - 1) * PAGE_SIZE;
+  fs.writeFileSync(file, fs.readFileSync(file).fill(0, start, start + PAGE_SIZE));
   const { stdout } = await runCommand(['inspect', dataDir]);
   t.regex(stdout, /^a: the file is corrupt \(SQLite reports: [^*\n]+\)$/m);
   const preview = JSON.parse((await runCommand(['recover', dataDir, '--json'])).stdout);
@@ -170,9 +168,9 @@ const fillOrders = (cluster: Cluster) =>
   cluster.map('orders').setMany(orderKeys.map((key) => [key, orderOf(key)]));
 
 for (const [pageCount, damaged, removed, amount] of [
-  [4, 'a', '', /up to [\d,]+ keys/],
-  [8, 'abc', '', /an unknown number of keys/],
-  [8, 'a', 'bc', /an unknown number of keys/],
+  [rootOf('records'), 'a', '', /up to [\d,]+ keys/],
+  [FIRST_PAGES.length, 'abc', '', /an unknown number of keys/],
+  [FIRST_PAGES.length, 'a', 'bc', /an unknown number of keys/],
 ] as const) {
   const nodeCount = damaged.length + removed.length;
   const title = `the first ${pageCount} pages of ${damaged.length} of ${nodeCount} files`;

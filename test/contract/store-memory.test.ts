@@ -1,6 +1,7 @@
 /** The store in memory fulfils the store contract. */
 import test from 'ava';
 import { createMemoryImage, openMemoryStore } from '../../lib/core/store/memory-store.ts';
+import { readContract } from './read-contract.ts';
 import { storeContract } from './store-contract.ts';
 
 storeContract(test, {
@@ -16,3 +17,5 @@ storeContract(test, {
     };
   },
 });
+
+readContract(test, 'in-memory store', () => openMemoryStore({ incarnation: 1 }));

@@ -6,6 +6,7 @@ import test from 'ava';
 import { Prng } from '../../lib/core/base/prng.ts';
 import type { SimulatedDisk } from '../../lib/sim/disk/disk.ts';
 import { createDisk, openDisk, Syncs } from '../helpers/store/disk-fixture.ts';
+import { readContract } from './read-contract.ts';
 import { type DiskFaults, storeContract } from './store-contract.ts';
 
 for (const durability of ['full', 'normal', 'memory'] as const) {
@@ -45,6 +46,8 @@ storeContract(test, {
     };
   },
 });
+
+readContract(test, 'simulated store', () => openDisk(createDisk()));
 
 function faultsOf(disk: SimulatedDisk): DiskFaults {
   return {

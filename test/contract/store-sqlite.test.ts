@@ -7,11 +7,12 @@ import test from 'ava';
 import Database from 'better-sqlite3';
 import type { Durability } from '../../lib/core/config/durability.ts';
 import { defaultLimits } from '../../lib/core/config/limits.ts';
-import type { SpaceName } from '../../lib/core/store/keyspace-id.ts';
 import { openNodeStore } from '../../workers/store/open-store.ts';
-import { tableNames } from '../../workers/store/tables/key-table.ts';
+import { createFile } from '../helpers/store/filled-store.ts';
 import { smallLimits } from '../helpers/store/small-limits.ts';
 import { storeOptions, temporaryFolder } from '../helpers/store/store-fixture.ts';
+import { StoredRows } from '../helpers/store/table-layout.ts';
+import { readContract } from './read-contract.ts';
 import { type DiskFaults, storeContract } from './store-contract.ts';
 
 const settings = [
@@ -42,7 +43,7 @@ for (const [durability, limits, writes] of settings) {
         return store;
       };
       const faults: DiskFaults = {
-        rotRecord: (space) => rotRecord(file, space),
+        rotRecord: (space) => new StoredRows(file).corrupt({ space }, 'truncated'),
         setFull: (value) => {
           isFull = value;
           if (isFull) new Database(file).exec('VACUUM').close(); // Or its free pages would do.
@@ -53,10 +54,7 @@ for (const [durability, limits, writes] of settings) {
   });
 }
 
-/** Damages each record of a table by removing its last byte. */
-function rotRecord(file: string, space: SpaceName): void {
-  const database = new Database(file);
-  const sql = `UPDATE ${tableNames[space]} SET sealed = substr(sealed, 1, length(sealed) - 1)`;
-  database.prepare(sql).run();
-  database.close();
-}
+readContract(test, 'SQLite store', (t) => {
+  const limits = { bufferCountMax: 200, bufferBytesMax: 2 ** 24 };
+  return createFile(t, { durability: 'normal', limits }).open();
+});

@@ -1,5 +1,5 @@
 /**
- * The storage interface of a node, and its guarantees. `test/contract/store-contract.ts` tests
+ * The storage interface of a node, and its guarantees. The tests in `test/contract/` check
  * every implementation against them.
  *
  * Guarantees:

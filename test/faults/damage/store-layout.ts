@@ -2,11 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
-import {
-  type KeyspaceId,
-  partitionOfKeyspace,
-  spaceOf,
-} from '../../../lib/core/store/keyspace-id.ts';
+import { partitionOfKeyspace, spaceOf } from '../../../lib/core/store/keyspace-id.ts';
 import { ifExists } from '../../../workers/system/lost-files.ts';
 import { logSuffixes } from '../../../workers/wal/file-names.ts';
 import {
@@ -16,6 +12,7 @@ import {
   readRecords,
   SALT,
 } from '../../../workers/wal/log-file.ts';
+import { replicasIn, tables } from '../../helpers/store/table-layout.ts';
 import { SqlitePages } from './sqlite-pages.ts';
 
 /** The position of `written_seq`, the last flushed commit, in the table `meta`. */
@@ -64,20 +61,14 @@ export class StoreLayout {
     this.file = path.join(dataDir, `${node}.db`);
     this.wal = `${this.file}-wal${fs.existsSync(`${this.file}-wal`) ? '' : '-pinned'}`;
     this.pages = new SqlitePages(fs.readFileSync(this.file), readIfExists(this.wal));
-    const { tables } = this.pages;
-    const values = new Map(tables.get('value')!.map((row) => [row.id, row]));
-    for (const { columns, pages, ancestors } of tables.get('record')!) {
-      const key = (columns[1] as Buffer).toString('latin1') as RecordKey;
-      const value = values.get(columns[2] as number);
-      this.replicas.set(key, {
-        key,
-        record: (value?.columns[2] ?? columns[3]) as Buffer,
-        partition: partitionOfKeyspace(columns[0] as KeyspaceId),
-        extents: [...pages, ...(value?.pages ?? [])].map((page) => this.extentOf(page)),
-        ancestors: [...ancestors, ...(value?.ancestors ?? [])].map((page) => this.extentOf(page)),
+    for (const { rows, ...replica } of replicasIn(this.pages.tables)) {
+      this.replicas.set(replica.key, {
+        ...replica,
+        extents: rows.flatMap(({ pages }) => pages).map((page) => this.extentOf(page)),
+        ancestors: rows.flatMap(({ ancestors }) => ancestors).map((page) => this.extentOf(page)),
       });
     }
-    this.readLogs(tables.get('meta')![0]!.columns[FLUSHED_COLUMN] as number);
+    this.readLogs(this.pages.tables.get(tables.meta)![0]!.columns[FLUSHED_COLUMN] as number);
   }
 
   extentOf(page: number): Extent {

@@ -4,6 +4,7 @@ import { isRingletError } from '../../../lib/core/errors.ts';
 import { PAGE_SIZE } from '../../../workers/store/store-format.ts';
 import { IoFaults, type IoRule } from '../disks/io-faults.ts';
 import { SalvageFixture } from './salvage-fixture.ts';
+import { tables } from './table-layout.ts';
 
 const faults = IoFaults.inherited();
 const fixture = new SalvageFixture({ teardown: (work) => process.on('exit', work) }, 40);
@@ -36,7 +37,7 @@ function failEachCall(operation: IoRule['operation']): void {
 }
 
 function failBlocksPermanently(): void {
-  const { pageno, ncell } = fixture.pagesOf('record', 'leaf')[0]!;
+  const { pageno, ncell } = fixture.pagesOf(tables.records, 'leaf')[0]!;
   for (const start of [0, pageno * PAGE_SIZE - 4096]) {
     faults.inject({ operation: 'read', file: fixture.file, start, end: start + 4096 });
   }

@@ -20,15 +20,9 @@ import {
   temporaryFolder,
   textOf,
 } from './store-fixture.ts';
+import { compareRows, type PageInfo, StoredRows } from './table-layout.ts';
 
 type Files = ReadonlyMap<string, Buffer>;
-
-export interface PageInfo {
-  readonly name: string;
-  readonly pageno: number;
-  readonly pagetype: 'internal' | 'leaf' | 'overflow';
-  readonly ncell: number;
-}
 
 export class SalvageFixture {
   readonly folder: string;
@@ -93,9 +87,22 @@ export class SalvageFixture {
     }
   }
 
+  pages(): PageInfo[] {
+    return new StoredRows(this.file).pages();
+  }
+
+  /** Returns the values of the existing records, in the order of their rows. */
+  valuesInRowOrder(): string[] {
+    const rows = [...this.model].flatMap(([index, value]) => {
+      const [partition, key] = this.addressOf(index);
+      return value === null ? [] : [{ partition, key, value }];
+    });
+    return rows.sort(compareRows).map(({ value }) => value);
+  }
+
   /** Lists the pages of a table, starting with its root. */
   pagesOf(table: string, type?: PageInfo['pagetype']): PageInfo[] {
-    return this.query<PageInfo>('SELECT * FROM dbstat').filter(
+    return this.pages().filter(
       ({ name, pagetype }) => name === table && pagetype === (type ?? pagetype),
     );
   }

@@ -492,7 +492,7 @@ export const storeMutants: readonly Mutant[] = [
         by: 'false',
       },
     ],
-    test: { file: 'test/unit/store/batch-reads.test.ts', title: 'of the SQLite store' },
+    test: { file: 'test/contract/store-sqlite.test.ts', title: 'of the SQLite store' },
   },
   {
     id: 'run-trusts-corrupt-keys',

@@ -7,6 +7,7 @@ import { ids, openCluster, writeItem } from '../../faults/damage/items.ts';
 import { type Extent, StoreLayout } from '../../faults/damage/store-layout.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
+import { tables } from '../../helpers/store/table-layout.ts';
 
 async function openCached(t: ExecutionContext, more: ClusterOptions = {}) {
   const options = {
@@ -48,8 +49,8 @@ function isSalvaged(cluster: Cluster): boolean {
 }
 
 for (const [place, table] of [
-  ['key leaf page', 'record'],
-  ['root page', 'manifest'],
+  ['key leaf page', tables.records],
+  ['root page', tables.manifest],
   ['pointer map page', 'no table'],
 ] as const) {
   test(`a repair salvages a file with a corrupt ${place} (${table})`, async (t) => {
@@ -62,7 +63,7 @@ for (const [place, table] of [
 
 test('a repair of one partition reads it from the file', async (t) => {
   const { cluster, dataDir } = await openCached(t);
-  zeroPage(dataDir, 'root page', 'record');
+  zeroPage(dataDir, 'root page', tables.records);
   const { isComplete } = await cluster.repair({ partition: 0 });
   t.true(!isComplete || isSalvaged(cluster));
 });
@@ -83,6 +84,6 @@ test('a repair saves the commits of a corrupt log', async (t) => {
 
 test('the scrub finds a corrupt page [slow]', async (t) => {
   const { cluster, dataDir } = await openCached(t, { background: { scrubPeriodMs: 1000 } });
-  zeroPage(dataDir, 'key leaf page', 'record');
+  zeroPage(dataDir, 'key leaf page', tables.records);
   t.true(await askUntil(() => isSalvaged(cluster)));
 });

@@ -5,7 +5,6 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import Database from 'better-sqlite3';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { assert } from '../../../lib/core/base/assert.ts';
 import {
@@ -21,6 +20,7 @@ import { keysOf, openThreads } from '../../helpers/cluster/cluster-threads.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { patient } from '../../helpers/store/several-folders.ts';
 import { bytesOf, storeOptions } from '../../helpers/store/store-fixture.ts';
+import { StoredRows } from '../../helpers/store/table-layout.ts';
 
 const KEY_COUNT = 40;
 
@@ -62,11 +62,7 @@ function change(store: NodeStore, { partition, key }: Located): void {
 }
 
 function damage(file: string, { partition, key }: Located): void {
-  const database = new Database(file);
-  const sql = 'UPDATE record SET sealed = zeroblob(length(sealed)) WHERE partition = ? AND key = ?';
-  const { changes } = database.prepare(sql).run(partition, Buffer.from(key, 'latin1'));
-  database.close();
-  assert(changes === 1, 'exactly one row must change');
+  new StoredRows(file).corrupt({ partition, key }, 'zeroed');
 }
 
 test('verify() finds missing, diverged and corrupt replicas, and anti-entropy repairs them', async (t) => {

@@ -41,6 +41,7 @@ import {
   partitionId,
   temporaryFolder,
 } from '../../helpers/store/store-fixture.ts';
+import { StoredRows } from '../../helpers/store/table-layout.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const signal = new AbortController().signal;
@@ -431,18 +432,17 @@ for (const { title, from, apply, status, problems } of damages) {
   });
 }
 
-const corruptKeys = {
-  'a metadata entry moved to another partition': 'UPDATE note SET partition = 8',
-  'a record in an impossible partition': 'UPDATE record SET partition = -1 WHERE partition = 0',
-  'a record with an altered key':
-    "UPDATE record SET key = x'05c3a9200a' WHERE hex(key) LIKE '%3A37'",
-  'a hint with an altered key': "UPDATE hint SET key = x'01'",
+const corruptKeys: Record<string, (rows: StoredRows) => void> = {
+  'a metadata entry moved to another partition': (rows) => rows.setPartition({ space: 'notes' }, 8),
+  'a record in an impossible partition': (rows) => rows.setPartition({ partition: 0 }, -1),
+  'a record with an altered key': (rows) => rows.setKey({ keySuffix: ':7' }, '\x05\xc3\xa9 \n'),
+  'a hint with an altered key': (rows) => rows.setKey({ space: 'hints' }, '\x01'),
 };
 
-for (const [title, sql] of Object.entries(corruptKeys)) {
+for (const [title, damage] of Object.entries(corruptKeys)) {
   test(`inspect reports ${title} as corruption, and the store is salvaged`, async (t) => {
     const folder = copyOf(t, 'clean');
-    change(`${folder}/a.db`, sql);
+    damage(new StoredRows(`${folder}/a.db`));
     const { problems, nodes } = await inspect(t, folder);
     t.deepEqual(problems, ['a: the rows of the store are missing or out of order']);
     t.is(nodes[0]!.opening.status, 'salvaged');
@@ -459,7 +459,7 @@ test('inspect lists only the first 20 corrupt records, with escaped keys', async
   }
   for (const store of stores.values()) store.close();
   directory.close();
-  change(`${folder}/a.db`, "UPDATE record SET sealed = x'00' WHERE partition = 9");
+  new StoredRows(`${folder}/a.db`).corrupt({ partition: 9 }, 'one byte');
   const { problems } = await inspect(t, folder);
   t.regex(problems.join(), /^a: corrupt records: 50 \((?:%C3%A9%20%0A[^,]+, ){20}…\)$/);
 });
@@ -687,7 +687,7 @@ test('inspect retries copying a store that changes concurrently, a limited numbe
 
 test('inspect does not report corruption if it could not take a consistent copy', async (t) => {
   const folder = copyOf(t, 'clean');
-  change(`${folder}/a.db`, `INSERT INTO note VALUES (9, x'00', 0, zeroblob(${BIG_BYTES}))`);
+  new StoredRows(`${folder}/a.db`).insertUnlisted('notes', 9, '\0', BIG_BYTES);
   const survey = surveyDirectory(folder)!;
   const [a] = survey.nodes;
   t.is((await inspectNode(survey, a!, signal)).problems.length, 1);

@@ -9,6 +9,7 @@ import Database from 'better-sqlite3';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
+import { spaceNames } from '../../../lib/core/store/keyspace-id.ts';
 import type { NodeStore } from '../../../workers/store/open-store.ts';
 import { PAGE_SIZE } from '../../../workers/store/store-file.ts';
 import { seed } from '../../helpers/runner/seed.ts';
@@ -33,6 +34,7 @@ import {
   textOf,
   untilDurable,
 } from '../../helpers/store/store-fixture.ts';
+import { StoredRows, schemaChanges } from '../../helpers/store/table-layout.ts';
 
 test('a corrupt record is reported and counted, and the other records are still served', (t) => {
   const { file, open } = createFile(t);
@@ -107,11 +109,8 @@ test('a row that was copied from another table, partition or key is detected as 
   for (const [space, partition, key] of placesIn(store)) space.put(partition, key, bytesOf('w'));
   putAndCommit(store, 'k', 'v');
   store.close();
-  const database = new Database(file);
-  for (const table of ['hint', 'note', 'record']) {
-    database.exec(`UPDATE ${table} SET sealed = (SELECT sealed FROM record LIMIT 1)`);
-  }
-  database.close();
+  for (const space of spaceNames)
+    new StoredRows(file).copyContent({ space }, { partition: p0, key: 'k' });
   const again = open();
   t.is(textAt(again, 'k'), 'v');
   for (const [space, partition, key] of placesIn(again))
@@ -237,12 +236,12 @@ const localDamages: typeof totalDamages = {
   'a corrupt byte in its metadata row': (file) => damageText(file, 'boot-1'),
   'an unexpected trigger': (file) => {
     const database = new Database(file);
-    database.exec('CREATE TRIGGER t AFTER INSERT ON record BEGIN DELETE FROM record; END');
+    database.exec(schemaChanges.addTrigger);
     database.close();
   },
   'a renamed column': (file) => {
     const database = new Database(file);
-    database.exec('ALTER TABLE record RENAME COLUMN sealed TO value');
+    database.exec(schemaChanges.renameColumn);
     database.close();
   },
   'no metadata row': (file) => {

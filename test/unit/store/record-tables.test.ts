@@ -14,11 +14,6 @@ import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { recordDigest } from '../../../lib/core/store/digest.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
-import { INLINE_BYTES_MAX } from '../../../workers/store/tables/key-row.ts';
-import {
-  createRecordTablesSql,
-  RecordTables,
-} from '../../../workers/store/tables/record-tables.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { createFile, p0, textAt } from '../../helpers/store/filled-store.ts';
 import { archivedRecords, unpackStore } from '../../helpers/store/store-archive.ts';
@@ -33,6 +28,11 @@ import {
   textOf,
   untilDurable,
 } from '../../helpers/store/store-fixture.ts';
+import {
+  createBareTables,
+  INLINE_BYTES_MAX,
+  StoredRows,
+} from '../../helpers/store/table-layout.ts';
 
 function query(file: string, sql: string): unknown {
   const database = new Database(file);
@@ -94,9 +94,10 @@ test('gets and ranges match a model while the tables grow, shrink and become emp
     }
     store.close();
     const separate = [...model.values()].filter(({ length }) => length > INLINE_BYTES_MAX);
-    t.is(query(file, 'SELECT count(*) FROM record'), model.size);
-    t.is(query(file, 'SELECT count(*) FROM value'), separate.length);
-    t.is(query(file, 'SELECT total(length(sealed) - 4) / 2 FROM manifest'), model.size);
+    const rows = new StoredRows(file);
+    t.is(rows.count('records'), model.size);
+    t.is(rows.count('values'), separate.length);
+    t.is(rows.countManifestKeys(), model.size);
     t.is(query(file, 'PRAGMA integrity_check'), 'ok');
   }
 });
@@ -129,17 +130,14 @@ test("a record's outline gives its version, expiry and digest without reading it
 });
 
 test('a value that failed its checksum once is served again after an intact read', (t) => {
-  const database = new Database(':memory:').exec(createRecordTablesSql);
-  t.teardown(() => void database.close());
-  const tables = new RecordTables(database);
+  const { rows, reader, get, flush } = createBareTables(t);
   const [key, record] = [keyOf('key'), bytesOf('x'.repeat(1000))];
-  tables.write([{ keyspaceId: p0, key, record }]);
-  const overwrite = database.prepare('UPDATE value SET record = ?');
-  overwrite.run(bytesOf('y'.repeat(1000)));
-  t.is(tables.get(p0, key), CORRUPT);
-  overwrite.run(record);
-  t.deepEqual(tables.get(p0, key), record);
-  t.deepEqual(tables.withValues(p0, tables.entries(p0, null, 5)), [{ key, record }]);
+  flush([{ partition: p0, key, record }]);
+  rows.overwriteValue({ key }, bytesOf('y'.repeat(1000)));
+  t.is(get(p0, key), CORRUPT);
+  rows.overwriteValue({ key }, record);
+  t.deepEqual(get(p0, key), record);
+  t.deepEqual(reader.entries(p0, [null, 5]), [{ key, record }]);
 });
 
 test("a corrupt value ID does not overwrite another key's value", (t) => {
@@ -147,12 +145,13 @@ test("a corrupt value ID does not overwrite another key's value", (t) => {
   const first = open();
   for (const key of 'ab') first.put(p0, keyOf(key), bytesOf(key.repeat(1000)));
   first.close();
-  new Database(file).exec('UPDATE record SET value_id = 2').close();
+  const rows = new StoredRows(file);
+  rows.redirectValue({ key: 'a' }, { key: 'b' });
   const store = open();
   t.is(textAt(store, 'a'), 'CORRUPT');
   store.put(p0, keyOf('a'), bytesOf('c'.repeat(1000)));
   t.throws(() => store.close(), { code: 'RINGLET_STORE_FAILED' });
-  t.is(String(query(file, 'SELECT record FROM value WHERE id = 2')), 'b'.repeat(1000));
+  t.is(String(rows.readValue({ key: 'b' })), 'b'.repeat(1000));
 });
 
 for (const ending of ['is idle', 'closes']) {
@@ -179,20 +178,15 @@ for (const ending of ['is idle', 'closes']) {
 }
 
 test('a batch of new keys replaces a row that the manifest does not list', (t) => {
-  const database = new Database(':memory:');
-  t.teardown(() => database.close());
-  database.exec(createRecordTablesSql);
-  const tables = new RecordTables(database);
+  const { rows, reader, flush } = createBareTables(t);
   const write = (keys: string) =>
-    tables.write(
-      [...keys].map((key) => ({ keyspaceId: p0, key: keyOf(key), record: bytesOf(key) })),
-    );
+    flush([...keys].map((key) => ({ partition: p0, key: keyOf(key), record: bytesOf(key) })));
   write('a');
-  database.exec("INSERT INTO record VALUES (0, CAST('c' AS BLOB), 0, x'00')");
+  rows.insertUnlisted('records', p0, 'c');
   write('bcd');
   t.is(
-    tables
-      .entries(p0, null, 10)
+    reader
+      .entries(p0, [null, 10])
       .map(({ record }) => textOf(record))
       .join(''),
     'abcd',
@@ -226,7 +220,7 @@ test('a record above the row limit of SQLite is recovered, flushed and read [slo
   killed.commit();
   killed.discard();
   open().close();
-  t.is(query(file, 'SELECT count(*) FROM value'), 2);
+  t.is(new StoredRows(file).count('values'), 2);
   t.is(query(file, 'PRAGMA user_version'), 7);
   const store = open();
   t.true(record.equals(store.hints.get(p0, keyOf('large')) as Uint8Array));
@@ -236,7 +230,7 @@ test('a record above the row limit of SQLite is recovered, flushed and read [slo
 test('overwriting or removing a split record frees all of its parts', (t) => {
   const file = unpackStore(7, temporaryFolder(t));
   const open = () => openNodeStore(storeOptions(file, { limits: defaultLimits }));
-  const countParts = () => query(file, 'SELECT count(*) FROM value WHERE id < 0');
+  const countParts = () => new StoredRows(file).countLaterParts();
   open().close();
   t.not(countParts(), 0);
   const store = open();

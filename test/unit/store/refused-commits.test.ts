@@ -5,6 +5,7 @@
 import test from 'ava';
 import Database from 'better-sqlite3';
 import { churn, createChurnFile, isChurned, ROUND_COMMITS } from '../../helpers/store/churn.ts';
+import { insertsRecords } from '../../helpers/store/table-layout.ts';
 
 /**
  * Makes SQLite commits fail while `work` runs.
@@ -34,15 +35,12 @@ test.serial('a flush whose commit fails on a full disk does not count as written
   const { open } = createChurnFile(t);
   open().close();
   const store = open();
-  refuseCommits(
-    () => {
-      churn(store, ROUND_COMMITS);
-      t.true(store.stats().isReadOnly);
-      // The disk has room for the small transaction that probes for free space.
-      store.maintain(1000);
-    },
-    (statements) => statements.includes('INTO record'),
-  );
+  refuseCommits(() => {
+    churn(store, ROUND_COMMITS);
+    t.true(store.stats().isReadOnly);
+    // The disk has room for the small transaction that probes for free space.
+    store.maintain(1000);
+  }, insertsRecords);
   store.discard();
   const again = open();
   t.true(again.commitNumber > 0 && isChurned(again));

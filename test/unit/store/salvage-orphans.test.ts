@@ -8,11 +8,17 @@ import { StorePages } from '../../../workers/store/pages/store-pages.ts';
 import { PAGE_SIZE } from '../../../workers/store/store-format.ts';
 import { runBlocking } from '../../../workers/wal/disk-steps.ts';
 import { seed } from '../../helpers/runner/seed.ts';
-import { type PageInfo, SalvageFixture } from '../../helpers/store/salvage-fixture.ts';
+import { SalvageFixture } from '../../helpers/store/salvage-fixture.ts';
 import { textOf } from '../../helpers/store/store-fixture.ts';
+import {
+  countRecordsOn,
+  FIRST_PAGES,
+  type PageInfo,
+  rootOf,
+  tables,
+} from '../../helpers/store/table-layout.ts';
 
-/** The header, the pointer map and the roots of the six tables. */
-const FIRST_PAGES = [1, 2, 3, 4, 5, 6, 7, 8];
+const [META_ROOT, RECORD_ROOT, VALUE_ROOT] = [rootOf('meta'), rootOf('records'), rootOf('values')];
 
 /** Compares what `ringlet recover` could restore from a salvaged store with the current records. */
 function countRestorable(fixture: SalvageFixture): { missing: number; outdated: number } {
@@ -36,10 +42,7 @@ function countRestorable(fixture: SalvageFixture): { missing: number; outdated: 
 function countRowsOn(pages: readonly PageInfo[], numbers: readonly number[]): number {
   return pages
     .filter(({ pageno }) => numbers.includes(pageno))
-    .filter(
-      ({ name, pagetype }) => name === 'record' || (name === 'value' && pagetype !== 'internal'),
-    )
-    .reduce((sum, { ncell }) => sum + Math.max(1, ncell), 0);
+    .reduce((sum, page) => sum + countRecordsOn(page), 0);
 }
 
 /** Overwrites and deletes runs of records in several sessions, which fills the free pages with old rows. */
@@ -60,9 +63,15 @@ function addHistory(fixture: SalvageFixture, random: Prng): void {
 
 test('the loss of the first pages costs only the rows of the root', (t) => {
   const fixture = new SalvageFixture(t);
-  const pages = fixture.query<PageInfo>('SELECT * FROM dbstat');
+  const pages = fixture.pages();
   const intact = fixture.files();
-  for (const numbers of [[2, 4], [2, 7], [1, 2, 3, 4], [1, 2, 4, 7], FIRST_PAGES]) {
+  for (const numbers of [
+    [2, RECORD_ROOT],
+    [2, VALUE_ROOT],
+    [1, 2, META_ROOT, RECORD_ROOT],
+    [1, 2, RECORD_ROOT, VALUE_ROOT],
+    FIRST_PAGES,
+  ]) {
     fixture.restore(intact);
     for (const number of numbers) fixture.damage(number);
     fixture.countLost(`pages ${numbers}`, { verifies: true, partitionCount: 2 });
@@ -76,10 +85,10 @@ test('an orphaned row is current if the value table or the pointer map confirms 
   for (const [index, value] of fixture.model)
     fixture.write(store, index, value?.padEnd(300) ?? null);
   store.close();
-  const valueLeaves = fixture.pagesOf('value', 'leaf');
-  const [root, ...others] = fixture.pagesOf('record');
+  const valueLeaves = fixture.pagesOf(tables.values, 'leaf');
+  const [root, ...others] = fixture.pagesOf(tables.records);
   const intact = fixture.files();
-  for (const number of [1, 2, 3, 4]) fixture.damage(number);
+  for (const number of [1, 2, META_ROOT, RECORD_ROOT]) fixture.damage(number);
   t.is(fixture.countLost(), root!.ncell);
 
   // The pointer map still lists the leaves of the record table, but no other page of records or values.
@@ -89,7 +98,7 @@ test('an orphaned row is current if the value table or the pointer map confirms 
     fixture.damage(2, (page) => page.fill(0, 5 * (pageno - 3), 5 * (pageno - 2)));
     fixture.damage(pageno);
   }
-  for (const number of [4, 7]) fixture.damage(number);
+  for (const number of [RECORD_ROOT, VALUE_ROOT]) fixture.damage(number);
   for (const { pageno } of valueLeaves)
     fixture.damage(2, (page) => page.fill(0, 5 * (pageno - 3), 5 * (pageno - 2)));
   t.is(
@@ -118,7 +127,7 @@ test('after a random history and the loss of random pages, no outdated row is cu
     const fixture = new SalvageFixture(t, 600, random.pick([20, 400]));
     addHistory(fixture, random);
     if (history % 2 === 1) fixture.crashAfterWrites();
-    const pages = fixture.query<PageInfo>('SELECT * FROM dbstat');
+    const pages = fixture.pages();
     const intact = fixture.files();
     const trunk = intact.get('a.db')!.readUInt32BE(32);
     for (let round = 0; round < 16; round++) {

@@ -10,7 +10,7 @@ import { WAL_FRAME_HEAD_BYTES } from '../../../workers/store/sqlite-wal.ts';
 import { PAGE_SIZE, USER_VERSION_OFFSET } from '../../../workers/store/store-format.ts';
 import { MetaWriter, readMeta } from '../../../workers/store/store-meta.ts';
 import { seed } from '../../helpers/runner/seed.ts';
-import { type PageInfo, SalvageFixture } from '../../helpers/store/salvage-fixture.ts';
+import { SalvageFixture } from '../../helpers/store/salvage-fixture.ts';
 import { unpackStore } from '../../helpers/store/store-archive.ts';
 import {
   bytesOf,
@@ -20,6 +20,12 @@ import {
   textOf,
   untilDurable,
 } from '../../helpers/store/store-fixture.ts';
+import {
+  countRecordsOn,
+  FIRST_PAGES,
+  INLINE_BYTES_MAX,
+  tables,
+} from '../../helpers/store/table-layout.ts';
 
 const p1 = partitionId(1);
 const VERIFY = { verifies: true };
@@ -37,10 +43,9 @@ test('salvage loses no record to a page that holds none, and keeps the corrupt f
     'pointer map': 2,
     'free list': fs.readFileSync(fixture.file).readUInt32BE(32),
     ...Object.fromEntries(
-      ['meta', 'manifest', 'value', 'note', 'hint'].map((name) => [
-        name,
-        fixture.pagesOf(name)[0]!.pageno,
-      ]),
+      Object.values(tables)
+        .filter((name) => name !== tables.records)
+        .map((name) => [name, fixture.pagesOf(name)[0]!.pageno]),
     ),
   };
   const intact = fixture.files();
@@ -55,18 +60,18 @@ test('salvage loses no record to a page that holds none, and keeps the corrupt f
 
 test('a zeroed page costs only its own rows, with or without logged commits [slow]', (t) => {
   const fixture = new SalvageFixture(t);
-  const pages = fixture.query<PageInfo>('SELECT * FROM dbstat');
-  t.true(fixture.pagesOf('record', 'internal').length > 1);
+  const pages = fixture.pages();
+  t.true(fixture.pagesOf(tables.records, 'internal').length > 1);
   for (const hasLog of [false, true]) {
     if (hasLog) fixture.crashAfterWrites();
     // Closing a connection checkpoints SQLite's WAL, whose pages would hide the damage.
     fixture.query('SELECT * FROM meta');
     const intact = fixture.files();
-    for (const { name, pageno, pagetype, ncell } of pages) {
+    for (const page of pages) {
+      const { pageno } = page;
       fixture.restore(intact);
       fixture.damage(pageno);
-      const hasRecords = name === 'record' || (name === 'value' && pagetype !== 'internal');
-      const rowCount = hasRecords ? Math.max(1, ncell) : 0;
+      const rowCount = countRecordsOn(page);
       const lostCount = fixture.countLost(`page ${pageno}`);
       t.true(
         hasLog ? lostCount <= rowCount : lostCount === rowCount,
@@ -79,7 +84,7 @@ test('a zeroed page costs only its own rows, with or without logged commits [slo
 
 test('a corrupt page type costs no record', (t) => {
   const fixture = new SalvageFixture(t, 100);
-  const pages = ['record', 'value'].flatMap((table) => fixture.pagesOf(table));
+  const pages = [tables.records, tables.values].flatMap((table) => fixture.pagesOf(table));
   for (const [index, { pageno, pagetype }] of pages.entries()) {
     if (pagetype !== 'overflow')
       fixture.damage(pageno, (page) => page.writeUInt8(page[0]! ^ (8 >> (index % 2))));
@@ -95,7 +100,7 @@ test('salvage keeps the log of a store that has never flushed', (t) => {
   store.commit();
   store.discard();
   const intact = fixture.files();
-  for (let number = 1; number <= 8; number++) {
+  for (const number of FIRST_PAGES) {
     fixture.restore(intact);
     fixture.damage(number);
     t.is(fixture.countLost(`page ${number}`), 0);
@@ -104,7 +109,7 @@ test('salvage keeps the log of a store that has never flushed', (t) => {
 
 test('salvage does not follow a corrupt pointer to the outdated rows of a free page', (t) => {
   const fixture = new SalvageFixture(t);
-  const [, parent, leaf] = fixture.pagesOf('record');
+  const [, parent, leaf] = fixture.pagesOf(tables.records);
   const old = fs.readFileSync(fixture.file);
   const store = fixture.open();
   fixture.write(store, 2, 'NEW 2;');
@@ -117,16 +122,19 @@ test('salvage does not follow a corrupt pointer to the outdated rows of a free p
   t.is(fixture.countLost(), 0);
   fixture.restore(corrupt);
   fixture.damage(2);
-  // The real leaf is now an orphan, of which the value table confirms the four large records.
-  t.is(fixture.countLost('without the pointer map'), leaf!.ncell - 4);
+  // The real leaf is now an orphan, of which the value table confirms the large records.
+  const onLeaf = fixture.valuesInRowOrder().slice(0, leaf!.ncell);
+  const inlineCount = onLeaf.filter(({ length }) => length <= INLINE_BYTES_MAX).length;
+  t.true(onLeaf.includes('NEW 2;') && inlineCount < onLeaf.length);
+  t.is(fixture.countLost('without the pointer map'), inlineCount);
   fixture.restore(corrupt);
   for (const number of [1, 2]) fixture.damage(number);
-  t.is(fixture.countLost('without the header'), leaf!.ncell - 4);
+  t.is(fixture.countLost('without the header'), inlineCount);
 });
 
 test('salvage does not resurrect a record from a page whose write was lost', (t) => {
   const fixture = new SalvageFixture(t, 100);
-  const { pageno } = fixture.pagesOf('record', 'leaf')[0]!;
+  const { pageno } = fixture.pagesOf(tables.records, 'leaf')[0]!;
   const old = fs.readFileSync(fixture.file);
   const store = fixture.open();
   fixture.write(store, 2, null);
@@ -158,7 +166,7 @@ test('a second salvage keeps earlier gaps, even if their rows are lost', (t) => 
   const fixture = new SalvageFixture(t, 100);
   damageText(fixture.file, 'new 10;');
   t.deepEqual([fixture.countLost(), fixture.countLost()], [1, 1]);
-  const { pageno } = fixture.pagesOf('note')[0]!;
+  const { pageno } = fixture.pagesOf(tables.notes)[0]!;
   const withGap = fixture.files();
   fixture.damage(pageno);
   t.is(fixture.countLost(), 36, 'the gap now covers its partition');
@@ -188,7 +196,7 @@ test('salvage keeps the amnesia flag and the marks of keys written since a rollb
   const intact = fixture.files();
   for (const damage of [
     () => damageText(fixture.file, 'another row'),
-    () => fixture.damage(fixture.pagesOf('note')[0]!.pageno),
+    () => fixture.damage(fixture.pagesOf(tables.notes)[0]!.pageno),
   ]) {
     fixture.restore(intact);
     damage();
@@ -352,7 +360,7 @@ test('after random damage to several pages, every record is current or in a gap 
   const fixture = new SalvageFixture(t);
   new Database(fixture.file).exec('CREATE TABLE mine (a); INSERT INTO mine VALUES (1)').close();
   fixture.crashAfterWrites();
-  const interior = fixture.pagesOf('record', 'internal').map(({ pageno }) => pageno);
+  const interior = fixture.pagesOf(tables.records, 'internal').map(({ pageno }) => pageno);
   const intact = fixture.files();
   const pageCount = intact.get('a.db')!.length / PAGE_SIZE;
   const random = new Prng(seed);

@@ -1,7 +1,7 @@
 /** Tests that a store's memory and files stay bounded, and that its background work terminates. */
 import test from 'ava';
-import Database from 'better-sqlite3';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
+import { spaceNames } from '../../../lib/core/store/keyspace-id.ts';
 import type { StoredRecord } from '../../../lib/core/store/partition-store.ts';
 import { createFile, fill, p0, putAndCommit, textAt } from '../../helpers/store/filled-store.ts';
 import {
@@ -11,6 +11,7 @@ import {
   partitionId,
   untilDurable,
 } from '../../helpers/store/store-fixture.ts';
+import { StoredRows } from '../../helpers/store/table-layout.ts';
 
 test("a store's write buffer stays bounded even if background maintenance never runs", (t) => {
   const limits = { bufferCountMax: 100, bufferBytesMax: 100_000 };
@@ -105,11 +106,7 @@ test('flushing the write buffer deletes removed records from the SQLite tables',
   again.remove(p0, keyOf('not there'));
   again.hints.remove(p0, keyOf('k'));
   again.close();
-  const database = new Database(file);
-  for (const table of ['record', 'hint', 'note']) {
-    t.is(database.prepare(`SELECT count(*) FROM ${table}`).pluck().get(), 0, table);
-  }
-  database.close();
+  for (const space of spaceNames) t.is(new StoredRows(file).count(space), 0, space);
 });
 
 test('a buffer flush is paced by incoming writes, and can finish early when the store is idle', async (t) => {

@@ -30,6 +30,7 @@ import {
   textOf,
 } from '../../helpers/store/store-fixture.ts';
 import { type FolderImage, SyncedFiles, writeImage } from '../../helpers/store/synced-files.ts';
+import { StoredRows, schemaChanges } from '../../helpers/store/table-layout.ts';
 
 const p0 = partitionId(0);
 
@@ -187,9 +188,8 @@ test('the migration keeps the tables, views and indexes that a user has added', 
 
 const additions: Record<string, string> = {
   ANALYZE: 'ANALYZE',
-  'PRAGMA optimize': 'ANALYZE record; PRAGMA optimize',
-  'CREATE INDEX, CREATE TABLE and CREATE VIEW':
-    'CREATE INDEX record_key ON record (key); CREATE TABLE mine (a); CREATE VIEW keys AS SELECT key FROM record',
+  'PRAGMA optimize': `${schemaChanges.analyze}; PRAGMA optimize`,
+  'CREATE INDEX, CREATE TABLE and CREATE VIEW': `${schemaChanges.addIndex}; CREATE TABLE mine (a); ${schemaChanges.addView}`,
 };
 
 for (const [title, sql] of Object.entries(additions)) {
@@ -219,9 +219,7 @@ test('shrinking or removing a large record deletes its separately stored value',
       else space.put(p0, keyOf('k'), record);
     }
     store.close();
-    const database = new Database(file);
     const isLong = record !== null && record.length > 2000;
-    t.is(database.prepare('SELECT count(*) FROM value').pluck().get(), isLong ? 2 : 0);
-    database.close();
+    t.is(new StoredRows(file).count('values'), isLong ? 2 : 0);
   }
 });

@@ -5,7 +5,8 @@ import { Prng } from '../../../lib/core/base/prng.ts';
 import type { NodeStoreOptions } from '../../../workers/store/open-store.ts';
 import { PAGE_SIZE } from '../../../workers/store/store-format.ts';
 import { seed } from '../../helpers/runner/seed.ts';
-import { type PageInfo, SalvageFixture } from '../../helpers/store/salvage-fixture.ts';
+import { SalvageFixture } from '../../helpers/store/salvage-fixture.ts';
+import { tables } from '../../helpers/store/table-layout.ts';
 
 const LARGE = { fullCheckBytesMax: 0 };
 const VERIFY_LARGE = { ...LARGE, verifies: true };
@@ -13,7 +14,7 @@ const VERIFY_LARGE = { ...LARGE, verifies: true };
 test('a large store is salvaged after a corrupt pointer map has failed a write', (t) => {
   const fixture = new SalvageFixture(t, 200);
   // Only the entries of overflow pages are lost, which neither reads nor the free list use.
-  for (const { pageno } of fixture.pagesOf('value', 'overflow'))
+  for (const { pageno } of fixture.pagesOf(tables.values, 'overflow'))
     fixture.damage(2, (page) => page.fill(0, 5 * (pageno - 3), 5 * (pageno - 2)));
   const store = fixture.open(LARGE);
   fixture.write(store, 1, null);
@@ -41,10 +42,7 @@ test('an intact large store is not salvaged, also with user tables, a WAL or no 
 test("a large store is salvaged whenever SQLite's full check would fail [slow]", (t) => {
   const fixture = new SalvageFixture(t, 200);
   const intact = fixture.files();
-  const byKind = Map.groupBy(
-    fixture.query<PageInfo>('SELECT * FROM dbstat'),
-    ({ name, pagetype }) => `${name} ${pagetype}`,
-  );
+  const byKind = Map.groupBy(fixture.pages(), ({ name, pagetype }) => `${name} ${pagetype}`);
   const kinds = [
     [2],
     [intact.get('a.db')!.readUInt32BE(32)],
