@@ -115,8 +115,8 @@ export class HostDisks {
 
   /**
    * Stops monitoring the disks. If a disk was unavailable, this waits for its nodes to catch up on
-   * missed writes. It then saves each node's last commit in `cluster.json`. Call this before the
-   * nodes are closed.
+   * missed writes. It then saves each node's last known commit in `cluster.json`, in case a store
+   * fails to close. Call this before the nodes are closed.
    */
   async end(): Promise<void> {
     this.stop();

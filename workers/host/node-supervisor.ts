@@ -21,7 +21,13 @@ import type { LostStore } from '../../lib/core/runtime/host.ts';
 import { haveAllWrites } from '../../lib/core/runtime/loss-tolerance.ts';
 import { setTimeout } from '../system/host-time.ts';
 import { canceledStartError } from '../transport/control.ts';
-import type { NodeTask, Peers, StoreSettings, ThreadNotice } from '../transport/thread-messages.ts';
+import type {
+  ClosedNode,
+  NodeTask,
+  Peers,
+  StoreSettings,
+  ThreadNotice,
+} from '../transport/thread-messages.ts';
 import { DiskRetries } from './disk-retries.ts';
 import { isDiskError, isStoreLoss, type StartedNode } from './first-start.ts';
 import type { HostedNode, HostParts } from './host-state.ts';
@@ -198,6 +204,15 @@ export class NodeSupervisor {
       nodes.map(({ id, lastState }) => ({ id, progress: lastState!.progress })),
       phase.current !== 'open',
     );
+  }
+
+  /** Updates the last known state of the nodes with the final commits of their stores. */
+  onClosed(closed: readonly ClosedNode[]): void {
+    for (const { address, life, progress } of closed) {
+      const node = this.options.nodes.find(address);
+      if (node?.lastState?.life === life && progress !== null)
+        node.lastState = { ...node.lastState, progress };
+    }
   }
 
   /** The nodes that are up or were killed by the application, and whose last state is known. */

@@ -26,7 +26,12 @@ import { cpuTimeMs } from '../system/processes.ts';
 import { explainChangedPackage, explainMissingFile } from '../thread/assert-unbundled.ts';
 import type { ThreadApi } from '../thread/node-thread.ts';
 import { Control } from '../transport/control.ts';
-import { PROGRESS, type ThreadNotice, type ThreadTask } from '../transport/thread-messages.ts';
+import {
+  type ClosedNode,
+  PROGRESS,
+  type ThreadNotice,
+  type ThreadTask,
+} from '../transport/thread-messages.ts';
 import { InlineThread } from './inline-thread.ts';
 import { type ThreadRunner, ThreadWorker } from './thread-worker.ts';
 
@@ -235,22 +240,26 @@ export class ThreadFleet {
    * Shuts down all threads gracefully, and terminates those that do not stop in time.
    * `restartsThreads` must already return false.
    *
+   * @returns the nodes of the threads that responded
    * @throws the first error that a thread threw during shutdown, after all threads have exited
    */
-  async stopAll(): Promise<void> {
+  async stopAll(): Promise<ClosedNode[]> {
     this.isStopping = true;
-    const problems = await Promise.all(this.running.map((thread) => this.stop(thread)));
+    const outcomes = await Promise.allSettled(this.running.map((thread) => this.stop(thread)));
     await Promise.all(this.pendingExits.values());
-    const problem = problems.find((error) => error !== null);
-    if (problem !== undefined) throw problem;
+    return outcomes.flatMap((outcome) => {
+      if (outcome.status === 'rejected') throw outcome.reason;
+      return outcome.value;
+    });
   }
 
-  /** Shuts down one thread. Returns the error that it threw during shutdown, or `null`. */
-  private async stop({ control, runner }: Thread): Promise<unknown> {
+  /** Shuts down one thread. An error of the shutdown is thrown after the thread has exited. */
+  private async stop({ control, runner }: Thread): Promise<ClosedNode[]> {
     let problem: unknown = null;
     const stopped = control.call('stop').catch((error) => {
       if (!isThreadGone(error)) problem = error;
       runner.end(error);
+      return [];
     });
     const over = runner.ended.catch(() => {});
     // The thread may exit before its response to `stop` is read.
@@ -263,12 +272,13 @@ export class ThreadFleet {
     );
     await over;
     clearTimeout(timer);
-    await stopped;
+    const closed = await stopped;
     // The control port is closed now, because its close event may arrive later. Until then, calls
     // that were queued after `stop` would keep their timeout timers running.
     control.close();
     await runner.end(new Error('stopped'));
-    return problem;
+    if (problem !== null) throw problem;
+    return closed;
   }
 }
 

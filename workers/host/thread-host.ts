@@ -766,13 +766,17 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
         await Promise.race([this.backup.catch(() => {}), late]);
       }
       const savesProgress =
-        this.ownsDirectory && !this.disks.isActive && this.options.config.dataDir !== null;
+        this.ownsDirectory && (this.disks.isActive || this.options.config.dataDir !== null);
       if (this.disks.isActive) await this.disks.end();
       else if (savesProgress) await this.disks.pollNodes();
       const nodes = this.supervisor.nodesWithState;
-      await this.threads.stopAll();
+      // Polls skip busy threads, and an outdated commit in `cluster.json` would hide a rollback.
+      this.supervisor.onClosed(await this.threads.stopAll());
       // This comes last, because the stores fail to close if the directory has been replaced.
-      if (savesProgress) this.supervisor.saveProgress(nodes);
+      if (savesProgress) {
+        this.supervisor.saveProgress(nodes);
+        await this.options.directory.directories.saved();
+      }
     } catch (error) {
       // A store that fails to close in a temporary directory is not an error, because the directory
       // is about to be removed. Such a failure can occur if a system cleanup job has deleted an

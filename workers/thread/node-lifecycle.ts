@@ -18,13 +18,14 @@ import { migrateStore } from '../store/legacy/migration.ts';
 import type { NodeStore, NodeStoreOptions } from '../store/open-store.ts';
 import { canceledStartError } from '../transport/control.ts';
 import type {
+  ClosedNode,
   NodeStart,
   NodeStartReport,
   StoreProgress,
   StoreStart,
 } from '../transport/thread-messages.ts';
 import type { DiskSteps } from '../wal/disk-steps.ts';
-import { stateOf } from './node-stats.ts';
+import { progressOf, stateOf } from './node-stats.ts';
 import { type NodeEnvironment, nodeOf, openNode, storeOptionsFor } from './open-node.ts';
 import { StoreQueue } from './store-queue.ts';
 
@@ -208,8 +209,9 @@ export class NodeLifecycle {
   }
 
   /** Closes all stores, even if some of them fail, and then throws the first error. */
-  async closeAll(): Promise<void> {
+  async closeAll(): Promise<ClosedNode[]> {
     const { runner, onProgress } = this.options;
+    const closed: ClosedNode[] = [];
     const errors: unknown[] = [];
     for (const queue of this.queues.values()) queue.setDelay(0);
     for (const cell of [...runner.all()]) {
@@ -218,6 +220,11 @@ export class NodeLifecycle {
       try {
         nodeOf(cell).close();
         cell.store.close();
+        closed.push({
+          address: cell.self,
+          life: this.lifeOf(cell.self),
+          progress: progressOf(cell),
+        });
       } catch (error) {
         errors.push(error);
         // If the node's last reads have failed, its store is still open.
@@ -226,5 +233,6 @@ export class NodeLifecycle {
     }
     await Promise.all([...this.queues.keys()].map((address) => this.kill(address)));
     if (errors.length > 0) throw errors[0];
+    return closed;
   }
 }

@@ -41,14 +41,19 @@ export function memoryUseOf(cells: readonly NodeCell[], isWorker: boolean): Memo
   ]);
 }
 
+/** Returns the last durable commit of a node's store, which may be closed. */
+export function progressOf({ store }: NodeCell): NodeState['progress'] {
+  const { incarnation, durableNumber: commitNumber } = store;
+  return store.stats().isReadOnly ? null : { incarnation, commitNumber };
+}
+
 export function stateOf(cell: NodeCell, life: number): NodeState {
   const { counters, peers, metadata } = nodeOf(cell);
-  const { incarnation, durableNumber: commitNumber } = cell.store;
   const { isReadOnly } = cell.store.stats();
   return {
     address: cell.self,
     life,
-    progress: isReadOnly ? null : { incarnation, commitNumber },
+    progress: progressOf(cell),
     hasForgotten: counters.amnesiaCount > 0,
     hasAmnesia: metadata.amnesicPartitions.length > 0,
     isReadOnly,

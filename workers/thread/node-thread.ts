@@ -37,6 +37,7 @@ import {
 import { exposeControl } from '../transport/control.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import {
+  type ClosedNode,
   type CutReport,
   type NodeStart,
   type NodeStartReport,
@@ -592,7 +593,7 @@ export class NodeThread {
    * Shuts the thread down by closing all stores and ports. If a store fails to close, the others
    * are still closed, and the first error is thrown.
    */
-  stop(): Promise<void> {
+  stop(): Promise<ClosedNode[]> {
     this.backups.stop();
     if (this.hold !== null) clearTimeout(this.hold);
     if (this.timer !== null) clearTimeout(this.timer);

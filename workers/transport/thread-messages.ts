@@ -166,6 +166,9 @@ export interface NodeState extends NonNullable<NodeCondition['stats']> {
   readonly lostGapCount: number;
 }
 
+/** The final commit of a node whose store was closed at shutdown. */
+export type ClosedNode = Pick<NodeState, 'address' | 'life' | 'progress'>;
+
 /** The gauges and counters of one node. */
 export interface NodeStats {
   /** The node's id. */

@@ -8,7 +8,11 @@ import { type ErrorCode, RingletError } from '../../../lib/core/errors.ts';
 import type { PartitionStore } from '../../../lib/core/store/partition-store.ts';
 import { firstTask } from '../../../workers/thread/first-task.ts';
 import { NodeThread, type ThreadApi } from '../../../workers/thread/node-thread.ts';
-import type { ThreadTask } from '../../../workers/transport/thread-messages.ts';
+import type {
+  ClosedNode,
+  NodeState,
+  ThreadTask,
+} from '../../../workers/transport/thread-messages.ts';
 
 /**
  * A fault that can be injected into a thread.
@@ -17,6 +21,7 @@ import type { ThreadTask } from '../../../workers/transport/thread-messages.ts';
  *   thread when the fault is injected.
  * - `close-error`: closing the first node's store fails.
  * - `silent-stop`: the thread stops when it is told to, but never responds.
+ * - `silent-polls`: the thread does not respond when the host polls the state of its nodes.
  * - The other faults terminate or block the whole thread.
  */
 export type ThreadFault =
@@ -27,7 +32,8 @@ export type ThreadFault =
   | 'disk-full'
   | 'disk-error'
   | 'close-error'
-  | 'silent-stop';
+  | 'silent-stop'
+  | 'silent-polls';
 
 /** The control API of a thread, extended with fault injection. */
 export interface FaultyThreadApi extends ThreadApi {
@@ -45,7 +51,7 @@ const DISK_PAGES_MAX = 0xffff_fffe;
 
 class FaultyThread extends NodeThread implements FaultyThreadApi {
   private readonly diskPages: Map<ActorAddress, number>;
-  private isSilent = false;
+  private readonly silentCalls = new Set<ThreadFault>();
 
   constructor(task: ThreadTask) {
     const diskPages = new Map<ActorAddress, number>();
@@ -57,8 +63,8 @@ class FaultyThread extends NodeThread implements FaultyThreadApi {
 
   injectFault(fault: ThreadFault): void {
     const stores = [...this.runner.all()].map(({ store }) => store);
-    if (fault === 'silent-stop') {
-      this.isSilent = true;
+    if (fault === 'silent-stop' || fault === 'silent-polls') {
+      this.silentCalls.add(fault);
       return;
     }
     // Store faults must be installed before this call returns. The other faults end the thread, so
@@ -67,11 +73,17 @@ class FaultyThread extends NodeThread implements FaultyThreadApi {
     else setImmediate(() => fail(fault, stores));
   }
 
-  override async stop(): Promise<void> {
+  override nodeStates(): NodeState[] {
+    // The control channel awaits every result, so a pending promise withholds the response.
+    if (this.silentCalls.has('silent-polls')) return new Promise(() => {}) as never;
+    return super.nodeStates();
+  }
+
+  override async stop(): Promise<ClosedNode[]> {
     // A store also commits when it closes, and injected commit faults must not affect that commit.
     for (const { store } of this.runner.all()) Reflect.deleteProperty(store, 'commit');
-    await super.stop();
-    if (this.isSilent) return new Promise(() => {});
+    const closed = await super.stop();
+    return this.silentCalls.has('silent-stop') ? new Promise(() => {}) : closed;
   }
 
   limitDisk(address: ActorAddress, pageCount: number | null): void {
@@ -80,7 +92,10 @@ class FaultyThread extends NodeThread implements FaultyThreadApi {
   }
 }
 
-function fail(fault: Exclude<ThreadFault, 'silent-stop'>, stores: readonly PartitionStore[]): void {
+function fail(
+  fault: Exclude<ThreadFault, 'silent-stop' | 'silent-polls'>,
+  stores: readonly PartitionStore[],
+): void {
   switch (fault) {
     case 'throw':
       throw new Error('a fault was injected');

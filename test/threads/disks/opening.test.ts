@@ -5,6 +5,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { Cluster, type ClusterEvent } from '../../../lib/index.ts';
+import { openThreads } from '../../helpers/cluster/cluster-threads.ts';
+import { faultyThreads, injectFault } from '../../helpers/cluster/thread-faults.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
 import { snapshotOf } from '../../helpers/store/data-folder.ts';
@@ -183,6 +185,18 @@ test('the open fails if two of three directories were rolled back', async (t) =>
   await writeRound(options, 2);
   for (const setBack of setBacks) setBack();
   await t.throwsAsync(Cluster.open(options), { code: 'RINGLET_STORE_ROLLED_BACK' });
+});
+
+test('a rollback is detected although the threads were too busy to report their progress before the shutdown', async (t) => {
+  const { folders, options } = await fillFolders(t, ['a', 'b', 'c']);
+  const setBacks = folders.slice(1).map(snapshot);
+  const { cluster, host } = await openThreads(t, options, faultyThreads);
+  for (const threadIndex of (await cluster.stats()).keys())
+    await injectFault(host, threadIndex, 'silent-polls');
+  await setItems(cluster, 2);
+  await cluster.close();
+  for (const setBack of setBacks) setBack();
+  await t.throwsAsync(writeRound(options, 3), { code: 'RINGLET_STORE_ROLLED_BACK' });
 });
 
 test('a directory of another cluster is reported and left unchanged', async (t) => {
