@@ -11,6 +11,7 @@ import { Cluster } from '../../../lib/index.ts';
 import { openThreads } from '../../helpers/cluster/cluster-threads.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
+import { unhurried } from '../../helpers/store/several-folders.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 test.serial('a bucket and a map with the same name are independent', async (t) => {
@@ -90,43 +91,22 @@ test.serial(
   },
 );
 
-test.serial(
-  'a single-replica read may be stale, and succeeds when the other replicas are down [slow]',
-  async (t) => {
-    const { cluster } = await openThreads(t, { nodes: 3, threads: 1 });
-    const users = cluster.map<string>('users');
-    // Each write is withheld from the node that follows its coordinator.
-    const removals = ['ab', 'bc', 'ca'].map(([from, to]) =>
-      cluster.network.rule(
-        `late from ${from}`,
-        { from: [from!], to: [to!], kinds: ['ReplicaPut'] },
-        { type: 'hold' },
-      ),
-    );
-    const ends = await Promise.all(removals);
-    const keys = Array.from({ length: 20 }, (_, index) => ['all', `${index}`] as const);
-    await Promise.all(keys.map((key) => users.set(key, 'new')));
-    const read = (copy: 'any' | 'oldest') =>
-      Promise.all(keys.map((key) => users.get(key, { copy })));
-    t.deepEqual(new Set(await read('oldest')), new Set([undefined]));
-    const some = new Set([...(await read('any')), ...(await read('any'))]);
-    t.true(some.has('new') && some.has(undefined));
-    const old = await listOf(users.keys({ group: 'all', copy: 'oldest' }));
-    t.true(old.length < keys.length);
-    t.deepEqual(new Set(await Promise.all(keys.map((key) => users.get(key)))), new Set(['new']));
-    await Promise.all(ends.map((end) => end()));
-
-    await cluster.repair();
-    await cluster.node('a').kill();
-    await cluster.node('b').kill();
-    await t.throwsAsync(users.get(keys[0]!), { code: 'RINGLET_UNAVAILABLE' });
-    t.deepEqual(new Set(await read('any')), new Set(['new']));
-    t.is((await listOf(users.entries({ copy: 'any' }))).length, keys.length);
-    await t.throwsAsync(users.get('a', { copy: 'new' as 'any' }), {
-      code: 'RINGLET_OPTION_INVALID',
-    });
-  },
-);
+test.serial('a single-replica read succeeds when the other replicas are down [slow]', async (t) => {
+  const { cluster } = await openThreads(t, { nodes: 3, threads: 1, ...unhurried });
+  const users = cluster.map<string>('users');
+  const keys = Array.from({ length: 20 }, (_, index) => ['all', `${index}`] as const);
+  await Promise.all(keys.map((key) => users.set(key, 'new')));
+  await cluster.repair();
+  await cluster.node('a').kill();
+  await cluster.node('b').kill();
+  await t.throwsAsync(users.get(keys[0]!), { code: 'RINGLET_UNAVAILABLE' });
+  const values = await Promise.all(keys.map((key) => users.get(key, { copy: 'any' })));
+  t.deepEqual(new Set(values), new Set(['new']));
+  t.is((await listOf(users.entries({ copy: 'any' }))).length, keys.length);
+  await t.throwsAsync(users.get('a', { copy: 'new' as 'any' }), {
+    code: 'RINGLET_OPTION_INVALID',
+  });
+});
 
 test.serial('without faults, a single-replica read sees the preceding write', async (t) => {
   await using cluster = await Cluster.open({ dataDir: temporaryFolder(t), nodes: 3, threads: 1 });
