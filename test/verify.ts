@@ -1,6 +1,7 @@
 /** `npm run verify -- NAME`: runs one of the checks that are too slow for the test suite. */
 
 import { listSubcommands, runNode, type Subcommand } from '../bench/harness/subcommands.ts';
+import { FULL_SWEEP_SEED_COUNT } from '../lib/sim/swarm/sometimes.ts';
 import { suites } from './faults/suites.ts';
 
 const AVA = 'node_modules/ava/entrypoints/cli.js';
@@ -58,6 +59,14 @@ const rows: readonly (readonly [name: string, description: string, ...program: s
     'job-sweep',
     'simulate the job queue under all faults',
     'test/helpers/jobs/job-sweep-command.ts',
+  ],
+  [
+    'rare-conditions',
+    'check that a full sweep of the simulator reaches every required rare condition',
+    RINGLET,
+    'sim',
+    '--seeds',
+    String(FULL_SWEEP_SEED_COUNT),
   ],
   [
     'churn',
