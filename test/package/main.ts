@@ -23,7 +23,7 @@ import {
   runnerChecks,
   typeCheck,
 } from './checks.ts';
-import { installPackage, packProject } from './packed.ts';
+import { installPackage, obtainTarball } from './packed.ts';
 import { createRun, type Run } from './run.ts';
 
 const usage = `Usage: npm run verify -- package [--node 22,24,26]
@@ -62,7 +62,7 @@ if (values.help) {
 
 /** Runs all checks, and returns true if they all pass. */
 async function checkPackage(folder: string, versions: readonly string[]): Promise<boolean> {
-  const tarball = await packProject(folder, { signal });
+  const tarball = await obtainTarball(folder, { signal });
   console.log(`${path.basename(tarball)}: ${Math.round(fs.statSync(tarball).size / 1024)} KiB`);
 
   const consumer = path.join(folder, 'consumer');

@@ -11,7 +11,7 @@ import ts from 'typescript';
 import { readText } from '../helpers/project/project-files.ts';
 import { describeSurfaces } from './api.ts';
 import { moduleChecks, publintCheck, typeCheck } from './checks.ts';
-import { packProject, unpackPackage } from './packed.ts';
+import { obtainTarball, unpackPackage } from './packed.ts';
 import { createRun } from './run.ts';
 
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-package-'));
@@ -21,7 +21,7 @@ const run = createRun(consumer);
 let tarball: string;
 
 test.before(async () => {
-  tarball = await packProject(folder, { isQuick: true });
+  tarball = await obtainTarball(folder, { isQuick: true });
   await unpackPackage(tarball, consumer, run);
 });
 

@@ -68,6 +68,15 @@ export async function packProject(
   return path.join(folder, fs.readdirSync(folder).find((name) => name.endsWith('.tgz'))!);
 }
 
+/**
+ * Returns the tarball in `RINGLET_TARBALL`, which CI packs once for all of its stages. Without that
+ * variable, it calls {@link packProject}.
+ */
+export async function obtainTarball(folder: string, options: PackOptions): Promise<string> {
+  const shared = process.env.RINGLET_TARBALL;
+  return shared ? path.resolve(shared) : packProject(folder, options);
+}
+
 /** Creates an empty project and installs the tarball with npm. Returns npm's stderr. */
 export async function installPackage(tarball: string, folder: string, run: Run): Promise<string> {
   createConsumer(folder);

@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { packProject } from '../../package/packed.ts';
+import { obtainTarball } from '../../package/packed.ts';
 import { createRun } from '../../package/run.ts';
 import { projectFolder } from '../project/project-files.ts';
 
@@ -45,7 +45,7 @@ done
 
 /** Builds and installs the package in `root`, which the caller removes. */
 export async function createReaderProject(root: string): Promise<ReaderProject> {
-  const tarball = await packProject(root, { isQuick: true });
+  const tarball = await obtainTarball(root, { isQuick: true });
   const modules = path.join(root, 'installed/node_modules');
   fs.mkdirSync(path.join(modules, '.bin'), { recursive: true });
   await createRun(modules)('tar', '-xzf', tarball);
