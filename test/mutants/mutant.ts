@@ -49,17 +49,6 @@ export const weakQuorums: Partial<Plan> = { nodes: 5, n: 3, r: 1, w: 1, lastWrit
 /** A plan with three replicas on five nodes, so that fallback nodes exist. */
 export const threeCopies: Partial<Plan> = { nodes: 5, n: 3, r: 2, w: 2, lastWriterWins: false };
 
-/** A plan with few keys, which are constantly deleted, garbage collected and written again. */
-export const deletes: Partial<Plan> = {
-  ...threeCopies,
-  keys: 2,
-  deleteShare: 0.5,
-  readShare: 0.2,
-  collectMs: 50,
-  antiEntropyMs: 100,
-  operationsPerSecond: 100,
-};
-
 /**
  * A plan with frequent membership changes and strict quorums, so reads must see every acknowledged
  * write.

@@ -1,9 +1,19 @@
 /** Mutants of Merkle trees and anti-entropy. */
-import { type Mutant, threeCopies } from '../mutant.ts';
+import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import { healthy, missedWrites } from '../bucket-plans.ts';
+import type { Mutant } from '../mutant.ts';
 
 const antiEntropy = 'actors/maintenance/anti-entropy.ts';
 const rangeTrees = 'actors/replica/range-trees.ts';
 const rangeComparison = 'actors/maintenance/range-comparison.ts';
+
+/** Only anti-entropy can restore the keys of a wiped node that no request touches again. */
+const wipedReplica: Partial<Plan> = {
+  ...healthy,
+  keys: 30,
+  operationsPerSecond: 50,
+  faults: ['wipe'],
+};
 
 export const antiEntropyMutants: readonly Mutant[] = [
   {
@@ -17,6 +27,7 @@ export const antiEntropyMutants: readonly Mutant[] = [
         by: 'const trees = this.partitions.get(partition);\n    if (false && trees !== undefined &&',
       },
     ],
+    plan: healthy,
   },
   {
     id: 'tree-hashes-outline',
@@ -29,7 +40,7 @@ export const antiEntropyMutants: readonly Mutant[] = [
         by: 'replace(key, before, after)',
       },
     ],
-    plan: { valueBytes: 64 },
+    plan: { ...healthy, valueBytes: 64 },
   },
   {
     id: 'stale-snapshot-is-restored',
@@ -42,12 +53,12 @@ export const antiEntropyMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    plan: { ...threeCopies, faults: ['crash'], faultsPerSecond: 4 },
+    plan: { ...missedWrites, durationMs: 6_000 },
   },
   {
     id: 'tree-build-races-writes',
     bug: 'a Merkle tree misses a record that is written behind the scan that is building the tree',
-    checkers: ['I11', 'I4'],
+    checkers: ['test'],
     changes: [
       {
         file: rangeTrees,
@@ -55,22 +66,7 @@ export const antiEntropyMutants: readonly Mutant[] = [
         by: 'if (false) {',
       },
     ],
-    plan: {
-      nodes: 3,
-      n: 3,
-      // With many keys in few partitions, a scan spans several turns, and writes fall between them.
-      keys: 300,
-      partitions: 8,
-      valueBytes: 8,
-      sessions: 40,
-      mapSessions: 0,
-      deleteShare: 0,
-      readShare: 0.2,
-      operationsPerSecond: 4_000,
-      faults: ['crash'],
-      faultsPerSecond: 4,
-      buggify: true,
-    },
+    test: { file: 'test/unit/replica/range-trees.test.ts', title: 'behind and ahead of its scan' },
   },
   {
     id: 'owners-are-not-compared',
@@ -83,7 +79,7 @@ export const antiEntropyMutants: readonly Mutant[] = [
         by: "return 'equal';",
       },
     ],
-    plan: { ...threeCopies, strict: true, faults: ['partition', 'wipe', 'crash'] },
+    plan: wipedReplica,
   },
   {
     id: 'differences-count-as-writes',
@@ -96,6 +92,6 @@ export const antiEntropyMutants: readonly Mutant[] = [
         by: 'if (false) this.suspected.push(',
       },
     ],
-    plan: { ...threeCopies, strict: true, faults: ['partition', 'wipe', 'crash'] },
+    plan: wipedReplica,
   },
 ];

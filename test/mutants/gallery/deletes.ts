@@ -1,5 +1,7 @@
 /** Mutants of deletes, expiry and tombstone garbage collection. */
-import { deletes, type Mutant } from '../mutant.ts';
+
+import { deletes } from '../bucket-plans.ts';
+import type { Mutant } from '../mutant.ts';
 
 const collector = 'actors/maintenance/collector.ts';
 const collectionMember = 'actors/maintenance/gc-participant.ts';
@@ -20,7 +22,18 @@ export const deleteMutants: readonly Mutant[] = [
         by: 'if (metadata.isBehind(partition)) return false;',
       },
     ],
-    plan: { ...deletes, faults: ['partition', 'crash', 'pause'] },
+    // Handoff is much slower than garbage collection, so hints outlive the tombstones of their keys.
+    plan: {
+      ...deletes,
+      nodes: 5,
+      strict: false,
+      keys: 20,
+      operationsPerSecond: 200,
+      durationMs: 6_000,
+      handoffMs: 2_000,
+      faults: ['partition'],
+      faultsPerSecond: 2,
+    },
   },
   {
     id: 'collected-by-time',
@@ -33,14 +46,23 @@ export const deleteMutants: readonly Mutant[] = [
         by: 'this.removeConfirmed(context, this.round);',
       },
     ],
-    plan: { ...deletes, faults: ['partition', 'crash'] },
+    plan: {
+      ...deletes,
+      keys: 50,
+      operationsPerSecond: 300,
+      sessions: 30,
+      antiEntropyMs: 2_000,
+      durationMs: 10_000,
+      faults: ['loss'],
+      loss: 0.3,
+    },
   },
   {
     id: 'collected-what-came-since',
-    bug: 'tombstone garbage collection removes a value that was written after the members agreed',
-    checkers: ['I1', 'I2', 'I5'],
+    bug: 'tombstone garbage collection prunes the history of a value that was written after the members agreed',
+    checkers: ['scenario'],
     changes: [{ file: collectionMember, replace: 'if (!isSame) continue;', by: '' }],
-    plan: { ...deletes, strict: false, sessionShare: 0, faults: ['delay'], latencyMs: 15 },
+    scenario: 'deletes/write-during-collection',
   },
   {
     id: 'collected-in-a-known-epoch',
@@ -79,7 +101,16 @@ export const deleteMutants: readonly Mutant[] = [
         by: 'const isStale = false;',
       },
     ],
-    plan: { ...deletes, faults: ['clog', 'swizzle', 'pause', 'delay'], jitterMs: 100 },
+    plan: {
+      ...deletes,
+      keys: 20,
+      durationMs: 8_000,
+      faults: ['delay', 'reordering', 'duplication'],
+      latencyMs: 0,
+      jitterMs: 30,
+      reordering: 0.3,
+      duplication: 0.5,
+    },
   },
   {
     id: 'floor-is-forgotten',
@@ -140,6 +171,16 @@ export const deleteMutants: readonly Mutant[] = [
     bug: 'a failed garbage collection of a tombstone is never retried',
     checkers: ['I17', 'I2'],
     changes: [{ file: tombstoneSearch, replace: 'if (!scan.hasRemainder) return;', by: 'return;' }],
-    plan: { ...deletes, faults: ['partition', 'loss', 'crash'], loss: 0.3 },
+    plan: {
+      ...deletes,
+      keys: 50,
+      blindShare: 0,
+      staleShare: 0,
+      rounds: 4,
+      durationMs: 8_000,
+      faults: ['crash'],
+      faultsPerSecond: 1,
+      awaitsCollection: true,
+    },
   },
 ];

@@ -1,5 +1,7 @@
 /** Bugs in the handling of the gaps that corruption leaves. */
-import { type Mutant, threeCopies } from '../mutant.ts';
+
+import { healthy } from '../bucket-plans.ts';
+import type { Mutant } from '../mutant.ts';
 
 const FILE = 'test/sim/gaps.test.ts';
 
@@ -15,14 +17,7 @@ export const gapMutants: readonly Mutant[] = [
         by: '[gap]',
       },
     ],
-    plan: {
-      ...threeCopies,
-      faults: ['salvage'],
-      isWithinModel: true,
-      rounds: 2,
-      durationMs: 2000,
-      operationsPerSecond: 50,
-    },
+    plan: { ...healthy, keys: 30, faults: ['salvage'], faultsPerSecond: 4 },
   },
   {
     id: 'get-ignores-gaps',

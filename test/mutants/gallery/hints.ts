@@ -1,5 +1,7 @@
 /** Mutants of sloppy quorums, hinted handoff and session reads. */
-import { type Mutant, threeCopies } from '../mutant.ts';
+import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import { laggingReplicas, missedWrites, quorums, rejectedWrites } from '../bucket-plans.ts';
+import type { Mutant } from '../mutant.ts';
 
 const getCoordinator = 'actors/request/reads/get-coordinator.ts';
 const coordinatedGet = 'actors/request/reads/coordinated-get.ts';
@@ -7,6 +9,15 @@ const putTargets = 'actors/request/writes/put-targets.ts';
 const handoff = 'actors/maintenance/hinted-handoff.ts';
 const hintTable = 'actors/replica/hint-table.ts';
 const coordinator = 'actors/request/coordinator.ts';
+
+/** With one replica, a write that arrives while its node is down exists only as a hint. */
+const soleHints: Partial<Plan> = {
+  ...missedWrites,
+  ...quorums(1, 1, 1),
+  nodes: 4,
+  strict: false,
+  durationMs: 4_000,
+};
 
 export const hintMutants: readonly Mutant[] = [
   {
@@ -20,7 +31,7 @@ export const hintMutants: readonly Mutant[] = [
         by: 'if (isSafe(core, owner)) return false;',
       },
     ],
-    plan: { ...threeCopies, strict: true, faults: ['partition', 'crash', 'pause'] },
+    plan: { ...rejectedWrites, nodes: 5 },
   },
   {
     id: 'hint-goes-when-sent',
@@ -34,25 +45,14 @@ export const hintMutants: readonly Mutant[] = [
     this.hints.acknowledge(context, partition, key, record, target);`,
       },
     ],
-    plan: { ...threeCopies, strict: false, w: 1, r: 1, faults: ['crash', 'loss'], loss: 0.3 },
+    plan: { ...soleHints, durationMs: 8_000, faults: ['crash', 'loss'], loss: 0.3 },
   },
   {
     id: 'hint-goes-with-old-answer',
     bug: 'a hint that was updated during its handoff is removed when the older version is acknowledged',
-    checkers: ['I1', 'I2', 'I6'],
+    checkers: ['scenario'],
     changes: [{ file: hintTable, replace: 'if (!isSame) return;', by: '' }],
-    plan: {
-      nodes: 4,
-      n: 1,
-      r: 1,
-      w: 1,
-      keys: 2,
-      lastWriterWins: false,
-      strict: false,
-      faults: ['crash', 'thread-death', 'delay'],
-      faultsPerSecond: 8,
-      jitterMs: 100,
-    },
+    scenario: 'deletes/delete-in-handoff',
   },
   {
     id: 'hint-waits-for-nobody',
@@ -68,7 +68,7 @@ export const hintMutants: readonly Mutant[] = [
     }`,
       },
     ],
-    plan: { ...threeCopies, strict: false, faults: ['crash', 'partition'] },
+    plan: soleHints,
   },
   {
     id: 'refused-copy-is-forgotten',
@@ -101,7 +101,7 @@ export const hintMutants: readonly Mutant[] = [
         by: '    let partition: PartitionId | null = null;\n',
       },
     ],
-    plan: { ...threeCopies, strict: false, faults: ['crash'], faultsPerSecond: 8 },
+    plan: soleHints,
   },
   {
     id: 'hints-without-limit',
@@ -114,7 +114,7 @@ export const hintMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    plan: { ...threeCopies, strict: false, hintCountMax: 1, keys: 12, faults: ['crash'] },
+    plan: { ...soleHints, hintCountMax: 1 },
   },
   {
     id: 'loss-reads-as-deletion',
@@ -140,14 +140,7 @@ export const hintMutants: readonly Mutant[] = [
         by: 'if (required.length >= 0) return status;',
       },
     ],
-    plan: {
-      ...threeCopies,
-      strict: false,
-      r: 1,
-      w: 1,
-      sessionShare: 1,
-      faults: ['partition', 'crash'],
-    },
+    plan: { ...laggingReplicas, ...quorums(3, 1, 1), sessionShare: 1 },
   },
 
   {

@@ -1,5 +1,13 @@
 /** Mutants of quorums, read repair and direct reads from the shared-memory read cache. */
-import { type Mutant, threeCopies } from '../mutant.ts';
+
+import {
+  healthy,
+  laggingReplicas,
+  missedWrites,
+  quorums,
+  rejectedWrites,
+} from '../bucket-plans.ts';
+import type { Mutant } from '../mutant.ts';
 
 const getCoordinator = 'actors/request/reads/get-coordinator.ts';
 const scanCoordinator = 'actors/request/scan-coordinator.ts';
@@ -27,6 +35,7 @@ export const quorumMutants: readonly Mutant[] = [
         by: "const outcome = core.tally.succeeded >= core.tally.needed - 1 ? 'met' : quorumOutcome(core.tally);",
       },
     ],
+    plan: laggingReplicas,
   },
   {
     id: 'one-reply-short',
@@ -39,6 +48,8 @@ export const quorumMutants: readonly Mutant[] = [
         by: "switch (tally.succeeded >= tally.needed - 1 ? 'met' : quorumOutcome(tally)) {",
       },
     ],
+    // A coordinator still waits for the replicas that it can reach, so it must be isolated.
+    plan: { ...missedWrites, durationMs: 12_000, faults: ['partition', 'crash'] },
   },
   {
     id: 'lost-copies-make-a-quorum',
@@ -83,14 +94,13 @@ export const quorumMutants: readonly Mutant[] = [
         by: '{}',
       },
     ],
+    // With W = N and R = 1, a read is stale if only one replica has missed an acknowledged write.
     plan: {
+      ...laggingReplicas,
+      ...quorums(5, 1, 5),
       nodes: 5,
-      n: 5,
-      r: 3,
-      w: 3,
-      faults: ['duplication', 'loss', 'partition'],
+      faults: ['duplication', 'loss'],
       duplication: 0.5,
-      loss: 0.3,
     },
   },
   {
@@ -120,6 +130,7 @@ export const quorumMutants: readonly Mutant[] = [
         by: 'addAcknowledgement(request.core, slot, true)',
       },
     ],
+    plan: rejectedWrites,
   },
   {
     id: 'too-few-copies-are-synced',
@@ -185,6 +196,7 @@ export const quorumMutants: readonly Mutant[] = [
         by: 'merged ??= record;',
       },
     ],
+    plan: laggingReplicas,
   },
   {
     id: 'reply-to-an-earlier-life',
@@ -197,18 +209,16 @@ export const quorumMutants: readonly Mutant[] = [
         by: 'this.next = 1;',
       },
     ],
+    // A node in a crash loop restarts before the replies to its first requests arrive.
     plan: {
-      nodes: 3,
-      n: 3,
-      r: 2,
-      w: 2,
-      keys: 12,
+      ...healthy,
       sessions: 40,
-      operationsPerSecond: 2_000,
+      operationsPerSecond: 1_000,
+      durationMs: 16_000,
       faults: ['crash', 'delay'],
-      faultsPerSecond: 16,
-      latencyMs: 1,
-      jitterMs: 100,
+      faultsPerSecond: 4,
+      latencyMs: 50,
+      jitterMs: 20,
     },
   },
 
@@ -242,6 +252,7 @@ export const quorumMutants: readonly Mutant[] = [
         by: '',
       },
     ],
+    plan: healthy,
   },
   {
     id: 'repair-of-the-sound',
@@ -264,7 +275,7 @@ export const quorumMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    plan: { durationMs: 500 },
+    plan: healthy,
   },
 
   // ------------------------------------------------------------------------------- direct reads
@@ -279,7 +290,7 @@ export const quorumMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    plan: { ...threeCopies, strict: true, ownQuorumShare: 0, faults: [] },
+    plan: { ...healthy, readShare: 0.8 },
   },
   {
     id: 'any-digest-confirmed',
@@ -292,7 +303,7 @@ export const quorumMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    plan: { ...threeCopies, strict: true, ownQuorumShare: 0, valueBytes: 500, readRepairSample: 0 },
+    plan: { ...laggingReplicas, valueBytes: 500 },
   },
   {
     id: 'direct-read-of-one-copy',
@@ -305,6 +316,6 @@ export const quorumMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    plan: { ...threeCopies, strict: true, ownQuorumShare: 0 },
+    plan: { ...missedWrites, keys: 8, readShare: 0.8, durationMs: 6_000, faults: ['disk-full'] },
   },
 ];

@@ -1,5 +1,7 @@
 /** Mutants of the ring: replica placement and membership changes. */
-import { type Mutant, ringChanges } from '../mutant.ts';
+import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import { healthy, quorums } from '../bucket-plans.ts';
+import type { Mutant } from '../mutant.ts';
 
 const handoff = 'actors/maintenance/hinted-handoff.ts';
 const replicaServer = 'actors/request/replica-server.ts';
@@ -11,6 +13,27 @@ const intake = 'actors/ring/partition-fill.ts';
 const release = 'actors/ring/partition-handover.ts';
 const pageReader = 'actors/replica/page-reader.ts';
 const backgroundTasks = 'actors/maintenance/background-tasks.ts';
+
+/** The ring keeps changing, and no second replica can mask a record that a transfer has missed. */
+const movingPartitions: Partial<Plan> = {
+  ...healthy,
+  ...quorums(1, 1, 1),
+  keys: 30,
+  gossipMs: 100,
+  durationMs: 4_000,
+  faults: ['join', 'leave', 'delay'],
+  faultsPerSecond: 2,
+  latencyMs: 5,
+  jitterMs: 5,
+};
+
+/** Many partitions must move and gossip is fast, so a ring change can overtake its transfers. */
+const slowTransfers: Partial<Plan> = {
+  ...movingPartitions,
+  keys: 200,
+  partitions: 64,
+  gossipMs: 20,
+};
 
 export const ringMutants: readonly Mutant[] = [
   // ------------------------------------------------------------------------------- placement
@@ -25,7 +48,7 @@ export const ringMutants: readonly Mutant[] = [
         by: 'step < nodeCountMax; step++) {',
       },
     ],
-    plan: { durationMs: 100 },
+    plan: { ...healthy, durationMs: 100 },
   },
 
   // ------------------------------------------------------------------------------- the ring
@@ -40,7 +63,7 @@ export const ringMutants: readonly Mutant[] = [
         by: 'context.nowMs >= untilMs',
       },
     ],
-    plan: ringChanges,
+    plan: movingPartitions,
   },
   {
     id: 'writes-miss-new-owners',
@@ -54,15 +77,14 @@ export const ringMutants: readonly Mutant[] = [
         by: 'return [this.read, this.settled];',
       },
     ],
-    plan: ringChanges,
+    plan: movingPartitions,
   },
   {
     id: 'owner-without-records',
     bug: 'a new replica node serves reads before its transfer is complete',
     checkers: ['I8', 'I7', 'I1', 'I19'],
     changes: [{ file: intake, replace: 'return this.lacking.length === 0 &&', by: 'return' }],
-    // With a single replica, no other node can mask the missing records.
-    plan: { ...ringChanges, n: 1, r: 1, w: 1 },
+    plan: slowTransfers,
   },
   {
     id: 'change-counted-where-it-was-heard',
@@ -89,7 +111,7 @@ export const ringMutants: readonly Mutant[] = [
         by: 'if (isHeld) continue;',
       },
     ],
-    plan: { ...ringChanges, strict: false, n: 1, r: 1, w: 1 },
+    plan: slowTransfers,
   },
   {
     id: 'hint-for-departed-node',

@@ -2,7 +2,9 @@
  * Mutants of storage: undetected data loss, and responses that are sent before their commit is
  * durable.
  */
-import { deletes, type Mutant } from '../mutant.ts';
+import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import { deletes, healthy, quorums } from '../bucket-plans.ts';
+import type { Mutant } from '../mutant.ts';
 
 const antiEntropy = 'actors/maintenance/anti-entropy.ts';
 const rangeComparison = 'actors/maintenance/range-comparison.ts';
@@ -19,6 +21,46 @@ const writeAheadLog = 'workers/wal/write-ahead-log.ts';
 const fsyncScheduler = 'workers/wal/fsync-scheduler.ts';
 const backgroundWriter = 'workers/store/background-writer.ts';
 
+/** Fsyncs are slow, so most power losses discard writes that are still in flight. */
+const powerLosses: Partial<Plan> = {
+  ...healthy,
+  syncMs: 20,
+  durationMs: 16_000,
+  faults: ['power-loss'],
+  faultsPerSecond: 1,
+};
+
+/**
+ * Writes have no context and nothing is read, so a node that has lost a record coordinates the next
+ * write before anything reminds it of its dots.
+ */
+const blindWrites: Partial<Plan> = {
+  ...healthy,
+  ...quorums(3, 1, 3),
+  keys: 30,
+  readShare: 0,
+  blindShare: 1,
+  durationMs: 6_000,
+  faultsPerSecond: 2,
+};
+
+/** A node's peers restart too, so they cannot tell it about the commits that it lost. */
+const truncatedLogs: Partial<Plan> = {
+  ...blindWrites,
+  threads: 1,
+  faults: ['rot-journal', 'thread-death'],
+  faultsPerSecond: 4,
+  rounds: 8,
+  durationMs: 24_000,
+};
+
+/** A write to a corrupt record cannot know its dots, so it needs a new incarnation. */
+const corruptRecords: Partial<Plan> = {
+  ...blindWrites,
+  faults: ['rot-record'],
+  faultsPerSecond: 16,
+};
+
 export const storeMutants: readonly Mutant[] = [
   // ------------------------------------------------------------------------------- data loss
   {
@@ -32,7 +74,7 @@ export const storeMutants: readonly Mutant[] = [
         by: 'return 7;',
       },
     ],
-    plan: { faults: ['crash', 'wipe'] },
+    plan: corruptRecords,
   },
   {
     id: 'rolled-back-keeps-its-name',
@@ -50,7 +92,7 @@ export const storeMutants: readonly Mutant[] = [
         by: 'mayHaveLostData(report)',
       },
     ],
-    plan: { durability: 'normal', faults: ['power-loss', 'rot-journal'] },
+    plan: truncatedLogs,
   },
   {
     id: 'lost-power-keeps-its-name',
@@ -63,7 +105,7 @@ export const storeMutants: readonly Mutant[] = [
         by: 'mayHaveLostData(report)',
       },
     ],
-    plan: { durability: 'full', syncMs: 5, faults: ['power-loss'], faultsPerSecond: 8 },
+    plan: powerLosses,
   },
   {
     id: 'lost-log-is-not-missed',
@@ -76,7 +118,7 @@ export const storeMutants: readonly Mutant[] = [
         by: 'if (false) {',
       },
     ],
-    plan: { nodes: 4, n: 3, r: 1, w: 3, faults: ['rot-journal'], faultsPerSecond: 8 },
+    plan: truncatedLogs,
   },
   {
     id: 'coordinator-trusts-its-memory',
@@ -129,7 +171,7 @@ export const storeMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    plan: { faults: ['rot-record'] },
+    plan: corruptRecords,
   },
   {
     id: 'damaged-counts-as-missing',
@@ -195,13 +237,14 @@ export const storeMutants: readonly Mutant[] = [
         by: 'if (false) {',
       },
     ],
+    // A key must be deleted and garbage collected between the backup and its restore.
     plan: {
       ...deletes,
-      n: 5,
-      r: 1,
-      w: 5,
-      deleteShare: 0.3,
-      operationsPerSecond: 50,
+      keys: 50,
+      blindShare: 0,
+      staleShare: 0,
+      rounds: 8,
+      durationMs: 24_000,
       faults: ['restore'],
       faultsPerSecond: 4,
     },
@@ -230,7 +273,7 @@ export const storeMutants: readonly Mutant[] = [
     bug: "a node starts on a copy of another node's directory",
     checkers: ['I6'],
     changes: [{ file: disk, replace: 'if (nodeId !== this.options.nodeId) {', by: 'if (false) {' }],
-    plan: { faults: ['clone'] },
+    plan: { ...healthy, faults: ['clone'] },
   },
 
   // ------------------------------------------------------------------------------- durability
@@ -257,7 +300,7 @@ export const storeMutants: readonly Mutant[] = [
 `,
       },
     ],
-    plan: { faults: ['io-error', 'crash'] },
+    plan: { ...healthy, faults: ['io-error'] },
   },
   {
     id: 'reply-before-sync',
@@ -271,7 +314,7 @@ export const storeMutants: readonly Mutant[] = [
         by: 'const durableNumber = Number.POSITIVE_INFINITY;',
       },
     ],
-    plan: { durability: 'full', syncMs: 5, faults: ['power-loss'] },
+    plan: powerLosses,
   },
   {
     id: 'late-answer-before-sync',
@@ -310,7 +353,8 @@ export const storeMutants: readonly Mutant[] = [
         by: 'store.commitNumber',
       },
     ],
-    plan: { durability: 'full', syncMs: 5, faults: ['power-loss'] },
+    // With one replica, the loss of a single commit is enough.
+    plan: { ...powerLosses, ...quorums(1, 1, 1) },
   },
   {
     id: 'older-sync-counts',
@@ -328,7 +372,7 @@ export const storeMutants: readonly Mutant[] = [
   {
     id: 'sync-counts-before-it-ends',
     bug: 'a blocking fsync is reported as complete before it starts, so replies are sent too early',
-    checkers: ['power-cut'],
+    checkers: ['test'],
     changes: [
       {
         file: fsyncScheduler,
@@ -336,7 +380,10 @@ export const storeMutants: readonly Mutant[] = [
         by: 'let problem: Error | null = null; sync.end(null); sync = { ...sync, end: () => {} };',
       },
     ],
-    powerCuts: 'full',
+    test: {
+      file: 'test/unit/store/fsync-scheduler.test.ts',
+      title: 'an fsync error is reported to its requester',
+    },
   },
   {
     id: 'gathered-sync-is-forgotten',
@@ -452,7 +499,7 @@ export const storeMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    plan: { faults: ['io-error'] },
+    plan: { ...healthy, faults: ['io-error'] },
   },
   // ------------------------------------------------------------------------------- corruption
   {

@@ -1,9 +1,19 @@
 /** Mutants of versioning and merging: lost writes, spurious siblings and reused dots. */
-import { type Mutant, threeCopies, weakQuorums } from '../mutant.ts';
+import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import { healthy, laggingReplicas, quorums } from '../bucket-plans.ts';
+import type { Mutant } from '../mutant.ts';
 
 const replica = 'actors/replica/replica.ts';
 const versionSet = 'lib/core/clock/version-set.ts';
 const hybridClock = 'lib/core/clock/hybrid-clock.ts';
+
+/** Many writes use an earlier context. Reads may be stale, so a loss is detected after recovery. */
+const staleContexts: Partial<Plan> = {
+  ...healthy,
+  ...quorums(3, 1, 1),
+  blindShare: 0.3,
+  staleShare: 0.6,
+};
 
 export const versionMutants: readonly Mutant[] = [
   {
@@ -17,7 +27,7 @@ export const versionMutants: readonly Mutant[] = [
         by: 'const kept = set.siblings.filter((other) => !covers(known, other));',
       },
     ],
-    plan: weakQuorums,
+    plan: staleContexts,
   },
   {
     id: 'set-keeps-siblings',
@@ -31,7 +41,7 @@ export const versionMutants: readonly Mutant[] = [
         by: 'const replaced = put.context;',
       },
     ],
-    plan: { ...threeCopies, keys: 1, setShare: 0.5 },
+    plan: { ...healthy, keys: 1, setShare: 0.5 },
   },
   {
     id: 'sibling-explosion',
@@ -44,6 +54,7 @@ export const versionMutants: readonly Mutant[] = [
         by: 'const kept = isEqualVector(known, context) ? [] : [...set.siblings];',
       },
     ],
+    plan: staleContexts,
   },
   {
     id: 'clock-truncation',
@@ -60,6 +71,8 @@ export const versionMutants: readonly Mutant[] = [
   }`,
       },
     ],
+    // Five coordinators give a vector enough entries to be truncated.
+    plan: { ...laggingReplicas, ...quorums(5, 3, 3), nodes: 5 },
   },
   {
     id: 'merge-takes-incoming',
@@ -73,6 +86,7 @@ export const versionMutants: readonly Mutant[] = [
         by: 'const joined = incoming;',
       },
     ],
+    plan: laggingReplicas,
   },
   {
     id: 'merge-keeps-both',
@@ -85,6 +99,7 @@ export const versionMutants: readonly Mutant[] = [
         by: 'if (order < 0) kept.push(siblingA!);',
       },
     ],
+    plan: laggingReplicas,
   },
   {
     id: 'merge-drops-concurrent',
@@ -97,6 +112,7 @@ export const versionMutants: readonly Mutant[] = [
         by: '',
       },
     ],
+    plan: laggingReplicas,
   },
   {
     id: 'tombstone-loses',
@@ -115,7 +131,14 @@ export const versionMutants: readonly Mutant[] = [
   const siblings = lastWriterWins ? lastWriter(a, b) : isLost ? first.siblings : survivors(a, b);`,
       },
     ],
-    plan: { ...weakQuorums, deleteShare: 0.5, keys: 12, operationsPerSecond: 20 },
+    plan: {
+      ...laggingReplicas,
+      ...quorums(3, 1, 1),
+      keys: 100,
+      deleteShare: 0.5,
+      blindShare: 0,
+      staleShare: 0,
+    },
   },
   {
     id: 'tombstone-forgets',
@@ -129,6 +152,7 @@ export const versionMutants: readonly Mutant[] = [
   if (set?.siblings.every(({ value }) => value === null) === true) return empty;`,
       },
     ],
+    plan: { ...staleContexts, deleteShare: 0.5 },
   },
   {
     id: 'reply-hides-siblings',
@@ -141,7 +165,7 @@ export const versionMutants: readonly Mutant[] = [
         by: 'const seen = vector;',
       },
     ],
-    plan: { ...weakQuorums, sessionShare: 0 },
+    plan: staleContexts,
   },
   {
     id: 'double-coordination',
@@ -160,6 +184,7 @@ export const versionMutants: readonly Mutant[] = [
         : updateVersionSet(held, contextOf(incoming), this.options.floor.actor, { ...first, timestamp: 0 });`,
       },
     ],
+    plan: laggingReplicas,
   },
   {
     id: 'repeated-write-counts-twice',
@@ -185,7 +210,7 @@ export const versionMutants: readonly Mutant[] = [
           : mergeVersionSets(current, incoming);`,
       },
     ],
-    plan: { nodes: 3, n: 3, r: 2, w: 2, faults: [], buggify: false },
+    plan: healthy,
   },
   {
     id: 'wall-clock-timestamps',
@@ -208,6 +233,6 @@ export const versionMutants: readonly Mutant[] = [
         by: 'const vector = joinVectors(known, [{ actor, counter }]);',
       },
     ],
-    plan: { lastWriterWins: true, faults: ['clock-skew', 'clock-jump'] },
+    plan: { ...healthy, lastWriterWins: true, faults: ['clock-skew', 'clock-jump'] },
   },
 ];

@@ -1,8 +1,12 @@
-/** Tests how the Merkle trees track stray records, which the node stores but no longer owns. */
+/**
+ * Tests how Merkle trees are built, and how they track stray records, which the node stores but no
+ * longer owns.
+ */
 import test from 'ava';
 import { RangeTrees } from '../../../actors/replica/range-trees.ts';
 import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
 import { emptyVersionSet, encodeVersionSet } from '../../../lib/core/clock/version-set.ts';
+import { HashTree } from '../../../lib/core/store/hash-tree.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 
 const partition = 0 as PartitionId;
@@ -57,4 +61,20 @@ test('a record that the node does not own is flagged for handover on write or af
 
 test('a partition is not known to be empty before it was scanned', (t) => {
   t.false(treesOfOneDamagedRecord(1).isEmpty(2));
+});
+
+test('a new tree includes the records that are written behind and ahead of its scan', (t) => {
+  const ring = { firstFactor: () => 3 };
+  const trees = new RangeTrees({ self: nodeAddress(0), ring, replicationFactor: 3 });
+  const record = encodeVersionSet(emptyVersionSet(false, 3));
+  const [behind, ahead] = ['a' as RecordKey, 'z' as RecordKey];
+  trees.beginScan(partition);
+  trees.addScanned({ key, record });
+  trees.onChange(partition, behind, null, record);
+  trees.onChange(partition, ahead, null, record);
+  trees.addScanned({ key: ahead, record });
+  trees.endScan();
+  const expected = new HashTree();
+  for (const each of [behind, key, ahead]) expected.toggle(each, record);
+  t.deepEqual(trees.treeOf({ partition, replicationFactor: 3 })?.root, expected.root);
 });
