@@ -12,11 +12,11 @@ import { Command } from 'commander';
 import { messageOf } from '../lib/core/errors.ts';
 import { asInput, InputError } from '../lib/terminal/exit.ts';
 import { plural } from '../lib/terminal/output.ts';
-import type { CostSummary } from './cost/parts.ts';
 import { cpuTable } from './cost/section.ts';
+import type { CostSummary } from './cost/summary.ts';
 import { runCommand } from './harness/command.ts';
+import type { Environment } from './harness/environment.ts';
 import { PAGE, pageFile, RUN_COUNT_MIN, withBlock } from './harness/page.ts';
-import type { Environment } from './harness/results.ts';
 import { fullSize, type PartName } from './ycsb/catalog.ts';
 import { type Header, runsOf } from './ycsb/runs.ts';
 import { CHART_PATH, drawFaults, sections } from './ycsb/section.ts';
@@ -107,9 +107,8 @@ export function readReports(paths: readonly string[]): Report[] {
 
 function readReport(file: string): Report {
   try {
-    const report = JSON.parse(fs.readFileSync(file, 'utf8')) as Report & { goals?: unknown[] };
-    // A scaled run of the standard suite has an empty list of goals.
-    if (report.goals?.length !== 0 && (report.part ?? report.cost) !== undefined) return report;
+    const report = JSON.parse(fs.readFileSync(file, 'utf8')) as Report;
+    if ((report.part ?? report.cost) !== undefined) return report;
   } catch (error) {
     throw new InputError(`Cannot read ${file}: ${messageOf(error)}. ${ADVICE}`);
   }

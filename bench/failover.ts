@@ -10,8 +10,8 @@ import { uncachedOptions } from '../lib/benchmarking/engine/probes/read-cache.ts
 import { bytes, Cluster, isRingletError } from '../lib/index.ts';
 import { integer, JSON_DESCRIPTION } from '../lib/terminal/options.ts';
 import { createOutput, formatTable } from '../lib/terminal/output.ts';
+import { generateLoad } from './cost/load.ts';
 import { readArguments } from './harness/command.ts';
-import { numbers, performAll } from './harness/phase.ts';
 
 const IN_FLIGHT = 64;
 const REQUESTS_PER_FAULT = 3 * IN_FLIGHT;
@@ -29,7 +29,10 @@ async function countFailures(api: 'map' | 'bucket', faultCount: number): Promise
     const found = await items.get(`key ${index}`);
     assert.equal((found instanceof Uint8Array ? found : found?.siblings[0])?.length, VALUE.length);
   };
-  await performAll(numbers(0, 2 * faultCount * REQUESTS_PER_FAULT), set, IN_FLIGHT);
+  await generateLoad(
+    { first: 0, count: 2 * faultCount * REQUESTS_PER_FAULT, inFlight: IN_FLIGHT },
+    set,
+  );
   const failed = { killReads: 0, killWrites: 0, pauseReads: 0, pauseWrites: 0 };
   for (let round = 0; round < 2 * faultCount; round++) {
     const node = cluster.node(cluster.nodeIds[round % cluster.nodeIds.length]!);
@@ -46,7 +49,7 @@ async function countFailures(api: 'map' | 'bucket', faultCount: number): Promise
       }
     };
     await untilRecovered(cluster);
-    await performAll(numbers(first, first + REQUESTS_PER_FAULT), request, IN_FLIGHT);
+    await generateLoad({ first, count: REQUESTS_PER_FAULT, inFlight: IN_FLIGHT }, request);
     await (fault === 'kill' ? node.restart() : node.resume());
   }
   return failed;

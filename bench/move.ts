@@ -25,13 +25,12 @@ import { newSegments, TableAccess } from '../lib/embedding/move/table-access.ts'
 import { integer } from '../lib/terminal/options.ts';
 import { formatCount, plural, round } from '../lib/terminal/output.ts';
 import { readArguments } from './harness/command.ts';
+import { freePorts, retryUntilSuccess, startServer } from './harness/servers.ts';
 import { KilledMoves, ringlet, type Trip } from './move/killed-moves.ts';
 import { moveMapsAndBack } from './move/maps.ts';
-import { findAbsent } from './peers/presence.ts';
-import { freePorts, retryUntilSuccess, startServer } from './peers/servers.ts';
 
 const TABLE = 'bench';
-const dynalite = fileURLToPath(import.meta.resolve('./peers/node_modules/dynalite/cli.js'));
+const dynalite = fileURLToPath(import.meta.resolve('dynalite/cli.js'));
 
 type ServerName = 'ringlet' | 'dynalite';
 
@@ -195,8 +194,6 @@ async function moveMaps(): Promise<Trip> {
   return moveMapsAndBack({ url: client.url, folder, itemCount, rate, random, moves });
 }
 
-if (given.through === 'dynalite')
-  findAbsent({ dynalite: { packages: ['dynalite'] } }, (line) => console.error(line));
 const { sides, writeCount, awaySeconds, backSeconds } = await (given.maps
   ? moveMaps()
   : moveTable());

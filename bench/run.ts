@@ -1,4 +1,4 @@
-/** `npm run bench`: runs the named benchmark or tool, or the standard suite if no name is given. */
+/** `npm run bench`: runs the named benchmark or tool, or a short comparison with SQLite. */
 import { listSubcommands, runNode, type Subcommand } from './harness/subcommands.ts';
 import { scenarios } from './timelines/catalog.ts';
 
@@ -9,15 +9,11 @@ const rows: readonly (readonly [name: string, file: string, description: string]
   ['footprint', 'bench/footprint/main.ts', 'measure memory and disk usage, also in containers'],
   ['ycsb', 'bench/ycsb/main.ts', 'run YCSB on Ringlet, SQLite, Redis and etcd'],
   ['verdicts', 'bench/verdicts/main.ts', 'measure how often the baseline check is right'],
-  ['peers', 'bench/peers/main.ts', 'compare Ringlet with LMDB, NATS and others'],
   ['micro', 'bench/micro/main.ts', 'time single functions'],
   ['failover', 'bench/failover.ts', 'count the requests that fail when a node is killed or frozen'],
   ['hot-key', 'bench/hot-key.ts', 'measure concurrent updates of one key'],
-  ['large', 'bench/large.ts', 'measure small writes in a store with large values'],
   ['move', 'bench/move.ts', 'measure `ringlet move` while it is killed and resumed'],
   ['page', 'test/helpers/browser/page-cost.ts', 'measure the overhead of the web UI'],
-  ['compare', 'bench/compare.ts', 'report the differences between two result files'],
-  ['report', 'bench/report.ts', 'draw result files as an HTML page'],
   ['document', 'bench/document.ts', 'write results into docs/benchmark.md'],
 ];
 const subcommands = new Map<string, Subcommand>(
@@ -26,17 +22,28 @@ const subcommands = new Map<string, Subcommand>(
 for (const [name, { description }] of Object.entries(scenarios)) {
   subcommands.set(name, { description, program: ['bench/timelines/main.ts', name] });
 }
-const listing = `Other benchmarks and tools (npm run bench -- NAME --help):\n${listSubcommands(subcommands)}`;
 
-const args = process.argv.slice(2);
-const [name = '-', ...rest] = args;
+/** One trial of the cases in the CPU time table of `docs/benchmark.md`. */
+const DEFAULT_ARGUMENTS = 'cost web-full job-1 job-50 --no-floor --trials 1';
+
+const usage = `Usage: npm run bench -- [NAME] [options]
+
+Without a name, the command compares the CPU time of web requests and jobs
+with SQLite, which takes about a minute. It is short for:
+  npm run bench -- ${DEFAULT_ARGUMENTS} [options]
+
+Benchmarks and tools (npm run bench -- NAME --help lists their options):
+${listSubcommands(subcommands)}`;
+
+const given = process.argv.slice(2);
+const hasName = given.length > 0 && !given[0]!.startsWith('-');
+const [name = '', ...rest] = hasName ? given : [...DEFAULT_ARGUMENTS.split(' '), ...given];
 const subcommand = subcommands.get(name);
-if (subcommand !== undefined) {
-  process.exitCode = runNode([...subcommand.program, ...rest]);
-} else if (name.startsWith('-')) {
-  process.exitCode = runNode(['bench/main.ts', ...args]);
-  if (args.includes('--help') || args.includes('-h')) console.log(`\n${listing}`);
-} else {
-  console.error(`There is no benchmark "${name}".\n\n${listing}`);
+if (!hasName && (given.includes('--help') || given.includes('-h'))) {
+  console.log(usage);
+} else if (subcommand === undefined) {
+  console.error(`There is no benchmark "${name}".\n\n${usage}`);
   process.exitCode = 2;
+} else {
+  process.exitCode = runNode([...subcommand.program, ...rest]);
 }

@@ -5,21 +5,17 @@ import os from 'node:os';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { compareResults } from '../bench/compare.ts';
-import { caseNames } from '../bench/cost/cases.ts';
+import { caseNames, cases } from '../bench/cost/cases.ts';
 import { generateLoad } from '../bench/cost/load.ts';
+import { summarizeCost, verdictOf } from '../bench/cost/summary.ts';
 import { checkPublishable, withFigures } from '../bench/document.ts';
-import { base, matrixPoints, type Point } from '../bench/harness/matrix.ts';
-import { gatherRows } from '../bench/harness/measurement.ts';
+import type { Row } from '../bench/harness/measurement.ts';
 import { pageFile } from '../bench/harness/page.ts';
-import { type Result, readResults } from '../bench/harness/results.ts';
-import { checkGoals, remarksOnRows, summarize } from '../bench/harness/standard.ts';
-import { hasClients, hasPackages } from '../bench/peers/presence.ts';
-import { findProgram } from '../bench/peers/servers.ts';
+import { findProgram } from '../bench/harness/servers.ts';
 import { bulkRows, rows as queryRows } from '../bench/queries/catalog.ts';
-import { drawReport } from '../bench/report.ts';
 import { phases as scalePhases } from '../bench/scale/workload.ts';
 import { fullSize, stores } from '../bench/ycsb/catalog.ts';
+import { hasPackages } from '../bench/ycsb/prerequisites.ts';
 import type { Run } from '../bench/ycsb/runs.ts';
 import { Measurement } from '../lib/benchmarking/engine/run/measurement.ts';
 import type { TimelineResults } from '../lib/benchmarking/engine/timeline/results.ts';
@@ -47,84 +43,31 @@ async function fail(
   throw new Error(`${file} ${parameters.join(' ')} did not fail`);
 }
 
-test.serial('the standard benchmark suite prints one JSON object with all metrics', async (t) => {
+test.serial('the cost benchmark measures every case', async (t) => {
   t.timeout(400_000);
-  const out = path.join(folder, 'standard.jsonl');
-  const stdout = await run(
-    'main.ts',
-    ...['--trials', '1', '--seconds', '0.02', '--scale', '0.002', '--json', '--out', out],
-  );
-  const {
-    ratio,
-    cpuMicros,
-    steady,
-    p999Ms,
-    p999Ratio,
-    oneInFlightMs,
-    openMs,
-    map,
-    host,
-    cost,
-    latency,
-    goals,
-    rows,
-    commit,
-    ...single
-  } = JSON.parse(stdout);
-  const ratios = ['put', 'putNormal', 'get', 'keys1M', 'keys5M', 'nodes100', 'bufferP999'];
-  t.deepEqual(Object.keys(ratio), ratios);
-  const { bulkRatio, ...ownMap } = map;
-  t.is(bulkRatio > 0, hasClients('lmdb'), 'the bulk ratio is measured only if lmdb is installed');
-  t.true(single.simulatorWritesPerSecond > 0 && single.simulatorMessagesPerSecond > 0);
-  const warm = [steady.ratio, steady.cpuMicros];
-  for (const figures of [
-    ratio,
-    cpuMicros,
-    ...warm,
-    p999Ms,
-    p999Ratio,
-    oneInFlightMs,
-    openMs,
-    ownMap,
-    ...Object.values<object>(latency),
-  ]) {
-    for (const [name, value] of Object.entries(figures)) t.true((value as number) > 0, name);
+  const options = ['--scale', '0.002', '--trials', '1', '--json'];
+  const { rows } = JSON.parse(await run('cost/main.ts', ...caseNames, ...options));
+  const rowOf = (name: string, store: string) =>
+    rows.find((row: Row) => row.name === name && row.settings.store === store);
+  for (const name of caseNames) {
+    const metrics =
+      cases[name].group === 'latency'
+        ? ['opsPerSecond', 'p50Ms', 'p99Ms', 'p999Ms']
+        : ['coldCpuRatio', 'cpuRatio'];
+    for (const metric of metrics)
+      t.true(rowOf(name, 'Ringlet')[metric].median > 0, `${name} ${metric}`);
   }
-  t.deepEqual([...Object.keys(cost), ...Object.keys(latency)], [...caseNames]);
-  for (const name of Object.keys(cost)) t.true(cost[name].cold > 0 && cost[name].warm > 0, name);
-  t.true(cost['web-shared'].floor > 0 && cost['job-1'].floor > 0);
-  // The run is too short to sustain a rate, and an idle cluster may use no CPU time.
-  t.true(host.processMegabytes > 0);
-  const rowOf = (name: string) => rows.find((row: { name: string }) => row.name === name);
-  t.true(rowOf('at rest').wakes.median > 0);
-  for (const name of ['put', 'get', 'change', 'request']) {
-    t.true(rowOf(`${name} at a rate`).cpuMicros.median > 0, name);
-  }
-  t.deepEqual(goals, []);
-  const results = readResults(out);
-  t.is(gatherRows(results).length, rows.length);
-  t.true(results.every((result) => result.commit === commit && result.node === process.version));
+  for (const name of ['web-shared', 'job-1'])
+    t.true(rowOf(name, 'floor').cpuRatio.median > 0, name);
 });
 
 test.serial(
-  'the macro benchmark runs the selected configurations, and its results render as an HTML report',
+  'without a name, the benchmark runs the cases of the published CPU time table',
   async (t) => {
     t.timeout(120_000);
-    const out = path.join(folder, 'macro.jsonl');
-    const picks = ['--workload', 'f', '--in-flight', '1,16', '--keys', '200', '--link-ms', '1'];
-    const stdout = await run(
-      'main.ts',
-      ...['--suite', 'macro', '--trials', '1', '--seconds', '0.02', '--load', '50', '--json'],
-      ...['--durability', 'memory', '--nodes', '3', '--threads', '1', ...picks, '--out', out],
-    );
-    const { rows } = JSON.parse(stdout);
-    // Two values of --in-flight, each at its peak and at half of it, and one row for opening the cluster.
-    t.is(rows.length, 2 * 2 + 1);
-    t.regex(await run('report.ts', out), /macro\.html/);
-    const page = fs.readFileSync(path.join(folder, 'macro.html'), 'utf8');
-    t.regex(page, /<table>[\s\S]*workload f[\s\S]*<svg[\s\S]*ops\/s by inFlight/);
-    t.notRegex(page, /(?:src|href)=|url\(|@import/);
-    t.regex(await run('compare.ts', out, out), /0 differences larger than the noise/);
+    const measured = (await run('run.ts', '--scale', '0.002')).match(/^\S+(?=, Ringlet +\d)/gm);
+    const published = fs.readFileSync(pageFile, 'utf8').match(/(?<=× \| \d+ \| `)[\w-]+/g);
+    t.deepEqual([...measured!], [...published!]);
   },
 );
 
@@ -234,132 +177,25 @@ test('the open-loop load generator includes queueing delay in its latencies (no 
 });
 
 test('benchmark scripts reject invalid arguments with a clear message and exit status 2', async (t) => {
-  const cases: [string, string[], RegExp][] = [
-    ['main.ts', ['--keys', '10'], /--keys applies only to --suite macro/],
-    ['main.ts', ['--only', 'sqlite,x'], /Expected one or more of cost, web, jobs,/],
+  const mistakes: [string, string[], RegExp][] = [
+    ['run.ts', ['costs'], /There is no benchmark "costs".*\n {2}cost /s],
+    ['run.ts', ['--fast'], /Unknown option '--fast'/],
     ['cost/main.ts', ['web-fast'], /'web-fast' is invalid.*web-normal/],
     ['cost/main.ts', ['--checkout', folder], /Expected a checkout in which `npm run build`/],
-    ['compare.ts', [path.join(folder, 'none'), 'x'], /Cannot read .*none/],
-    ['report.ts', [import.meta.filename], /test\.ts:1 is not a benchmark result/],
     ['ycsb/main.ts', ['--workloads', 'a,z'], /Expected one or more of a, b, c/],
     [
       'ycsb/main.ts',
       ['--stores', 'map', '--page', new URL('../LICENSE', import.meta.url).pathname],
       /has no "<!-- measured/,
     ],
-    ['peers/main.ts', ['--peers', 'none'], /Unknown store 'none'\. Expected one or more of nats, /],
   ];
-  for (const [file, parameters, message] of cases) {
+  for (const [file, parameters, message] of mistakes) {
     const { code, stderr } = await fail(file, ...parameters);
     t.is(code, 2);
     t.regex(stderr, message);
     t.notRegex(stderr, /\n {4}at /);
   }
-  t.regex(await run('main.ts', '--help'), /Usage: npm run bench/);
-  t.throws(() => matrixPoints({ nodes: [3], threads: [4] }), { message: /4 threads for 3 nodes/ });
-});
-
-/** The trials of one row, in the form of a file of results. */
-function resultsOf(values: readonly number[], run = 'r'): Result[] {
-  const environment = { commit: 'c', node: 'v24', cpu: '<x>', cores: 2 };
-  return values.map((opsPerSecond, index) => ({
-    run,
-    suite: 'standard',
-    trial: index + 1,
-    name: 'put',
-    settings: { keys: 1 },
-    figures: { opsPerSecond },
-    ...environment,
-  }));
-}
-
-test('a benchmark difference is significant only if it exceeds the sum of both ranges', (t) => {
-  const old = resultsOf([100, 104, 108]);
-  const verdict = (...values: number[]) => compareResults(old, resultsOf(values))[0]!.verdict;
-  t.is(verdict(110, 112, 114), 'within the noise');
-  t.is(verdict(118, 120, 122), 'better');
-  t.is(verdict(86, 88, 90), 'worse');
-  t.is(verdict(200), 'unknown');
-});
-
-test('the HTML report of several runs shows the results in chronological order', (t) => {
-  const page = drawReport([
-    ...resultsOf([300, 100, 200], '2026-02'),
-    ...resultsOf([400], '2026-01'),
-  ]);
-  t.regex(page, /ops\/s by run/);
-  t.regex(page, /1: 2026-01[\s\S]*400[\s\S]*2: 2026-02[\s\S]*200 \(100–300\)/);
-  t.true(page.includes('&lt;x&gt;') && !page.includes('<x>'));
-});
-
-test('benchmark goals are classified as reached, missed or not measured', (t) => {
-  const row = (name: string, opsPerSecond: number, settings = {}, cpuMicros = 1) => {
-    return { name, settings, figures: { opsPerSecond: [opsPerSecond], cpuMicros: [cpuMicros] } };
-  };
-  const full = { durability: 'full', inFlight: 256 };
-  const summary = summarize([
-    ...[row('yardstick put', 100), row('cluster put', 149, full, 20.1)],
-    ...[row('cluster put', 150, { ...full, state: 'steady' }, 20)],
-    ...[row('yardstick get', 100), row('cluster get', 170, full)],
-    ...[row('small cluster', 100), row('many keys', 80, { keys: 1e6 })],
-    row('many keys', 59, { keys: 5e6 }),
-  ]);
-  t.like(summary.ratio, { put: 1.49, get: 1.7, keys1M: 0.8, bufferP999: Number.NaN });
-  const goals = checkGoals(summary);
-  const namesOf = (verdict: string) =>
-    goals.filter((goal) => goal.verdict === verdict).map(({ name }) => name);
-  t.deepEqual(namesOf('missed'), ['ratio.put', 'ratio.keys5M']);
-  t.deepEqual(namesOf('reached'), ['steady.ratio.put', 'ratio.keys1M']);
-  t.is(namesOf('not measured').length, goals.length - 4);
-
-  const fewer = checkGoals(
-    summarize([row('small cluster', 100), row('many keys', 99, { keys: 1e6 })]),
-  );
-  t.deepEqual(
-    fewer.flatMap(({ name, verdict }) => (verdict === 'reached' ? name : [])),
-    ['ratio.keys1M'],
-  );
-});
-
-test('a CPU time result is discarded if the benchmark did not sustain its target rate', (t) => {
-  const row = (durability: string, opsPerSecond: number) => ({
-    name: 'put at a rate',
-    settings: { store: 'cluster', durability, perSecond: 2000 },
-    figures: { opsPerSecond: [opsPerSecond], cpuMicros: [100] },
-  });
-  const rows = [row('full', 1800), row('normal', 1990)];
-  t.like(summarize(rows).host, { putMicros: Number.NaN, putNormalMicros: 100 });
-  const remarks = remarksOnRows(rows);
-  t.is(remarks.length, 1);
-  t.regex(
-    remarks[0]!,
-    /^put at a fixed rate, cluster, durability full: reached only 1,800 of 2,000 ops\/s/,
-  );
-});
-
-test('idle CPU use, memory use and the growth of write amplification are checked against their goals', (t) => {
-  const rows = [
-    { name: 'at rest', settings: { keys: 20_000 }, figures: { corePercent: [0.4, 0.6, 0.7] } },
-    ...[0, 100_000].map((items) => ({
-      name: 'process with a cluster',
-      settings: { items },
-      figures: { processMegabytes: [95 + items] },
-    })),
-    ...[250_000, 1_250_000].map((keys) => ({
-      name: 'put of a random key',
-      settings: { keys },
-      figures: { writtenBytes: [keys / 1000] },
-    })),
-  ];
-  const goals = checkGoals(summarize(rows)).filter(({ verdict }) => verdict !== 'not measured');
-  t.deepEqual(
-    goals.map(({ name, value, verdict }) => [name, value, verdict]),
-    [
-      ['host.restPercent', 0.6, 'missed'],
-      ['host.processMegabytes', 95, 'reached'],
-      ['host.growth', 5, 'missed'],
-    ],
-  );
+  t.regex(await run('run.ts', '--help'), /^Usage: npm run bench.*\n {2}ycsb /s);
 });
 
 test('a CPU cost goal is checked against the median warmed-up ratio of the current checkout', (t) => {
@@ -368,34 +204,14 @@ test('a CPU cost goal is checked against the median warmed-up ratio of the curre
     settings: { store },
     figures: { cpuRatio, coldCpuRatio: [9], cpuMicros: cpuRatio.map((ratio) => ratio * 100) },
   });
-  const summary = summarize([
+  const rows = [
     ...[row('web-normal', 'SQLite', 1, 1, 1), row('web-normal', 'floor', 0.6)],
     ...[row('web-normal', '../before', 2.5), row('web-normal', 'Ringlet', 3, 1.4, 1.5)],
     ...[row('job-1', 'floor', 1.7), row('job-1', 'Ringlet', 5.1, 5.2, 1)],
-  ]);
+  ];
   const web = { sqliteMicros: 100, floor: 0.6, cold: 9, warm: 1.5, trials: 3 };
-  t.deepEqual(summary.cost['web-normal'], web);
-  const goals = checkGoals(summary).filter(({ verdict }) => verdict !== 'not measured');
-  t.deepEqual(
-    goals.map(({ name, value, verdict }) => [name, value, verdict]),
-    [
-      ['cost.web-normal.warm', 1.5, 'reached'],
-      ['cost.job-1.warm', 5.1, 'missed'],
-    ],
-  );
-});
-
-test('the benchmark matrix combines the selected values, and by default varies one setting at a time', (t) => {
-  const points = matrixPoints({ nodes: [3, 100], inFlight: [1, 16, 64] });
-  t.is(new Set(points.map(({ nodes, inFlight }) => `${nodes} ${inFlight}`)).size, 6);
-  // Memory use does not depend on the number of requests in flight, so it has only one configuration.
-  t.is(matrixPoints({ workload: ['f', 'memory'], inFlight: [1, 16] }).length, 2 + 1);
-  const changes = matrixPoints({}).map(
-    (point) =>
-      Object.entries(point).filter(([name, value]) => base[name as keyof Point] !== value).length,
-  );
-  t.is(Math.max(...changes), 1);
-  t.is(changes.filter((count) => count === 0).length, 1);
+  t.deepEqual(summarizeCost(rows).cost['web-normal'], web);
+  t.deepEqual(rows.map(verdictOf), ['', '', '', 'goal 1.5: reached', '', 'goal 5: missed']);
 });
 
 /** These tests fill whole clusters, which is slow, so the commit selects one of four groups. */
@@ -476,29 +292,6 @@ if (turn === 3)
     t.regex(phases.map(({ label }) => label).join(), /slow-disk.*kill.*restart.*join/);
   });
 
-if (turn === 3)
-  test('a peer that is not installed is skipped with instructions, and Ringlet is still measured', async (t) => {
-    t.timeout(120_000);
-    const script = new URL('../bench/peers/main.ts', import.meta.url).pathname;
-    const settings = ['--rounds', '1', '--seconds', '0.1', '--keys', '1000', '--json'];
-    const { stdout, stderr } = await promisify(execFile)(
-      process.execPath,
-      [script, '--peers', 'nats', ...settings],
-      { env: { ...process.env, PATH: '', NATS_SERVER: undefined } },
-    );
-    t.regex(stderr, /^Skipping nats\. .*apt-get install nats-server/);
-    const { ratio, goals, absent, rows } = JSON.parse(stdout);
-    t.is(ratio.nats, null);
-    t.regex(absent.nats, /Cannot find nats-server/);
-    for (const { name, value, verdict } of goals) {
-      t.is(verdict, 'not measured', name);
-      t.is(value, null);
-    }
-    // Each of Ringlet's two durability modes has rows for puts, warmed-up puts and gets.
-    t.is(rows.length, 6);
-    for (const row of rows) t.true(row.opsPerSecond > 0 && row.cpuMicrosPerOp > 0 && row.p50Ms > 0);
-  });
-
 test.serial('the YCSB comparison writes its table and its chart to a page', async (t) => {
   t.timeout(400_000);
   const page = path.join(folder, 'benchmark.md');
@@ -568,13 +361,6 @@ test('the benchmark page rejects mixed results, too few runs and uncommitted cod
 
 test('the micro benchmarks run', async (t) => {
   t.regex(await run('micro/main.ts', '--smoke'), /pack ReplicaPut/);
-});
-
-test('the large-value benchmark compares small puts with and without large values in the store', async (t) => {
-  const sizes = ['--count', '2', '--megabytes', '1', '--rounds', '1'];
-  const result = JSON.parse(await run('large.ts', ...sizes, '--json'));
-  t.like(result, { largeCount: 2, largeBytes: 2 ** 20, ratioMax: 1.5 });
-  t.is(result.ratio, result.largeSeconds / result.emptySeconds);
 });
 
 test.serial('the scale benchmark runs every phase', async (t) => {

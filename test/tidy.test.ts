@@ -257,7 +257,7 @@ test('dependencies are few, pinned and in use', (t) => {
 test('the lockfiles contain no download URLs', (t) => {
   const lock = { packages: { 'node_modules/ava': { resolved: 'https://example.org/ava.tgz' } } };
   t.is(checkLock(lock).length, 1);
-  for (const file of ['package-lock.json', 'bench/peers/package-lock.json']) {
+  for (const file of ['package-lock.json', 'bench/ycsb/clients/package-lock.json']) {
     t.deepEqual(checkLock(JSON.parse(readText(file))), [], file);
   }
 });

@@ -3,7 +3,7 @@
  * sides do the same work however fast they are.
  */
 import { runOperations } from '../../lib/core/base/runner.ts';
-import { timerClock } from '../harness/timer-clock.ts';
+import { timerClock } from './timer-clock.ts';
 
 /**
  * Performs the operation with the given number, and throws if its result is wrong. It returns a

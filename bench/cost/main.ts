@@ -1,6 +1,6 @@
 /**
  * `npm run bench -- cost`: runs selected cases of the cost benchmark, optionally with other
- * checkouts as additional sides. The standard suite runs the same cases.
+ * checkouts as additional sides.
  */
 import path from 'node:path';
 import { Argument, Command, Option } from 'commander';
@@ -9,7 +9,7 @@ import { exitStatuses } from '../../lib/terminal/help-format.ts';
 import { integer } from '../../lib/terminal/options.ts';
 import { createOutput, formatTable } from '../../lib/terminal/output.ts';
 import { addCheckout, positive, runCommand } from '../harness/command.ts';
-import { checkGoal } from '../harness/goals.ts';
+import { describeEnvironment } from '../harness/environment.ts';
 import {
   formatFigure,
   gatherRows,
@@ -19,12 +19,14 @@ import {
   type Row,
   summarizeRow,
 } from '../harness/measurement.ts';
-import { checkWritable } from '../harness/results.ts';
-import { remarksOnRows } from '../harness/standard.ts';
-import { buildPart, runSuite } from '../harness/suite.ts';
-import { type Case, type CaseName, caseNames, cases, groups } from './cases.ts';
-import { costGoals, costPart, ROUND_COUNT, summarizeCost } from './parts.ts';
-import { labels } from './sides.ts';
+import { buildPackage } from '../harness/package.ts';
+import { type Case, type CaseName, caseNames, cases, groups, scaleCase } from './cases.ts';
+import type { TrialOptions } from './sides.ts';
+import { runSuite } from './suite.ts';
+import { remarksOnRows, summarizeCost, verdictOf } from './summary.ts';
+
+const ROUND_COUNT = 12;
+const SMOKE_ROUND_COUNT = 2;
 
 interface CostArguments {
   readonly checkout?: readonly string[];
@@ -39,7 +41,6 @@ interface CostArguments {
   readonly build: boolean;
   readonly scale?: number;
   readonly json?: boolean;
-  readonly out?: string;
 }
 
 /** The metrics of the three tables that the command prints. */
@@ -86,34 +87,37 @@ function selectCases(names: readonly string[]): CaseName[] {
   });
 }
 
-async function measure(names: string[], given: CostArguments, signal: AbortSignal): Promise<void> {
-  const { durability, inFlight, rounds, scale = 1 } = given;
-  if (given.out !== undefined) checkWritable(given.out);
-  const output = createOutput(given.json ?? false);
+function trialOf(name: CaseName, given: CostArguments): TrialOptions {
+  const { durability, inFlight, scale = 1 } = given;
   const overrides = { ...(durability && { durability }), ...(inFlight && { inFlight }) };
-  const parts = selectCases(names).map((name) =>
-    costPart(name, scale, {
-      definition: { ...cases[name], ...overrides },
-      checkouts: given.checkout ?? [],
-      hasFloor: given.floor,
-      countsSteps: given.steps ?? false,
-      perSecond: given.rate,
-      profileDirectory: given.profile && path.resolve(given.profile),
-      ...(rounds && { rounds }),
-    }),
-  );
-  const { results, failures, partSeconds, environment } = await runSuite(
-    given.build && scale === 1 ? [buildPart, ...parts] : parts,
-    {
-      suite: 'cost',
-      rounds: given.trials,
-      file: given.out ?? null,
-      say: (text) => {
-        if (!output.isJson) process.stderr.write(text);
-      },
-      signal,
-    },
-  );
+  const isSmoke = scale < 1;
+  return {
+    name,
+    definition: scaleCase({ ...cases[name], ...overrides }, scale),
+    isBuilt: !isSmoke,
+    checkouts: given.checkout ?? [],
+    hasFloor: given.floor,
+    rounds: given.rounds ?? (isSmoke ? SMOKE_ROUND_COUNT : ROUND_COUNT),
+    latencySeconds: scale,
+    perSecond: given.rate,
+    countsSteps: given.steps ?? false,
+    profileDirectory: given.profile && path.resolve(given.profile),
+  };
+}
+
+async function measure(names: string[], given: CostArguments, signal: AbortSignal): Promise<void> {
+  const { durability, inFlight, trials, scale = 1 } = given;
+  const output = createOutput(given.json ?? false);
+  const say = (text: string): void => {
+    if (!output.isJson) process.stderr.write(text);
+  };
+  const environment = describeEnvironment();
+  if (given.build && scale === 1) {
+    say('Building the package.\n');
+    await buildPackage(signal);
+  }
+  const selected = selectCases(names).map((name) => trialOf(name, given));
+  const { results, failures } = await runSuite(selected, { trials, say, signal });
   if (failures.length > 0) process.exitCode = ExitStatus.Failed;
 
   // The goals and the published summary apply only to the cases as they are defined.
@@ -126,8 +130,7 @@ async function measure(names: string[], given: CostArguments, signal: AbortSigna
     remarks,
     failures,
     ...environment,
-    trials: given.trials,
-    partSeconds,
+    trials,
     rows: rows.map(summarizeRow),
   });
 }
@@ -149,7 +152,7 @@ function formatMetrics(
   notesOf: (row: Row) => string[],
 ): string[] {
   if (rows.length === 0) return [];
-  const head = ['', ...names.map((name) => metrics[name].label)];
+  const head = ['', ...names.map((name) => metrics[name])];
   const body = rows.map((row) => [
     `${row.name}, ${row.settings.store}`,
     ...names.map((name) => (name in row.figures ? formatFigure(median(row.figures[name]!)) : '')),
@@ -161,13 +164,6 @@ function formatMetrics(
 function rangeOf({ figures }: Row, metric: MetricName): string {
   const [min, max] = [Math.min(...figures[metric]!), Math.max(...figures[metric]!)];
   return min === max ? '' : `(${formatFigure(min)} to ${formatFigure(max)})`;
-}
-
-function verdictOf({ name, settings, figures }: Row): string {
-  const goal = costGoals.find((candidate) => candidate.name === `cost.${name}.warm`);
-  if (goal === undefined || settings.store !== labels.own) return '';
-  const check = checkGoal(goal, median(figures.cpuRatio!));
-  return `goal ${check.goal}: ${check.verdict}`;
 }
 
 await runCommand((signal) =>
@@ -197,7 +193,6 @@ await runCommand((signal) =>
     .option('--no-build', 'measure the existing build of this checkout')
     .option('--scale <fraction>', 'use this fraction of the work, as a smoke test', positive(1))
     .option('--json', 'print the result as one JSON object')
-    .option('--out <file>', 'append each measurement to this file as a line of JSON')
     .addHelpText('after', help)
     .action((names: string[], given: CostArguments) => measure(names, given, signal)),
 );

@@ -2,7 +2,7 @@
 import { formatFigure } from '../harness/measurement.ts';
 import { markdownTable } from '../harness/page.ts';
 import { caseNames, cases } from './cases.ts';
-import type { CostSummary } from './parts.ts';
+import type { CostSummary } from './summary.ts';
 
 /** Returns the table of the cases whose CPU time was measured relative to SQLite. */
 export function cpuTable(cost: CostSummary['cost']): string[] {

@@ -6,13 +6,13 @@
 import os from 'node:os';
 import path from 'node:path';
 import type { MetricName } from '../harness/measurement.ts';
-import { totalWakeups } from '../harness/wakes.ts';
-import { importJobs, importPackage } from '../macro/package.ts';
-import { openSqliteTable } from '../macro/sqlite-table.ts';
+import { importJobs, importPackage } from '../harness/package.ts';
 import type { Parameters } from './cases.ts';
 import { openFloor } from './floor/floor.ts';
 import { generateLoad, type Load } from './load.ts';
+import { totalWakeups } from './wakes.ts';
 import { workloads } from './workloads/catalog.ts';
+import { openSqliteTable } from './workloads/sqlite-table.ts';
 import type { Driver, Workload } from './workloads/workload.ts';
 
 interface Checkout {

@@ -1,6 +1,6 @@
 /** The options of a trial of the cost benchmark, and the sides that the trial compares. */
 import path from 'node:path';
-import { OWN_CHECKOUT } from '../macro/package.ts';
+import { OWN_CHECKOUT } from '../harness/package.ts';
 import type { Case, CaseName } from './cases.ts';
 import type { SideSetup } from './side.ts';
 import type { Store } from './side-process.ts';

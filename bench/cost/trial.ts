@@ -4,8 +4,8 @@
  */
 import { round } from '../../lib/terminal/output.ts';
 import { type Measurement, type MetricName, median } from '../harness/measurement.ts';
-import { startMeter } from '../harness/meter.ts';
 import { runAsTrial } from '../harness/trial.ts';
+import { startMeter } from './meter.ts';
 import { Side, type Turn } from './side.ts';
 import type { Steps } from './side-process.ts';
 import { sidesOf, type TrialOptions } from './sides.ts';
@@ -23,7 +23,7 @@ await runAsTrial(async (options: TrialOptions): Promise<Measurement[]> => {
   const meter = startMeter(sides.flatMap(({ pids }) => pids));
   const measure = options.definition.group === 'latency' ? measureLatency : measureCpuTime;
   const figures = await measure(sides, options);
-  const { othersShare } = meter();
+  const othersShare = meter();
   await Promise.all(sides.map((side) => side.finish()));
   const { durability, processes, inFlight } = options.definition;
   return sides.map(({ setup }, index) => ({

@@ -2,7 +2,7 @@
 import path from 'node:path';
 import type Sqlite from 'better-sqlite3';
 import { runInWindow } from '../../lib/core/base/sliding-window.ts';
-import { importPackage } from '../macro/package.ts';
+import { importPackage } from '../harness/package.ts';
 import { IN_FLIGHT } from '../scale/workload.ts';
 import type { StepSetup } from './rows.ts';
 

@@ -1,56 +1,33 @@
 /**
  * The data model of benchmark results. A measurement has a name, settings and figures, which are
- * the values of metrics. {@link metrics} lists every metric and whether higher or lower is better,
- * so that tools can compare and chart the results of any benchmark.
+ * the values of metrics.
  */
 import { formatCount } from '../../lib/terminal/output.ts';
 
-interface Metric {
-  /** The metric's label in tables and charts, including its unit. */
-  readonly label: string;
-  /** Whether higher or lower values are better, or `null` for a purely informational metric. */
-  readonly better: 'more' | 'less' | null;
-}
-
+/** The label of each metric in tables, including its unit. */
 export const metrics = {
-  opsPerSecond: { label: 'ops/s', better: 'more' },
-  peakPerSecond: { label: 'peak ops/s', better: 'more' },
-  cpuMicros: { label: 'CPU µs/op', better: 'less' },
-  coldCpuRatio: { label: 'cold CPU ratio', better: 'less' },
-  cpuRatio: { label: 'warm CPU ratio', better: 'less' },
-  nodeTurns: { label: 'turns/op', better: 'less' },
-  nodeMessages: { label: 'messages/op', better: 'less' },
-  postMessages: { label: 'postMessage/op', better: 'less' },
-  fileReads: { label: 'read/op', better: 'less' },
-  fileWrites: { label: 'write/op', better: 'less' },
-  fsyncs: { label: 'fsync/op', better: 'less' },
-  threadWakes: { label: 'wakeups/op', better: 'less' },
-  socketWrites: { label: 'socket writes/op', better: 'less' },
-  corePercent: { label: 'CPU % of a core', better: 'less' },
-  wakes: { label: 'total wakeups/s', better: 'less' },
-  mainWakes: { label: 'main thread wakeups/s', better: 'less' },
-  workerWakes: { label: 'worker wakeups/s', better: 'less' },
-  poolWakes: { label: 'libuv wakeups/s', better: 'less' },
-  engineWakes: { label: 'V8 wakeups/s', better: 'less' },
-  p50Ms: { label: 'p50 ms', better: 'less' },
-  p99Ms: { label: 'p99 ms', better: 'less' },
-  p999Ms: { label: 'p99.9 ms', better: 'less' },
-  openMs: { label: 'startup ms', better: 'less' },
-  firstSetMs: { label: 'startup + first set ms', better: 'less' },
-  loadSeconds: { label: 'load time s', better: 'less' },
-  writtenBytes: { label: 'bytes written/op', better: 'less' },
-  processMegabytes: { label: 'RSS MB', better: 'less' },
-  bytesPerKey: { label: 'memory bytes/key', better: 'less' },
-  bytesPerNode: { label: 'memory bytes/node', better: 'less' },
-  writesPerSecond: { label: 'simulated writes/s', better: 'more' },
-  messagesPerSecond: { label: 'simulated messages/s', better: 'more' },
-  errorCount: { label: 'errors', better: 'less' },
-  othersShare: { label: 'CPU fraction of other processes', better: null },
-} as const satisfies Readonly<Record<string, Metric>>;
+  opsPerSecond: 'ops/s',
+  peakPerSecond: 'peak ops/s',
+  cpuMicros: 'CPU µs/op',
+  coldCpuRatio: 'cold CPU ratio',
+  cpuRatio: 'warm CPU ratio',
+  nodeTurns: 'turns/op',
+  nodeMessages: 'messages/op',
+  postMessages: 'postMessage/op',
+  fileReads: 'read/op',
+  fileWrites: 'write/op',
+  fsyncs: 'fsync/op',
+  threadWakes: 'wakeups/op',
+  socketWrites: 'socket writes/op',
+  p50Ms: 'p50 ms',
+  p99Ms: 'p99 ms',
+  p999Ms: 'p99.9 ms',
+  othersShare: 'CPU fraction of other processes',
+} as const;
 export type MetricName = keyof typeof metrics;
 
 /** The parameters of a measurement, such as the number of nodes or the durability mode. */
-export type Settings = Readonly<Record<string, string | number>>;
+type Settings = Readonly<Record<string, string | number>>;
 
 export interface Measurement {
   readonly name: string;
@@ -104,72 +81,8 @@ export function summarizeRow({ name, settings, figures }: Row) {
  * Returns a grouping key for a measurement's name and settings. The order of the settings does not
  * affect it.
  */
-export function rowKey({ name, settings }: Pick<Measurement, 'name' | 'settings'>): string {
+function rowKey({ name, settings }: Pick<Measurement, 'name' | 'settings'>): string {
   return JSON.stringify([name, Object.entries(settings).sort(([a], [b]) => (a < b ? -1 : 1))]);
-}
-
-type Named = Pick<Row, 'name' | 'settings'>;
-
-/** Returns the settings that have the same value in more than half of the rows. */
-export function commonSettings(rows: readonly Named[]): Settings {
-  const values = Map.groupBy(
-    rows.flatMap(({ settings }) => Object.entries(settings)),
-    ([name]) => name,
-  );
-  const common: Record<string, string | number> = {};
-  for (const [name, entries] of values) {
-    for (const [value, equal] of Map.groupBy(entries, ([, value]) => value)) {
-      if (equal.length * 2 > rows.length) common[name] = value;
-    }
-  }
-  return common;
-}
-
-/** Display titles for rows. Their names cannot change, because they identify rows in stored results. */
-const rowTitles = new Map([
-  ['yardstick put', 'SQLite put'],
-  ['yardstick get', 'SQLite get'],
-  ['empty loop at the rate of a put', 'no-op loop at the put rate'],
-  ['empty loop at the rate of a get', 'no-op loop at the get rate'],
-  ['change', 'map update'],
-  ['put beside changes', 'put (baseline for map update)'],
-  ['change with an index', 'map update with an index'],
-  ['change beside changes with an index', 'map update without an index'],
-  ['change of one key', 'map update of one hot key'],
-  ['change read', 'watch event'],
-  ['many new items', 'bulk insert'],
-  ['slowest writes', 'write tail latency'],
-  ['at rest', 'idle cluster'],
-  ['put at a rate', 'put at a fixed rate'],
-  ['get at a rate', 'get at a fixed rate'],
-  ['change at a rate', 'map update at a fixed rate'],
-  ['request at a rate', 'no-op at a fixed rate'],
-]);
-
-/** Returns the title under which a row is shown. */
-export function rowTitle(name: string): string {
-  return rowTitles.get(name) ?? name;
-}
-
-/**
- * Returns a label for each row: its title and the settings that differ from the
- * {@link commonSettings}.
- */
-export function labelRows(rows: readonly Named[]): string[] {
-  const common = commonSettings(rows);
-  return rows.map(({ name, settings }) => {
-    const telling = Object.entries(settings).filter(
-      ([setting, value]) => common[setting] !== value,
-    );
-    return [rowTitle(name), formatSettings(Object.fromEntries(telling))].join(' ').trim();
-  });
-}
-
-/** Formats settings as in `nodes=6 threads=2`. */
-export function formatSettings(settings: Settings): string {
-  return Object.entries(settings)
-    .map(([setting, value]) => `${setting}=${value}`)
-    .join(' ');
 }
 
 /** Formats a number with three significant digits, or as an integer if it is 1,000 or more. */

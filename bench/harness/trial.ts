@@ -7,15 +7,13 @@ import { execFile } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { isRingletError, messageOf } from '../../lib/core/errors.ts';
 import type { Measurement } from './measurement.ts';
 
-/**
- * A benchmark script and its options. The script calls {@link runAsTrial} or prints its own
- * results. Its path is a URL or is relative to this directory.
- */
-export interface Trial {
+/** The URL of a benchmark script that calls {@link runAsTrial}, and the script's options. */
+interface Trial {
   readonly file: string;
   readonly options: object;
 }
@@ -59,7 +57,7 @@ export async function runTrial(
 ): Promise<Measurement[]> {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-bench-'));
   try {
-    const script = new URL(file, import.meta.url).pathname;
+    const script = fileURLToPath(file);
     const { stdout } = await promisify(execFile)(
       process.execPath,
       [script, JSON.stringify(options)],

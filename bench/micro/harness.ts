@@ -13,13 +13,12 @@ const isSmoke = process.argv.includes('--smoke');
 /**
  * Times each step and prints its latency in nanoseconds per call.
  * @param callsPerStep The number of calls that one step makes.
- * @returns the median of each step, in order
  */
 export async function measure(
   question: string,
   steps: Readonly<Record<string, () => unknown>>,
   callsPerStep = 1,
-): Promise<readonly number[]> {
+): Promise<void> {
   const bench = new Bench(
     isSmoke ? { iterations: 2, time: 0, warmup: false } : { time: 300, warmupTime: 100 },
   );
@@ -40,7 +39,6 @@ export async function measure(
   });
   console.log(question);
   console.table(rows);
-  return rows.map((row) => row['median ns']);
 }
 
 /** Repeats a step to amortize the timer's overhead, and returns the last result. */

@@ -56,10 +56,7 @@ function carry(count: number): void {
   busy.runUntil(Number.MAX_SAFE_INTEGER, () => busy.messageCount >= end);
 }
 
-/**
- * The median time to simulate one message, which `npm run bench` reports as messages per second.
- */
-export const [messageNanos] = await measure(
+await measure(
   'Delivering and handling one message between simulated nodes',
   { message: () => carry(MESSAGES_PER_STEP) },
   MESSAGES_PER_STEP,

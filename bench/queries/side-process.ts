@@ -4,7 +4,7 @@ import path from 'node:path';
 import Database from 'better-sqlite3';
 import { bucketStore, mapStore } from '../../lib/benchmarking/engine/targets/store.ts';
 import type { Cluster } from '../../lib/index.ts';
-import { importPackage } from '../macro/package.ts';
+import { importPackage } from '../harness/package.ts';
 import {
   type BulkRowName,
   isYcsbRow,

@@ -5,7 +5,7 @@ import { type Command, InvalidArgumentError } from 'commander';
 import { integer, JSON_DESCRIPTION } from '../../lib/terminal/options.ts';
 import { labels } from '../cost/sides.ts';
 import { addCheckout, positive } from '../harness/command.ts';
-import { OWN_CHECKOUT } from '../macro/package.ts';
+import { OWN_CHECKOUT } from '../harness/package.ts';
 import type { Checkout, SideSetup } from './workload.ts';
 
 export interface SizeArguments extends Omit<SideSetup, 'checkout' | 'dataDir'> {

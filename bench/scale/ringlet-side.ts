@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
+import { importPackage } from '../harness/package.ts';
 import { cacheFiles } from '../harness/page-cache.ts';
-import { importPackage } from '../macro/package.ts';
 import { type Figures, measureLoop, untilIdle } from './measure.ts';
 import { measure } from './process-cost.ts';
 import {

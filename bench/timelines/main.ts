@@ -3,8 +3,8 @@ import path from 'node:path';
 import { Command } from 'commander';
 import { round } from '../../lib/terminal/output.ts';
 import { positive, readArguments } from '../harness/command.ts';
+import { OWN_CHECKOUT } from '../harness/package.ts';
 import { runNode } from '../harness/subcommands.ts';
-import { OWN_CHECKOUT } from '../macro/package.ts';
 import { scenarios } from './catalog.ts';
 
 interface TimelineArguments {

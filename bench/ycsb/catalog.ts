@@ -1,5 +1,5 @@
 /** The workloads and stores of `npm run bench -- ycsb`, and the settings that all of them share. */
-import type { Prerequisites } from '../peers/peers.ts';
+import type { Prerequisites } from './prerequisites.ts';
 
 /** The parts of the benchmark. Each one fills the block of the page that has its name. */
 export const parts = {

@@ -8,7 +8,7 @@ import { ringletTarget } from '../../lib/benchmarking/engine/targets/ringlet.ts'
 import { openSqlite } from '../../lib/benchmarking/engine/targets/sqlite.ts';
 import type { Target } from '../../lib/benchmarking/engine/targets/target.ts';
 import { Cluster, type ClusterOptions } from '../../lib/index.ts';
-import { findProgram } from '../peers/servers.ts';
+import { findProgram } from '../harness/servers.ts';
 import type { StoreName } from './catalog.ts';
 import { startEtcd } from './etcd.ts';
 import { terminal } from './plans.ts';

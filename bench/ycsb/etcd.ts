@@ -7,8 +7,8 @@ import path from 'node:path';
 import { type BenchStore, StoreError } from '../../lib/benchmarking/engine/targets/store.ts';
 import type { Target } from '../../lib/benchmarking/engine/targets/target.ts';
 import { messageOf } from '../../lib/core/errors.ts';
-import { importClient } from '../peers/client.ts';
-import { freePorts, retryUntilSuccess, startServer } from '../peers/servers.ts';
+import { freePorts, retryUntilSuccess, startServer } from '../harness/servers.ts';
+import { requireClient } from './prerequisites.ts';
 
 const MEMBER_COUNT = 3;
 
@@ -57,7 +57,7 @@ async function createMembers(): Promise<Member[]> {
  * Starts all members concurrently, because a member does not listen for clients until it has found
  * its peers.
  */
-function startMembers(members: readonly Member[]): Promise<number[]> {
+function startMembers(members: readonly Member[]): Promise<unknown> {
   const folder = os.tmpdir();
   const cluster = members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(',');
   const start = ({ name, port, url, peerUrl }: Member) => {
@@ -90,7 +90,7 @@ function rethrow(error: unknown): never {
 
 /** Starts the cluster, which runs until this process exits, and connects to it. */
 export async function startEtcd(): Promise<Target> {
-  const module = await importClient<EtcdModule>('etcd3');
+  const module = requireClient('etcd3') as EtcdModule;
   const members = await createMembers();
   await startMembers(members);
   const etcd = await retryUntilSuccess(() => connectToLeader(module, members));

@@ -10,10 +10,9 @@ import { InputError } from '../../lib/terminal/exit.ts';
 import { integer } from '../../lib/terminal/options.ts';
 import { checkSameSource, readPage, readReports, withFigures, writePage } from '../document.ts';
 import { positive, runCommand } from '../harness/command.ts';
+import { describeEnvironment } from '../harness/environment.ts';
 import { PAGE, RUN_COUNT_MIN } from '../harness/page.ts';
-import { describeEnvironment } from '../harness/results.ts';
 import { runTrial } from '../harness/trial.ts';
-import { findAbsent } from '../peers/presence.ts';
 import { listPhases } from '../scale/arguments.ts';
 import {
   fullSize,
@@ -26,6 +25,7 @@ import {
   type WorkloadName,
   workloads,
 } from './catalog.ts';
+import { findAbsent } from './prerequisites.ts';
 import { type Header, runFileOf, runsOf } from './runs.ts';
 import { sections } from './section.ts';
 import type { TrialOptions } from './trial.ts';

@@ -2,7 +2,7 @@
 import path from 'node:path';
 import type { PhaseReport } from '../../lib/benchmarking/engine/run/measurement.ts';
 import type { TimelineResults } from '../../lib/benchmarking/engine/timeline/results.ts';
-import type { Environment } from '../harness/results.ts';
+import type { Environment } from '../harness/environment.ts';
 import type { PartName, Size, StoreName, WorkloadName } from './catalog.ts';
 
 export interface Settings extends Size {

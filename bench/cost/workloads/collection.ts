@@ -1,5 +1,5 @@
 /** The subset of a Ringlet map that the workloads share, and its implementation on SQLite. */
-import type { SqliteTable } from '../../macro/sqlite-table.ts';
+import type { SqliteTable } from './sqlite-table.ts';
 
 /** A collection of JSON values. Each write is atomic and is committed separately. */
 export interface Collection<T> {

@@ -4,7 +4,7 @@
  */
 import { equalBytes } from '../../../lib/core/base/bytes.ts';
 import { inParallel } from '../../../lib/core/base/parallel.ts';
-import { createDataset, type Dataset, indexAt, keyAt, valueAt } from '../../harness/dataset.ts';
+import { createDataset, type Dataset, indexAt, keyAt, valueAt } from './dataset.ts';
 import type { Workload } from './workload.ts';
 
 const LOAD_IN_FLIGHT = 256;

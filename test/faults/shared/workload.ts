@@ -4,7 +4,7 @@
  */
 
 import fs from 'node:fs';
-import { importPackage } from '../../../bench/macro/package.ts';
+import { importPackage } from '../../../bench/harness/package.ts';
 import type * as Ringlet from '../../../lib/index.ts';
 import { ListWriter } from '../lists/list-writer.ts';
 import type { Outcome } from '../supervisor/ack-log.ts';

@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SMALL_HEAP_FLAGS } from '../../../bench/footprint/container.ts';
 import { diskMiB } from '../../../bench/footprint/usage.ts';
-import { OWN_CHECKOUT } from '../../../bench/macro/package.ts';
+import { OWN_CHECKOUT } from '../../../bench/harness/package.ts';
 import { integer } from '../../../lib/terminal/options.ts';
 import type { Suite } from '../supervisor/suite.ts';
 import { checkGrowth, median } from './memory.ts';

@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { reportMemoryLimit, resetHeapFlags } from '../../../bench/footprint/container.ts';
 import { MIB, peakMiB, rssMiB } from '../../../bench/footprint/usage.ts';
-import { importJobs, importPackage } from '../../../bench/macro/package.ts';
+import { importJobs, importPackage } from '../../../bench/harness/package.ts';
 import { record, serveCommands, workloadContext } from '../supervisor/workload.ts';
 import { SessionClient } from './session-client.ts';
 

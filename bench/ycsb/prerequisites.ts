@@ -1,15 +1,26 @@
 /**
  * Detects which of the other stores can be benchmarked on this machine. Their servers must already
- * be installed. Missing client libraries are installed automatically in `bench/peers`, separately
- * from the project's dependencies.
+ * be installed. Missing client libraries are installed automatically in `bench/ycsb/clients`,
+ * separately from the project's dependencies.
  */
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
+import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
-import { type Prerequisites, peers } from './peers.ts';
-import { findProgram, variableOf } from './servers.ts';
+import { findProgram, variableOf } from '../harness/servers.ts';
 
-const folder = fileURLToPath(new URL('.', import.meta.url));
+const folder = fileURLToPath(new URL('clients/', import.meta.url));
+
+/** The software that must be installed to benchmark a store. */
+export interface Prerequisites {
+  /** The server executable, and the Debian package that provides it. */
+  readonly server?: { readonly program: string; readonly debianPackage: string };
+  /** The npm packages of the store's client. */
+  readonly packages: readonly string[];
+}
+
+/** Loads a client library. The caller declares its types, because it may not be installed. */
+export const requireClient: (name: string) => unknown = createRequire(folder);
 
 /**
  * Installs missing client libraries, and returns the stores that still cannot run, each with
@@ -30,13 +41,15 @@ export function findAbsent(
   const lackClients = () =>
     names.filter((name) => !absent.has(name) && !hasPackages(stores[name]!));
   if (lackClients().length > 0) {
-    remark('Installing the client libraries of the other stores with `npm ci` in bench/peers.');
+    remark(
+      'Installing the client libraries of the other stores with `npm ci` in bench/ycsb/clients.',
+    );
     installClients();
   }
   for (const name of lackClients()) {
     absent.set(
       name,
-      'Its client library could not be installed. Run `npm ci` in bench/peers to see why.',
+      'Its client library could not be installed. Run `npm ci` in bench/ycsb/clients to see why.',
     );
   }
   for (const [name, problem] of absent) remark(`Skipping ${name}. ${problem}`);
@@ -51,11 +64,6 @@ function serverProblem({ server }: Prerequisites): string | null {
   if (named !== undefined)
     return `${variable} is set to ${named}, which is not an executable file. Correct or unset it.`;
   return `Cannot find ${program}. Run \`apt-get install ${debianPackage}\`, or set ${variable} to its path.`;
-}
-
-/** Returns true if all npm packages of the named peer are installed. */
-export function hasClients(name: string): boolean {
-  return hasPackages(peers[name]!);
 }
 
 /** Returns true if all npm packages of a store are installed. */

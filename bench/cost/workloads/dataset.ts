@@ -1,8 +1,8 @@
 /**
- * The data set that all comparable benchmarks share: random 16-byte keys, a pool of random 100-byte
+ * The data set of the workloads that measure gets: random 16-byte keys, a pool of random 100-byte
  * values, and a random access order. A fixed seed makes it identical in every run.
  */
-import { Prng } from '../../lib/core/base/prng.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 
 export interface Dataset {
   readonly keys: readonly Uint8Array[];

@@ -1,35 +1,7 @@
-/** The cost benchmark as parts of a suite, with the summary of its results and its goals. */
-import { formatCount } from '../../lib/terminal/output.ts';
-import type { Goal } from '../harness/goals.ts';
+/** Summarizes the trials of the cost benchmark, and checks them against the goals of their cases. */
 import { type MetricName, median, type Row } from '../harness/measurement.ts';
-import type { Part } from '../harness/suite.ts';
-import { type Case, type CaseName, caseNames, cases, scaleCase } from './cases.ts';
-import { labels, type TrialOptions } from './sides.ts';
-
-export const ROUND_COUNT = 12;
-const SMOKE_ROUND_COUNT = 2;
-
-type PartOptions = Partial<Omit<TrialOptions, 'name'>>;
-
-/**
- * Returns the part that measures a case.
- * @param scale A value below 1 selects a smoke test, which measures the sources.
- */
-export function costPart(name: CaseName, scale: number, given: PartOptions = {}): Part {
-  const isSmoke = scale < 1;
-  const options: TrialOptions = {
-    name,
-    isBuilt: !isSmoke,
-    checkouts: [],
-    hasFloor: true,
-    rounds: isSmoke ? SMOKE_ROUND_COUNT : ROUND_COUNT,
-    latencySeconds: scale,
-    countsSteps: false,
-    ...given,
-    definition: scaleCase(given.definition ?? cases[name], scale),
-  };
-  return { label: name, trial: { file: '../cost/trial.ts', options } };
-}
+import { type CaseName, caseNames, cases } from './cases.ts';
+import { labels } from './sides.ts';
 
 /** The CPU time per operation of a case. Each figure is the median of the trials, or NaN. */
 export interface CpuSummary {
@@ -83,13 +55,19 @@ export function summarizeCost(rows: readonly Row[]): CostSummary {
   return { cost, latency };
 }
 
-function describe({ title, baselineSize }: Case): string {
-  const baseline = baselineSize === undefined ? 'SQLite' : formatCount(baselineSize);
-  return `${title.toLowerCase().replaceAll('`', '')}: CPU time relative to ${baseline}`;
+/** Says whether a row of this checkout meets its goal. Other rows get an empty string. */
+export function verdictOf({ name, settings, figures }: Row): string {
+  const { goal } = cases[name as CaseName];
+  if (goal === undefined || settings.store !== labels.own) return '';
+  return `goal ${goal}: ${median(figures.cpuRatio!) <= goal ? 'reached' : 'missed'}`;
 }
 
-export const costGoals: readonly Goal[] = caseNames.flatMap((name) => {
-  const { goal } = cases[name];
-  if (goal === undefined) return [];
-  return [{ name: `cost.${name}.warm`, atMost: goal, what: describe(cases[name]) }];
-});
+/** Returns a warning if the machine was busy during the trials. */
+export function remarksOnRows(rows: readonly Row[]): string[] {
+  const shares = rows.flatMap(({ figures }) => figures.othersShare ?? []);
+  const percent = shares.length === 0 ? 0 : Math.round(median(shares) * 100);
+  if (percent < 10) return [];
+  return [
+    `Other processes used ${percent}% of the machine's CPU time, so the figures may be unreliable.`,
+  ];
+}

@@ -8,21 +8,12 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import net from 'node:net';
-import os from 'node:os';
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
-
-/**
- * The path of the `ringlet` command in the built package. Benchmarks use the build because the
- * sources start more slowly.
- */
-export const ringletCommand = fileURLToPath(new URL('../../dist/lib/cli/main.js', import.meta.url));
 
 const HOST = '127.0.0.1';
 const START_MS_MAX = 60_000;
-/** The retry delay is short, because it adds to a server's measured startup time. */
 const RETRY_MS = 5;
 /**
  * These signals need a listener. Without one, the process would terminate without an `exit` event
@@ -30,15 +21,12 @@ const RETRY_MS = 5;
  */
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
-/**
- * Starts a server, waits until it listens on the port, and returns its process ID. If the server
- * exits early, this process fails.
- */
+/** Starts a server and waits until it listens. If the server exits early, this process fails. */
 export async function startServer(
   program: string,
   parameters: readonly string[],
   { folder, port }: { readonly folder: string; readonly port: number },
-): Promise<number> {
+): Promise<void> {
   for (const signal of SIGNALS) process.once(signal, () => process.exit(ExitStatus.Interrupted));
   const log = path.join(folder, `${port}.log`);
   const output = fs.openSync(log, 'a');
@@ -58,27 +46,6 @@ export async function startServer(
   // The server must not keep this process alive.
   server.unref();
   await retryUntilSuccess(() => connect(port));
-  return server.pid!;
-}
-
-/**
- * Starts a Redis primary on the first port and a replica on each other port, and returns their
- * process IDs.
- */
-export async function startRedis(ports: readonly number[], appendFsync: string): Promise<number[]> {
-  const pids: number[] = [];
-  for (const port of ports) {
-    const folder = path.join(os.tmpdir(), String(port));
-    fs.mkdirSync(folder);
-    const log = appendFsync === 'no' ? ['no'] : ['yes', '--appendfsync', appendFsync];
-    const parameters = ['--port', String(port), '--bind', HOST, '--save', ''];
-    // By default, a primary waits five seconds for more replicas before it synchronizes the first.
-    parameters.push('--repl-diskless-sync-delay', '0');
-    parameters.push('--appendonly', ...log);
-    if (port !== ports[0]) parameters.push('--replicaof', HOST, String(ports[0]));
-    pids.push(await startServer('redis-server', parameters, { folder, port }));
-  }
-  return pids;
 }
 
 async function connect(port: number): Promise<void> {

@@ -1,11 +1,26 @@
-/** Imports Ringlet's public entry points from either the built package or the sources. */
+/** Builds the package, and imports its public entry points from either the build or the sources. */
+import { execFile } from 'node:child_process';
 import fs from 'node:fs';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
 import type * as Jobs from '../../lib/embedding/adapters/jobs.ts';
 import type * as Ringlet from '../../lib/index.ts';
 
 /** The root directory of the checkout that contains this file. */
 export const OWN_CHECKOUT = fileURLToPath(new URL('../../', import.meta.url));
+
+/** Builds this checkout without checking its types. */
+export async function buildPackage(signal: AbortSignal): Promise<void> {
+  try {
+    await promisify(execFile)(process.execPath, ['build.js', '--no-check'], {
+      cwd: OWN_CHECKOUT,
+      signal,
+    });
+  } catch (error) {
+    signal.throwIfAborted();
+    throw error;
+  }
+}
 
 /**
  * Imports the entry point `ringlet`.
