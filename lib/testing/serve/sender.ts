@@ -3,6 +3,7 @@
  * for all attempts. Under `ringlet try`, requests also carry their call sites and test (see
  * `lib/testing/try/preload/`).
  */
+import type { IncomingHttpHeaders } from 'node:http';
 
 export interface Sender {
   /** The SDK's invocation id, which is the same for all attempts of a request. */
@@ -45,21 +46,15 @@ export const ADDRESS_HEADER = 'x-ringlet-address';
  * started at that address, if they have started one.
  */
 export const EMULATOR_SEPARATOR = '#';
-export const INVOCATION_HEADER = 'amz-sdk-invocation-id';
+const INVOCATION_HEADER = 'amz-sdk-invocation-id';
 /**
  * The Redis command whose argument is an encoded {@link Caller}. That caller applies to the
  * connection's following commands, until the next such command.
  */
 export const CALLER_COMMAND = 'ringlet.caller';
 
-export interface SenderHeaders {
-  readonly [ADDRESS_HEADER]?: string | readonly string[] | undefined;
-  readonly [CALLER_HEADER]?: string | readonly string[] | undefined;
-  readonly [INVOCATION_HEADER]?: string | readonly string[] | undefined;
-}
-
 /** Reads the sender from a request's headers, or returns `null` if they do not identify one. */
-export function readSender(headers: SenderHeaders): Sender | null {
+export function readSender(headers: IncomingHttpHeaders): Sender | null {
   const invocation = headers[INVOCATION_HEADER];
   const caller = headers[CALLER_HEADER];
   if (invocation === undefined && caller === undefined) return null;

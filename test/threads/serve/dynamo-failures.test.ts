@@ -123,13 +123,13 @@ test('ConsumedCapacity depends on the item size and the read consistency', async
 test('backpressure: a response counts toward memoryBytesMax until the client has read it', async (t) => {
   const { cluster, client } = await openUsers(t);
   for (const [id, size] of [
-    ['small', 9000],
-    ['large', 11_000],
+    ['small', 90_000],
+    ['large', 110_000],
   ] as const) {
     const Item = { id: { S: id }, notes: { S: 'x'.repeat(size) } };
     await client.send(new PutItemCommand({ TableName, Item }));
   }
-  const limited = await DynamoServer.open(cluster, { port: 0, memoryBytesMax: 10_000 });
+  const limited = await DynamoServer.open(cluster, { port: 0, memoryBytesMax: 100_000 });
   const reader = openClient(limited);
   t.teardown(async () => {
     reader.destroy();

@@ -2,19 +2,15 @@
 
 import { once } from 'node:events';
 import { type IncomingHttpHeaders, request } from 'node:http';
-import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { connect } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { setImmediate } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
-import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import { FastPathConnection } from '../../../lib/testing/serve/dynamo/fast-path-connection.ts';
 import { DynamoServer } from '../../../lib/testing/serve/dynamo/server.ts';
 import type { DynamoCluster } from '../../../lib/testing/serve/dynamo/tables/dynamo-cluster.ts';
-import { MemoryBudget } from '../../../lib/testing/serve/memory-budget.ts';
+import { CALLER_HEADER } from '../../../lib/testing/serve/sender.ts';
 import { atOnce, within } from '../../helpers/runner/ask-until.ts';
 import { cluster, server } from '../../helpers/serve/dynamo-server.ts';
-import '../../helpers/runner/same-cases.ts';
 
 const signed = {
   'content-type': 'application/x-amz-json-1.0',
@@ -177,59 +173,17 @@ test('a truncated request is not executed, even if only one byte is missing', as
   t.deepEqual(JSON.parse((await post('{}')).body.toString()), { TableNames: [] });
 });
 
-/**
- * Sends a request in fragments, and then closes the connection.
- * @returns everything that the server sent
- */
-async function talk(pieces: readonly string[]): Promise<string> {
-  const socket = openSocket().setNoDelay(true);
-  await once(socket, 'connect');
-  const answers = socket.toArray();
-  for (const piece of pieces) {
-    await new Promise((resolve) => socket.write(piece, 'latin1', resolve));
-    // The response to another request shows that this fragment has arrived.
-    await post('{}');
-  }
-  socket.end();
-  return Buffer.concat(await answers).toString();
-}
+test('a request may have 60 KB of headers', async (t) => {
+  t.is((await post('{}', { [CALLER_HEADER]: 'x'.repeat(60_000) })).status, 200);
+});
 
-/** The server parses common requests itself and passes the others to `node:http`. Both must agree. */
-testProp(
-  'a request gets the same response whether it arrives in one TCP segment or two',
-  [
-    fc.array(
-      fc.record({
-        at: fc.nat(),
-        length: fc.nat(3),
-        by: fc.constantFrom('', ' ', ':', '\r\n', '\n', '\0', '9', 'a', '\xe9', '\r\n\r\n', ','),
-      }),
-      { maxLength: 2 },
-    ),
-    fc.constantFrom(
-      '',
-      ...['connection: close', 'Connection: Keep-Alive', 'origin: null', 'expect: 100-continue'],
-      ...['transfer-encoding: chunked', 'content-length: 2', 'content-length: 3', 'upgrade: h2c'],
-    ),
-  ],
-  async (t, changes, header) => {
-    let text = headOf(2).replace('host', header === '' ? 'host' : `${header}\r\nhost`);
-    text += '{}';
-    for (const { at, length, by } of changes) {
-      const start = at % text.length;
-      text = text.slice(0, start) + by + text.slice(start + length);
-    }
-    const [whole, parts] = await Promise.all([talk([text]), talk([text[0]!, text.slice(1)])]);
-    // Only the first response is compared. The rest depends on when the connection closes.
-    const seen = (answers: string) => {
-      const [, first = ''] = answers.split('HTTP/1.1 ');
-      const [head, body] = first.split('\r\n\r\n');
-      return [head!.slice(0, 3), body];
-    };
-    t.deepEqual(seen(whole), seen(parts), JSON.stringify(text));
-  },
-  { numRuns: 200 },
-);
+test('malformed HTTP is rejected with 400', async (t) => {
+  for (const header of ['no colon', 'content-length: 3', 'transfer-encoding: chunked']) {
+    const socket = openSocket();
+    socket.end(`${headOf(2).replace('host', `${header}\r\nhost`)}{}`);
+    t.regex(Buffer.concat(await socket.toArray()).toString(), /^HTTP\/1.1 400 /, header);
+  }
+});
 
 test('a keep-alive connection stays usable after rejected requests', async (t) => {
   const socket = openSocket();
@@ -244,65 +198,10 @@ test('a keep-alive connection stays usable after rejected requests', async (t) =
   t.deepEqual(answers.match(/(?<=HTTP\/1.1 )\d+/g), ['400', '413', '200']);
 });
 
-/** A connection without a server behind it. */
-async function openQuick(
-  options: Omit<ConstructorParameters<typeof FastPathConnection>[1], 'memory'>,
-) {
-  const memory = new MemoryBudget();
-  const listener = createServer((socket) => new FastPathConnection(socket, { memory, ...options }));
-  await once(listener.listen(0, '127.0.0.1'), 'listening');
-  const client = connect((listener.address() as AddressInfo).port, '127.0.0.1');
-  const [socket] = (await once(listener, 'connection')) as [Socket];
-  listener.close();
-  const closed = new Promise((resolve) => socket.on('close', resolve));
-  return { client, socket, closed };
-}
-
-test('a queued pipelined request is discarded when its connection is reset', async (t) => {
-  const answer = Promise.withResolvers<{ status: number; type: string; text: string }>();
-  let takenCount = 0;
-  const { client, socket, closed } = await openQuick({
-    keepAliveMs: 60_000,
-    handle: () => answer.promise,
-    takeOver: () => takenCount++,
-  });
-  for (const text of [`${headOf(2)}{}`, 'for node:http']) {
-    client.write(text);
-    await once(socket, 'data');
-  }
-  client.resetAndDestroy();
-  await closed;
-  answer.resolve({ status: 200, type: 'text/plain', text: '' });
-  for (let count = 0; count < 5; count++) await setImmediate();
-  t.is(takenCount, 0);
-});
-
-test('a client that does not read its response is disconnected', async (t) => {
-  const text = 'x'.repeat(32 * 1024 * 1024);
-  const { client, closed } = await openQuick({
-    keepAliveMs: 100,
-    handle: async () => ({ status: 200, type: 'text/plain', text }),
-    takeOver: () => t.fail(),
-  });
-  client.pause().on('error', () => {});
-  client.write(`${headOf(2)}{}`);
-  await closed;
-  client.destroy();
-  t.pass();
-});
-
 test('a client that half-closes the connection after its request still gets the response', async (t) => {
-  // Node.js reads a request that comes in two pieces.
-  for (const first of ['', 'POST']) {
-    const socket = openSocket().setNoDelay(true);
-    const answer = socket.toArray();
-    if (first !== '') {
-      await new Promise((resolve) => socket.write(first, resolve));
-      await post('{}');
-    }
-    socket.end(`${headOf(2)}{}`.slice(first.length));
-    t.regex(Buffer.concat(await answer).toString(), /^HTTP\/1.1 200 /);
-  }
+  const socket = openSocket();
+  socket.end(`${headOf(2)}{}`);
+  t.regex(Buffer.concat(await socket.toArray()).toString(), /^HTTP\/1.1 200 /);
 });
 
 test('a pipelined request gets its response even if the client has half-closed the connection', async (t) => {

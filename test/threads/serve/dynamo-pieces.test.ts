@@ -4,6 +4,7 @@ import { connect, type Server, type Socket } from 'node:net';
 import test from 'ava';
 import { DynamoServer } from '../../../lib/testing/serve/dynamo/server.ts';
 import type { DynamoCluster } from '../../../lib/testing/serve/dynamo/tables/dynamo-cluster.ts';
+import { within } from '../../helpers/runner/ask-until.ts';
 import { server } from '../../helpers/serve/dynamo-server.ts';
 
 function headOf(operation: string, ...more: readonly string[]): string {
@@ -125,29 +126,51 @@ async function openBoth(server: DynamoServer): Promise<{ client: Socket; socket:
 
 const wholeOf = (request: object) => requestOf('ListTables', request).join('');
 
-/** `node:http` reads it. */
 function chunkedOf(request: object): string {
   const body = JSON.stringify(request);
   const head = headOf('ListTables', 'transfer-encoding: chunked');
   return `${head}${body.length.toString(16)}\r\n${body}\r\n0\r\n\r\n`;
 }
 
-for (const [reader, textOf] of [
-  ['Ringlet', wholeOf],
-  ['Node.js', chunkedOf],
+test('a client that does not read its response is disconnected', async (t) => {
+  const names = Array.from({ length: 100 }, () => 'x'.repeat(400_000));
+  const cluster = clusterWith(Promise.resolve(names));
+  const other = await DynamoServer.open(cluster, { port: 0, keepAliveMs: 100 });
+  t.teardown(() => other.close());
+  const { client, socket } = await openBoth(other);
+  client.write(wholeOf({}));
+  await once(socket, 'close');
+  client.destroy();
+  t.pass();
+});
+
+for (const [when, text] of [
+  ['before its first request', ''],
+  ['in the headers', wholeOf({}).slice(0, 30)],
+  ['in the body', wholeOf({}).slice(0, -1)],
+  ['after a request', wholeOf({})],
 ] as const) {
-  test(`a client that does not read its response is disconnected (HTTP parser: ${reader})`, async (t) => {
-    const names = Array.from({ length: 100 }, () => 'x'.repeat(400_000));
-    const cluster = clusterWith(Promise.resolve(names));
-    const other = await DynamoServer.open(cluster, { port: 0, keepAliveMs: 100 });
+  test(`a client that stops sending ${when} is disconnected`, async (t) => {
+    const other = await DynamoServer.open(clusterWith(Promise.resolve([])), {
+      port: 0,
+      keepAliveMs: 100,
+    });
     t.teardown(() => other.close());
     const { client, socket } = await openBoth(other);
-    client.write(textOf({}));
-    await once(socket, 'close');
-    client.destroy();
-    t.pass();
+    t.teardown(() => void client.destroy());
+    client.write(text);
+    await t.notThrowsAsync(within(once(socket, 'close'), () => 'the idle timeout'));
   });
 }
+
+test('close() disconnects a client that has sent nothing', async (t) => {
+  const other = await DynamoServer.open(clusterWith(Promise.resolve([])), { port: 0 });
+  const { client, socket } = await openBoth(other);
+  const closed = other.close();
+  t.true(socket.destroyed);
+  client.destroy();
+  await closed;
+});
 
 test('the memory budget of a request is released when its client disconnects', async (t) => {
   const large = { Unknown: 'x'.repeat(20_000) };

@@ -1,6 +1,5 @@
 /**
- * Turns a DynamoDB HTTP request with a complete body into a response. Both the fast path and
- * `node:http` call this handler.
+ * Turns a DynamoDB HTTP request with a complete body into a response.
  *
  * The checks run in DynamoDB's order: the body is JSON, the operation exists, and the request is
  * signed. The operation's own validation follows. The handler also applies backpressure: it
@@ -8,9 +7,10 @@
  */
 
 import { randomBytes } from 'node:crypto';
+import type { IncomingHttpHeaders } from 'node:http';
 import { crc32 } from 'node:zlib';
 import type { MemoryBudget } from '../memory-budget.ts';
-import { readSender, type SenderHeaders } from '../sender.ts';
+import { readSender } from '../sender.ts';
 import { DynamoError, toDynamoError } from './errors.ts';
 import { JsonText } from './json-text.ts';
 import type { WaitingClient } from './request-faults.ts';
@@ -18,17 +18,8 @@ import { isRead, memoryLimitError, parseBody, readBytesMaxOf } from './request-m
 import { isOperation } from './service.ts';
 import type { TableNamespaces } from './table-namespaces.ts';
 
-export interface RequestHeaders extends SenderHeaders {
-  readonly 'content-type'?: string | undefined;
-  readonly 'x-amz-target'?: string | readonly string[] | undefined;
-  readonly 'x-amz-date'?: string | readonly string[] | undefined;
-  readonly authorization?: string | undefined;
-  readonly date?: string | undefined;
-  readonly host?: string | undefined;
-}
-
-export interface ApiRequest {
-  readonly headers: RequestHeaders;
+interface ApiRequest {
+  readonly headers: IncomingHttpHeaders;
   readonly body: Buffer;
 }
 
@@ -51,7 +42,7 @@ const TARGET = /^DynamoDB(?:Streams)?_20120810\.(\w+)$/;
  * Returns the content type without parameters such as `charset`, or `null` if DynamoDB does not
  * accept that type.
  */
-export function acceptedType({ 'content-type': given = '' }: RequestHeaders): string | null {
+export function acceptedType({ 'content-type': given = '' }: IncomingHttpHeaders): string | null {
   if (contentTypes.includes(given)) return given;
   const type = given.replace(/;.*/, '').trim().toLowerCase();
   return contentTypes.includes(type) ? type : null;
@@ -146,7 +137,7 @@ const parts = ['Credential', 'Signature', 'SignedHeaders'] as const;
  * so any credentials are accepted.
  * @throws {DynamoError} MissingAuthenticationTokenException, IncompleteSignatureException
  */
-function checkSignature(headers: RequestHeaders): void {
+function checkSignature(headers: IncomingHttpHeaders): void {
   const { authorization } = headers;
   if (authorization === undefined || !authorization.startsWith('AWS4-')) {
     const problem = 'Request is missing Authentication Token';

@@ -4,8 +4,7 @@
  *
  * | File | Role |
  * | --- | --- |
- * | `fast-path-connection.ts` | Parses typical SDK requests, which are nearly all requests |
- * | this file | Receives all other requests, and the rest of their connections, from `node:http` |
+ * | this file | Receives the request from `node:http`, and reads its body |
  * | `request-handler.ts` | Parses the JSON body, and turns the result into a response |
  * | `service.ts` | Selects the operation and validates the request |
  * | `operations/` | Executes the request |
@@ -18,7 +17,6 @@ import { authorityOf, closeServer, listenLocally } from '../loopback.ts';
 import { MemoryBudget, serverBudgetOf } from '../memory-budget.ts';
 import { DYNAMO_PORT } from '../ports.ts';
 import { DynamoError } from './errors.ts';
-import { FastPathConnection } from './fast-path-connection.ts';
 import {
   type ApiResponse,
   acceptedType,
@@ -47,6 +45,12 @@ const { createServer } = process.getBuiltinModule('node:http');
  * client's next request could fail.
  */
 const KEEP_ALIVE_MS = 65_000;
+
+/**
+ * Under `ringlet try`, a header holds the request's call sites and the name of its test, which can
+ * exceed the default limit of Node.js.
+ */
+const HEADER_BYTES_MAX = 64 * 1024;
 
 export interface DynamoServerOptions {
   /** The port to listen on, or 0 for any free port. @default 8000 */
@@ -92,7 +96,6 @@ export interface DynamoServerOptions {
 export class DynamoServer {
   readonly url: string;
   private readonly servers: readonly Server[];
-  private readonly sockets: ReadonlySet<Socket>;
   private readonly namespaces: TableNamespaces;
 
   /**
@@ -116,9 +119,9 @@ export class DynamoServer {
     const namespaces = new TableNamespaces(cluster, open, spaceOf);
     const memory = new MemoryBudget(memoryBytesMax);
     const respond = createResponder(namespaces, memory);
-    const sockets = new Set<Socket>();
     const create = () => {
-      const server = createServer({ keepAliveTimeout: keepAliveMs }, (request, response) => {
+      const limits = { keepAliveTimeout: keepAliveMs, maxHeaderSize: HEADER_BYTES_MAX };
+      const server = createServer(limits, (request, response) => {
         const isControl = control !== undefined && request.url!.startsWith('/ringlet/');
         if (isControl) control(request, response);
         else void respond(request, response);
@@ -127,34 +130,18 @@ export class DynamoServer {
       // A client may half-close the connection before it gets the response. Without
       // `httpAllowHalfOpen`, its write would be applied but get no response.
       Object.assign(server, { httpAllowHalfOpen: true });
-      const [takeOver] = server.listeners('connection');
-      server.removeAllListeners('connection').on('connection', (socket: Socket) => {
-        sockets.add(socket);
-        socket.on('close', () => sockets.delete(socket));
-        new FastPathConnection(socket, {
-          memory,
-          keepAliveMs,
-          handle: (request, client) => handleRequest(namespaces, memory, request, client),
-          takeOver: () => takeOver!.call(server, socket),
-        });
-      });
       return server;
     };
     try {
-      return new DynamoServer(await listenLocally(create, { port, host }), sockets, namespaces);
+      return new DynamoServer(await listenLocally(create, { port, host }), namespaces);
     } catch (error) {
       namespaces.close();
       throw error;
     }
   }
 
-  private constructor(
-    servers: readonly [Server, ...Server[]],
-    sockets: ReadonlySet<Socket>,
-    namespaces: TableNamespaces,
-  ) {
+  private constructor(servers: readonly [Server, ...Server[]], namespaces: TableNamespaces) {
     this.servers = servers;
-    this.sockets = sockets;
     this.namespaces = namespaces;
     this.url = `http://${authorityOf(servers[0])}`;
   }
@@ -167,14 +154,14 @@ export class DynamoServer {
   /** Closes all connections immediately, including busy ones. The cluster stays open. */
   async close(): Promise<void> {
     const closed = this.servers.map(closeServer);
-    for (const socket of this.sockets) socket.destroy();
+    for (const server of this.servers) server.closeAllConnections();
     this.namespaces.close();
     await Promise.all(closed);
   }
 }
 
 /**
- * Creates the listener for requests that `node:http` has parsed.
+ * Creates the listener for DynamoDB requests and health checks.
  *
  * Invariant: the requests of a connection execute in order, even if they are pipelined, so the
  * later of two writes to an item wins.
@@ -194,10 +181,10 @@ function createResponder(namespaces: TableNamespaces, memory: MemoryBudget) {
       send(response, other);
       return;
     }
-    // A timeout closes the connection only if the client has stopped reading. Without this
-    // listener, Node.js would also close connections whose request is merely slow to execute.
+    // A timeout closes the connection only if the client has stopped sending or reading. Without
+    // this listener, Node.js would also close connections whose request is merely slow to execute.
     response.on('timeout', () => {
-      if (socket.writableLength > 0) socket.destroy();
+      if (!request.complete || socket.writableLength > 0) socket.destroy();
     });
     const earlier = lastResponseClosed.get(socket);
     lastResponseClosed.set(socket, new Promise((resolve) => response.on('close', resolve)));

@@ -3,7 +3,8 @@
  * emulator with the same table names, so requests that were redirected from different endpoints
  * must not share tables. If the tests restart an emulator, its namespace starts empty again.
  */
-import { ADDRESS_HEADER, EMULATOR_SEPARATOR, type SenderHeaders } from '../sender.ts';
+import type { IncomingHttpHeaders } from 'node:http';
+import { ADDRESS_HEADER, EMULATOR_SEPARATOR } from '../sender.ts';
 import type { DynamoService } from './service.ts';
 import type { DynamoCluster } from './tables/dynamo-cluster.ts';
 
@@ -35,7 +36,7 @@ export class TableNamespaces {
   }
 
   /** Returns the service for a request's namespace, and creates it on first use. */
-  of({ [ADDRESS_HEADER]: header }: SenderHeaders): DynamoService {
+  of({ [ADDRESS_HEADER]: header }: IncomingHttpHeaders): DynamoService {
     if (header === undefined || this.nameOf === null) return this.services.get('')!;
     const [address = '', emulator] = String(header).split(EMULATOR_SEPARATOR);
     const name = this.nameOf(address);
