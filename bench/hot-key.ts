@@ -10,6 +10,12 @@ import { createOutput, plural } from '../lib/terminal/output.ts';
 import { readArguments } from './harness/command.ts';
 import { untilIdle } from './scale/measure.ts';
 
+/**
+ * All updates of a burst start together, so the timeout limits the whole burst. With the default
+ * of 5 seconds, a busy machine would produce errors instead of a longer time.
+ */
+const REQUEST_TIMEOUT_MS = 600_000;
+
 interface Burst {
   readonly seconds: number;
   readonly errors: number;
@@ -31,7 +37,7 @@ async function increment(
 }
 
 async function measure(count: number): Promise<Record<'spread' | 'hot', Burst>> {
-  await using cluster = await Cluster.open();
+  await using cluster = await Cluster.open({ requestTimeoutMs: REQUEST_TIMEOUT_MS });
   await increment(cluster, count / 4, (index) => `warm-up ${index % 2000}`);
   const spread = await increment(cluster, count, (index) => `key ${index}`);
   const hot = await increment(cluster, count, () => 'hot');

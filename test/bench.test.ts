@@ -380,9 +380,10 @@ test.serial('the failover benchmark counts the failed requests of maps and bucke
   t.deepEqual([map, bucket].map(Object.keys), [names, names]);
 });
 
-test.serial('the hot-key benchmark times both bursts', async (t) => {
+test.serial('the hot-key benchmark applies every update', async (t) => {
   t.timeout(120_000);
   const result = JSON.parse(await run('hot-key.ts', '--updates', '200', '--json'));
+  t.like(result, { spread: { errors: 0 }, hot: { errors: 0 } });
   t.true(result.spread.seconds > 0 && result.hot.seconds > 0);
 });
 
