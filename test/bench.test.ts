@@ -214,6 +214,14 @@ test('a CPU cost goal is checked against the median warmed-up ratio of the curre
   t.deepEqual(rows.map(verdictOf), ['', '', '', 'goal 1.5: reached', '', 'goal 5: missed']);
 });
 
+test('a latency case is summarized by its rate and percentiles', (t) => {
+  const figures = { cpuMicros: [9], opsPerSecond: [500], p50Ms: [1], p99Ms: [2], p999Ms: [3] };
+  t.deepEqual(summarizeCost([{ name: 'latency-web', settings: { store: 'Ringlet' }, figures }]), {
+    cost: {},
+    latency: { 'latency-web': { perSecond: 500, p50Ms: 1, p99Ms: 2, p999Ms: 3, trials: 1 } },
+  });
+});
+
 /** These tests fill whole clusters, which is slow, so the commit selects one of four groups. */
 const turn = commitSeed() % 4;
 
