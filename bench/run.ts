@@ -23,14 +23,14 @@ for (const [name, { description }] of Object.entries(scenarios)) {
   subcommands.set(name, { description, program: ['bench/timelines/main.ts', name] });
 }
 
-/** One trial of the cases in the CPU time table of `docs/benchmark.md`. */
-const DEFAULT_ARGUMENTS = 'cost web-full job-1 job-50 --no-floor --trials 1';
+/** One short trial of the cases in the CPU time table of `docs/benchmark.md`. */
+const DEFAULT_ARGUMENTS = 'cost web-full job-1 job-50 --no-floor --trials 1 --rounds 4';
 
 const usage = `Usage: npm run bench -- [NAME] [options]
 
 Without a name, the command compares the CPU time of web requests and jobs
-with SQLite, which takes about a minute. It is short for:
-  npm run bench -- ${DEFAULT_ARGUMENTS} [options]
+with SQLite, which takes a minute or two on an idle machine. It runs:
+  npm run bench -- ${DEFAULT_ARGUMENTS}
 
 Benchmarks and tools (npm run bench -- NAME --help lists their options):
 ${listSubcommands(subcommands)}`;
