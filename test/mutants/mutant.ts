@@ -1,4 +1,4 @@
-/** The definition of a mutant, and plan overrides that several mutants share. */
+/** The definition of a mutant. */
 import type { Plan } from '../../lib/sim/plan/plan.ts';
 import type { Change } from './loader.ts';
 
@@ -42,25 +42,3 @@ export interface Mutant {
 export function invariantOf(checker: string): string {
   return checker.split(' ')[0]!;
 }
-
-/** A plan with R + W <= N. Reads may be stale, so lost writes are detected only after recovery. */
-export const weakQuorums: Partial<Plan> = { nodes: 5, n: 3, r: 1, w: 1, lastWriterWins: false };
-
-/** A plan with three replicas on five nodes, so that fallback nodes exist. */
-export const threeCopies: Partial<Plan> = { nodes: 5, n: 3, r: 2, w: 2, lastWriterWins: false };
-
-/**
- * A plan with frequent membership changes and strict quorums, so reads must see every acknowledged
- * write.
- */
-export const ringChanges: Partial<Plan> = {
-  ...threeCopies,
-  strict: true,
-  buckets: 1,
-  ownQuorumShare: 0,
-  gossipMs: 100,
-  antiEntropyMs: 200,
-  durationMs: 8_000,
-  faults: ['join', 'leave'],
-  faultsPerSecond: 2,
-};

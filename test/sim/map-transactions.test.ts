@@ -68,6 +68,17 @@ test('a transaction that follows another writes only its intent and its items', 
   t.is(state.intentCount, 11, 'the last intent is removed');
 });
 
+test('a transaction has no effect if its process crashes before the intent is stored', async (t) => {
+  const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
+  const first = startProcess(cluster);
+  await cluster.settle(first.map.set('a', 1));
+  first.state.isSilent = true;
+  await t.throwsAsync(cluster.settle(first.write('a', 'b', 2)), { code: 'RINGLET_TIMEOUT' });
+  first.state.isDead = true;
+  const { map } = startProcess(cluster);
+  t.deepEqual(await cluster.settle(map.getMany(['a', 'b'])), [1, undefined]);
+});
+
 test('a clean shutdown removes the intent record of the last transaction', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const { state, items, write } = startProcess(cluster);

@@ -4,16 +4,22 @@ import type { Mutant } from '../mutant.ts';
 const combined = 'lib/api/map/combining/combined-write.ts';
 const failover = 'lib/api/client/failover.ts';
 
-/** The availability check has its own cluster, so the rest of the run is as short as possible. */
-const detection = {
-  checkers: ['I28'],
-  plan: { nodes: 1, n: 1, zones: 0, faults: [], durationMs: 100 },
-} as const satisfies Partial<Mutant>;
-
 export const availabilityMutants: readonly Mutant[] = [
+  {
+    id: 'map-needs-all-replicas',
+    bug: 'a map operation fails unless all replica nodes respond',
+    checkers: ['I28'],
+    changes: [
+      { file: 'lib/api/map/quorum.ts', replace: 'r: MAJORITY, w: MAJORITY,', by: 'r: n, w: n,' },
+    ],
+    // The availability check has its own cluster, which no plan can narrow. The rest of the run is
+    // as short as possible.
+    plan: { nodes: 1, n: 1, faults: [], durationMs: 100 },
+  },
   {
     id: 'read-hedges-once',
     bug: 'a read replaces only one of its unresponsive replica nodes',
+    checkers: ['scenario'],
     changes: [
       {
         file: 'actors/request/reads/read-targets.ts',
@@ -21,11 +27,12 @@ export const availabilityMutants: readonly Mutant[] = [
         by: 'return false;',
       },
     ],
-    ...detection,
+    scenario: 'quorum/two-silent-replicas',
   },
   {
     id: 'client-hedges-once',
     bug: 'a request stays with its second coordinator although that is frozen too',
+    checkers: ['test'],
     changes: [
       {
         file: failover,
@@ -33,17 +40,25 @@ export const availabilityMutants: readonly Mutant[] = [
         by: 'isHedged ? false',
       },
     ],
-    ...detection,
+    test: {
+      file: 'test/sim/availability.test.ts',
+      title: 'with N=7, calls succeed promptly although a minority is frozen',
+    },
   },
   {
     id: 'healed-links-are-ignored',
     bug: 'a request fails because failure detectors have not noticed that the network has healed',
+    checkers: ['test'],
     changes: [{ file: failover, replace: '!isQuorumConnected(request, nodes)', by: 'true' }],
-    ...detection,
+    test: {
+      file: 'test/sim/availability.test.ts',
+      title: 'a read succeeds right after a network partition has healed',
+    },
   },
   {
     id: 'combined-write-joins-unrelated-items',
     bug: 'updates of different items share a transaction, and fail if the intent partition is unavailable',
+    checkers: ['test'],
     changes: [
       {
         file: combined,
@@ -60,6 +75,9 @@ export const availabilityMutants: readonly Mutant[] = [
       { file: combined, replace: 'if (this.changes.length === 1) return', by: 'return' },
       { file: combined, replace: 'changes.length > 1 && isRingletError(error)', by: 'false' },
     ],
-    ...detection,
+    test: {
+      file: 'test/sim/map-combining-isolation.test.ts',
+      title: 'updates behind a read-only transaction succeed',
+    },
   },
 ];

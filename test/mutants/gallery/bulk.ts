@@ -1,12 +1,14 @@
 /** Mutants of `updateMany` and `drop`, which the bulk run of a seed detects. */
-import { type Mutant, threeCopies } from '../mutant.ts';
+import { busyMap } from '../map-plans.ts';
+import type { Mutant } from '../mutant.ts';
 
 const updateMany = 'lib/api/map/bulk/update-many.ts';
 
 const bulk = {
   checkers: ['I29'],
   isBulk: true,
-  plan: { ...threeCopies, faults: ['delay', 'crash'], latencyMs: 1, jitterMs: 2, timeoutMs: 400 },
+  // Fsyncs take time, so other writes often complete between a scan and its updates.
+  plan: { ...busyMap, syncMs: 4 },
 } as const;
 
 export const bulkMutants: readonly Mutant[] = [

@@ -1,30 +1,12 @@
 /** Mutants of direct writes, in which the sequencer's client sends records to their replica nodes. */
 import type { Plan } from '../../../lib/sim/plan/plan.ts';
-import { type Mutant, threeCopies } from '../mutant.ts';
+import { busyMap, fullDisks, unreplicatedMap } from '../map-plans.ts';
+import type { Mutant } from '../mutant.ts';
 
 const client = 'lib/api/client/direct-writes.ts';
 
 /** A plan with little traffic besides map writes, none of which starts at a coordinator. */
-const direct: Partial<Plan> = {
-  ...threeCopies,
-  strict: true,
-  sessions: 1,
-  mapSessions: 8,
-  directWriteShare: 1,
-  operationsPerSecond: 200,
-  timeoutMs: 400,
-  clientSentCountMax: 1024,
-  clientHeldCountMax: 262_144,
-};
-
-/** A plan in which the power often fails while fsyncs are in progress. */
-const powerLosses: Partial<Plan> = {
-  ...direct,
-  durability: 'full',
-  syncMs: 5,
-  faults: ['power-loss'],
-  faultsPerSecond: 4,
-};
+const direct: Partial<Plan> = { ...busyMap, directWriteShare: 1, syncMs: 5 };
 
 export const directWriteMutants: readonly Mutant[] = [
   {
@@ -38,13 +20,8 @@ export const directWriteMutants: readonly Mutant[] = [
         by: 'createTally(owners.length, 1,',
       },
     ],
-    plan: {
-      ...direct,
-      syncMs: 5,
-      threads: 5,
-      faults: ['crash', 'pause', 'power-loss'],
-      faultsPerSecond: 6,
-    },
+    // Scans bypass the sequencer's cache, so they reveal a write that a majority lacks.
+    plan: { ...fullDisks, directWriteShare: 1, scanShare: 0.5 },
   },
   {
     id: 'direct-reply-before-fsync',
@@ -57,14 +34,32 @@ export const directWriteMutants: readonly Mutant[] = [
         by: 'kind === MessageKind.CollectCheck || kind === MessageKind.DirectPutReply ||',
       },
     ],
-    plan: powerLosses,
+    // The power often fails while an fsync is in progress.
+    plan: {
+      ...unreplicatedMap,
+      syncMs: 20,
+      faults: ['power-loss'],
+      faultsPerSecond: 4,
+      durationMs: 10_000,
+    },
   },
   {
     id: 'direct-write-needs-one-disk',
     bug: 'a direct write is acknowledged although all of its W replicas are on one disk',
     checkers: ['I24'],
     changes: [{ file: client, replace: '= spansDisks ? disks : null;', by: '= null;' }],
-    plan: { ...direct, nodes: 3, disks: 2, isWithinModel: true },
+    // The second disk lags. After a crash, the disks become redundant again only between rounds.
+    plan: {
+      ...direct,
+      disks: 2,
+      diskFaultsPerSecond: 0,
+      syncMs: 0,
+      faults: ['slow-node', 'pause'],
+      faultsPerSecond: 16,
+      operationsPerSecond: 100,
+      rounds: 10,
+      durationMs: 5_000,
+    },
   },
   {
     id: 'rejected-direct-write-counts',

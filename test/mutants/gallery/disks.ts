@@ -3,30 +3,28 @@
  * disk from quorums.
  */
 import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import { healthy } from '../bucket-plans.ts';
 import type { Change } from '../loader.ts';
-import type { Mutant } from '../mutant.ts';
+import type { Mutant, NamedTest } from '../mutant.ts';
 
 const putCoordinator = 'actors/request/writes/put-coordinator.ts';
 const diskCover = 'lib/core/runtime/disk-redundancy.ts';
 
-/** A plan in which nodes a and c share a disk, and almost all faults affect whole disks. */
+/** Nodes a and c share a disk. Links have delays, so the other disk often receives a write last. */
 const twoDisks: Partial<Plan> = {
-  nodes: 3,
+  ...healthy,
   disks: 2,
-  n: 3,
-  r: 2,
-  w: 2,
-  dw: 2,
-  pr: 0,
-  pw: 0,
-  strict: true,
-  buckets: 1,
-  ownQuorumShare: 0,
-  lastWriterWins: false,
-  mapSessions: 3,
-  isWithinModel: true,
+  rounds: 1,
   faults: ['delay'],
-  diskFaultsPerSecond: 3,
+  latencyMs: 1,
+  jitterMs: 5,
+  diskFaultsPerSecond: 0,
+};
+
+/** Random faults rarely take down one disk just as both nodes of the other return. */
+const returnedDisk: NamedTest = {
+  file: 'test/sim/excluded-disk.test.ts',
+  title: 'fail while only the previously excluded disk responds',
 };
 
 const readsWithoutWholeDisk: Change = {
@@ -52,7 +50,7 @@ export const diskMutants: readonly Mutant[] = [
   {
     id: 'excused-node-is-not-behind',
     bug: 'a node that was excluded from quorums returns as if it had missed no writes',
-    checkers: ['I8', 'I7', 'I2', 'I19', 'I20', 'I22', 'I23', 'I24'],
+    checkers: ['test'],
     changes: [
       {
         file: diskCover,
@@ -60,7 +58,7 @@ export const diskMutants: readonly Mutant[] = [
         by: 'return false;',
       },
     ],
-    plan: twoDisks,
+    test: returnedDisk,
   },
   {
     id: 'lone-disk-is-excused',
@@ -77,13 +75,21 @@ export const diskMutants: readonly Mutant[] = [
       readsWithoutWholeDisk,
     ],
     // With one node on each disk, the second change is harmless on its own.
-    plan: { ...twoDisks, nodes: 2 },
+    plan: {
+      ...twoDisks,
+      nodes: 2,
+      keys: 40,
+      faults: ['delay', 'crash'],
+      faultsPerSecond: 4,
+      operationsPerSecond: 100,
+      durationMs: 8_000,
+    },
   },
   {
     id: 'returned-disk-answers-alone',
     bug: 'nodes that were excluded from quorums serve a strict read while the up-to-date disk is down',
-    checkers: ['I8', 'I7', 'I2'],
+    checkers: ['test'],
     changes: [readsWithoutWholeDisk],
-    plan: twoDisks,
+    test: returnedDisk,
   },
 ];

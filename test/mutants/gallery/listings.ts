@@ -1,31 +1,13 @@
 /** Mutants of scans, which make a listing disagree with gets of the same keys. */
-import type { Plan } from '../../../lib/sim/plan/plan.ts';
-import { type Mutant, threeCopies } from '../mutant.ts';
-
-/** A plan with many scans of a map, and with replicas that stay stale for a long time. */
-const scans: Partial<Plan> = {
-  ...threeCopies,
-  nodes: 3,
-  dw: 2,
-  strict: true,
-  buckets: 1,
-  ownQuorumShare: 0,
-  sessions: 1,
-  partitions: 8,
-  mapSessions: 8,
-  scanShare: 0.6,
-  operationsPerSecond: 200,
-  isWithinModel: true,
-  timeoutMs: 400,
-  antiEntropyMs: 5_000,
-  faultsPerSecond: 16,
-};
+import { healthy } from '../bucket-plans.ts';
+import { unreplicatedMap } from '../map-plans.ts';
+import type { Mutant } from '../mutant.ts';
 
 export const listingMutants: readonly Mutant[] = [
   {
     id: 'scan-trusts-a-wiped-node',
     bug: 'a scan of a map succeeds with a wiped and a stale replica while the current one is unreachable',
-    checkers: ['I19'],
+    checkers: ['test'],
     changes: [
       {
         file: 'actors/request/scan-coordinator.ts',
@@ -33,12 +15,15 @@ export const listingMutants: readonly Mutant[] = [
         by: 'isWhole: isRead,',
       },
     ],
-    plan: { ...scans, faults: ['wipe', 'crash', 'partition'] },
+    test: {
+      file: 'test/sim/listing-agreement.test.ts',
+      title: 'fail while the only current replica is unreachable',
+    },
   },
   {
     id: 'scan-expires-by-node-clock',
     bug: 'a node whose clock is ahead takes values for deleted, and its scans skip them from then on',
-    checkers: ['I19'],
+    checkers: ['test'],
     changes: [
       {
         file: 'actors/replica/page-reader.ts',
@@ -46,19 +31,10 @@ export const listingMutants: readonly Mutant[] = [
         by: `let deletedCount = [...page.records, null].findIndex(
           (record, index) => !record?.[0] || !hasNoValue(page.keys[index], record, context.wallMs - 60_000));`,
       },
-      // This change is harmless on its own. It lets scans skip keys although the map has only a few.
-      {
-        file: 'actors/replica/deleted-ranges.ts',
-        replace: 'KEPT_COUNT = 16;',
-        by: 'KEPT_COUNT = 0;',
-      },
     ],
-    plan: {
-      ...scans,
-      buggify: false,
-      faults: ['clock-skew', 'clock-jump', 'loss'],
-      loss: 0.2,
-      directWriteShare: 0,
+    test: {
+      file: 'test/sim/listing-agreement.test.ts',
+      title: 'skewNodes: listings agree with gets during and after clock steps',
     },
   },
   {
@@ -72,7 +48,7 @@ export const listingMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    plan: { ...scans, faults: ['loss'] },
+    plan: { ...unreplicatedMap, scanShare: 0.6, operationsPerSecond: 1_000, durationMs: 3_000 },
   },
   {
     id: 'count-summary-ignores-clock-steps',
@@ -90,7 +66,7 @@ export const listingMutants: readonly Mutant[] = [
   {
     id: 'scan-confirms-any-digest',
     bug: 'a coordinator accepts its own count although another replica differs',
-    checkers: ['I19', 'I8'],
+    checkers: ['test'],
     changes: [
       {
         file: 'actors/request/scan-coordinator.ts',
@@ -98,12 +74,9 @@ export const listingMutants: readonly Mutant[] = [
         by: 'return false;',
       },
     ],
-    plan: {
-      ...scans,
-      buggify: true,
-      faults: ['loss', 'partition'],
-      loss: 0.2,
-      directWriteShare: 0,
+    test: {
+      file: 'test/sim/repeated-counts.test.ts',
+      title: 'a count merges only the keys near those',
     },
   },
   {
@@ -258,6 +231,6 @@ export const listingMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    plan: { ...scans, mapSessions: 0, faults: [] },
+    plan: { ...healthy, scanShare: 0.5, deleteShare: 0.5, buggify: true },
   },
 ];

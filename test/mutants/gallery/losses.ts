@@ -1,18 +1,11 @@
 /** Bugs in the decision whether a damaged cluster may continue, and in the recovery from a loss. */
-import { type Mutant, threeCopies } from '../mutant.ts';
+import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import { healthy } from '../bucket-plans.ts';
+import { busyMap } from '../map-plans.ts';
+import type { Mutant } from '../mutant.ts';
 
-const plan: Mutant['plan'] = {
-  ...threeCopies,
-  nodes: 5,
-  faults: ['wipe', 'restore', 'crash'],
-  faultsPerSecond: 8,
-  isWithinModel: false,
-  rounds: 2,
-  durationMs: 2000,
-  operationsPerSecond: 150,
-  sessions: 1,
-  mapSessions: 3,
-};
+/** Nodes lose their stores faster than they can recover, so a majority is soon affected. */
+const lostStores: Partial<Plan> = { faults: ['wipe'], isWithinModel: false };
 
 export const lossMutants: readonly Mutant[] = [
   {
@@ -26,7 +19,18 @@ export const lossMutants: readonly Mutant[] = [
         by: 'lost.length < owners.length',
       },
     ],
-    plan,
+    // Lost messages leave the last replica without some writes.
+    plan: {
+      ...healthy,
+      ...lostStores,
+      keys: 100,
+      faults: ['wipe', 'loss'],
+      loss: 0.3,
+      faultsPerSecond: 2,
+      operationsPerSecond: 100,
+      rounds: 12,
+      durationMs: 12_000,
+    },
   },
   {
     id: 'recovering-node-is-complete',
@@ -47,6 +51,6 @@ export const lossMutants: readonly Mutant[] = [
     changes: [
       { file: 'lib/recovery/map-metadata.ts', replace: 'isWhole: false', by: 'isWhole: true' },
     ],
-    plan,
+    plan: { ...busyMap, ...lostStores, nodes: 5, faultsPerSecond: 3, rounds: 4, durationMs: 4_000 },
   },
 ];

@@ -1,29 +1,20 @@
 /** Mutants of quorums that must follow the ring while a cluster or its zones change size. */
 import type { Plan } from '../../../lib/sim/plan/plan.ts';
-import { type Mutant, ringChanges } from '../mutant.ts';
+import { healthy, quorums } from '../bucket-plans.ts';
+import { busyMap } from '../map-plans.ts';
+import type { Mutant } from '../mutant.ts';
 
 /** A single node grows to more than N nodes. Its links have delays, so replicas lag. */
 const growth: Partial<Plan> = {
-  ...ringChanges,
+  ...quorums(3, 1, 1),
   resize: true,
   nodes: 1,
-  zones: 0,
-  partitions: 8,
-  r: 1,
-  w: 1,
-  mapSessions: 8,
-  scanShare: 0.3,
-  operationsPerSecond: 200,
-  durationMs: 4_000,
-  sessions: 2,
-  directWriteShare: 0,
-  latencyMs: 0,
-  syncMs: 0,
+  threads: 1,
+  rounds: 2,
   gossipMs: 20,
-  faultsPerSecond: 8,
-  jitterMs: 10,
-  isWithinModel: true,
   faults: ['join', 'delay'],
+  latencyMs: 0,
+  jitterMs: 10,
 };
 
 export const majorityMutants: readonly Mutant[] = [
@@ -32,7 +23,16 @@ export const majorityMutants: readonly Mutant[] = [
     bug: 'A map call that began on a single node still writes to one replica after nodes have joined.',
     checkers: ['I19', 'I20', 'I22', 'I23'],
     changes: [{ file: 'lib/api/map/quorum.ts', replace: ' w: MAJORITY,', by: ' w: 1,' }],
-    plan: { ...growth, faults: ['join', 'clog', 'partition'], faultsPerSecond: 3 },
+    plan: {
+      ...busyMap,
+      ...growth,
+      scanShare: 0.5,
+      jitterMs: 40,
+      timeoutMs: 2_000,
+      operationsPerSecond: 100,
+      rounds: 4,
+      durationMs: 12_000,
+    },
   },
   {
     id: 'local-quorum-keeps-old-majority',
@@ -45,6 +45,15 @@ export const majorityMutants: readonly Mutant[] = [
         by: 'if (!inherits) return nominalSize(MAJORITY, n, shares);',
       },
     ],
-    plan: { ...growth, nodes: 2, zones: 2, zoneLatencyMs: 0, local: true, n: 6, mapSessions: 0 },
+    plan: {
+      ...healthy,
+      ...growth,
+      nodes: 2,
+      zones: 2,
+      zoneLatencyMs: 0,
+      local: true,
+      n: 6,
+      keys: 2,
+    },
   },
 ];

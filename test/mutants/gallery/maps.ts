@@ -1,5 +1,8 @@
 /** Mutants of maps, which break the atomicity of updates, transactions, indexes or watches. */
-import { type Mutant, threeCopies } from '../mutant.ts';
+import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import { quorums } from '../bucket-plans.ts';
+import { busyMap, fullDisks } from '../map-plans.ts';
+import type { Mutant } from '../mutant.ts';
 
 const unfinished = 'lib/api/map/unfinished-changes.ts';
 const writer = 'lib/api/map/change-writer.ts';
@@ -12,42 +15,33 @@ const queue = 'lib/core/base/key-queue.ts';
 const recovery = 'lib/api/map/recovery.ts';
 const transaction = 'lib/api/map/transaction.ts';
 
-/** A plan with many sessions on a few items, and every fault that can make their requests fail. */
-const items = {
-  ...threeCopies,
-  strict: true,
-  mapSessions: 8,
-  operationsPerSecond: 200,
-  durationMs: 4_000,
-  timeoutMs: 400,
-  clientSentCountMax: 1024,
-  clientHeldCountMax: 262_144,
-  faults: ['loss', 'crash', 'partition', 'pause'] as const,
-  loss: 0.2,
+/** Lost messages and a short timeout leave many writes in doubt. */
+const timeouts: Partial<Plan> = {
+  ...busyMap,
+  faults: ['loss'],
+  loss: 0.4,
+  timeoutMs: 100,
+  hedgeAfterMs: 1,
+  durationMs: 8_000,
 };
 
-/**
- * A plan with message latency, so that a process can crash when a write has reached only some
- * replicas.
- */
-const slow = {
-  ...items,
-  faults: ['delay'] as const,
-  latencyMs: 2,
+/** Changes queue up behind each other, and process crashes discard the writes in flight. */
+const contended: Partial<Plan> = {
+  ...busyMap,
+  faults: ['delay'],
+  latencyMs: 1,
   jitterMs: 2,
-  readRepairSample: 0,
-  antiEntropyMs: 5_000,
-  timeoutMs: 2_000,
+  operationsPerSecond: 1_000,
+  mapSessions: 16,
+  durationMs: 4_000,
 };
 
-/** A plan in which changes queue up behind each other, and power losses discard writes in flight. */
-const contended = {
-  ...slow,
-  faults: ['delay', 'power-loss'] as const,
-  operationsPerSecond: 1_000,
-  sessions: 1,
-  mapSessions: 16,
-  durationMs: 2_000,
+/** Each record is on one of three nodes, so a full disk often rejects only some writes of an operation. */
+const partialWrites: Partial<Plan> = {
+  ...fullDisks,
+  ...quorums(1, 1, 1),
+  faultsPerSecond: 4,
+  durationMs: 20_000,
 };
 
 /** Random runs rarely leave a write on exactly one replica when its process dies. */
@@ -116,7 +110,7 @@ export const mapMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    plan: items,
+    plan: timeouts,
   },
   {
     id: 'read-recalls-a-replaced-write',
@@ -134,7 +128,7 @@ export const mapMutants: readonly Mutant[] = [
         by: '(this.firstReads[location.recordKey] ??= latest.peek(location.recordKey));',
       },
     ],
-    plan: { ...items, faults: ['pause'], loss: 0 },
+    plan: busyMap,
   },
   {
     id: 'change-in-doubt-is-not-told',
@@ -147,7 +141,7 @@ export const mapMutants: readonly Mutant[] = [
         by: 'write, settings);',
       },
     ],
-    plan: items,
+    plan: timeouts,
   },
   {
     id: 'change-is-told-too-soon',
@@ -165,7 +159,7 @@ export const mapMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    plan: items,
+    plan: timeouts,
   },
   {
     id: 'entry-is-not-awaited',
@@ -178,7 +172,8 @@ export const mapMutants: readonly Mutant[] = [
         by: 'runInBackground(this.options.requests.storeAll(added, entry, settings));',
       },
     ],
-    plan: { ...items, nodes: 8, faults: ['partition', 'crash'], faultsPerSecond: 8 },
+    // Each round retries the backfill of the indexes, which a fault may have interrupted.
+    plan: { ...partialWrites, rounds: 10 },
   },
   {
     id: 'later-index-counts-as-whole',
@@ -191,7 +186,7 @@ export const mapMutants: readonly Mutant[] = [
         by: 'ids.length > 0 ?',
       },
     ],
-    plan: items,
+    plan: busyMap,
   },
   {
     id: 'unindexable-write-keeps-index',
@@ -226,7 +221,7 @@ export const mapMutants: readonly Mutant[] = [
         by: 'const waitList = this.waitLists.get(key) ?? UNCONTENDED;\n      if (waitList === UNCONTENDED) {\n        this.unlock',
       },
     ],
-    plan: items,
+    plan: contended,
   },
   {
     id: 'old-write-replaces-newer',
@@ -240,7 +235,7 @@ export const mapMutants: readonly Mutant[] = [
         by: '    const sequenceNumber = Math.max(write.sequenceNumber, found.sequenceNumber + 1);\n    yield* this.store(location, { ...write, sequenceNumber }, settings);',
       },
     ],
-    plan: items,
+    plan: contended,
   },
   {
     id: 'transaction-without-intent',
@@ -254,12 +249,12 @@ export const mapMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    plan: items,
+    plan: partialWrites,
   },
   {
     id: 'items-are-sent-with-the-intent',
     bug: 'a transaction sends its items together with its intent, so an item can survive a crash that the intent does not',
-    checkers: ['I19', 'I20', 'I22'],
+    checkers: ['test'],
     changes: [
       {
         file: transaction,
@@ -268,12 +263,15 @@ export const mapMutants: readonly Mutant[] = [
       },
       { file: transaction, replace: 'import { all,', by: 'import { all, runInBackground,' },
     ],
-    plan: items,
+    test: {
+      file: 'test/sim/map-transactions.test.ts',
+      title: 'its process crashes before the intent is stored',
+    },
   },
   {
     id: 'intent-outlives-a-delete',
     bug: 'an item is deleted while an intent still has its value, so a replay after tombstone garbage collection resurrects it',
-    checkers: ['I19', 'I20', 'I22'],
+    checkers: ['test'],
     changes: [
       {
         file: 'lib/api/map/applied-intents.ts',
@@ -281,15 +279,9 @@ export const mapMutants: readonly Mutant[] = [
         by: 'continue;',
       },
     ],
-    plan: {
-      ...items,
-      faults: ['delay'],
-      loss: 0,
-      collectMs: 50,
-      partitions: 8,
-      sessions: 1,
-      latencyMs: 1,
-      jitterMs: 1,
+    test: {
+      file: 'test/sim/map-transactions.test.ts',
+      title: 'resurrects an item that was removed by a delete',
     },
   },
   {

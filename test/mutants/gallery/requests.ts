@@ -1,5 +1,7 @@
 /** Mutants of request outcomes: wrong errors, requests that never complete, and nondeterminism. */
-import { type Mutant, threeCopies, weakQuorums } from '../mutant.ts';
+import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import { healthy, quorums } from '../bucket-plans.ts';
+import type { Mutant } from '../mutant.ts';
 
 const readTargets = 'actors/request/reads/read-targets.ts';
 const putCoordinator = 'actors/request/writes/put-coordinator.ts';
@@ -10,6 +12,27 @@ const mailbox = 'lib/core/runtime/mailbox.ts';
 const clientRequests = 'lib/api/client/requests.ts';
 const rejectionRetries = 'lib/api/client/rejection-retries.ts';
 const nodeChoice = 'lib/api/client/node-selector.ts';
+
+/** Each write needs all three replicas, so any fault makes it fail after some have stored it. */
+const fragileWrites: Partial<Plan> = {
+  ...healthy,
+  ...quorums(3, 1, 3),
+  blindShare: 0.5,
+  syncMs: 5,
+};
+
+/** The only node often freezes for longer than the timeout, so the client must expire its requests. */
+const frozenNode: Partial<Plan> = {
+  ...healthy,
+  ...quorums(1, 1, 1),
+  nodes: 1,
+  clients: 1,
+  faults: ['pause'],
+  timeoutMs: 50,
+};
+
+/** The checks before and after the workload set up their own faults, so the workload can be short. */
+const shortWorkload: Partial<Plan> = { ...healthy, durationMs: 100 };
 
 export const requestMutants: readonly Mutant[] = [
   // ------------------------------------------------------------------------------- outcomes
@@ -24,6 +47,7 @@ export const requestMutants: readonly Mutant[] = [
         by: ") ? 'pending' : 'unavailable';",
       },
     ],
+    plan: { ...fragileWrites, faults: ['disk-full'] },
   },
   {
     id: 'timeout-is-definite',
@@ -38,22 +62,7 @@ export const requestMutants: readonly Mutant[] = [
     ],
     // The plan has no reads, and later writes replace the failed ones, so only the check after
     // recovery can detect the bug.
-    plan: {
-      nodes: 1,
-      n: 1,
-      r: 1,
-      w: 1,
-      keys: 1,
-      readShare: 0,
-      blindShare: 1,
-      lastWriterWins: true,
-      durability: 'full',
-      syncMs: 20,
-      sessions: 40,
-      faults: ['pause'],
-      faultsPerSecond: 4,
-      timeoutMs: 200,
-    },
+    plan: { ...frozenNode, keys: 1, readShare: 0, blindShare: 1, lastWriterWins: true, syncMs: 20 },
   },
   {
     id: 'stop-is-definite',
@@ -66,7 +75,7 @@ export const requestMutants: readonly Mutant[] = [
         by: "'the coordinator node', true",
       },
     ],
-    plan: { faults: ['crash', 'thread-death'] },
+    plan: { ...fragileWrites, faults: ['crash'] },
   },
   {
     id: 'no-deadline',
@@ -79,7 +88,7 @@ export const requestMutants: readonly Mutant[] = [
         by: 'if (nowMs >= request.deadlineMs) continue;',
       },
     ],
-    plan: { faults: ['pause'], durationMs: 1_000 },
+    plan: frozenNode,
   },
   {
     id: 'cut-off-is-kept-to-itself',
@@ -92,7 +101,8 @@ export const requestMutants: readonly Mutant[] = [
         by: 'return false;',
       },
     ],
-    plan: { ...threeCopies, strict: true, faults: [], durationMs: 1_000 },
+    // Only half of all seeds isolate a node.
+    plan: shortWorkload,
   },
   {
     id: 'passed-on-under-another-name',
@@ -105,7 +115,7 @@ export const requestMutants: readonly Mutant[] = [
         by: 'if (false && made !== null) request.onMade(',
       },
     ],
-    plan: { ...threeCopies, faults: ['partition'], faultsPerSecond: 4, durationMs: 8_000 },
+    plan: { ...healthy, faults: ['partition'], syncMs: 5, timeoutMs: 2_000, durationMs: 4_000 },
   },
   {
     id: 'held-for-ever',
@@ -118,7 +128,7 @@ export const requestMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    plan: { faults: ['pause'], clients: 1, clientSentCountMax: 1, clientHeldCountMax: 1000 },
+    plan: { ...frozenNode, clientSentCountMax: 1 },
   },
   {
     id: 'write-sent-twice',
@@ -131,7 +141,7 @@ export const requestMutants: readonly Mutant[] = [
         by: "if (!hasMoved && !isUnavailable && reply.status !== 'overloaded' && reply.status !== 'timeout') return false;",
       },
     ],
-    plan: { ...weakQuorums, w: 3, faults: ['partition'], faultsPerSecond: 4 },
+    plan: { ...fragileWrites, faults: ['loss'], loss: 0.3, timeoutMs: 50 },
   },
   {
     id: 'begun-write-asked-elsewhere',
@@ -144,7 +154,8 @@ export const requestMutants: readonly Mutant[] = [
         by: "const isUnavailable = reply.status === 'unavailable' || reply.status === 'quorum-unmet';",
       },
     ],
-    plan: { ...weakQuorums, w: 3, strict: true, faults: ['partition'], faultsPerSecond: 4 },
+    // A frozen replica node rejects writes once its mailbox is full.
+    plan: { ...fragileWrites, faults: ['pause'], mailboxCountMax: 8 },
   },
   {
     id: 'joiners-refuse',
@@ -174,6 +185,7 @@ export const requestMutants: readonly Mutant[] = [
         by: '',
       },
     ],
+    plan: healthy,
   },
   {
     id: 'mailbox-without-limit',
@@ -186,14 +198,14 @@ export const requestMutants: readonly Mutant[] = [
         by: 'if (false) {',
       },
     ],
-    plan: { n: 3, mailboxCountMax: 8 },
+    plan: { ...healthy, faults: ['pause'], sessions: 40, mailboxCountMax: 8 },
   },
 
   // ------------------------------------------------------------------------------- liveness
   {
     id: 'waits-for-all',
     bug: 'a write waits for all N replicas instead of W',
-    checkers: ['I17', 'I21'],
+    checkers: ['I27', 'I17', 'I21'],
     changes: [
       {
         file: putCore,
@@ -201,6 +213,8 @@ export const requestMutants: readonly Mutant[] = [
         by: 'createTally(ownerCount, ownerCount, quorum.primariesNeeded);',
       },
     ],
+    // A write with a local quorum then waits for the other zones.
+    plan: { ...shortWorkload, zones: 3, zoneLatencyMs: 10 },
   },
   {
     id: 'client-wants-all',
@@ -213,6 +227,7 @@ export const requestMutants: readonly Mutant[] = [
         by: 'if (owners.length < lists.of(partition, n).length) return null;',
       },
     ],
+    plan: { ...shortWorkload, nodes: 5, n: 5 },
   },
   {
     id: 'lagging-node-is-never-probed',
@@ -241,7 +256,7 @@ export const requestMutants: readonly Mutant[] = [
         by: "const before = this.of(member).status; if (status === 'up') return;",
       },
     ],
-    plan: { faults: ['crash', 'thread-death'], faultsPerSecond: 8 },
+    plan: { ...healthy, faults: ['crash'] },
   },
   {
     id: 'awaited-nodes-stop-the-clock',
@@ -254,7 +269,8 @@ export const requestMutants: readonly Mutant[] = [
         by: 'if (route !== null) this.options.link.keepSweeping();',
       },
     ],
-    plan: { faults: ['thread-death', 'crash'], faultsPerSecond: 8 },
+    // With a single session, no other request keeps the client's timeout sweep running.
+    plan: { ...frozenNode, sessions: 1, faults: ['thread-death'], operationsPerSecond: 30 },
   },
 
   // ------------------------------------------------------------------------------- determinism
@@ -266,10 +282,11 @@ export const requestMutants: readonly Mutant[] = [
       {
         file: readTargets,
         replace:
-          ': this.shared.load.choose(candidates, context.random, this.shared.needsOtherThread);',
-        by: ': candidates[Math.floor(Math.random() * candidates.length)]!;',
+          'this.shared.load.choose(candidates, context.random, this.shared.needsOtherThread)',
+        by: 'candidates[Math.floor(Math.random() * candidates.length)]!',
       },
     ],
+    plan: healthy,
   },
   {
     id: 'memory-of-another-run',

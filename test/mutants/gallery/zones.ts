@@ -1,10 +1,13 @@
 /** Mutants of zones: timeouts that ignore their latency, the choice of replicas, and local quorums. */
 import type { Plan } from '../../../lib/sim/plan/plan.ts';
-import { type Mutant, ringChanges } from '../mutant.ts';
+import { healthy, quorums } from '../bucket-plans.ts';
+import type { Mutant } from '../mutant.ts';
 
 /** Each zone has two replicas of a key and one fallback node. */
 const threeZones: Partial<Plan> = { nodes: 9, zones: 3, partitions: 16, n: 6, buckets: 1, keys: 4 };
-const healthy: Partial<Plan> = {
+
+/** A run with zone latency starts with checks that need no faults and no workload. */
+const distantZones: Partial<Plan> = {
   ...threeZones,
   zoneLatencyMs: 250,
   unevenZones: false,
@@ -16,14 +19,13 @@ const healthy: Partial<Plan> = {
 
 /** Links have random delays, so another zone often replies before the coordinator's own. */
 const localQuorums: Partial<Plan> = {
-  ...ringChanges,
+  ...healthy,
   ...threeZones,
+  ...quorums(6, 1, 2),
   local: true,
-  r: 1,
-  w: 2,
   zoneLatencyMs: 0,
   jitterMs: 30,
-  mapSessions: 0,
+  latencyMs: 0,
   faults: ['delay'],
 };
 
@@ -39,7 +41,7 @@ export const zoneMutants: readonly Mutant[] = [
         by: 'const roundTripMs = 0;',
       },
     ],
-    plan: healthy,
+    plan: distantZones,
   },
   {
     id: 'zone-latency-hedges-gets',
@@ -52,7 +54,7 @@ export const zoneMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    plan: healthy,
+    plan: distantZones,
   },
   {
     id: 'zone-latency-hedges-scans',
@@ -61,7 +63,7 @@ export const zoneMutants: readonly Mutant[] = [
     changes: [
       { file: 'actors/request/scan-coordinator.ts', replace: 'zones.roundTripTo(node)', by: '0' },
     ],
-    plan: healthy,
+    plan: distantZones,
   },
   {
     id: 'zone-latency-is-suspected',
@@ -74,7 +76,7 @@ export const zoneMutants: readonly Mutant[] = [
         by: '0',
       },
     ],
-    plan: healthy,
+    plan: distantZones,
   },
   {
     id: 'zone-latency-causes-failover',
@@ -87,7 +89,7 @@ export const zoneMutants: readonly Mutant[] = [
         by: 'zoneRoundTripMs = 0',
       },
     ],
-    plan: healthy,
+    plan: distantZones,
   },
   {
     id: 'reads-ignore-zones',
@@ -100,14 +102,14 @@ export const zoneMutants: readonly Mutant[] = [
         by: 'false',
       },
     ],
-    plan: healthy,
+    plan: distantZones,
   },
   {
     id: 'reads-ignore-distance',
     bug: 'A read treats all other zones as equally far away.',
     checkers: ['I26'],
     changes: [{ file: 'actors/request/node-selection.ts', replace: 'zones.isUneven', by: 'false' }],
-    plan: { ...healthy, unevenZones: true },
+    plan: { ...distantZones, unevenZones: true },
   },
   {
     id: 'hedge-ignores-farthest-zone',
@@ -120,7 +122,7 @@ export const zoneMutants: readonly Mutant[] = [
         by: 'request.roundTripMs || zones.roundTripTo(node)',
       },
     ],
-    plan: { ...healthy, unevenZones: true },
+    plan: { ...distantZones, unevenZones: true },
   },
   {
     id: 'local-quorum-crosses-zones',
@@ -133,7 +135,7 @@ export const zoneMutants: readonly Mutant[] = [
         by: 'owners',
       },
     ],
-    plan: healthy,
+    plan: distantZones,
   },
   {
     id: 'local-write-stays-in-zone',
@@ -146,7 +148,7 @@ export const zoneMutants: readonly Mutant[] = [
         by: 'local?.voters ??',
       },
     ],
-    plan: healthy,
+    plan: distantZones,
   },
   {
     id: 'local-write-counts-other-zones',
@@ -172,6 +174,21 @@ export const zoneMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    plan: { ...localQuorums, faults: ['delay', 'join'] },
+    // In a small cluster, most joins change the replica nodes of some key.
+    plan: {
+      ...localQuorums,
+      nodes: 4,
+      zones: 2,
+      n: 4,
+      partitions: 8,
+      keys: 8,
+      sessions: 24,
+      faults: ['delay', 'join'],
+      jitterMs: 10,
+      gossipMs: 100,
+      faultsPerSecond: 2,
+      rounds: 1,
+      durationMs: 6_000,
+    },
   },
 ];
