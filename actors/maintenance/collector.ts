@@ -238,7 +238,7 @@ export class Collector {
     const { partition, keys } = found;
     // Skipping the precheck simulates a member that passes it but acquires stale data before the
     // keys are confirmed.
-    if (context.probe.buggify('tombstone GC: do not ask whether members are clear')) {
+    if (context.probe.buggify('tombstone GC: skip the preliminary check')) {
       this.beginRound(context, found);
       return;
     }

@@ -203,6 +203,15 @@ export class HintedHandoff {
     return wasExhausted;
   }
 
+  /**
+   * Backs off from the target of a record that was forwarded to this node by mistake, because nodes
+   * whose rings differ would pass it around in a tight loop. Only a delivery allows the next such
+   * backoff, so that a stream of these records cannot starve the target.
+   */
+  onMisdirected(context: Context, target: ActorAddress): void {
+    if ((this.backoffs.get(target)?.count ?? 0) === 0) this.backOff(context, target);
+  }
+
   /** Starts delivering a peer's hints immediately when the peer is up again. */
   onPeerUp(context: Context, peer: ActorAddress): void {
     this.backoffs.delete(peer);
@@ -461,7 +470,7 @@ export class HintedHandoff {
   }
 
   /** Starts a target's next backoff. Failures during a backoff do not extend it. */
-  backOff(context: Context, target: ActorAddress): void {
+  private backOff(context: Context, target: ActorAddress): void {
     const { endMs = 0, count = 0 } = this.backoffs.get(target) ?? {};
     if (context.nowMs < endMs) return;
     const limits = { firstMs: this.options.background.handoffMs, maxMs: BACKOFF_MS_MAX };

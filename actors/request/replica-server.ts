@@ -75,7 +75,7 @@ export class ReplicaServer {
     let first = 0;
     let answers: ReplicaReadResult[] = [];
     let bytes = 0;
-    const bytesMax = context.probe.buggify('node: answer reads one by one') ? 1 : REPLY_BYTES_MAX;
+    const bytesMax = context.probe.buggify('node: reply to reads one by one') ? 1 : REPLY_BYTES_MAX;
     let awaited = 0;
     for (const question of questions) {
       const answer = this.read(context, question);
@@ -222,9 +222,8 @@ export class ReplicaServer {
     const { handoff, onHandoffDue } = this.options;
     if (copy.hintFor === null) {
       const targets = this.keepForAll(copy);
-      // A write without progress was forwarded by a node other than its coordinator. Without a
-      // backoff, nodes whose rings differ would pass it around in a tight loop.
-      if (progress === null) for (const target of targets) handoff.backOff(context, target);
+      // Only a coordinator sets `progress`, so any other write has been forwarded.
+      if (progress === null) for (const target of targets) handoff.onMisdirected(context, target);
     }
     handoff.tracedHints.add(copy, traceIdOf(requestId));
     if (handoff.onHintAdded(hintFor)) onHandoffDue(context);

@@ -621,7 +621,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
         // mark file. The pragma then only truncates SQLite's WAL.
         this.database.checkpointer.run();
         this.database.connection.pragma('wal_checkpoint(TRUNCATE)');
-        // The checkpoint has also made the commits durable whose fsync was deferred.
+        // After the checkpoint, commits with a deferred fsync are durable too.
         this.log.syncedNumber = this.log.commitNumber;
         this.log.remove();
       }, this.options.path);

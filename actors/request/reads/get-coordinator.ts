@@ -146,7 +146,7 @@ export class GetCoordinator {
     //    repair.
     const isSampled = fanout !== 'copy' && context.random.chance(readRepairSample);
     const queriesAll =
-      fanout === 'all' || isSampled || context.probe.buggify('coordinator: ask all');
+      fanout === 'all' || isSampled || context.probe.buggify('coordinator: query all replicas');
     const request = this.createRequest(context, client, message, owners, voters.length, queriesAll);
     this.targets.readLocally(context, request);
     if (queriesAll) this.targets.queryAll(context, request);

@@ -115,7 +115,7 @@ export class ReadTargets {
       : unqueried;
     const candidates = this.shared.peers.withoutSlow(eligible, context.nowMs);
     if (candidates.length === 0) return false;
-    const node = context.probe.buggify('coordinator: ask regardless of load')
+    const node = context.probe.buggify('coordinator: ignore the load')
       ? candidates[0]!
       : (context.probe.choose?.(candidates) ??
         this.shared.load.choose(candidates, context.random, this.shared.needsOtherThread));

@@ -273,7 +273,10 @@ export class PutCoordinator {
       if (status !== 'stored') {
         request.sawFullDisk ||= status === 'disk-full';
         const isTaken = this.targets.replace(context, request, slot);
-        context.probe.sometimes('coordinator: a fallback replaces a node that rejects', isTaken);
+        context.probe.sometimes(
+          'coordinator: a fallback replaces a node that rejects a write',
+          isTaken,
+        );
       }
       this.advance(context, request);
     }

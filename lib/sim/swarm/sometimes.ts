@@ -43,7 +43,7 @@ export const requiredSometimes: readonly string[] = [
   'coordinator: a count merges the keys',
   'coordinator: a fallback coordinates a write',
   'coordinator: a fallback replaces a node that is down',
-  'coordinator: a fallback replaces a node that rejects',
+  'coordinator: a fallback replaces a node that rejects a write',
   'coordinator: a fallback replaces an unresponsive node',
   'coordinator: a missed replica is left to anti-entropy',
   'coordinator: a read continues without a stopped member',

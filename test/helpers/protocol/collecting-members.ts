@@ -93,7 +93,7 @@ export class Members extends Machines<Member> {
   }
 
   protected rarenessOf(site: string): number {
-    const isFrequent = site === 'tombstone GC: do not ask whether members are clear';
+    const isFrequent = site === 'tombstone GC: skip the preliminary check';
     return isFrequent ? 20 * this.rareness : this.rareness;
   }
 

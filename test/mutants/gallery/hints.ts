@@ -157,15 +157,22 @@ export const hintMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'actors/request/replica-server.ts',
-        replace: 'handoff.backOff(context, target)',
+        replace: 'handoff.onMisdirected(context, target)',
         by: '',
       },
     ],
     scenario: 'hints/hint-bounces',
   },
   {
+    id: 'misdirected-hints-starve-target',
+    bug: 'each misdirected hint starts another backoff before anything is delivered',
+    checkers: ['test'],
+    changes: [{ file: handoff, replace: '?.count ?? 0) === 0', by: '?.count ?? 0) >= 0' }],
+    test: { file: 'test/unit/maintenance/hinted-handoff.test.ts', title: 'does not starve' },
+  },
+  {
     id: 'delivery-ends-backoff',
-    bug: 'two misdirected hints that cross end the backoffs of each other',
+    bug: "two misdirected hints that cross end each other's backoffs",
     checkers: ['test'],
     changes: [{ file: handoff, replace: 'backoff.count = 0', by: 'this.backoffs.delete(target)' }],
     test: { file: 'test/unit/maintenance/hinted-handoff.test.ts', title: 'does not end a backoff' },

@@ -101,8 +101,8 @@ export const requestMutants: readonly Mutant[] = [
         by: 'return false;',
       },
     ],
-    // Only half of all seeds isolate a node.
-    plan: shortWorkload,
+    // With two disks, every seed isolates a node.
+    plan: { ...shortWorkload, disks: 2 },
   },
   {
     id: 'passed-on-under-another-name',

@@ -543,12 +543,23 @@ test('hinted handoff: a skipped scan is made up on the next tick', (t) => {
   t.is(rig.sent.length, 1);
 });
 
+test('a stream of misdirected hints does not starve their target', (t) => {
+  const rig = new Rig();
+  rig.add(keyOf(0), [first]);
+  for (let round = 0; round < 2; round++) {
+    rig.handoff.onMisdirected(rig.context, first);
+    rig.handoff.tick(rig.context);
+    rig.nowMs += HANDOFF_MS;
+  }
+  t.is(rig.sent.length, 1);
+});
+
 test('a successful delivery does not end a backoff that started while it was in flight', (t) => {
   const rig = new Rig();
   rig.add(keyOf(0), [first]);
   rig.tick();
   rig.add(keyOf(1), [first]);
-  rig.handoff.backOff(rig.context, first);
+  rig.handoff.onMisdirected(rig.context, first);
   rig.answer(rig.sent.shift()!);
   rig.tick();
   t.deepEqual(rig.sent, []);
