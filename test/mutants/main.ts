@@ -4,6 +4,7 @@
  * unexpected checker detects it, or if the unmodified code violates an invariant.
  */
 import { Command, InvalidArgumentError, Option } from 'commander';
+import { suggestion } from '../../lib/core/base/suggestion.ts';
 import { formatTable } from '../../lib/terminal/output.ts';
 import { gallery } from './gallery.ts';
 import { huntMutants, huntSound, type Outcome, SEED_COUNT } from './hunt.ts';
@@ -21,7 +22,7 @@ const command = new Command('npm run verify -- mutants')
   .description(
     'Run mutation tests: inject known bugs one at a time, and check that the simulator detects each.',
   )
-  .argument('[ids...]', 'IDs of mutants in test/mutants/gallery.ts (default: all)')
+  .argument('[ids...]', 'IDs of mutants in test/mutants/gallery/ (default: all)')
   .addOption(
     new Option('--only <detector>', 'run only the mutants with this detector').choices([
       'simulator',
@@ -64,6 +65,7 @@ const findings = isExhaustive
       outcomes.filter(({ mutant }) => !options.assumeTestsPass || mutant.test === undefined),
     );
 
+const detectedCount = outcomes.filter(({ detections }) => detections.length > 0).length;
 if (options.json) {
   console.log(JSON.stringify({ mutants: outcomes.map(toJson), findingsInSoundCode: findings }));
 } else {
@@ -71,10 +73,11 @@ if (options.json) {
   const lines = formatTable([head, ...outcomes.map(toRow)]);
   const bugs = ['bug', ...outcomes.map(({ mutant }) => mutant.bug)];
   for (const [index, line] of lines.entries()) console.log(`${line}  ${bugs[index]}`);
+  console.log(`Detected mutants: ${detectedCount} of ${outcomes.length}.`);
   for (const found of findings)
     console.log(`Violation in the unmodified code: ${JSON.stringify(found)}`);
 }
-const isGood = findings.length === 0 && outcomes.every(({ detections }) => detections.length > 0);
+const isGood = findings.length === 0 && detectedCount === outcomes.length;
 process.exitCode = isGood ? 0 : 1;
 
 function parseCount(text: string): number {
@@ -86,7 +89,14 @@ function parseCount(text: string): number {
 function chooseMutants(names: readonly string[]): readonly Mutant[] {
   for (const name of names) {
     if (!gallery.some(({ id }) => id === name))
-      command.error(`Unknown mutant '${name}'. Use an ID from test/mutants/gallery.ts.`);
+      command.error(
+        `Unknown mutant '${name}'. ${
+          suggestion(
+            name,
+            gallery.map(({ id }) => id),
+          ) || 'The IDs are in test/mutants/gallery/.'
+        }`,
+      );
   }
   return names.length === 0 ? gallery : gallery.filter(({ id }) => names.includes(id));
 }

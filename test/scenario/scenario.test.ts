@@ -26,7 +26,10 @@ for (const name of names) {
   const written = fs.readFileSync(file, 'utf8');
   const summary = /^# (.+)\.\r?\n/.exec(written)?.[1];
   test(`${name}: ${summary}${slowNames.includes(name) ? ' [slow]' : ''}`, (t) => {
-    t.truthy(summary, 'the first line must be a comment that says in one sentence what is tested');
+    t.truthy(
+      summary,
+      'the first line must be a comment that says what is tested, and ends with a period',
+    );
     const now = runScript(`test/scenario/${name}.txt`, written);
     if (shouldRewrite) fs.writeFileSync(file, now);
     else t.is(now, written, 'the output has changed; if that is intended, run with --rewrite');

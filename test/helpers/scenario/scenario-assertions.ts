@@ -39,7 +39,9 @@ function assertReached(scenario: Scenario, id: string): void {
   const { reached } = scenario.probe;
   if (!reached.delete(id)) {
     const others = [...reached].sort().map((other) => `\n  ${other}`);
-    throw new Error(`the script has not reached "${id}". It has reached:${others.join('')}`);
+    throw new Error(
+      `the script has not reached "${id}", or no probe has this ID. It has reached:${others.join('') || ' nothing'}`,
+    );
   }
   scenario.hasAssertedCase = true;
 }
