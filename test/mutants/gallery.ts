@@ -10,6 +10,7 @@ import { availabilityMutants } from './gallery/availability.ts';
 import { batchedGetMutants } from './gallery/batched-gets.ts';
 import { bulkMutants } from './gallery/bulk.ts';
 import { cacheMutants } from './gallery/caches.ts';
+import { codecMutants } from './gallery/codecs.ts';
 import { deleteMutants } from './gallery/deletes.ts';
 import { directWriteMutants } from './gallery/direct-writes.ts';
 import { diskMutants } from './gallery/disks.ts';
@@ -47,6 +48,7 @@ export const gallery: readonly Mutant[] = [
   ...mapMutants,
   ...bulkMutants,
   ...cacheMutants,
+  ...codecMutants,
   ...batchedGetMutants,
   ...listingMutants,
   ...locationMutants,

@@ -53,7 +53,8 @@ export function findJsonLoss(text: string): string | null {
   return null;
 }
 
-function endOfString(text: string, start: number): number {
+/** Returns the offset after the string that starts at `start`, or 0 if it is unterminated. */
+export function endOfString(text: string, start: number): number {
   for (let from = start + 1; ; ) {
     const end = text.indexOf('"', from);
     let slashes = end;

@@ -6,11 +6,13 @@
 
 import { typeName } from '../errors.ts';
 import { shorten, show } from './check.ts';
-import { MARK, type MarkedType, markedString, markedTypeOf, type Reviver } from './json.ts';
 import { findExceededLimit } from './json-limits.ts';
+import { MARK, type MarkedType, markedString, markedTypeOf, RealDate } from './json-marks.ts';
 
 /** The type of a value, or the types of its members by property name or array index. */
 export type JsonTypes = MarkedType | { readonly [name: string]: JsonTypes };
+
+type Reviver = (key: string, value: unknown) => unknown;
 
 class TypedString {
   readonly type: MarkedType;
@@ -90,8 +92,6 @@ export function applyTypes(value: unknown, types: unknown, path: string = ''): u
 const examples = { Date: '2026-01-31T12:00:00.000Z', Buffer: 'data:;base64,AQID' } as const;
 
 const BUFFER_PREFIX = 'data:;base64,';
-
-const { Date: RealDate } = globalThis;
 
 /** A timestamp with a UTC offset and at most millisecond precision. */
 const TIMESTAMP =

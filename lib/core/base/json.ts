@@ -3,14 +3,22 @@
  *
  * Invariant: no value changes silently. Values that JSON would drop are rejected when they are
  * written. Dates and Buffers, which JSON would convert to other types, are restored when they are
- * read (see {@link mark}).
+ * read (see `json-marks.ts`).
  */
 
 import { RingletError, typeName } from '../errors.ts';
-import { binaryStringOf, bytesOfBinaryString, bytesOfText, isBytes } from './bytes.ts';
+import { bytesOfText } from './bytes.ts';
 import { checkInteger, shorten } from './check.ts';
 import { builtInEncode, type Codec, readOnlyDecode, valueTooLarge } from './codec.ts';
 import { JSON_DEPTH_MAX } from './json-limits.ts';
+import {
+  hasOwnKey,
+  isBuffer,
+  isDate,
+  parseMarked,
+  RealDate,
+  stringifyMarked,
+} from './json-marks.ts';
 
 /** The default nesting depth that {@link json} accepts. */
 const DEPTH_DEFAULT = 64;
@@ -20,8 +28,7 @@ const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** All JSON codecs share this function, which distinguishes them from an application's variants. */
 const decodeJson = readOnlyDecode((encoded: Uint8Array): unknown => {
-  const text = decoder.decode(encoded);
-  return JSON.parse(text, text.includes(MARK) ? (revive as Reviver) : undefined);
+  return parseMarked(decoder.decode(encoded));
 });
 
 /**
@@ -49,8 +56,7 @@ export function json<T>(options: { readonly depthMax?: number } = {}): Codec<T> 
     encode: builtInEncode((value: T, bytesMax?: number): Uint8Array => {
       const check = new JsonCheck(depthMax, bytesMax ?? Number.POSITIVE_INFINITY);
       check.value(value);
-      const marked = check.hasMarks ? withMarkedBuffers({ value }).value : value;
-      const text = JSON.stringify(marked, check.hasMarks ? mark : undefined);
+      const text = check.hasMarks ? stringifyMarked(value) : JSON.stringify(value);
       // Only Ringlet passes `bytesMax`, and it accepts bytes in a pooled buffer. An application
       // that calls `encode` directly may transfer the buffer to another thread, so it gets an
       // unshared one.
@@ -58,101 +64,6 @@ export function json<T>(options: { readonly depthMax?: number } = {}): Codec<T> 
     }),
     decode: decodeJson as Codec<T>['decode'],
   });
-}
-
-// ------------------------------------------------------ Preserving dates and Buffers in JSON
-
-/**
- * TypeScript has no type for `JSON.rawJSON` yet. In browsers that lack it, dates are read back as
- * strings.
- */
-const { rawJSON } = JSON as { rawJSON?: (text: string) => unknown };
-export type Reviver = (key: string, value: unknown) => unknown;
-
-/**
- * The start of the escape sequence with which {@link mark} tags dates and Buffers. Escaped control
- * characters start the same way.
- */
-export const MARK = '\\u00';
-const MARKED_DATE = /^"[-+\d]+-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}\\u005a"$/;
-const MARKED_BUFFER = /^"\\u0064ata:;base64,/;
-
-export type MarkedType = 'Date' | 'Buffer';
-
-/** Returns the type with which the source text of a JSON string is tagged, if any. */
-export function markedTypeOf(source: string): MarkedType | null {
-  if (MARKED_DATE.test(source)) return 'Date';
-  return MARKED_BUFFER.test(source) ? 'Buffer' : null;
-}
-
-/** Returns a value that `JSON.stringify` writes as the tagged form of an ISO date or a data URL. */
-export function markedString(text: string, type: MarkedType): unknown {
-  const source = JSON.stringify(text);
-  return rawJSON!(
-    type === 'Date' ? `${source.slice(0, -2)}\\u005a"` : `"\\u0064${source.slice(2)}`,
-  );
-}
-
-/**
- * The `JSON.stringify` replacer that tags dates and Buffers. It writes a date as an ISO string and
- * a Buffer as a data URL, with one letter escaped as `\u005a` or `\u0064`. The escape does not
- * change the string for other parsers. `JSON.stringify` never escapes letters, so {@link revive}
- * can distinguish tagged values from the application's own strings.
- */
-function mark(this: unknown, key: string, value: unknown): unknown {
-  const source = (this as Record<string, unknown>)[key];
-  if (typeof value === 'object' && value !== null) return withMarkedBuffers(value);
-  if (isDate(source) && typeof value === 'string') {
-    const text = JSON.stringify(value).replace(/Z"$/, '\\u005a"');
-    return MARKED_DATE.test(text) ? rawJSON!(text) : value;
-  }
-  return value;
-}
-
-/**
- * Returns a shallow copy of an object or array in which each Buffer is replaced by its tagged
- * string, or the original if it has no Buffers. `JSON.stringify` must never see a Buffer, because
- * its `toJSON` creates an array of numbers that is many times larger.
- */
-function withMarkedBuffers<Holder extends object>(holder: Holder): Holder {
-  const members: readonly unknown[] = Array.isArray(holder) ? holder : Object.values(holder);
-  if (!members.some(isBuffer)) return holder;
-  const copy = (Array.isArray(holder) ? [...holder] : { ...holder }) as Record<string, unknown>;
-  for (const [name, buffer] of Object.entries(copy)) {
-    if (!isBuffer(buffer)) continue;
-    copy[name] = rawJSON!(`"\\u0064ata:;base64,${btoa(binaryStringOf(buffer))}"`);
-  }
-  return copy as Holder;
-}
-
-function revive(_key: string, value: unknown, { source = '' }: { source?: string }): unknown {
-  if (typeof value !== 'string') return value;
-  if (MARKED_DATE.test(source)) return new RealDate(value);
-  if (!MARKED_BUFFER.test(source)) return value;
-  const bytes = bytesOfBinaryString(atob(value.slice(value.indexOf(',') + 1)));
-  return nodeBuffer?.from(bytes.buffer) ?? bytes;
-}
-
-interface BufferClass {
-  from(buffer: ArrayBufferLike): Uint8Array;
-  isBuffer(value: unknown): boolean;
-}
-
-/** The `Buffer` class of Node.js, or `undefined` in browsers. */
-const nodeBuffer = (globalThis as { Buffer?: BufferClass }).Buffer;
-
-/** The original `Date` class, captured because fake timers in tests may replace the global one. */
-const { Date: RealDate } = globalThis;
-
-function isDate(value: unknown): value is Date {
-  return typeof value === 'object' && typeName(value) === 'Date';
-}
-
-/**
- * Returns true for a Node.js Buffer, even under a test runner that has its own `Uint8Array` class.
- */
-function isBuffer(value: unknown): value is Uint8Array {
-  return isBytes(value) && 'toJSON' in value && nodeBuffer?.isBuffer(value) === true;
 }
 
 // ---------------------------------------------------- Validating values before they are encoded
@@ -235,7 +146,7 @@ class JsonCheck {
       }
       if (isBuffer(value)) this.buffer(value);
       else if (value.toJSON === RealDate.prototype.toJSON) this.count(DATE_BYTES_MIN);
-      if (isDate(value) || isBuffer(value)) this.hasMarks = rawJSON !== undefined;
+      if (isDate(value) || isBuffer(value)) this.hasMarks = true;
       else this.member('toJSON()', value.toJSON(this.name));
     } else if (hidesContent(value)) {
       if (typeName(value) === 'Promise')
@@ -245,7 +156,8 @@ class JsonCheck {
         `Convert it to a plain object or array, or ${USE_STRUCTURED}.`,
       );
     } else {
-      for (const name of Object.keys(value)) {
+      for (const name in value) {
+        if (!hasOwnKey(value, name)) continue;
         const item = (value as Record<string, unknown>)[name];
         if (item === undefined) continue;
         this.count(name.length + 4);

@@ -5,7 +5,6 @@
  */
 
 import { binaryStringOf, isBytes } from '../../../core/base/bytes.ts';
-import { MARK } from '../../../core/base/json.ts';
 import {
   formatItemKey,
   isPlainJson,
@@ -15,6 +14,7 @@ import {
 } from '../../../core/base/json-form.ts';
 import { type JsonLimits, jsonLimitError } from '../../../core/base/json-limits.ts';
 import { findJsonLoss } from '../../../core/base/json-loss.ts';
+import { MARK } from '../../../core/base/json-marks.ts';
 import { withoutTypeTags } from '../../../core/base/json-types.ts';
 import type { ItemKey, Key } from '../../../core/base/key.ts';
 import { messageOf } from '../../../core/errors.ts';

@@ -1,0 +1,217 @@
+/**
+ * Preserves dates and Buffers in JSON. A date is stored as an ISO string and a Buffer as a data URL,
+ * each with one letter escaped as `\u005a` or `\u0064`. This mark does not change the string for
+ * other parsers. Neither direction uses a replacer or a reviver, because V8 calls those for every
+ * member, which makes it several times slower.
+ *
+ * Invariant: an application's string is never read back as a date or a Buffer, because
+ * `JSON.stringify` never escapes letters.
+ */
+
+import { typeName } from '../errors.ts';
+import { binaryStringOf, bytesOfBinaryString, isBytes } from './bytes.ts';
+import { JsonCode } from './json-limits.ts';
+import { endOfString } from './json-loss.ts';
+
+type Members = Record<string, unknown>;
+
+/**
+ * TypeScript has no type for `JSON.rawJSON` yet. In browsers that lack it, dates are read back as
+ * strings.
+ */
+const { rawJSON } = JSON as { rawJSON?: (text: string) => unknown };
+
+/**
+ * The start of the escape sequence that marks dates and Buffers. Escaped control
+ * characters start the same way.
+ */
+export const MARK = '\\u00';
+const MARKED_DATE = /^"[-+\d]+-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}\\u005a"$/;
+const DATE_END = '\\u005a"';
+const BUFFER_START = '"\\u0064ata:;base64,';
+
+export type MarkedType = 'Date' | 'Buffer';
+
+/** Returns the type with which the source text of a JSON string is tagged, if any. */
+export function markedTypeOf(source: string): MarkedType | null {
+  if (MARKED_DATE.test(source)) return 'Date';
+  return source.startsWith(BUFFER_START) ? 'Buffer' : null;
+}
+
+/** Returns a value that `JSON.stringify` writes as the tagged form of an ISO date or a data URL. */
+export function markedString(text: string, type: MarkedType): unknown {
+  const source = JSON.stringify(text);
+  return rawJSON!(
+    type === 'Date' ? `${source.slice(0, -2)}\\u005a"` : `"\\u0064${source.slice(2)}`,
+  );
+}
+
+interface BufferClass {
+  from(buffer: ArrayBufferLike): Uint8Array;
+  isBuffer(value: unknown): boolean;
+}
+
+/** The `Buffer` class of Node.js, or `undefined` in browsers. */
+const nodeBuffer = (globalThis as { Buffer?: BufferClass }).Buffer;
+
+/** The original `Date` class, captured because fake timers in tests may replace the global one. */
+export const RealDate: DateConstructor = globalThis.Date;
+
+export function isDate(value: unknown): value is Date {
+  return typeof value === 'object' && typeName(value) === 'Date';
+}
+
+/**
+ * Returns true for a Node.js Buffer, even under a test runner that has its own `Uint8Array` class.
+ */
+export function isBuffer(value: unknown): value is Uint8Array {
+  return isBytes(value) && 'toJSON' in value && nodeBuffer?.isBuffer(value) === true;
+}
+
+// ---------------------------------------------------------------------------------- Encoding
+
+/** Formats a value like `JSON.stringify`, but marks its dates and Buffers. It must have no cycles. */
+export function stringifyMarked(value: unknown): string {
+  return JSON.stringify(rawJSON === undefined ? value : withMarks(value, ''));
+}
+
+/** Returns what `JSON.stringify` must receive in place of a value, which is never modified. */
+function withMarks(value: unknown, key: string | number): unknown {
+  if (!mayHaveMarks(value)) return value;
+  const { toJSON } = value as Members;
+  if (typeof toJSON !== 'function') return withMarkedMembers(value);
+  // A Buffer's `toJSON` would create an array of numbers that is many times larger.
+  if (isBuffer(value)) return rawJSON!(`${BUFFER_START}${btoa(binaryStringOf(value))}"`);
+  const result: unknown = toJSON.call(value, String(key));
+  if (typeof result === 'string') {
+    if (!result.endsWith('Z') || !isDate(value)) return result;
+    const source = `"${result.slice(0, -1)}${DATE_END}`;
+    return MARKED_DATE.test(source) ? rawJSON!(source) : result;
+  }
+  // The wrapper keeps `JSON.stringify` from calling a `toJSON` method of the result.
+  return { toJSON: () => withMarkedMembers(result) };
+}
+
+/** Returns true for the types that can have members or a `toJSON` method. */
+function mayHaveMarks(value: unknown): boolean {
+  return typeof value === 'object' ? value !== null : typeof value === 'bigint';
+}
+
+/** Returns a shallow copy with marked members, or the original if no member changes. */
+function withMarkedMembers(value: unknown): unknown {
+  if (typeof value !== 'object') return value;
+  if (Array.isArray(value)) return withMarkedElements(value);
+  let copy: Members | null = null;
+  for (const name in value) {
+    const member = (value as Members)[name];
+    if (!mayHaveMarks(member) || !hasOwnKey(value, name)) continue;
+    const marked = withMarks(member, name);
+    if (marked === member) continue;
+    copy ??= { ...value };
+    copy[name] = marked;
+  }
+  return copy ?? value;
+}
+
+function withMarkedElements(array: readonly unknown[]): readonly unknown[] {
+  let copy: unknown[] | null = null;
+  for (let index = 0; index < array.length; index++) {
+    const element = array[index];
+    const marked = withMarks(element, index);
+    if (marked === element) continue;
+    // Unlike `slice` and spreading, `with` ignores the constructor and iterator of a subclass.
+    if (copy === null) copy = Array.prototype.with.call(array, index, marked);
+    else copy[index] = marked;
+  }
+  return copy ?? array;
+}
+
+// ---------------------------------------------------------------------------------- Decoding
+
+/** The only way to write the character NUL in JSON. */
+const NUL = '\\u0000';
+const COLON = /\s*:/y;
+
+/**
+ * Parses JSON, and restores its dates and Buffers.
+ *
+ * Parsing removes the marks, so each marked string first gets a label that survives it: NUL and a
+ * letter for the type. An application's string that starts with NUL gets a label too, so it cannot
+ * imitate one.
+ */
+export function parseMarked(text: string): unknown {
+  let labeled = '';
+  let copiedLength = 0;
+  let labelCount = 0;
+  for (let at = text.indexOf(MARK); at !== -1; at = text.indexOf(MARK, at + 1)) {
+    const letter = labelLetterAt(text, at);
+    if (letter === null) continue;
+    const start = text.lastIndexOf('"', at);
+    // An escaped quote does not start a string. A closing quote needs no check, because a backslash
+    // after it is a syntax error, with or without the label.
+    if (text.charCodeAt(start - 1) === JsonCode.backslash) continue;
+    // A string before a colon is a property name, which is never converted.
+    COLON.lastIndex = endOfString(text, start);
+    if (COLON.test(text)) continue;
+    labeled += text.slice(copiedLength, start + 1) + NUL + letter;
+    copiedLength = start + 1;
+    labelCount += 1;
+  }
+  if (labelCount === 0) return JSON.parse(text);
+  let value: unknown;
+  try {
+    value = JSON.parse(labeled + text.slice(copiedLength));
+  } catch (error) {
+    // A syntax error must quote the original text and its positions.
+    JSON.parse(text);
+    throw error;
+  }
+  return restore(value, { labelCount });
+}
+
+/** Returns the letter of the label that the escape sequence at an offset calls for, if any. */
+function labelLetterAt(text: string, at: number): 'b' | 'd' | 's' | null {
+  if (text.charCodeAt(at - 1) === JsonCode.quote) {
+    if (text.startsWith(NUL, at)) return 's';
+    return text.startsWith(BUFFER_START, at - 1) ? 'b' : null;
+  }
+  if (!text.startsWith(DATE_END, at)) return null;
+  const source = text.slice(text.lastIndexOf('"', at), at + DATE_END.length);
+  return MARKED_DATE.test(source) ? 'd' : null;
+}
+
+/** Replaces the labeled strings of a parsed value in place, and stops after the last one. */
+function restore(value: unknown, remaining: { labelCount: number }): unknown {
+  if (typeof value === 'string') {
+    if (value === '' || value.charCodeAt(0) !== 0) return value;
+    remaining.labelCount -= 1;
+    return valueOfLabeled(value);
+  }
+  if (Array.isArray(value)) {
+    for (let index = 0; index < value.length && remaining.labelCount > 0; index++)
+      value[index] = restore(value[index], remaining);
+  } else if (typeof value === 'object') {
+    for (const name in value) {
+      if (!hasOwnKey(value, name)) continue;
+      const member = (value as Members)[name];
+      const restored = restore(member, remaining);
+      if (restored !== member) (value as Members)[name] = restored;
+      if (remaining.labelCount === 0) break;
+    }
+  }
+  return value;
+}
+
+function valueOfLabeled(labeled: string): unknown {
+  const text = labeled.slice(2);
+  if (labeled[1] === 's') return text;
+  if (labeled[1] === 'd') return new RealDate(text);
+  const bytes = bytesOfBinaryString(atob(text.slice(text.indexOf(',') + 1)));
+  return nodeBuffer?.from(bytes.buffer) ?? bytes;
+}
+
+/** Equivalent to `Object.hasOwn`, but V8 optimizes this form away in a `for...in` loop. */
+export function hasOwnKey(object: object, name: string): boolean {
+  // biome-ignore lint/suspicious/noPrototypeBuiltins: `Object.hasOwn` is slower.
+  return Object.prototype.hasOwnProperty.call(object, name);
+}
