@@ -1,19 +1,18 @@
 /**
  * `npm run bench -- footprint`: measures the memory and disk usage of a cluster, beside plain SQLite.
- * Each step runs in a new process as bundled JavaScript, because type stripping itself uses memory.
+ * Each step runs in a new process.
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { Argument, Command } from 'commander';
-import { build } from 'esbuild';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
 import { integer } from '../../lib/terminal/options.ts';
 import { createOutput, formatTable } from '../../lib/terminal/output.ts';
 import { labels } from '../cost/sides.ts';
+import { bundleProgram } from '../harness/bundle.ts';
 import { readArguments } from '../harness/command.ts';
 import { formatFigure } from '../harness/measurement.ts';
 import {
@@ -113,14 +112,7 @@ const checkouts = prepareCheckouts(given);
 const root = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-footprint-'));
 process.on('exit', () => fs.rmSync(root, { recursive: true, force: true }));
 process.on('SIGINT', () => process.exit(ExitStatus.Interrupted));
-const program = path.join(root, 'step.mjs');
-await build({
-  entryPoints: [fileURLToPath(new URL('step-process.ts', import.meta.url))],
-  outfile: program,
-  bundle: true,
-  platform: 'node',
-  format: 'esm',
-});
+const program = await bundleProgram(new URL('step-process.ts', import.meta.url), root);
 
 const results: Record<string, Record<string, Figures>> = {};
 for (const name of wanted) {

@@ -1,4 +1,4 @@
-/** The command-line options that the scale, query and footprint benchmarks share. */
+/** The command-line options that the scale, query, footprint and shop benchmarks share. */
 import { execFileSync } from 'node:child_process';
 import path from 'node:path';
 import { type Command, InvalidArgumentError } from 'commander';
@@ -15,6 +15,7 @@ export interface SizeArguments extends Omit<SideSetup, 'checkout' | 'dataDir'> {
 }
 
 export type SideArguments = Omit<SizeArguments, 'valueBytes'>;
+export type CheckoutArguments = Omit<SideArguments, 'records'>;
 
 export function addSizeOptions(command: Command, records = 400_000): Command {
   return addSideOptions(command, records).option(
@@ -26,8 +27,12 @@ export function addSizeOptions(command: Command, records = 400_000): Command {
 }
 
 export function addSideOptions(command: Command, records: number): Command {
+  command.option('--records <count>', 'number of records', integer(1, 2 ** 31), records);
+  return addCheckoutOptions(command);
+}
+
+export function addCheckoutOptions(command: Command): Command {
   return command
-    .option('--records <count>', 'number of records', integer(1, 2 ** 31), records)
     .option('--options <json>', 'options for Cluster.open', parseOptions, {})
     .option('--checkout <dir>', 'add a built checkout as a side (repeatable)', addCheckout)
     .option('--no-build', 'measure the existing build of this checkout')
@@ -51,9 +56,11 @@ function parseOptions(text: string): object {
 }
 
 /** Builds this checkout if necessary, and returns all checkouts by label, with this one last. */
-export function prepareCheckouts(given: SideArguments): Map<string, Checkout> {
+export function prepareCheckouts(given: CheckoutArguments): Map<string, Checkout> {
   const isBuilt = given.scale === 1;
-  if (isBuilt && given.build) execFileSync(process.execPath, ['build.js'], { cwd: OWN_CHECKOUT });
+  if (isBuilt && given.build) {
+    execFileSync(process.execPath, ['build.js', '--no-check'], { cwd: OWN_CHECKOUT });
+  }
   const checkouts = new Map<string, Checkout>();
   for (const directory of given.checkout ?? []) {
     checkouts.set(directory, { directory: path.resolve(directory), isBuilt: true });
@@ -64,7 +71,8 @@ export function prepareCheckouts(given: SideArguments): Map<string, Checkout> {
 
 /** Returns a line of help for each phase. */
 export function listPhases(phases: Readonly<Record<string, string>>): string {
+  const width = Math.max(...Object.keys(phases).map((name) => name.length));
   return Object.entries(phases)
-    .map(([name, text]) => `  ${name.padEnd(8)} ${text}`)
+    .map(([name, text]) => `  ${name.padEnd(width)}  ${text}`)
     .join('\n');
 }

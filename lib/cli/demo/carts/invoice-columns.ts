@@ -32,8 +32,8 @@ const SEPARATORS = [',', ';', '\t', '|'] as const;
 
 export interface InvoiceColumns {
   readonly separator: string;
-  /** The number of columns in the header. */
-  readonly count: number;
+  /** The normalized names of all columns in the header. */
+  readonly names: readonly string[];
   /** The index of each column that a cart needs. */
   readonly indexes: Readonly<Record<Column, number>>;
 }
@@ -54,9 +54,9 @@ export function findColumns(line: string): InvoiceColumns | null {
         `The header contains the column ${show(fields[position])} twice. Remove or rename one of them.`,
       );
     }
-    const count = fields.findLastIndex((field) => field !== '') + 1;
+    const names = fields.slice(0, fields.findLastIndex((field) => field !== '') + 1);
     const [invoice, stockCode, quantity, price] = indexes as [number, number, number, number];
-    return { separator, count, indexes: { invoice, stockCode, quantity, price } };
+    return { separator, names, indexes: { invoice, stockCode, quantity, price } };
   }
   return null;
 }
@@ -81,10 +81,10 @@ export function missingColumns(lines: readonly { line: number; text: string }[])
 /** Splits a line into column names, normalized to ignore case, spaces and punctuation. */
 function fieldsOf(line: string, separator: string): string[] {
   const fields = splitFields(line.slice(0, HEADER_LENGTH_MAX), separator);
-  return typeof fields === 'string' ? [] : fields.map(plain);
+  return typeof fields === 'string' ? [] : fields.map(normalizeName);
 }
 
-function plain(name: string): string {
+export function normalizeName(name: string): string {
   return name
     .normalize('NFKC')
     .toLowerCase()
@@ -96,6 +96,6 @@ function plain(name: string): string {
  * because in a file that has `UnitPrice`, `Price` may be the line's total.
  */
 function positionOf(column: Column, fields: readonly string[]): number {
-  const found = COLUMN_NAMES[column].map((name) => fields.indexOf(plain(name)));
+  const found = COLUMN_NAMES[column].map((name) => fields.indexOf(normalizeName(name)));
   return found.find((position) => position >= 0) ?? -1;
 }

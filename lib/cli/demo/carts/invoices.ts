@@ -109,7 +109,7 @@ interface Records {
 }
 
 /** Yields the CSV records below the header, in batches. */
-async function* readRecords(file: string): AsyncGenerator<Records> {
+export async function* readRecords(file: string): AsyncGenerator<Records> {
   const input = await openText(file, FORM);
   try {
     if (input.size === null) {
@@ -154,8 +154,8 @@ class InvoiceTable {
     if (this.columns === null) {
       this.above.push({ line: this.lineCount, text });
     } else {
-      const { count, separator } = this.columns;
-      this.parser = new CsvParser(count, separator, this.lineCount + 1);
+      const { names, separator } = this.columns;
+      this.parser = new CsvParser(names.length, separator, this.lineCount + 1);
     }
     return [];
   }
@@ -198,7 +198,7 @@ const COLUMN_LABELS: Readonly<Record<Column, string>> = {
   price: 'UnitPrice',
 };
 
-function invoiceLineOf(
+export function invoiceLineOf(
   item: CsvItem,
   { indexes }: InvoiceColumns,
   mark: DecimalMark | null,

@@ -1,0 +1,77 @@
+/** The rows of the shop benchmark, and its stages. A stage runs its rows in a new process. */
+import type { Checkout } from '../scale/workload.ts';
+
+export const rows = {
+  load: 'open an empty store, load the orders and the stock, and close it',
+  get: 'get one order',
+  'customer-page': "list a customer's 20 newest orders",
+  'newest-page': 'list the 20 newest orders before a date',
+  revenue: "add up one month's orders",
+  checkout: 'store an order, reduce the stock and enqueue an email atomically',
+  'first-count': "count the largest country's orders right after opening",
+  count: 'repeat that count',
+  'count-writes': 'repeat that count after 100 writes, which are not measured',
+  migration: 'add a field to every order',
+  'new-index': 'index that field, and count one of its values',
+  backup: 'back up the open store',
+  restore: 'open the backup, count its orders and close it',
+  contents: 'compare all data in the store and the backup with SQLite (once)',
+  'all-invoices': 'check out every invoice in a new store, and compare the data (once)',
+} as const;
+
+export type RowName = keyof typeof rows;
+
+export const stages = {
+  load: ['load'],
+  serve: ['get', 'customer-page', 'newest-page', 'revenue', 'checkout'],
+  counts: ['first-count', 'count', 'count-writes'],
+  evolve: ['migration', 'new-index', 'backup'],
+  restore: ['restore'],
+  contents: ['contents'],
+  'all-invoices': ['all-invoices'],
+} as const satisfies Record<string, readonly RowName[]>;
+
+export type Stage = keyof typeof stages;
+
+export interface StageSetup {
+  readonly rows: readonly RowName[];
+  /** The checkout to measure, or `null` for plain SQLite. */
+  readonly checkout: Checkout | null;
+  /** The directory of the files that `writeWorkload` has written. */
+  readonly workloadDir: string;
+  /** The directory that holds the stores of one side. */
+  readonly sideDir: string;
+  /** Options for `Cluster.open`. */
+  readonly options: object;
+  /** The memory limit that the process reports, or 0 for none. */
+  readonly containerMiB: number;
+  /** The factor for the number of operations in a round. */
+  readonly scale: number;
+  readonly sqliteUrl: string;
+}
+
+/** A period of the system's monotonic clock, which CPU profiles also use. */
+export type Period = readonly [startMicros: number, endMicros: number];
+
+export interface RowResult {
+  /** The CPU time per operation in each measured round. A row that only checks data has none. */
+  readonly cpuMs: readonly number[];
+  readonly periods: readonly Period[];
+  /** The results or their checksums, which must be the same on all sides. */
+  readonly answer: unknown;
+}
+
+export interface StageResult {
+  readonly rows: Partial<Record<RowName, RowResult>>;
+  readonly peakMiB: number;
+}
+
+/** Returns the named rows, the rows of the named stages, and the rows whose data those need. */
+export function selectRows(names: readonly string[]): Set<RowName> {
+  const wanted = names.length > 0 ? names : Object.keys(stages);
+  const selected = new Set(wanted.flatMap((name) => stages[name as Stage] ?? (name as RowName)));
+  if (selected.has('new-index')) selected.add('migration');
+  if (selected.has('restore')) selected.add('backup');
+  if (wanted.some((name) => name !== 'all-invoices')) selected.add('load');
+  return selected;
+}

@@ -1,0 +1,135 @@
+/** Runs the rows of one stage on one side, and sends their results to the parent process. */
+import fs from 'node:fs';
+import path from 'node:path';
+import { generateLoad } from '../cost/load.ts';
+import { reportMemoryLimit, resetHeapFlags } from '../footprint/container.ts';
+import { peakMiB } from '../footprint/usage.ts';
+import type { RowName, RowResult, StageResult, StageSetup } from './catalog.ts';
+import { checksumContents, checksumPage } from './checksums.ts';
+import { measureOnce, measureRounds } from './measure.ts';
+import { importRingletShop } from './ringlet-shop.ts';
+import type { Order, Shop } from './shop.ts';
+import { importSqliteShop } from './sqlite-shop.ts';
+import { readWorkload, streamOrders } from './workload.ts';
+
+const IN_FLIGHT = 8;
+const WRITES_BETWEEN_COUNTS = 100;
+
+const setup = JSON.parse(process.argv[2]!) as StageSetup;
+const { checkout, workloadDir, sideDir } = setup;
+const { orderCount, skus, targets, customers, carts, country, months } = readWorkload(workloadDir);
+const dataDir = path.join(sideDir, 'data');
+const backupDir = path.join(sideDir, 'backup');
+const latestMs = Math.max(...targets.map(({ at }) => at.getTime()));
+
+process.on('disconnect', () => process.exit());
+if (setup.containerMiB > 0) {
+  resetHeapFlags();
+  reportMemoryLimit(setup.containerMiB);
+}
+const open = await (checkout === null
+  ? importSqliteShop(setup.sqliteUrl)
+  : importRingletShop(checkout, setup.options));
+
+async function withShop<Result>(
+  directory: string,
+  use: (shop: Shop) => Promise<Result>,
+): Promise<Result> {
+  const shop = await open(directory);
+  const result = await use(shop);
+  await shop.close();
+  return result;
+}
+
+function scaled(count: number): number {
+  return Math.ceil(count * setup.scale);
+}
+
+function cycle<Item>(items: readonly Item[], index: number): Item {
+  return items[index % items.length]!;
+}
+
+function newOrder(id: string, index: number): Order {
+  return { ...cycle(carts, index), id, at: new Date(latestMs + 60_000 * index) };
+}
+
+/** Of every four writes, one deletes an order, one moves an order abroad, and two add orders. */
+function write(shop: Shop, index: number): Promise<unknown> {
+  const { id } = cycle(targets, index);
+  if (index % 4 === 0) return shop.delete(id);
+  if (index % 4 === 1) return shop.set({ ...newOrder(id, index), country: `Not ${country}` });
+  return shop.set({ ...newOrder(`added-${index}`, index), country });
+}
+
+function revenueIn(shop: Shop, month: string): Promise<number> {
+  const end = new Date(month);
+  end.setUTCMonth(end.getUTCMonth() + 1);
+  return shop.revenue(new Date(month), end);
+}
+
+/** Each of these rows is a stage of its own, which opens and closes its store. */
+const standaloneRows = {
+  load: () =>
+    measureOnce(() => withShop(dataDir, (shop) => shop.load(streamOrders(workloadDir), skus))),
+  restore: () => measureOnce(() => withShop(backupDir, (shop) => shop.count())),
+  async contents() {
+    const data = await withShop(dataDir, checksumContents);
+    const backup = fs.existsSync(backupDir) ? await withShop(backupDir, checksumContents) : null;
+    return { cpuMs: [], periods: [], answer: { data, backup } };
+  },
+  'all-invoices': () =>
+    withShop(dataDir, async (shop) => {
+      await shop.load([], skus);
+      const orders = streamOrders(workloadDir);
+      const load = { first: 0, count: orderCount, inFlight: IN_FLIGHT };
+      const cost = await measureOnce(async () => shop.checkOut((await orders.next()).value!), load);
+      return { ...cost, answer: await checksumContents(shop) };
+    }),
+} satisfies Partial<Record<RowName, () => Promise<RowResult>>>;
+
+type StandaloneRow = keyof typeof standaloneRows;
+type OpenStoreRow = Exclude<RowName, StandaloneRow>;
+
+const openStoreRows: Record<OpenStoreRow, (shop: Shop) => Promise<RowResult>> = {
+  get: (shop) =>
+    measureRounds(
+      (index) => shop.get(cycle(targets, index).id).then((order) => order && checksumPage([order])),
+      { count: scaled(2000) },
+    ),
+  'customer-page': (shop) =>
+    measureRounds((index) => shop.newestOf(cycle(customers, index)).then(checksumPage), {
+      count: scaled(400),
+    }),
+  'newest-page': (shop) =>
+    measureRounds((index) => shop.newestBefore(cycle(targets, index).at).then(checksumPage), {
+      count: scaled(300),
+    }),
+  revenue: (shop) => measureRounds((index) => revenueIn(shop, cycle(months, index))),
+  checkout: (shop) =>
+    measureRounds((index) => shop.checkOut(newOrder(`new-${index}`, index)), {
+      count: scaled(250),
+      inFlight: IN_FLIGHT,
+    }),
+  'first-count': (shop) => measureOnce(() => shop.countIn(country)),
+  count: (shop) => measureRounds(() => shop.countIn(country)),
+  'count-writes'(shop) {
+    const count = scaled(WRITES_BETWEEN_COUNTS);
+    const prepare = (round: number) =>
+      generateLoad({ first: round * count, count, inFlight: 1 }, (index) => write(shop, index));
+    return measureRounds(() => shop.countIn(country), { prepare });
+  },
+  migration: (shop) => measureOnce(() => shop.addMonths()),
+  'new-index': (shop) => measureOnce(() => shop.indexMonths(months[0]!)),
+  backup: (shop) => measureOnce(() => shop.backUp(backupDir)),
+};
+
+const rows: StageResult['rows'] = {};
+const first = setup.rows[0]!;
+if (first in standaloneRows) {
+  rows[first] = await standaloneRows[first as StandaloneRow]();
+} else {
+  await withShop(dataDir, async (shop) => {
+    for (const name of setup.rows) rows[name] = await openStoreRows[name as OpenStoreRow](shop);
+  });
+}
+process.send!({ rows, peakMiB: peakMiB() } satisfies StageResult, () => process.exit());
