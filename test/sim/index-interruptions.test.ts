@@ -380,16 +380,16 @@ test('a map is limited to 32 indexes, and removing one makes room for another', 
   t.notThrows(() => declare({ v: Array(8).fill('v') }));
 });
 
-test('an item with more than 100 index entries is rejected on write and fails a backfill', async (t) => {
+test('an item with more than 5,000 index entries is rejected on write and fails a backfill', async (t) => {
   const { cluster, plain, declare, listed, countEntries } = await open();
   const listOf = (length: number) => ({ v: Array.from({ length }, (_, index) => index) });
-  await cluster.settle(plain.set('older', listOf(101)));
-  await t.throwsAsync(listed(declare()), { message: /Item "older" .* 101 entries/ });
+  await cluster.settle(plain.set('older', listOf(5001)));
+  await t.throwsAsync(listed(declare()), { message: /Item "older" .* 5001 entries/ });
   await cluster.settle(plain.delete('older'));
   t.deepEqual(await listed(), ['a 1', 'b 2']);
-  t.is(await cluster.settle(endOf(plain.set('a', listOf(101)))), 'RINGLET_VALUE_TYPE');
-  await cluster.settle(plain.set('older', listOf(100)));
-  t.is(await countEntries(), 102);
+  t.is(await cluster.settle(endOf(plain.set('a', listOf(5001)))), 'RINGLET_VALUE_TYPE');
+  await cluster.settle(plain.set('older', listOf(300)));
+  t.is(await countEntries(), 302);
 });
 
 test('an index with more items than fit in one batch can be built, queried and removed', async (t) => {

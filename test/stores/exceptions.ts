@@ -13,6 +13,8 @@ export interface Traits {
   readonly lacks: readonly Ability[];
   readonly valueBytesMax: number;
   readonly transactionItemCountMax: number;
+  /** The maximum number of entries that an item has in one index. */
+  readonly entryCountMax: number;
   /** The maximum total size of the values that one transaction writes. */
   readonly transactionBytesMax: number;
   /**
@@ -44,7 +46,8 @@ const cluster: Traits = {
   lacks: [],
   // The limit is an option that defaults to 8 MB. The suite's clusters set it to this value.
   valueBytesMax: 1024 * 1024,
-  transactionItemCountMax: 256,
+  transactionItemCountMax: 5000,
+  entryCountMax: 5000,
   transactionBytesMax: Number.POSITIVE_INFINITY,
   wholeKeyBytesMax: Number.POSITIVE_INFINITY,
   decidesOnce: true,
@@ -87,6 +90,7 @@ const table: Traits = {
   valueBytesMax: 398 * 1024,
   // These are DynamoDB's limits on a transaction.
   transactionItemCountMax: 100,
+  entryCountMax: 100,
   transactionBytesMax: 4 * 1024 * 1024,
   // The complete key must fit into DynamoDB's sort key.
   wholeKeyBytesMax: 1024,

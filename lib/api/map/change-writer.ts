@@ -18,6 +18,7 @@ import type { LatestWrites } from './latest-writes.ts';
 import type { SequenceNumbers } from './sequence-numbers.ts';
 import type { Steps } from './steps.ts';
 import { type LocatedWrite, Transaction } from './transaction.ts';
+import { GROUP_COUNT_MAX } from './transaction-limits.ts';
 import type { UnfinishedChanges } from './unfinished-changes.ts';
 import type { ChangeFeed, WrittenItem } from './watch/change-feed.ts';
 
@@ -39,9 +40,16 @@ export class ChangeWriter {
   private readonly options: ChangeWriterOptions;
   /** The single-item deletes that are in flight. */
   private readonly removals = new Set<ItemLocation>();
+  /** The number of writes that the running transactions have beyond one group each. */
+  private deferredCount = 0;
 
   constructor(options: ChangeWriterOptions) {
     this.options = options;
+  }
+
+  /** The number of unfinished writes that are in flight, or whose callers have given up. */
+  get backlogCount(): number {
+    return this.options.unfinished.size - this.deferredCount;
   }
 
   /**
@@ -137,6 +145,7 @@ export class ChangeWriter {
     const transaction = new Transaction(this.options.requests, intent, () => {
       this.options.appliedIntents.add(record, writes);
       this.publish(published);
+      this.forget(writes);
     });
     const complete = (settings: TimedSettings) =>
       this.applyTransaction(transaction, record, settings);
@@ -145,6 +154,8 @@ export class ChangeWriter {
     for (const { location, write } of writes) {
       this.options.unfinished.set(location.recordKey, { location, write, transaction, complete });
     }
+    const deferredCount = Math.max(0, writes.length - GROUP_COUNT_MAX);
+    this.deferredCount += deferredCount;
     try {
       if (replaced !== undefined)
         yield* this.options.appliedIntents.replace(replaced, transaction.begin(settings));
@@ -156,8 +167,9 @@ export class ChangeWriter {
       }
       this.forget(writes);
       throw error;
+    } finally {
+      this.deferredCount -= deferredCount;
     }
-    this.forget(writes);
     // A node that went down during the transaction may have lost the writes that it had stored, so
     // the transaction's writes are not cached after an outage.
     if (this.options.client.outageCount !== outageCount) return;

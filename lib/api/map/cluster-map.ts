@@ -165,7 +165,12 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
     this.reads = new MapReads(environment, this.format, given.location);
     this.valueFormat = new ValueFormat('map', name, codec, environment.limits.valueBytesMax);
     this.expiry = { ttlMs: checkTtl(ttlMs), expiresMs: NO_EXPIRY };
-    this.indexer = indexerOf(codec, environment.limits.keyBytesMax, environment.time);
+    this.indexer = indexerOf(
+      codec,
+      environment.limits.keyBytesMax,
+      environment.time,
+      environment.isTable,
+    );
     this.wantedIndexes = checkIndexes(indexes, codec.name);
     if (this.wantedIndexes.length === 0) return;
     if (!hasFields(codec as Codec<never>)) {

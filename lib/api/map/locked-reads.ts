@@ -10,10 +10,12 @@ import { type FoundItem, itemAt } from './item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
 import type { LatestWrites } from './latest-writes.ts';
 import { all, type Steps } from './steps.ts';
+import { GROUP_COUNT_MAX, type MemoryLimit, readInGroups } from './transaction-limits.ts';
 import type { UnfinishedChanges } from './unfinished-changes.ts';
 
 interface LockedReadsOptions {
   readonly time: StepTime;
+  readonly limits: MemoryLimit;
   readonly requests: ItemRequests;
   readonly latest: LatestWrites;
   readonly unfinished: UnfinishedChanges;
@@ -43,6 +45,13 @@ export class LockedReads {
     } catch (error) {
       throw asDefinite(error);
     }
+  }
+
+  /** Works like {@link current} for all items of a change. */
+  currentOfAll(locations: readonly ItemLocation[], settings: TimedSettings): Steps<FoundItem[]> {
+    return readInGroups(locations, this.options.limits, (group) =>
+      all(group.map((location) => this.current(location, settings))),
+    );
   }
 
   /**
@@ -86,11 +95,10 @@ export class LockedReads {
   ): Steps<void> {
     if (found.every(({ isOnMajority }) => isOnMajority)) return;
     try {
-      yield* all(
-        locations.map((location, index) =>
-          this.options.requests.writeBack(location, found[index]!, settings),
-        ),
+      const writes = locations.map((location, index) =>
+        this.options.requests.writeBack(location, found[index]!, settings),
       );
+      while (writes.length > 0) yield* all(writes.splice(0, GROUP_COUNT_MAX));
     } catch (error) {
       throw asDefinite(error);
     }

@@ -99,7 +99,7 @@ export abstract class MapAccess {
    * Reads several map items as a consistent snapshot and updates them atomically. Either all writes
    * are applied or none is, even if the process crashes.
    *
-   * @param items From 1 to 256 `[map, key]` pairs.
+   * @param items From 1 to 5,000 `[map, key]` pairs, or up to 100 in a DynamoDB table.
    * @param change A synchronous callback that receives the items' values in the same order, with
    * `undefined` for missing items, and returns an array of their new values. Return `undefined` to
    * delete an item, or `withExpiry(value, { ttlMs })` to set its expiry. With `withEntries`, the

@@ -37,6 +37,8 @@ export interface MapServices {
   readonly ring: Ring;
   readonly items: ItemAccess;
   readonly limits: Limits;
+  /** True for a DynamoDB table, which has lower limits than a cluster. @default false */
+  readonly isTable?: boolean;
   /** The recommended maximum number of items in one transaction. @default 256 */
   readonly transactionItemCountMax?: number;
   /** The limits of a bulk write. @default derived from `limits` */

@@ -22,9 +22,11 @@ import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.
 import type { SequenceNumbers } from './sequence-numbers.ts';
 import { all, awaited, run, runInBackground, type Steps, sleep, wait } from './steps.ts';
 import { type Intent, Transaction } from './transaction.ts';
+import { type MemoryLimit, readInGroups } from './transaction-limits.ts';
 
 interface RecoveryOptions {
   readonly time: StepTime;
+  readonly limits: MemoryLimit;
   readonly requests: ItemRequests;
   readonly sequenceNumbers: SequenceNumbers;
   readonly intents: IntentRecords;
@@ -47,6 +49,9 @@ export class Recovery {
   private firstYieldMs = 0;
   /** The callbacks of the requests that wait for recovery, or `null` if it is not running. */
   private waiting: ((error: unknown) => void)[] | null = null;
+  /** The replay in progress. The next attempt resumes it, because it may take longer than one timeout. */
+  private replay: { readonly sequenceNumber: number; readonly transaction: Transaction } | null =
+    null;
 
   constructor(options: RecoveryOptions) {
     this.options = options;
@@ -109,7 +114,9 @@ export class Recovery {
   ): Steps<readonly number[]> {
     const { unrecovered, options } = this;
     if (unrecovered === null || !options.requests.isOfFullDisk(error)) throw error;
-    const writes = yield* all(locations.map((location) => unrecovered.read(location, settings)));
+    const writes = yield* readInGroups(locations, options.limits, (group) =>
+      all(group.map((location) => unrecovered.read(location, settings))),
+    );
     if (this.isDone || writes.includes(null)) throw error;
     const { wallMs } = options.time;
     const items = writes.map((write) => itemAt(write!, wallMs));
@@ -129,6 +136,7 @@ export class Recovery {
     const onDone = () => {
       this.isDone = true;
       this.unrecovered = null;
+      this.replay = null;
       end(null);
     };
     run(this.recover(settings), onDone, (error) => end(asDefinite(error)));
@@ -187,7 +195,10 @@ export class Recovery {
     }
     if (intent === null) return;
     if (intent.sequenceNumber > sequenceNumbers.resolvedUpTo) {
-      yield* new Transaction(requests, intent).complete(settings);
+      const { sequenceNumber } = intent;
+      if (this.replay?.sequenceNumber !== sequenceNumber)
+        this.replay = { sequenceNumber, transaction: new Transaction(requests, intent) };
+      yield* this.replay.transaction.complete(settings);
     }
     // The replayed intent is removed before recovery ends, because a later removal could erase the
     // intent of a new transaction that reuses the record.

@@ -61,7 +61,7 @@ export interface SequencerEnvironment {
   readonly replication: Replication;
   readonly limits: Pick<
     Limits,
-    'clientHeldCountMax' | 'clientHeldBytesMax' | 'keyBytesMax' | 'watchBytesMax'
+    'clientHeldCountMax' | 'clientHeldBytesMax' | 'keyBytesMax' | 'memoryBytesMax' | 'watchBytesMax'
   >;
   /** False if neither the sequencer nor other processes may cache items. @default true */
   readonly readCache?: boolean;
@@ -175,7 +175,14 @@ export function createSequencerParts(
     settings,
     onResolved: () => indexes.onInDoubtResolved(),
   });
-  const lockedReads = new LockedReads({ time, requests, latest, unfinished, inDoubtWrites });
+  const lockedReads = new LockedReads({
+    time,
+    limits,
+    requests,
+    latest,
+    unfinished,
+    inDoubtWrites,
+  });
   const indexes = new ItemIndexes({
     hasOlderItems: async (map, sequenceNumber, timed) =>
       environment.hasOlderItems?.(map, sequenceNumber, requests.remaining(timed)) ?? true,
@@ -214,6 +221,7 @@ export function createSequencerParts(
   });
   const recovery = new Recovery({
     time,
+    limits,
     requests,
     indexes,
     sequenceNumbers,

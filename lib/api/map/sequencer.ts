@@ -241,10 +241,7 @@ export class Sequencer {
     }
     try {
       const cached = keys.length === 1 ? latest.take(keys[0]!) : null;
-      const found =
-        cached === null
-          ? yield* all(locations.map((location) => lockedReads.current(location, timed)))
-          : [cached];
+      const found = cached === null ? yield* lockedReads.currentOfAll(locations, timed) : [cached];
       const seenMs = this.environment.time.wallMs;
       const items = mapList(found, (item) => itemAt(item, seenMs));
       let decision: Decision;
@@ -375,7 +372,8 @@ export class Sequencer {
     const keys = this.parts.queue.lockedKeys as readonly RecordKey[];
     yield* all(keys.map((key) => this.passThrough(key, timed)));
     for (const { location } of [...this.unfinished.values()]) {
-      yield* this.withLock(location, settings, function* () {});
+      if (this.unfinished.has(location.recordKey))
+        yield* this.withLock(location, settings, function* () {});
     }
   }
 
@@ -572,8 +570,8 @@ export class Sequencer {
         TIMEOUT_ADVICE,
       );
     }
-    if (this.unfinished.size >= UNFINISHED_COUNT_MAX) {
-      const problem = `${this.unfinished.size} earlier writes have an unknown outcome and must be completed first`;
+    if (this.parts.writer.backlogCount >= UNFINISHED_COUNT_MAX) {
+      const problem = `${this.unfinished.size} earlier writes are in flight or have an unknown outcome, and must be completed first`;
       const advice =
         'Check `cluster.events.recent` for nodes that are down or have a full disk, and retry with backoff.';
       throw rejection(settings, 'RINGLET_OVERLOADED', problem, advice);

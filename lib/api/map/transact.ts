@@ -15,10 +15,9 @@ import {
 } from '../../core/base/check.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { checkEach, withIndex } from '../../core/base/lists.ts';
-import { TRANSACTION_BYTES_MAX } from '../../core/config/limits.ts';
 import { RingletError } from '../../core/errors.ts';
 import { rejectPromise } from '../bucket/entry.ts';
-import { ClusterMap, handleOf, type ItemHandle } from './cluster-map.ts';
+import { ClusterMap, environmentOfMap, handleOf, type ItemHandle } from './cluster-map.ts';
 import { type ExpiryOptions, splitExpiry, type ValueWithExpiry } from './expiry.ts';
 import type { Item } from './item.ts';
 import type { ItemAccess } from './item-access.ts';
@@ -29,6 +28,7 @@ import {
   type TransactionOptions,
   transactionOptionNames,
 } from './options.ts';
+import { ITEM_COUNT_MAX, TransactionSize } from './transaction-limits.ts';
 
 /** A `[map, key]` pair that identifies one item of a transaction. */
 // biome-ignore lint/suspicious/noExplicitAny: maps of all types are items of one transaction.
@@ -76,12 +76,6 @@ export type ChangeEntries<Items extends readonly ItemOf[]> = (
   entries: EntriesOf<Items>,
 ) => ChangedValuesOf<Items>;
 
-/**
- * The maximum number of items in a transaction. Each needs a write, and all stay locked until the
- * last is done.
- */
-const ITEM_COUNT_MAX = 256;
-
 export async function transact<Items extends readonly ItemOf[]>(
   access: ItemAccess,
   items: Items,
@@ -92,7 +86,16 @@ export async function transact<Items extends readonly ItemOf[]>(
   const { withEntries = false } = given;
   checkBoolean('withEntries', withEntries);
   const parts = checkEach('items', items, readItem);
-  checkItems(parts);
+  if (parts.length === 0) throw invalidCount(0, 'at least 1', 'Pass at least one item.');
+  const { limits, isTable } = environmentOfMap(items[0]![0]);
+  // A table reports its own, lower limit.
+  if (parts.length > ITEM_COUNT_MAX && isTable !== true)
+    throw invalidCount(
+      parts.length,
+      `1 to ${ITEM_COUNT_MAX}`,
+      'Split it into smaller transactions.',
+    );
+  checkDistinct(parts);
   const other = parts.findIndex((part) => part.items !== access);
   if (other >= 0) {
     const problem = `transaction(): the map of items[${other}] belongs to another cluster or client`;
@@ -110,14 +113,13 @@ export async function transact<Items extends readonly ItemOf[]>(
       entries?.map(({ value }) => value) ?? parts.map((part, index) => part.decode(found[index]!));
     if (change === undefined) return found.map(() => null);
     const decided = newValues(change as Change, values, entries);
-    let writtenBytes = 0;
+    const size = new TransactionSize(parts.length, limits);
     return parts.map((part, index) => {
       const { value, expiry } = splitExpiry(decided[index], noOptions);
       values[index] = value;
       const next = encodeAt(index, part, value, expiry);
       if (isSame(found[index]!, next, expiry)) return null;
-      writtenBytes += next.value?.length ?? 0;
-      if (writtenBytes > TRANSACTION_BYTES_MAX) throw tooLarge();
+      size.add(part.location, next.value, 'new');
       return next;
     });
   };
@@ -129,12 +131,9 @@ export async function transact<Items extends readonly ItemOf[]>(
   return values as ValuesOf<Items>;
 }
 
-function tooLarge(): RingletError {
-  const problem = `transaction(): the new values exceed the limit of ${TRANSACTION_BYTES_MAX} bytes in total`;
-  return new RingletError('RINGLET_VALUE_TOO_LARGE', problem, {
-    advice:
-      'Write the values under new keys first, and update references to them in the transaction.',
-  });
+function invalidCount(count: number, expected: string, advice: string): RingletError {
+  const problem = `transaction(): got ${count} items, expected ${expected}`;
+  return new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
 }
 
 /**
@@ -173,17 +172,11 @@ function readItem(item: unknown): ItemHandle<unknown> {
   throw new RingletError('RINGLET_OPTION_INVALID', problem);
 }
 
-function checkItems(parts: readonly ItemHandle<unknown>[]): void {
-  const { length } = parts;
-  if (length === 0 || length > ITEM_COUNT_MAX) {
-    const problem = `transaction(): got ${length} items, expected 1 to ${ITEM_COUNT_MAX}`;
-    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
-      advice: length === 0 ? 'Pass at least one item.' : 'Split it into smaller transactions.',
-    });
-  }
+function checkDistinct(parts: readonly ItemHandle<unknown>[]): void {
   const keys = parts.map(({ location }) => location.recordKey);
-  if (new Set(keys).size === length) return;
-  const second = keys.findIndex((key, index) => keys.indexOf(key) < index);
+  const seen = new Set<string>();
+  const second = keys.findIndex((key, index) => seen.add(key).size === index);
+  if (second < 0) return;
   const problem = `transaction(): items[${second}] is the same item as items[${keys.indexOf(keys[second]!)}]`;
   throw new RingletError('RINGLET_OPTION_INVALID', problem, {
     advice: 'List each item only once.',

@@ -22,6 +22,7 @@ import { isRingletError } from '../../core/errors.ts';
 import type { ItemWrite } from './item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
 import { all, type Steps } from './steps.ts';
+import { GROUP_COUNT_MAX } from './transaction-limits.ts';
 
 /** One write of a transaction, with the location of its item. */
 export interface LocatedWrite {
@@ -48,6 +49,8 @@ export class Transaction {
    * written.
    */
   private state: 'no' | 'maybe' | 'yes' | 'done';
+  /** The number of groups that are written. An attempt that times out thus still makes progress. */
+  private writtenGroupCount = 0;
 
   /** @param onDone Called once, when all items are written. */
   constructor(requests: ItemRequests, intent: Intent, onDone: Transaction['onDone'] = () => {}) {
@@ -81,7 +84,8 @@ export class Transaction {
     yield* this.begin(settings);
     const { writes, isReplayed } = this.intent;
     // If the writes overflowed the client's queue together, every attempt would fail.
-    for (const group of splitBySize(writes, ({ write }) => write.value?.length ?? 0)) {
+    const groups = splitBySize(writes, ({ write }) => write.value?.length ?? 0, GROUP_COUNT_MAX);
+    for (const group of groups.slice(this.writtenGroupCount)) {
       yield* all<unknown>(
         group.map((located) =>
           isReplayed
@@ -89,6 +93,7 @@ export class Transaction {
             : this.requests.store(located.location, located.write, settings),
         ),
       );
+      this.writtenGroupCount++;
     }
     this.state = 'done';
     this.onDone();

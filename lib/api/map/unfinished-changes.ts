@@ -97,7 +97,13 @@ export class UnfinishedChanges extends SharedKeyMap<Unfinished> {
   }
 
   private *finishAll(): Steps<void> {
-    for (const { location } of [...this.values()]) {
+    const attempted = new Set<Transaction>();
+    for (const { location, transaction } of [...this.values()]) {
+      // Any one of its items completes the entire transaction.
+      if (transaction !== undefined) {
+        if (attempted.has(transaction)) continue;
+        attempted.add(transaction);
+      }
       try {
         yield* this.options.finish(location);
       } catch (error) {

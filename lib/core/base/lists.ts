@@ -84,12 +84,13 @@ const GROUP_BYTES_MAX = 8 * 1024 * 1024;
 export function splitBySize<Item>(
   items: readonly Item[],
   bytesOf: (item: Item) => number,
+  countMax: number = Number.POSITIVE_INFINITY,
 ): Item[][] {
   const groups: Item[][] = [];
   let groupBytes = Number.POSITIVE_INFINITY;
   for (const item of items) {
     const bytes = bytesOf(item);
-    if (groupBytes + bytes > GROUP_BYTES_MAX) {
+    if (groupBytes + bytes > GROUP_BYTES_MAX || groups.at(-1)!.length === countMax) {
       groups.push([]);
       groupBytes = 0;
     }

@@ -299,6 +299,7 @@ export class TableStore extends MapAccess implements MapStore {
       items,
       reads,
       limits,
+      isTable: true,
       bulkWindow: TABLE_WINDOW,
       transactionItemCountMax,
       queues,

@@ -218,9 +218,9 @@ export function testIndexes(test: Suite): void {
         /field "a\.b" for index "a" .*2000 characters/,
       ],
       [
-        { x: upTo(11), y: upTo(11) },
+        { x: upTo(71), y: upTo(71) },
         'RINGLET_VALUE_TYPE',
-        /121 entries in index .*, but the limit is 100/,
+        new RegExp(`5041 entries in index .*, but the limit is ${traits.entryCountMax}`),
       ],
     ];
     for (const [value, code, message] of cases) {

@@ -130,7 +130,7 @@ export function testTransactions(test: Suite): void {
       await t.throwsAsync(write(countMax + 1), { ...invalid, message });
       await t.throwsAsync(write(0), invalid);
       await write(countMax);
-      t.deepEqual(await listOf(theirs.values()), upTo(countMax));
+      t.is(String(await theirs.getMany(upTo(countMax).map(keyAt))), String(upTo(countMax)));
     },
   );
 

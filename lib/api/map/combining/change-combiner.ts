@@ -43,14 +43,17 @@ export class ChangeCombiner {
       const change = new WaitingChange(request, traceScope?.getStore(), onDone, onFailed);
       const begin = () => {
         const held = new Set(request.keys);
-        if (request.keys.some((key) => change.combinesWith(queue.nextOf(key, held)))) {
+        if (
+          change.isCombinable &&
+          request.keys.some((key) => change.combinesWith(queue.nextOf(key, held)))
+        ) {
           resume(() => this.start(change, resume));
         } else {
           this.prefetcher.remove(request);
           change.continueAlone();
         }
       };
-      if (change.trace === undefined) this.prefetcher.add(request);
+      if (change.isCombinable && change.trace === undefined) this.prefetcher.add(request);
       queue.acquire(request.keys, change, begin, (error) => {
         this.prefetcher.remove(request);
         onFailed(error);

@@ -22,6 +22,7 @@ import type { ItemRequests, TimedSettings } from '../item-requests.ts';
 import type { LatestWrites } from '../latest-writes.ts';
 import type { SequenceNumbers } from '../sequence-numbers.ts';
 import { all, type Steps, Task } from '../steps.ts';
+import { GROUP_COUNT_MAX } from '../transaction-limits.ts';
 import type { WrittenItem } from '../watch/change-feed.ts';
 import { CHANGE_BYTES } from '../watch/change-queue.ts';
 import type { WaitingChange } from './waiting-change.ts';
@@ -58,8 +59,6 @@ export interface DecidedChange {
 
 /** The limit on the total size of the values, which all stay in memory until they are published. */
 const COMBINED_BYTES_MAX = 4 * 1024 * 1024;
-/** A combined write has no more items than the largest transaction. */
-const KEY_COUNT_MAX = 256;
 /** A change waits for the partitions of other changes for at most this fraction of its remaining time. */
 const PREPARE_FRACTION_MAX = 0.25;
 const PREPARE_MS_MAX = 2000;
@@ -103,7 +102,7 @@ export class CombinedWrite {
     for (const key of change.request.keys) if (!this.uses(key)) keyCount++;
     // A watch receives all changes at once, with their old values, and must have room for them.
     const bytesMax = Math.min(COMBINED_BYTES_MAX, this.options.watchBytesMax / 8);
-    return keyCount <= KEY_COUNT_MAX && this.bytes + bytesOf(decided) <= bytesMax;
+    return keyCount <= GROUP_COUNT_MAX && this.bytes + bytesOf(decided) <= bytesMax;
   }
 
   /** Adds a change. If it writes nothing and saw only durable values, it is reported at once. */

@@ -17,6 +17,7 @@ import {
 import { TIMEOUT_ADVICE } from '../../client/request-errors.ts';
 import type { Decide, NewValue } from '../item-change.ts';
 import type { ItemLocation, TimedSettings } from '../item-requests.ts';
+import { GROUP_COUNT_MAX } from '../transaction-limits.ts';
 
 export interface ChangeRequest {
   readonly locations: readonly ItemLocation[];
@@ -61,6 +62,8 @@ export class WaitingChange implements Caller {
     this.endMs = settings.endMs;
     // A write with `ifConfirmed` runs alone, because it checks its item on the nodes.
     this.isCombinable = typeof action === 'function' || action.ifConfirmed !== true;
+    // A large transaction does not fit into a combined write.
+    if (request.keys.length > GROUP_COUNT_MAX) this.isCombinable = false;
     this.onDone = onDone;
     this.onFailed = onFailed;
   }

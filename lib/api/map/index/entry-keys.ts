@@ -28,7 +28,13 @@ import type { MapIndex } from './map-index.ts';
 import { ORDERED_BYTES_MAX, orderedValue } from './ordered-value.ts';
 
 /** The maximum number of entries for one item in one index. A write with more is rejected. */
-const ENTRY_COUNT_MAX = 100;
+const ENTRY_COUNT_MAX = 5000;
+/** The same limit in a DynamoDB table, whose transactions hold this many records. */
+const TABLE_ENTRY_COUNT_MAX = 100;
+/** Releases up to 0.6.0 allowed this many entries, which may therefore have any size. */
+const EARLIER_ENTRY_COUNT_MAX = 100;
+/** The maximum total size of the values in more entries than that. */
+const ENTRIES_BYTES_MAX = 1024 * 1024;
 /** The part of an entry's key that encodes the indexed values. */
 type EntryValues = string;
 
@@ -50,6 +56,7 @@ export function entriesOf<T>(
   bytesMax: number,
   fieldAt: NonNullable<Codec<T>['fieldAt']> = ownFieldAt,
   host?: Pick<HostTime, 'warn'>,
+  isTable = false,
 ): readonly EntryValues[] {
   let found: string[] = [''];
   for (const path of fields) {
@@ -69,15 +76,27 @@ export function entriesOf<T>(
       continue;
     }
     const parts = new Set(field.map((part) => encoded(part, what, bytesMax)));
-    found = found.flatMap((start) => Array.from(parts, (part) => start + part));
-    if (found.length > ENTRY_COUNT_MAX) {
-      const problem = `The item would have ${found.length} entries in index ${show(name)}, but the limit is ${ENTRY_COUNT_MAX}`;
-      throw new RingletError('RINGLET_VALUE_TYPE', problem, {
-        advice: 'Shorten the indexed arrays, because each element adds an index entry.',
-      });
+    // The count is checked first, because the product of two arrays may not fit in memory.
+    const count = found.length * parts.size;
+    if (count > (isTable ? TABLE_ENTRY_COUNT_MAX : ENTRY_COUNT_MAX)) {
+      const limit = isTable ? `${TABLE_ENTRY_COUNT_MAX} in a DynamoDB table` : ENTRY_COUNT_MAX;
+      throw tooManyEntries(`${count} entries`, name, limit);
     }
+    found = found.flatMap((start) => Array.from(parts, (part) => start + part));
+  }
+  if (found.length > EARLIER_ENTRY_COUNT_MAX) {
+    const bytes = found.reduce((sum, { length }) => sum + length, 0);
+    if (bytes > ENTRIES_BYTES_MAX)
+      throw tooManyEntries(`${bytes} bytes of entries`, name, ENTRIES_BYTES_MAX);
   }
   return found;
+}
+
+function tooManyEntries(amount: string, index: string, limit: number | string): RingletError {
+  const problem = `The item would have ${amount} in index ${show(index)}, but the limit is ${limit}`;
+  return new RingletError('RINGLET_VALUE_TYPE', problem, {
+    advice: 'Shorten the indexed arrays, because each element adds an index entry.',
+  });
 }
 
 function ownFieldAt(value: unknown, path: string): unknown {
@@ -173,8 +192,9 @@ export function locateEntries(
   const locations: ItemLocation[] = [];
   for (let at = 0; at < indexes.length; at++) {
     const start = indexPrefix(name, indexes[at]!.id);
+    const skipped = excluded?.[at]?.length ? new Set(excluded[at]) : null;
     for (const values of entries[at]!) {
-      if (excluded?.[at]?.includes(values) === true) continue;
+      if (skipped?.has(values) === true) continue;
       const partition = partitionOfValues(ring, start, values);
       // Unlike `+`, `join` creates a flat string, which Node.js copies into messages much faster.
       locations.push({ partition, recordKey: [start, values, itemKey].join('') as RecordKey });

@@ -62,6 +62,7 @@ export function indexerOf<T>(
   codec: Codec<T>,
   keyBytesMax: number,
   host?: Pick<HostTime, 'warn'>,
+  isTable = false,
 ): LocalIndexer {
   const isJson =
     codec.name === usual.name && boundedEncodeOf(codec) !== null && !hasCustomFields(codec);
@@ -89,6 +90,7 @@ export function indexerOf<T>(
         keyBytesMax,
         reader.fieldAt,
         isQueueIndex(index) ? undefined : host,
+        isTable,
       ),
     );
   };

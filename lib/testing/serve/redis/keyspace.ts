@@ -29,7 +29,7 @@ export type { MapSource } from './databases.ts';
 /** The maximum number of keys that one command reads or writes concurrently. */
 const PARALLEL_COUNT = 128;
 
-/** The maximum number of items in a map transaction. */
+/** The maximum number of items in an atomic batch. Larger map transactions have a lower size limit. */
 const TRANSACTION_ITEM_COUNT_MAX = 256;
 
 /** The memory reserved for a scan, which buffers a page from every partition. */
