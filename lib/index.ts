@@ -98,6 +98,7 @@ export type { IndexedValue } from './api/map/index/ordered-value.ts';
 export type { KeyType } from './api/map/key-type.ts';
 export type { MapStore } from './api/map/map-access.ts';
 export type {
+  BackfillProgress,
   ChangeOptions,
   ClearOptions,
   EntryTransactionOptions,
@@ -113,6 +114,8 @@ export type {
   MapPageOptions,
   ReadOptions,
   RemoveOptions,
+  SetManyOptions,
+  SetManyProgress,
   StoreOptions,
   TransactionOptions,
   UpdateManyItem,

@@ -7,7 +7,7 @@
  * a majority of its replica nodes is up, whereas a bucket stays writable with fewer.
  */
 
-import { keyAfter } from '../../core/base/address.ts';
+import { keyAfter, type RecordKey } from '../../core/base/address.ts';
 import { bindContext } from '../../core/base/async-context.ts';
 import type { Batches } from '../../core/base/batches.ts';
 import {
@@ -51,7 +51,13 @@ import {
 } from './expiry.ts';
 import { checkIndexes, type WantedIndex } from './index/map-index.ts';
 import { MapIndexes, type PreparedQuery } from './index/map-indexes.ts';
-import { hasCustomFields, hasFields, indexerOf, type LocalIndexer } from './index/value-indexer.ts';
+import {
+  hasCustomFields,
+  hasFields,
+  indexerOf,
+  type LocalIndexer,
+  withKnownValue,
+} from './index/value-indexer.ts';
 import type { Item } from './item.ts';
 import type { ItemAccess } from './item-access.ts';
 import { expiringAt, type NewValue, REMOVAL } from './item-change.ts';
@@ -82,6 +88,7 @@ import {
   type ReadOptions,
   type RemoveOptions,
   removeOptionNames,
+  type SetManyOptions,
   type StoreOptions,
   storeOptionNames,
   type UpdateManyItem,
@@ -142,16 +149,31 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
   static {
     environmentOfMap = (map) => map.environment;
     indexesOfMap = (map) => map.indexes;
-    handleOf = (map, key) => ({
-      items: map.environment.items,
-      location: map.format.locate(key),
-      settingsOf: (options) => map.reads.settingsOf(options),
-      ensureIndexes: (settings) =>
-        map.ownIndexes?.isMissing ? map.ownIndexes.ensureDefined(settings) : null,
-      entryOf: (item) => map.entryOf(key, item),
-      decode: ({ value }) => (value === null ? undefined : map.valueFormat.decode(value, key)),
-      encode: (value, expiry) => (value === undefined ? map.removal : map.newValue(value, expiry)),
-    });
+    handleOf = (map, key) => {
+      const location = map.format.locate(key);
+      let indexer: LocalIndexer | undefined;
+      return {
+        items: map.environment.items,
+        location,
+        settingsOf: (options) => map.reads.settingsOf(options),
+        ensureIndexes: (settings) =>
+          map.ownIndexes?.isMissing ? map.ownIndexes.ensureDefined(settings) : null,
+        entryOf: (item) => {
+          const entry = map.entryOf(key, item);
+          indexer = map.indexerAfter(location.recordKey, item, entry.value);
+          return entry;
+        },
+        decode: (item) => {
+          const value = map.decode(key, item);
+          indexer = map.indexerAfter(location.recordKey, item, value);
+          return value;
+        },
+        encode: (value, expiry) =>
+          value === undefined
+            ? { ...REMOVAL, indexer: indexer ?? map.boundIndexer() }
+            : map.newValue(value, expiry, indexer),
+      };
+    };
   }
 
   /** For internal use. Applications open a map with `cluster.map(name, options)`. */
@@ -172,6 +194,10 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
       environment.isTable,
     );
     this.wantedIndexes = checkIndexes(indexes, codec.name);
+    if (given.onBackfillProgress !== undefined) {
+      checkFunction('onBackfillProgress', given.onBackfillProgress);
+      this.indexes.onProgress = given.onBackfillProgress;
+    }
     if (this.wantedIndexes.length === 0) return;
     if (!hasFields(codec as Codec<never>)) {
       const problem = `map(): cannot create indexes, because values of the \`${codec.name}\` codec have no fields`;
@@ -292,7 +318,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
     entries:
       | Iterable<readonly [K, T | ValueWithExpiry<T>]>
       | AsyncIterable<readonly [K, T | ValueWithExpiry<T>]>,
-    options: ChangeOptions = noOptions,
+    options: SetManyOptions = noOptions,
   ): Promise<void> {
     await setMany(this.bulkTarget(), entries, options);
   }
@@ -365,14 +391,16 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
       // The expiry is read before the callback runs, because that ends a chain of remote updates.
       const keptMs = keepExpiry && item!.value !== null ? item!.expiresMs : null;
       const entry = withEntry ? this.entryOf(key, item!) : null;
+      const old = entry === null ? this.decode(key, item!) : entry.value;
+      const indexer = this.indexerAfter(location.recordKey, item!, old);
       // Without `withEntry`, no second argument is passed, so a default parameter of the callback
       // applies.
-      const result = entry === null ? change(this.decode(key, item!)) : change(entry.value, entry);
+      const result = entry === null ? change(old) : change(old, entry);
       const decided = rejectPromise('update', result);
       const { value, expiry } = splitExpiry(decided, given);
       if (value === undefined) throw nothingReturned();
       changed = value;
-      const next = this.newValue(value, expiry);
+      const next = this.newValue(value, expiry, indexer);
       return [keptMs !== null && expiry === given ? expiringAt(next, keptMs) : next];
     });
     const [location, settings] = [this.format.locate(key), this.reads.settingsOf(given)];
@@ -744,7 +772,8 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
       valueFormat,
       reads,
       removal,
-      encode: (value, expiry) => this.newValue(value, expiry, indexer),
+      encode: (value, expiry, own = indexer) => this.newValue(value, expiry, own),
+      indexerAfter: (key, item, decoded) => this.indexerAfter(key, item, decoded) ?? indexer,
       remove: (location, settings) => this.remove(location, settings),
       ensureIndexes: (settings) =>
         this.ownIndexes?.isMissing ? this.ownIndexes.ensureDefined(settings) : null,
@@ -759,6 +788,22 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
   /** Returns an indexer that calls the application's codec in the current async context. */
   private boundIndexer(): LocalIndexer {
     return hasCustomFields(this.valueFormat.codec) ? bindContext(this.indexer) : this.indexer;
+  }
+
+  /**
+   * Returns the indexer for the write that replaces a decoded item, or `undefined` to use the map's own.
+   * Call it before the application receives the value.
+   */
+  private indexerAfter(
+    key: RecordKey,
+    { value }: Item,
+    decoded: unknown,
+  ): LocalIndexer | undefined {
+    if (value === null) return undefined;
+    const indexes = this.environment.items.knownIndexes?.(key);
+    if (indexes === undefined || indexes[0]?.codec !== this.valueFormat.codec.name)
+      return undefined;
+    return withKnownValue(this.boundIndexer(), indexes, value, decoded);
   }
 
   private decode(key: ItemKey, { value }: Item): T | undefined {

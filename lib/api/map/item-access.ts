@@ -3,9 +3,12 @@
  * table.
  */
 
+import type { RecordKey } from '../../core/base/address.ts';
 import type { RequestSettings } from '../client/client.ts';
+import type { ScannedItem, ScanTracker } from './bulk/scan-tracker.ts';
 import type { CacheSupport } from './cache-support.ts';
 import type { IndexAccess } from './index/index-access.ts';
+import type { MapIndex } from './index/map-index.ts';
 import type { Item } from './item.ts';
 import type { Decide, NewValue } from './item-change.ts';
 import type { ItemLocation } from './item-requests.ts';
@@ -33,12 +36,21 @@ export interface ItemAccess {
     settings: RequestSettings,
     firstIndex?: number,
   ): Promise<void>;
+  /** @param scanned The only item of the change. It is not read again if it is still current. */
   change(
     operation: string,
     locations: readonly ItemLocation[],
     decide: Decide,
     settings: RequestSettings,
+    scanned?: ScannedItem,
   ): Promise<readonly number[]>;
+  /**
+   * Prepares a scan whose items will be changed or indexed. The caller must close the tracker. Only the
+   * sequencer's thread has one, and only while no in-doubt writes can exist.
+   */
+  trackScan?(prefix: string, settings: RequestSettings): Promise<ScanTracker | null>;
+  /** Returns the indexes that a write of an item will probably maintain, if this thread knows them. */
+  knownIndexes?(key: RecordKey): readonly MapIndex[] | undefined;
   /**
    * Waits for recovery, which replays the transactions of earlier processes. A scan that does not
    * call this first could see part of a transaction.

@@ -61,6 +61,8 @@ export function openItems(environment: AccessEnvironment): OwnItems {
       return writeMany({ window: bulkWindowOf(environment), begin }, writes, firstIndex);
     },
     change: (...request) => promised(sequencer.change(...request)),
+    trackScan: (...request) => promised(sequencer.trackScan(...request)),
+    knownIndexes: (key) => sequencer.indexes.of(key)?.indexes,
     ready: (settings) => promised(sequencer.readyToRead(settings)),
     unappliedWrites: async () => sequencer.unappliedWrites(),
     indexes: openIndexes(sequencer, promised),

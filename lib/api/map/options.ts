@@ -46,6 +46,14 @@ export interface MapOptions<T> {
    */
   readonly indexes?: IndexOptions | undefined;
   /**
+   * Receives the progress of each index backfill that this map object starts or waits for: at the
+   * start, after every 1,000 items, and at the end. It is not awaited, and its errors become process
+   * warnings.
+   *
+   * @default no reports
+   */
+  readonly onBackfillProgress?: ((progress: BackfillProgress) => unknown) | undefined;
+  /**
    * The zone or node from which this map object sends its requests, or `null` for no location. They
    * fail with RINGLET_UNAVAILABLE while that location cannot reach a majority of an item's replicas.
    *
@@ -109,6 +117,31 @@ export interface StoreOptions extends RemoveOptions, ExpiryOptions {}
 
 /** The options of `map.add()` and `map.setMany()`, which `map.update()` also accepts. */
 export type ChangeOptions = Omit<StoreOptions, 'ifVersion'>;
+
+/** The options of `map.setMany()`. */
+export interface SetManyOptions extends ChangeOptions {
+  /**
+   * Receives the progress after each batch of up to 1,024 entries. If it returns a promise, the next
+   * batch waits for it. If it throws, the call fails with RINGLET_CALLBACK_FAILED.
+   *
+   * @default no reports
+   */
+  readonly onProgress?: ((progress: SetManyProgress) => unknown) | undefined;
+}
+
+/** The progress of one call of `map.setMany()`. */
+export interface SetManyProgress {
+  /** The number of leading entries that are stored, which a retry can skip. */
+  readonly completed: number;
+}
+
+/** The progress of a backfill, which builds all new indexes of a map in one pass over its items. */
+export interface BackfillProgress {
+  /** The number of items that the pass has visited. It restarts at 0 if another pass is needed. */
+  readonly completed: number;
+  /** True in the last report, when every index is complete, has failed or was removed. */
+  readonly done: boolean;
+}
 
 /** The options of `map.update()`. */
 export interface ItemUpdateOptions extends ChangeOptions {
@@ -353,6 +386,7 @@ export const mapOptionNames = {
   keyType: true,
   ttlMs: true,
   indexes: true,
+  onBackfillProgress: true,
   location: true,
 } as const;
 export const queryOptionNames = {
@@ -374,6 +408,7 @@ export const readOptionNames = { ...itemOptionNames, copy: true } as const;
 export const removeOptionNames = { ...itemOptionNames, ifVersion: true } as const;
 export const storeOptionNames = { ...removeOptionNames, ...expiryOptionNames } as const;
 export const changeOptionNames = { ...itemOptionNames, ...expiryOptionNames } as const;
+export const setManyOptionNames = { ...changeOptionNames, onProgress: true } as const;
 export const updateOptionNames = {
   ...changeOptionNames,
   withEntry: true,

@@ -44,6 +44,7 @@ import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { type ErrorCode, RingletError } from '../../core/errors.ts';
 import type { RequestSettings } from '../client/client.ts';
 import { closedError, TIMEOUT_ADVICE } from '../client/request-errors.ts';
+import { type ScannedItem, ScanTracker } from './bulk/scan-tracker.ts';
 import type { CacheSupport } from './cache-support.ts';
 import type { ItemIndexes } from './index/item-indexes.ts';
 import { type FoundItem, type Item, itemAt, NO_ITEM, removalWith, writeAsItem } from './item.ts';
@@ -194,8 +195,18 @@ export class Sequencer {
     locations: readonly ItemLocation[],
     decide: Decide,
     settings: RequestSettings,
+    scanned?: ScannedItem,
   ): Steps<readonly number[]> {
-    return this.changeByDeadline(locations, decide, this.withDeadline(operation, settings));
+    const timed = this.withDeadline(operation, settings);
+    return this.changeByDeadline(locations, decide, timed, false, scanned);
+  }
+
+  /** Starts tracking the writes to the keys with a prefix. Returns `null` if in-doubt writes may exist. */
+  *trackScan(prefix: string, settings: RequestSettings): Steps<ScanTracker | null> {
+    yield* this.readyToRead(settings);
+    if (!this.isSettled) return null;
+    const { queue, unfinished } = this.parts;
+    return new ScanTracker({ queue, unfinished, client: this.environment.client }, prefix);
   }
 
   /**
@@ -222,12 +233,14 @@ export class Sequencer {
     decide: Decide,
     settings: TimedSettings,
     skipsQueue = false,
+    scanned?: ScannedItem,
   ): Steps<readonly number[]> {
     const { recovery, combiner, latest, lockedReads, writer, queue } = this.parts;
     if (settings.location !== undefined) {
       for (const item of locations) this.checkReachable(settings.caller, item, settings);
     }
     const keys = mapList(locations, ({ recordKey }) => recordKey);
+    const confirmed = scanned?.tracker.confirm(queue, keys[0]!, scanned.item) ?? null;
     let timed = settings;
     if (!this.tryLock(keys)) {
       try {
@@ -240,7 +253,7 @@ export class Sequencer {
       if (combined !== null) return combined;
     }
     try {
-      const cached = keys.length === 1 ? latest.take(keys[0]!) : null;
+      const cached = keys.length === 1 ? (latest.take(keys[0]!) ?? confirmed) : null;
       const found = cached === null ? yield* lockedReads.currentOfAll(locations, timed) : [cached];
       const seenMs = this.environment.time.wallMs;
       const items = mapList(found, (item) => itemAt(item, seenMs));
@@ -356,11 +369,16 @@ export class Sequencer {
     location: ItemLocation,
     settings: RequestSettings,
     work: (found: FoundItem, settings: TimedSettings) => Steps<Result>,
+    scanned?: ScannedItem,
   ): Steps<Result> {
     const keys = [location.recordKey];
+    const confirmed = scanned?.tracker.confirm(this.parts.queue, keys[0]!, scanned.item);
     const timed = yield* this.lock(keys, this.withDeadline('map', settings));
     try {
-      return yield* work(yield* this.parts.lockedReads.current(location, timed), timed);
+      return yield* work(
+        confirmed ?? (yield* this.parts.lockedReads.current(location, timed)),
+        timed,
+      );
     } finally {
       this.parts.queue.release(keys);
     }
@@ -546,7 +564,10 @@ export class Sequencer {
       location,
       mayRelocate: true,
       // Batched reads override this property in a copy, which is much cheaper than adding it.
-      isBatched: caller === BULK_UPDATE || caller === 'setMany',
+      isBatched:
+        caller === BULK_UPDATE ||
+        caller === 'setMany' ||
+        (caller === 'map' && settings.isBatched === true),
       countsWaiting,
       caller,
       endMs,

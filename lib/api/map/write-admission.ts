@@ -74,8 +74,8 @@ export class WriteAdmission {
       this.flush();
       return this.items.setMany(writes, settings, firstIndex);
     },
-    change: (caller, locations, decide, settings) => {
-      const start = () => this.items.change(caller, locations, decide, settings);
+    change: (caller, locations, decide, settings, scanned) => {
+      const start = () => this.items.change(caller, locations, decide, settings, scanned);
       return this.admit(caller, settings, start, locations);
     },
     read: (location, settings) =>

@@ -235,11 +235,16 @@ export class IndexEntries {
     const record = await this.records.get(location, call);
     if (record.value === null) return;
     const added: EntryChanges['added'][number][] = [];
-    const failed = await findFailures(location.recordKey, indexes, async (index) => {
-      const locations = await this.entryLocationsOf(location, record.value, [index], indexer);
+    const collect = async (some: readonly MapIndex[]): Promise<void> => {
+      const locations = await this.entryLocationsOf(location, record.value, some, indexer);
       for (const entry of locations.values()) checkFits(entry);
       for (const entry of locations.values()) added.push({ location: entry, record });
-    });
+    };
+    // The value is decoded for each index separately only to find those that cannot store it.
+    const failed = await collect(indexes).then(
+      () => [],
+      () => findFailures(location.recordKey, indexes, (index) => collect([index])),
+    );
     // An expired item gets its entries too, because this process's clock may be ahead. It must not
     // fail an index, however, since the application can neither see nor delete it.
     if (failed.length > 0 && record.expiresMs > hostTime.wallMs)

@@ -13,7 +13,7 @@ import { MapAccess, type MapStore } from '../../api/map/map-access.ts';
 import type { QueueSupport, StoreEnvironment } from '../../api/map/map-environment.ts';
 import type { ItemOptions } from '../../api/map/options.ts';
 import { hostServices } from '../../api/map/services.ts';
-import { INDEXED_PREFIX, keyAfter } from '../../core/base/address.ts';
+import { INDEXED_PREFIX, keyAfter, splitRecordKey } from '../../core/base/address.ts';
 import { flatten } from '../../core/base/batches.ts';
 import {
   checkBoolean,
@@ -271,7 +271,9 @@ export class TableStore extends MapAccess implements MapStore {
       read: (location, own) => fromCaller(reads.readerOf(undefined, own).read(location)),
       set: (...request) => fromCaller(changes.set(...request)),
       setMany: (...request) => changes.setMany(...request),
-      change: (...request) => changes.change(...request),
+      change: (operation, locations, decide, own) =>
+        changes.change(operation, locations, decide, own),
+      knownIndexes: (key) => catalog.recent(splitRecordKey(key).name)?.map.indexes,
       ready: async () => true,
       unappliedWrites: async () => [],
       indexes: openTableIndexes(requests, catalog, entries),

@@ -4,6 +4,8 @@ import type { Mutant } from '../mutant.ts';
 
 const updateMany = 'lib/api/map/bulk/update-many.ts';
 
+const tracker = 'lib/api/map/bulk/scan-tracker.ts';
+
 const bulk = {
   checkers: ['I29'],
   isBulk: true,
@@ -18,6 +20,27 @@ export const bulkMutants: readonly Mutant[] = [
     bug: '`updateMany` overwrites an item that was written since its scan.',
     changes: [{ file: updateMany, replace: 'current!.ticket === scanned.ticket', by: 'true' }],
   },
+  {
+    ...bulk,
+    id: 'scan-tracker-misses-writes',
+    bug: 'A bulk operation uses a scanned item that has been written since.',
+    changes: [{ file: tracker, replace: 'this.written.delete(key) || ', by: '' }],
+  },
+  ...[
+    ['in flight', 'for (const key of queue.lockedKeys) this.add(key);'],
+    ['in doubt', 'for (const { location } of unfinished.values()) this.add(location.recordKey);'],
+  ].map(
+    ([state, replace]): Mutant => ({
+      id: `scan-tracker-misses-${state!.replace(' ', '-')}`,
+      bug: `\`updateMany\` overwrites a write that was ${state} when it started.`,
+      checkers: ['test'],
+      changes: [{ file: tracker, replace: replace!, by: '' }],
+      test: {
+        file: 'test/sim/bulk-reads.test.ts',
+        title: `keeps a write that is ${state} when it starts`,
+      },
+    }),
+  ),
   {
     ...bulk,
     id: 'drop-keeps-entries',

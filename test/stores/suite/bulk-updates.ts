@@ -1,5 +1,10 @@
 /** Tests `updateMany`, and the `keepExpiry` option of `update`. */
-import { type RingletError, type UpdateProgress, withExpiry } from '../../../lib/index.ts';
+import {
+  type BackfillProgress,
+  type RingletError,
+  type UpdateProgress,
+  withExpiry,
+} from '../../../lib/index.ts';
 import { HOUR_MS, invalid, keyAt, numbered, type Suite, upTo } from './fixture.ts';
 
 export function testBulkUpdates(test: Suite): void {
@@ -29,6 +34,24 @@ export function testBulkUpdates(test: Suite): void {
       { key: 'temporary', value: { n: 2 }, expiresMs },
     ]);
     t.false(await theirs.has('deleted'));
+  });
+
+  test('`setMany` and a backfill report their progress', async (t, { both }) => {
+    const reports: BackfillProgress[] = [];
+    const [map] = both<{ n: number }>({
+      indexes: { n: 'n' },
+      onBackfillProgress: (progress) => reports.push(progress),
+    });
+    await map.count({ index: 'n' });
+    t.like(reports.at(-1), { completed: 0 });
+    const counts: number[][] = [];
+    await map.setMany(
+      upTo(3).map((n) => [keyAt(n), { n }] as const),
+      {
+        onProgress: async ({ completed }) => counts.push([completed, await map.count()]),
+      },
+    );
+    t.deepEqual(counts, [[3, 3]]);
   });
 
   test('`updateMany` keeps the writes and deletes that happen after its scan', async (t, {

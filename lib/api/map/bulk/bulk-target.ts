@@ -1,8 +1,11 @@
 /** The parts of a map that its bulk methods use, and the checks that these methods share. */
+import type { RecordKey } from '../../../core/base/address.ts';
 import { RingletError } from '../../../core/errors.ts';
 import type { ValueFormat } from '../../bucket/value-format.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import type { ExpiryOptions, ValueWithExpiry } from '../expiry.ts';
+import type { LocalIndexer } from '../index/value-indexer.ts';
+import type { Item } from '../item.ts';
 import type { NewValue } from '../item-change.ts';
 import type { ItemLocation } from '../item-requests.ts';
 import type { MapServices } from '../map-environment.ts';
@@ -18,7 +21,9 @@ export interface BulkTarget<T> {
   readonly reads: MapReads;
   /** The write that deletes an item together with its index entries. */
   readonly removal: NewValue;
-  encode(value: T | ValueWithExpiry<T>, expiry: ExpiryOptions): NewValue;
+  encode(value: T | ValueWithExpiry<T>, expiry: ExpiryOptions, indexer?: LocalIndexer): NewValue;
+  /** Returns the indexer for the write that replaces an item. `decoded` must still be unmodified. */
+  indexerAfter(key: RecordKey, item: Item, decoded: T): LocalIndexer;
   /** Deletes an item, and returns whether it existed. */
   remove(location: ItemLocation, settings: RequestSettings): Promise<boolean>;
   /** Declares the indexes that the map was opened with. Returns `null` if they already exist. */

@@ -4,7 +4,9 @@
  *
  * Invariant: the batches of a stream are written one at a time, so the last entry of a key wins.
  */
-import { invalidOption, readOptions } from '../../../core/base/check.ts';
+
+import { bindContext } from '../../../core/base/async-context.ts';
+import { checkFunction, invalidOption, readOptions } from '../../../core/base/check.ts';
 import type { ItemKey } from '../../../core/base/key.ts';
 import { withIndex } from '../../../core/base/lists.ts';
 import {
@@ -16,7 +18,7 @@ import { indefinite, isRingletError } from '../../../core/errors.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import type { ExpiryOptions, ValueWithExpiry } from '../expiry.ts';
 import { bulkWindowOf, type PlannedWrite } from '../many-writes.ts';
-import { type ChangeOptions, changeOptionNames } from '../options.ts';
+import { type SetManyOptions, setManyOptionNames } from '../options.ts';
 import type { BulkTarget } from './bulk-target.ts';
 import { stoppedError, withCompletedCount } from './stopped-error.ts';
 
@@ -30,9 +32,10 @@ interface QueuedWrite extends PlannedWrite {
 export async function setMany<T>(
   target: BulkTarget<T>,
   entries: TaskSource<Entry<T>>,
-  options: ChangeOptions,
+  options: SetManyOptions,
 ): Promise<void> {
-  const given = readOptions('setMany option', options, changeOptionNames);
+  const given = readOptions('setMany option', options, setManyOptionNames);
+  if (given.onProgress !== undefined) checkFunction('onProgress', given.onProgress);
   const settings = target.reads.settingsOf(given);
   if (isAsyncSource(entries)) return await writeStream(target, entries, given, settings);
   if (!(Symbol.iterator in Object(entries)))
@@ -57,7 +60,7 @@ function planWrite<T>(target: BulkTarget<T>, entry: Entry<T>, expiry: ExpiryOpti
 async function writeIterable<T>(
   target: BulkTarget<T>,
   entries: Iterable<Entry<T>>,
-  expiry: ExpiryOptions,
+  options: SetManyOptions,
   settings: RequestSettings,
 ): Promise<void> {
   let index = 0;
@@ -67,7 +70,7 @@ async function writeIterable<T>(
     let isSuspended = false;
     try {
       for (const entry of entries) {
-        const write = planWrite(target, entry, expiry);
+        const write = planWrite(target, entry, options);
         isSuspended = true;
         yield write;
         isSuspended = false;
@@ -82,24 +85,58 @@ async function writeIterable<T>(
     }
   }
   try {
-    await target.environment.items.setMany(plannedWrites(), settings);
+    const { onProgress } = options;
+    if (onProgress === undefined) await target.environment.items.setMany(plannedWrites(), settings);
+    else await writeInBatches(target, plannedWrites(), onProgress, settings);
   } catch (error) {
     throw thrown === null ? error : withCompletedCount(thrown.error, 0);
   }
   if (thrown !== null) throw withCompletedCount(thrown.error, index);
 }
 
+/** Writes one batch at a time, so that each report covers all writes that have started. */
+async function writeInBatches<T>(
+  { environment }: BulkTarget<T>,
+  writes: Generator<PlannedWrite, void, void>,
+  onProgress: NonNullable<SetManyOptions['onProgress']>,
+  settings: RequestSettings,
+): Promise<void> {
+  const { countMax } = bulkWindowOf(environment);
+  let count = 0;
+  function* batchFrom(first: PlannedWrite): Generator<PlannedWrite, void, void> {
+    yield first;
+    while (++count % countMax !== 0) {
+      const next = writes.next();
+      if (next.done === true) return;
+      yield next.value;
+    }
+  }
+  for (const first of writes) {
+    await environment.items.setMany(batchFrom(first), settings, count).catch((error: unknown) => {
+      throw count >= countMax ? indefinite(error) : error;
+    });
+    try {
+      await onProgress({ completed: count });
+    } catch (error) {
+      throw stoppedAfter(count, '`onProgress`', error, false);
+    }
+  }
+}
+
 async function writeStream<T>(
   target: BulkTarget<T>,
   entries: AsyncIterable<Entry<T>>,
-  expiry: ExpiryOptions,
+  options: SetManyOptions,
   settings: RequestSettings,
 ): Promise<void> {
   const { countMax, bytesMax } = bulkWindowOf(target.environment);
   /** The writes that are not stored yet, starting with the batch in flight. */
   const queue: QueuedWrite[] = [];
   let storedCount = 0;
+  let plannedCount = 0;
   let isInDoubt = false;
+  let reportError: unknown;
+  const onProgress = options.onProgress && bindContext(options.onProgress);
 
   const writeQueued = async (): Promise<void> => {
     try {
@@ -109,6 +146,12 @@ async function writeStream<T>(
         const batch = queue.slice(0, countMax);
         await target.environment.items.setMany(batch, settings, storedCount);
         storedCount += batch.length;
+        try {
+          if (onProgress !== undefined) await onProgress({ completed: storedCount });
+        } catch (error) {
+          reportError = error;
+          throw error;
+        }
         for (const { onStored } of queue.splice(0, batch.length)) onStored();
       }
     } catch (error) {
@@ -126,19 +169,30 @@ async function writeStream<T>(
   try {
     await startInWindow(entries, window, (entry, onStored, onFailed) => {
       try {
-        const { location, next } = planWrite(target, entry, expiry);
+        const { location, next } = planWrite(target, entry, options);
+        plannedCount++;
         if (queue.push({ location, next, onStored, onFailed }) === 1) void writeQueued();
       } catch (error) {
-        onFailed(withIndex(error, 'entries', storedCount + queue.length));
+        onFailed(withIndex(error, 'entries', plannedCount));
       }
     });
   } catch (error) {
-    const count = storedCount === 1 ? 'entry' : `${storedCount} entries`;
-    const stopped = stoppedError(error, {
-      thrower: 'setMany(): the stream',
-      position: `after writing ${storedCount === 0 ? '' : 'the first '}${count}`,
-      definite: storedCount === 0 && !isInDoubt,
-    });
-    throw withCompletedCount(stopped, storedCount);
+    const thrower = error !== undefined && error === reportError ? '`onProgress`' : 'the stream';
+    throw stoppedAfter(storedCount, thrower, error, storedCount === 0 && !isInDoubt);
   }
+}
+
+function stoppedAfter(
+  storedCount: number,
+  thrower: string,
+  error: unknown,
+  definite: boolean,
+): unknown {
+  const count = storedCount === 1 ? 'entry' : `${storedCount} entries`;
+  const stopped = stoppedError(error, {
+    thrower: `setMany(): ${thrower}`,
+    position: `after writing ${storedCount === 0 ? '' : 'the first '}${count}`,
+    definite,
+  });
+  return withCompletedCount(stopped, storedCount);
 }

@@ -1,7 +1,8 @@
 /**
  * Implements `map.updateMany()` with optimistic concurrency control. The callback runs on the values
  * of a scan, in key order. Each result is then written with an atomic change, which runs the callback
- * again if the item has been written since the scan.
+ * again if the item has been written since the scan. In the sequencer's thread, only such an item is
+ * read again (`scan-tracker.ts`).
  *
  * Invariants:
  * 1. An item that was deleted or has expired since the scan is not written.
@@ -27,6 +28,7 @@ import { versionOf } from '../item-version.ts';
 import { bulkWindowOf } from '../many-writes.ts';
 import { type UpdateManyItem, type UpdateManyOptions, updateManyOptionNames } from '../options.ts';
 import { type BulkTarget, checkBoundsDefined } from './bulk-target.ts';
+import type { ScanTracker } from './scan-tracker.ts';
 import { stoppedError } from './stopped-error.ts';
 import { UpdateCursor } from './update-cursor.ts';
 
@@ -52,6 +54,7 @@ export class BulkUpdate<T, K extends ItemKey> {
   private readonly counts = { updated: 0, deleted: 0, skipped: 0 };
   private firstFailure: { readonly key: ItemKey; readonly error: unknown } | null = null;
   private isInDoubt = false;
+  private tracker: ScanTracker | undefined;
 
   /** @throws {RingletError} if an argument is invalid. */
   constructor(target: BulkTarget<T>, change: Change<T, K>, options: UpdateManyOptions) {
@@ -73,12 +76,17 @@ export class BulkUpdate<T, K extends ItemKey> {
     const records = this.cursor.remaining();
     try {
       await this.target.ensureIndexes(this.settings);
+      const { environment, format } = this.target;
+      this.tracker =
+        (await environment.items.trackScan?.(format.prefix, this.settings)) ?? undefined;
       while ((await this.updateBatch(records)) > 0) await onProgress?.(this.progress);
       await onProgress?.({ ...this.counts, cursor: null });
       return { ...this.counts, cursor: null };
     } catch (error) {
       records.return().catch(() => {});
       throw this.errorOf(error);
+    } finally {
+      this.tracker?.close();
     }
   }
 
@@ -143,8 +151,15 @@ export class BulkUpdate<T, K extends ItemKey> {
       return [next];
     };
     const location = { recordKey: key, partition: format.partitionOf(key) };
+    const { tracker } = this;
     environment.items
-      .change(BULK_UPDATE, [location], confirm, this.writeSettings)
+      .change(
+        BULK_UPDATE,
+        [location],
+        confirm,
+        this.writeSettings,
+        tracker && { tracker, item: scanned },
+      )
       .then(finish, fail);
     return proposed.value?.length ?? 0;
   }
@@ -164,7 +179,9 @@ export class BulkUpdate<T, K extends ItemKey> {
     const { target, change } = this;
     const key = target.format.keyOf(recordKey) as K;
     let isDeleted = false;
-    const result = change(target.valueFormat.decode(item.value!, key), {
+    const old = target.valueFormat.decode(item.value!, key);
+    const indexer = target.indexerAfter(recordKey, item, old);
+    const result = change(old, {
       key,
       version: versionOf(item.ticket),
       expiresMs: item.expiresMs === NO_EXPIRY ? null : item.expiresMs,
@@ -173,10 +190,10 @@ export class BulkUpdate<T, K extends ItemKey> {
       },
     });
     rejectPromise('updateMany', result);
-    if (isDeleted) return target.removal;
+    if (isDeleted) return { ...target.removal, indexer };
     if (result === undefined) return null;
     const { value, expiry } = splitExpiry<T>(result, noOptions);
-    const next = target.encode(value, expiry);
+    const next = target.encode(value, expiry, indexer);
     return expiry === noOptions ? expiringAt(next, item.expiresMs) : next;
   });
 

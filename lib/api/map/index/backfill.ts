@@ -1,15 +1,23 @@
 /** The bulk operations of secondary indexes: the backfill, and the deletion of an index's entries. */
-import { indexPrefix, mapPrefix, type RecordKey } from '../../../core/base/address.ts';
+import {
+  indexPrefix,
+  mapPrefix,
+  type PartitionId,
+  type RecordKey,
+} from '../../../core/base/address.ts';
 import { bindContext } from '../../../core/base/async-context.ts';
+import { flatten, mapBatches } from '../../../core/base/batches.ts';
 import { runInWindow } from '../../../core/base/sliding-window.ts';
 import { keyAfterPrefix } from '../../bucket/scan.ts';
 import type { RequestSettings } from '../../client/client.ts';
+import type { ScannedItem, ScanTracker } from '../bulk/scan-tracker.ts';
 import { REMOVAL } from '../item-change.ts';
-import type { ItemReader } from '../item-reads.ts';
+import type { ItemReader, ItemScan } from '../item-reads.ts';
 import type { ItemLocation } from '../item-requests.ts';
 import { bulkWindowOf } from '../many-writes.ts';
 import type { MapServices } from '../map-environment.ts';
 import { readWindowOf } from '../read-window.ts';
+import type { BackfillReporter } from './backfill-reporter.ts';
 import type { LocalIndexer } from './value-indexer.ts';
 
 /** The map on which a bulk operation runs. */
@@ -17,41 +25,100 @@ export interface BulkTarget {
   readonly environment: MapServices;
   /** The map's name as it is encoded in record keys. */
   readonly map: string;
+  readonly partitionOf: (key: RecordKey) => PartitionId;
   readonly reader: ItemReader;
   readonly settings: RequestSettings;
 }
+
+interface FillTask {
+  readonly location: ItemLocation;
+  readonly scanned?: ScannedItem;
+}
+
+/** The number of entries that a backfill has in flight, and the number that it expects of its first items. */
+const ENTRY_COUNT_MAX = 512;
+const FIRST_ENTRY_COUNT = 64;
+/** The factor by which each item with fewer entries lowers the expected number. */
+const DECAY = 0.9;
 
 /**
  * Backfills the entries of all items, repeating until every index is complete or has failed. It stops
  * if the indexes are replaced by those of another codec, which a query with that codec then builds.
  */
-export async function backfillIndexes(target: BulkTarget, indexer: LocalIndexer): Promise<void> {
-  const { environment, map, reader, settings } = target;
+export async function backfillIndexes(
+  target: BulkTarget,
+  indexer: LocalIndexer,
+  reporter: BackfillReporter,
+): Promise<void> {
+  const { environment, map, settings } = target;
   const { indexes } = environment.items;
   let hasCodec = true;
+  let tracker: ScanTracker | null = null;
+  let expectedCount = FIRST_ENTRY_COUNT;
   const reads = readWindowOf(environment, map);
   const bound: LocalIndexer = bindContext((value, pending) => {
     reads.onValue(value);
     const entries = indexer(value, pending);
     hasCodec &&= entries !== null;
+    const count = entries?.reduce((sum, { length }) => sum + length, 0) ?? 0;
+    expectedCount = Math.max(1, count, DECAY * expectedCount);
     return entries;
   });
+  const limits = bulkWindowOf(environment);
   const window = {
     get countMax(): number {
-      return Math.min(reads.countMax, bulkWindowOf(environment).countMax);
+      const countMax = Math.min(limits.countMax, Math.ceil(ENTRY_COUNT_MAX / expectedCount));
+      return tracker === null ? Math.min(countMax, reads.countMax) : countMax;
     },
+    // A scanned item that has to be read again is in memory twice.
+    bytesMax: limits.bytesMax / 2,
+    bytesOf: ({ scanned }: FillTask) =>
+      scanned === undefined
+        ? 0
+        : (scanned.item.value?.length ?? limits.bytesMax / 2 / reads.countMax),
   };
   while (hasCodec) {
     const fill = await indexes.beginFill(map, settings);
-    if (fill === null) return;
+    if (fill === null) return reporter.report(true);
+    reporter.start();
     for (const id of fill.replacedIds) await purgeIndex(target, id);
     let isNeeded = true;
-    const items = locationsOf(reader, mapPrefix(map), () => isNeeded);
-    await runInWindow(items, window, async (location) => {
-      const pendingIds = await indexes.fill(location, bound, settings);
-      isNeeded &&= hasCodec && fill.ids.some((id) => pendingIds.includes(id));
-    });
+    tracker = (await environment.items.trackScan?.(mapPrefix(map), settings)) ?? null;
+    try {
+      const tasks = tasksOf(target, tracker, () => isNeeded);
+      await runInWindow(tasks, window, async ({ location, scanned }) => {
+        const pendingIds = await indexes.fill(location, bound, settings, scanned);
+        isNeeded &&= hasCodec && fill.ids.some((id) => pendingIds.includes(id));
+        reporter.onItem();
+      });
+    } finally {
+      tracker?.close();
+    }
     if (isNeeded) await indexes.endFill(map, fill, settings);
+  }
+}
+
+/** Scans the items of a map. Without a tracker, the store reads each item, so the keys are enough. */
+async function* tasksOf(
+  { map, reader, partitionOf }: BulkTarget,
+  tracker: ScanTracker | null,
+  isNeeded: () => boolean,
+): AsyncGenerator<FillTask, void, void> {
+  const scan = scanOf(mapPrefix(map));
+  const batches =
+    tracker === null
+      ? mapBatches(reader.keys(scan), ({ key, partition }) => ({
+          location: { partition, recordKey: key },
+        }))
+      : mapBatches(reader.list(scan), ({ key, item }) => ({
+          location: { partition: partitionOf(key), recordKey: key },
+          scanned: { tracker, item },
+        }));
+  for await (const batch of batches) {
+    for (const task of batch) {
+      if (!isNeeded()) return;
+      yield task;
+    }
   }
 }
 
@@ -59,26 +126,17 @@ export async function backfillIndexes(target: BulkTarget, indexer: LocalIndexer)
 export async function purgeIndex(target: BulkTarget, id: number): Promise<void> {
   const { environment, map, reader, settings } = target;
   const { items } = environment;
-  const entries = locationsOf(reader, indexPrefix(map, id));
-  await runInWindow(entries, bulkWindowOf(environment), async (location) => {
+  const entries = flatten(reader.keys(scanOf(indexPrefix(map, id))));
+  await runInWindow(entries, bulkWindowOf(environment), async ({ key, partition }) => {
+    const location = { partition, recordKey: key };
     await items.set('removeIndex', location, REMOVAL, settings);
   });
   await items.indexes.forget(map, id, settings);
 }
 
-async function* locationsOf(
-  reader: ItemReader,
-  prefix: string,
-  isNeeded: () => boolean = () => true,
-): AsyncGenerator<ItemLocation, void, void> {
+function scanOf(prefix: string): ItemScan {
   const range = { from: prefix as RecordKey, to: keyAfterPrefix(prefix) as RecordKey };
   const limit = Number.POSITIVE_INFINITY;
   // An expired item becomes visible again if the clock is set back, and then needs its index entries.
-  const batches = reader.keys({ ...range, order: 'ascending', limit, includesExpired: true });
-  for await (const batch of batches) {
-    for (const { key, partition } of batch) {
-      if (!isNeeded()) return;
-      yield { partition, recordKey: key };
-    }
-  }
+  return { ...range, order: 'ascending', limit, includesExpired: true };
 }

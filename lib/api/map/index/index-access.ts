@@ -7,6 +7,7 @@
 import { checkAborted, indefinite } from '../../../core/errors.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import { closedError } from '../../client/request-errors.ts';
+import type { ScannedItem } from '../bulk/scan-tracker.ts';
 import type { ItemLocation } from '../item-requests.ts';
 import type { Sequencer } from '../sequencer.ts';
 import type { Steps } from '../steps.ts';
@@ -50,9 +51,15 @@ export interface IndexAccess {
   /**
    * Backfills the missing index entries of one item, and fails the indexes that cannot store it.
    *
+   * @param scanned The item, which is not read again if it is still current.
    * @returns The IDs of the indexes that needed a backfill when the call started.
    */
-  fill(item: ItemLocation, indexer: Indexer, settings: RequestSettings): Promise<readonly number[]>;
+  fill(
+    item: ItemLocation,
+    indexer: Indexer,
+    settings: RequestSettings,
+    scanned?: ScannedItem,
+  ): Promise<readonly number[]>;
   /**
    * Marks the backfilled indexes as complete, unless an item was written without entries during the
    * backfill.
@@ -114,10 +121,13 @@ export function openIndexes(
           return fill;
         })(),
       ),
-    fill: (item, indexer, settings) =>
+    fill: (item, indexer, settings, scanned) =>
       promised(
-        sequencer.withLock(item, settings, (found, timed) =>
-          indexes.fill(item, found, indexer, timed),
+        sequencer.withLock(
+          item,
+          { ...settings, isBatched: true },
+          (found, timed) => indexes.fill(item, found, indexer, timed),
+          scanned,
         ),
       ),
     endFill: (map, fill, settings) =>

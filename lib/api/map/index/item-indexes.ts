@@ -363,16 +363,13 @@ export class ItemIndexes {
       map = { ...map, indexes: indexesExcept(map.indexes, failed) };
       entries = yield* this.read(map, found.value, indexer);
     }
-    const locations = [...this.entryLocationsOf(map, location, entries).values()];
+    const locations = this.locateMissing(map, location, entries, null);
     const entry = {
       sequenceNumber: found.sequenceNumber,
       value: NO_BYTES,
       expiresMs: found.expiresMs,
     };
-    const { requests } = this.options;
-    yield* all(
-      locations.map((entryLocation) => requests.ensureStored(entryLocation, entry, settings)),
-    );
+    yield* this.options.requests.storeAll(locations, entry, settings);
     return ids;
   }
 

@@ -30,6 +30,7 @@ import type { MapReads } from '../map-reads.ts';
 import type { IndexQuery } from '../options.ts';
 import { readWindowOf } from '../read-window.ts';
 import { type BulkTarget, backfillIndexes, purgeIndex } from './backfill.ts';
+import { type BackfillListener, BackfillReporter } from './backfill-reporter.ts';
 import { entryBytesMax, entryPartition } from './entry-keys.ts';
 import { encodeConditions, mixesTypes, selectEntries } from './entry-ranges.ts';
 import type { IndexAccess } from './index-access.ts';
@@ -54,8 +55,13 @@ export interface PreparedQuery {
   listing(): Listing<IndexedRecord>;
 }
 
+interface Backfill {
+  readonly filling: Promise<void>;
+  readonly reporter: BackfillReporter;
+}
+
 /** The backfills in progress, by map name. All map objects of a cluster or client share them. */
-const backfills = new WeakMap<IndexAccess, Map<string, Promise<void>>>();
+const backfills = new WeakMap<IndexAccess, Map<string, Backfill>>();
 
 export class MapIndexes {
   private readonly environment: MapServices;
@@ -95,6 +101,7 @@ export class MapIndexes {
 
   /** True until the indexes that the map was opened with have been declared in the store. */
   isMissing: boolean;
+  onProgress: BackfillListener | null = null;
 
   /**
    * Declares the indexes that the map was opened with, and starts their backfill.
@@ -149,23 +156,27 @@ export class MapIndexes {
   private backfill(): Promise<void> {
     const { environment, map } = this;
     const { indexes } = environment.items;
-    const others = backfills.get(indexes) ?? new Map<string, Promise<void>>();
+    const others = backfills.get(indexes) ?? new Map<string, Backfill>();
     backfills.set(indexes, others);
     // The backfill is shared, so it uses default settings instead of one caller's timeout and
     // signal.
     const settings = this.reads.settingsOf(noOptions);
+    const running = others.get(map.name);
+    const reporter = running?.reporter ?? new BackfillReporter(environment.time);
+    if (this.onProgress !== null) reporter.add(this.onProgress);
     const filling =
-      others.get(map.name) ??
-      backfillIndexes(this.bulkTarget(settings), map.indexer).finally(() =>
+      running?.filling ??
+      backfillIndexes(this.bulkTarget(settings), map.indexer, reporter).finally(() =>
         others.delete(map.name),
       );
-    others.set(map.name, filling);
+    others.set(map.name, { filling, reporter });
     return filling;
   }
 
   private bulkTarget(settings: RequestSettings): BulkTarget {
     const reader = this.reads.readerOf(undefined, settings);
-    return { environment: this.environment, map: this.map.name, reader, settings };
+    const { name: map, partitionOf } = this.map;
+    return { environment: this.environment, map, partitionOf, reader, settings };
   }
 
   /** Waits for the backfill of the map's indexes, and throws RINGLET_TIMEOUT after `waitMs`. */

@@ -1,5 +1,6 @@
 /** Decodes stored values and extracts their indexed fields. */
 
+import { equalBytes } from '../../../core/base/bytes.ts';
 import { show } from '../../../core/base/check.ts';
 import {
   boundedEncodeOf,
@@ -18,8 +19,16 @@ import type { Indexer, ItemEntries } from './item-indexes.ts';
 import { lacksField } from './json-fields.ts';
 import type { MapIndex } from './map-index.ts';
 
-/** An `Indexer` whose codec is in this thread, so that it returns its result synchronously. */
-export type LocalIndexer = (value: Uint8Array, indexes: readonly MapIndex[]) => ItemEntries | null;
+/**
+ * An `Indexer` whose codec is in this thread, so that it returns its result synchronously.
+ *
+ * @param decoded The value, if the codec of the indexes has just decoded it.
+ */
+export type LocalIndexer = (
+  value: Uint8Array,
+  indexes: readonly MapIndex[],
+  decoded?: unknown,
+) => ItemEntries | null;
 
 const NO_ENTRIES: readonly string[] = [];
 
@@ -66,16 +75,17 @@ export function indexerOf<T>(
 ): LocalIndexer {
   const isJson =
     codec.name === usual.name && boundedEncodeOf(codec) !== null && !hasCustomFields(codec);
-  const indexer: LocalIndexer = (value, indexes) => {
+  const indexer: LocalIndexer = (value, indexes, given) => {
     // All indexes of a map use the same codec.
     const reader = readerFor(codec as Codec<unknown>, indexes[0]!);
     if (reader === null) return null;
     // Bytes from any other codec must be decoded, because a write of invalid JSON is rejected.
-    if (isJson && reader === codec && indexes.every(({ fields }) => lacksField(value, fields[0]!)))
+    const maySearch = given === undefined && isJson && reader === codec;
+    if (maySearch && indexes.every(({ fields }) => lacksField(value, fields[0]!)))
       return indexes.map(() => NO_ENTRIES);
     let decoded: unknown;
     try {
-      decoded = decodeShared(reader, value);
+      decoded = given ?? decodeShared(reader, value);
     } catch (cause) {
       const problem = `Cannot index the value, because the codec ${show(reader.name)} that the map's indexes use cannot decode it`;
       throw new RingletError('RINGLET_VALUE_UNREADABLE', problem, {
@@ -96,6 +106,29 @@ export function indexerOf<T>(
   };
   if (isJson && codec.decode === usual.decode) defaultIndexers.add(indexer);
   return indexer;
+}
+
+/**
+ * Returns an indexer that does not decode `stored` again. The entries are computed now, because the
+ * application's callback may modify `decoded`. A new value has no such shortcut: `toJSON` or a custom
+ * codec can store other fields than the object has, so its entries must come from its bytes.
+ */
+export function withKnownValue(
+  indexer: LocalIndexer,
+  indexes: readonly MapIndex[],
+  stored: Uint8Array,
+  decoded: unknown,
+): LocalIndexer {
+  try {
+    const entries = indexer(stored, indexes, decoded);
+    return (value, wanted) =>
+      wanted === indexes && (value === stored || equalBytes(value, stored))
+        ? entries
+        : indexer(value, wanted);
+  } catch {
+    // The store handles a value that cannot be indexed, if the item is written at all.
+    return indexer;
+  }
 }
 
 /**

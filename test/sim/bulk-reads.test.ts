@@ -1,0 +1,123 @@
+/** Counts the reads and decodes of bulk operations, and tests the cases in which they must be repeated. */
+import test from 'ava';
+import { keyAfterPrefix, scanRecords } from '../../lib/api/bucket/scan.ts';
+import type { Client } from '../../lib/api/client/client.ts';
+import { indexPrefix, mapPrefix, type RecordKey } from '../../lib/core/base/address.ts';
+import { type IndexOptions, json } from '../../lib/index.ts';
+import { openSmallCluster } from '../helpers/cluster/interruptions.ts';
+import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
+import { settingsOf } from '../helpers/cluster/request-settings.ts';
+import { listOf } from '../helpers/runner/list-of.ts';
+
+interface Value {
+  n: number;
+  tags: string[];
+}
+
+const KEYS = ['a', 'b', 'c'];
+const ENTRIES = indexPrefix('m', 0).slice(0, -2) as RecordKey;
+const INDEXES = { n: 'n', tag: 'tags' };
+
+async function open(indexes: IndexOptions = {}) {
+  const cluster = openSmallCluster();
+  const { environment, delays } = replaceSequencer(cluster);
+  const counts = { gets: 0, decodes: 0 };
+  const { client } = environment;
+  const startGet = client.startGet.bind(client);
+  client.startGet = (...request: Parameters<Client['startGet']>) => {
+    if ([mapPrefix('m'), ENTRIES].some((prefix) => request[1].startsWith(prefix))) counts.gets++;
+    startGet(...request);
+  };
+  const decode = (bytes: Uint8Array): Value => {
+    counts.decodes++;
+    return json<Value>().decode(bytes);
+  };
+  const codec = { ...json<Value>(), name: 'counted', decode };
+  const declare = async (indexes: IndexOptions) => {
+    const map = cluster.map('m', { codec, indexes });
+    for (const index of Object.keys(indexes)) await listOf(map.keys({ index, limit: 0 }));
+    return map;
+  };
+  const costOf = async (work: () => Promise<unknown>) => {
+    Object.assign(counts, { gets: 0, decodes: 0 });
+    await cluster.settle(work());
+    await cluster.run(20);
+    return { ...counts };
+  };
+  const countEntries = async () => {
+    const range = { from: ENTRIES, to: keyAfterPrefix(ENTRIES) as RecordKey };
+    const scan = { ...range, order: 'ascending', limit: 100, keysOnly: true } as const;
+    return (
+      await cluster.settle(listOf(scanRecords(environment, scan, settingsOf({ n: 3, r: 2, w: 2 }))))
+    ).length;
+  };
+  const map = await cluster.settle(declare(indexes));
+  const load = await costOf(() => map.setMany(KEYS.map((key) => [key, { n: 1, tags: ['old'] }])));
+  return { cluster, map, delays, declare, costOf, countEntries, load };
+}
+
+function mutate(value: Value | undefined): Value {
+  value!.tags[0] = `tag ${++value!.n}`;
+  return value!;
+}
+
+test('writes decode each old and new value once, and index a value that the callback mutates', async (t) => {
+  const { cluster, map, costOf, countEntries, load } = await open(INDEXES);
+  t.is(load.decodes, 3);
+  t.deepEqual(await costOf(() => map.updateMany(mutate)), { gets: 0, decodes: 6 });
+  const items = KEYS.map((key) => [map, key] as const);
+  const change = (values: (Value | undefined)[]) => values.map(mutate);
+  for (const work of [
+    () => cluster.transaction(items, change),
+    () => cluster.transaction(items, change, { withEntries: true }),
+    () => Promise.all(KEYS.map((key) => map.update(key, mutate))),
+  ])
+    t.like(await costOf(work), { decodes: 6 });
+  t.is(await countEntries(), 6);
+  t.deepEqual(await cluster.settle(listOf(map.keys({ index: 'tag', equals: 'tag 5' }))), KEYS);
+  const remove = () => map.updateMany((value, item) => mutate(value) && item.delete());
+  t.deepEqual(await costOf(remove), { gets: 0, decodes: 3 });
+  t.is(await countEntries(), 0);
+});
+
+test('updateMany() indexes the result of toJSON', async (t) => {
+  const { cluster, map } = await open(INDEXES);
+  await cluster.settle(
+    map.updateMany((value) => Object.assign(value, { toJSON: () => ({ n: 7 }) })),
+  );
+  t.deepEqual(await cluster.settle(listOf(map.keys({ index: 'n', equals: 7 }))), KEYS);
+});
+
+test('a backfill of two indexes reads and decodes each item once', async (t) => {
+  const { declare, costOf, countEntries } = await open();
+  t.deepEqual(await costOf(() => declare(INDEXES)), { gets: 0, decodes: 3 });
+  t.is(await countEntries(), 6);
+});
+
+test('updateMany() reads only the item again that is written after its scan', async (t) => {
+  const { cluster, map, delays, costOf } = await open();
+  delays.pageMs = 100;
+  const write = () => cluster.sleep(50).then(() => map.setMany([['b', { n: 10, tags: [] }]]));
+  t.like(await costOf(() => Promise.all([map.updateMany(mutate), write()])), { gets: 1 });
+  t.like(await cluster.settle(map.getMany(KEYS)), [{ n: 2 }, { n: 11 }, { n: 2 }]);
+});
+
+test('updateMany() keeps a write that is in flight when it starts', async (t) => {
+  const { cluster, map, delays } = await open();
+  delays.request = () => 50;
+  delays.pageMs = 100;
+  const written = map.setMany([['b', { n: 10, tags: [] }]]);
+  await cluster.run(1);
+  await cluster.settle(Promise.all([written, map.updateMany(mutate)]));
+  t.like(await cluster.settle(map.get('b')), { n: 11 });
+});
+
+test('updateMany() keeps a write that is in doubt when it starts', async (t) => {
+  const { cluster, map } = await open();
+  await cluster.network.rule('lose', { kinds: ['ClientPut', 'ReplicaPut'] }, { type: 'drop' });
+  const written = map.set('b', { n: 10, tags: [] }, { timeoutMs: 20 });
+  await t.throwsAsync(cluster.settle(written), { any: true });
+  cluster.heal();
+  await cluster.settle(map.updateMany(mutate));
+  t.like(await cluster.settle(map.get('b')), { n: 11 });
+});
