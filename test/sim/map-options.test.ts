@@ -71,6 +71,17 @@ const coordinator = 'nobody';
 const ttlMs = 1000;
 
 const ofMap: Record<keyof typeof mapOptionNames, Effect> = {
+  onBackfillProgress: async ({ cluster }) => {
+    let isDone = false;
+    const map = cluster.map('reported', {
+      indexes: { n: 'n' },
+      onBackfillProgress: ({ done }) => {
+        isDone = done;
+      },
+    });
+    await cluster.settle(map.count({ index: 'n' }));
+    return isDone;
+  },
   location: async ({ cluster }) => {
     await cluster.network.partition([['a']]);
     const read = cluster.map('m', { location: 'a' }).get('a');
