@@ -26,6 +26,7 @@ import type {
   ScanResult,
 } from '../client/client.ts';
 import type { SequencedWrite } from '../client/request.ts';
+import { EntryWindow } from './entry-window.ts';
 import { type FoundItem, findItem, type ItemWrite } from './item.ts';
 import { type Begin, run, type Steps, sleep, wait } from './steps.ts';
 
@@ -38,8 +39,8 @@ export interface ItemLocation {
 /** The settings of an operation that consists of several requests with one deadline. */
 export interface TimedSettings extends RequestSettings {
   readonly caller: string;
-  /** The deadline of the entire operation, on the monotonic clock. */
-  readonly endMs: number;
+  /** The deadline of the entire operation, on the monotonic clock. Only `EntryWindow` extends it. */
+  endMs: number;
 }
 
 /** The backoff between retries of a failed write. */
@@ -51,14 +52,19 @@ const FULL_DISK_RETRY_COUNT = 4;
 /** The disk counts as full for this long after such a write. */
 const FULL_DISK_MS = 2000;
 
+/** The number of index entries of one item that are written concurrently. */
+const ENTRY_GROUP_COUNT = 1024;
+
 export class ItemRequests {
   private readonly client: Pick<Client, 'startGet' | 'startPut' | 'startScan' | 'ring'>;
   private readonly time: StepTime;
+  private readonly entryWindow: EntryWindow;
   private diskFullMs = Number.NEGATIVE_INFINITY;
 
   constructor(client: ItemRequests['client'], time: StepTime) {
     this.client = client;
     this.time = time;
+    this.entryWindow = new EntryWindow(time);
   }
 
   /** True if a write has recently failed because of a full disk, whatever its error code was. */
@@ -179,10 +185,9 @@ export class ItemRequests {
   }
 
   /**
-   * Works like {@link store} for several keys that get the same write. It encodes their record once,
-   * and starts a coroutine only for a key that needs a retry.
+   * Works like {@link store} for any number of index entries that get the same write.
    *
-   * @throws The first error, once all writes have settled.
+   * @throws The first error, once all started writes have settled.
    */
   *storeAll(
     locations: readonly ItemLocation[],
@@ -191,8 +196,39 @@ export class ItemRequests {
   ): Steps<void> {
     if (locations.length === 0) return;
     const sent = encodeWrite(write, settings);
+    const { entryWindow } = this;
+    for (let start = 0; start < locations.length; start += ENTRY_GROUP_COUNT) {
+      const group = locations.slice(start, start + ENTRY_GROUP_COUNT);
+      if (!entryWindow.tryEnter(group.length)) yield* entryWindow.enter(group.length, settings);
+      let isStored = false;
+      try {
+        yield this.putAll(group, () => sent, settings);
+        isStored = true;
+      } finally {
+        entryWindow.leave(group.length, isStored);
+      }
+    }
+  }
+
+  /** Works like {@link store} for several concurrent writes, and throws once all have settled. */
+  *storeEach(
+    writes: readonly { readonly location: ItemLocation; readonly write: ItemWrite }[],
+    settings: TimedSettings,
+  ): Steps<void> {
+    if (writes.length === 0) return;
+    const locations = writes.map(({ location }) => location);
+    const sent = writes.map(({ write }) => encodeWrite(write, settings));
+    yield this.putAll(locations, (index) => sent[index]!, settings);
+  }
+
+  /** Sends one or more writes, and starts a coroutine only for a key that needs a retry. */
+  private putAll(
+    locations: readonly ItemLocation[],
+    writeAt: (index: number) => SequencedWrite,
+    settings: TimedSettings,
+  ): Begin<unknown> {
     const own = this.remaining(settings);
-    yield (onDone, onFailed) => {
+    return (onDone, onFailed) => {
       let leftCount = locations.length;
       let failure: { readonly error: unknown } | null = null;
       const end = (): void => {
@@ -200,7 +236,9 @@ export class ItemRequests {
         if (failure === null) onDone(undefined);
         else onFailed(failure.error);
       };
-      for (const location of locations) {
+      for (let index = 0; index < locations.length; index++) {
+        const location = locations[index]!;
+        const sent = writeAt(index);
         this.client.startPut(location.partition, location.recordKey, sent, own, end, (first) =>
           run(this.retry(location, sent, settings, first), end, (error) => {
             failure ??= { error };

@@ -86,13 +86,8 @@ export class Transaction {
     // If the writes overflowed the client's queue together, every attempt would fail.
     const groups = splitBySize(writes, ({ write }) => write.value?.length ?? 0, GROUP_COUNT_MAX);
     for (const group of groups.slice(this.writtenGroupCount)) {
-      yield* all<unknown>(
-        group.map((located) =>
-          isReplayed
-            ? this.replay(located, settings)
-            : this.requests.store(located.location, located.write, settings),
-        ),
-      );
+      if (isReplayed) yield* all(group.map((located) => this.replay(located, settings)));
+      else yield* this.requests.storeEach(group, settings);
       this.writtenGroupCount++;
     }
     this.state = 'done';
