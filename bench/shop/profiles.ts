@@ -22,7 +22,7 @@ export function splitProfiles(source: string, target: string, { rows }: StageRes
   }
 }
 
-type Profile = Required<Profiler.Profile>;
+type Profile = Profiler.Profile & { samples: number[]; timeDeltas: number[] };
 
 /** Keeps the samples that lie in the periods, and closes the gaps between them. */
 function sliceProfile(profile: Profile, periods: readonly Period[]): Profile {
