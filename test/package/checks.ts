@@ -30,7 +30,7 @@ export const typeCheck: PackageCheck = {
   check: async (run) => {
     const compiler = path.join(projectFolder, 'node_modules/typescript-native/bin/tsc');
     const options = ['--strict', '--target', 'es2024', '--skipDefaultLibCheck', '--types', 'node'];
-    const sources = ['--module', 'nodenext', 'module.mts', 'commonjs.cts'];
+    const sources = ['--module', 'nodenext', 'module.mts', 'commonjs.cts', 'index-types.mts'];
     await run('node', compiler, ...options, ...sources);
   },
 };

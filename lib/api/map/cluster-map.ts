@@ -49,7 +49,8 @@ import {
   splitExpiry,
   type ValueWithExpiry,
 } from './expiry.ts';
-import { checkIndexes, type WantedIndex } from './index/map-index.ts';
+import type { CheckedIndexes } from './index/checked-indexes.ts';
+import { checkIndexes, type IndexOptions, type WantedIndex } from './index/map-index.ts';
 import { MapIndexes, type PreparedQuery } from './index/map-indexes.ts';
 import {
   hasCustomFields,
@@ -95,6 +96,7 @@ import {
   type UpdateManyOptions,
   updateOptionNames,
   type WatchOptions,
+  type WithIndexName,
   watchOptionNames,
 } from './options.ts';
 import { rejectQuorums } from './quorum.ts';
@@ -127,16 +129,18 @@ export let indexesOfMap: <T>(map: ClusterMap<T>) => MapIndexes;
  * with `cluster.map(name, options)`.
  *
  * An item is available as long as a majority of its replica nodes is up. `T` is the type of the
- * values, and `K` is the type of the keys, which the `keyType` option narrows.
+ * values, and `K` is the type of the keys, which the `keyType` option narrows. `I` is the type of
+ * the index names, which `withIndexes()` narrows.
  *
  * @example
  * const users = cluster.map<User>('users');
  * await users.set('ann', { name: 'Ann' });
  */
-export class ClusterMap<T, K extends ItemKey = ItemKey> {
+export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = string> {
   /** The map's name. */
   readonly name: string;
-  private readonly environment: MapServices;
+  private readonly environment: StoreEnvironment;
+  private readonly options: MapOptions<T>;
   private readonly format: MapFormat;
   private readonly valueFormat: ValueFormat<T>;
   /** The default expiry of values that are written without one. */
@@ -183,6 +187,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
     const { codec = json<T>(), ttlMs = Number.POSITIVE_INFINITY, indexes = noOptions } = given;
     this.name = name;
     this.environment = environment;
+    this.options = { codec, ttlMs, keyType: given.keyType, location: given.location };
     this.format = new MapFormat(name, environment, given.keyType);
     this.reads = new MapReads(environment, this.format, given.location);
     this.valueFormat = new ValueFormat('map', name, codec, environment.limits.valueBytesMax);
@@ -208,6 +213,38 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
     // A failure to declare the indexes is ignored here, because the first write retries the
     // declaration and reports the error.
     this.indexes.ensureDefined(this.reads.settingsOf(noOptions)).catch(() => {});
+  }
+
+  // The types are inferred from `this`, because conditional types of `T` and `I` would make the class
+  // invariant in them.
+  /**
+   * Declares secondary indexes like the `indexes` option, and lets TypeScript check their field paths
+   * and the index names in queries.
+   *
+   * @returns A new map object with the options and indexes of this one, plus the given indexes.
+   * @throws {RingletError} RINGLET_OPTION_INVALID
+   * @example
+   * const users = cluster.map<User>('users').withIndexes({ byName: 'name' });
+   * await users.count({ index: 'byName', equals: 'Ann' });
+   */
+  withIndexes<
+    Value,
+    Known extends string,
+    const Indexes extends IndexOptions & CheckedIndexes<Value, Indexes>,
+  >(
+    this: ClusterMap<Value, K, Known>,
+    indexes: Indexes,
+  ): ClusterMap<
+    Value,
+    K,
+    (string extends Known ? never : Known) | `${Exclude<keyof Indexes, symbol>}`
+  > {
+    const added = checkIndexes(indexes, this.valueFormat.codec.name);
+    const all = [...this.wantedIndexes, ...added].map(
+      ({ name, fields }) => [name, fields] as const,
+    );
+    const options = { ...this.options, indexes: Object.fromEntries(all) };
+    return new ClusterMap(this.name, options, this.environment);
   }
 
   /**
@@ -491,7 +528,9 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
    *
    * @throws {RingletError} The iterator throws the same errors as {@link get}.
    */
-  entries(options?: ItemListOptions | IndexQuery): AsyncGenerator<[K, T], void, void>;
+  entries(
+    options?: WithIndexName<ItemListOptions | IndexQuery, I>,
+  ): AsyncGenerator<[K, T], void, void>;
   entries(options: ItemListOptions | IndexQuery = noOptions): AsyncGenerator<[K, T], void, void> {
     return this.list('map.entries()', options, (key, value) => [key, value]);
   }
@@ -506,7 +545,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
    * }
    */
   items(
-    options: ItemListOptions | IndexQuery = noOptions,
+    options: WithIndexName<ItemListOptions | IndexQuery, I> = noOptions,
   ): AsyncGenerator<ListedItem<T, K>, void, void> {
     return this.list('map.items()', options, listedItem);
   }
@@ -524,7 +563,9 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
    * const first = await orders.page({ index: 'byStatus', equals: 'open', limit: 20 });
    * const second = await orders.page({ index: 'byStatus', equals: 'open', cursor: first.cursor });
    */
-  async page(options: MapPageOptions = noOptions): Promise<Page<ListedItem<T, K>>> {
+  async page(
+    options: WithIndexName<MapPageOptions, I> = noOptions,
+  ): Promise<Page<ListedItem<T, K>>> {
     try {
       const page = await this.recordPage(options);
       const items = page.items.map((found) => this.decodeListed(found, listedItem));
@@ -564,7 +605,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
    * @throws {RingletError} The same errors as {@link entries}.
    * @example for await (const key of users.keys({ prefix: 'a' })) console.log(key);
    */
-  keys(options?: ItemListOptions | IndexQuery): AsyncGenerator<K, void, void>;
+  keys(options?: WithIndexName<ItemListOptions | IndexQuery, I>): AsyncGenerator<K, void, void>;
   async *keys(options: ItemListOptions | IndexQuery = noOptions): AsyncGenerator<K, void, void> {
     if (isQuery(options) || options?.copy !== undefined) {
       // A keys-only scan is not enough here. The `copy` option compares replicas and an index query
@@ -587,7 +628,9 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
    * @throws {RingletError} The same errors as {@link entries}.
    * @example for await (const order of orders.values({ group: 'ann' })) console.log(order);
    */
-  values(options: ItemListOptions | IndexQuery = noOptions): AsyncGenerator<T, void, void> {
+  values(
+    options: WithIndexName<ItemListOptions | IndexQuery, I> = noOptions,
+  ): AsyncGenerator<T, void, void> {
     return this.list('map.values()', options, (_, value) => value);
   }
 
@@ -600,7 +643,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey> {
    * @throws {RingletError} The same errors as {@link entries}.
    * @example const waiting = await jobs.count({ group: 'open' });
    */
-  async count(options: ClearOptions | IndexQuery = noOptions): Promise<number> {
+  async count(options: WithIndexName<ClearOptions | IndexQuery, I> = noOptions): Promise<number> {
     if (!isQuery(options)) {
       warnIfUnrestricted(this.environment.time, 'map.count()', options);
       return await this.reads.count(options);

@@ -40,7 +40,8 @@ export interface MapOptions<T> {
    * `jobs.entries({ index: 'state', equals: 'open' })`.
    *
    * Index definitions are stored with the map, so every writer maintains them, even one that did
-   * not declare them. Use `removeIndex()` to remove one.
+   * not declare them. Use `removeIndex()` to remove one. To have TypeScript check the names and
+   * paths, declare the indexes with `map.withIndexes()` instead.
    *
    * @default the indexes that the map already has
    */
@@ -278,6 +279,12 @@ export interface IndexQuery extends Pick<ListOptions, 'copy' | 'limit' | 'revers
    */
   readonly timeoutMs?: number | undefined;
 }
+
+/** The options of a scan or an index query, in which `index` must be one of the given names. */
+export type WithIndexName<Options, Name extends string> = Options & {
+  /** The name of the index to query. */
+  readonly index?: Name | undefined;
+};
 
 /** The options of `map.page()`: a scan or an index query, with a cursor and a page size. */
 export type MapPageOptions = (ItemListOptions | IndexQuery) & PageOptions;

@@ -18,6 +18,7 @@ import { testManyItems } from './many-items.ts';
 import { testPages } from './pages.ts';
 import { testQueueNames } from './queue-names.ts';
 import { testTransactions } from './transactions.ts';
+import { testTypedIndexes } from './typed-indexes.ts';
 import { testWatches } from './watches.ts';
 
 /**
@@ -33,6 +34,7 @@ const topics = [
   testExpiry,
   testLists,
   testKeyTypes,
+  testTypedIndexes,
   testManyItems,
   testBulkUpdates,
   testIndexes,
