@@ -93,6 +93,7 @@ export type { TraceOptions } from './api/cluster/tracing.ts';
 export type { VerifyOptions, VerifyReport } from './api/cluster/verification.ts';
 export type { ClusterMap } from './api/map/cluster-map.ts';
 export { type ExpiryOptions, type ValueWithExpiry, withExpiry } from './api/map/expiry.ts';
+export type { CheckedIndexes, CheckedPath } from './api/map/index/checked-indexes.ts';
 export type { IndexOptions } from './api/map/index/map-index.ts';
 export type { IndexedValue } from './api/map/index/ordered-value.ts';
 export type { KeyType } from './api/map/key-type.ts';
@@ -121,6 +122,7 @@ export type {
   UpdateManyItem,
   UpdateManyOptions,
   WatchOptions,
+  WithIndexName,
 } from './api/map/options.ts';
 export type {
   ChangedValuesOf,

@@ -39,6 +39,7 @@ export type { Trace, TraceSpan, TraceSpanType } from './api/cluster/trace.ts';
 export type { TraceOptions } from './api/cluster/tracing.ts';
 export type { ClusterMap } from './api/map/cluster-map.ts';
 export { withExpiry } from './api/map/expiry.ts';
+export type { CheckedIndexes, CheckedPath } from './api/map/index/checked-indexes.ts';
 export type { IndexOptions } from './api/map/index/map-index.ts';
 export type { IndexedValue } from './api/map/index/ordered-value.ts';
 export type {
@@ -49,6 +50,7 @@ export type {
   MapOptions,
   MapPageOptions,
   WatchOptions,
+  WithIndexName,
 } from './api/map/options.ts';
 export type { ItemChange, ItemChanges } from './api/map/watch/changes.ts';
 export type { Codec } from './core/base/codec.ts';

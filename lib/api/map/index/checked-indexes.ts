@@ -14,8 +14,11 @@ export type CheckedIndexes<T, Indexes> = {
     : CheckedIndexes<T, Indexes[Name]>;
 };
 
-/** Checks the rest of a path. `Prefix` is the part that has led to `T`, with its final dot. */
-type CheckedPath<T, Path extends string, Prefix extends string = ''> = unknown extends T
+/**
+ * The given field path if it is valid for the value type `T`, and otherwise its alternatives. `Prefix` is
+ * the path that has led to `T`, including its final dot.
+ */
+export type CheckedPath<T, Path extends string, Prefix extends string = ''> = unknown extends T
   ? `${Prefix}${Path}`
   : Path extends `${infer Name}.${infer Rest}`
     ? Name extends FieldName<T>
