@@ -4,6 +4,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { promisify } from 'node:util';
+import { gzipSync } from 'node:zlib';
 import test from 'ava';
 import { caseNames, cases } from '../bench/cost/cases.ts';
 import { generateLoad } from '../bench/cost/load.ts';
@@ -14,6 +15,9 @@ import { pageFile } from '../bench/harness/page.ts';
 import { findProgram } from '../bench/harness/servers.ts';
 import { bulkRows, rows as queryRows } from '../bench/queries/catalog.ts';
 import { phases as scalePhases } from '../bench/scale/workload.ts';
+import { rows as shopRows } from '../bench/shop/catalog.ts';
+import { readInvoiceOrders } from '../bench/shop/invoices.ts';
+import { Report } from '../bench/shop/report.ts';
 import { fullSize, stores } from '../bench/ycsb/catalog.ts';
 import { hasPackages } from '../bench/ycsb/prerequisites.ts';
 import type { Run } from '../bench/ycsb/runs.ts';
@@ -425,4 +429,79 @@ test.serial('the footprint benchmark runs every step in a simulated container', 
   t.true(rows.stream['Ringlet in 512 MiB'].insertsPerSecond > 0);
   const { budgetMiB } = rows.load['Ringlet in 512 MiB'];
   t.true(budgetMiB > 0 && budgetMiB < 512);
+});
+
+const smallShop = ['--orders', '30', '--scale', '0.04', '--trials', '1', '--json'];
+
+test.serial(
+  'the shop gets the results of SQLite in every row, and profiles its threads',
+  async (t) => {
+    t.timeout(300_000);
+    const profiles = path.join(folder, 'profiles');
+    const result = JSON.parse(await run('run.ts', 'shop', ...smallShop, '--profile', profiles));
+    t.like(result, { orders: 30, productsMax: 1110 });
+    t.deepEqual(
+      Object.keys(result.cpuMs),
+      Object.keys(shopRows).filter((name) => name !== 'contents'),
+    );
+    t.true(result.peakMiB.contents.Ringlet[0] > 0 && result.diskMiB.backup.SQLite[0] > 0);
+    for (const thread of ['main', 'worker-1']) {
+      t.true(fs.existsSync(path.join(profiles, `load.${thread}.cpuprofile`)), thread);
+    }
+  },
+);
+
+test.serial('a wrong stock level fails the shop', async (t) => {
+  t.timeout(200_000);
+  const checkout = createCheckout(`
+    if (given[0] === 'stock') {
+      const setMany = store.setMany.bind(store);
+      store.setMany = ([[sku, level], ...rest]) => setMany([[sku, level - 1], ...rest]);
+    }`);
+  const options = ['--checkout', checkout, '--only', 'contents', ...smallShop];
+  const { code, stderr } = await fail('shop/main.ts', ...options);
+  t.is(code, 1);
+  t.regex(stderr, /In the row contents, .*checkout-\w+ returned .*, but SQLite returned/);
+});
+
+test('the shop reports medians, a range and the ratio to each other side', (t) => {
+  const report = new Report();
+  const trials = { SQLite: [1, 9, 2], before: [40, 20, 10], Ringlet: [5, 90, 4] };
+  for (const [side, figures] of Object.entries(trials)) {
+    for (const figure of figures) report.add('cpuMs', 'get', side, figure);
+  }
+  t.regex(report.format(Object.keys(trials)).at(-1)!, /get +2 +20 +5 +4 to 90 +2\.5 +0\.25$/);
+});
+
+test('the shop groups invoice lines into orders, and rejects invalid lines', async (t) => {
+  const file = path.join(folder, 'invoices.csv.gz');
+  const read = (text: string) => {
+    fs.writeFileSync(file, gzipSync(text));
+    return readInvoiceOrders(file, new AbortController().signal);
+  };
+  const csv = `Country,InvoiceNo,StockCode,Description,Quantity,InvoiceDate,UnitPrice,Customer ID
+France,1,A,"FRAME, 7""",2,2011-02-01 08:26:00,2.5,17850.0
+Spain,C2,A,FRAME,-1,2011-02-03T10:00+01:00,2.5,
+France,1,B,MUG,3,2011-02-01 08:27:00,1.25,17850.0`;
+  const [first, second] = await read(csv);
+  t.deepEqual(first, {
+    id: '1',
+    customer: '17850',
+    country: 'France',
+    at: new Date('2011-02-01T08:26Z'),
+    total: 8.75,
+    lines: [
+      { sku: 'A', name: 'FRAME, 7"', quantity: 2, price: 2.5 },
+      { sku: 'B', name: 'MUG', quantity: 3, price: 1.25 },
+    ],
+  });
+  t.like(second, { customer: undefined, at: new Date('2011-02-03T09:00Z'), total: -2.5 });
+  for (const [valid, invalid, message] of [
+    ['2011-02-01', '01/02/2011', /^Line 2 .* YYYY-MM-DD/],
+    ['2011-02-03', '2011-02-30', /^Line 3 .* is not a date/],
+    ['MUG,3', 'MUG,', /^Line 4 .* Quantity/],
+    ['Country', 'Region', /one column Country/],
+  ] as const) {
+    await t.throwsAsync(read(csv.replace(valid, invalid)), { message });
+  }
 });
