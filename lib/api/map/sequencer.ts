@@ -334,8 +334,9 @@ export class Sequencer {
     writes: readonly (Omit<WrittenItem, 'seenMs'> & Pick<NewValue, 'indexer'>)[],
     settings: TimedSettings,
   ): Steps<readonly (() => void)[]> {
+    const indexed = writes.filter(({ location }) => this.indexes.of(location.recordKey) !== null);
     return all(
-      mapList(writes, ({ location, before, write, indexer = this.parts.bytesIndexer }) =>
+      mapList(indexed, ({ location, before, write, indexer = this.parts.bytesIndexer }) =>
         this.indexes.add(location, before, write, indexer, settings),
       ),
     );
