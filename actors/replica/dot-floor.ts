@@ -58,6 +58,9 @@ const FLOOR = 'floor' as RecordKey;
 const RETIRED = 'spent' as RecordKey;
 const NODE = 0 as PartitionId;
 
+/** The metadata entry that retires a store's incarnation. */
+export const retirement = { key: RETIRED, record: new Uint8Array([1]) } as const;
+
 const NO_FLOOR: Floor = Object.freeze({ count: 0, time: 0 });
 
 type DotStore = Pick<PartitionStore, 'notes' | 'incarnation' | 'renewIncarnation' | 'stats'>;
@@ -143,7 +146,7 @@ export class DotFloor {
    */
   retireIncarnation(): boolean {
     this.isIncarnationRetired = true;
-    return this.store.notes.put(NODE, RETIRED, new Uint8Array([1]));
+    return this.store.notes.put(NODE, RETIRED, retirement.record);
   }
 
   /**

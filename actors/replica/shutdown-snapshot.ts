@@ -29,6 +29,22 @@ interface ShutdownSnapshotOptions {
   readonly limits: Pick<Limits, 'spentCountMax'>;
 }
 
+/** What a snapshot knows about one partition. `null` means that the node must scan it. */
+export interface PartitionState {
+  readonly trees: Pick<PartitionTrees, 'write'> | null;
+  /** See {@link TombstoneSearch.firstExpiryOf}. */
+  readonly expiryMs: number | null;
+}
+
+/** The state of a store and the settings for which a snapshot is valid. */
+interface Stamp {
+  readonly incarnation: number;
+  readonly commitNumber: number;
+  readonly partitionCount: number;
+  /** This limit determines which records the tombstone search looks for. */
+  readonly spentCountMax: number;
+}
+
 /** Raise this number when the encoding or the trees' hashes change. Other formats are ignored. */
 const FORMAT = 1;
 const HEADER = 'snapshot' as RecordKey;
@@ -60,8 +76,8 @@ export class ShutdownSnapshot {
       if (store.commitNumber === 0 && store.nextPartition(null) === null) this.startEmpty();
       return;
     }
-    const reader = new ByteReader(header, this.stampAt(store.commitNumber).length);
-    for (const [key, partitions] of this.chunks()) {
+    const reader = new ByteReader(header, encodeStamp(this.stampAt(store.commitNumber)).length);
+    for (const [key, partitions] of chunksOf(this.options.partitionCount)) {
       const digest = reader.blob();
       const chunk = store.notes.get(NODE, key);
       if (!(chunk instanceof Uint8Array) || !equalBytes(digestBytes(key, chunk), digest)) continue;
@@ -81,56 +97,32 @@ export class ShutdownSnapshot {
 
   /** Adds the snapshot to the store's last commit. It writes nothing if the stored one is current. */
   save(): void {
-    const { store } = this.options;
-    const header = new ByteWriter();
-    header.raw(this.stampAt(store.commitNumber + 1));
-    const chunk = new ByteWriter();
-    for (const [key, partitions] of this.chunks()) {
-      chunk.reset();
-      for (const partition of partitions) this.writePartition(chunk, partition);
-      const digest = digestBytes(key, chunk.peek());
-      header.blob(digest);
-      const stored = this.restored.get(key);
-      if (stored !== undefined && equalBytes(stored, digest)) continue;
-      if (!store.notes.put(NODE, key, chunk.peek())) return;
+    const { store, trees, search } = this.options;
+    const entries = snapshotEntries(this.stampAt(store.commitNumber + 1), (partition) => ({
+      trees: trees.treesOf(partition),
+      expiryMs: search.firstExpiryOf(partition),
+    }));
+    for (const { key, record } of entries) {
+      if (!this.isStored(key, record) && !store.notes.put(NODE, key, record)) return;
     }
-    if (!store.hasUncommitted && this.isCurrent(store.notes.get(NODE, HEADER))) return;
-    store.notes.put(NODE, HEADER, header.peek());
+  }
+
+  private isStored(key: RecordKey, record: Uint8Array): boolean {
+    const { store } = this.options;
+    if (key === HEADER) return !store.hasUncommitted && this.isCurrent(store.notes.get(NODE, key));
+    const stored = this.restored.get(key);
+    return stored !== undefined && equalBytes(stored, digestBytes(key, record));
   }
 
   private isCurrent(header: unknown): header is Uint8Array {
-    const stamp = this.stampAt(this.options.store.commitNumber);
+    const stamp = encodeStamp(this.stampAt(this.options.store.commitNumber));
     return header instanceof Uint8Array && equalBytes(header.subarray(0, stamp.length), stamp);
   }
 
-  private stampAt(commitNumber: number): Uint8Array {
+  private stampAt(commitNumber: number): Stamp {
     const { store, partitionCount, limits } = this.options;
-    const writer = new ByteWriter(64);
-    writer.uint8(FORMAT);
-    writer.varint(store.incarnation);
-    writer.varint(commitNumber);
-    writer.varint(partitionCount);
-    // This limit determines which records the tombstone search looks for.
-    writer.varint(limits.spentCountMax);
-    return writer.take();
-  }
-
-  /** Lists the metadata key and the partitions of each chunk. */
-  private *chunks(): Generator<[RecordKey, PartitionId[]]> {
-    const { partitionCount } = this.options;
-    for (let first = 0; first < partitionCount; first += CHUNK_PARTITION_COUNT) {
-      const length = Math.min(CHUNK_PARTITION_COUNT, partitionCount - first);
-      const partitions = Array.from({ length }, (_, index) => (first + index) as PartitionId);
-      yield [`${HEADER} ${first}` as RecordKey, partitions];
-    }
-  }
-
-  private writePartition(writer: ByteWriter, partition: PartitionId): void {
-    const trees = this.options.trees.treesOf(partition);
-    const expiryMs = this.options.search.firstExpiryOf(partition);
-    writer.uint8((trees === null ? 0 : HAS_TREES) | (expiryMs === null ? 0 : HAS_EXPIRY));
-    if (expiryMs !== null) writer.float64(expiryMs);
-    trees?.write(writer);
+    const { spentCountMax } = limits;
+    return { incarnation: store.incarnation, commitNumber, partitionCount, spentCountMax };
   }
 
   private readPartition(reader: ByteReader, partition: PartitionId): void {
@@ -141,4 +133,50 @@ export class ShutdownSnapshot {
     const saved = PartitionTrees.read(reader, (key) => store.get(partition, key) === CORRUPT);
     if (saved !== null) trees.restore(partition, saved);
   }
+}
+
+/** Encodes a snapshot as metadata entries of partition 0. The header comes last. */
+export function* snapshotEntries(
+  stamp: Stamp,
+  stateOf: (partition: PartitionId) => PartitionState,
+): Generator<{ readonly key: RecordKey; readonly record: Uint8Array }> {
+  const header = new ByteWriter();
+  header.raw(encodeStamp(stamp));
+  for (const [key, partitions] of chunksOf(stamp.partitionCount)) {
+    const chunk = new ByteWriter();
+    for (const partition of partitions) writePartition(chunk, stateOf(partition));
+    header.blob(digestBytes(key, chunk.peek()));
+    yield { key, record: chunk.peek() };
+  }
+  yield { key: HEADER, record: header.peek() };
+}
+
+function encodeStamp({
+  incarnation,
+  commitNumber,
+  partitionCount,
+  spentCountMax,
+}: Stamp): Uint8Array {
+  const writer = new ByteWriter(64);
+  writer.uint8(FORMAT);
+  writer.varint(incarnation);
+  writer.varint(commitNumber);
+  writer.varint(partitionCount);
+  writer.varint(spentCountMax);
+  return writer.take();
+}
+
+/** Lists the metadata key and the partitions of each chunk. */
+function* chunksOf(partitionCount: number): Generator<[RecordKey, PartitionId[]]> {
+  for (let first = 0; first < partitionCount; first += CHUNK_PARTITION_COUNT) {
+    const length = Math.min(CHUNK_PARTITION_COUNT, partitionCount - first);
+    const partitions = Array.from({ length }, (_, index) => (first + index) as PartitionId);
+    yield [`${HEADER} ${first}` as RecordKey, partitions];
+  }
+}
+
+function writePartition(writer: ByteWriter, { trees, expiryMs }: PartitionState): void {
+  writer.uint8((trees === null ? 0 : HAS_TREES) | (expiryMs === null ? 0 : HAS_EXPIRY));
+  if (expiryMs !== null) writer.float64(expiryMs);
+  trees?.write(writer);
 }

@@ -10,10 +10,10 @@ import fs from 'node:fs';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { defaultLimits } from '../../lib/core/config/limits.ts';
 import { messageOf, quote } from '../../lib/core/errors.ts';
-import { fileError } from '../store/store-errors.ts';
+import { fileError, writeReason } from '../store/store-errors.ts';
 import { verifyCopy } from '../store/verify-copy.ts';
 import { hostTime, setImmediate } from '../system/host-time.ts';
-import type { CopyVerdict, StoreFiles } from '../transport/thread-messages.ts';
+import type { CopyTask, CopyVerdict, StoreFiles } from '../transport/thread-messages.ts';
 import { contentSuffixes } from '../wal/file-names.ts';
 import { ThreadWorker } from './thread-worker.ts';
 
@@ -36,10 +36,10 @@ export function hasUnrepairedLoss({ corruptCount, gapCount }: CopyVerdict): bool
  * Returns a verdict for each store. No file is open any more when the promise settles.
  *
  * @param poll Called several times per second. If it throws, the verification is aborted.
- * @throws {RingletError} RINGLET_DATADIR if a store cannot be read
+ * @throws {RingletError} RINGLET_DATADIR if a store cannot be read, RINGLET_DISK_FULL
  */
 export async function verifyCopies(
-  stores: readonly StoreFiles[],
+  stores: readonly CopyTask[],
   poll: () => void = () => {},
 ): Promise<CopyVerdict[]> {
   const verdicts = stores.every(isSmall) ? [] : await verifyOnWorker(stores, poll);
@@ -55,7 +55,7 @@ function isSmall({ storePath }: StoreFiles): boolean {
 
 /** Returns fewer verdicts than there are stores if the worker fails. */
 async function verifyOnWorker(
-  stores: readonly StoreFiles[],
+  stores: readonly CopyTask[],
   poll: () => void,
 ): Promise<CopyVerdict[]> {
   const started = startWorker();
@@ -91,7 +91,7 @@ function startWorker(): { worker: ThreadWorker; port: MessagePort } | null {
   }
 }
 
-async function verifyInline(files: StoreFiles, poll: () => void): Promise<CopyVerdict> {
+async function verifyInline(files: CopyTask, poll: () => void): Promise<CopyVerdict> {
   const steps: Generator<void, CopyVerdict | null> = verifyCopy(files);
   try {
     for (let pollMs = 0; ; ) {
@@ -119,7 +119,8 @@ function runSlice(
     }
     return null;
   } catch (error) {
-    const problem = `Cannot verify the backup ${quote(storePath)}: ${messageOf(error)}`;
-    throw fileError(error, 'RINGLET_DATADIR', problem);
+    const reason = writeReason(error, storePath);
+    const problem = `Cannot verify the backup ${quote(storePath)}: ${messageOf(reason)}`;
+    throw fileError(reason, 'RINGLET_DATADIR', problem);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Online backup: takes a consistent snapshot of a running cluster. The backup is equivalent to the
- * data directory after a crash at one instant, from which a cluster can always recover. All stores
+ * Online backup: takes a consistent snapshot of a running cluster. The backup has the records that a
+ * crash at one instant would leave, from which a cluster can always recover. All stores
  * are copied as of that same instant. Otherwise a record that one node handed to another could be
  * missing from both.
  *
@@ -10,12 +10,14 @@
  * 3. The copied stores receive the commits up to the cut.
  * 4. The copied stores are verified. If one is corrupt, the backup is discarded, and its node checks
  *    and salvages its own files.
- * 5. `cluster.json` is written last, so an incomplete or unverified backup cannot be opened.
+ * 5. Each intact store is closed (`close-copy.ts`), so that it opens without crash recovery.
+ * 6. `cluster.json` is written last, so an incomplete or unverified backup cannot be opened.
  */
 import fs from 'node:fs';
 import path from 'node:path';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { invalidOption, readOptions } from '../../lib/core/base/check.ts';
+import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import {
   checkAborted,
   isRingletError,
@@ -27,7 +29,7 @@ import type { BackupDirectory } from '../directory/backup-directory.ts';
 import type { ClusterMembers } from '../directory/cluster-file.ts';
 import type { DataDirectory } from '../directory/data-directory.ts';
 import { storeFiles } from '../directory/directory-names.ts';
-import { copyClosedStore } from '../store/store-backup.ts';
+import { copyClosedStore, syncCopy } from '../store/store-backup.ts';
 import { hostTime } from '../system/host-time.ts';
 import type { ThreadApi } from '../thread/node-thread.ts';
 import type { Control } from '../transport/control.ts';
@@ -38,6 +40,9 @@ import type { ThreadFleet } from './thread-fleet.ts';
 
 /** The maximum number of attempts to pause all threads at the same time. */
 const CUT_ATTEMPTS = 10;
+
+/** The part of the memory budget that buffers a copied log. The copying has released more by then. */
+const FLUSH_BUDGET_FRACTION = 1 / 32;
 
 /** The advice that identifies, also across processes, the error for lost records in intact files. */
 export const REPAIR_ADVICE = 'Call `cluster.repair()`, then back up again.';
@@ -108,6 +113,7 @@ const START_POLL_MS = 10;
 type ThreadCall = (control: Control<ThreadApi>, nodes: readonly BackupNode[]) => Promise<void>;
 
 export interface BackupHost {
+  readonly config: Pick<ClusterConfig, 'partitions' | 'limits'>;
   readonly directory: DataDirectory;
   readonly phase: HostPhase;
   /** Returns how often nodes have stopped because of an error in their stores. */
@@ -219,7 +225,6 @@ class ClusterBackup {
     await this.untilDone();
     await Promise.all(this.end());
     this.copy.finish(members, await this.verify());
-    // The size includes the write-ahead logs, which hold most of a node's recent writes.
     const files = this.nodes.flatMap(({ id }) => storeFiles(id));
     const sizeOf = (file: string) =>
       fs.statSync(path.join(this.copy.path, file), { throwIfNoEntry: false })?.size ?? 0;
@@ -237,14 +242,23 @@ class ClusterBackup {
   }
 
   /**
-   * Verifies the copied stores, and returns the nodes that have corrupt records or gaps, or whose
-   * missing store may have had the only replica of a write.
+   * Verifies and closes the copied stores. Returns the nodes that have corrupt records or gaps, or
+   * whose missing store may have had the only replica of a write.
    *
    * @throws {RingletError} RINGLET_STORE_CORRUPT
    */
   private async verify(): Promise<string[]> {
     const copied = this.nodes.filter(({ id }) => fs.existsSync(this.copy.filesOf(id).storePath));
-    const stores = copied.map(({ id }) => this.copy.filesOf(id));
+    const { partitions, limits } = this.host.config;
+    const closing = {
+      partitionCount: partitions,
+      spentCountMax: limits.spentCountMax,
+      bufferBytesMax: Math.min(
+        limits.bufferBytesMax,
+        FLUSH_BUDGET_FRACTION * limits.memoryBytesMax,
+      ),
+    };
+    const stores = copied.map(({ id }) => ({ ...this.copy.filesOf(id), closing }));
     const verdicts = await verifyCopies(stores, () => {
       this.reportProgress();
       checkAborted('backup()', this.options.signal);
@@ -254,6 +268,7 @@ class ClusterBackup {
       if (problem !== null) this.corrupt.set(copied[index]!, problem);
     }
     if (this.corrupt.size > 0) throw this.corruptionError();
+    for (const files of stores) await syncCopy(files);
     const ids = copied
       .filter((_, index) => hasUnrepairedLoss(verdicts[index]!))
       .map(({ id }) => id);

@@ -26,9 +26,9 @@ import { type ClusterFile, progressEntryOf, ringOf } from '../directory/cluster-
 import { reportsFileLimit, reportsReadError } from '../store/store-errors.ts';
 import { hostTime } from '../system/host-time.ts';
 import { readRetryDelaysMs } from '../system/read-retries.ts';
-import type { Peers } from '../transport/thread-messages.ts';
+import type { NodeStartReport, Peers } from '../transport/thread-messages.ts';
 
-export interface StartedNode {
+export interface StartedNode extends Pick<NodeStartReport, 'address' | 'roots'> {
   /** The state in which the store was found when it was opened. */
   readonly open: OpenReport;
   /** True if the node has lost commits, now or earlier, and has not restored them from its peers. */

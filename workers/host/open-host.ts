@@ -107,7 +107,10 @@ export async function openHost(
     const { client, latencies } = await host.openClient();
     if (config.dataDir === null)
       void hostTime.sleep(REMOVAL_DELAY_MS, true).then(() => removeAbandonedDirectories());
-    const environment = environmentOf(config, ring, client);
+    const environment = {
+      ...environmentOf(config, ring, client),
+      hadEqualReplicas: host.hadEqualReplicas,
+    };
     return {
       config,
       host,

@@ -66,6 +66,7 @@ import {
   backUpCluster,
   type SnapshotOptions,
 } from './cluster-backup.ts';
+import { haveEqualReplicas } from './equal-replicas.ts';
 import { isDiskError, startNodes, unverifiedDataWarning } from './first-start.ts';
 import { watchForForgottenClose } from './forgotten-close.ts';
 import { HostClients } from './host-clients.ts';
@@ -115,6 +116,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   private readonly disks: HostDisks;
   private readonly corruption: HostCorruption;
   private readonly commits = new CommitQueue();
+  /** True if the nodes have started from a backup in which all replicas are equal. */
+  hadEqualReplicas = false;
   /** The first error of a thread or node while the host was opening. */
   private openError: Error | null = null;
   /** True once the cluster has opened, unless another process has taken its directory since. */
@@ -240,6 +243,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       start: (address, peers) => this.supervisor.start(address, peers),
     });
     if (this.openError !== null) throw this.openError;
+    this.hadEqualReplicas = haveEqualReplicas(started, membership.ring);
     const outcomeOf = (address: ActorAddress) => started[addresses.indexOf(address)];
     const warning = unverifiedDataWarning(directory.directories.cluster, outcomeOf);
     if (warning !== null) process.emitWarning(warning, { code: 'RINGLET_DATA_UNVERIFIED' });
@@ -680,6 +684,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
 
   private backupHost(): BackupHost {
     return {
+      config: this.options.config,
       directory: this.options.directory,
       phase: this.phase,
       storeFailureCount: () => this.storeFailureCount,

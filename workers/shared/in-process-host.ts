@@ -182,6 +182,7 @@ export class InProcessHost {
     this.items = openItems({
       ...environmentOf(config, ring, client),
       traceScope,
+      hadEqualReplicas: host.hadEqualReplicas,
       ...cacheSettingsOf(config),
     });
     host.clients.items = this.items;

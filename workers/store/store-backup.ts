@@ -6,9 +6,9 @@
  * Invariants:
  * 1. The backup has every commit up to the given one, and no later commit. The WAL does not rotate
  *    after the SQLite file has been copied.
- * 2. A node that opens the backup starts a new incarnation. The backup looks like a store that lost
- *    power after its last fsync: it lacks nothing, but other nodes may know later writes whose dots
- *    it would reuse (`lib/core/store/opening.ts`).
+ * 2. A node that opens the backup starts a new incarnation. Until `close-copy.ts` closes it, the copy
+ *    looks like a store that lost power after its last fsync: it lacks nothing, but other nodes may
+ *    know later writes whose dots it would reuse (`lib/core/store/opening.ts`).
  */
 import fs from 'node:fs';
 import Database from 'better-sqlite3';
@@ -218,12 +218,23 @@ export async function finalizeCopy(
   } finally {
     copy.close();
   }
+  await syncFiles(storePath);
+  return incarnation;
+}
+
+/** Fsyncs a copied store. @throws {RingletError} the same errors as an online backup */
+export function syncCopy({ storePath }: StoreFiles): Promise<void> {
+  return syncFiles(storePath).catch((error: unknown) => {
+    throw copyError(error, storePath);
+  });
+}
+
+async function syncFiles(storePath: string): Promise<void> {
   for (const suffix of ['', blocksSuffix, ...logSuffixes]) {
     if (!fs.existsSync(storePath + suffix)) continue;
     await using file = await fs.promises.open(storePath + suffix, 'r+');
     await file.sync();
   }
-  return incarnation;
 }
 
 /**

@@ -9,10 +9,12 @@ import { partitionOfKeyspace, spaceOf } from '../../lib/core/store/keyspace-id.t
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import { isRemoval } from '../../lib/core/store/removal-marker.ts';
 import { readBootId } from '../system/boot-id.ts';
-import type { CopyVerdict, StoreFiles } from '../transport/thread-messages.ts';
+import type { CopyTask, CopyVerdict, StoreFiles } from '../transport/thread-messages.ts';
 import { runBlocking } from '../wal/disk-steps.ts';
+import type { WalRow } from '../wal/logged-rows.ts';
 import { readWal, replay } from '../wal/wal-replay.ts';
 import { WriteAheadLog } from '../wal/write-ahead-log.ts';
+import { closeCopy } from './close-copy.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 import { LegacyReader } from './legacy/legacy-reader.ts';
 import { CorruptFileError, isCorruption } from './store-errors.ts';
@@ -25,11 +27,12 @@ import { RecordTables, type TableChange } from './tables/record-tables.ts';
 const CACHE_KIB = 2048;
 
 /**
- * Reads a copied store completely. It yields after each record, so that the caller can pause.
+ * Reads a copied store completely, and then closes it if the task says so. It yields after each record,
+ * so that the caller can pause.
  *
  * @throws errors that say nothing about the content, such as a missing permission
  */
-export function* verifyCopy(files: StoreFiles): Generator<void, CopyVerdict> {
+export function* verifyCopy({ closing, ...files }: CopyTask): Generator<void, CopyVerdict> {
   let file: OpenStoreFile | null = null;
   try {
     file = openStoreFile(files.storePath, null, readBootId());
@@ -39,8 +42,10 @@ export function* verifyCopy(files: StoreFiles): Generator<void, CopyVerdict> {
       losses.apply(row);
       yield;
     }
-    replayLog(file, files, losses);
+    const { rows, lastNumber } = replayLog(file, files, losses);
     checkPages(file.database);
+    if (closing !== undefined && mayClose(file, losses))
+      yield* closeCopy(file, rows, lastNumber, closing);
     const isSalvaged = formatOf(file.database) >= SALVAGED_FORMAT_VERSION;
     return {
       problem: null,
@@ -57,7 +62,17 @@ export function* verifyCopy(files: StoreFiles): Generator<void, CopyVerdict> {
   }
 }
 
-function replayLog({ database, meta }: OpenStoreFile, files: StoreFiles, losses: Losses): void {
+/** A store is left to crash recovery if it may have lost data, or if it needs a migration. */
+function mayClose({ database, meta }: OpenStoreFile, { corrupt, gaps }: Losses): boolean {
+  const isComplete = meta.durability === 'full' && corrupt.size + gaps.size === 0;
+  return isComplete && formatOf(database) >= STORE_FORMAT_VERSION;
+}
+
+function replayLog(
+  { database, meta }: OpenStoreFile,
+  files: StoreFiles,
+  losses: Losses,
+): { rows: Iterable<WalRow>; lastNumber: number } {
   const mark = HighWaterMarkFile.peek(files.markPath);
   if (mark === null) throw new CorruptFileError('the high-water mark is missing or corrupt');
   const log = new WriteAheadLog(files.storePath, meta.clusterId, meta.nodeId);
@@ -70,6 +85,7 @@ function replayLog({ database, meta }: OpenStoreFile, files: StoreFiles, losses:
   if (damagedCount > 0 || lastNumber < mark.commitNumber) {
     throw new CorruptFileError('commits in the write-ahead log are corrupt or missing');
   }
+  return { rows, lastNumber };
 }
 
 function flushedRows({ database }: OpenStoreFile): Iterable<TableChange> {

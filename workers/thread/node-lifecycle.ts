@@ -25,7 +25,7 @@ import type {
   StoreStart,
 } from '../transport/thread-messages.ts';
 import type { DiskSteps } from '../wal/disk-steps.ts';
-import { progressOf, stateOf } from './node-stats.ts';
+import { progressOf, rootsOf, stateOf } from './node-stats.ts';
 import { type NodeEnvironment, nodeOf, openNode, storeOptionsFor } from './open-node.ts';
 import { StoreQueue } from './store-queue.ts';
 
@@ -117,7 +117,8 @@ export class NodeLifecycle {
       // The report omits the peers that the node considers down. So far the node knows only the list
       // that the host gave it, and those peers may be starting too.
       const state = { ...stateOf(cell, start.life), downPeers: [] };
-      return { address, open: store.openReport, state, ring: actor.gossip.record.state };
+      const roots = rootsOf(cell, task.config.partitions);
+      return { address, open: store.openReport, state, ring: actor.gossip.record.state, roots };
     } finally {
       if (this.starts.get(address) === start) this.starts.delete(address);
     }

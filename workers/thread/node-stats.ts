@@ -3,7 +3,7 @@
 import { type MemoryUse, sumMemoryUse } from '../../lib/core/base/memory-use.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import type { NodeStore } from '../store/node-store.ts';
-import type { NodeState, NodeStats } from '../transport/thread-messages.ts';
+import type { NodeStartReport, NodeState, NodeStats } from '../transport/thread-messages.ts';
 import { nodeOf } from './open-node.ts';
 
 export function statsOf(cell: NodeCell): NodeStats {
@@ -45,6 +45,20 @@ export function memoryUseOf(cells: readonly NodeCell[], isWorker: boolean): Memo
 export function progressOf({ store }: NodeCell): NodeState['progress'] {
   const { incarnation, durableNumber: commitNumber } = store;
   return store.stats().isReadOnly ? null : { incarnation, commitNumber };
+}
+
+/** Returns {@link NodeStartReport.roots}. Call this before the node's first turn. */
+export function rootsOf(cell: NodeCell, partitionCount: number): NodeStartReport['roots'] {
+  const { trees, hints, metadata, replica } = nodeOf(cell);
+  // Each closed store of a backup has a retired incarnation. Other starts do not need the roots.
+  if (!replica.isIncarnationRetired || trees.completeCount < partitionCount) return null;
+  if (hints.count > 0 || metadata.behindCount > 0 || trees.corruptData().length > 0) return null;
+  return trees
+    .heldPartitions()
+    .flatMap((partition) =>
+      trees.factorsOf(partition).map((replicationFactor) => ({ partition, replicationFactor })),
+    )
+    .map((range) => ({ ...range, root: trees.rootOf(range)! }));
 }
 
 export function stateOf(cell: NodeCell, life: number): NodeState {

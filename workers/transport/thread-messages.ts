@@ -16,10 +16,12 @@ import type { ErrorData } from '../../lib/core/error-serialization.ts';
 import type { NodeZones } from '../../lib/core/network/network.ts';
 import type { VerdictEvent } from '../../lib/core/network/observers.ts';
 import type { NetworkCommand } from '../../lib/core/network/rules.ts';
+import type { RangeName } from '../../lib/core/protocol/messages.ts';
 import type { MembershipRecord, MembershipState } from '../../lib/core/ring/membership.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import type { NodeCondition } from '../../lib/core/runtime/disk-redundancy.ts';
 import type { TransferStatus } from '../../lib/core/runtime/transfer.ts';
+import type { Digest } from '../../lib/core/store/digest.ts';
 import type { HighWaterMark, OpenReport, RecordedState } from '../../lib/core/store/opening.ts';
 import type { StoreStats } from '../../lib/core/store/partition-store.ts';
 import type { MessageLink } from './message-link.ts';
@@ -145,6 +147,11 @@ export interface NodeStartReport {
   readonly state: NodeState;
   /** The ring membership that is saved in the node's store. */
   readonly ring: MembershipState;
+  /**
+   * The Merkle root of each range with records, if the node has started from a backup and its trees
+   * cover all of its data. Otherwise it is `null`.
+   */
+  readonly roots: readonly (RangeName & { readonly root: Digest })[] | null;
 }
 
 /** The state of a node that the host uses to monitor the node's disk. */
@@ -356,6 +363,20 @@ export function withPorts<From, To>(
 export interface VerifierTask {
   readonly isVerifier: true;
   readonly controlPort: MessagePort;
+}
+
+/** The settings with which the stores of a backup are closed (`workers/store/close-copy.ts`). */
+export interface CopyClosing {
+  readonly partitionCount: number;
+  readonly spentCountMax: number;
+  /** The memory for the records of a log that are flushed together. */
+  readonly bufferBytesMax: number;
+}
+
+/** One store of a backup to verify. */
+export interface CopyTask extends StoreFiles {
+  /** If this is set, an intact store is also closed. */
+  readonly closing?: CopyClosing;
 }
 
 /** The result of verifying one store of a backup. */

@@ -76,6 +76,8 @@ export interface ClusterEnvironment extends BucketEnvironment {
   readonly traceScope: TraceScope;
   readonly traceSequencer?: TraceSequencer;
   readonly onListenerError?: OnListenerError;
+  /** True if the nodes have started from a backup in which all replicas are equal. */
+  readonly hadEqualReplicas?: boolean;
 }
 
 /** The components from which `Cluster.open` builds a cluster. For internal use. */

@@ -32,6 +32,8 @@ interface RecoveryOptions {
   readonly intents: IntentRecords;
   readonly indexes: Pick<ItemIndexes, 'load' | 'loadIfIntact' | 'keepOnly'>;
   readonly inDoubtWrites: InDoubtWrites;
+  /** True if the host has already done the comparison that resolves in-doubt writes. */
+  readonly hadEqualReplicas: boolean;
   /** Returns the settings for a background request. */
   readonly settings: () => TimedSettings;
 }
@@ -178,6 +180,7 @@ export class Recovery {
     indexes.keepOnly(left.indexed);
     for (const location of left.intents) yield* this.replayIntent(location, own);
     yield* sequenceNumbers.markEarlierResolved(own);
+    if (this.options.hadEqualReplicas) return;
     if (!sequenceNumbers.isClean) inDoubtWrites.begin(sequenceNumbers.earlierMax);
   }
 

@@ -63,6 +63,8 @@ export interface SequencerEnvironment {
     Limits,
     'clientHeldCountMax' | 'clientHeldBytesMax' | 'keyBytesMax' | 'memoryBytesMax' | 'watchBytesMax'
   >;
+  /** True if all replicas were equal when the nodes started, so no write is in doubt. @default false */
+  readonly hadEqualReplicas?: boolean;
   /** False if neither the sequencer nor other processes may cache items. @default true */
   readonly readCache?: boolean;
   /** The size of the cache of latest writes, and the idle time after which a full one is released. */
@@ -220,6 +222,7 @@ export function createSequencerParts(
     onCombinedWrite: environment.onCombinedWrite,
   });
   const recovery = new Recovery({
+    hadEqualReplicas: environment.hadEqualReplicas === true,
     time,
     limits,
     requests,

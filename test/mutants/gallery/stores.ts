@@ -187,6 +187,52 @@ export const storeMutants: readonly Mutant[] = [
     scenario: 'files/rot-only-copy',
   },
   {
+    id: 'backup-keeps-incarnation',
+    bug: 'a restored node reuses the dots that its source issued after the backup',
+    checkers: ['test'],
+    changes: [{ file: 'workers/store/close-copy.ts', replace: ', retirement]', by: ']' }],
+    test: { file: 'test/threads/files/backup-restore.test.ts', title: 'reuse no dots' },
+  },
+  {
+    id: 'backup-roots-are-not-compared',
+    bug: 'a restore ignores an in-doubt write that only one replica has',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/host/equal-replicas.ts',
+        replace: ' && isEqualDigest(one.root, root)',
+        by: '',
+      },
+    ],
+    test: { file: 'test/threads/files/backup-restore.test.ts', title: 'resolves an update' },
+  },
+  {
+    id: 'backup-empty-replica-is-ignored',
+    bug: 'a restore ignores an in-doubt write in a range that is empty on the other replicas',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/host/equal-replicas.ts',
+        replace: 'found.length === owners.length',
+        by: 'true',
+      },
+    ],
+    test: { file: 'test/threads/files/backup-restore.test.ts', title: 'resolves an insert' },
+  },
+  {
+    id: 'backup-drops-log-batch',
+    bug: 'a backup flushes only the last batch of a long log',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/store/close-copy.ts',
+        replace: 'yield* flush(database, tables, buffer);\n    buffer =',
+        by: 'buffer =',
+      },
+    ],
+    test: { file: 'test/threads/files/backup-restore.test.ts', title: 'need several batches' },
+  },
+  {
     id: 'peers-are-not-believed',
     bug: 'a store that was restored from an old backup ignores peers that know of its newer commits',
     checkers: ['scenario'],

@@ -108,7 +108,7 @@ async function problemsOfCopy(
   const stores = copy.cluster.events.recent.flatMap((event) =>
     event.type === 'store' ? [event.status] : [],
   );
-  t.deepEqual([...new Set(stores)], ['recovered']);
+  t.deepEqual(stores, []);
   const bucket = copy.cluster.bucket('b', { codec: string });
   const check = async () => {
     const keys = log.keys.map(async (key) => {

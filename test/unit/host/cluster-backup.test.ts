@@ -103,6 +103,7 @@ function openHost(missedCount: number) {
     phase: new HostPhase(),
     storeFailureCount: () => 0,
     controlOf: () => ({ call }),
+    config: { partitions: 1, limits: {} },
     members: () => ({}),
     canTolerateLossOf: async () => true,
     async callAll(name: string) {
