@@ -58,6 +58,7 @@ export type { Page, PageOptions } from './api/bucket/page.ts';
 export { type FieldResolvers, resolvers } from './api/bucket/resolvers.ts';
 export type { ScanOptions } from './api/bucket/scan.ts';
 export { Session } from './api/client/session.ts';
+export type { CloseOptions } from './api/cluster/cluster.ts';
 export type {
   ClusterNetwork,
   LinkControl,
@@ -159,7 +160,7 @@ export type { Verdict } from './core/network/observers.ts';
 export type { LinkSettings, RuleVerdict } from './core/network/rules.ts';
 export type { MessageKindName } from './core/protocol/message-kind.ts';
 export type { Steward } from './core/ring/steward.ts';
-export type { DiskReport, FolderReport } from './core/runtime/host.ts';
+export type { CloseProgress, DiskReport, FolderReport } from './core/runtime/host.ts';
 export type { TransferStatus } from './core/runtime/transfer.ts';
 export type { StoreStats } from './core/store/partition-store.ts';
 

@@ -9,6 +9,7 @@
  * or when the user wipes one of its nodes.
  */
 import path from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
 import type { DirectoryProblem, FolderReport } from '../../lib/core/runtime/host.ts';
 import { hostTime } from '../system/host-time.ts';
@@ -207,6 +208,19 @@ export class ClusterDirectories implements DirectoryContext {
       this.changeIfPossible({ format: CLUSTER_FORMAT_VERSION });
     } else if (findSpare(this.home.path)?.revision !== revision) {
       writeSpare(this.home.path, this.cluster);
+    }
+  }
+
+  /**
+   * True unless `cluster.json` still records the stores as this process left them. Several directories
+   * need no such check, because each one is examined before it is written.
+   */
+  get mayBeReplaced(): boolean {
+    if (this.areSeveral) return false;
+    try {
+      return !isDeepStrictEqual(findCluster(this.home.path)?.started, this.cluster.started);
+    } catch {
+      return true;
     }
   }
 

@@ -10,7 +10,7 @@ import fs from 'node:fs';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { defaultLimits } from '../../lib/core/config/limits.ts';
 import { messageOf, quote } from '../../lib/core/errors.ts';
-import { fileError, writeReason } from '../store/store-errors.ts';
+import { fileError, isOutOfSpace, writeReason } from '../store/store-errors.ts';
 import { verifyCopy } from '../store/verify-copy.ts';
 import { hostTime, setImmediate } from '../system/host-time.ts';
 import type { CopyTask, CopyVerdict, StoreFiles } from '../transport/thread-messages.ts';
@@ -70,7 +70,12 @@ async function verifyOnWorker(
       const isPending = response.then(() => false);
       while (await Promise.race([isPending, hostTime.sleep(POLL_MS).then(() => true)])) poll();
       const message = await response;
-      if (message === null) break;
+      if (message === null) {
+        const error = await worker.ended.catch((reason: unknown) => reason);
+        // On a full disk, a second attempt would only block the calling thread.
+        if (isOutOfSpace(error)) throw verificationError(error, files.storePath);
+        break;
+      }
       verdicts.push(message[0]);
     }
     return verdicts;
@@ -119,8 +124,11 @@ function runSlice(
     }
     return null;
   } catch (error) {
-    const reason = writeReason(error, storePath);
-    const problem = `Cannot verify the backup ${quote(storePath)}: ${messageOf(reason)}`;
-    throw fileError(reason, 'RINGLET_DATADIR', problem);
+    throw verificationError(writeReason(error, storePath), storePath);
   }
+}
+
+function verificationError(error: unknown, storePath: string): Error {
+  const problem = `Cannot verify the backup ${quote(storePath)}: ${messageOf(error)}`;
+  return fileError(error, 'RINGLET_DATADIR', problem);
 }

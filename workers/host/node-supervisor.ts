@@ -206,13 +206,14 @@ export class NodeSupervisor {
     );
   }
 
-  /** Updates the last known state of the nodes with the final commits of their stores. */
-  onClosed(closed: readonly ClosedNode[]): void {
-    for (const { address, life, progress } of closed) {
+  /** Records the final commits of closed stores, and returns the nodes whose state it has updated. */
+  onClosed(closed: readonly ClosedNode[]): HostedNode[] {
+    return closed.flatMap(({ address, life, progress }) => {
       const node = this.options.nodes.find(address);
-      if (node?.lastState?.life === life && progress !== null)
-        node.lastState = { ...node.lastState, progress };
-    }
+      if (node?.lastState?.life !== life || progress === null) return [];
+      node.lastState = { ...node.lastState, progress };
+      return node;
+    });
   }
 
   /** The nodes that are up or were killed by the application, and whose last state is known. */

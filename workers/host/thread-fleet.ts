@@ -11,9 +11,10 @@
  * 2. A thread is restarted only after its previous worker has exited, because until then that
  *    worker may hold files open.
  */
-import { MessageChannel, type MessagePort } from 'node:worker_threads';
+import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import { assert } from '../../lib/core/base/assert.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
+import { encodeError } from '../../lib/core/error-serialization.ts';
 import {
   adviceOf,
   codeOf,
@@ -27,8 +28,8 @@ import { explainChangedPackage, explainMissingFile } from '../thread/assert-unbu
 import type { ThreadApi } from '../thread/node-thread.ts';
 import { Control } from '../transport/control.ts';
 import {
-  type ClosedNode,
   PROGRESS,
+  type StopReport,
   type ThreadNotice,
   type ThreadTask,
 } from '../transport/thread-messages.ts';
@@ -159,10 +160,17 @@ export class ThreadFleet {
     // After a clean stop, the response to `stop` may still be unread. The port closes automatically
     // after delivering it.
     if (error !== null || !this.isStopping) thread.control.close();
+    if (this.isStopping) this.readLastNotices(thread.noticePort);
     thread.noticePort.close();
     const willRestart = this.options.restartsThreads() && this.mayRestart(index);
     this.pendingExits.set(index, this.restartWhenGone(thread, cause, willRestart));
     this.options.onEnded(index, cause, willRestart);
+  }
+
+  /** A thread's exit can be reported before its last notices have been read. */
+  private readLastNotices(port: MessagePort): void {
+    for (let next = receiveMessageOnPort(port); next; next = receiveMessageOnPort(port))
+      if (next.message !== PROGRESS) this.options.onNotice(next.message);
   }
 
   /** Waits until a thread's worker has exited, and then restarts the thread if required. */
@@ -240,26 +248,23 @@ export class ThreadFleet {
    * Shuts down all threads gracefully, and terminates those that do not stop in time.
    * `restartsThreads` must already return false.
    *
-   * @returns the nodes of the threads that responded
-   * @throws the first error that a thread threw during shutdown, after all threads have exited
+   * @returns the combined report of the threads that responded
    */
-  async stopAll(): Promise<ClosedNode[]> {
+  async stopAll(): Promise<StopReport> {
     this.isStopping = true;
-    const outcomes = await Promise.allSettled(this.running.map((thread) => this.stop(thread)));
+    const reports = await Promise.all(this.running.map((thread) => this.stop(thread)));
     await Promise.all(this.pendingExits.values());
-    return outcomes.flatMap((outcome) => {
-      if (outcome.status === 'rejected') throw outcome.reason;
-      return outcome.value;
-    });
+    return {
+      closed: reports.flatMap(({ closed }) => closed),
+      errors: reports.flatMap(({ errors }) => errors),
+    };
   }
 
-  /** Shuts down one thread. An error of the shutdown is thrown after the thread has exited. */
-  private async stop({ control, runner }: Thread): Promise<ClosedNode[]> {
-    let problem: unknown = null;
+  /** Shuts down one thread, and resolves after it has exited. */
+  private async stop({ control, runner }: Thread): Promise<StopReport> {
     const stopped = control.call('stop').catch((error) => {
-      if (!isThreadGone(error)) problem = error;
       runner.end(error);
-      return [];
+      return { closed: [], errors: isThreadGone(error) ? [] : [encodeError(error)] };
     });
     const over = runner.ended.catch(() => {});
     // The thread may exit before its response to `stop` is read.
@@ -272,13 +277,12 @@ export class ThreadFleet {
     );
     await over;
     clearTimeout(timer);
-    const closed = await stopped;
+    const report = await stopped;
     // The control port is closed now, because its close event may arrive later. Until then, calls
     // that were queued after `stop` would keep their timeout timers running.
     control.close();
     await runner.end(new Error('stopped'));
-    if (problem !== null) throw problem;
-    return closed;
+    return report;
   }
 }
 

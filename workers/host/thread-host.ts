@@ -46,6 +46,7 @@ import type {
   HostNode,
   LostStore,
   NodeRingReport,
+  OnCloseProgress,
 } from '../../lib/core/runtime/host.ts';
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import type { DataDirectory } from '../directory/data-directory.ts';
@@ -60,6 +61,7 @@ import type { Control } from '../transport/control.ts';
 import type { RunInTrace } from '../transport/item-server.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import type { StoreSettings, ThreadNotice, ThreadStats } from '../transport/thread-messages.ts';
+import { CloseReporter } from './close-reporter.ts';
 import {
   type BackupHost,
   type BackupResult,
@@ -130,6 +132,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   private backup: Promise<BackupResult> | null = null;
   private storeFailureCount = 0;
   private closing: Promise<void> | null = null;
+  private closeReporter: CloseReporter | null = null;
   private endWatch = () => {};
 
   // ------------------------------------------------------- Opening the host and starting its nodes
@@ -301,6 +304,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       this.network.onVerdicts(notice);
     } else if (notice.type === 'salvage') {
       this.migrations.reportSalvage(notice.node, notice.progress);
+    } else if (notice.type === 'closing') {
+      this.closeReporter?.update(notice.threadIndex, notice.progress);
     } else if (notice.type === 'ring') {
       if (this.isCurrentNotice(notice)) this.ring.onNotice(notice);
     } else {
@@ -714,9 +719,9 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
    *
    * @throws {RingletError} the error from closing a store, after everything else is closed
    */
-  close(): Promise<void> {
+  close(onProgress?: OnCloseProgress): Promise<void> {
     this.phase.current = 'closed';
-    this.closing ??= this.stopAll();
+    this.closing ??= this.stopAll(onProgress);
     return this.closing;
   }
 
@@ -757,7 +762,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     await this.closing.catch(() => {});
   }
 
-  private async stopAll(): Promise<void> {
+  private async stopAll(onProgress: OnCloseProgress = () => {}): Promise<void> {
     // Injected delays must not prolong the shutdown.
     for (const address of this.hosted.addresses) void this.supervisor.slowDisk(address, 0);
     this.endWatch();
@@ -775,13 +780,21 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       if (this.disks.isActive) await this.disks.end();
       else if (savesProgress) await this.disks.pollNodes();
       const nodes = this.supervisor.nodesWithState;
+      this.closeReporter = new CloseReporter(this.threads.running.length, onProgress);
+      const { closed, errors } = await this.threads.stopAll();
       // Polls skip busy threads, and an outdated commit in `cluster.json` would hide a rollback.
-      this.supervisor.onClosed(await this.threads.stopAll());
-      // This comes last, because the stores fail to close if the directory has been replaced.
-      if (savesProgress) {
-        this.supervisor.saveProgress(nodes);
-        await this.options.directory.directories.saved();
+      const closedNodes = this.supervisor.onClosed(closed);
+      const { directories } = this.options.directory;
+      // Stores also fail to close if their directory has been replaced, which must stay unchanged.
+      if (
+        savesProgress &&
+        (errors.length === 0 || (closedNodes.length > 0 && !directories.mayBeReplaced))
+      ) {
+        this.supervisor.saveProgress(errors.length === 0 ? nodes : closedNodes);
+        await directories.saved();
       }
+      if (errors.length > 0) throw decodeError(errors[0]!);
+      this.closeReporter.finish();
     } catch (error) {
       // A store that fails to close in a temporary directory is not an error, because the directory
       // is about to be removed. Such a failure can occur if a system cleanup job has deleted an

@@ -648,6 +648,11 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     this.session.close();
   }
 
+  get unflushedCount(): number {
+    const { frozen } = this.writer;
+    return this.current.count + (frozen === null ? 0 : frozen.buffer.count - frozen.writtenCount);
+  }
+
   get memoryUse(): StoreMemoryUse {
     if (this.state === 'closed') return { writeBufferBytes: 0, pageCacheBytes: 0 };
     return {

@@ -9,6 +9,7 @@
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
+import { encodeError } from '../../lib/core/error-serialization.ts';
 import { RingCache } from '../../lib/core/ring/ring-cache.ts';
 import { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import type { NodeMeter } from '../../lib/core/runtime/node-meter.ts';
@@ -21,6 +22,7 @@ import type {
   ClosedNode,
   NodeStart,
   NodeStartReport,
+  StopReport,
   StoreProgress,
   StoreStart,
 } from '../transport/thread-messages.ts';
@@ -209,8 +211,8 @@ export class NodeLifecycle {
     this.images.delete(address);
   }
 
-  /** Closes all stores, even if some of them fail, and then throws the first error. */
-  async closeAll(): Promise<ClosedNode[]> {
+  /** Closes all stores, even if some of them fail. */
+  async closeAll(): Promise<StopReport> {
     const { runner, onProgress } = this.options;
     const closed: ClosedNode[] = [];
     const errors: unknown[] = [];
@@ -233,7 +235,6 @@ export class NodeLifecycle {
       }
     }
     await Promise.all([...this.queues.keys()].map((address) => this.kill(address)));
-    if (errors.length > 0) throw errors[0];
-    return closed;
+    return { closed, errors: errors.map((error) => encodeError(error)) };
   }
 }

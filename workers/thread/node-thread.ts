@@ -37,12 +37,12 @@ import {
 import { exposeControl } from '../transport/control.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import {
-  type ClosedNode,
   type CutReport,
   type NodeStart,
   type NodeStartReport,
   type NodeState,
   PROGRESS,
+  type StopReport,
   type StoreFiles,
   type StoreProgress,
   type StoreStart,
@@ -105,6 +105,8 @@ export class NodeThread {
    * has suspended the thread's turns for its consistent cut.
    */
   private hold: HostTimer | null = null;
+  /** Reports the progress of the shutdown, once that has begun. */
+  private reportClosing: (() => void) | null = null;
   private nodeCount: number;
   private isTurnScheduled = false;
   /** True if the last turn handled at most {@link LIGHT_TURN_COUNT} messages. */
@@ -581,7 +583,10 @@ export class NodeThread {
    * Sends a heartbeat during long synchronous work, so that the host does not consider the thread
    * hung. A posted message is delivered even while the thread is busy.
    */
-  private readonly reportProgress = (): void => this.task.noticePort.postMessage(PROGRESS);
+  private readonly reportProgress = (): void => {
+    this.task.noticePort.postMessage(PROGRESS);
+    this.reportClosing?.();
+  };
 
   private notify(notice: ThreadNotice): void {
     this.task.noticePort.postMessage(notice);
@@ -591,9 +596,10 @@ export class NodeThread {
 
   /**
    * Shuts the thread down by closing all stores and ports. If a store fails to close, the others
-   * are still closed, and the first error is thrown.
+   * are still closed.
    */
-  stop(): Promise<ClosedNode[]> {
+  stop(): Promise<StopReport> {
+    this.beginCloseReports();
     this.backups.stop();
     if (this.hold !== null) clearTimeout(this.hold);
     if (this.timer !== null) clearTimeout(this.timer);
@@ -605,6 +611,20 @@ export class NodeThread {
       this.task.noticePort.close();
     };
     return this.lifecycle.closeAll().finally(() => setImmediate(() => setImmediate(closePorts)));
+  }
+
+  private beginCloseReports(): void {
+    const { threadIndex } = this.task;
+    const stores = [...this.runner.all()].map(({ store }) => store as NodeStore);
+    const countLeft = () => stores.reduce((sum, store) => sum + (store.unflushedCount ?? 0), 0);
+    const totalCount = countLeft();
+    let flushedCount = 0;
+    this.reportClosing = () => {
+      // A closing node adds a few records, which must not make the progress decrease.
+      flushedCount = Math.max(flushedCount, totalCount - countLeft());
+      this.notify({ type: 'closing', threadIndex, progress: { flushedCount, totalCount } });
+    };
+    this.reportClosing();
   }
 }
 

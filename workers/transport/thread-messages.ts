@@ -20,6 +20,7 @@ import type { RangeName } from '../../lib/core/protocol/messages.ts';
 import type { MembershipRecord, MembershipState } from '../../lib/core/ring/membership.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import type { NodeCondition } from '../../lib/core/runtime/disk-redundancy.ts';
+import type { CloseProgress } from '../../lib/core/runtime/host.ts';
 import type { TransferStatus } from '../../lib/core/runtime/transfer.ts';
 import type { Digest } from '../../lib/core/store/digest.ts';
 import type { HighWaterMark, OpenReport, RecordedState } from '../../lib/core/store/opening.ts';
@@ -176,6 +177,12 @@ export interface NodeState extends NonNullable<NodeCondition['stats']> {
 /** The final commit of a node whose store was closed at shutdown. */
 export type ClosedNode = Pick<NodeState, 'address' | 'life' | 'progress'>;
 
+/** The result of a shutdown: the nodes whose stores were closed, and the errors of the others. */
+export interface StopReport {
+  readonly closed: readonly ClosedNode[];
+  readonly errors: readonly ErrorData[];
+}
+
 /** The gauges and counters of one node. */
 export interface NodeStats {
   /** The node's id. */
@@ -288,6 +295,7 @@ export type ThreadNotice =
        */
       readonly isAtRest: boolean;
     }
+  | { readonly type: 'closing'; readonly threadIndex: number; readonly progress: CloseProgress }
   | { readonly type: 'salvage'; readonly node: string; readonly progress: StoreProgress }
   | { readonly type: 'verdicts'; readonly id: number; readonly events: readonly VerdictEvent[] };
 

@@ -13,7 +13,13 @@ import type { ClusterConfig } from '../../core/config/cluster-config.ts';
 import { clusterQuorums, currentQuorums } from '../../core/config/replication.ts';
 import { isRingletError } from '../../core/errors.ts';
 import { PreferenceLists, preferenceList } from '../../core/ring/preference-lists.ts';
-import type { ClusterHost, HostEvent, HostNode } from '../../core/runtime/host.ts';
+import type {
+  CloseProgress,
+  ClusterHost,
+  HostEvent,
+  HostNode,
+  OnCloseProgress,
+} from '../../core/runtime/host.ts';
 import { Bucket, type BucketEnvironment } from '../bucket/bucket.ts';
 import { BucketFormat, type Located } from '../bucket/format.ts';
 import { type BucketsOptions, listNames } from '../bucket/names.ts';
@@ -35,7 +41,7 @@ import { ClusterEvents, underReplicationListener } from './events.ts';
 import { type ExportOptions, exportLines, type HintStats } from './export.ts';
 import { faultEventOf } from './fault-events.ts';
 import { type ImportOptions, type ImportResult, importLines } from './import.ts';
-import type { OnListenerError } from './listener-guard.ts';
+import { guardListener, type OnListenerError } from './listener-guard.ts';
 import { NodeNames } from './node-names.ts';
 import { type RepairOptions, type RepairResult, repairPartitions } from './repair.ts';
 import { type ReplicaView, viewRecord } from './replica-view.ts';
@@ -78,6 +84,15 @@ export interface ClusterEnvironment extends BucketEnvironment {
   readonly onListenerError?: OnListenerError;
   /** True if the nodes have started from a backup in which all replicas are equal. */
   readonly hadEqualReplicas?: boolean;
+}
+
+/** Options for `cluster.close`. */
+export interface CloseOptions {
+  /**
+   * Called about twice per second while this process closes the stores, and once when they are closed.
+   * If it throws or rejects, the shutdown continues with the warning `RINGLET_LISTENER_FAILED`.
+   */
+  readonly onProgress?: ((progress: CloseProgress) => void) | undefined;
 }
 
 /** The components from which `Cluster.open` builds a cluster. For internal use. */
@@ -130,6 +145,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
   private readonly commits: Pick<CommitQueue, 'run'>;
   private lastTransition: RingTransition | null = null;
   private readonly closed = new AbortController();
+  private readonly closeListeners: OnCloseProgress[] = [];
   private closing: Promise<void> | null = null;
 
   static {
@@ -482,13 +498,27 @@ export class RunningCluster<NodeStats> extends MapAccess {
   }
 
   /**
+   * Shuts the cluster down, and reports the progress.
+   *
+   * @throws {RingletError} RINGLET_OPTION_INVALID, in which case the cluster stays open.
+   * @example await cluster.close({ onProgress: console.log });
+   */
+  close(options: CloseOptions): Promise<void>;
+  /**
    * Shuts the cluster down: rejects requests in flight, closes all stores cleanly and unlocks the
    * data directory. It is safe to call more than once; every call waits for the same shutdown.
    *
    * @throws {RingletError} Any error from closing a store, after all resources have been released.
    * @example await cluster.close(); // Or declare it with `await using`.
    */
-  close(): Promise<void> {
+  close(): Promise<void>;
+  close(options?: CloseOptions): Promise<void> {
+    // Other arguments are ignored, because applications also use the bound method as a listener.
+    const onProgress = options?.onProgress;
+    if (typeof onProgress === 'function')
+      this.closeListeners.push(guardListener(onProgress, this.environment.onListenerError));
+    else if (onProgress !== undefined)
+      return Promise.reject(invalidOption('onProgress', onProgress, 'a function'));
     this.tracing.close();
     this.closed.abort();
     this.closing ??= this.closeHost(this.items.close());
@@ -496,7 +526,11 @@ export class RunningCluster<NodeStats> extends MapAccess {
   }
 
   private closeHost(first: Promise<void> | null): Promise<void> {
-    return first === null ? this.host.close() : first.then(() => this.host.close());
+    const close = () =>
+      this.host.close((progress) => {
+        for (const listener of this.closeListeners) listener(progress);
+      });
+    return first === null ? close() : first.then(close);
   }
 
   /** Calls {@link close} at the end of an `await using` block. */

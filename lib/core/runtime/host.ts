@@ -335,8 +335,18 @@ export interface ClusterHost<Stats> extends RingHost {
     partition: PartitionId,
     key: RecordKey,
   ): Promise<StoredHint | null>;
-  close(): Promise<void>;
+  close(onProgress?: OnCloseProgress): Promise<void>;
 }
+
+/** The progress of `cluster.close`, which flushes the write buffers of all nodes. */
+export interface CloseProgress {
+  /** The number of records that have been flushed so far. */
+  readonly flushedCount: number;
+  /** The number of records to flush. Each replica of an item or index entry counts as one. */
+  readonly totalCount: number;
+}
+
+export type OnCloseProgress = (progress: CloseProgress) => void;
 
 /** An interval in which a node has lost records (see `lib/core/store/gaps.ts`). */
 export interface GapStatus {

@@ -9,8 +9,8 @@ import type { PartitionStore } from '../../../lib/core/store/partition-store.ts'
 import { firstTask } from '../../../workers/thread/first-task.ts';
 import { NodeThread, type ThreadApi } from '../../../workers/thread/node-thread.ts';
 import type {
-  ClosedNode,
   NodeState,
+  StopReport,
   ThreadTask,
 } from '../../../workers/transport/thread-messages.ts';
 
@@ -79,7 +79,7 @@ class FaultyThread extends NodeThread implements FaultyThreadApi {
     return super.nodeStates();
   }
 
-  override async stop(): Promise<ClosedNode[]> {
+  override async stop(): Promise<StopReport> {
     // A store also commits when it closes, and injected commit faults must not affect that commit.
     for (const { store } of this.runner.all()) Reflect.deleteProperty(store, 'commit');
     const closed = await super.stop();

@@ -91,14 +91,14 @@ for (const [name, size, shared] of [
 test('restores of one backup reuse no dots and no sequence numbers', async (t) => {
   await using cluster = await create(t, { nodes: 1 });
   await cluster.map('m').set('key', 1);
-  const { version } = (await cluster.map('m').getEntry('key'))!;
+  const { version } = (await cluster.map('m').entry('key'))!;
   const backup = await backUp(t, cluster);
   const contexts = new Set([(await cluster.bucket('b').put('key', Buffer.of(1))).context]);
   for (const _ of [1, 2]) {
     await using restored = await restore(t, backup);
     contexts.add((await restored.bucket('b').put('key', Buffer.of(1))).context);
     await restored.map('m').set('new', 2);
-    t.true((await restored.map('m').getEntry('new'))!.version > version);
+    t.true((await restored.map('m').entry('new'))!.version > version);
   }
   t.is(contexts.size, 3);
 });

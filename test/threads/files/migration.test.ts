@@ -63,6 +63,15 @@ test.serial(
   },
 );
 
+test.serial('store migration: a progress listener that throws does not stop it', async (t) => {
+  const onMigrationProgress = () => {
+    throw new Error('the listener has a bug');
+  };
+  const dataDir = unpackCluster(quickFolder(t));
+  await using cluster = await Cluster.open({ ...patient, dataDir, onMigrationProgress });
+  t.deepEqual(await findProblems(cluster), []);
+});
+
 test.serial('inspection counts the same items before and after the migration', async (t) => {
   const dataDir = unpackCluster(quickFolder(t));
   const maps = [{ map: 'teas', count: Object.keys(archivedItems()).length }];
