@@ -5,7 +5,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { parentPort } from 'node:worker_threads';
 import { NodeThread } from '../../workers/thread/node-thread.ts';
-import type { ClosedNode, ThreadTask } from '../../workers/transport/thread-messages.ts';
+import type { StopReport, ThreadTask } from '../../workers/transport/thread-messages.ts';
 
 /** The maximum number of event loop iterations to wait for closed ports to be released. */
 const ROUND_COUNT_MAX = 20;
@@ -13,10 +13,10 @@ const ROUND_COUNT_MAX = 20;
 class StoppedThread extends NodeThread {
   hasStopped = false;
 
-  override async stop(): Promise<ClosedNode[]> {
-    const closed = await super.stop();
-    this.hasStopped = true;
-    return closed;
+  override async stop(): Promise<StopReport> {
+    const report = await super.stop();
+    this.hasStopped = report.errors.length === 0;
+    return report;
   }
 }
 

@@ -1,12 +1,14 @@
 /** A backup opens like a cleanly closed directory, unless it may contain in-doubt writes. */
 import fs from 'node:fs';
 import path from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 import type { ExecutionContext } from 'ava';
 import { InDoubtWrites } from '../../../lib/api/map/in-doubt-writes.ts';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
 import test from '../../helpers/runner/serial.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
+const POLL_MS = 20;
 const patient = { threads: 0, requestTimeoutMs: 60_000, controlTimeoutMs: 60_000 } as const;
 
 function create(t: ExecutionContext, options: ClusterOptions = {}): Promise<Cluster> {
@@ -81,24 +83,31 @@ for (const [name, size, shared] of [
     t.false(await resolvesWrites(restored));
     t.is(await restored.map('m').count(), keys.length);
     for (const key of keys) t.true((await restored.map('m').get(key)) === key.padEnd(size, 'b'));
-    // The saved trees must match those that a node builds from the records.
-    await restored.node('a').restart();
-    t.like(await restored.repair(), { isComplete: true });
-    for (const counters of await countersOf(restored)) t.is(counters.scrubMismatchCount, 0);
+    for (const counters of await countersOf(restored))
+      t.like(counters, { uncountedCount: 0, scrubBuiltCount: 0 });
   });
 }
+
+test('the scrub confirms the Merkle trees of a backup [slow]', async (t) => {
+  await using cluster = await create(t, { nodes: 1 });
+  const sizes = Array.from({ length: 1200 }, (_, size) => size);
+  await cluster.map('m').setMany(sizes.map((size) => [['group', `${size}`], 'x'.repeat(size)]));
+  await using restored = await restore(t, await backUp(t, cluster));
+  while ((await countersOf(restored))[0]!.scrubPassCount === 0) await setTimeout(POLL_MS);
+  t.like(await countersOf(restored), [{ scrubBuiltCount: 0, scrubMismatchCount: 0 }]);
+});
 
 test('restores of one backup reuse no dots and no sequence numbers', async (t) => {
   await using cluster = await create(t, { nodes: 1 });
   await cluster.map('m').set('key', 1);
-  const { version } = (await cluster.map('m').entry('key'))!;
+  const { version } = await cluster.map('m').entry('key');
   const backup = await backUp(t, cluster);
   const contexts = new Set([(await cluster.bucket('b').put('key', Buffer.of(1))).context]);
   for (const _ of [1, 2]) {
     await using restored = await restore(t, backup);
     contexts.add((await restored.bucket('b').put('key', Buffer.of(1))).context);
     await restored.map('m').set('new', 2);
-    t.true((await restored.map('m').entry('new'))!.version > version);
+    t.true((await restored.map('m').entry('new')).version > version);
   }
   t.is(contexts.size, 3);
 });

@@ -1,11 +1,11 @@
 /** The progress reports of `cluster.close()`, and what it saves if a store fails to close. */
-import { once } from 'node:events';
 import fs from 'node:fs';
 import path from 'node:path';
 import { type CloseProgress, Cluster } from '../../../lib/index.ts';
 import { findCluster } from '../../../workers/directory/cluster-file.ts';
 import { storeFilesIn } from '../../../workers/directory/directory-names.ts';
 import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
+import { nextWarning } from '../../helpers/runner/next-warning.ts';
 import test from '../../helpers/runner/serial.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
@@ -21,7 +21,7 @@ for (const given of [{ threads: 0 }, { threads: 2, shared: true }]) {
       ...given,
     });
     await cluster.map('m').setMany(Array.from({ length: 100 }, (_, index) => [`${index}`, index]));
-    const warned = once(process, 'warning');
+    const warned = nextWarning(/reports its progress/);
     const reports: CloseProgress[] = [];
     const fail = () => {
       throw new Error(t.title);
