@@ -10,7 +10,6 @@
 
 import { typeName } from '../errors.ts';
 import { binaryStringOf, bytesOfBinaryString, isBytes } from './bytes.ts';
-import { JsonCode } from './json-limits.ts';
 import { endOfString } from './json-loss.ts';
 
 type Members = Record<string, unknown>;
@@ -131,56 +130,79 @@ function withMarkedElements(array: readonly unknown[]): readonly unknown[] {
 /** The only way to write the character NUL in JSON. */
 const NUL = '\\u0000';
 const COLON = /\s*:/y;
+/** The start of a labeled property name. No well-formed string starts with this low surrogate. */
+const NAME_LABEL = '\udc00';
 
 /**
- * Parses JSON, and restores its dates and Buffers.
- *
- * Parsing removes the marks, so each marked string first gets a label that survives it: NUL and a
- * letter for the type. An application's string that starts with NUL gets a label too, so it cannot
- * imitate one.
+ * Parses JSON that was decoded from UTF-8, and restores its dates and Buffers. Parsing removes their
+ * marks, so they first get labels that survive it.
  */
 export function parseMarked(text: string): unknown {
-  let labeled = '';
-  let copiedLength = 0;
-  let labelCount = 0;
-  for (let at = text.indexOf(MARK); at !== -1; at = text.indexOf(MARK, at + 1)) {
-    const letter = labelLetterAt(text, at);
-    if (letter === null) continue;
-    const start = text.lastIndexOf('"', at);
-    // An escaped quote does not start a string. A closing quote needs no check, because a backslash
-    // after it is a syntax error, with or without the label.
-    if (text.charCodeAt(start - 1) === JsonCode.backslash) continue;
-    // A string before a colon is a property name, which is never converted.
-    COLON.lastIndex = endOfString(text, start);
-    if (COLON.test(text)) continue;
-    labeled += text.slice(copiedLength, start + 1) + NUL + letter;
-    copiedLength = start + 1;
-    labelCount += 1;
-  }
-  if (labelCount === 0) return JSON.parse(text);
+  if (!text.includes('\\')) return JSON.parse(text);
+  const counter = { labelCount: 0 };
   let value: unknown;
   try {
-    value = JSON.parse(labeled + text.slice(copiedLength));
+    value = JSON.parse(withLabels(text, counter));
   } catch (error) {
     // A syntax error must quote the original text and its positions.
     JSON.parse(text);
     throw error;
   }
-  return restore(value, { labelCount });
+  return counter.labelCount === 0 ? value : restore(value, counter);
 }
 
-/** Returns the letter of the label that the escape sequence at an offset calls for, if any. */
-function labelLetterAt(text: string, at: number): 'b' | 'd' | 's' | null {
-  if (text.charCodeAt(at - 1) === JsonCode.quote) {
-    if (text.startsWith(NUL, at)) return 's';
-    return text.startsWith(BUFFER_START, at - 1) ? 'b' : null;
+/** Labels the strings that need it, all of which contain a backslash. Invalid JSON stays invalid. */
+function withLabels(text: string, counter: { labelCount: number }): string {
+  let result = '';
+  let copiedLength = 0;
+  let isValidated = false;
+  for (let end = 0, at = text.indexOf('\\'); at !== -1; at = text.indexOf('\\', end)) {
+    const start = text.lastIndexOf('"', at);
+    if (start < end) throw new SyntaxError('The JSON has a backslash outside a string');
+    end = endOfString(text, start);
+    if (end === 0) throw new SyntaxError('The JSON has an unterminated string');
+    const source = text.slice(start, end);
+    COLON.lastIndex = end;
+    const isName = COLON.test(text);
+    // Rewriting a name could remove a syntax error, so the original text is validated once.
+    if (isName && !isValidated) JSON.parse(text);
+    isValidated ||= isName;
+    const labeled = isName ? labelName(source) : labelValue(source);
+    if (labeled === null) continue;
+    result += text.slice(copiedLength, start) + labeled;
+    copiedLength = end;
+    counter.labelCount += 1;
   }
-  if (!text.startsWith(DATE_END, at)) return null;
-  const source = text.slice(text.lastIndexOf('"', at), at + DATE_END.length);
-  return MARKED_DATE.test(source) ? 'd' : null;
+  return result + text.slice(copiedLength);
 }
 
-/** Replaces the labeled strings of a parsed value in place, and stops after the last one. */
+/**
+ * Prefixes a marked string with NUL and a letter for its type. An application's string that starts
+ * with NUL gets a label too, so that it cannot imitate one.
+ */
+function labelValue(source: string): string | null {
+  const type = source.startsWith(NUL, 1) ? 'String' : markedTypeOf(source);
+  return type === null ? null : `"${NUL}${type[0]}${source.slice(1)}`;
+}
+
+/**
+ * Rewrites a property name without escape sequences. In Node.js 24, `JSON.parse` can confuse an
+ * escaped name such as `"\n"` with the name `"\\"` of an earlier object
+ * (https://github.com/nodejs/node/issues/63785).
+ */
+function labelName(source: string): string {
+  const canonical = JSON.stringify(JSON.parse(source));
+  return canonical.includes('\\') ? `"${NAME_LABEL}${encodeURIComponent(canonical)}"` : canonical;
+}
+
+function restoreName(name: string): string {
+  return name[0] === NAME_LABEL ? JSON.parse(decodeURIComponent(name.slice(1))) : name;
+}
+
+/**
+ * Replaces the labeled strings of a parsed value. It stops after the last one, unless property names
+ * were rewritten, which it does not count down.
+ */
 function restore(value: unknown, remaining: { labelCount: number }): unknown {
   if (typeof value === 'string') {
     if (value === '' || value.charCodeAt(0) !== 0) return value;
@@ -191,12 +213,18 @@ function restore(value: unknown, remaining: { labelCount: number }): unknown {
     for (let index = 0; index < value.length && remaining.labelCount > 0; index++)
       value[index] = restore(value[index], remaining);
   } else if (typeof value === 'object') {
+    let hasLabeledName = false;
     for (const name in value) {
       if (!hasOwnKey(value, name)) continue;
       const member = (value as Members)[name];
       const restored = restore(member, remaining);
       if (restored !== member) (value as Members)[name] = restored;
+      hasLabeledName ||= name[0] === NAME_LABEL;
       if (remaining.labelCount === 0) break;
+    }
+    if (hasLabeledName) {
+      const entries = Object.entries(value as Members);
+      return Object.fromEntries(entries.map(([name, member]) => [restoreName(name), member]));
     }
   }
   return value;
@@ -204,8 +232,8 @@ function restore(value: unknown, remaining: { labelCount: number }): unknown {
 
 function valueOfLabeled(labeled: string): unknown {
   const text = labeled.slice(2);
-  if (labeled[1] === 's') return text;
-  if (labeled[1] === 'd') return new RealDate(text);
+  if (labeled[1] === 'S') return text;
+  if (labeled[1] === 'D') return new RealDate(text);
   const bytes = bytesOfBinaryString(atob(text.slice(text.indexOf(',') + 1)));
   return nodeBuffer?.from(bytes.buffer) ?? bytes;
 }

@@ -1,4 +1,4 @@
-/** Mutants of the JSON codec that confuse an application's strings with dates and Buffers. */
+/** Mutants of the JSON codec that change an application's strings. */
 import type { Mutant } from '../mutant.ts';
 
 const marks = 'lib/core/base/json-marks.ts';
@@ -9,14 +9,14 @@ export const codecMutants: readonly Mutant[] = [
     id: 'string-imitates-a-date',
     bug: "a string that starts like one of the decoder's labels is read back as a date or a Buffer",
     checkers: ['test'],
-    changes: [{ file: marks, replace: "return 's';", by: 'return null;' }],
+    changes: [{ file: marks, replace: 'source.startsWith(NUL, 1)', by: 'false' }],
     test: { file, title: 'no string or property name' },
   },
   {
-    id: 'escaped-quote-starts-a-string',
-    bug: 'the JSON decoder inserts a label after a quote inside a string',
+    id: 'escaped-name-is-misread',
+    bug: 'the JSON decoder passes escaped property names to `JSON.parse`, which confuses them in Node.js 24',
     checkers: ['test'],
-    changes: [{ file: marks, replace: '=== JsonCode.backslash', by: '=== -1' }],
-    test: { file, title: 'no string or property name' },
+    changes: [{ file: marks, replace: 'isName ? labelName(source)', by: 'isName ? null' }],
+    test: { file, title: 'an escaped property name' },
   },
 ];

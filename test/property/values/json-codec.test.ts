@@ -24,8 +24,8 @@ function joined(parts: readonly string[]): fc.Arbitrary<string> {
 /** Strings that imitate the stored marks and the decoder's labels. */
 const strings = joined([
   ...[DATE_SOURCE, BUFFER_SOURCE, TIME, `${TIME}Z`, 'data:;base64,AQID'],
-  ...['\0', '\0d', '\0b', '\0s', `\0d${TIME}Z`, '\\u0000', '\x01'],
-  ...['"', '\\', ':', '":', 'é', '😀', '\ud800'],
+  ...['\0', '\0D', '\0B', '\0S', `\0D${TIME}Z`, '\\u0000', '\x01'],
+  ...['"', '\\', ':', '":', 'é', '😀', '\ud800', '\udc00', '%22'],
 ]);
 const names = fc.oneof(strings, fc.constantFrom('__proto__', 'toJSON', 'rawJSON', 'a', '0', '7'));
 const dates = fc.date({ noInvalidDate: true });
@@ -68,7 +68,6 @@ test('no string or property name is read back as a date or a Buffer', (t) => {
     const bytes = codec.encode(value);
     assert.deepEqual(bytes, reference.encode(value));
     assert.deepEqual(codec.decode(bytes), value);
-    assert.deepEqual(reference.decode(bytes), value);
   });
   t.notThrows(() => fc.assert(property, runs));
 });
@@ -105,19 +104,22 @@ test('unusual and invalid values get the bytes or the error of the reference cod
 
 const stringSources = fc
   .oneof(
-    fc.constantFrom(DATE_SOURCE, BUFFER_SOURCE, `${TIME}Z`, '__proto__', '0'),
+    fc.constantFrom(DATE_SOURCE, BUFFER_SOURCE, `${TIME}Z`, '__proto__', '0', '\\u0030'),
     joined([
-      ...[DATE_SOURCE, BUFFER_SOURCE, `${TIME}\\u005A`, '\\u005a', '+27', '\\u0000', '\\u0000d'],
+      ...[DATE_SOURCE, BUFFER_SOURCE, `${TIME}\\u005A`, '\\u005a', '+27', '\\u0000', '\\u0000D'],
       ...['\\"', '\\\\', '\\/', '\\n', '\\u0022', 'u0000', ':', '=', '😀'],
     ]),
   )
   .map((source) => `"${source}"`);
 
+/** The reference misreads some names after one with a backslash. The round trips cover those names. */
+const nameSources = stringSources.filter((source) => !source.includes('\\\\'));
+
 /** Generates JSON of other writers, with whitespace, optional escapes and duplicate properties. */
 function foreignTexts(depth: number): fc.Arbitrary<string> {
   if (depth === 0) return stringSources;
   const member = foreignTexts(depth - 1);
-  const property = fc.tuple(stringSources, fc.constantFrom(':', ' \t\r\n: '), member);
+  const property = fc.tuple(nameSources, fc.constantFrom(':', ' \t\r\n: '), member);
   return fc.oneof(
     fc.oneof(stringSources, fc.constantFrom('null', '-0', '1e999')),
     fc.array(member, { maxLength: 4 }).map((members) => `[${members.join(' ,')}]`),
@@ -125,11 +127,11 @@ function foreignTexts(depth: number): fc.Arbitrary<string> {
   );
 }
 
-test('foreign JSON is decoded as by the reference codec', (t) => {
+test('foreign JSON is decoded as by the reference codec [slow]', (t) => {
   t.notThrows(() => fc.assert(fc.property(foreignTexts(3), assertSameDecoding), runs));
 });
 
-test('corrupt JSON gets the value or the error of the reference codec', (t) => {
+test('corrupt JSON gets the value or the error of the reference codec [slow]', (t) => {
   const insertions = joined(['"', '\\', '\0', '\n', ':', '\\u0000', DATE_SOURCE, BUFFER_SOURCE]);
   const edits = fc.tuple(foreignTexts(2), fc.nat(), fc.nat(3), insertions);
   const texts = edits.map(([text, position, removedCount, inserted]) => {
@@ -145,8 +147,26 @@ test('the last of two duplicate properties determines the type', (t) => {
   t.deepEqual(decode(`{"a":"${TIME}Z","a":"${DATE_SOURCE}"}`), { a: new Date(`${TIME}Z`) });
 });
 
+test('an escaped property name is not confused with a similar one', (t) => {
+  const value = ['C:\\', 'C:\t', 'C:"', 'C:\0'].map((name) =>
+    Object.fromEntries([
+      ['similarNames', 1],
+      [name, 2],
+    ]),
+  );
+  // This object stays alive, so that V8 keeps expecting its property names.
+  const earlier: unknown = JSON.parse(JSON.stringify(value[0]));
+  for (const object of value) t.deepEqual(codec.decode(codec.encode(object)), object);
+  t.deepEqual(earlier, value[0]);
+});
+
+test('an escape sequence between two strings is a syntax error', (t) => {
+  for (const text of ['["a"\\u002c":"]', `["a"${DATE_SOURCE}"]`, '["\\n"\\u0000"]', '\\', '"\\"'])
+    t.throws(() => codec.decode(Buffer.from(text)), { instanceOf: SyntaxError });
+});
+
 test('dates and Buffers are restored at the maximum depth', (t) => {
-  let value: unknown = [new Date(0), Buffer.of(1), '\0d'];
+  let value: unknown = [new Date(0), Buffer.of(1), '\0D'];
   for (let depth = 2; depth < 1000; depth++) value = depth % 2 === 0 ? { value } : [value];
   const bytes = codec.encode(value);
   t.is(Buffer.compare(bytes, reference.encode(value)), 0);

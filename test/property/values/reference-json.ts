@@ -3,6 +3,7 @@
  * and errors that the current codec must produce, so do not optimize it.
  */
 
+import { runInNewContext } from 'node:vm';
 import {
   binaryStringOf,
   bytesOfBinaryString,
@@ -28,7 +29,11 @@ const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 const decodeJson = readOnlyDecode((encoded: Uint8Array): unknown => {
   const text = decoder.decode(encoded);
-  return JSON.parse(text, text.includes(MARK) ? (revive as Reviver) : undefined);
+  // A new realm has no earlier objects whose property names Node.js 24 could confuse with these.
+  return (runInNewContext('JSON') as JSON).parse(
+    text,
+    text.includes(MARK) ? (revive as Reviver) : undefined,
+  );
 });
 
 export function referenceJson<T>(options: { readonly depthMax?: number } = {}): Codec<T> {
