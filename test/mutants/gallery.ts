@@ -17,6 +17,7 @@ import { diskMutants } from './gallery/disks.ts';
 import { fsyncMutants } from './gallery/fsyncs.ts';
 import { gapMutants } from './gallery/gaps.ts';
 import { hintMutants } from './gallery/hints.ts';
+import { indexCountMutants } from './gallery/index-counts.ts';
 import { jobMutants } from './gallery/jobs.ts';
 import { listingMutants } from './gallery/listings.ts';
 import { locationMutants } from './gallery/locations.ts';
@@ -46,6 +47,7 @@ export const gallery: readonly Mutant[] = [
   ...antiEntropyMutants,
   ...ringMutants,
   ...mapMutants,
+  ...indexCountMutants,
   ...bulkMutants,
   ...cacheMutants,
   ...codecMutants,

@@ -185,6 +185,7 @@ export class InProcessHost {
       traceScope,
       hadEqualReplicas: host.hadEqualReplicas,
       ...cacheSettingsOf(config),
+      openEvents: started.openEvents,
     });
     host.clients.items = this.items;
   }

@@ -351,6 +351,8 @@ function indexCallSchema(partition: Schema): Schema {
   const ids = listOf(integer());
   const fill = struct({ ids, replacedIds: ids, unknownCount: integer() });
   const none = oneOf(null);
+  const range = struct({ partition: either(none, partition), from: isClientKey, to: text });
+  const selection = struct({ map: text, id: integer(), ranges: listOf(range) });
   const calls: Readonly<Record<keyof IndexAccess, readonly [parameters: Schema, indexer: Schema]>> =
     {
       define: [tuple(text, listOf(index)), none],
@@ -360,6 +362,8 @@ function indexCallSchema(partition: Schema): Schema {
       beginFill: [tuple(text), none],
       endFill: [tuple(text, fill), none],
       fill: [tuple(location), integer()],
+      count: [tuple(selection), integer()],
+      exactVersion: [tuple(selection), none],
       check: [tuple(location, location), integer()],
     };
   return either(

@@ -272,6 +272,9 @@ export class RemoteItems implements ItemAccess {
     beginFill: (map, settings) => this.callIndexes('beginFill', [map], settings),
     endFill: (map, fill, settings) => this.callIndexes('endFill', [map, fill], settings),
     fill: (item, indexer, settings) => this.callIndexes('fill', [plain(item)], settings, indexer),
+    count: (selection, indexer, settings) =>
+      this.callIndexes('count', [selection], settings, indexer),
+    exactVersion: (selection, settings) => this.callIndexes('exactVersion', [selection], settings),
     check: (item, entry, indexer, settings) =>
       this.callIndexes('check', [plain(item), plain(entry)], settings, indexer),
   };

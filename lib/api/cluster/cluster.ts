@@ -170,7 +170,11 @@ export class RunningCluster<NodeStats> extends MapAccess {
     const onUnderReplicated = underReplicationListener(this.events, nameOf);
     this.environment = { ...parts.environment, onUnderReplicated };
     if (parts.items === undefined) {
-      const items = openItems({ ...this.environment, ...cacheSettingsOf(parts.config) });
+      const items = openItems({
+        ...this.environment,
+        ...cacheSettingsOf(parts.config),
+        openEvents: parts.openEvents,
+      });
       parts.serveItems?.(items);
       this.items = items;
     } else this.items = parts.items;

@@ -588,6 +588,7 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
   /** Decodes the key and the value of an existing item, and passes them to `view`. */
   private decodeListed<Listed>(found: ListedRecord, view: ItemView<T, K, Listed>): Listed {
     const key = this.format.keyOf(found.key) as K;
+    if (found.decoded) return view(key, found.decoded.value as T, found.item);
     return view(key, this.valueFormat.decode(found.item.value!, key), found.item);
   }
 
@@ -600,16 +601,20 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
   keys(options: GroupOptions): AsyncGenerator<Extract<K, GroupedKey>, void, void>;
   /**
    * Scans the map like {@link entries}, and yields only the keys. Nodes do not read the values,
-   * unless you pass `index` or `copy`.
+   * unless you pass `copy` or an index entry may be stale.
    *
    * @throws {RingletError} The same errors as {@link entries}.
    * @example for await (const key of users.keys({ prefix: 'a' })) console.log(key);
    */
   keys(options?: WithIndexName<ItemListOptions | IndexQuery, I>): AsyncGenerator<K, void, void>;
   async *keys(options: ItemListOptions | IndexQuery = noOptions): AsyncGenerator<K, void, void> {
-    if (isQuery(options) || options?.copy !== undefined) {
-      // A keys-only scan is not enough here. The `copy` option compares replicas and an index query
-      // verifies its entries, and both require the values.
+    if (isQuery(options)) {
+      for await (const batch of this.queried(options, (query, limit) => query.keys(limit)))
+        for (const { key } of batch) yield this.format.keyOf(key) as K;
+      return;
+    }
+    if (options?.copy !== undefined) {
+      // The `copy` option compares replicas, which requires the values.
       yield* this.list('map.keys()', options, (key) => key);
       return;
     }
@@ -637,8 +642,8 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
   /**
    * Counts the items in the map, or in a group, key range or index query. The first count of a
    * range reads all of its keys, and later counts reuse subtotals that the nodes keep up to date. An
-   * index query always reads the matching items. On an array field, it counts an item once for each
-   * matching element.
+   * index query normally counts its entries in the same way, without reading the items. On an array
+   * field, it counts an item once for each matching element.
    *
    * @throws {RingletError} The same errors as {@link entries}.
    * @example const waiting = await jobs.count({ group: 'open' });
@@ -648,9 +653,12 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
       warnIfUnrestricted(this.environment.time, 'map.count()', options);
       return await this.reads.count(options);
     }
-    let count = 0;
-    for await (const batch of this.queried(options)) for (const _ of batch) count++;
-    return count;
+    const { given, limit } = readQuery(options);
+    try {
+      return await (await this.prepareQuery(given)).count(limit);
+    } catch (error) {
+      throw withCaller(error);
+    }
   }
 
   /**
@@ -773,20 +781,22 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
     view: ItemView<T, K, Listed>,
   ): AsyncGenerator<Listed, void, void> {
     if (!isQuery(options)) warnIfUnrestricted(this.environment.time, call, options);
-    const batches = isQuery(options) ? this.queried(options) : this.reads.scan(options, listItems);
+    const batches = isQuery(options)
+      ? this.queried(options, (query, limit) => query.batches(null, limit))
+      : this.reads.scan(options, listItems);
     for await (const batch of batches) {
       for (const found of batch)
         if (found.item.value !== null) yield this.decodeListed(found, view);
     }
   }
 
-  private async *queried(options: IndexQuery): Batches<ListedRecord> {
-    const given = readOptions('query option', options, queryOptionNames);
-    const { limit = Number.POSITIVE_INFINITY } = given;
-    if (limit !== Number.POSITIVE_INFINITY)
-      checkInteger('limit', limit, 0, Number.MAX_SAFE_INTEGER);
+  private async *queried<Found>(
+    options: IndexQuery,
+    list: (query: PreparedQuery, limit: number) => Batches<Found>,
+  ): Batches<Found> {
+    const { given, limit } = readQuery(options);
     try {
-      yield* (await this.prepareQuery(given)).batches(null, limit);
+      yield* list(await this.prepareQuery(given), limit);
     } catch (error) {
       throw withCaller(error);
     }
@@ -891,6 +901,13 @@ function listedItem<T, K extends ItemKey>(
 ): ListedItem<T, K> {
   const version = versionOf(ticket);
   return { key, value, version, expiresMs: expiresMs === NO_EXPIRY ? null : expiresMs };
+}
+
+function readQuery(options: IndexQuery): { readonly given: IndexQuery; readonly limit: number } {
+  const given = readOptions('query option', options, queryOptionNames);
+  const { limit = Number.POSITIVE_INFINITY } = given;
+  if (limit !== Number.POSITIVE_INFINITY) checkInteger('limit', limit, 0, Number.MAX_SAFE_INTEGER);
+  return { given, limit };
 }
 
 function listItems(reader: ItemReader, scan: ItemScan) {

@@ -204,7 +204,7 @@ export class InDoubtWrites {
    * else the reason. A record that is corrupt on every replica is ignored, because it cannot
    * resurrect a write and reading it fails.
    */
-  private *compare(partition: PartitionId): Steps<RingletError | null> {
+  *compare(partition: PartitionId): Steps<RingletError | null> {
     const { client, replication, requests, settings } = this.options;
     const timeoutMs = COMPARISON_TIMEOUT_MS;
     const request = {

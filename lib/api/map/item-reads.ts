@@ -42,6 +42,8 @@ export interface ItemReader {
 export interface ListedRecord {
   readonly key: RecordKey;
   readonly item: Item;
+  /** The item's value, if an index query has already decoded it with the map's codec. */
+  readonly decoded?: { readonly value: unknown } | null;
 }
 
 export interface ListedKey {

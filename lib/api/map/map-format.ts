@@ -43,6 +43,12 @@ interface FormatEnvironment {
 /** The options that select which keys a scan returns. */
 export type Bounds = Omit<ItemListOptions, 'group' | 'timeoutMs' | 'signal' | 'copy'>;
 
+/** Returns the partition of an item, given the key prefix of its map. */
+export function partitionOfItem(ring: Ring, prefix: string, key: RecordKey): PartitionId {
+  const end = key.indexOf(GROUP_SEPARATOR, prefix.length);
+  return partitionOf(ring, end < 0 ? key : key.slice(0, end));
+}
+
 export class MapFormat {
   /** The name that the application gave the map. */
   readonly publicName: string;
@@ -147,8 +153,7 @@ export class MapFormat {
 
   /** Returns the partition of a record key. */
   partitionOf(key: RecordKey): PartitionId {
-    const end = key.indexOf(GROUP_SEPARATOR, this.prefix.length);
-    return partitionOf(this.environment.ring, end < 0 ? key : key.slice(0, end));
+    return partitionOfItem(this.environment.ring, this.prefix, key);
   }
 
   /** @throws {RingletError} RINGLET_KEY_TYPE if the key does not match the map's `keyType`. */

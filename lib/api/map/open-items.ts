@@ -8,6 +8,7 @@ import type { ClusterConfig } from '../../core/config/cluster-config.ts';
 import { hasSmallBudget, type Limits } from '../../core/config/limits.ts';
 import { rejected } from '../bucket/requests.ts';
 import type { Client } from '../client/client.ts';
+import { EntryCounter } from './index/entry-counter.ts';
 import { openIndexes } from './index/index-access.ts';
 import { hasOlderItems } from './index/older-items.ts';
 import type { ItemAccess, OwnItems } from './item-access.ts';
@@ -65,7 +66,7 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     knownIndexes: (key) => sequencer.indexes.of(key)?.indexes,
     ready: (settings) => promised(sequencer.readyToRead(settings)),
     unappliedWrites: async () => sequencer.unappliedWrites(),
-    indexes: openIndexes(sequencer, promised),
+    indexes: openIndexes(sequencer, new EntryCounter(sequencer, environment), promised),
     watch: (...request) => watches.open(...request),
     // Ephemeral items are deleted when their owner exits. A caller in this thread exits together
     // with the sequencer, so its items need no tracking.
@@ -116,7 +117,9 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     close: () => {
       admission?.flush();
       watches.close();
-      return sequencer.close() ? promised(sequencer.recordCleanShutdown()).catch(() => {}) : null;
+      const loss = sequencer.isClosed ? null : sequencer.recordLoss();
+      const steps = sequencer.close() ? sequencer.recordCleanShutdown() : loss;
+      return steps && promised(steps).catch(() => {});
     },
   };
 }

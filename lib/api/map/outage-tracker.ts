@@ -22,10 +22,14 @@ export class OutageTracker {
   private checkedCount: number;
   private ringEpoch: number;
 
-  constructor(client: OutageTracker['client'], replicationFactor: number) {
+  constructor(
+    client: OutageTracker['client'],
+    replicationFactor: number,
+    ignoredCount: number = client.outageCount,
+  ) {
     this.client = client;
     this.replicationFactor = replicationFactor;
-    this.ignoredCount = client.outageCount;
+    this.ignoredCount = ignoredCount;
     this.checkedCount = client.outageCount;
     this.ringEpoch = client.ring.epoch;
   }

@@ -30,7 +30,10 @@ interface RecoveryOptions {
   readonly requests: ItemRequests;
   readonly sequenceNumbers: SequenceNumbers;
   readonly intents: IntentRecords;
-  readonly indexes: Pick<ItemIndexes, 'load' | 'loadIfIntact' | 'keepOnly'>;
+  readonly indexes: Pick<
+    ItemIndexes,
+    'load' | 'loadIfIntact' | 'keepOnly' | 'indexesOf' | 'tracker'
+  >;
   readonly inDoubtWrites: InDoubtWrites;
   /** True if the host has already done the comparison that resolves in-doubt writes. */
   readonly hadEqualReplicas: boolean;
@@ -180,6 +183,7 @@ export class Recovery {
     indexes.keepOnly(left.indexed);
     for (const location of left.intents) yield* this.replayIntent(location, own);
     yield* sequenceNumbers.markEarlierResolved(own);
+    indexes.tracker.load(sequenceNumbers.shutdownState, (map) => indexes.indexesOf(map));
     if (this.options.hadEqualReplicas) return;
     if (!sequenceNumbers.isClean) inDoubtWrites.begin(sequenceNumbers.earlierMax);
   }

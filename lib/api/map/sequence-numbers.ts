@@ -5,10 +5,11 @@
  * processes. A process reserves a range of numbers by storing its upper bound in a special record.
  * The next process starts above that bound, even if the clock was set back.
  *
- * The same record stores the replication factor, and whether the process shut down cleanly.
+ * The same record stores the replication factor, and whether the process shut down cleanly. A clean
+ * shutdown can append state for the next process, which earlier releases ignore and overwrite.
  */
 import { type PartitionId, SEQUENCE_KEY } from '../../core/base/address.ts';
-import { ByteReader, ByteWriter } from '../../core/base/bytes.ts';
+import { ByteReader, ByteWriter, copyBytes, NO_BYTES } from '../../core/base/bytes.ts';
 import type { Clocks } from '../../core/base/time.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { isRingletError, RingletError } from '../../core/errors.ts';
@@ -67,6 +68,8 @@ export class SequenceNumbers {
   isClean = false;
   /** True if no earlier process has written items. */
   isFirst = false;
+  /** The state that the previous process passed to {@link close}. It is empty if there is none. */
+  shutdownState: Uint8Array = NO_BYTES;
 
   constructor(options: SequenceNumbersOptions) {
     this.options = options;
@@ -116,6 +119,7 @@ export class SequenceNumbers {
         this.earlierMax = from;
         this.isFirst = found.sequenceNumber === 0 && found.isOnMajority;
         this.isClean = found.sequenceNumber === 0 ? found.isOnMajority : before.isClosed;
+        this.shutdownState = shutdownStateOf(found);
       }
       const value = encodeRecord(replicationFactor, this.resolvedUpTo, false);
       // Two reservations can start from the same number, for example during recovery. The later one
@@ -135,12 +139,29 @@ export class SequenceNumbers {
    * Records a clean shutdown, which means that all writes are complete. No sequence number may be
    * taken afterwards.
    */
-  *close(settings: TimedSettings): Steps<void> {
+  *close(settings: TimedSettings, state: Uint8Array = NO_BYTES): Steps<void> {
     if (this.isReserving) return;
     const { requests, replicationFactor } = this.options;
-    const value = encodeRecord(replicationFactor, this.resolvedUpTo, true);
-    const write = { sequenceNumber: this.tried + 1, value, expiresMs: NO_EXPIRY };
+    const sequenceNumber = this.tried + 1;
+    const writer = new ByteWriter(32 + state.length);
+    writer.raw(encodeRecord(replicationFactor, this.resolvedUpTo, true));
+    if (state.length > 0) writer.varint(sequenceNumber);
+    writer.raw(state);
+    const write = { sequenceNumber, value: writer.take(), expiresMs: NO_EXPIRY };
     yield* requests.store(this.location, write, settings);
+  }
+
+  /** Invalidates the previous process's shutdown state without reserving any numbers. */
+  *revokeShutdownState(settings: TimedSettings): Steps<void> {
+    const { requests } = this.options;
+    const found = yield* requests.read(this.location, settings);
+    if (shutdownStateOf(found).length === 0) return;
+    const value = copyBytes(found.value!);
+    yield* requests.store(
+      this.location,
+      { ...found, value, sequenceNumber: found.sequenceNumber + 1 },
+      settings,
+    );
   }
 
   private get location() {
@@ -201,6 +222,21 @@ function encodeRecord(
   writer.varint(resolvedUpTo);
   if (isClosed) writer.uint8(CLOSED);
   return writer.take();
+}
+
+/**
+ * Returns the state that follows the record of a clean shutdown. It starts with the record's sequence
+ * number, and is void if the record was rewritten under another one, as `ringlet recover` does.
+ */
+function shutdownStateOf({ value, sequenceNumber }: FoundItem): Uint8Array {
+  const { replicationFactor, resolvedUpTo, isClosed } = decodeRecord(value);
+  if (!isClosed) return NO_BYTES;
+  const reader = new ByteReader(
+    value!,
+    encodeRecord(replicationFactor!, resolvedUpTo, true).length,
+  );
+  if (reader.isAtEnd || reader.varint() !== sequenceNumber) return NO_BYTES;
+  return copyBytes(reader.raw(reader.remaining));
 }
 
 function decodeRecord(stored: Uint8Array | null) {

@@ -6,12 +6,14 @@ import type { StepTime } from '../../core/base/time.ts';
 import type { Limits } from '../../core/config/limits.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import { partitionOf, type Ring } from '../../core/ring/ring.ts';
+import type { HostEvent } from '../../core/runtime/host.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
 import { AppliedIntents } from './applied-intents.ts';
 import { ChangeWriter } from './change-writer.ts';
 import { ChangeCombiner } from './combining/change-combiner.ts';
 import { InDoubtReadQueue } from './in-doubt-read-queue.ts';
 import { InDoubtWrites } from './in-doubt-writes.ts';
+import { EntryTracker } from './index/entry-tracker.ts';
 import { type Indexer, ItemIndexes } from './index/item-indexes.ts';
 import { indexerOf } from './index/value-indexer.ts';
 import { IntentRecords } from './intent-records.ts';
@@ -69,6 +71,8 @@ export interface SequencerEnvironment {
   readonly readCache?: boolean;
   /** The size of the cache of latest writes, and the idle time after which a full one is released. */
   readonly itemCache?: { readonly bytesMax: number; readonly idleMs: number };
+  /** The events that the nodes reported while the cluster was being opened. */
+  readonly openEvents?: readonly HostEvent[];
   /** The async context that identifies the trace of the running code. */
   readonly traceScope?: Scope<unknown>;
   /** Checks whether a map has items from before a sequence number. Without it, every map does. */
@@ -185,7 +189,18 @@ export function createSequencerParts(
     unfinished,
     inDoubtWrites,
   });
+  const { openEvents = [] } = environment;
+  const tracker = new EntryTracker({
+    client,
+    time,
+    outages: new OutageTracker(client, replication.n, 0),
+    isLocked: (key) => queue.isLocked(key),
+    hasLostWrites: openEvents.some(
+      (event) => event.type === 'store' && event.status !== 'recovered',
+    ),
+  });
   const indexes = new ItemIndexes({
+    tracker,
     hasOlderItems: async (map, sequenceNumber, timed) =>
       environment.hasOlderItems?.(map, sequenceNumber, requests.remaining(timed)) ?? true,
     collectedExpiryMs: () => client.collectedExpiryMs ?? 0,

@@ -37,7 +37,12 @@
  *    `in-doubt-writes.ts`).
  */
 
-import type { RecordKey } from '../../core/base/address.ts';
+import {
+  isIndexKey,
+  type PartitionId,
+  type RecordKey,
+  splitRecordKey,
+} from '../../core/base/address.ts';
 import { callName } from '../../core/base/check.ts';
 import { mapList } from '../../core/base/map-list.ts';
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
@@ -57,7 +62,7 @@ import {
   type SequencerEnvironment,
   type SequencerParts,
 } from './sequencer-parts.ts';
-import { all, awaited, type Steps, wait } from './steps.ts';
+import { all, awaited, type Steps, sleep, wait } from './steps.ts';
 import type { LocatedWrite } from './transaction.ts';
 import type { UnfinishedChanges } from './unfinished-changes.ts';
 import type { ChangeFeed, WrittenItem } from './watch/change-feed.ts';
@@ -132,6 +137,11 @@ export class Sequencer {
     const { combiner, latest, lockedReads, bytesIndexer, writer, queue } = this.parts;
     const { recordKey } = location;
     if (settings.location !== undefined) this.checkReachable(operation, location, settings);
+    // A repair restores a corrupt index entry without knowing whether its item has it.
+    if (isIndexKey(recordKey) && next.value !== null) {
+      yield* this.ready(settings);
+      this.indexes.tracker.untrack(splitRecordKey(recordKey).name);
+    }
     const keys = [recordKey];
     // 1. Lock the key. The first change of a process also waits for recovery.
     let timed = this.withDeadline(operation, settings);
@@ -360,6 +370,7 @@ export class Sequencer {
   ): Steps<Item> {
     const { wallMs } = this.environment.time;
     if (found.value === null || found.expiresMs > wallMs) return writeAsItem(found);
+    this.indexes.tracker.observeClock();
     const write = removalWith(this.nextSequenceNumber(found.sequenceNumber, settings), wallMs);
     yield* this.parts.writer.store({ location, write, before: found, seenMs: wallMs }, settings);
     return writeAsItem(write);
@@ -396,7 +407,13 @@ export class Sequencer {
     }
   }
 
-  private *passThrough(key: RecordKey, settings: TimedSettings): Steps<void> {
+  /** Runs anti-entropy on a partition, and returns true if all of its replicas are then equal. */
+  *compareReplicas(partition: PartitionId): Steps<boolean> {
+    return !this.isClosed && (yield* this.parts.inDoubtWrites.compare(partition)) === null;
+  }
+
+  /** Waits until the changes of a key that have started so far have released its lock. */
+  *passThrough(key: RecordKey, settings: TimedSettings): Steps<void> {
     yield* this.waitForLocks([key], settings);
     this.parts.queue.release([key]);
   }
@@ -508,12 +525,27 @@ export class Sequencer {
     return isFirst && this.isSettled && this.unfinished.size === 0 && queue.isIdle;
   }
 
+  /**
+   * Keeps the next process from trusting index entries after a data loss in a process that has not
+   * used its maps. Returns `null` if that is not needed.
+   */
+  recordLoss(): Steps<void> | null {
+    if (this.isRecovered || !this.indexes.tracker.checkLosses()) return null;
+    return this.parts.sequenceNumbers.revokeShutdownState(
+      this.backgroundSettings(CLOSE_TIMEOUT_MS),
+    );
+  }
+
   /** Records a clean shutdown, and lets the replicas that no write waited for catch up. */
   *recordCleanShutdown(): Steps<void> {
     const { client, time } = this.environment;
     const settings = this.backgroundSettings(CLOSE_TIMEOUT_MS + 2 * (client.zoneRoundTripMs ?? 0));
     yield* this.indexes.recordEarlyCollections(settings);
-    yield* this.parts.sequenceNumbers.close(settings);
+    // Obsolete index entries are removed in the background, and their index is not exact until then.
+    const { tracker } = this.indexes;
+    const lastMs = time.nowMs + CLOSE_TIMEOUT_MS / 4;
+    while (tracker.hasWritesInFlight && time.nowMs < lastMs) yield* sleep(time, 2);
+    yield* this.parts.sequenceNumbers.close(settings, tracker.save());
     if (client.drainWrites === undefined) return;
     const drained = new Promise<void>((resolve) => client.drainWrites!(resolve));
     yield* awaited(Promise.race([drained, time.sleep(settings.endMs - time.nowMs, true)]));

@@ -101,6 +101,9 @@ export function openTableIndexes(
     async endFill(name, { ids }, settings) {
       await change(name, settings, (map) => withCompleteIndexes(map, ids));
     },
+    // A table has no sequencer that sees all writes, so its entries are never known to be exact.
+    count: async () => null,
+    exactVersion: async () => null,
     async check(item, entry, indexer, settings) {
       const indexes = await indexesOf(item, settings);
       await entries.check(item, entry, indexes, indexer, callOf('map', settings));

@@ -12,7 +12,8 @@
  * 4. An index query finds every item that matches it throughout.
  *
  * The workload itself checks that items keep their expiry, that a resumed call does not return to a
- * finished item, and that a completed `drop` leaves no index and no index entry.
+ * finished item, that a completed `drop` leaves no index and no index entry, and that an index count
+ * between the rounds equals the number of items.
  */
 import type { ClusterMap } from '../../api/map/cluster-map.ts';
 import { withExpiry } from '../../api/map/expiry.ts';
@@ -127,7 +128,9 @@ export class BulkWorkload {
     }
     this.interruption = null;
     // A read resolves the writes that are in doubt, so some rounds leave them to the next call.
-    if (random.chance(0.7)) await this.readAll();
+    if (!random.chance(0.7)) return;
+    await this.readAll();
+    if (this.isFilled && !this.isDropping) await this.count();
   }
 
   /** Returns the final steps of a run. Each returns false if it failed and must be retried. */
@@ -136,6 +139,7 @@ export class BulkWorkload {
     return [
       async () => this.migration === null || this.updateMany(signal, null),
       () => this.readAll(),
+      () => this.count(),
       () => this.query(),
       () => this.drop(signal),
       () => this.readAll(),
@@ -379,6 +383,23 @@ export class BulkWorkload {
       }
     }
     return true;
+  }
+
+  /** Compares an index count with the items. No write may run, but items may expire. */
+  private async count(): Promise<boolean> {
+    const { report, requestTimeoutMs: timeoutMs } = this.options;
+    const { status } = await this.call('count', async () => {
+      const map = this.process.map<Value>({ indexes: { byColor: 'color' } });
+      const before = (await map.getMany(KEYS)).filter((value) => value !== undefined);
+      const count = await map.count({ index: 'byColor', timeoutMs });
+      // Nodes whose clocks are ahead can collect the entry of a short-lived item early.
+      const min = before.filter(({ id }) => !this.isShortLived(id)).length;
+      if (count < min || count > before.length)
+        report(
+          `an index count returned ${count}, but the map has ${min} to ${before.length} items`,
+        );
+    });
+    return status === 'completed';
   }
 
   // --------------------------------------------------------------------- Calls, values and crashes

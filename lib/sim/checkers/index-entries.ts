@@ -1,7 +1,7 @@
 /**
  * Checks that the secondary indexes of a map contain every item (I23). While no write to an item is
- * in flight, each complete index must have the entry for the item's value. Stale entries are
- * harmless, because queries verify each entry against its item.
+ * in flight, each complete index must have the entry for the item's value. `index-counts.ts`
+ * checks that no stale entry is counted.
  */
 
 import type { RequestSettings } from '../../api/client/client.ts';
@@ -25,10 +25,13 @@ const [first, second]: readonly WantedIndex[] = ['by value', 'also by value'].ma
  */
 const VALUE_COUNT = 2;
 
-export const sessionIndexer: Indexer = (value, indexes) => {
-  const entry = `\x04${String.fromCharCode(1 + (value[0]! % VALUE_COUNT))}\0\x01`;
-  return indexes.map(() => [entry]);
-};
+/** Returns the encoded index value of what an operation writes. */
+export function entryOfWriter(operation: number): string {
+  return `\x04${String.fromCharCode(1 + (operation % VALUE_COUNT))}\0\x01`;
+}
+
+export const sessionIndexer: Indexer = (value, indexes) =>
+  indexes.map(() => [entryOfWriter(value[0]!)]);
 
 /**
  * Defines and backfills two indexes on a map, unless they exist. The second index is defined while

@@ -29,7 +29,7 @@
  * | I20 | The value that a map returns changes only through a write, even across a process crash. | after each round | same as above |
  * | I21 | Requests complete promptly if one node is isolated and the others form a quorum. | after recovery | `lib/sim/swarm/isolated-node.ts` |
  * | I22 | A watch delivers every change exactly once and in order. | always | `lib/sim/checkers/watch-checker.ts` |
- * | I23 | The indexes of a map contain every item. | always | `lib/sim/checkers/index-entries.ts` |
+ * | I23 | The indexes of a map contain every item, and their counts are exact. | always | `lib/sim/checkers/index-entries.ts`, `lib/sim/checkers/index-counts.ts` |
  * | I24 | A disk that the host considers safe to lose never holds the sole replica of an acknowledged write. | always | `lib/sim/checkers/disk-redundancy.ts` |
  * | I25 | Zone latency alone causes no hint, hedged request, failover or suspicion of a peer. | without faults | `lib/sim/swarm/healthy-zones.ts` |
  * | I26 | A read does not wait for a zone if nearer ones have R replicas. | without faults | same as above |

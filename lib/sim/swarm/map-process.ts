@@ -5,6 +5,7 @@
 
 import { keyAfterPrefix } from '../../api/bucket/scan.ts';
 import type { Client } from '../../api/client/client.ts';
+import { EntryCounter } from '../../api/map/index/entry-counter.ts';
 import { Sequencer } from '../../api/map/sequencer.ts';
 import type { SequencerEnvironment } from '../../api/map/sequencer-parts.ts';
 import { mapPrefix, type RecordKey } from '../../core/base/address.ts';
@@ -25,6 +26,7 @@ const CLOCK_LAG_MS = 120_000;
  */
 export class MapProcess {
   readonly sequencer: Sequencer;
+  readonly counter: EntryCounter;
   readonly client: SequencerEnvironment['client'] & Pick<Client, 'directReaders' | 'startGetBatch'>;
   /**
    * One callback for each operation in flight, which abandons the operation if the process crashes.
@@ -32,6 +34,7 @@ export class MapProcess {
   readonly inFlight = new Set<() => void>();
   isAlive = true;
   isStarting = false;
+  isCounting = false;
   /** The checker for this process's watch, or `null` if the run has no watch. */
   watchChecker: WatchChecker | null = null;
   private readonly aborter = new AbortController();
@@ -84,7 +87,7 @@ export class MapProcess {
       startRepair: (repair, onDone, onFailed) =>
         client.startRepair({ ...repair, signal }, whileAlive(onDone), whileAlive(onFailed)),
     };
-    this.sequencer = new Sequencer({
+    const environment: SequencerEnvironment = {
       client: this.client,
       time: {
         get nowMs() {
@@ -102,7 +105,9 @@ export class MapProcess {
         sometimes('maps: changes of one item share a write', itemCount === 1);
         sometimes('maps: changes of several items share a transaction', itemCount > 1);
       },
-    });
+    };
+    this.sequencer = new Sequencer(environment);
+    this.counter = new EntryCounter(this.sequencer, environment);
   }
 
   /** Watches all items of the map, and checks the changes that are delivered (I22). */

@@ -28,7 +28,13 @@ import { isRingletError, problemOf } from '../../core/errors.ts';
 import { drawExponential } from '../../core/network/latency.ts';
 import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 import type { SharedRun } from '../checkers/checked-run.ts';
-import { defineIndexes, missingEntry, sessionIndexer } from '../checkers/index-entries.ts';
+import { checkCount, type IndexCount, selectionOf } from '../checkers/index-counts.ts';
+import {
+  defineIndexes,
+  entryOfWriter,
+  missingEntry,
+  sessionIndexer,
+} from '../checkers/index-entries.ts';
 import { type FoundValue, ItemHistory, type ItemOperation } from '../checkers/item-history.ts';
 import { hasExpirySteps, ITEM_TTL_MS } from '../faults/process-faults.ts';
 import type { Plan } from '../plan/plan.ts';
@@ -140,6 +146,10 @@ export class MapSessions {
   private process: MapProcess;
   /** All processes of the run so far, including the current one, oldest first. */
   private readonly processes: MapProcess[] = [];
+  /** The index counts that have not been checked yet. */
+  private readonly counts: IndexCount[] = [];
+  /** All operations on an indexed map. The history discards those that it has checked. */
+  private readonly operations: ItemOperation[] = [];
   private readsLeft = 0;
   private isRunning = false;
   private hasReadAll = false;
@@ -186,7 +196,9 @@ export class MapSessions {
   }
 
   private begin(keys: readonly RecordKey[]): ItemOperation {
-    return this.history.begin(keys, this.options.world.nowMs, this.processes.length - 1);
+    const operation = this.history.begin(keys, this.options.world.nowMs, this.processes.length - 1);
+    if (this.isIndexed) this.operations.push(operation);
+    return operation;
   }
 
   private get settings(): RequestSettings {
@@ -256,6 +268,11 @@ export class MapSessions {
     const earlierMaxima = this.processes.map(({ sequencer }) => sequencer.earlierMax);
     const found = this.history.check(isChecked, this.crashesNodes, earlierMaxima);
     if (found !== null) report(found.checker, found.problem);
+    const keys = this.locations.map(({ recordKey }) => recordKey);
+    for (const count of this.counts.splice(0)) {
+      const problem = checkCount(count, keys, this.operations);
+      if (problem !== null) report('I23 indexes', problem);
+    }
   }
 
   /**
@@ -324,6 +341,43 @@ export class MapSessions {
     run(missingEntry(sequencer, world.ring, location, this.settings), onDone, end);
   }
 
+  /** Counts index entries concurrently with the sessions' operations (I23). */
+  private countEntries(): void {
+    const { world, random, sometimes } = this.options;
+    const own = this.process;
+    const { sequencer, counter, inFlight } = own;
+    // As for I20, the messages of a crashed process must have been lost, as they are in a real crash.
+    if (own.isCounting || (!this.crashesNodes && this.processes.length > 1)) return;
+    const indexes = sequencer.indexes.indexesOf('m').filter(({ isWhole }) => isWhole);
+    if (indexes.length === 0) return;
+    const value = random.pick([null, entryOfWriter(0), entryOfWriter(1)]);
+    const selection = selectionOf(world.ring, 'm', random.pick(indexes), value);
+    const isRacing = sequencer.indexes.tracker.pendingIn(selection.ranges).length > 0;
+    const beganMs = world.nowMs;
+    const end = () => {
+      inFlight.delete(end);
+      own.isCounting = false;
+    };
+    inFlight.add(end);
+    own.isCounting = true;
+    run(
+      counter.count(selection, sessionIndexer, this.settings),
+      (count) => {
+        end();
+        sometimes('maps: an index count must read the items', count === null);
+        if (typeof count !== 'number' || this.options.model.mayRevertItems) return;
+        sometimes('maps: an index count reads only entries', true);
+        sometimes('maps: an index count has pending entries', isRacing);
+        sometimes('maps: index entries are counted after a crash', this.processes.length > 1);
+        this.counts.push({ value, beganMs, endedMs: world.nowMs, count });
+      },
+      (error) => {
+        if (!isRingletError(error)) throw error;
+        end();
+      },
+    );
+  }
+
   private readAll(): void {
     const { world } = this.options;
     const keys = this.locations.map(({ recordKey }) => recordKey);
@@ -357,6 +411,7 @@ export class MapSessions {
       return;
     }
     if (this.isIndexed && random.chance(INDEX_CHECK_RATE)) {
+      this.countEntries();
       this.readEntry(random.pick(this.locations), () => this.scheduleNext());
       return;
     }

@@ -4,14 +4,14 @@
  *
  * Both reads must agree, because nothing was written between them. The two items of a transaction
  * must be equal, and each global index must match its table. No document may be older than its last
- * acknowledged version.
+ * acknowledged version, and the counts of a map's index must match its items.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { DynamoDBDocumentClient, paginateScan } from '@aws-sdk/lib-dynamodb';
 import { Redis } from 'ioredis';
 import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
-import { Cluster } from '../../../lib/index.ts';
+import { Cluster, type ClusterMap } from '../../../lib/index.ts';
 import { serve } from '../../../lib/testing/serve/serve.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 
@@ -20,6 +20,12 @@ export const KEY_COUNT = 200;
 export const TABLE = 'orders';
 /** The table attributes that each have a global index. */
 export const INDEXED = ['status', 'city'] as const;
+
+export const TAG_COUNT = 4;
+
+export function openTagged(cluster: Cluster): ClusterMap<{ tags: number[] }> {
+  return cluster.map<{ tags: number[] }>('tagged', { indexes: { byTag: 'tags' } });
+}
 
 export interface VersionedDocument {
   readonly version: number;
@@ -45,6 +51,8 @@ export async function checkRecovery(
   const redis = new Redis(served.redisUrl);
   try {
     const read = () => readAll(cluster, redis, keys.flat());
+    // An early count removes stale entries, so it covers only one tag.
+    const wrongCounts = await findWrongCounts(cluster, 1);
     const first = await read();
     const tables = await readTables(client);
     const losses = await findLostWrites(cluster, versions);
@@ -55,6 +63,8 @@ export async function checkRecovery(
     ];
     return [
       ...losses,
+      ...wrongCounts,
+      ...(await findWrongCounts(cluster, TAG_COUNT)),
       ...changes.map((change) => `an item changed without a write: ${change}`),
       ...mismatches(first, 'pairs a', 'pairs b', 'a transaction was applied partially'),
       ...mismatches(first, 'items', 'listed', 'a scan differs from a read'),
@@ -76,6 +86,20 @@ async function findLostWrites(
     if (found >= version) return [];
     return `an acknowledged write is lost: document ${key} has version ${found}, not ${version}`;
   });
+}
+
+async function findWrongCounts(cluster: Cluster, tagCount: number): Promise<string[]> {
+  const tagged = openTagged(cluster);
+  const values: number[][] = [];
+  for await (const { tags } of tagged.values()) values.push(tags);
+  const problems: string[] = [];
+  for (let tag = 0; tag < tagCount; tag++) {
+    const count = await tagged.count({ index: 'byTag', equals: tag });
+    const { length } = values.filter((tags) => tags.includes(tag));
+    if (count !== length)
+      problems.push(`the index counts ${count} items with tag ${tag}, not ${length}`);
+  }
+  return problems;
 }
 
 async function readAll(cluster: Cluster, redis: Redis, keys: readonly string[]): Promise<Values> {

@@ -11,7 +11,14 @@ import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
 import { serve } from '../../../lib/testing/serve/serve.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 import { record, serveCommands, workloadContext } from '../supervisor/workload.ts';
-import { INDEXED, KEY_COUNT, TABLE, type VersionedDocument } from './checker.ts';
+import {
+  INDEXED,
+  KEY_COUNT,
+  openTagged,
+  TABLE,
+  TAG_COUNT,
+  type VersionedDocument,
+} from './checker.ts';
 
 /** The number of concurrent writers for each kind of write. */
 const WRITER_COUNT = 24;
@@ -27,6 +34,7 @@ const documents = DynamoDBDocumentClient.from(client);
 const redis = new Redis(served.redisUrl);
 const map = cluster.map<string>('items');
 const pairs = cluster.map<string>('pairs');
+const tagged = openTagged(cluster);
 if (round === 0) await createTable();
 
 let count = 0;
@@ -40,6 +48,11 @@ const keyOf = () =>
   random.chance(0.5) ? `${round}.${count % KEY_COUNT}` : `k${random.int(KEY_COUNT)}`;
 
 const kinds: readonly (() => Promise<unknown>)[] = [
+  () => {
+    const key = `k${random.int(KEY_COUNT)}`;
+    const tags = [random.int(TAG_COUNT), random.int(TAG_COUNT)];
+    return random.chance(0.2) ? tagged.delete(key) : tagged.set(key, { tags });
+  },
   () => {
     const key = keyOf();
     return random.chance(0.2) ? map.delete(key) : map.set(key, `${round} ${count}`);

@@ -25,7 +25,7 @@ test('getMany, pages and index queries do not request their keys one by one', as
   await fixture.fill(keys);
   await fixture.replicate([map.setMany(keys.map((key, rank) => [key, { rank }] as const))]);
   // The first query of a map reads one item ahead of the others, to learn how large they are.
-  await fixture.settle(map.count({ index: 'byRank' }));
+  await fixture.settle(listOf(map.values({ index: 'byRank' })));
   const wanted = ['absent', ...keys];
   const values = (options: object) => fixture.measure(() => listOf(map.values(options)));
   for (const [name, found, expected, requestCountMax, peerCountMax] of [

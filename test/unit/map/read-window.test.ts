@@ -52,8 +52,8 @@ test('a backfill and a query read only as many large items at once as fit the li
   await cluster.settle(map.count({ index: 'n', limit: 0 }));
   t.true(Math.max(...counts.values()) <= 4);
   counts.clear();
-  const keys = map.keys({ index: 'n' });
-  for (let count = 0; count < 2; count++) await cluster.settle(keys.next());
+  const values = map.values({ index: 'n' });
+  for (let count = 0; count < 2; count++) await cluster.settle(values.next());
   t.is(
     [...counts.values()].reduce((sum, count) => sum + count),
     4,

@@ -11,6 +11,7 @@ import type { ScannedItem } from '../bulk/scan-tracker.ts';
 import type { ItemLocation } from '../item-requests.ts';
 import type { Sequencer } from '../sequencer.ts';
 import type { Steps } from '../steps.ts';
+import type { EntryCount, EntryCounter, EntrySelection } from './entry-counter.ts';
 import type { IndexBackfill, Indexer } from './item-indexes.ts';
 import type { MapIndex, WantedIndex } from './map-index.ts';
 
@@ -75,6 +76,17 @@ export interface IndexAccess {
     indexer: Indexer,
     settings: RequestSettings,
   ): Promise<void>;
+  /** Tries to count entries without reading their items. */
+  count(
+    selection: EntrySelection,
+    indexer: Indexer,
+    settings: RequestSettings,
+  ): Promise<EntryCount>;
+  /**
+   * Returns a version if all selected entries are known to match their items, and otherwise `null`.
+   * If two calls return the same version, no entry has changed between them.
+   */
+  exactVersion(selection: EntrySelection, settings: RequestSettings): Promise<string | null>;
 }
 
 /**
@@ -84,11 +96,14 @@ export interface IndexAccess {
  */
 export function openIndexes(
   sequencer: Sequencer,
+  counter: EntryCounter,
   promised: <Result>(steps: Steps<Result>) => Promise<Result>,
 ): IndexAccess {
   const { indexes } = sequencer;
   return {
     define: (map, wanted, settings) => promised(define(sequencer, map, wanted, settings)),
+    count: (...request) => promised(counter.count(...request)),
+    exactVersion: async (selection) => counter.exactVersion(selection),
     drop: (map, name, settings) =>
       promised(
         (function* () {

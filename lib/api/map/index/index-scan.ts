@@ -1,6 +1,6 @@
 /**
  * Scans a range of a secondary index. It lists the entries, reads their items, and skips each entry
- * that no longer matches its item.
+ * that no longer matches its item. A listing of keys does not read the items of exact entries.
  *
  * Invariant: a batch is yielded only if the index still existed after its entries were listed. The
  * entries of a removed index are being deleted, so a batch could otherwise skip items.
@@ -26,11 +26,22 @@ import { failureError, failureOf } from './index-failure.ts';
 import type { MapIndex } from './map-index.ts';
 import type { LocalIndexer } from './value-indexer.ts';
 
+/** A decoded value with its entries in one index. */
+export interface DecodedValue {
+  readonly value: unknown;
+  readonly entries: readonly string[];
+}
+
+/** Stands for an item that a listing of keys has not read. */
+const UNREAD: Item = { ticket: 0, value: null, expiresMs: 0 };
+
 /** The properties of a map that index queries and backfills need. */
 export interface ScannedMap {
   /** The map's name as it is encoded in record keys. */
   readonly name: string;
   readonly indexer: LocalIndexer;
+  /** Decodes a value with the map's codec. Returns `null` if that fails, or the index has another codec. */
+  readonly decode?: (value: Uint8Array, index: MapIndex) => DecodedValue | null;
   /** Returns the partition of an item's record key. */
   readonly partitionOf: (key: RecordKey) => PartitionId;
   /** Returns the partition of an index entry. */
@@ -52,6 +63,8 @@ export interface IndexReading {
   readonly settings: RequestSettings;
   /** Rejects if the index has been removed or has failed. */
   readonly checkIndex: () => Promise<void>;
+  /** For a listing of keys, returns true if all entries that were listed so far match their items. */
+  readonly isExact?: (() => Promise<boolean>) | undefined;
 }
 
 /** An index entry and the location of the item that it points to. */
@@ -83,7 +96,7 @@ export function entriesOfItem(
  * @returns The number of items.
  */
 export async function* scanIndex(
-  { indexes, map, index, reader, window, settings, checkIndex }: IndexReading,
+  { indexes, map, index, reader, window, settings, checkIndex, isExact }: IndexReading,
   scan: ItemScan,
 ): AsyncGenerator<IndexedRecord[], number, void> {
   const itemPrefix = mapPrefix(map.name);
@@ -94,14 +107,37 @@ export async function* scanIndex(
     return { entryLocation: { partition, recordKey: entryKey }, values, location };
   };
   const indexList = [index] as const;
-  const isRight = ({ entryLocation, values, location }: Entry, item: Item): boolean => {
-    const entries = entriesOfItem(map, indexList, location.recordKey, item);
+  const isRight = (
+    { entryLocation, values, location }: Entry,
+    item: Item,
+    decoded: DecodedValue | null,
+  ): boolean => {
+    const entries = decoded?.entries ?? entriesOfItem(map, indexList, location.recordKey, item);
     if (entries.includes(values)) return true;
     // The index entry looks stale, but its item may be in the middle of a write. The store
     // therefore verifies the entry again before it deletes it.
     if (!reader.mayBeStale)
       indexes.check(location, entryLocation, bindContext(map.indexer), settings).catch(() => {});
     return false;
+  };
+  const recordsOf = (entries: readonly Entry[], items: readonly Item[] | null): IndexedRecord[] => {
+    const batch: IndexedRecord[] = [];
+    for (let at = 0; at < entries.length; at++) {
+      const entry = entries[at]!;
+      const item = items?.[at] ?? UNREAD;
+      const decoded = (item.value && map.decode?.(item.value, index)) ?? null;
+      if (items !== null) {
+        window.onValue(item.value);
+        if (!isRight(entry, item, decoded)) continue;
+      }
+      batch.push({
+        key: entry.location.recordKey,
+        item,
+        decoded,
+        entryKey: entry.entryLocation.recordKey,
+      });
+    }
+    return batch;
   };
   const { order, isHomeOnly = false } = scan;
   let { from, to, limit } = scan;
@@ -112,20 +148,11 @@ export async function* scanIndex(
     const found = reader.keys({ from, to, order, limit, home, isHomeOnly });
     for await (const part of regroup(found, window)) {
       const entries = mapList(part, entryOf);
-      const locations = mapList(entries, ({ location }) => location);
+      const isTrusted =
+        isExact !== undefined && part.every((one) => one.isKnownToExist) && (await isExact());
+      const locations = isTrusted ? [] : mapList(entries, ({ location }) => location);
       const [items] = await Promise.all([reader.readMany(locations, null), checkIndex()]);
-      const batch: IndexedRecord[] = [];
-      for (let at = 0; at < entries.length; at++) {
-        const entry = entries[at]!;
-        const item = items[at]!;
-        window.onValue(item.value);
-        if (!isRight(entry, item)) continue;
-        batch.push({
-          key: entry.location.recordKey,
-          item,
-          entryKey: entry.entryLocation.recordKey,
-        });
-      }
+      const batch = recordsOf(entries, isTrusted ? null : items);
       foundCount += batch.length;
       yield batch;
       entryCount += part.length;

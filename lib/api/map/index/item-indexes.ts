@@ -4,8 +4,9 @@
  *
  * An index entry is written before its item and removed after it, so an existing item always has
  * its entries, whatever fails in between. Stale entries can remain. A query verifies each entry
- * against its item, and has the stale ones removed. An entry cannot share its item's commit, for
- * the same reason as an intent (`lib/api/map/transaction.ts`).
+ * against its item, and has the stale ones removed, unless `entry-tracker.ts` rules them out. An
+ * entry cannot share its item's commit, for the same reason as an intent
+ * (`lib/api/map/transaction.ts`).
  *
  * Invariant: if an item is written without entries, because the writer lacks the codec to decode
  * its value, the map's indexes are first marked incomplete. They are then backfilled again.
@@ -29,6 +30,7 @@ import type { ItemLocation, ItemRequests, TimedSettings } from '../item-requests
 import { all, awaited, runInBackground, type Steps } from '../steps.ts';
 import { type CollectionSource, EarlyCollections } from './early-collections.ts';
 import { entryLocations, locateEntries } from './entry-keys.ts';
+import { ABSENT_MS, type EntryTracker, type PendingEntry } from './entry-tracker.ts';
 import { failuresOfWrite, findFailures, isValueError } from './index-failure.ts';
 import { isQueueIndex } from './internal-indexes.ts';
 import {
@@ -94,6 +96,7 @@ export interface EntryChange {
 
 interface ItemIndexesOptions extends CollectionSource {
   readonly requests: ItemRequests;
+  readonly tracker: EntryTracker;
   readonly ring: Ring;
   /** The partition that stores the index definitions. */
   readonly partition: PartitionId;
@@ -124,9 +127,11 @@ export class ItemIndexes {
   /** The number of calls of {@link onInDoubtResolved}. */
   private resolutionCount = 0;
   private readonly earlyCollections: EarlyCollections;
+  readonly tracker: EntryTracker;
 
   constructor(options: ItemIndexesOptions) {
     this.options = options;
+    this.tracker = options.tracker;
     this.earlyCollections = new EarlyCollections(options);
   }
 
@@ -172,7 +177,8 @@ export class ItemIndexes {
    * Stores the index entries that a write adds. The caller must hold the item's lock, and write the
    * item next.
    *
-   * @returns A function that removes the obsolete entries. Call it once the item is written.
+   * @returns A function that removes the obsolete entries. Call it once the item is written, and
+   * before its lock is released.
    * @throws {RingletError} Always definite: RINGLET_VALUE_TYPE if a field has no sort order, or an
    * error of {@link ItemRequests.store}.
    */
@@ -244,18 +250,26 @@ export class ItemIndexes {
 
   /** The second step of {@link add}, which stores the new entries. */
   *store(
-    { map, entries, oldEntries, failed }: EntryChange,
+    change: EntryChange,
     location: ItemLocation,
     before: FoundItem | null,
     write: ItemWrite,
     settings: TimedSettings,
   ): Steps<() => void> {
+    const { map, entries, oldEntries, failed } = change;
+    const { tracker } = this;
+    if (before === null || entries === null || oldEntries === null) tracker.discard(map.name);
+    const changed = this.changedEntries(
+      change,
+      location,
+      before?.expiresMs ?? ABSENT_MS,
+      write.expiresMs,
+    );
+    if (changed.length > 0) tracker.begin(map.name, changed);
     if (failed !== undefined) yield* this.fail(map.name, failed, settings);
     if (entries === null) yield* this.markIncomplete(map.name, settings);
-    const isLonger = before === null || write.expiresMs > before.expiresMs;
-    const isUnindexed = entries?.every(({ length }) => length === 0) === true;
-    if ((!isLonger || isUnindexed) && areSame(entries, oldEntries)) return removeNothing;
-    const added = this.locateMissing(map, location, entries, isLonger ? null : oldEntries);
+    if (changed.length === 0) return removeNothing;
+    const added = changed.filter(precedesItem).map(({ entry }) => entry);
     const { sequenceNumber, expiresMs } = write;
     const entry = { sequenceNumber, value: NO_BYTES, expiresMs };
     try {
@@ -263,12 +277,44 @@ export class ItemIndexes {
     } catch (error) {
       throw asDefinite(error);
     }
-    const left = this.locateMissing(map, location, oldEntries, entries);
-    if (left.length === 0) return removeNothing;
     return () => {
-      for (const entryLocation of left)
-        runInBackground(this.remove(entryLocation, write.sequenceNumber, settings));
+      for (const pending of changed) {
+        pending.state = 'committed';
+        if (precedesItem(pending)) tracker.end(pending);
+      }
+      if (added.length === changed.length) return;
+      const left = changed.filter((pending) => !precedesItem(pending));
+      // The caller no longer waits, so its signal does not apply, and backpressure extends the deadline.
+      const own = { ...settings, signal: null, isBatched: true };
+      for (const group of Map.groupBy(left, ({ afterMs }) => afterMs).values())
+        runInBackground(this.rewrite(group, sequenceNumber, own));
     };
+  }
+
+  /** Returns the entries that a write adds or removes, or whose expiry it changes. */
+  private changedEntries(
+    { map, entries, oldEntries }: EntryChange,
+    item: ItemLocation,
+    oldMs: number,
+    newMs: number,
+  ): PendingEntry[] {
+    const changed: PendingEntry[] = [];
+    if (oldMs === newMs && areSame(entries, oldEntries)) return changed;
+    const add = (
+      own: ItemEntries | null,
+      others: ItemEntries | null,
+      beforeMs: number,
+      afterMs: number,
+    ): void => {
+      for (const entry of this.locateMissing(map, item, own, others))
+        changed.push({ entry, item, beforeMs, afterMs, state: 'writing' });
+    };
+    add(entries, oldEntries, ABSENT_MS, newMs);
+    if (oldEntries === null || oldEntries.every(({ length }) => length === 0)) return changed;
+    add(oldEntries, entries, oldMs, ABSENT_MS);
+    if (oldMs !== newMs && entries !== null)
+      add(commonEntries(entries, oldEntries), null, oldMs, newMs);
+    return changed;
   }
 
   /** Returns the index entries of a value, or `null` if its codec is not available. */
@@ -318,18 +364,26 @@ export class ItemIndexes {
     return entryLocations(this.options.ring, recordKey, indexes, entries);
   }
 
-  /**
-   * Deletes an index entry, unless a newer write of the item has recreated it.
-   *
-   * @param sequenceNumber The sequence number of the write that made the entry stale.
-   */
-  *remove(
-    entryLocation: ItemLocation,
+  /** Deletes entries or gives them their common expiry, unless a newer write has replaced them. */
+  private *rewrite(
+    group: readonly PendingEntry[],
     sequenceNumber: number,
     settings: TimedSettings,
   ): Steps<void> {
     const { requests, time } = this.options;
-    yield* requests.store(entryLocation, removalWith(sequenceNumber, time.wallMs), settings);
+    const expiresMs = group[0]!.afterMs;
+    const write =
+      expiresMs === ABSENT_MS
+        ? removalWith(sequenceNumber, time.wallMs)
+        : { sequenceNumber, value: NO_BYTES, expiresMs };
+    const locations = group.map(({ entry }) => entry);
+    try {
+      yield* requests.storeAll(locations, write, settings);
+    } catch (error) {
+      for (const pending of group) pending.state = 'failed';
+      throw error;
+    }
+    for (const pending of group) this.tracker.end(pending);
   }
 
   /**
@@ -376,6 +430,8 @@ export class ItemIndexes {
   /**
    * Deletes an index entry unless it matches the item's current value. The caller must hold the
    * item's lock.
+   *
+   * @param isForced True to rewrite a matching entry too, which overrides any failed write of it.
    */
   *check(
     location: ItemLocation,
@@ -383,21 +439,30 @@ export class ItemIndexes {
     entry: ItemLocation,
     indexer: Indexer,
     settings: TimedSettings,
+    isForced = false,
   ): Steps<void> {
     const map = this.of(location.recordKey);
     if (map === null) return;
-    const { time, requests, nextSequenceNumber } = this.options;
+    const { time, nextSequenceNumber } = this.options;
     const entries = yield* this.readOld(map, found, indexer);
+    const isMatch = this.entryLocationsOf(map, location, entries).has(entry.recordKey);
+    if (isMatch && found.expiresMs > time.wallMs && !isForced) return;
+    // The entry of an expired item gets the same expiry, so both reappear if the clock is set back.
+    const afterMs = isMatch ? found.expiresMs : ABSENT_MS;
+    const pending: PendingEntry = {
+      entry,
+      item: location,
+      beforeMs: afterMs,
+      afterMs,
+      state: 'failed',
+    };
+    this.tracker.begin(map.name, [pending]);
     // If the indexer has failed, the entry may still be valid.
     if (entries === null) return;
-    const isMatch = this.entryLocationsOf(map, location, entries).has(entry.recordKey);
-    const { expiresMs } = found;
-    if (isMatch && expiresMs > time.wallMs) return;
-    const sequenceNumber = nextSequenceNumber(found.sequenceNumber, settings);
-    // The entry of an expired item gets the same expiry, so both reappear if the clock is set back.
-    if (isMatch)
-      yield* requests.store(entry, { sequenceNumber, value: NO_BYTES, expiresMs }, settings);
-    else yield* this.remove(entry, sequenceNumber, settings);
+    // The entry can have a higher number than this process's if the record of reserved numbers was lost.
+    const stored = isForced ? yield* this.options.requests.read(entry, settings) : found;
+    const above = Math.max(found.sequenceNumber, stored.sequenceNumber);
+    yield* this.rewrite([pending], nextSequenceNumber(above, settings), settings);
   }
 
   // ---------------------------------------------------- Loading and storing index definitions
@@ -439,6 +504,7 @@ export class ItemIndexes {
     const name = recordKey.slice(INDEXED_PREFIX.length);
     if (value === null) this.maps.delete(name);
     else this.maps.set(name, JSON.parse(decoder.decode(value)) as IndexedMap);
+    this.tracker.onDefined(name, this.maps.get(name)?.indexes ?? [], []);
   }
 
   /** Forgets the definitions that an earlier attempt of recovery loaded from other records. */
@@ -616,6 +682,7 @@ export class ItemIndexes {
     const present = this.maps.get(map);
     if (present === undefined) return;
     this.provisional.delete(map);
+    this.tracker.discard(map);
     const unknownCount = present.unknownCount + 1;
     const indexes = present.indexes.map((index) => ({ ...index, isWhole: false }));
     const isKnown = present.indexes.every(({ isWhole }) => !isWhole);
@@ -633,6 +700,7 @@ export class ItemIndexes {
     const next = nextSequenceNumber(sequenceNumber, settings);
     if (map.indexes.length + map.dropped.length === 0) {
       yield* requests.store(location, removalWith(next, time.wallMs), settings);
+      this.tracker.onDefined(map.name, [], []);
       this.maps.delete(map.name);
       this.provisional.delete(map.name);
       return next;
@@ -640,6 +708,8 @@ export class ItemIndexes {
     const value = encoder.encode(JSON.stringify(map));
     const write = { sequenceNumber: next, value, expiresMs: NO_EXPIRY };
     yield* requests.store(location, write, settings);
+    const added = indexesExcept(map.indexes, this.maps.get(map.name)?.indexes ?? []);
+    this.tracker.onDefined(map.name, map.indexes, added);
     this.maps.set(map.name, map);
     return next;
   }
@@ -650,6 +720,18 @@ export class ItemIndexes {
 }
 
 function removeNothing(): void {}
+
+/** An entry must outlive its item, so it is added or extended first, and removed or shortened last. */
+function precedesItem({ beforeMs, afterMs }: PendingEntry): boolean {
+  return afterMs > beforeMs;
+}
+
+function commonEntries(one: ItemEntries, other: ItemEntries): ItemEntries {
+  return one.map((values, index) => {
+    const others = new Set(other[index]);
+    return values.filter((value) => others.has(value));
+  });
+}
 
 /** True if both lists of entries are known and contain the same entries in the same order. */
 function areSame(one: ItemEntries | null, other: ItemEntries | null): boolean {

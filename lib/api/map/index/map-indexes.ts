@@ -5,12 +5,18 @@
  * Invariant: a map object that has declared an index queries it only with the declared definition.
  */
 
-import { indexPrefix, type KeyOrder, mapPrefix, recordKey } from '../../../core/base/address.ts';
-import { runDetached } from '../../../core/base/async-context.ts';
+import {
+  indexPrefix,
+  type KeyOrder,
+  mapPrefix,
+  type RecordKey,
+  recordKey,
+} from '../../../core/base/address.ts';
+import { bindContext, runDetached } from '../../../core/base/async-context.ts';
 import { type Batches, flatten } from '../../../core/base/batches.ts';
 import { NO_BYTES } from '../../../core/base/bytes.ts';
 import { checkBoolean, invalidOption, noOptions, show } from '../../../core/base/check.ts';
-import type { Codec } from '../../../core/base/codec.ts';
+import { type Codec, decodeShared } from '../../../core/base/codec.ts';
 import type { CursorScope } from '../../../core/base/cursor.ts';
 import { binaryKey } from '../../../core/base/key.ts';
 import { suggestion } from '../../../core/base/suggestion.ts';
@@ -31,11 +37,18 @@ import type { IndexQuery } from '../options.ts';
 import { readWindowOf } from '../read-window.ts';
 import { type BulkTarget, backfillIndexes, purgeIndex } from './backfill.ts';
 import { type BackfillListener, BackfillReporter } from './backfill-reporter.ts';
+import type { EntrySelection } from './entry-counter.ts';
 import { entryBytesMax, entryPartition } from './entry-keys.ts';
 import { encodeConditions, mixesTypes, selectEntries } from './entry-ranges.ts';
 import type { IndexAccess } from './index-access.ts';
 import { failureError } from './index-failure.ts';
-import { entriesOfItem, type IndexedRecord, type ScannedMap, scanIndex } from './index-scan.ts';
+import {
+  type DecodedValue,
+  entriesOfItem,
+  type IndexedRecord,
+  type ScannedMap,
+  scanIndex,
+} from './index-scan.ts';
 import { isQueueIndex } from './internal-indexes.ts';
 import {
   type IndexFailure,
@@ -51,6 +64,9 @@ import { checkReadable, hasCustomFields, type LocalIndexer } from './value-index
 export interface PreparedQuery {
   /** Yields up to `limit` items that follow the position `after`. */
   batches(after: string | null, limit: number): Batches<IndexedRecord>;
+  /** Yields the keys of up to `limit` items. */
+  keys(limit: number): Batches<Pick<IndexedRecord, 'key'>>;
+  count(limit: number): Promise<number>;
   /** Adapts the query for pagination. */
   listing(): Listing<IndexedRecord>;
 }
@@ -59,6 +75,9 @@ interface Backfill {
   readonly filling: Promise<void>;
   readonly reporter: BackfillReporter;
 }
+
+/** After this many attempts to count entries, a count lists them instead. */
+const COUNT_ATTEMPT_COUNT_MAX = 8;
 
 /** The backfills in progress, by map name. All map objects of a cluster or client share them. */
 const backfills = new WeakMap<IndexAccess, Map<string, Backfill>>();
@@ -94,6 +113,7 @@ export class MapIndexes {
     this.map = {
       name: format.name,
       indexer,
+      decode: (value, index) => this.decode(value, index),
       partitionOf: (key) => format.partitionOf(key),
       partitionOfEntry: (index, key) => entryPartition(environment.ring, format.name, index, key),
     };
@@ -230,18 +250,60 @@ export class MapIndexes {
     const index = await this.awaitComplete(name, waitMs, settings);
     const { start, ranges, isHomeOnly } = selectEntries(this.map.name, index, conditions);
     if (order === 'descending') ranges.reverse();
-    const batches: PreparedQuery['batches'] = (after, limit) => {
+    const batches = (after: string | null, limit: number, keysOf?: EntrySelection) => {
       const scans = ranges.map(({ from, to }) =>
         rangeAfter<ItemScan>({ from, to, order, limit, isHomeOnly }, start, after),
       );
-      return this.scan(index, scans, reader, settings);
+      return this.scan(index, scans, reader, settings, keysOf);
     };
     const listing = (): Listing<IndexedRecord> => ({
       scope: this.scopeOf(index, start, order),
       list: (after, limit) => flatten(batches(after, limit)),
       positionOf: ({ entryKey }) => entryKey.slice(start.length),
     });
-    return { batches, listing };
+    const select = (): EntrySelection => {
+      const partition = isHomeOnly ? this.map.partitionOfEntry(index, start as RecordKey) : null;
+      return {
+        map: this.map.name,
+        id: index.id,
+        ranges: ranges.map((range) => ({ ...range, partition })),
+      };
+    };
+    const keys = (limit: number) => batches(null, limit, reader.mayBeStale ? undefined : select());
+    const count = async (limit: number): Promise<number> => {
+      const isListed = reader.mayBeStale || limit !== Number.POSITIVE_INFINITY;
+      const counted = isListed ? null : await this.countEntries(select(), settings);
+      if (counted !== null) return counted;
+      let total = 0;
+      for await (const batch of keys(limit)) for (const _ of batch) total++;
+      return total;
+    };
+    return { batches, keys, count, listing };
+  }
+
+  /** Returns `null` if the store cannot count the entries without their items. */
+  private async countEntries(
+    selection: EntrySelection,
+    settings: RequestSettings,
+  ): Promise<number | null> {
+    const indexer = bindContext(this.map.indexer);
+    for (let attempt = 0; attempt < COUNT_ATTEMPT_COUNT_MAX; attempt++) {
+      const count = await this.environment.items.indexes.count(selection, indexer, settings);
+      if (count !== 'retry') return count;
+    }
+    return null;
+  }
+
+  private decode(bytes: Uint8Array, index: MapIndex): DecodedValue | null {
+    const { codec, map } = this;
+    if (codec.name !== index.codec) return null;
+    try {
+      const value = decodeShared(codec, bytes);
+      return { value, entries: map.indexer(bytes, [index], value)![0]! };
+    } catch {
+      // The scan then calls the indexer, whose error explains the problem.
+      return null;
+    }
   }
 
   private scopeOf(index: MapIndex, start: string, order: KeyOrder): CursorScope {
@@ -258,12 +320,17 @@ export class MapIndexes {
     };
   }
 
-  /** Scans consecutive ranges of an index, which share one limit. */
+  /**
+   * Scans consecutive ranges of an index, which share one limit.
+   *
+   * @param keysOf The scanned entries, if the caller needs only the keys of their items.
+   */
   private async *scan(
     index: MapIndex,
     scans: readonly ItemScan[],
     reader: ItemReader,
     settings: RequestSettings,
+    keysOf?: EntrySelection,
   ): Batches<IndexedRecord> {
     const { environment, map } = this;
     const { indexes } = environment.items;
@@ -272,7 +339,12 @@ export class MapIndexes {
       if (failure !== undefined) throw failureError(index, failure);
     };
     const window = readWindowOf(environment, map.name);
-    const reading = { indexes, map, index, reader, window, settings, checkIndex };
+    const version = keysOf === undefined ? null : await indexes.exactVersion(keysOf, settings);
+    const isExact =
+      version === null
+        ? undefined
+        : async () => (await indexes.exactVersion(keysOf!, settings)) === version;
+    const reading = { indexes, map, index, reader, window, settings, checkIndex, isExact };
     let foundCount = 0;
     for (const scan of scans) {
       const rest = { ...scan, limit: scan.limit - foundCount };

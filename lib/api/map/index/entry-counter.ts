@@ -1,0 +1,196 @@
+/**
+ * Counts the entries in exact ranges of an index (see `entry-tracker.ts`), without reading items.
+ *
+ * Invariant: the result includes the writes whose entries became pending before the count started,
+ * and no later ones. An item that moves within the ranges is therefore counted once.
+ *
+ * The nodes count only slices in which no entry has been pending since the start. Other slices are
+ * listed, and what the sequencer knows about their pending entries overrides the listing. A count
+ * returns only after the writes that it includes have been committed.
+ */
+import { keyAfter, type RecordKey } from '../../../core/base/address.ts';
+import { countRequest } from '../../bucket/scan.ts';
+import type { RequestSettings, ScanResult } from '../../client/client.ts';
+import type { Sequencer } from '../sequencer.ts';
+import type { SequencerEnvironment } from '../sequencer-parts.ts';
+import { type Steps, wait } from '../steps.ts';
+import {
+  everyInParallel,
+  listEntries,
+  type PartitionRange,
+  splitByPartition,
+} from './entry-pages.ts';
+import type { PendingEntry } from './entry-tracker.ts';
+import { type CountAttempt, EntryVerifier } from './entry-verifier.ts';
+import { type EntryRange, entireIndex, isInRanges } from './exact-ranges.ts';
+import type { Indexer } from './item-indexes.ts';
+
+/** The entries that a query selects. */
+export interface EntrySelection {
+  readonly map: string;
+  /** The ID of the index. */
+  readonly id: number;
+  readonly ranges: readonly EntryRange[];
+}
+
+/** A number, `'retry'` if another attempt may succeed, or `null` if the caller must read the items. */
+export type EntryCount = number | 'retry' | null;
+
+/** The state of a running count. */
+interface Tally {
+  readonly wallMs: number;
+  /** The entries that have been pending since the start, and whether each is counted. */
+  readonly overrides: Map<RecordKey, { readonly partition: number; readonly isCounted: boolean }>;
+  total: number;
+}
+
+/** An attempt works for this fraction of the timeout, so that a caller in another process gets a response. */
+const TIMEOUT_FRACTION = 0.25;
+const OVERRIDE_COUNT_MAX = 16_384;
+const SLICE_LENGTH = 1024;
+const PARALLEL_COUNT = 8;
+
+export class EntryCounter {
+  private readonly sequencer: Sequencer;
+  private readonly environment: SequencerEnvironment;
+  private readonly verifier: EntryVerifier;
+
+  constructor(sequencer: Sequencer, environment: SequencerEnvironment) {
+    this.sequencer = sequencer;
+    this.environment = environment;
+    this.verifier = new EntryVerifier(sequencer, environment);
+  }
+
+  /** See `IndexAccess.exactVersion`. */
+  exactVersion(selection: EntrySelection): string | null {
+    const { indexes, earlierMax } = this.sequencer;
+    if (this.completeIndex(selection) === undefined) return null;
+    const version = indexes.tracker.versionOf(selection.map, selection.id, selection.ranges);
+    return version === null ? null : `${earlierMax} ${version}`;
+  }
+
+  *count(
+    selection: EntrySelection,
+    indexer: Indexer,
+    settings: RequestSettings,
+  ): Steps<EntryCount> {
+    const { map, ranges } = selection;
+    const { tracker } = this.sequencer.indexes;
+    const [index, tracked] = [this.completeIndex(selection), tracker.of(map)];
+    if (index === undefined || tracked === null) return null;
+    const endMs = this.environment.time.nowMs + TIMEOUT_FRACTION * settings.timeoutMs;
+    const attempt = { map, tracked, index, ranges, indexer, settings, endMs };
+    try {
+      if (!(yield* this.verifier.prepare(attempt))) return null;
+      if (!(yield* this.verifier.verify(attempt))) return 'retry';
+    } catch {
+      // Reading the items needs no writes, and reports the error if it matters.
+      return null;
+    }
+    const count = yield* this.countExact(attempt);
+    const isValid = tracker.of(map) === tracked && this.completeIndex(selection) !== undefined;
+    return isValid ? count : null;
+  }
+
+  private completeIndex({ map, id, ranges }: EntrySelection): CountAttempt['index'] | undefined {
+    const { isSettled, isClosed, indexes } = this.sequencer;
+    if (!isSettled || isClosed) return undefined;
+    // The ranges can come from another process, and verification must not rewrite any other records.
+    const entire = entireIndex(map, id);
+    if (ranges.some(({ from, to }) => from < entire.from || to > entire.to)) return undefined;
+    return indexes.indexesOf(map).find((index) => index.id === id && index.isWhole);
+  }
+
+  private *countExact(attempt: CountAttempt): Steps<EntryCount> {
+    const { ranges } = attempt;
+    const { tracker } = this.sequencer.indexes;
+    const { time, ring } = this.environment;
+    const included = tracker.pendingIn(ranges);
+    if (included.some(tracker.hasFailed)) return 'retry';
+    const tally: Tally = { wallMs: Math.floor(time.wallMs), overrides: new Map(), total: 0 };
+    const override = (
+      { entry: { partition, recordKey } }: PendingEntry,
+      expiresMs: number,
+    ): void => {
+      if (tally.overrides.has(recordKey) || tally.overrides.size > OVERRIDE_COUNT_MAX) return;
+      tally.overrides.set(recordKey, { partition, isCounted: expiresMs > tally.wallMs });
+    };
+    for (const pending of included) override(pending, pending.afterMs);
+    const observer = (pending: PendingEntry): void => {
+      if (isInRanges(ranges, pending.entry.recordKey)) override(pending, pending.beforeMs);
+    };
+    tracker.observers.add(observer);
+    try {
+      const parts = ranges.flatMap((range) => splitByPartition(range, ring.partitionCount));
+      const countPart = (part: PartitionRange) => this.countPart(attempt, part, tally);
+      if (!(yield* everyInParallel(parts, PARALLEL_COUNT, countPart))) return 'retry';
+    } finally {
+      tracker.observers.delete(observer);
+    }
+    if (tally.overrides.size > OVERRIDE_COUNT_MAX) return null;
+    return (yield* this.awaitCommits(included, attempt)) ? tally.total : null;
+  }
+
+  /** Adds the entries of one partition to the tally. Returns false if it could not finish. */
+  private *countPart(
+    { settings, endMs }: CountAttempt,
+    part: PartitionRange,
+    tally: Tally,
+  ): Steps<boolean> {
+    const { client, time } = this.environment;
+    const { partition, to } = part;
+    const { overrides, wallMs } = tally;
+    let { from } = part;
+    const overriddenBefore = (end: RecordKey): RecordKey[] => {
+      const keys: RecordKey[] = [];
+      for (const [key, one] of overrides)
+        if (one.partition === partition && from <= key && key < end) keys.push(key);
+      return keys;
+    };
+    while (from < to) {
+      if (time.nowMs >= endMs) return false;
+      const stop = overriddenBefore(to).reduce((first, key) => (key < first ? key : first), to);
+      if (from < stop) {
+        const wanted = countRequest({ partition, from, to: stop, countMax: SLICE_LENGTH }, wallMs);
+        const { page, count } = yield* wait<ScanResult>((onDone, onFailed) =>
+          client.startScan(wanted, settings, onDone, onFailed),
+        );
+        const end = page.through === null ? stop : keyAfter(page.through);
+        // The reply has keys if the replicas disagree.
+        if (page.keys.length === 0 && overriddenBefore(end).length === 0) {
+          tally.total += count;
+          from = end;
+          continue;
+        }
+      }
+      const page = yield* listEntries(client, { partition, from, to }, wallMs, settings);
+      if (page === null) return false;
+      tally.total += page.entries.size;
+      for (const key of overriddenBefore(page.end))
+        tally.total += Number(overrides.get(key)!.isCounted) - Number(page.entries.has(key));
+      from = page.end;
+    }
+    return true;
+  }
+
+  /** Waits for the writes of some entries' items, and returns true if all have succeeded. */
+  private *awaitCommits(
+    included: readonly PendingEntry[],
+    { settings, endMs }: CountAttempt,
+  ): Steps<boolean> {
+    const timed = {
+      ...this.sequencer.withDeadline('count', settings),
+      endMs: endMs + TIMEOUT_FRACTION * settings.timeoutMs,
+    };
+    for (const pending of included) {
+      try {
+        if (pending.state === 'writing')
+          yield* this.sequencer.passThrough(pending.item.recordKey, timed);
+      } catch {
+        return false;
+      }
+      if (pending.state === 'writing') pending.state = 'failed';
+    }
+    return included.every(({ state }) => state === 'committed');
+  }
+}

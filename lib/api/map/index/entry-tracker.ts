@@ -1,0 +1,258 @@
+/**
+ * Tracks which index entries match their items, so that counts and key listings need not read the
+ * items. An entry is *pending* from before a write of it is sent until that write and the write of
+ * its item have both succeeded.
+ *
+ * Invariant: in an *exact* range, each live entry that is not pending belongs to the current value of
+ * its item and has the same expiry, whichever majority is read.
+ *
+ * A range becomes exact in three ways:
+ *
+ * 1. This process declares the index. Its ID is new, so it has no earlier entries.
+ * 2. A count verifies the range (`entry-verifier.ts`).
+ * 3. The previous process stored it in the record of its clean shutdown. Every release replaces that
+ *    record before its first write, so a crash, a backup of a running sequencer or a write of an
+ *    earlier release leaves no exact range.
+ *
+ * It stays exact because only the sequencer writes entries, under their item's lock. A failed write
+ * may still arrive, so its entry stays pending until a write with a higher sequence number succeeds.
+ * A backfill writes only the entries of current values. Everything else discards exact ranges: a
+ * write whose old or new entries are unknown, and any event in which the nodes may have lost writes.
+ *
+ * An expired item is deleted independently of its entries. The invariant therefore holds only while
+ * the clock is not behind any time at which that may have happened.
+ */
+import { type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
+import { bytesOfText, NO_BYTES } from '../../../core/base/bytes.ts';
+import type { Clocks } from '../../../core/base/time.ts';
+import type { Ring } from '../../../core/ring/ring.ts';
+import type { ItemLocation } from '../item-requests.ts';
+import type { OutageTracker } from '../outage-tracker.ts';
+import {
+  allPartitions,
+  type EntryRange,
+  entireIndex,
+  isInRanges,
+  unverifiedPart,
+  withRange,
+} from './exact-ranges.ts';
+import { isQueueIndex } from './internal-indexes.ts';
+import type { MapIndex } from './map-index.ts';
+
+/** The expiry time that stands for an entry that an item does not have. */
+export const ABSENT_MS = 0;
+
+export interface PendingEntry {
+  readonly entry: ItemLocation;
+  readonly item: ItemLocation;
+  /** The entry's expiry time before and after the write of its item. */
+  readonly beforeMs: number;
+  readonly afterMs: number;
+  /** `committed` means that the item is written, and that the entry's write is in flight. */
+  state: 'writing' | 'committed' | 'failed';
+}
+
+/** What is known about the indexes of a map. It is replaced when its ranges are discarded. */
+export interface TrackedMap {
+  /** The exact ranges by index ID. */
+  readonly ranges: Map<number, readonly EntryRange[]>;
+  /** Changes whenever an entry of the map may change. */
+  version: number;
+}
+
+/** The form in which a clean shutdown stores the exact ranges. Other formats are ignored. */
+interface SavedRanges {
+  readonly format: number;
+  readonly ringEpoch: number;
+  readonly validFromMs: number;
+  readonly indexes: [map: string, id: number, ranges: readonly EntryRange[]][];
+}
+
+interface EntryTrackerOptions {
+  readonly client: { readonly ring: Ring; readonly collectedExpiryMs?: number };
+  readonly time: Clocks;
+  readonly outages: Pick<OutageTracker, 'takePartitionsAtRisk'>;
+  readonly isLocked: (key: RecordKey) => boolean;
+  /** True if a node had lost data when the cluster was opened. */
+  readonly hasLostWrites: boolean;
+}
+
+const FORMAT = 1;
+const SAVED_LENGTH_MAX = 32 * 1024;
+/** With more failed entries than this, their maps are no longer tracked. */
+const FAILED_COUNT_MAX = 10_000;
+/** An index keeps this many ranges, plus one for each partition. */
+const RANGE_COUNT_MAX = 256;
+
+export class EntryTracker {
+  private readonly options: EntryTrackerOptions;
+  /** The maps that have indexes. A map that is not tracked has the value `null`. */
+  private readonly maps = new Map<string, TrackedMap | null>();
+  /** The latest write of each pending entry. */
+  private readonly pending = new Map<RecordKey, PendingEntry>();
+  /** The running counts, which are notified before an entry is written. */
+  readonly observers = new Set<(pending: PendingEntry) => void>();
+  /** Increases whenever exact ranges are discarded. */
+  discardCount = 0;
+  private lastVersion = 0;
+  private addedCount = 0;
+  private validFromMs = 0;
+  private ringEpoch: number;
+  private hasLostWrites: boolean;
+
+  constructor(options: EntryTrackerOptions) {
+    this.options = options;
+    this.ringEpoch = options.client.ring.epoch;
+    this.hasLostWrites = options.hasLostWrites;
+  }
+
+  // ------------------------------------------------------------------------------- Exact ranges
+
+  /** Returns what is known about a map, or `null` if none of its entries can be trusted now. */
+  of(map: string): TrackedMap | null {
+    this.checkLosses();
+    return this.observeClock() ? (this.maps.get(map) ?? null) : null;
+  }
+
+  /** Records that expired records may be ignored or deleted. Returns false if the clock is behind. */
+  observeClock(): boolean {
+    const { time, client } = this.options;
+    const wallMs = Math.floor(time.wallMs);
+    this.validFromMs = Math.max(this.validFromMs, wallMs, client.collectedExpiryMs ?? 0);
+    return wallMs >= this.validFromMs;
+  }
+
+  /** Discards all ranges after a possible data loss. Returns true if there has ever been one. */
+  checkLosses(): boolean {
+    const { outages, client } = this.options;
+    const { epoch, partitionCount } = client.ring;
+    const isAtRisk = outages.takePartitionsAtRisk();
+    const isLoss = isAtRisk !== null && allPartitions(partitionCount).some(isAtRisk);
+    if (isLoss || epoch !== this.ringEpoch) for (const map of this.maps.keys()) this.discard(map);
+    this.ringEpoch = epoch;
+    this.hasLostWrites ||= isLoss;
+    return this.hasLostWrites;
+  }
+
+  /** @param added The indexes that this process has just declared. */
+  onDefined(map: string, indexes: readonly MapIndex[], added: readonly MapIndex[]): void {
+    this.checkLosses();
+    if (indexes.length === 0) this.maps.delete(map);
+    // A job queue creates items without reading their previous values.
+    else if (indexes.some(isQueueIndex)) this.maps.set(map, null);
+    else if (!this.maps.has(map)) this.maps.set(map, this.newMap());
+    const tracked = this.maps.get(map);
+    if (!tracked) return;
+    for (const id of tracked.ranges.keys())
+      if (!indexes.some((index) => index.id === id)) tracked.ranges.delete(id);
+    for (const { id } of added) tracked.ranges.set(id, [entireIndex(map, id)]);
+  }
+
+  markExact({ ranges }: TrackedMap, id: number, range: EntryRange): void {
+    const countMax = RANGE_COUNT_MAX + this.options.client.ring.partitionCount;
+    ranges.set(id, withRange(ranges.get(id) ?? [], range, countMax));
+  }
+
+  /** Discards the exact ranges of a map, including those that are being verified. */
+  discard(map: string): void {
+    if (!this.maps.get(map)) return;
+    this.maps.set(map, this.newMap());
+    this.discardCount++;
+  }
+
+  /** Stops trusting a map's entries in this process, because an untracked write may arrive at any time. */
+  untrack(map: string): void {
+    if (this.maps.has(map)) this.maps.set(map, null);
+  }
+
+  /** Returns the version of a map if some ranges are exact and have no pending entry, or else `null`. */
+  versionOf(map: string, id: number, ranges: readonly EntryRange[]): number | null {
+    const tracked = this.of(map);
+    if (tracked === null || this.pendingIn(ranges).length > 0) return null;
+    const exact = tracked.ranges.get(id) ?? [];
+    return ranges.every((range) => unverifiedPart(exact, range) === null) ? tracked.version : null;
+  }
+
+  private newMap(): TrackedMap {
+    return { ranges: new Map(), version: ++this.lastVersion };
+  }
+
+  // ---------------------------------------------------------------------------- Pending entries
+
+  /** Call this under the item's lock, before the entries or the item are written. */
+  begin(map: string, entries: readonly PendingEntry[]): void {
+    const tracked = this.maps.get(map);
+    if (!tracked) return;
+    tracked.version = ++this.lastVersion;
+    for (const pending of entries) {
+      this.pending.set(pending.entry.recordKey, pending);
+      // A repair starts as failed, and does not change which entries the item should have.
+      if (pending.state === 'writing') for (const observer of this.observers) observer(pending);
+    }
+    this.addedCount += entries.length;
+    if (this.addedCount > FAILED_COUNT_MAX) this.limitFailures();
+  }
+
+  /** Records that an entry and its item are both written. A later write keeps the entry pending. */
+  end(pending: PendingEntry): void {
+    const { recordKey } = pending.entry;
+    pending.state = 'committed';
+    if (this.pending.size === 0) return;
+    if (this.pending.get(recordKey) === pending) this.pending.delete(recordKey);
+  }
+
+  pendingIn(ranges: readonly EntryRange[]): PendingEntry[] {
+    return [...this.pending.values()].filter(({ entry }) => isInRanges(ranges, entry.recordKey));
+  }
+
+  /** A write that has released its lock without committing has failed or is in doubt. */
+  readonly hasFailed = ({ state, item }: PendingEntry): boolean =>
+    state === 'failed' || (state === 'writing' && !this.options.isLocked(item.recordKey));
+
+  get hasWritesInFlight(): boolean {
+    return ![...this.pending.values()].every(this.hasFailed);
+  }
+
+  private limitFailures(): void {
+    this.addedCount = 0;
+    const failed = [...this.pending.values()].filter(this.hasFailed);
+    if (failed.length <= FAILED_COUNT_MAX) return;
+    for (const { entry } of failed) {
+      this.untrack(splitRecordKey(entry.recordKey).name);
+      this.pending.delete(entry.recordKey);
+    }
+  }
+
+  // ----------------------------------------------------------------------------- Clean shutdown
+
+  /** Encodes the exact ranges that have no pending entries. No write may start afterward. */
+  save(): Uint8Array {
+    const indexes: SavedRanges['indexes'] = [];
+    let leftLength = SAVED_LENGTH_MAX;
+    for (const map of this.maps.keys()) {
+      for (const [id, ranges] of this.of(map)?.ranges ?? []) {
+        const { length } = JSON.stringify([map, id, ranges]);
+        if (length > leftLength || this.pendingIn(ranges).length > 0) continue;
+        indexes.push([map, id, ranges]);
+        leftLength -= length;
+      }
+    }
+    const { ringEpoch, validFromMs } = this;
+    const saved: SavedRanges = { format: FORMAT, ringEpoch, validFromMs, indexes };
+    return indexes.length === 0 ? NO_BYTES : bytesOfText(JSON.stringify(saved));
+  }
+
+  /** Adopts the result of the previous process's {@link save}. */
+  load(bytes: Uint8Array, indexesOf: (map: string) => readonly MapIndex[]): void {
+    if (bytes.length === 0 || this.checkLosses()) return;
+    const saved = JSON.parse(new TextDecoder().decode(bytes)) as SavedRanges;
+    if (saved.format !== FORMAT || saved.ringEpoch !== this.ringEpoch) return;
+    if (saved.validFromMs > this.options.time.wallMs) return;
+    this.observeClock();
+    for (const [map, id, ranges] of saved.indexes) {
+      // `ringlet recover` marks the indexes that a loss affects as incomplete.
+      const isComplete = indexesOf(map).some((index) => index.id === id && index.isWhole);
+      if (isComplete) this.maps.get(map)?.ranges.set(id, ranges);
+    }
+  }
+}

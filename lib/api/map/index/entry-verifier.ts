@@ -1,0 +1,177 @@
+/**
+ * Makes ranges of an index exact (see `entry-tracker.ts`). It compares their entries with the items,
+ * and rewrites those that differ or whose last write has failed.
+ *
+ * An untracked write, such as one of an earlier process, may have reached only a minority, so a
+ * listing could miss it. Verification therefore starts only after anti-entropy has made all replicas
+ * equal. Later writes are tracked, so an entry that matches its item needs no lock.
+ */
+import { mapPrefix, recordKey } from '../../../core/base/address.ts';
+import type { RequestSettings } from '../../client/client.ts';
+import type { ItemWrite } from '../item.ts';
+import type { ItemLocation } from '../item-requests.ts';
+import { partitionOfItem } from '../map-format.ts';
+import { ReadWindow } from '../read-window.ts';
+import type { Sequencer } from '../sequencer.ts';
+import type { SequencerEnvironment } from '../sequencer-parts.ts';
+import { all, awaited, type Steps, Task } from '../steps.ts';
+import { splitEntry } from './entry-keys.ts';
+import {
+  everyInParallel,
+  listEntries,
+  type PartitionRange,
+  splitByPartition,
+} from './entry-pages.ts';
+import type { TrackedMap } from './entry-tracker.ts';
+import { allPartitions, type EntryRange, unverifiedPart } from './exact-ranges.ts';
+import type { Indexer } from './item-indexes.ts';
+import type { MapIndex } from './map-index.ts';
+
+/** One attempt to count ranges of an index. */
+export interface CountAttempt {
+  readonly map: string;
+  readonly tracked: TrackedMap;
+  readonly index: MapIndex;
+  readonly ranges: readonly EntryRange[];
+  readonly indexer: Indexer;
+  readonly settings: RequestSettings;
+  /** The monotonic time after which the attempt starts no more work. */
+  readonly endMs: number;
+}
+
+const PARALLEL_COUNT = 4;
+/** The pause after a comparison of the replicas has failed. */
+const RETRY_MS = 5000;
+
+export class EntryVerifier {
+  private readonly sequencer: Sequencer;
+  private readonly environment: SequencerEnvironment;
+  /** The tracker's `discardCount` at the start of the last successful comparison. */
+  private comparedCount = -1;
+  private nextComparisonMs = 0;
+
+  constructor(sequencer: Sequencer, environment: SequencerEnvironment) {
+    this.sequencer = sequencer;
+    this.environment = environment;
+  }
+
+  /** Returns true if verification is not needed or can start. It waits for a comparison that it starts. */
+  *prepare({ tracked, index, ranges, settings, endMs }: CountAttempt): Steps<boolean> {
+    const { time } = this.environment;
+    const exact = tracked.ranges.get(index.id) ?? [];
+    if (ranges.every((range) => unverifiedPart(exact, range) === null)) return true;
+    if (!this.isCompared && time.nowMs >= this.nextComparisonMs) {
+      const task = new Task(this.compareReplicas(settings));
+      if (!task.isDone) yield* task.waitAtMost(time, Math.max(1, endMs - time.nowMs));
+    }
+    return this.isCompared;
+  }
+
+  private get isCompared(): boolean {
+    return this.comparedCount === this.sequencer.indexes.tracker.discardCount;
+  }
+
+  private *compareReplicas(settings: RequestSettings): Steps<void> {
+    const { sequencer } = this;
+    const { client, ring, replication, time } = this.environment;
+    const partitions = allPartitions(ring.partitionCount);
+    if (partitions.some((id) => client.replicaHealthOf(id, replication.n) !== 'healthy')) return;
+    const { discardCount } = sequencer.indexes.tracker;
+    this.nextComparisonMs = Number.POSITIVE_INFINITY;
+    try {
+      // A write whose entries are unknown may still be in flight.
+      yield* sequencer.awaitChanges(settings);
+      if (yield* everyInParallel(partitions, 1, (id) => sequencer.compareReplicas(id)))
+        this.comparedCount = discardCount;
+    } finally {
+      this.nextComparisonMs = this.isCompared ? 0 : time.nowMs + RETRY_MS;
+    }
+  }
+
+  /** Returns true if all ranges are now exact. Otherwise, the next attempt continues the work. */
+  *verify(attempt: CountAttempt): Steps<boolean> {
+    const { tracked, index, ranges, endMs } = attempt;
+    const { tracker } = this.sequencer.indexes;
+    const { ring, time, limits } = this.environment;
+    for (const range of ranges) {
+      if (unverifiedPart(tracked.ranges.get(index.id) ?? [], range) === null) continue;
+      const window = new ReadWindow(limits);
+      for (const part of splitByPartition(range, ring.partitionCount))
+        if (!(yield* this.verifyPart(attempt, part, window))) return false;
+      tracker.markExact(tracked, index.id, range);
+    }
+    const failed = tracker.pendingIn(ranges).filter(tracker.hasFailed);
+    while (failed.length > 0 && time.nowMs < endMs) {
+      const batch = failed.splice(-PARALLEL_COUNT);
+      yield* all(batch.map(({ item, entry }) => this.repair(attempt, item, entry)));
+    }
+    return failed.length === 0;
+  }
+
+  private *verifyPart(
+    attempt: CountAttempt,
+    part: PartitionRange,
+    window: ReadWindow,
+  ): Steps<boolean> {
+    const { map, tracked, index, settings, endMs } = attempt;
+    const { client, time } = this.environment;
+    const { tracker } = this.sequencer.indexes;
+    const { partition, to } = part;
+    for (;;) {
+      const from = unverifiedPart(tracked.ranges.get(index.id) ?? [], part)?.from;
+      if (from === undefined) return true;
+      const { wallMs } = time;
+      if (time.nowMs >= endMs || tracker.of(map) !== tracked) return false;
+      const page = yield* listEntries(client, { partition, from, to }, wallMs, settings);
+      if (page === null) return false;
+      const left = [...page.entries];
+      do {
+        const batch = left.splice(0, window.countMax);
+        yield* all(
+          batch.map(([key, write]) =>
+            this.verifyEntry(attempt, { partition, recordKey: key }, write, window),
+          ),
+        );
+      } while (left.length > 0 && time.nowMs < endMs);
+      tracker.markExact(tracked, index.id, { partition, from, to: left[0]?.[0] ?? page.end });
+    }
+  }
+
+  private *verifyEntry(
+    attempt: CountAttempt,
+    entry: ItemLocation,
+    write: ItemWrite,
+    window: ReadWindow,
+  ): Steps<void> {
+    const { map, index, indexer, settings } = attempt;
+    const { values, itemKey } = splitEntry(map, index, entry.recordKey);
+    const prefix = mapPrefix(map);
+    const key = recordKey(prefix, itemKey);
+    const location = {
+      partition: partitionOfItem(this.environment.ring, prefix, key),
+      recordKey: key,
+    };
+    const item = yield* this.sequencer.read(location, { ...settings, isBatched: true });
+    window.onValue(item.value);
+    if (item.value !== null && item.expiresMs === write.expiresMs) {
+      // An entry with the item's sequence number was computed from this very value.
+      if (item.ticket === write.sequenceNumber) return;
+      const read = indexer(item.value, [index]);
+      const entries = read instanceof Promise ? yield* awaited(read) : read;
+      if (entries?.[0]?.includes(values)) return;
+    }
+    yield* this.repair(attempt, location, entry);
+  }
+
+  /** Rewrites an entry. If that does not succeed, it throws or leaves the entry marked as failed. */
+  private repair(
+    { indexer, settings }: CountAttempt,
+    item: ItemLocation,
+    entry: ItemLocation,
+  ): Steps<void> {
+    const { sequencer } = this;
+    return sequencer.withLock(item, settings, (found, timed) =>
+      sequencer.indexes.check(item, found, entry, indexer, timed, true),
+    );
+  }
+}

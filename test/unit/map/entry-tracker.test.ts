@@ -1,0 +1,64 @@
+/** Tests the limits and the stored format of the tracker of exact index ranges. */
+import test from 'ava';
+import { EntryTracker, type PendingEntry } from '../../../lib/api/map/index/entry-tracker.ts';
+import {
+  type EntryRange,
+  entireIndex,
+  unverifiedPart,
+  withRange,
+} from '../../../lib/api/map/index/exact-ranges.ts';
+import type { Ring } from '../../../lib/core/ring/ring.ts';
+
+const index = { name: 'v', id: 7, fields: ['v'], codec: 'json', isWhole: true };
+const rangeOf = (partition: number | null, from: string, to: string) =>
+  ({ partition, from, to }) as EntryRange;
+
+function open(epoch = 1, wallMs = 1000): EntryTracker {
+  const tracker = new EntryTracker({
+    client: { ring: { epoch, partitionCount: 8 } as Ring },
+    time: { nowMs: 0, wallMs },
+    outages: { takePartitionsAtRisk: () => null },
+    isLocked: () => false,
+    hasLostWrites: false,
+  });
+  tracker.onDefined('m', [index], []);
+  return tracker;
+}
+
+test('format 1 is loaded only with the same ring and a clock that is not behind', (t) => {
+  const saved =
+    '{"format":1,"ringEpoch":1,"validFromMs":1000,"indexes":[["m",7,[{"partition":null,"from":"a","to":"b"}]]]}';
+  const reload = (tracker: EntryTracker, text = saved): string => {
+    tracker.load(Buffer.from(text), () => [index]);
+    return Buffer.from(tracker.save()).toString();
+  };
+  t.is(reload(open()), saved);
+  t.is(reload(open(2)), '');
+  t.is(reload(open(1, 999)), '');
+  t.is(reload(open(), saved.replace('1', '2')), '');
+});
+
+test('a map with too many failed entries is no longer trusted', (t) => {
+  const tracker = open();
+  const entire = entireIndex('m', 7);
+  for (let count = 0; count < 25_000; count++) {
+    const entry = { partition: 0, recordKey: entire.from + count };
+    tracker.begin('m', [{ entry, item: entry, state: 'writing' } as PendingEntry]);
+  }
+  t.is(tracker.pendingIn([entire]).length, 0);
+  t.is(tracker.of('m'), null);
+});
+
+test('exact ranges merge within a partition, and the oldest are forgotten', (t) => {
+  const added = [
+    rangeOf(2, 'a', 'z'),
+    rangeOf(1, 'a', 'c'),
+    rangeOf(1, 'c', 'e'),
+    rangeOf(null, 'd', 'g'),
+  ];
+  const exact = added.reduce<readonly EntryRange[]>((all, one) => withRange(all, one, 2), []);
+  t.is(unverifiedPart(exact, rangeOf(1, 'a', 'g')), null);
+  t.deepEqual(unverifiedPart(exact, rangeOf(1, 'b', 'h')), rangeOf(1, 'g', 'h'));
+  for (const range of [rangeOf(null, 'a', 'g'), rangeOf(2, 'a', 'g')])
+    t.deepEqual(unverifiedPart(exact, range), range);
+});
