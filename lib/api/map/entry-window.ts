@@ -2,10 +2,10 @@
  * Backpressure for the writes of index entries. One item can have thousands of entries, so the items of
  * a bulk write or a transaction could otherwise overflow the client's queue.
  *
- * Invariant: the window holds its lock exactly while it is full, so writers enter in FIFO order.
+ * Invariant: writers wait only while the window is full, and bulk operations wait behind all others.
  */
 import { callName } from '../../core/base/check.ts';
-import { KeyQueue } from '../../core/base/key-queue.ts';
+import { type Caller, KeyQueue } from '../../core/base/key-queue.ts';
 import type { StepTime } from '../../core/base/time.ts';
 import { isRingletError, RingletError } from '../../core/errors.ts';
 import type { RequestSettings } from '../client/client.ts';
@@ -14,7 +14,14 @@ import { type Steps, wait } from './steps.ts';
 
 /** A quarter of the smallest default queue of a client. */
 const COUNT_MAX = 4096;
-const LOCK = ['window'];
+/** The number of entries of one item that are written concurrently. */
+const GROUP_COUNT_MAX = 1024;
+/** The wait lists. The window holds their locks permanently. */
+const LANES: ReadonlySet<string> = new Set(['foreground', 'bulk']);
+
+interface Waiter extends Caller {
+  readonly resume: () => void;
+}
 
 interface Writer extends RequestSettings {
   readonly caller: string;
@@ -24,49 +31,71 @@ interface Writer extends RequestSettings {
 export class EntryWindow {
   private readonly time: StepTime;
   private readonly queue: KeyQueue;
+  /** The number of entries of the admitted items. */
   private count = 0;
-  /** The last time at which a group of writes succeeded. */
+  private isAdmitting = false;
+  /** The last time at which the entries of an item were stored. */
   private storedMs = 0;
 
   constructor(time: StepTime) {
     this.time = time;
     this.queue = new KeyQueue({ time, waitingCountMax: Number.POSITIVE_INFINITY });
+    this.queue.tryAcquire([...LANES]);
   }
 
-  /** Admits `count` writes unless the window is full. The caller must then {@link leave}. */
-  tryEnter(count: number): boolean {
-    if (!this.queue.isIdle) return false;
-    this.count += count;
-    if (this.count >= COUNT_MAX) this.queue.tryAcquire(LOCK);
-    return true;
+  get isFull(): boolean {
+    return this.count >= COUNT_MAX;
   }
 
   /**
-   * Waits for room. The items of a bulk operation mostly wait for each other, so their timeouts
-   * restart whenever writes succeed.
+   * Waits until a full window has room. The items of a bulk operation mostly wait for each other, so
+   * their timeouts restart whenever writes succeed.
+   *
+   * @throws {RingletError} Always definite.
    */
-  *enter(count: number, writer: Writer): Steps<void> {
-    const { caller: operation, signal, endMs, timeoutMs, isBatched } = writer;
-    const limit = isBatched === true ? {} : { endMs };
-    try {
-      yield* wait<void>((begin, reject) =>
-        this.queue.acquire(LOCK, { operation, signal, ...limit }, begin, reject),
+  *awaitRoom(writer: Writer): Steps<void> {
+    const { caller: operation, signal, timeoutMs, isBatched = false } = writer;
+    const endMs = isBatched ? Number.POSITIVE_INFINITY : writer.endMs;
+    yield* wait<void>((resume, reject) => {
+      const waiter: Waiter = { operation, signal, endMs, resume };
+      this.queue.acquire([isBatched ? 'bulk' : 'foreground'], waiter, resume, (error) =>
+        reject(isRingletError(error, 'RINGLET_TIMEOUT') ? timeoutError(operation) : error),
       );
-    } catch (error) {
-      throw isRingletError(error, 'RINGLET_TIMEOUT') ? timeoutError(operation) : error;
-    }
-    if (isBatched === true) writer.endMs = Math.max(endMs, this.storedMs + timeoutMs);
-    const isLate = this.time.nowMs >= writer.endMs;
-    if (!isLate) this.count += count;
-    if (this.count < COUNT_MAX) this.queue.release(LOCK);
-    if (isLate) throw timeoutError(operation);
+    });
+    if (isBatched) writer.endMs = Math.max(writer.endMs, this.storedMs + timeoutMs);
+    if (this.time.nowMs >= writer.endMs) throw timeoutError(operation);
   }
 
-  leave(count: number, isStored: boolean): void {
-    if (isStored) this.storedMs = this.time.nowMs;
-    const wasFull = this.count >= COUNT_MAX;
-    this.count -= count;
-    if (wasFull && this.count < COUNT_MAX) this.queue.release(LOCK);
+  /** Waits for room, and then writes the entries of one item in consecutive groups. */
+  *write<Entry>(
+    entries: readonly Entry[],
+    writer: Writer,
+    writeGroup: (group: readonly Entry[]) => Steps<unknown>,
+  ): Steps<void> {
+    if (this.isFull) yield* this.awaitRoom(writer);
+    this.count += entries.length;
+    try {
+      for (let start = 0; start < entries.length; start += GROUP_COUNT_MAX)
+        yield* writeGroup(entries.slice(start, start + GROUP_COUNT_MAX));
+      this.storedMs = this.time.nowMs;
+    } finally {
+      const wasFull = this.isFull;
+      this.count -= entries.length;
+      // A writer can finish while it is being admitted, which must not cause deep recursion.
+      if (wasFull && !this.isAdmitting) this.admitWaiters();
+    }
+  }
+
+  private admitWaiters(): void {
+    this.isAdmitting = true;
+    while (!this.isFull) {
+      const lane = this.queue.nextOf('foreground', LANES) === null ? 'bulk' : 'foreground';
+      const waiter = this.queue.nextOf(lane, LANES) as Waiter | null;
+      if (waiter === null) break;
+      this.queue.takeOver(lane);
+      waiter.resume();
+    }
+    this.isAdmitting = false;
   }
 }
 

@@ -52,13 +52,10 @@ const FULL_DISK_RETRY_COUNT = 4;
 /** The disk counts as full for this long after such a write. */
 const FULL_DISK_MS = 2000;
 
-/** The number of index entries of one item that are written concurrently. */
-const ENTRY_GROUP_COUNT = 1024;
-
 export class ItemRequests {
   private readonly client: Pick<Client, 'startGet' | 'startPut' | 'startScan' | 'ring'>;
   private readonly time: StepTime;
-  private readonly entryWindow: EntryWindow;
+  readonly entryWindow: EntryWindow;
   private diskFullMs = Number.NEGATIVE_INFINITY;
 
   constructor(client: ItemRequests['client'], time: StepTime) {
@@ -196,18 +193,9 @@ export class ItemRequests {
   ): Steps<void> {
     if (locations.length === 0) return;
     const sent = encodeWrite(write, settings);
-    const { entryWindow } = this;
-    for (let start = 0; start < locations.length; start += ENTRY_GROUP_COUNT) {
-      const group = locations.slice(start, start + ENTRY_GROUP_COUNT);
-      if (!entryWindow.tryEnter(group.length)) yield* entryWindow.enter(group.length, settings);
-      let isStored = false;
-      try {
-        yield this.putAll(group, () => sent, settings);
-        isStored = true;
-      } finally {
-        entryWindow.leave(group.length, isStored);
-      }
-    }
+    yield* this.entryWindow.write(locations, settings, (group) =>
+      wait(this.putAll(group, () => sent, settings)),
+    );
   }
 
   /** Works like {@link store} for several concurrent writes, and throws once all have settled. */

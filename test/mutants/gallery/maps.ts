@@ -269,6 +269,44 @@ export const mapMutants: readonly Mutant[] = [
     },
   },
   {
+    id: 'replay-skips-a-failed-group',
+    bug: 'a large transaction resumes after a group of writes that has failed',
+    checkers: ['test'],
+    changes: [
+      {
+        file: transaction,
+        replace: 'of groups.slice(this.writtenGroupCount)',
+        by: 'of groups.slice(this.writtenGroupCount && this.writtenGroupCount + 1)',
+      },
+    ],
+    test: { file: 'test/sim/large-transactions.test.ts', title: 'recovery resumes a replay' },
+  },
+  {
+    id: 'replay-starts-over',
+    bug: 'each attempt of recovery replays a large transaction from its start, and times out again',
+    checkers: ['test'],
+    changes: [
+      { file: recovery, replace: 'this.replay?.sequenceNumber !== sequenceNumber', by: 'true' },
+    ],
+    test: { file: 'test/sim/large-transactions.test.ts', title: 'recovery resumes a replay' },
+  },
+  {
+    id: 'skipped-item-keeps-no-entries',
+    bug: 'a write omits the unchanged entries of an item that an earlier release did not index',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/map/index/item-indexes.ts',
+        replace: 'isSkipped ? null : oldEntries',
+        by: 'oldEntries',
+      },
+    ],
+    test: {
+      file: 'test/sim/large-array-indexes.test.ts',
+      title: 'that the backfill of an earlier release skipped',
+    },
+  },
+  {
     id: 'intent-outlives-a-delete',
     bug: 'an item is deleted while an intent still has its value, so a replay after tombstone garbage collection resurrects it',
     checkers: ['test'],

@@ -32,7 +32,7 @@ const ENTRY_COUNT_MAX = 5000;
 /** The same limit in a DynamoDB table, whose transactions hold this many records. */
 const TABLE_ENTRY_COUNT_MAX = 100;
 /** Releases up to 0.6.0 allowed this many entries, which may therefore have any size. */
-const EARLIER_ENTRY_COUNT_MAX = 100;
+export const EARLIER_ENTRY_COUNT_MAX = 100;
 /** The maximum total size of the values in more entries than that. */
 const ENTRIES_BYTES_MAX = 1024 * 1024;
 /** The part of an entry's key that encodes the indexed values. */

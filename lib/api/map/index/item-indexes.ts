@@ -29,7 +29,7 @@ import { type FoundItem, type ItemWrite, removalWith } from '../item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from '../item-requests.ts';
 import { all, awaited, runInBackground, type Steps } from '../steps.ts';
 import { type CollectionSource, EarlyCollections } from './early-collections.ts';
-import { entryLocations, locateEntries } from './entry-keys.ts';
+import { EARLIER_ENTRY_COUNT_MAX, entryLocations, locateEntries } from './entry-keys.ts';
 import { ABSENT_MS, type EntryTracker, type PendingEntry } from './entry-tracker.ts';
 import { failuresOfWrite, findFailures, isValueError } from './index-failure.ts';
 import { isQueueIndex } from './internal-indexes.ts';
@@ -189,6 +189,9 @@ export class ItemIndexes {
     indexer: Indexer,
     settings: TimedSettings,
   ): Steps<() => void> {
+    // The write waits before it computes its entries, which can take much more memory than its value.
+    const { entryWindow } = this.options.requests;
+    if (entryWindow.isFull) yield* entryWindow.awaitRoom(settings);
     const map = this.of(location.recordKey);
     if (map === null) return removeNothing;
     const change = yield* this.compare(map, location, before, write, indexer, settings);
@@ -229,7 +232,36 @@ export class ItemIndexes {
     // If the item's old value cannot be decoded, its index entries remain until a query finds and
     // removes them.
     const oldEntries = yield* this.readOld(map, before, indexer);
-    return { map, entries, oldEntries };
+    const isSkipped =
+      write.value !== null &&
+      oldEntries?.some(({ length }) => length > EARLIER_ENTRY_COUNT_MAX) === true &&
+      (yield* this.lacksEntries(map, location, before!, oldEntries, settings));
+    return { map, entries, oldEntries: isSkipped ? null : oldEntries };
+  }
+
+  /**
+   * True if a complete index may lack the entries of an item. The backfills of releases up to 0.5.0
+   * skipped an item with too many entries, so its next write has to add even the unchanged ones.
+   */
+  private *lacksEntries(
+    map: IndexedMap,
+    location: ItemLocation,
+    item: FoundItem,
+    entries: ItemEntries,
+    settings: TimedSettings,
+  ): Steps<boolean> {
+    const samples = entries.map((values, at) => values.slice(0, map.indexes[at]!.isWhole ? 1 : 0));
+    const reads = this.locateMissing(map, location, samples, null).map((entry) =>
+      this.options.requests.read(entry, settings),
+    );
+    try {
+      // An entry that is newer than its item comes from a failed write, which may have missed others.
+      return (yield* all(reads)).some(
+        ({ value, sequenceNumber }) => value === null || sequenceNumber > item.sequenceNumber,
+      );
+    } catch {
+      return true;
+    }
   }
 
   /**
@@ -398,6 +430,8 @@ export class ItemIndexes {
     indexer: Indexer,
     settings: TimedSettings,
   ): Steps<readonly number[]> {
+    const { entryWindow } = this.options.requests;
+    if (entryWindow.isFull) yield* entryWindow.awaitRoom(settings);
     const present = this.of(location.recordKey);
     if (present === null) return [];
     const ids = pendingIds(this.indexesOf(present.name));
