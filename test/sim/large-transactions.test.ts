@@ -107,7 +107,7 @@ test('concurrent large transactions fit a short queue and do not block other wri
 
 test('the memory budget limits the bytes of a transaction only above 256 items', async (t) => {
   const cluster = openSmallCluster();
-  const { counts } = replaceSequencer(cluster, { memoryBytesMax: 16 * 10_000 });
+  const { counts } = replaceSequencer(cluster, { memoryBytesMax: 32 * 10_000 });
   await cluster.settle(cluster.map('other').set('a', 1));
   const fill = (count: number) =>
     cluster.settle(

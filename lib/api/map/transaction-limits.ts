@@ -16,7 +16,7 @@ export const ITEM_COUNT_MAX = 5000;
 export const GROUP_COUNT_MAX = 256;
 
 /** The intent, the messages and the buffers of the replica nodes hold many copies of each value. */
-const BUDGET_DIVISOR = 16;
+const BUDGET_DIVISOR = 32;
 
 /** A transaction with fewer items reads through coordinators, which bypass a slow node sooner. */
 const BATCHED_COUNT_MIN = 4;
