@@ -22,6 +22,7 @@ import {
 } from '../../core/base/json-form.ts';
 import { checkJsonLimits, findExceededLimit } from '../../core/base/json-limits.ts';
 import { findJsonLoss } from '../../core/base/json-loss.ts';
+import { parsePlainJson } from '../../core/base/json-marks.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { NO_EXPIRY, siblingsOf, type VersionSet } from '../../core/clock/version-set.ts';
 import { adviceOf, messageOf, problemOf, RingletError, typeName } from '../../core/errors.ts';
@@ -236,7 +237,7 @@ function decodeLine(line: Uint8Array): string {
 
 function parseText(text: string): unknown {
   try {
-    return JSON.parse(text);
+    return parsePlainJson(text);
   } catch (error) {
     const [reason, advice] = describeJsonError(text, messageOf(error));
     throw invalidLine(`The line is not valid JSON${reason}`, advice);

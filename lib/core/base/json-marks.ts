@@ -87,6 +87,9 @@ function withMarks(value: unknown, key: string | number): unknown {
     const source = `"${result.slice(0, -1)}${DATE_END}`;
     return MARKED_DATE.test(source) ? rawJSON!(source) : result;
   }
+  // `JSON.stringify` would write such a result as a plain object, without its contents.
+  if ((isDate(result) || isBuffer(result)) && !isDate(value) && !Array.isArray(value))
+    return withMarks(result, key);
   // The wrapper keeps `JSON.stringify` from calling a `toJSON` method of the result.
   return { toJSON: () => withMarkedMembers(result) };
 }
@@ -138,11 +141,20 @@ const NAME_LABEL = '\udc00';
  * marks, so they first get labels that survive it.
  */
 export function parseMarked(text: string): unknown {
+  return parseLabeled(text, markedTypeOf);
+}
+
+/** Use this instead of `JSON.parse` if users choose the property names (see {@link labelName}). */
+export function parsePlainJson(text: string): unknown {
+  return parseLabeled(text, () => null);
+}
+
+function parseLabeled(text: string, typeOf: typeof markedTypeOf): unknown {
   if (!text.includes('\\')) return JSON.parse(text);
   const counter = { labelCount: 0 };
   let value: unknown;
   try {
-    value = JSON.parse(withLabels(text, counter));
+    value = JSON.parse(withLabels(text, typeOf, counter));
   } catch (error) {
     // A syntax error must quote the original text and its positions.
     JSON.parse(text);
@@ -152,7 +164,11 @@ export function parseMarked(text: string): unknown {
 }
 
 /** Labels the strings that need it, all of which contain a backslash. Invalid JSON stays invalid. */
-function withLabels(text: string, counter: { labelCount: number }): string {
+function withLabels(
+  text: string,
+  typeOf: typeof markedTypeOf,
+  counter: { labelCount: number },
+): string {
   let result = '';
   let copiedLength = 0;
   let isValidated = false;
@@ -167,7 +183,7 @@ function withLabels(text: string, counter: { labelCount: number }): string {
     // Rewriting a name could remove a syntax error, so the original text is validated once.
     if (isName && !isValidated) JSON.parse(text);
     isValidated ||= isName;
-    const labeled = isName ? labelName(source) : labelValue(source);
+    const labeled = isName ? labelName(source) : labelValue(source, typeOf);
     if (labeled === null) continue;
     result += text.slice(copiedLength, start) + labeled;
     copiedLength = end;
@@ -180,8 +196,8 @@ function withLabels(text: string, counter: { labelCount: number }): string {
  * Prefixes a marked string with NUL and a letter for its type. An application's string that starts
  * with NUL gets a label too, so that it cannot imitate one.
  */
-function labelValue(source: string): string | null {
-  const type = source.startsWith(NUL, 1) ? 'String' : markedTypeOf(source);
+function labelValue(source: string, typeOf: typeof markedTypeOf): string | null {
+  const type = source.startsWith(NUL, 1) ? 'String' : typeOf(source);
   return type === null ? null : `"${NUL}${type[0]}${source.slice(1)}`;
 }
 

@@ -14,6 +14,7 @@ import { environmentOf } from '../../api/map/internal.ts';
 import { invalidOption, noOptions, readOptions } from '../../core/base/check.ts';
 import { valueTooLarge } from '../../core/base/codec.ts';
 import { rejectRestriction } from '../../core/base/ignored-arguments.ts';
+import { parsePlainJson } from '../../core/base/json-marks.ts';
 import { requestEach } from '../../core/base/lists.ts';
 import { isRingletError, messageOf, RingletError } from '../../core/errors.ts';
 import type { ClusterMap, MapStore } from '../../index.ts';
@@ -281,7 +282,7 @@ function dataOf(session: StoredSession, sessions: ClusterMap<SessionItem>): Stor
     return value;
   };
   try {
-    return JSON.parse(JSON.stringify(session, count));
+    return parsePlainJson(JSON.stringify(session, count)) as StoredSession;
   } catch (cause) {
     if (isRingletError(cause, 'RINGLET_VALUE_TOO_LARGE')) throw cause;
     const problem = `The session cannot be saved as JSON: ${messageOf(cause)}`;

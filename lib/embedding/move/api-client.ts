@@ -7,6 +7,7 @@
 
 import { setTimeout } from 'node:timers/promises';
 import { backoffMs, type JitteredBackoff } from '../../core/base/backoff.ts';
+import { parsePlainJson } from '../../core/base/json-marks.ts';
 import { isThrottling } from '../../core/base/transient.ts';
 import { type Credentials, signedHeaders } from './request-signing.ts';
 
@@ -174,7 +175,7 @@ export class ApiClient implements ApiCaller {
       this.hasResponded = true;
       this.clockSeconds = Date.parse(response.headers.get('date') ?? '') / 1000 || 0;
       // Some operations, such as TagResource, respond without a body.
-      if (response.ok) return { body: JSON.parse(text || '{}') as T };
+      if (response.ok) return { body: parsePlainJson(text || '{}') as T };
       const error = errorOf(text, response.status);
       return { error, isTransient: error.isTransient };
     } catch (error) {
@@ -195,7 +196,7 @@ function printable(text: string): string {
 
 function errorOf(text: string, status: number): ApiError {
   try {
-    const body = JSON.parse(text) as Record<string, unknown>;
+    const body = parsePlainJson(text) as Record<string, unknown>;
     const type = String(body.__type ?? status).replace(/^.*#/, '');
     const message = String(body.message ?? body.Message ?? 'the server gave no reason');
     return new ApiError(printable(type), printable(message), status);

@@ -4,8 +4,10 @@
  * image of a changed item. A line can also be a bare item, as produced by `aws dynamodb scan | jq
  * -c '.Items[]'`.
  */
+
 import { findExceededLimit } from '../../core/base/json-limits.ts';
 import { findJsonLoss } from '../../core/base/json-loss.ts';
+import { parsePlainJson } from '../../core/base/json-marks.ts';
 import type { Item } from '../../embedding/move/items.ts';
 import type { Write } from '../../embedding/move/table-access.ts';
 import {
@@ -96,7 +98,7 @@ export function contentOf(bytes: Buffer): Write | string {
 function writeIn(text: string): Write | string {
   let line: unknown;
   try {
-    line = JSON.parse(text);
+    line = parsePlainJson(text);
   } catch {
     return text.trim() === '{'
       ? "starts a multi-line JSON document. To convert the output of a Scan to one item per line, use `jq -c '.Items[]'`"

@@ -6,6 +6,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import { boundedEncodeOf } from '../../../lib/core/base/codec.ts';
 import { json } from '../../../lib/core/base/json.ts';
+import { parsePlainJson } from '../../../lib/core/base/json-marks.ts';
 import '../../helpers/runner/same-cases.ts';
 import { referenceJson } from './reference-json.ts';
 
@@ -79,7 +80,10 @@ test('unusual and invalid values get the bytes or the error of the reference cod
     runInNewContext('({ at: [new Date(5)] })'),
   );
   const wrappers: Wrapper[] = [
-    (member) => ({ toJSON: () => member }),
+    // The reference loses a date or Buffer that `toJSON` returns, which has a test of its own.
+    (member) => ({
+      toJSON: () => (member instanceof Date || Buffer.isBuffer(member) ? [member] : member),
+    }),
     (member) => ({ toJSON: (key: string) => ({ key, member }) }),
     (member) => [{ toJSON: () => `${TIME}Z` }, member],
     (member) => Object.assign(new Date(0), { toJSON: () => member }),
@@ -158,6 +162,16 @@ test('an escaped property name is not confused with a similar one', (t) => {
   const earlier: unknown = JSON.parse(JSON.stringify(value[0]));
   for (const object of value) t.deepEqual(codec.decode(codec.encode(object)), object);
   t.deepEqual(earlier, value[0]);
+});
+
+test('a date or Buffer that toJSON returns is preserved', (t) => {
+  for (const value of [new Date(5), Buffer.of(1)])
+    t.deepEqual(codec.decode(codec.encode({ toJSON: () => value })), value);
+});
+
+test('parsePlainJson agrees with JSON.parse, and restores no dates or Buffers', (t) => {
+  const agrees = (text: string) => assert.deepEqual(parsePlainJson(text), JSON.parse(text));
+  t.notThrows(() => fc.assert(fc.property(foreignTexts(2), agrees), runs));
 });
 
 test('an escape sequence between two strings is a syntax error', (t) => {

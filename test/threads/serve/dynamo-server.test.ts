@@ -138,6 +138,26 @@ test('items with all attribute types round-trip unchanged', async (t) => {
   t.is((await documents.send(new GetCommand({ TableName, Key }))).Item, undefined);
 });
 
+test('an escaped attribute name is not confused with a similar one', async (t) => {
+  const TableName = await createOrders('escapes');
+  const Key = { customer: 'ann', placedAt: '2026-01-05' };
+  const paths = ['\\', '\n'].map((name) =>
+    Object.fromEntries([
+      ['drive', 1],
+      [name, 2],
+    ]),
+  );
+  await documents.send(new PutCommand({ TableName, Item: { ...Key, paths } }));
+  // The server checks the name, because the SDK's parser could confuse it too.
+  const remove = new DeleteCommand({
+    TableName,
+    Key,
+    ConditionExpression: 'attribute_exists(paths[1].#name)',
+    ExpressionAttributeNames: { '#name': '\n' },
+  });
+  await t.notThrowsAsync(documents.send(remove));
+});
+
 test('linearizability: exactly one of many concurrent conditional puts succeeds', async (t) => {
   const TableName = await createOrders('seats');
   const put = (buyer: number) =>

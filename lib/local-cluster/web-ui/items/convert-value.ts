@@ -2,6 +2,7 @@
 
 import { textOf } from '../../../core/base/json-form.ts';
 import { findExceededLimit } from '../../../core/base/json-limits.ts';
+import { parsePlainJson } from '../../../core/base/json-marks.ts';
 import { itemOfText, textOfItem } from './dynamo-json.ts';
 import type { ValueFormat, ValueText } from './item-view.ts';
 import { base64Of, bytesOfValue, INDENTED_LIMITS } from './value-text.ts';
@@ -33,5 +34,5 @@ function convert(value: ValueText, format: ValueFormat): string | null {
   const text = textOf(bytes);
   if (format === 'text' || text === null || findExceededLimit(text, INDENTED_LIMITS) !== null)
     return text;
-  return JSON.stringify(JSON.parse(text), null, 2);
+  return JSON.stringify(parsePlainJson(text), null, 2);
 }

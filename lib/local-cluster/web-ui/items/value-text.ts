@@ -14,7 +14,7 @@ import {
 } from '../../../core/base/json-form.ts';
 import { type JsonLimits, jsonLimitError } from '../../../core/base/json-limits.ts';
 import { findJsonLoss } from '../../../core/base/json-loss.ts';
-import { MARK } from '../../../core/base/json-marks.ts';
+import { MARK, parsePlainJson } from '../../../core/base/json-marks.ts';
 import { withoutTypeTags } from '../../../core/base/json-types.ts';
 import type { ItemKey, Key } from '../../../core/base/key.ts';
 import { messageOf } from '../../../core/errors.ts';
@@ -107,7 +107,7 @@ export function valueTextOf(bytes: Uint8Array): ValueText {
   // JSON is shown as plain text if parsing and serializing would change it, for example its
   // whitespace or large numbers.
   return isPlainJson(text, INDENTED_LIMITS)
-    ? { format: 'json', text: JSON.stringify(JSON.parse(text), null, 2) }
+    ? { format: 'json', text: JSON.stringify(parsePlainJson(text), null, 2) }
     : { format: 'text', text };
 }
 
@@ -139,7 +139,7 @@ export function parseJson(text: string): unknown {
   if (exceeded !== null) throw invalidInput(exceeded.message);
   let value: unknown;
   try {
-    value = JSON.parse(text);
+    value = parsePlainJson(text);
   } catch (error) {
     // V8's error message quotes the input, so that part is removed.
     throw invalidInput(

@@ -6,6 +6,7 @@
 
 import type { Readable, Writable } from 'node:stream';
 import { findExceededLimit } from '../../../core/base/json-limits.ts';
+import { parsePlainJson } from '../../../core/base/json-marks.ts';
 import { MemoryBudget } from '../memory-budget.ts';
 import { DynamoError, validationError } from './errors.ts';
 import type {
@@ -104,7 +105,7 @@ export function parseBody(body: Buffer): unknown {
   if (exceeded !== null)
     throw validationError("The request is too large to parse within the server's heap limit");
   try {
-    return JSON.parse(body.toString());
+    return parsePlainJson(body.toString());
   } catch {
     throw new DynamoError('SerializationException');
   }

@@ -5,6 +5,7 @@
 
 import { hostTime, setTimeout } from '../../../../workers/system/host-time.ts';
 import { FailureStreak } from '../../../core/base/failure-streak.ts';
+import { parsePlainJson } from '../../../core/base/json-marks.ts';
 import { retryUntilDone, tryOnce } from '../background.ts';
 import { type FaultDraws, lagsOf } from '../faults.ts';
 import type { Sender } from '../sender.ts';
@@ -285,7 +286,7 @@ export class DynamoService {
    */
   async request(name: string, given: unknown): Promise<object> {
     const handle = await this.handle(name, given);
-    return handle instanceof JsonText ? (JSON.parse(handle.text || '{}') as object) : handle;
+    return handle instanceof JsonText ? (parsePlainJson(handle.text || '{}') as object) : handle;
   }
 
   /** Like {@link request}, but may return an already serialized {@link JsonText}. */

@@ -5,8 +5,10 @@
  * key and sort key in that index. A field's path encodes both key schemas, so any process that
  * writes an item can maintain the index.
  */
+
 import { TABLE_ITEM_CODEC } from '../../../../api/map/internal.ts';
 import { readOnlyDecode } from '../../../../core/base/codec.ts';
+import { parsePlainJson } from '../../../../core/base/json-marks.ts';
 import type { Codec, IndexOptions } from '../../../../index.ts';
 import type { Item } from '../values/attribute-value.ts';
 import { withHash } from './key-layout.ts';
@@ -26,7 +28,7 @@ export const textCodec: Codec<string> = {
 export const itemCodec: Codec<Item> = {
   name: TABLE_ITEM_CODEC,
   encode: (item) => textCodec.encode(JSON.stringify(item)),
-  decode: readOnlyDecode((bytes) => JSON.parse(textCodec.decode(bytes)) as Item),
+  decode: readOnlyDecode((bytes) => parsePlainJson(textCodec.decode(bytes)) as Item),
   fieldAt(item, path) {
     const { part, index, table } = readPath(path);
     const entryKey = entryKeyOf({ keys: index }, table, item);
