@@ -227,10 +227,6 @@ export class Replica {
     if (floor.isIncarnationRetired) floor.renewIncarnation(random);
   }
 
-  get isIncarnationRetired(): boolean {
-    return this.options.floor.isIncarnationRetired;
-  }
-
   // --------------------------------------------------------------------- reading records and hints
 
   /** Returns the node's own record of a key, ignoring any hint. */

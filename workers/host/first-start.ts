@@ -28,7 +28,7 @@ import { hostTime } from '../system/host-time.ts';
 import { readRetryDelaysMs } from '../system/read-retries.ts';
 import type { NodeStartReport, Peers } from '../transport/thread-messages.ts';
 
-export interface StartedNode extends Pick<NodeStartReport, 'address' | 'roots'> {
+export interface StartedNode extends Pick<NodeStartReport, 'address' | 'isRestored' | 'roots'> {
   /** The state in which the store was found when it was opened. */
   readonly open: OpenReport;
   /** True if the node has lost commits, now or earlier, and has not restored them from its peers. */

@@ -158,7 +158,7 @@ export class NodeSupervisor {
       memory,
     });
     if (node.skewMs !== 0) threads.notify(thread, [], 'skewClock', address, node.skewMs);
-    const { open, state, ring, roots } = await started.finally(() => phase.checkNotClosed());
+    const { open, state, ...report } = await started.finally(() => phase.checkNotClosed());
     this.checkLife(node, life);
     node.lastState = state;
     node.isStoreGivenUp = false;
@@ -189,7 +189,7 @@ export class NodeSupervisor {
         : open.detail;
       this.options.onEvent({ type: 'store', member: address, status, detail });
     }
-    return { address, open, ring, roots, hasAmnesia: state.hasAmnesia };
+    return { ...report, open, hasAmnesia: state.hasAmnesia };
   }
 
   /**

@@ -109,7 +109,7 @@ export async function openHost(
       void hostTime.sleep(REMOVAL_DELAY_MS, true).then(() => removeAbandonedDirectories());
     const environment = {
       ...environmentOf(config, ring, client),
-      hadEqualReplicas: host.hadEqualReplicas,
+      restored: host.restored,
     };
     return {
       config,

@@ -47,6 +47,7 @@ import type {
   LostStore,
   NodeRingReport,
   OnCloseProgress,
+  RestoredBackup,
 } from '../../lib/core/runtime/host.ts';
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import type { DataDirectory } from '../directory/data-directory.ts';
@@ -118,8 +119,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   private readonly disks: HostDisks;
   private readonly corruption: HostCorruption;
   private readonly commits = new CommitQueue();
-  /** True if the nodes have started from a backup in which all replicas are equal. */
-  hadEqualReplicas = false;
+  /** Describes the backup from which the nodes have started, if there is one. */
+  restored: RestoredBackup | null = null;
   /** The first error of a thread or node while the host was opening. */
   private openError: Error | null = null;
   /** True once the cluster has opened, unless another process has taken its directory since. */
@@ -246,7 +247,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       start: (address, peers) => this.supervisor.start(address, peers),
     });
     if (this.openError !== null) throw this.openError;
-    this.hadEqualReplicas = haveEqualReplicas(started, membership.ring);
+    if (started.some((node) => 'isRestored' in node && node.isRestored))
+      this.restored = { hasEqualReplicas: haveEqualReplicas(started, membership.ring) };
     const outcomeOf = (address: ActorAddress) => started[addresses.indexOf(address)];
     const warning = unverifiedDataWarning(directory.directories.cluster, outcomeOf);
     if (warning !== null) process.emitWarning(warning, { code: 'RINGLET_DATA_UNVERIFIED' });

@@ -183,7 +183,7 @@ export class InProcessHost {
     this.items = openItems({
       ...environmentOf(config, ring, client),
       traceScope,
-      hadEqualReplicas: host.hadEqualReplicas,
+      restored: host.restored,
       ...cacheSettingsOf(config),
       openEvents: started.openEvents,
     });

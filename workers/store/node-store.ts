@@ -179,6 +179,8 @@ export type StoreMemoryUse = Pick<MemoryPlan, 'writeBufferBytes' | 'pageCacheByt
 export interface NodeStore extends PartitionStore {
   readonly memoryUse: StoreMemoryUse;
   readonly openReport: OpenReport;
+  /** True if the store's files come from a backup, and were not opened before. */
+  readonly isRestored?: boolean;
   /** The number of buffered records that are not in the tables yet, if the store has tables. */
   readonly unflushedCount?: number;
   /** Describes any corruption in the parts of the store's files that hold no records. */

@@ -33,6 +33,7 @@ import { withSalvageReport } from './salvage/salvage-report.ts';
 import { salvageStore } from './salvage/salvage-store.ts';
 import { SqliteStore } from './sqlite-store.ts';
 import type { WalCheckpoint } from './sqlite-wal.ts';
+import { NO_BOOT } from './store-backup.ts';
 import { StoreDatabase } from './store-database.ts';
 import { CorruptFileError, openingError } from './store-errors.ts';
 import {
@@ -203,6 +204,7 @@ function* recoverStore(
         : null,
       damagedCount,
       openReport,
+      isRestored: meta.bootId === NO_BOOT,
       reportProgress,
     };
     const store = new SqliteStore(parts, options);

@@ -102,12 +102,14 @@ interface StoreParts {
   /** The number of WAL rows that are corrupt or missing. */
   readonly damagedCount: number;
   readonly openReport: OpenReport;
+  readonly isRestored: boolean;
   /** Reports progress during startup and during the last flush, which can take a long time. */
   readonly reportProgress: () => void;
 }
 
 export class SqliteStore extends KeyspaceStore implements NodeStore {
   readonly openReport: OpenReport;
+  readonly isRestored: boolean;
   private readonly options: NodeStoreOptions;
   /**
    * True if a commit counts as durable only after its fsync. Otherwise it counts as durable
@@ -164,6 +166,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     this.waitsForSyncs = options.durability === 'full';
     this.database = parts.database;
     this.openReport = parts.openReport;
+    this.isRestored = parts.isRestored;
     this.session = parts.session;
     this.log = parts.log;
     // A store that bypasses the write buffer (`writesDirectly`) ignores replication slots. It

@@ -49,7 +49,7 @@ interface BackupSource {
  * The boot ID that is written into a backup. No machine has it, so the backup opens like a store
  * after a power loss.
  */
-const NO_BOOT = 'backup';
+export const NO_BOOT = 'backup';
 
 /**
  * The number of pages that a backup copies between two background fsyncs. The final fsync blocks

@@ -119,8 +119,9 @@ export class NodeLifecycle {
       // The report omits the peers that the node considers down. So far the node knows only the list
       // that the host gave it, and those peers may be starting too.
       const state = { ...stateOf(cell, start.life), downPeers: [] };
-      const roots = rootsOf(cell, task.config.partitions);
-      return { address, open: store.openReport, state, ring: actor.gossip.record.state, roots };
+      const { openReport: open, isRestored = false } = store;
+      const roots = isRestored ? rootsOf(cell, task.config.partitions) : null;
+      return { address, open, state, ring: actor.gossip.record.state, isRestored, roots };
     } finally {
       if (this.starts.get(address) === start) this.starts.delete(address);
     }

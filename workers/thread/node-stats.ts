@@ -49,9 +49,8 @@ export function progressOf({ store }: NodeCell): NodeState['progress'] {
 
 /** Returns {@link NodeStartReport.roots}. Call this before the node's first turn. */
 export function rootsOf(cell: NodeCell, partitionCount: number): NodeStartReport['roots'] {
-  const { trees, hints, metadata, replica } = nodeOf(cell);
-  // Each closed store of a backup has a retired incarnation. Other starts do not need the roots.
-  if (!replica.isIncarnationRetired || trees.completeCount < partitionCount) return null;
+  const { trees, hints, metadata } = nodeOf(cell);
+  if (trees.completeCount < partitionCount) return null;
   if (hints.count > 0 || metadata.behindCount > 0 || trees.corruptData().length > 0) return null;
   return trees
     .heldPartitions()

@@ -148,6 +148,8 @@ export interface NodeStartReport {
   readonly state: NodeState;
   /** The ring membership that is saved in the node's store. */
   readonly ring: MembershipState;
+  /** True if the node has started from a backup. */
+  readonly isRestored: boolean;
   /**
    * The Merkle root of each range with records, if the node has started from a backup and its trees
    * cover all of its data. Otherwise it is `null`.

@@ -19,6 +19,7 @@ import type {
   HostEvent,
   HostNode,
   OnCloseProgress,
+  RestoredBackup,
 } from '../../core/runtime/host.ts';
 import { Bucket, type BucketEnvironment } from '../bucket/bucket.ts';
 import { BucketFormat, type Located } from '../bucket/format.ts';
@@ -82,8 +83,8 @@ export interface ClusterEnvironment extends BucketEnvironment {
   readonly traceScope: TraceScope;
   readonly traceSequencer?: TraceSequencer;
   readonly onListenerError?: OnListenerError;
-  /** True if the nodes have started from a backup in which all replicas are equal. */
-  readonly hadEqualReplicas?: boolean;
+  /** Describes the backup from which the nodes have started, if there is one. */
+  readonly restored?: RestoredBackup | null;
 }
 
 /** Options for `cluster.close`. */

@@ -6,7 +6,7 @@ import type { StepTime } from '../../core/base/time.ts';
 import type { Limits } from '../../core/config/limits.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import { partitionOf, type Ring } from '../../core/ring/ring.ts';
-import type { HostEvent } from '../../core/runtime/host.ts';
+import type { HostEvent, RestoredBackup } from '../../core/runtime/host.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
 import { AppliedIntents } from './applied-intents.ts';
 import { ChangeWriter } from './change-writer.ts';
@@ -65,8 +65,8 @@ export interface SequencerEnvironment {
     Limits,
     'clientHeldCountMax' | 'clientHeldBytesMax' | 'keyBytesMax' | 'memoryBytesMax' | 'watchBytesMax'
   >;
-  /** True if all replicas were equal when the nodes started, so no write is in doubt. @default false */
-  readonly hadEqualReplicas?: boolean;
+  /** Describes the backup from which the nodes have started, if there is one. */
+  readonly restored?: RestoredBackup | null;
   /** False if neither the sequencer nor other processes may cache items. @default true */
   readonly readCache?: boolean;
   /** The size of the cache of latest writes, and the idle time after which a full one is released. */
@@ -195,9 +195,10 @@ export function createSequencerParts(
     time,
     outages: new OutageTracker(client, replication.n, 0),
     isLocked: (key) => queue.isLocked(key),
-    hasLostWrites: openEvents.some(
-      (event) => event.type === 'store' && event.status !== 'recovered',
-    ),
+    // The source of a backup may have had a loss that it records only when it shuts down.
+    hasLostWrites:
+      Boolean(environment.restored) ||
+      openEvents.some((event) => event.type === 'store' && event.status !== 'recovered'),
   });
   const indexes = new ItemIndexes({
     tracker,
@@ -237,7 +238,7 @@ export function createSequencerParts(
     onCombinedWrite: environment.onCombinedWrite,
   });
   const recovery = new Recovery({
-    hadEqualReplicas: environment.hadEqualReplicas === true,
+    hadEqualReplicas: environment.restored?.hasEqualReplicas === true,
     time,
     limits,
     requests,

@@ -338,6 +338,12 @@ export interface ClusterHost<Stats> extends RingHost {
   close(onProgress?: OnCloseProgress): Promise<void>;
 }
 
+/** What a host knows about the backup from which some or all of its nodes have started. */
+export interface RestoredBackup {
+  /** True if all replicas were equal, so that no write is in doubt. */
+  readonly hasEqualReplicas: boolean;
+}
+
 /** The progress of `cluster.close`, which flushes the write buffers of all nodes. */
 export interface CloseProgress {
   /** The number of records that have been flushed so far. */

@@ -233,6 +233,22 @@ export const storeMutants: readonly Mutant[] = [
     test: { file: 'test/threads/files/backup-restore.test.ts', title: 'need several batches' },
   },
   {
+    id: 'backup-claims-exact-indexes',
+    bug: 'a restore counts index entries whose items its source had lost',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/map/sequencer-parts.ts',
+        replace: 'Boolean(environment.restored)',
+        by: 'false',
+      },
+    ],
+    test: {
+      file: 'test/threads/files/backup-restore.test.ts',
+      title: 'does not trust index entries',
+    },
+  },
+  {
     id: 'peers-are-not-believed',
     bug: 'a store that was restored from an old backup ignores peers that know of its newer commits',
     checkers: ['scenario'],

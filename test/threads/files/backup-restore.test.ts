@@ -5,10 +5,13 @@ import { setTimeout } from 'node:timers/promises';
 import type { ExecutionContext } from 'ava';
 import { InDoubtWrites } from '../../../lib/api/map/in-doubt-writes.ts';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
+import { storeFilesIn } from '../../../workers/directory/directory-names.ts';
+import { verifyCopies } from '../../../workers/host/backup-verifier.ts';
 import test from '../../helpers/runner/serial.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 const POLL_MS = 20;
+const POLL_COUNT_MAX = 3000;
 const patient = { threads: 0, requestTimeoutMs: 60_000, controlTimeoutMs: 60_000 } as const;
 
 function create(t: ExecutionContext, options: ClusterOptions = {}): Promise<Cluster> {
@@ -60,10 +63,10 @@ async function countersOf(cluster: Cluster) {
 
 for (const [name, size, shared] of [
   ['a small backup', 10, false],
-  ['a backup whose logs need several batches', 100_000, true],
+  ['a backup that a worker thread has closed', 20_000, true],
 ] as const) {
   test(`${name} opens without crash recovery`, async (t) => {
-    await using cluster = await create(t, { nodes: 4, limits: { memoryBytesMax: 160 * 2 ** 20 } });
+    await using cluster = await create(t, { nodes: 4 });
     const keys = Array.from({ length: 50 }, (_, index) => `${index}`);
     for (const fill of 'ab')
       await cluster.map('m').setMany(keys.map((key) => [key, key.padEnd(size, fill)]));
@@ -88,12 +91,29 @@ for (const [name, size, shared] of [
   });
 }
 
+test('logs that need several batches are flushed completely, also if that is repeated', async (t) => {
+  const cluster = await create(t, { nodes: 1 });
+  const { dataDir } = cluster;
+  for (let index = 0; index < 30; index++) await cluster.map('m').set(`${index % 20}`, index);
+  await cluster.node('a').kill();
+  await cluster.close();
+  const closing = { partitionCount: 8, spentCountMax: 0, bufferBytesMax: 500 };
+  const task = { ...storeFilesIn(dataDir, 'a'), closing };
+  t.like(await verifyCopies([task, task]), [{ problem: null }, { problem: null }]);
+  await using reopened = await Cluster.open({ ...patient, dataDir });
+  for (let index = 10; index < 30; index++)
+    t.is(await reopened.map('m').get(`${index % 20}`), index);
+});
+
 test('the scrub confirms the Merkle trees of a backup [slow]', async (t) => {
   await using cluster = await create(t, { nodes: 1 });
   const sizes = Array.from({ length: 1200 }, (_, size) => size);
   await cluster.map('m').setMany(sizes.map((size) => [['group', `${size}`], 'x'.repeat(size)]));
   await using restored = await restore(t, await backUp(t, cluster));
-  while ((await countersOf(restored))[0]!.scrubPassCount === 0) await setTimeout(POLL_MS);
+  for (let left = POLL_COUNT_MAX; (await countersOf(restored))[0]!.scrubPassCount === 0; left--) {
+    if (left === 0) throw new Error('The scrub has not finished.');
+    await setTimeout(POLL_MS);
+  }
   t.like(await countersOf(restored), [{ scrubBuiltCount: 0, scrubMismatchCount: 0 }]);
 });
 
@@ -149,6 +169,23 @@ test('a node whose files are replaced with those of a backup is reported as roll
     reopened.events.recent.find(({ type }) => type === 'store'),
     { node: 'a', status: 'rolled-back' },
   );
+});
+
+test('a restore does not trust index entries that were exact before the source lost data', async (t) => {
+  const open = (one: Cluster) => one.map<{ n: number }>('m', { indexes: { byN: 'n' } });
+  for (const id of ['a', 'b', 'c']) {
+    const first = await create(t, { replication: { n: 1 }, seed: 1 });
+    await open(first).setMany(Array.from({ length: 40 }, (_, n) => [`${n}`, { n }]));
+    t.is(await open(first).count({ index: 'byN' }), 40);
+    await first.close();
+    await using cluster = await Cluster.open({ ...patient, dataDir: first.dataDir });
+    await cluster.node(id).wipe();
+    await cluster.node(id).restart();
+    await cluster.repair();
+    await using restored = await restore(t, await backUp(t, cluster));
+    const count = await open(restored).count({ index: 'byN' });
+    t.is(count, (await open(restored).page({ index: 'byN', limit: 100 })).items.length);
+  }
 });
 
 test('backups during transactions restore atomically, with exact index counts', async (t) => {

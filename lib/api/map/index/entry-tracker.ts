@@ -73,7 +73,7 @@ interface EntryTrackerOptions {
   readonly time: Clocks;
   readonly outages: Pick<OutageTracker, 'takePartitionsAtRisk'>;
   readonly isLocked: (key: RecordKey) => boolean;
-  /** True if a node had lost data when the cluster was opened. */
+  /** True if a node had lost data, or was restored from a backup, when the cluster was opened. */
   readonly hasLostWrites: boolean;
 }
 
