@@ -23,10 +23,10 @@ for (const kind of ['an iterable', 'a stream']) {
     const source = kind === 'a stream' ? stream : iterable;
     const map = cluster.map('m');
     const counts: number[] = [];
-    const onProgress = async ({ completed }: SetManyProgress) => {
+    const onProgress = async ({ completedCount }: SetManyProgress) => {
       await cluster.sleep(50);
-      t.is(await map.count(), completed);
-      counts.push(completed);
+      t.is(await map.count(), completedCount);
+      counts.push(completedCount);
     };
     await cluster.settle(map.setMany(source(), { onProgress }));
     t.true(counts.length >= 3);
@@ -57,7 +57,10 @@ test('a backfill reports to every map object that shares it, even if a callback 
   };
   t.deepEqual(await cluster.settle(Promise.all(reports.map(query))), [1, 1]);
   await cluster.settle(query(reports[0]!));
-  const expected = [0, 1000, 1001].map((completed) => ({ completed, done: completed === 1001 }));
+  const expected = [0, 1000, 1001].map((completedCount) => ({
+    completedCount,
+    isDone: completedCount === 1001,
+  }));
   t.deepEqual(reports[0], expected);
   t.deepEqual(reports[1]!.slice(-2), expected.slice(-2));
 });

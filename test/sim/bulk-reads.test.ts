@@ -3,7 +3,7 @@ import test from 'ava';
 import { keyAfterPrefix, scanRecords } from '../../lib/api/bucket/scan.ts';
 import type { Client } from '../../lib/api/client/client.ts';
 import { indexPrefix, mapPrefix, type RecordKey } from '../../lib/core/base/address.ts';
-import { type IndexOptions, json } from '../../lib/index.ts';
+import { type IndexOptions, json, RingletError } from '../../lib/index.ts';
 import { openSmallCluster } from '../helpers/cluster/interruptions.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
 import { settingsOf } from '../helpers/cluster/request-settings.ts';
@@ -53,7 +53,7 @@ async function open(indexes: IndexOptions = {}) {
   };
   const map = await cluster.settle(declare(indexes));
   const load = await costOf(() => map.setMany(KEYS.map((key) => [key, { n: 1, tags: ['old'] }])));
-  return { cluster, map, delays, declare, costOf, countEntries, load };
+  return { cluster, client, map, delays, declare, costOf, countEntries, load };
 }
 
 function mutate(value: Value | undefined): Value {
@@ -113,11 +113,13 @@ test('updateMany() keeps a write that is in flight when it starts', async (t) =>
 });
 
 test('updateMany() keeps a write that is in doubt when it starts', async (t) => {
-  const { cluster, map } = await open();
-  await cluster.network.rule('lose', { kinds: ['ClientPut', 'ReplicaPut'] }, { type: 'drop' });
+  const { cluster, client, map } = await open();
+  const { startPut } = client;
+  client.startPut = (_partition, _key, _write, _settings, _onDone, onFailed) =>
+    onFailed(new RingletError('RINGLET_TIMEOUT', 'The write is lost', { definite: false }));
   const written = map.set('b', { n: 10, tags: [] }, { timeoutMs: 20 });
   await t.throwsAsync(cluster.settle(written), { any: true });
-  cluster.heal();
+  client.startPut = startPut;
   await cluster.settle(map.updateMany(mutate));
   t.like(await cluster.settle(map.get('b')), { n: 11 });
 });

@@ -75,8 +75,8 @@ const ofMap: Record<keyof typeof mapOptionNames, Effect> = {
     let isDone = false;
     const map = cluster.map('reported', {
       indexes: { n: 'n' },
-      onBackfillProgress: ({ done }) => {
-        isDone = done;
+      onBackfillProgress: (progress) => {
+        isDone = progress.isDone;
       },
     });
     await cluster.settle(map.count({ index: 'n' }));

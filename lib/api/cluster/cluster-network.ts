@@ -6,6 +6,7 @@ import type { ActorAddress } from '../../core/base/address.ts';
 import { checkFunction, invalidOption, readOptions, show } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
 import { warnIfIgnored } from '../../core/base/ignored-arguments.ts';
+import { guardListener, type OnListenerError } from '../../core/base/listener-guard.ts';
 import { suggestion } from '../../core/base/suggestion.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import { RingletError } from '../../core/errors.ts';
@@ -26,7 +27,6 @@ import {
   type MessageKindName,
 } from '../../core/protocol/messages.ts';
 import type { ClusterHost } from '../../core/runtime/host.ts';
-import { guardListener, type OnListenerError } from './listener-guard.ts';
 import { describeFaults, type NetworkFault } from './network-faults.ts';
 import type { NodeNames } from './node-names.ts';
 import { awaitAll } from './zone-handle.ts';

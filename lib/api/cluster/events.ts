@@ -4,11 +4,11 @@
 import type { ActorAddress } from '../../core/base/address.ts';
 import { checkFunction, checkOneOf } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
+import { guardListener, type OnListenerError } from '../../core/base/listener-guard.ts';
 import { queueMicrotask } from '../../core/base/time.ts';
 import type { FolderReport } from '../../core/runtime/host.ts';
 import type { UnderReplicatedKey } from '../bucket/bucket.ts';
 import type { FaultEvent } from './fault-events.ts';
-import { guardListener, type OnListenerError } from './listener-guard.ts';
 
 /** An event about a node, store, disk or bucket. The `type` field identifies the kind of event. */
 export type ClusterEvent =

@@ -133,15 +133,15 @@ export interface SetManyOptions extends ChangeOptions {
 /** The progress of one call of `map.setMany()`. */
 export interface SetManyProgress {
   /** The number of leading entries that are stored, which a retry can skip. */
-  readonly completed: number;
+  readonly completedCount: number;
 }
 
 /** The progress of a backfill, which builds all new indexes of a map in one pass over its items. */
 export interface BackfillProgress {
   /** The number of items that the pass has visited. It restarts at 0 if another pass is needed. */
-  readonly completed: number;
+  readonly completedCount: number;
   /** True in the last report, when every index is complete, has failed or was removed. */
-  readonly done: boolean;
+  readonly isDone: boolean;
 }
 
 /** The options of `map.update()`. */

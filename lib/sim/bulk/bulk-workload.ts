@@ -309,7 +309,11 @@ export class BulkWorkload {
   private async set(key: string): Promise<boolean> {
     const expiresMs = this.drawExpiry();
     const value = this.newValue(expiresMs);
-    const call = await this.call(`set ${key}`, (map) => map.set(key, value, { expiresMs }));
+    // The sequencer does not cache the writes of `setMany`, so its cache cannot correct a stale scan.
+    const isCached = this.options.random.chance(0.3);
+    const call = await this.call<unknown>(`set ${key}`, (map) =>
+      isCached ? map.set(key, value, { expiresMs }) : map.setMany([[key, value]], { expiresMs }),
+    );
     this.record(key, call, `set v${value.id}`, [{ finds: anything, writes: value.id }]);
     return call.status === 'completed';
   }

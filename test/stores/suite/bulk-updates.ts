@@ -36,22 +36,20 @@ export function testBulkUpdates(test: Suite): void {
     t.false(await theirs.has('deleted'));
   });
 
-  test('`setMany` and a backfill report their progress', async (t, { both }) => {
-    const reports: BackfillProgress[] = [];
-    const [map] = both<{ n: number }>({
-      indexes: { n: 'n' },
-      onBackfillProgress: (progress) => reports.push(progress),
-    });
-    await map.count({ index: 'n' });
-    t.like(reports.at(-1), { completed: 0 });
+  test('`setMany` and a backfill report their progress', async (t, { store, both }) => {
+    const [map] = both<{ n: number }>();
     const counts: number[][] = [];
     await map.setMany(
       upTo(3).map((n) => [keyAt(n), { n }] as const),
       {
-        onProgress: async ({ completed }) => counts.push([completed, await map.count()]),
+        onProgress: async ({ completedCount }) => counts.push([completedCount, await map.count()]),
       },
     );
     t.deepEqual(counts, [[3, 3]]);
+    const reports: BackfillProgress[] = [];
+    const onBackfillProgress = (progress: BackfillProgress) => reports.push(progress);
+    await store.map(map.name, { indexes: { n: 'n' }, onBackfillProgress }).count({ index: 'n' });
+    t.deepEqual(reports.at(-1), { completedCount: 3, isDone: true });
   });
 
   test('`updateMany` keeps the writes and deletes that happen after its scan', async (t, {

@@ -116,7 +116,7 @@ async function writeInBatches<T>(
       throw count >= countMax ? indefinite(error) : error;
     });
     try {
-      await onProgress({ completed: count });
+      await onProgress({ completedCount: count });
     } catch (error) {
       throw stoppedAfter(count, '`onProgress`', error, false);
     }
@@ -147,7 +147,7 @@ async function writeStream<T>(
         await target.environment.items.setMany(batch, settings, storedCount);
         storedCount += batch.length;
         try {
-          if (onProgress !== undefined) await onProgress({ completed: storedCount });
+          if (onProgress !== undefined) await onProgress({ completedCount: storedCount });
         } catch (error) {
           reportError = error;
           throw error;

@@ -1,8 +1,8 @@
 /** Reports the progress of a map's backfill to the `onBackfillProgress` callbacks of the map objects that share it. */
 
+import { guardListener } from '../../../core/base/listener-guard.ts';
 import type { HostTime } from '../../../core/base/time.ts';
 import { messageOf } from '../../../core/errors.ts';
-import { guardListener } from '../../cluster/listener-guard.ts';
 import type { BackfillProgress } from '../options.ts';
 
 export type BackfillListener = (progress: BackfillProgress) => unknown;
@@ -13,7 +13,7 @@ const REPORT_COUNT = 1000;
 export class BackfillReporter {
   private readonly host: Pick<HostTime, 'warn'>;
   private readonly listeners = new Map<BackfillListener, BackfillListener>();
-  private completed = 0;
+  private completedCount = 0;
 
   constructor(host: Pick<HostTime, 'warn'>) {
     this.host = host;
@@ -32,15 +32,16 @@ export class BackfillReporter {
 
   /** Starts a pass over the map's items. */
   start(): void {
-    this.completed = 0;
+    this.completedCount = 0;
     this.report(false);
   }
 
   onItem(): void {
-    if (++this.completed % REPORT_COUNT === 0) this.report(false);
+    if (++this.completedCount % REPORT_COUNT === 0) this.report(false);
   }
 
-  report(done: boolean): void {
-    for (const listener of this.listeners.values()) listener({ completed: this.completed, done });
+  report(isDone: boolean): void {
+    for (const listener of this.listeners.values())
+      listener({ completedCount: this.completedCount, isDone });
   }
 }

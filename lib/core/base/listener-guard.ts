@@ -1,5 +1,5 @@
 /** Isolates a cluster from the errors of an application's listeners. */
-import { bindContext } from '../../core/base/async-context.ts';
+import { bindContext } from './async-context.ts';
 
 /** Receives what a listener threw or rejected with. */
 export type OnListenerError = (error: unknown) => void;
