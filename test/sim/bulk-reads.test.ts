@@ -94,7 +94,7 @@ test('a backfill of two indexes reads and decodes each item once', async (t) => 
   t.is(await countEntries(), 6);
 });
 
-test('updateMany() reads only the item again that is written after its scan', async (t) => {
+test('updateMany() rereads only an item that is written after its scan', async (t) => {
   const { cluster, map, delays, costOf } = await open();
   delays.pageMs = 100;
   const write = () => cluster.sleep(50).then(() => map.setMany([['b', { n: 10, tags: [] }]]));

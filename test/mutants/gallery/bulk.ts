@@ -21,26 +21,35 @@ export const bulkMutants: readonly Mutant[] = [
     changes: [{ file: updateMany, replace: 'current!.ticket === scanned.ticket', by: 'true' }],
   },
   {
-    ...bulk,
     id: 'scan-tracker-misses-writes',
     bug: 'A bulk operation uses a scanned item that has been written since.',
     changes: [{ file: tracker, replace: 'this.written.delete(key) || ', by: '' }],
+    checkers: ['test'],
+    test: {
+      file: 'test/sim/bulk-reads.test.ts',
+      title: 'rereads only an item that is written after its scan',
+    },
   },
-  ...[
-    ['in flight', 'for (const key of queue.lockedKeys) this.add(key);'],
-    ['in doubt', 'for (const { location } of unfinished.values()) this.add(location.recordKey);'],
-  ].map(
-    ([state, replace]): Mutant => ({
-      id: `scan-tracker-misses-${state!.replace(' ', '-')}`,
-      bug: `\`updateMany\` overwrites a write that was ${state} when it started.`,
-      checkers: ['test'],
-      changes: [{ file: tracker, replace: replace!, by: '' }],
-      test: {
-        file: 'test/sim/bulk-reads.test.ts',
-        title: `keeps a write that is ${state} when it starts`,
-      },
-    }),
-  ),
+  {
+    id: 'scan-tracker-misses-in-flight',
+    bug: '`updateMany` overwrites a write that was in flight when it started.',
+    checkers: ['test'],
+    changes: [{ file: tracker, replace: 'queue.lockedKeys', by: '[]' }],
+    test: {
+      file: 'test/sim/bulk-reads.test.ts',
+      title: 'keeps a write that is in flight when it starts',
+    },
+  },
+  {
+    id: 'scan-tracker-misses-in-doubt',
+    bug: '`updateMany` overwrites a write that was in doubt when it started.',
+    checkers: ['test'],
+    changes: [{ file: tracker, replace: 'unfinished.values()', by: '[]' }],
+    test: {
+      file: 'test/sim/bulk-reads.test.ts',
+      title: 'keeps a write that is in doubt when it starts',
+    },
+  },
   {
     ...bulk,
     id: 'drop-keeps-entries',

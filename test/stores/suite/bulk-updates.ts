@@ -36,7 +36,7 @@ export function testBulkUpdates(test: Suite): void {
     t.false(await theirs.has('deleted'));
   });
 
-  test('`setMany` and a backfill report their progress', async (t, { store, both }) => {
+  test('`setMany` and a backfill report their progress', async (t, { one, both }) => {
     const [map] = both<{ n: number }>();
     const counts: number[][] = [];
     await map.setMany(
@@ -48,7 +48,7 @@ export function testBulkUpdates(test: Suite): void {
     t.deepEqual(counts, [[3, 3]]);
     const reports: BackfillProgress[] = [];
     const onBackfillProgress = (progress: BackfillProgress) => reports.push(progress);
-    await store.map(map.name, { indexes: { n: 'n' }, onBackfillProgress }).count({ index: 'n' });
+    await one.map(map.name, { indexes: { n: 'n' }, onBackfillProgress }).count({ index: 'n' });
     t.deepEqual(reports.at(-1), { completedCount: 3, isDone: true });
   });
 

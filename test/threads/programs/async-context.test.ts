@@ -80,12 +80,12 @@ const mapCases: Cases<Pick<MapStore, 'map' | 'transaction'>> = {
     },
   },
   'the codec of an indexed map': {
-    covers: ['MapOptions.codec'],
+    covers: ['MapOptions.codec', 'MapOptions.onBackfillProgress'],
     async run(store, caller) {
       const codec = codecOf(caller);
       const name = `rows of ${caller.name}`;
       await store.map(name, { codec }).set('backfilled', { n: 0 });
-      const map = store.map(name, { codec, indexes });
+      const map = store.map(name, { codec, indexes, onBackfillProgress: caller.see });
       await map.count({ index: 'byN' });
       await map.add('k', { n: 1 });
       await map.set('k', { n: 3 }, { ifVersion: await map.set('k', { n: 2 }) });
@@ -131,13 +131,13 @@ const mapCases: Cases<Pick<MapStore, 'map' | 'transaction'>> = {
     },
   },
   'a stream, and a bulk update whose callback is retried': {
-    covers: ['ClusterMap.updateMany', 'UpdateManyOptions.onProgress'],
+    covers: ['ClusterMap.updateMany', 'UpdateManyOptions.onProgress', 'SetManyOptions.onProgress'],
     async run(store, { name, see }) {
       const map = store.map<number>('bulk');
       async function* entries(): AsyncGenerator<[[string, string], number]> {
         for (const key of 'ab') yield see([[name, key], 0]);
       }
-      await map.setMany(entries());
+      await map.setMany(entries(), { onProgress: see });
       let concurrent: Promise<string> | undefined;
       const change = (n: number) => {
         concurrent ??= map.set([name, 'b'], 1);
