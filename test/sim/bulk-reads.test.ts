@@ -115,8 +115,9 @@ test('updateMany() keeps a write that is in flight when it starts', async (t) =>
 test('updateMany() keeps a write that is in doubt when it starts', async (t) => {
   const { cluster, client, map } = await open();
   const { startPut } = client;
-  client.startPut = (_partition, _key, _write, _settings, _onDone, onFailed) =>
-    onFailed(new RingletError('RINGLET_TIMEOUT', 'The write is lost', { definite: false }));
+  const lose = (...request: Parameters<Client['startPut']>): void =>
+    request[5](new RingletError('RINGLET_TIMEOUT', 'The write is lost', { definite: false }));
+  Object.assign(client, { startPut: lose });
   const written = map.set('b', { n: 10, tags: [] }, { timeoutMs: 20 });
   await t.throwsAsync(cluster.settle(written), { any: true });
   client.startPut = startPut;
