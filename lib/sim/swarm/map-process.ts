@@ -35,6 +35,7 @@ export class MapProcess {
   isAlive = true;
   isStarting = false;
   isCounting = false;
+  hasDeclaredIndexes = false;
   /** The checker for this process's watch, or `null` if the run has no watch. */
   watchChecker: WatchChecker | null = null;
   private readonly aborter = new AbortController();

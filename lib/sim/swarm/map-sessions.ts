@@ -313,6 +313,7 @@ export class MapSessions {
   }
 
   private declareIndexes(): void {
+    this.process.hasDeclaredIndexes = true;
     const { sequencer, inFlight } = this.process;
     const end = () => inFlight.delete(end);
     // Once an index is marked as complete, every item must have an entry in it.
@@ -349,7 +350,11 @@ export class MapSessions {
     // As for I20, the messages of a crashed process must have been lost, as they are in a real crash.
     if (own.isCounting || (!this.crashesNodes && this.processes.length > 1)) return;
     const indexes = sequencer.indexes.indexesOf('m').filter(({ isWhole }) => isWhole);
-    if (indexes.length === 0) return;
+    if (indexes.length === 0) {
+      // Like a query, a count resumes a backfill that a crash has interrupted.
+      if (this.processes.length > 1 && !own.hasDeclaredIndexes) this.declareIndexes();
+      return;
+    }
     const value = random.pick([null, entryOfWriter(0), entryOfWriter(1)]);
     const selection = selectionOf(world.ring, 'm', random.pick(indexes), value);
     const isRacing = sequencer.indexes.tracker.pendingIn(selection.ranges).length > 0;

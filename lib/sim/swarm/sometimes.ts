@@ -92,6 +92,7 @@ export const requiredSometimes: readonly string[] = [
   'maps: an index count reads only entries',
   'maps: changes of one item share a write',
   'maps: changes of several items share a transaction',
+  'maps: index entries are counted after a crash',
   'maps: indexes are reset after a loss',
   'node: a background step waits for requests',
   'node: a direct write races with a ring change',

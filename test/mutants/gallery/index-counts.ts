@@ -14,7 +14,7 @@ export const indexCountMutants: readonly Mutant[] = [
   {
     id: 'count-trusts-loaded-index',
     bug: 'the index of a crashed process counts as exact',
-    checkers: ['I23'],
+    checkers: ['test'],
     changes: [
       {
         file: tracker,
@@ -22,7 +22,24 @@ export const indexCountMutants: readonly Mutant[] = [
         by: 'for (const { id } of indexes)',
       },
     ],
-    plan: { ...busyMap, rounds: 10 },
+    test: { file, title: 'verified once' },
+  },
+  {
+    id: 'count-adds-pending-entries',
+    bug: 'a count includes an entry that is being removed',
+    checkers: ['I23'],
+    changes: [
+      { file: counter, replace: 'isCounted: expiresMs > tally.wallMs', by: 'isCounted: true' },
+    ],
+    plan: { ...busyMap, syncMs: 1, mapSessions: 4, operationsPerSecond: 20_000, durationMs: 600 },
+  },
+  {
+    id: 'count-includes-obsolete-entries',
+    bug: 'obsolete entries are neither removed nor tracked',
+    checkers: ['I29'],
+    changes: [{ file: indexes, replace: 'add(oldEntries, entries, oldMs, ABSENT_MS);', by: '' }],
+    plan: busyMap,
+    isBulk: true,
   },
   {
     id: 'count-ignores-shorter-ttl',
