@@ -64,11 +64,15 @@ export class OverwriteDetector {
     this.checkSamples(hasOtherFile(this.connection.name, this.file));
   }
 
+  /** True if {@link checkPeriodically} would read the files. */
+  get isDue(): boolean {
+    return performance.now() >= this.nextCheckMs || this.error !== null;
+  }
+
   /** A cheaper check for reads, which a file that was renamed over the open one does not affect. */
   checkPeriodically(): void {
-    const nowMs = performance.now();
-    if (nowMs < this.nextCheckMs && this.error === null) return;
-    this.nextCheckMs = nowMs + CHECK_INTERVAL_MS;
+    if (!this.isDue) return;
+    this.nextCheckMs = performance.now() + CHECK_INTERVAL_MS;
     this.checkSamples(false);
   }
 

@@ -149,6 +149,8 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   private putCount = 0;
   private getCount = 0;
   private readonly damagedCount: number;
+  /** The `loadCount` of the tables at the last check of {@link prepareLookup}. */
+  private checkedLoadCount = 0;
   /** The number of times that a read has found a corrupt record. */
   private corruptCount = 0;
   /** The earliest time of the next test write that checks whether a full disk has space again. */
@@ -314,7 +316,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     const buffered = this.current.get(keyspaceId, key) ?? this.frozen?.get(keyspaceId, key);
     if (buffered) return isRemoval(buffered) ? null : buffered;
     try {
-      this.database.overwrites.checkPeriodically();
+      if (!this.prepareLookup(keyspaceId, key)) return null;
       const logged = this.replay?.index?.get(keyspaceId, key);
       if (logged) return isRemoval(logged) ? null : logged;
       const found = this.tables.get(keyspaceId, key);
@@ -333,9 +335,29 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     const logged =
       this.replay && this.attempt('read', () => this.replay?.index?.get(keyspaceId, key));
     if (logged) return isRemoval(logged) ? null : { key, record: logged };
-    const found = this.attempt('read', () => this.tables.getOutline(keyspaceId, key));
-    if (found?.record === CORRUPT) this.corruptCount++;
-    return found;
+    assert(this.state === 'open', 'a failed or closed store is not read');
+    try {
+      if (!this.prepareLookup(keyspaceId, key)) return null;
+      const found = this.tables.getOutline(keyspaceId, key);
+      if (found?.record === CORRUPT) this.corruptCount++;
+      return found;
+    } catch (error) {
+      throw this.failed('read', error);
+    }
+  }
+
+  /**
+   * Checks periodically that the file has not been overwritten. It returns false instead if a manifest
+   * from before the last check rules out the key, so that writes of new keys need no file access.
+   */
+  private prepareLookup(keyspaceId: KeyspaceId, key: RecordKey): boolean {
+    const { tables, database } = this;
+    if (!database.overwrites.isDue) return true;
+    const isChecked = !this.replay && tables.loadCount === this.checkedLoadCount;
+    if (isChecked && tables.rulesOut(keyspaceId, key)) return false;
+    database.overwrites.checkPeriodically();
+    this.checkedLoadCount = tables.loadCount;
+    return true;
   }
 
   remainsOf(keyspaceId: KeyspaceId, key: RecordKey): RecordRemains | null {

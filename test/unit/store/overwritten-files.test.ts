@@ -124,6 +124,19 @@ posixTest('a store stops serving reads once its file has been overwritten', (t) 
   store.discard();
 });
 
+posixTest('a manifest from an overwritten file does not keep reporting keys as absent', (t) => {
+  const { file, older, store } = openChanged(t);
+  // This read loads the manifest after its check, so the file could have been overwritten in between.
+  textAt(store, 'absent');
+  overwrite(file, older.file);
+  const endMs = performance.now() + 5000;
+  const read = (): void => {
+    while (performance.now() < endMs) textAt(store, 'absent');
+  };
+  t.throws(read, { code: 'RINGLET_STORE_FAILED', message: /overwritten/ });
+  store.discard();
+});
+
 posixTest('a backup fails if the file has been overwritten', async (t) => {
   const { file, image, older, store } = openChanged(t);
   overwrite(file, older.file);

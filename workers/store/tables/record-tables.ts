@@ -106,6 +106,8 @@ export class RecordTables {
   private readonly values: ValueTable;
   private readonly manifest: KeyManifest;
   private readonly loaded = new Map<KeyspaceId, Segments>();
+  /** The number of times that the manifest of a keyspace was read from the file. */
+  loadCount = 0;
   /** The keys whose values were found to be corrupt, as returned by {@link nameOf}. */
   private readonly corruptKeys = new Set<string>();
 
@@ -126,6 +128,7 @@ export class RecordTables {
         throw new RowOrderError();
       }
       this.loaded.set(keyspaceId, segments);
+      this.loadCount++;
     }
     return segments;
   }
@@ -177,6 +180,13 @@ export class RecordTables {
   remainsOf(keyspaceId: KeyspaceId, key: RecordKey): RecordRemains | null {
     const sealed = this.tableOf(keyspaceId).get(keyspaceId, key);
     return sealed && remainsOfRow(keyspaceId, key, sealed);
+  }
+
+  /** True if the part of the manifest that is in memory shows that a key is absent. */
+  rulesOut(keyspaceId: KeyspaceId, key: RecordKey): boolean {
+    const segments = this.loaded.get(keyspaceId);
+    if (segments === undefined) return false;
+    return segments.isEmpty || !segments.mayHave(key, hashOfKey(keyspaceId, key));
   }
 
   /** Returns false if a key is certainly absent. It reads only the manifest. */
