@@ -3,7 +3,12 @@ import test from 'ava';
 import type { Client } from '../../lib/api/client/client.ts';
 import { restoreIndexEntry } from '../../lib/api/map/index/map-indexes.ts';
 import type { ItemLocation } from '../../lib/api/map/item-requests.ts';
-import { indexPrefix, mapPrefix, type RequestId } from '../../lib/core/base/address.ts';
+import {
+  INDEXED_PREFIX,
+  indexPrefix,
+  mapPrefix,
+  type RequestId,
+} from '../../lib/core/base/address.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import { bytes, json } from '../../lib/index.ts';
 import { MapMetadata } from '../../lib/recovery/map-metadata.ts';
@@ -346,4 +351,62 @@ test('the state of a clean shutdown is void after a rollback or a recovery', asy
     Object.assign(Reflect.get(cluster, 'mapEnvironment'), { openEvents });
   });
   t.deepEqual(await shop.count(), [3, 3]);
+});
+
+test('a loss is not forgotten if its process crashes without using a map', async (t) => {
+  for (const node of ['a', 'b', 'c']) {
+    const shop = await open({ replication: { n: 1 } });
+    const { cluster } = shop;
+    await shop.total();
+    await shop.restart('close');
+    cluster.node(node).wipe();
+    cluster.heal();
+    await cluster.run(1000);
+    await shop.restart('crash', () => {
+      const openEvents = [{ type: 'store', status: 'recovered' }];
+      Object.assign(Reflect.get(cluster, 'mapEnvironment'), { openEvents });
+    });
+    if ((await cluster.settle(shop.map.indexNames())).length === 0) continue;
+    const total = await shop.total();
+    t.is(total, (await cluster.settle(listOf(shop.map.values(ALL)))).length, node);
+  }
+});
+
+test('an index that is declared again after a rollback ignores its earlier entries', async (t) => {
+  const cluster = openSmallCluster();
+  const first = replaceSequencer(cluster);
+  const map = cluster.map<Value>('m', { indexes: { note: 'note' } });
+  await cluster.settle(map.set('a', { v: 1 }));
+  await cluster.run(200);
+  // The nodes keep the entries of the second index, but lose its definition.
+  const { client } = first.environment;
+  const { startPut } = client;
+  const losing: Client['startPut'] = (partition, key, ...rest) =>
+    startPut(
+      partition,
+      key.startsWith(INDEXED_PREFIX) ? (`${mapPrefix('lost')}m` as typeof key) : key,
+      ...rest,
+    );
+  Object.assign(client, { startPut: losing });
+  const count = () => cluster.settle(cluster.map('m', { indexes: { v: 'v' } }).count(ALL));
+  t.is(await count(), 1);
+  first.crash();
+  Object.assign(first.environment, { openEvents: [{ type: 'store', status: 'rolled-back' }] });
+  replaceSequencer(cluster);
+  await cluster.settle(cluster.map('m').delete('a'));
+  await cluster.run(2000);
+  t.is(await count(), 0);
+});
+
+test('a variant of the JSON codec omits an item that plain JSON has deleted', async (t) => {
+  const cluster = openSmallCluster();
+  const plain = json<Partial<Value>>();
+  const codec = { ...plain, decode: (value: Uint8Array) => ({ v: 0, ...plain.decode(value) }) };
+  const map = cluster.map<Partial<Value>>('m', { codec, indexes: { v: 'v' } });
+  for (const query of [() => map.count(ALL), async () => (await listOf(map.keys(ALL))).length]) {
+    await cluster.settle(map.set('a', {}));
+    t.is(await cluster.settle(query()), 1);
+    await cluster.settle(cluster.map('m').delete('a'));
+    t.is(await cluster.settle(query()), 0);
+  }
 });

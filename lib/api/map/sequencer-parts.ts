@@ -195,10 +195,9 @@ export function createSequencerParts(
     time,
     outages: new OutageTracker(client, replication.n, 0),
     isLocked: (key) => queue.isLocked(key),
-    // The source of a backup may have had a loss that it records only when it shuts down.
+    // A process records a loss only when it shuts down, so a crash or a backup can hide one.
     hasLostWrites:
-      Boolean(environment.restored) ||
-      openEvents.some((event) => event.type === 'store' && event.status !== 'recovered'),
+      Boolean(environment.restored) || openEvents.some((event) => event.type === 'store'),
   });
   const indexes = new ItemIndexes({
     tracker,

@@ -198,6 +198,39 @@ export const indexCountMutants: readonly Mutant[] = [
     test: { file, title: 'rollback or a recovery' },
   },
   {
+    id: 'count-forgets-loss-in-crash',
+    bug: 'exact ranges are loaded after a crash that hid a data loss',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/map/sequencer-parts.ts',
+        replace: "event.type === 'store'",
+        by: "event.type === 'store' && event.status !== 'recovered'",
+      },
+    ],
+    test: { file, title: 'not forgotten' },
+  },
+  {
+    id: 'count-trusts-reused-id',
+    bug: 'an index that reuses an ID after a rollback counts as exact',
+    checkers: ['test'],
+    changes: [{ file: tracker, replace: 'if (this.hasLostWrites) return;', by: '' }],
+    test: { file, title: 'declared again' },
+  },
+  {
+    id: 'count-trusts-json-variant',
+    bug: 'a variant of the JSON codec trusts the entries that plain JSON maintains',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/map/index/map-indexes.ts',
+        replace: ' || isJsonVariant(this.codec)',
+        by: '',
+      },
+    ],
+    test: { file, title: 'variant of the JSON codec' },
+  },
+  {
     id: 'count-ignores-recovery',
     bug: 'exact ranges are loaded for an index that was reset',
     checkers: ['test'],

@@ -8,7 +8,7 @@
  *
  * A range becomes exact in three ways:
  *
- * 1. This process declares the index. Its ID is new, so it has no earlier entries.
+ * 1. This process declares the index, and no data was lost. Its ID is new, so it has no earlier entries.
  * 2. A count verifies the range (`entry-verifier.ts`).
  * 3. The previous process stored it in the record of its clean shutdown. Every release replaces that
  *    record before its first write, so a crash, a backup of a running sequencer or a write of an
@@ -73,7 +73,7 @@ interface EntryTrackerOptions {
   readonly time: Clocks;
   readonly outages: Pick<OutageTracker, 'takePartitionsAtRisk'>;
   readonly isLocked: (key: RecordKey) => boolean;
-  /** True if a node had lost data, or was restored from a backup, when the cluster was opened. */
+  /** True if a node had crashed, lost data or been restored from a backup when the cluster was opened. */
   readonly hasLostWrites: boolean;
 }
 
@@ -145,6 +145,8 @@ export class EntryTracker {
     if (!tracked) return;
     for (const id of tracked.ranges.keys())
       if (!indexes.some((index) => index.id === id)) tracked.ranges.delete(id);
+    // If the definitions were rolled back, the ID of a new index may already have entries.
+    if (this.hasLostWrites) return;
     for (const { id } of added) tracked.ranges.set(id, [entireIndex(map, id)]);
   }
 

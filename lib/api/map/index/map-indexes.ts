@@ -58,7 +58,12 @@ import {
   type WantedIndex,
 } from './map-index.ts';
 import { declareQueue } from './queue-maps.ts';
-import { checkReadable, hasCustomFields, type LocalIndexer } from './value-indexer.ts';
+import {
+  checkReadable,
+  hasCustomFields,
+  isJsonVariant,
+  type LocalIndexer,
+} from './value-indexer.ts';
 
 /** A validated query on a complete index. */
 export interface PreparedQuery {
@@ -269,9 +274,10 @@ export class MapIndexes {
         ranges: ranges.map((range) => ({ ...range, partition })),
       };
     };
-    const keys = (limit: number) => batches(null, limit, reader.mayBeStale ? undefined : select());
+    const needsItems = reader.mayBeStale || isJsonVariant(this.codec);
+    const keys = (limit: number) => batches(null, limit, needsItems ? undefined : select());
     const count = async (limit: number): Promise<number> => {
-      const isListed = reader.mayBeStale || limit !== Number.POSITIVE_INFINITY;
+      const isListed = needsItems || limit !== Number.POSITIVE_INFINITY;
       const counted = isListed ? null : await this.countEntries(select(), settings);
       if (counted !== null) return counted;
       let total = 0;

@@ -49,6 +49,14 @@ export function hasCustomFields<T>(codec: Codec<T>): boolean {
   return hasCustomDecode(codec) || codec.fieldAt !== undefined;
 }
 
+/**
+ * True if a codec has the name of the JSON codec, but its own fields. Writers that use plain JSON, such
+ * as the CLI, then compute other entries, and can leave stale ones that the sequencer does not track.
+ */
+export function isJsonVariant<T>(codec: Codec<T>): boolean {
+  return codec.name === usual.name && hasCustomFields(codec);
+}
+
 const defaultIndexers = new WeakSet<Indexer>();
 
 /**
