@@ -65,6 +65,15 @@ test('a backfill reports to every map object that shares it, even if a callback 
   t.deepEqual(reports[1]!.slice(-2), expected.slice(-2));
 });
 
+test('withIndexes() keeps the onBackfillProgress callback of its map', async (t) => {
+  const cluster = SimulatedCluster.open({ seed: 1, nodes: 1 });
+  const reports: BackfillProgress[] = [];
+  const map = cluster.map('m', { onBackfillProgress: (progress) => reports.push(progress) });
+  await cluster.settle(map.setMany(entriesOf(3)));
+  await cluster.settle(map.withIndexes({ n: 'n' }).count({ index: 'n' }));
+  t.deepEqual(reports.at(-1), { completedCount: 3, isDone: true });
+});
+
 test('a progress callback must be a function', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 1 });
   const options = { onProgress: 1 as never };

@@ -187,7 +187,8 @@ export class ClusterMap<T, K extends ItemKey = ItemKey, I extends string = strin
     const { codec = json<T>(), ttlMs = Number.POSITIVE_INFINITY, indexes = noOptions } = given;
     this.name = name;
     this.environment = environment;
-    this.options = { codec, ttlMs, keyType: given.keyType, location: given.location };
+    const { keyType, location, onBackfillProgress } = given;
+    this.options = { codec, ttlMs, keyType, location, onBackfillProgress };
     this.format = new MapFormat(name, environment, given.keyType);
     this.reads = new MapReads(environment, this.format, given.location);
     this.valueFormat = new ValueFormat('map', name, codec, environment.limits.valueBytesMax);
