@@ -8,6 +8,7 @@
 import type { ActorAddress } from '../../core/base/address.ts';
 import { checkInteger, invalidOption, readOptions } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
+import { warnIfMisspelled } from '../../core/base/ignored-arguments.ts';
 import type { Key } from '../../core/base/key.ts';
 import { guardListener, type OnListenerError } from '../../core/base/listener-guard.ts';
 import type { ClusterConfig } from '../../core/config/cluster-config.ts';
@@ -508,7 +509,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
    * @throws {RingletError} RINGLET_OPTION_INVALID, in which case the cluster stays open.
    * @example await cluster.close({ onProgress: console.log });
    */
-  close(options: CloseOptions): Promise<void>;
+  close(options: CloseOptions | undefined): Promise<void>;
   /**
    * Shuts the cluster down: rejects requests in flight, closes all stores cleanly and unlocks the
    * data directory. It is safe to call more than once; every call waits for the same shutdown.
@@ -519,6 +520,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
   close(): Promise<void>;
   close(options?: CloseOptions): Promise<void> {
     // Other arguments are ignored, because applications also use the bound method as a listener.
+    warnIfMisspelled(this.environment.time, 'close', options, ['onProgress']);
     const onProgress = options?.onProgress;
     if (typeof onProgress === 'function')
       this.closeListeners.push(guardListener(onProgress, this.environment.onListenerError));

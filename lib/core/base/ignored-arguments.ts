@@ -5,6 +5,7 @@
  */
 import { RingletError } from '../errors.ts';
 import { show } from './check.ts';
+import { nearestName } from './suggestion.ts';
 import type { HostTime } from './time.ts';
 
 const RESTRICTING_NAME =
@@ -41,6 +42,22 @@ export function warnIfIgnored(
 ): void {
   if (!isRestricting(extra) && !isOptionsObject(extra[0])) return;
   host.warn?.('RINGLET_OPTION_SUSPICIOUS', `${method}() ignores an extra argument. ${advice}`);
+}
+
+/** Warns about unknown options that resemble known ones. Other properties may belong to an event. */
+export function warnIfMisspelled(
+  host: Pick<HostTime, 'warn'>,
+  method: string,
+  options: unknown,
+  known: readonly string[],
+): void {
+  if (!isOptionsObject(options)) return;
+  for (const name of Object.keys(options)) {
+    const intended = nearestName(name, known);
+    if (intended === null || intended === name) continue;
+    const message = `${method}() ignores the option ${show(name)}. Did you mean \`${intended}\`?`;
+    host.warn?.('RINGLET_OPTION_SUSPICIOUS', message);
+  }
 }
 
 /**

@@ -53,6 +53,13 @@ test('close() rejects an invalid callback, but still works as a signal listener'
   await listener('SIGTERM');
 });
 
+test('close() warns about a misspelled option', async (t) => {
+  const cluster = await Cluster.open(options);
+  const warned = nextWarning(/ignores the option "onProgres"/);
+  await cluster.close({ onProgres() {} } as never);
+  t.like((await warned)[0], { code: 'RINGLET_OPTION_SUSPICIOUS' });
+});
+
 test('if one store fails to close, the final commits of the others are saved', async (t) => {
   const dataDir = quickFolder(t);
   const cluster = await Cluster.open({ ...options, dataDir });
