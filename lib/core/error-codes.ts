@@ -60,6 +60,7 @@ export const errorCodes = {
   /**
    * The encoded value is larger than `limits.valueBytesMax`, or the values that a transaction writes
    * exceed 1 GiB in total.
+   * A transaction with more than 256 items can read and write only 1/32 of `limits.memoryBytesMax`.
    */
   RINGLET_VALUE_TOO_LARGE: {
     definite: true,
@@ -84,8 +85,8 @@ export const errorCodes = {
     advice: 'Pass the cursor unchanged and with the same query, or omit it to get the first page.',
   },
   /**
-   * A callback of `updateMany()` or the async iterable of `setMany()` threw an error, which is in
-   * `cause`. The message says how far the call got.
+   * A callback of `updateMany()` or `setMany()`, or the async iterable of `setMany()`, threw an error,
+   * which is in `cause`. The message says how far the call got.
    */
   RINGLET_CALLBACK_FAILED: {
     definite: false,
