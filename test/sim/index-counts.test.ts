@@ -410,3 +410,18 @@ test('a variant of the JSON codec omits an item that plain JSON has deleted', as
     t.is(await cluster.settle(query()), 0);
   }
 });
+
+test('a failed write with unknown old entries does not shorten their expiry', async (t) => {
+  const { cluster, map, failing, total } = await open();
+  const value = { v: Array.from({ length: 101 }, (_, at) => at) };
+  await cluster.settle(map.set('d', value, { ttlMs: 60_000 }));
+  // The entries are now newer than their item, so the next write stores all of them again.
+  await failing(ITEMS, () => map.set('d', value));
+  await failing(ITEMS, () => map.set('d', value, { ttlMs: 1000 }));
+  await cluster.run(1000);
+  t.deepEqual(await cluster.settle(listOf(map.values({ ...ALL, equals: 50 }))), [value]);
+  await cluster.settle(map.set('d', value, { ttlMs: 3000 }));
+  t.is(await total(), 104);
+  await cluster.run(3000);
+  t.is(await total(), 3);
+});

@@ -231,6 +231,13 @@ export const indexCountMutants: readonly Mutant[] = [
     test: { file, title: 'variant of the JSON codec' },
   },
   {
+    id: 'failed-write-shortens-entries',
+    bug: 'a write with unknown old entries shortens their expiry before it stores its item',
+    checkers: ['test'],
+    changes: [{ file: indexes, replace: '(before?.expiresMs ?? 0)', by: '0' }],
+    test: { file, title: 'does not shorten' },
+  },
+  {
     id: 'count-ignores-recovery',
     bug: 'exact ranges are loaded for an index that was reset',
     checkers: ['test'],

@@ -302,7 +302,9 @@ export class ItemIndexes {
     if (entries === null) yield* this.markIncomplete(map.name, settings);
     if (changed.length === 0) return removeNothing;
     const added = changed.filter(precedesItem).map(({ entry }) => entry);
-    const { sequenceNumber, expiresMs } = write;
+    const { sequenceNumber } = write;
+    // The old value may have the same entries, and still needs them if the item's write fails.
+    const expiresMs = Math.max(write.expiresMs, oldEntries === null ? (before?.expiresMs ?? 0) : 0);
     const entry = { sequenceNumber, value: NO_BYTES, expiresMs };
     try {
       yield* this.options.requests.storeAll(added, entry, settings);
