@@ -74,7 +74,7 @@ const COUNT_MAX = 256;
 export class AppliedIntents {
   private readonly options: AppliedIntentsOptions;
   private readonly byRecord = new Map<RecordKey, AppliedIntent>();
-  private readonly byItem = new Map<RecordKey, AppliedIntent[]>();
+  private readonly byItem = new Map<RecordKey, Set<AppliedIntent>>();
   /**
    * The intents of completed transactions, oldest first. An intent leaves this list as soon as a
    * write tries to replace or remove it.
@@ -117,9 +117,7 @@ export class AppliedIntents {
     for (const { location: item, write } of writes) {
       if (write.value === null) continue;
       keys.push(item.recordKey);
-      const intents = this.byItem.get(item.recordKey);
-      if (intents === undefined) this.byItem.set(item.recordKey, [intent]);
-      else intents.push(intent);
+      this.byItem.set(item.recordKey, (this.byItem.get(item.recordKey) ?? new Set()).add(intent));
     }
     if (this.waiting.length < COUNT_MAX) this.waiting.push(intent);
     else this.removeInBackground(intent);
@@ -189,7 +187,7 @@ export class AppliedIntents {
   }
 
   private intentsOf(keys: readonly RecordKey[]): AppliedIntent[] {
-    return [...new Set(keys.flatMap((key) => this.byItem.get(key) ?? []))];
+    return [...new Set(keys.flatMap((key) => [...(this.byItem.get(key) ?? [])]))];
   }
 
   /** Removes an intent from the waiting list. Returns `false` if it was not in the list. */
@@ -265,8 +263,8 @@ export class AppliedIntents {
     this.byRecord.delete(recordKey);
     for (const key of intent.keys) {
       const intents = this.byItem.get(key)!;
-      if (intents.length === 1) this.byItem.delete(key);
-      else intents.splice(intents.indexOf(intent), 1);
+      intents.delete(intent);
+      if (intents.size === 0) this.byItem.delete(key);
     }
   }
 }

@@ -135,10 +135,6 @@ export class CacheGeneration {
     this.bytes = new Uint8Array(this.buffer, 0, length);
   }
 
-  has(key: RecordKey): boolean {
-    return this.writes.get(key)?.isTaken === false;
-  }
-
   /** Removes an item's write. Returns false if it was not cached. */
   remove(key: RecordKey): boolean {
     const cached = this.writes.get(key);

@@ -104,11 +104,6 @@ export class LatestWrites {
     return this.unlessCollected(this.young.copy(key, false) ?? this.old.copy(key, false));
   }
 
-  /** True if {@link take} is likely to return the item. This copies nothing. */
-  mayHave(key: RecordKey): boolean {
-    return this.young.has(key) || this.old.has(key);
-  }
-
   /** Removes an item's latest write from the cache. */
   forget(key: RecordKey): void {
     if (!this.young.remove(key)) this.old.remove(key);

@@ -10,12 +10,7 @@ import { type FoundItem, itemAt } from './item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
 import type { LatestWrites } from './latest-writes.ts';
 import { all, type Steps } from './steps.ts';
-import {
-  GROUP_COUNT_MAX,
-  type MemoryLimit,
-  readInGroups,
-  readSettingsOf,
-} from './transaction-limits.ts';
+import { GROUP_COUNT_MAX, type MemoryLimit, readInGroups } from './transaction-limits.ts';
 import type { UnfinishedChanges } from './unfinished-changes.ts';
 
 interface LockedReadsOptions {
@@ -54,19 +49,9 @@ export class LockedReads {
 
   /** Works like {@link current} for all items of a change. */
   currentOfAll(locations: readonly ItemLocation[], settings: TimedSettings): Steps<FoundItem[]> {
-    const own = readSettingsOf(locations.length, settings);
-    return readInGroups(locations, this.options.limits, (group) => this.currentOfGroup(group, own));
-  }
-
-  private *currentOfGroup(
-    group: readonly ItemLocation[],
-    settings: TimedSettings,
-  ): Steps<FoundItem[]> {
-    const cached = group.map(({ recordKey }) => this.options.latest.take(recordKey));
-    const missing = group.filter((_, index) => cached[index] === null);
-    const found = yield* all(missing.map((location) => this.current(location, settings)));
-    let next = 0;
-    return cached.map((item) => item ?? found[next++]!);
+    return readInGroups(locations, this.options.limits, (group) =>
+      all(group.map((location) => this.current(location, settings))),
+    );
   }
 
   /**

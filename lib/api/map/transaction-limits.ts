@@ -6,7 +6,7 @@
 import { type Limits, TRANSACTION_BYTES_MAX } from '../../core/config/limits.ts';
 import { RingletError } from '../../core/errors.ts';
 import type { ItemWrite } from './item.ts';
-import type { ItemLocation, TimedSettings } from './item-requests.ts';
+import type { ItemLocation } from './item-requests.ts';
 import type { Steps } from './steps.ts';
 
 /** Each item needs a write, and all stay locked until the last one is done. */
@@ -17,14 +17,6 @@ export const GROUP_COUNT_MAX = 256;
 
 /** The intent, the messages and the buffers of the replica nodes hold many copies of each value. */
 const BUDGET_DIVISOR = 32;
-
-/** A transaction with fewer items reads through coordinators, which bypass a slow node sooner. */
-const BATCHED_COUNT_MIN = 4;
-
-/** Returns the settings for the reads of a change, which share one request per node if there are many. */
-export function readSettingsOf(itemCount: number, settings: TimedSettings): TimedSettings {
-  return itemCount < BATCHED_COUNT_MIN ? settings : { ...settings, isBatched: true };
-}
 
 export type MemoryLimit = Pick<Limits, 'memoryBytesMax'>;
 

@@ -22,7 +22,7 @@ import { isRingletError } from '../../core/errors.ts';
 import type { ItemWrite } from './item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
 import { all, type Steps } from './steps.ts';
-import { GROUP_COUNT_MAX, readSettingsOf } from './transaction-limits.ts';
+import { GROUP_COUNT_MAX } from './transaction-limits.ts';
 
 /** One write of a transaction, with the location of its item. */
 export interface LocatedWrite {
@@ -101,11 +101,7 @@ export class Transaction {
    */
   private *replay({ location, write }: LocatedWrite, settings: TimedSettings): Steps<void> {
     try {
-      yield* this.requests.ensureStored(
-        location,
-        write,
-        readSettingsOf(this.intent.writes.length, settings),
-      );
+      yield* this.requests.ensureStored(location, write, settings);
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
     }

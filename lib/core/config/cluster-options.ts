@@ -190,7 +190,7 @@ export interface ClusterOptions {
   /**
    * The fraction of reads, from 0 to 1, that query all N replicas instead of R, so that read repair
    * finds stale replicas. It does not apply to cached reads, or to the batched reads of `getMany()` and
-   * index queries, and of transactions with four or more items.
+   * index queries.
    *
    * @default 0.01
    */
@@ -199,8 +199,7 @@ export interface ClusterOptions {
    * The delay in milliseconds after which a slow read is also sent to another replica (a hedged
    * request), from 0.1 to one hour. `'auto'` adapts to recent response times. A read that waits for
    * another zone also gets the round trip to that zone. The batched reads of `getMany()` and index
-   * queries, and of transactions with four or more items, wait up to 100 ms for a node before
-   * they are retried individually.
+   * queries wait up to 100 ms for a node before they are retried individually.
    *
    * @default 'auto'
    */

@@ -12,9 +12,7 @@ import type { Indexer, ItemIndexes } from '../index/item-indexes.ts';
 import { type FoundItem, type Item, itemAt } from '../item.ts';
 import { type Decision, writeOf } from '../item-change.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from '../item-requests.ts';
-import type { LatestWrites } from '../latest-writes.ts';
 import { all, awaited, type Steps } from '../steps.ts';
-import { readSettingsOf } from '../transaction-limits.ts';
 import type { UnfinishedChanges } from '../unfinished-changes.ts';
 import type { ChangeFeed } from '../watch/change-feed.ts';
 import type { DecidedChange, StagedWrite } from './combined-write.ts';
@@ -24,7 +22,6 @@ import type { WaitingChange } from './waiting-change.ts';
 export interface BatchItemsOptions {
   readonly time: StepTime;
   readonly requests: ItemRequests;
-  readonly latest: LatestWrites;
   readonly indexes: ItemIndexes;
   readonly changes: ChangeFeed;
   readonly unfinished: UnfinishedChanges;
@@ -53,12 +50,8 @@ export class BatchItems {
     const { time, indexes, bytesIndexer, nextSequenceNumber } = this.options;
     const { locations, keys, action, settings } = change.request;
     try {
-      const missing = change.isSettled
-        ? []
-        : locations.filter(
-            ({ recordKey }) => !this.items.has(recordKey) && !this.takeCached(recordKey),
-          );
-      if (missing.length > 0)
+      const missing = locations.filter(({ recordKey }) => !this.items.has(recordKey));
+      if (missing.length > 0 && !change.isSettled)
         yield* all(missing.map((location) => this.read(change, location, prefetched)));
       // A callback must not run after its caller has received an error.
       if (change.isSettled || this.isClosed)
@@ -112,13 +105,6 @@ export class BatchItems {
     this.isClosed = true;
   }
 
-  /** Moves an item from the cache into the batch. Returns false if it has to be read. */
-  private takeCached(key: RecordKey): boolean {
-    const cached = this.isClosed ? null : this.options.latest.take(key);
-    if (cached !== null) this.items.set(key, cached);
-    return cached !== null;
-  }
-
   /** Reads an item, unless the change is an unconditional write that does not need the old value. */
   private *read(
     { request }: WaitingChange,
@@ -136,8 +122,7 @@ export class BatchItems {
     try {
       const prefetch = prefetched?.get(recordKey);
       let found = prefetch === undefined ? null : yield* prefetch.join();
-      if (!this.isClosed)
-        found ??= yield* current(location, readSettingsOf(request.keys.length, settings));
+      if (!this.isClosed) found ??= yield* current(location, settings);
       // The change may no longer hold the item's lock.
       if (found === null || this.isClosed) return;
       yield* requests.writeBack(location, found, settings);

@@ -10,7 +10,6 @@ import type { FoundItem } from '../item.ts';
 import type { ItemLocation, ItemRequests } from '../item-requests.ts';
 import type { LatestWrites } from '../latest-writes.ts';
 import { type Steps, Task } from '../steps.ts';
-import { readSettingsOf } from '../transaction-limits.ts';
 import type { ChangeRequest } from './waiting-change.ts';
 
 export interface PrefetcherOptions {
@@ -53,7 +52,7 @@ export class Prefetcher {
       if (this.readCount >= READ_COUNT_MAX) return;
       const reads = new Map<RecordKey, Task<FoundItem | null>>();
       for (const location of locations) {
-        if (mayBeInDoubt(location) || latest.mayHave(location.recordKey)) continue;
+        if (mayBeInDoubt(location) || latest.peek(location.recordKey) !== null) continue;
         reads.set(location.recordKey, new Task(this.read(request, location)));
       }
       this.waiting.delete(request);
@@ -72,12 +71,9 @@ export class Prefetcher {
     return reads;
   }
 
-  private *read(
-    { keys, settings }: ChangeRequest,
-    location: ItemLocation,
-  ): Steps<FoundItem | null> {
+  private *read({ settings }: ChangeRequest, location: ItemLocation): Steps<FoundItem | null> {
     try {
-      return yield* this.options.requests.read(location, readSettingsOf(keys.length, settings));
+      return yield* this.options.requests.read(location, settings);
     } catch {
       // The transaction reads the item again when it runs. The fault may have healed by then.
       return null;
