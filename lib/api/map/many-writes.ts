@@ -27,15 +27,18 @@ export interface BulkWindow {
 }
 
 const COUNT_MAX = 1024;
+/** Writes in flight survive minor GCs and grow the heap, so each needs this much of the memory budget. */
+const BUDGET_BYTES_PER_WRITE = 256 * 1024;
 
 /** Returns the window of a store. In a cluster, it follows the client's limits and the memory budget. */
 export function bulkWindowOf(store: {
   readonly limits: Limits;
   readonly bulkWindow?: BulkWindow;
 }): BulkWindow {
-  const { clientCountMax, linkCreditBytes } = store.limits;
+  const { clientCountMax, linkCreditBytes, memoryBytesMax } = store.limits;
+  const fittingCount = Math.ceil(memoryBytesMax / BUDGET_BYTES_PER_WRITE);
   // Half of the client's requests are left for the rest of the application.
-  const countMax = Math.min(COUNT_MAX, Math.ceil(clientCountMax / 2));
+  const countMax = Math.min(COUNT_MAX, fittingCount, Math.ceil(clientCountMax / 2));
   return store.bulkWindow ?? { countMax, bytesMax: linkCreditBytes };
 }
 
