@@ -303,6 +303,17 @@ const maintenanceCases: Cases<Cluster> = {
 };
 
 const standaloneCases: Cases<null> = {
+  'close progress': {
+    covers: ['CloseOptions.onProgress'],
+    isExclusive: true,
+    async run(_, { t, see }) {
+      const cluster = await asOpener(() =>
+        Cluster.open({ ...options, dataDir: temporaryFolder(t) }),
+      );
+      await cluster.map('m').set('k', 1);
+      await cluster.close({ onProgress: see });
+    },
+  },
   'migration progress': {
     covers: ['ClusterOptions.onMigrationProgress'],
     isExclusive: true,
