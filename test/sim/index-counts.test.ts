@@ -2,6 +2,7 @@
 import test from 'ava';
 import type { Client } from '../../lib/api/client/client.ts';
 import { restoreIndexEntry } from '../../lib/api/map/index/map-indexes.ts';
+import { environmentOf } from '../../lib/api/map/internal.ts';
 import type { ItemLocation } from '../../lib/api/map/item-requests.ts';
 import {
   INDEXED_PREFIX,
@@ -424,4 +425,22 @@ test('a failed write with unknown old entries does not shorten their expiry', as
   t.is(await total(), 104);
   await cluster.run(3000);
   t.is(await total(), 3);
+});
+
+test('the first writes to a new map wait for its empty backfill, which would otherwise follow them', async (t) => {
+  const cluster = openSmallCluster({});
+  const { client } = environmentOf(cluster.map('m')) as unknown as { client: Client };
+  const scan = client.scan.bind(client);
+  await cluster.settle(cluster.map('other').set('k', 1));
+  Object.assign(client, {
+    scan: (...request: Parameters<typeof scan>) => cluster.sleep(100).then(() => scan(...request)),
+  });
+  const reports: unknown[] = [];
+  const map = cluster.map<Value>('m', {
+    indexes: { v: 'v' },
+    onBackfillProgress: (progress) => reports.push(progress),
+  });
+  await cluster.settle(map.set('a', { v: 1 }));
+  t.is(await cluster.settle(map.count(ALL)), 1);
+  t.deepEqual(reports.at(-1), { completedCount: 0, isDone: true });
 });

@@ -11,6 +11,8 @@ export type BackfillListener = (progress: BackfillProgress) => unknown;
 const REPORT_COUNT = 1000;
 
 export class BackfillReporter {
+  /** Resolves when the backfill has found an item. */
+  readonly firstItem: PromiseWithResolvers<void> = Promise.withResolvers();
   private readonly host: Pick<HostTime, 'warn'>;
   private readonly listeners = new Map<BackfillListener, BackfillListener>();
   private completedCount = 0;

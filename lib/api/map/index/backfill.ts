@@ -87,6 +87,7 @@ export async function backfillIndexes(
     try {
       const tasks = tasksOf(target, tracker, () => isNeeded);
       await runInWindow(tasks, window, async ({ location, scanned }) => {
+        reporter.firstItem.resolve();
         const pendingIds = await indexes.fill(location, bound, settings, scanned);
         isNeeded &&= hasCodec && fill.ids.some((id) => pendingIds.includes(id));
         reporter.onItem();

@@ -84,6 +84,9 @@ interface Backfill {
 /** After this many attempts to count entries, a count lists them instead. */
 const COUNT_ATTEMPT_COUNT_MAX = 8;
 
+/** The longest time for which the first writes to a map wait for its backfill. */
+const HEAD_START_MS = 250;
+
 /** The backfills in progress, by map name. All map objects of a cluster or client share them. */
 const backfills = new WeakMap<IndexAccess, Map<string, Backfill>>();
 
@@ -124,7 +127,9 @@ export class MapIndexes {
     };
   }
 
-  /** True until the indexes that the map was opened with have been declared in the store. */
+  /** True once the indexes that the map was opened with have been declared in the store. */
+  private isDeclared = false;
+  /** True while writes must wait for {@link ensureDefined}. */
   isMissing: boolean;
   onProgress: BackfillListener | null = null;
 
@@ -135,10 +140,12 @@ export class MapIndexes {
    */
   ensureDefined(settings: RequestSettings): Promise<void> {
     this.defining ??= this.define(settings).then(
-      (indexes) => {
+      async (indexes) => {
+        this.isDeclared = true;
+        this.startBackfill(indexes);
+        if (pendingIds(indexes).length > 0) await this.awaitEmptyBackfill();
         this.defining = null;
         this.isMissing = false;
-        this.startBackfill(indexes);
       },
       (error: unknown) => {
         this.defining = null;
@@ -146,6 +153,19 @@ export class MapIndexes {
       },
     );
     return this.defining;
+  }
+
+  /**
+   * Lets the backfill of an empty map finish before the first write. Otherwise, it could follow a bulk
+   * load and index every item again. The wait ends as soon as the backfill finds an item.
+   */
+  private async awaitEmptyBackfill(): Promise<void> {
+    const { items, time } = this.environment;
+    // In other stores, such as DynamoDB, even an empty backfill can take long.
+    if (items.trackScan === undefined) return;
+    const { filling, reporter } = backfills.get(items.indexes)!.get(this.map.name)!;
+    const ends = [filling.catch(() => {}), reporter.firstItem.promise];
+    await runDetached(() => Promise.race([...ends, time.sleep(HEAD_START_MS, true)]));
   }
 
   /** Declares indexes that the map was not opened with, and starts their backfill. */
@@ -166,7 +186,7 @@ export class MapIndexes {
    * since been removed.
    */
   private define(settings: RequestSettings, asked?: string): Promise<readonly MapIndex[]> {
-    const wanted = this.isMissing ? this.wanted : [];
+    const wanted = this.isMissing && !this.isDeclared ? this.wanted : [];
     const { indexes } = this.environment.items;
     const declare = () => indexes.define(this.map.name, wanted, settings, asked);
     if (wanted.length !== 1 || !isQueueIndex(wanted[0]!)) return declare();
