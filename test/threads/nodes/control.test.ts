@@ -213,13 +213,16 @@ test("control RPC: a thread's last response is delivered even if its exit event 
     exit();
     throw new RingletError('RINGLET_STORE_FAILED', 'cannot close');
   });
-  await t.throwsAsync(fleet.stopAll(), { code: 'RINGLET_STORE_FAILED' });
+  t.like(await fleet.stopAll(), { errors: [{ code: 'RINGLET_STORE_FAILED' }] });
 });
 
 // A call that waits has a timer, which would keep the process running.
 test('control RPC: no call stays pending after the threads have stopped, even if their ports are still open', async (t) => {
   const { promise: ended, resolve: exit } = Promise.withResolvers<void>();
-  const fleet = startFleet(t, ended, exit);
+  const fleet = startFleet(t, ended, () => {
+    exit();
+    return { closed: [], errors: [] };
+  });
   const stopped = fleet.stopAll();
   const told = fleet.notifyAll('detachClient', clientAddress(0)).then(() => 'has ended');
   await stopped;
