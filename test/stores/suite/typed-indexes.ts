@@ -23,9 +23,13 @@ export function testTypedIndexes(test: Suite): void {
     'a transaction accepts a map with typed indexes',
     async (t, { one, name }) => {
       const totals = one.map<{ total: number }>(name).withIndexes({ byTotal: 'total' });
-      const [result] = await one.transaction([[totals, 'a']], ([old]) => [
-        { total: old?.total ?? 5 },
-      ]);
+      const [result] = await one.transaction(
+        [
+          [totals, 'a'],
+          [totals, 'b'],
+        ],
+        ([old]) => [{ total: old?.total ?? 5 }, { total: 6 }],
+      );
       t.is(result?.total, 5);
       t.is(await totals.count({ index: 'byTotal', equals: 5 }), 1);
     },

@@ -12,6 +12,7 @@ test('an index that is built while the clock is ahead contains every item afterw
   await store.map('m').set('k', { kind: 'item' }, { ttlMs: 10 * MINUTE_MS });
   const count = () => store.map('m', { indexes: { kind: 'kind' } }).count({ index: 'kind' });
   const clock = mock.getter(hostTime, 'wallMs', () => Date.now() + 10 * MINUTE_MS + 1000);
+  t.teardown(() => clock.mock.restore());
   t.is(await count(), 0);
   clock.mock.restore();
   t.is(await count(), 1);

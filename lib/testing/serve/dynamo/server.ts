@@ -10,8 +10,10 @@
  * | `operations/` | Executes the request |
  * | `tables/table-items.ts` | Reads and writes the items in the cluster's maps |
  */
+
 import type { IncomingMessage, RequestListener, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { dateAt, hostTime } from '../../../../workers/system/host-time.ts';
 import { type FaultDraws, noFaults } from '../faults.ts';
 import { authorityOf, closeServer, listenLocally } from '../loopback.ts';
 import { MemoryBudget, serverBudgetOf } from '../memory-budget.ts';
@@ -220,7 +222,9 @@ function clientOf(response: ServerResponse, socket: Socket, memory: MemoryBudget
  * cheaper.
  */
 function send(response: ServerResponse, apiResponse: ApiResponse): void {
-  response.writeHead(apiResponse.status, headersOf(apiResponse));
+  // Clients compare this header with their clocks, so it comes from the clock that expires items.
+  const date = dateAt(hostTime.wallMs).toUTCString();
+  response.writeHead(apiResponse.status, { ...headersOf(apiResponse), date });
   response.end(apiResponse.text);
 }
 
