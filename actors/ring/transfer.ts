@@ -175,8 +175,14 @@ export class Transfers {
       ) &&
       this.batches.length === 0 &&
       (this.reads.size >= READ_COUNT_MAX ||
-        transfers.every((transfer) => this.sourceFor(transfer) === null))
+        transfers.every((transfer) => !this.canAdvance(transfer)))
     );
+  }
+
+  /** True if a transfer can request a batch, or must be canceled because it has no source left. */
+  private canAdvance(transfer: Transfer): boolean {
+    if (transfer.state === 'waiting' && this.sourcesOf(transfer).length === 0) return true;
+    return this.sourceFor(transfer) !== null;
   }
 
   /**

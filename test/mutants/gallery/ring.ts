@@ -36,6 +36,19 @@ const slowTransfers: Partial<Plan> = {
 };
 
 export const ringMutants: readonly Mutant[] = [
+  {
+    id: 'transfer-without-source-sleeps',
+    bug: 'a transfer whose sources were all removed is never canceled, so the ring change never ends',
+    checkers: ['scenario'],
+    changes: [
+      {
+        file: 'actors/ring/transfer.ts',
+        replace: '.length === 0) return true;',
+        by: '.length === 0) return false;',
+      },
+    ],
+    scenario: 'ring/transfer-without-source',
+  },
   // ------------------------------------------------------------------------------- placement
   {
     id: 'copies-on-one-node',
