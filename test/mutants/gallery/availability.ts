@@ -32,7 +32,7 @@ export const availabilityMutants: readonly Mutant[] = [
   {
     id: 'client-hedges-once',
     bug: 'a request stays with its second coordinator although that is frozen too',
-    checkers: ['test'],
+    checkers: ['scenario'],
     changes: [
       {
         file: failover,
@@ -40,10 +40,7 @@ export const availabilityMutants: readonly Mutant[] = [
         by: 'isHedged ? false',
       },
     ],
-    test: {
-      file: 'test/sim/availability.test.ts',
-      title: 'with N=7, calls succeed promptly although a minority is frozen',
-    },
+    scenario: 'quorum/two-frozen-coordinators',
   },
   {
     id: 'healed-links-are-ignored',
