@@ -69,7 +69,7 @@ export function checkPublishable(reports: readonly Report[]): void {
 export function withFigures(document: string, reports: readonly Report[]): string {
   checkSameSource(reports);
   let text = withBlock(document, 'source', [
-    `All figures were measured at ${sourceOf(reports[0]!)}.`,
+    `Unless a section says otherwise, figures were measured at ${sourceOf(reports[0]!)}.`,
   ]);
   for (const [part, section] of Object.entries(sections)) {
     const runs = runsOf(reports, part as PartName);
