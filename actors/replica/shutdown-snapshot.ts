@@ -29,7 +29,7 @@ interface ShutdownSnapshotOptions {
   readonly limits: Pick<Limits, 'spentCountMax'>;
 }
 
-/** What a snapshot knows about one partition. `null` means that the node must scan it. */
+/** The saved Merkle trees and first expiry time of a partition. A `null` member requires a scan. */
 export interface PartitionState {
   readonly trees: Pick<PartitionTrees, 'write'> | null;
   /** See {@link TombstoneSearch.firstExpiryOf}. */

@@ -338,7 +338,7 @@ export interface ClusterHost<Stats> extends RingHost {
   close(onProgress?: OnCloseProgress): Promise<void>;
 }
 
-/** What a host knows about the backup from which some or all of its nodes have started. */
+/** The state of the backup from which some or all nodes of a host have started. */
 export interface RestoredBackup {
   /** True if all replicas were equal, so that no write is in doubt. */
   readonly hasEqualReplicas: boolean;

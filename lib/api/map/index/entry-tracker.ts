@@ -52,7 +52,7 @@ export interface PendingEntry {
   state: 'writing' | 'committed' | 'failed';
 }
 
-/** What is known about the indexes of a map. It is replaced when its ranges are discarded. */
+/** The exact index ranges of a map. Discarding them replaces this object. */
 export interface TrackedMap {
   /** The exact ranges by index ID. */
   readonly ranges: Map<number, readonly EntryRange[]>;
@@ -108,7 +108,7 @@ export class EntryTracker {
 
   // ------------------------------------------------------------------------------- Exact ranges
 
-  /** Returns what is known about a map, or `null` if none of its entries can be trusted now. */
+  /** Returns the exact ranges of a map, or `null` if none of its entries can be trusted now. */
   of(map: string): TrackedMap | null {
     this.checkLosses();
     return this.observeClock() ? (this.maps.get(map) ?? null) : null;
