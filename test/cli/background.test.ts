@@ -248,6 +248,8 @@ linuxTest('a background cluster on several disks survives the loss of one direct
   await (await Cluster.open({ nodes })).close();
   const { logFile, pid } = await start(t, nodes[0]!.folder);
   remove(path.dirname(logFile));
-  t.is((await runCommand(['ctl', '--data', nodes[1]!.folder, 'set', 'tea', 'green'])).status, 0);
+  // This write makes node a stop. A bucket write would fail if that node were its coordinator.
+  const write = ['ctl', '--data', nodes[1]!.folder, '--map', 'drinks', 'set', 'tea', 'green'];
+  t.like(await runCommand(write), { status: 0, stderr: '' });
   t.true(isAlive(pid));
 });
