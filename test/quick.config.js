@@ -27,6 +27,7 @@ const featureFiles = filesOf([
   'cli/sim',
   'cli/try',
   'threads/disks/running',
+  'threads/files/damaged-reads',
   'threads/files/store-crash',
   'threads/nodes/background-start',
   'threads/nodes/life',

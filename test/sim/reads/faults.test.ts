@@ -3,7 +3,8 @@
  * every node in turn, so it does not matter which replicas a read chooses, or which messages it sends.
  */
 import test from 'ava';
-import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import type { ActorAddress, PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
+import type { DiskImage, SimulatedDisk } from '../../../lib/sim/disk/disk.ts';
 import { a, b, c, nodesOn } from '../../helpers/cluster/on-disks.ts';
 import { eachRound, keysUpTo, ReadFixture, readPaths } from '../../helpers/cluster/read-fixture.ts';
 import type { FixtureOptions } from '../../helpers/cluster/virtual-fixture.ts';
@@ -14,7 +15,7 @@ const othersThan = (node: ActorAddress) => nodes.filter((other) => other !== nod
 
 // The latest writes have deleted the first key, inserted the second, and updated the others.
 const keys = keysUpTo(10);
-const [deletedKey, insertedKey] = keys as [string, string];
+const [deletedKey, insertedKey, updatedKey] = keys as [string, string, string];
 const liveKeys = keys.slice(1);
 const values = liveKeys.map((key) => `new ${key}`);
 const limit = keys.length;
@@ -44,7 +45,7 @@ const reads = {
 } satisfies Record<string, [(on: ReadFixture) => Promise<unknown>, unknown]>;
 type ReadName = keyof typeof reads;
 
-/** Writes the data for a read. `revert` makes a node miss the latest writes. */
+/** Writes the data for a read. `revert` makes a node miss the latest writes, and `images` predate them. */
 async function open(name: ReadName, options: Partial<FixtureOptions> = {}) {
   const fixture = await ReadFixture.open(options);
   const { bucket, world } = fixture;
@@ -52,10 +53,12 @@ async function open(name: ReadName, options: Partial<FixtureOptions> = {}) {
   const set = (key: string, text: string) => map?.set(key, { text }) ?? bucket.set(key, text);
   await fixture.replicate(keys.filter((key) => key !== insertedKey).map((key) => set(key, 'old')));
   const revert = fixture.snapshot();
+  const images = nodes.map((node) => world.disk(node).takeImage());
   const writes = liveKeys.map((key, index) => set(key, values[index]!));
   await fixture.replicate([...writes, (map ?? bucket).delete(deletedKey)]);
   const [start, expected] = reads[name];
-  return { fixture, world, revert, expected, read: () => fixture.settle<unknown>(start(fixture)) };
+  const read = () => fixture.settle<unknown>(start(fixture));
+  return { fixture, world, revert, images, set, expected, read };
 }
 
 for (const name of Object.keys(reads) as ReadName[]) {
@@ -135,20 +138,111 @@ for (const name of ['bucket getMany', 'bucket page'] as const) {
   });
 }
 
-test('map page: two nodes are wiped after the client has chosen its replicas', async (t) => {
-  for (const intact of nodes) {
-    const { fixture, world, read, expected } = await open('map page');
-    const [inject] = eachRound();
-    inject!(fixture, () => {
-      for (const node of othersThan(intact)) {
-        world.crash(node);
-        world.disk(node).wipe();
-        world.restart(node);
+for (const name of ['bucket getMany', 'bucket page', 'map getMany', 'map page'] as const) {
+  // One difference could make a read fall back to a coordinator, and so mask another.
+  for (const [write, key] of [
+    ['an insert', insertedKey],
+    ['an update', updatedKey],
+    ['a delete', deletedKey],
+  ] as const) {
+    test(`${name}: one replica has missed only ${write}`, async (t) => {
+      for (const node of nodes) {
+        const { revert, read, expected } = await open(name);
+        revert(node, (recordKey) => recordKey.endsWith(key));
+        t.deepEqual(await read(), expected, `node ${node}`);
       }
     });
-    t.deepEqual(await read(), expected, `node ${intact}`);
   }
-});
+
+  test(`${name}: a write is returned only once it is durable on two nodes`, async (t) => {
+    for (const fast of nodes) {
+      const { fixture, world, set, read } = await open(name, { syncMs: 1 });
+      for (const node of othersThan(fast)) world.slowDisk(node, 200);
+      const write = set(updatedKey, 'latest');
+      await fixture.cluster.run(2);
+      const commits = nodes.map((node) => world.store(node).commitNumber);
+      const isReturned = JSON.stringify(await read()).includes('latest');
+      const durable = nodes.filter((node) => world.store(node).durableNumber >= commits[node]!);
+      t.true(!isReturned || durable.length >= 2, `node ${fast}`);
+      await fixture.settle<unknown>(write);
+    }
+  });
+
+  test(`${name}: a slow node does not delay the read until it responds`, async (t) => {
+    for (const node of nodes) {
+      const { world, read, expected } = await open(name, { threads: 3 });
+      const beganMs = world.nowMs;
+      world.slowThread(world.threadOf(node), 3000);
+      for (let round = 0; round < 2; round++) t.deepEqual(await read(), expected);
+      t.true(world.nowMs - beganMs < 1500, `${world.nowMs - beganMs} ms`);
+    }
+  });
+
+  test(`${name}: injected latency delays the read, and a network partition fails it`, async (t) => {
+    const { fixture, world, read, expected } = await open(name);
+    const { network } = fixture.cluster;
+    t.deepEqual(await read(), expected);
+    await network.setDefault({ latencyMs: 20 });
+    const beganMs = world.nowMs;
+    t.deepEqual(await read(), expected);
+    t.true(world.nowMs - beganMs >= 40);
+    await network.heal();
+    t.deepEqual(await read(), expected);
+    await network.partition([['a'], ['b'], ['c']]);
+    t.regex(
+      await read().then(String, (error) => error.code),
+      /^RINGLET_(UNAVAILABLE|TIMEOUT|QUORUM_UNMET)$/,
+    );
+  });
+}
+
+const allRecords = Array.from({ length: 8 }, (_, id) => ({
+  partition: id as PartitionId,
+  from: '' as RecordKey,
+  to: null,
+  known: 'versions' as const,
+}));
+
+const diskFaults: Record<string, (disk: SimulatedDisk, older: DiskImage) => void> = {
+  restarted: () => {},
+  wiped: (disk) => disk.wipe(),
+  'rolled back': (disk, older) => disk.putBack(older, 'file'),
+  salvaged: (disk) => disk.salvage(allRecords),
+};
+
+for (const name of ['map getMany', 'map page'] as const) {
+  for (const [fault, damage] of Object.entries(diskFaults)) {
+    test(`${name}: two nodes are ${fault} after the client has chosen its replicas`, async (t) => {
+      for (const intact of nodes) {
+        const { fixture, world, images, read, expected } = await open(name);
+        const [inject] = eachRound();
+        inject!(fixture, () => {
+          for (const node of othersThan(intact)) {
+            world.crash(node);
+            damage(world.disk(node), images[node]!);
+            world.restart(node);
+          }
+        });
+        t.deepEqual(await read(), expected, `node ${intact}`);
+        t.deepEqual(await read(), expected, `node ${intact}, after the restart`);
+      }
+    });
+  }
+
+  test(`${name}: the third replica has deferred its fsync, and another node crashes`, async (t) => {
+    for (const node of nodes) {
+      const { fixture, world } = await open(name, { syncMs: 1, threads: 3 });
+      const map = fixture.cluster.map('deferred');
+      for (const value of [1, 2, 3]) await fixture.settle(map.set('k', value));
+      const stores = nodes.map((one) => world.store(one));
+      t.true(stores.some((store) => store.durableNumber < store.commitNumber));
+      world.crash(node);
+      const found =
+        name === 'map page' ? listOf(map.values({ limit: 2 })) : map.getMany(['k', 'k']);
+      t.is((await fixture.settle(found))[0], 3);
+    }
+  });
+}
 
 test('a page fails instead of omitting a large value whose current replicas stop responding', async (t) => {
   for (const inject of eachRound()) {

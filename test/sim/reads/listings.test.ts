@@ -1,6 +1,8 @@
 /** Tests that listings of many pages and partitions are exact although no replica is up to date. */
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
+import type { Entry } from '../../../lib/index.ts';
+import { a, b, c } from '../../helpers/cluster/on-disks.ts';
 import { keysUpTo, ReadFixture, readPaths } from '../../helpers/cluster/read-fixture.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { seed } from '../../helpers/runner/seed.ts';
@@ -39,6 +41,56 @@ for (const [path, options] of readPaths) {
       revert(fixture.nodes[index]!, (key) => key.endsWith(keys[0]!));
       t.deepEqual(await list(fixture, { limit: 3, r: 3 }), keys.slice(100, 103));
     }
+  });
+}
+
+for (const kind of ['bucket', 'map'] as const) {
+  /** Stores the entries. `check` compares pages, scans and a batched get with the expected ones. */
+  const open = async (t: ExecutionContext, entries: readonly [string, string][]) => {
+    const fixture = await ReadFixture.open();
+    const store = kind === 'map' ? fixture.cluster.map<string>('m') : fixture.bucket;
+    const removeRecords = fixture.snapshot();
+    await fixture.replicate(entries.map(([key, value]) => store.set(key, value)));
+    const valueIn = (found: unknown) => (kind === 'map' ? found : (found as Entry<string>).value);
+    const check = async (expected: readonly [string, string][]) => {
+      for (const limit of [1, 5, undefined]) {
+        for (const reverse of [false, true]) {
+          const listed = listOf<[unknown, unknown]>(store.entries({ limit, reverse }));
+          t.deepEqual(
+            (await fixture.settle(listed)).map(([key, found]) => [key, valueIn(found)]),
+            (reverse ? expected.toReversed() : expected).slice(0, limit),
+          );
+        }
+      }
+      const [wanted, model] = [entries.map(([key]) => key), new Map(expected)];
+      const found = await fixture.settle<unknown[]>(store.getMany(wanted));
+      t.deepEqual(
+        found.map(valueIn),
+        wanted.map((key) => model.get(key)),
+      );
+    };
+    return { fixture, store, removeRecords, check };
+  };
+
+  test(`${kind}: tombstones fill the replies, or one replica has collected them`, async (t) => {
+    const entries = keys.slice(0, 150).map((key): [string, string] => [key, key]);
+    const live = entries.filter((_, index) => index % 60 >= 45 && index % 60 < 48);
+    const deleted = entries.filter((entry) => !live.includes(entry));
+    for (const node of [null, a, b, c]) {
+      const { fixture, store, removeRecords, check } = await open(t, entries);
+      await fixture.replicate(deleted.map(([key]) => store.delete(key)));
+      if (node !== null) removeRecords(node, (one) => deleted.some(([key]) => one.endsWith(key)));
+      await check(live);
+    }
+  });
+
+  test(`${kind}: values exceed the size limit of a reply, alone or together`, async (t) => {
+    const lengths = [300_000, 10, ...Array(12).fill(30_000), 65_500, 10, 70_000];
+    const entries = lengths.map((length, at): [string, string] => [
+      keys[at]!,
+      `${at}`.padEnd(length),
+    ]);
+    await (await open(t, entries)).check(entries);
   });
 }
 
