@@ -1,7 +1,7 @@
 /**
  * The request coordinator: accepts client requests and runs one timer for all their timeouts and
- * hedging (Dynamo §4.5, §5). The state machines of the requests are in `get-coordinator.ts`,
- * `put-coordinator.ts` and `scan-coordinator.ts`.
+ * hedging (Dynamo §4.5, §5). The state machines of the requests are in `reads/read-coordinator.ts`
+ * and `writes/put-coordinator.ts`.
  *
  * Invariant: the timer is set whenever a request is in flight.
  */
@@ -101,14 +101,15 @@ export class Coordinator {
     const { gets } = this;
     this.timer = null;
     this.timerMs = Number.POSITIVE_INFINITY;
-    if (gets.unanswered.count > 0) gets.hedge(context);
+    this.counters.hedgeCount += gets.hedge(context);
     if (context.nowMs >= this.nextCheckMs) {
       this.nextCheckMs = context.nowMs + TIMEOUT_CHECK_MS;
       gets.checkTimeouts(context);
       this.puts.checkTimeouts(context);
+      this.scans.hedge(context);
       this.scans.checkTimeouts(context);
     }
-    // Only hedged reads need the timer more often than the timeout checks do.
+    // Only hedged gets need the timer more often than the timeout checks do.
     this.setTimer(context, gets.unanswered.count > 0 ? gets.hedgeMsMin : TIMEOUT_CHECK_MS);
   }
 

@@ -34,7 +34,7 @@ export function unqueriedOwners(
   owners: readonly ActorAddress[],
   tally: Tally,
   nowMs: number,
-  queriesAll = false,
+  queriesAll: boolean,
 ): readonly ActorAddress[] {
   const { self, peers, zones } = services;
   const up: ActorAddress[] = [];

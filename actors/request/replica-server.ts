@@ -30,7 +30,7 @@ import type { MemberProgress } from '../replica/member-progress.ts';
 import type { PageReader } from '../replica/page-reader.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { PendingWrites } from '../replica/pending-writes.ts';
-import type { Replica } from '../replica/replica.ts';
+import type { HeldRecord, Replica } from '../replica/replica.ts';
 import type { Gossip } from '../ring/gossip.ts';
 import { scanReplica } from './replica-scans.ts';
 
@@ -54,6 +54,24 @@ interface ReplicaServerOptions {
   readonly ownLoad: OwnLoad;
   /** Called when a new hint can be delivered immediately. */
   readonly onHandoffDue: (context: Context) => void;
+}
+
+/** Returns this node's reply to a get for a coordinator, which may be the node itself. */
+export function readResultOf(
+  metadata: PartitionMetadata,
+  { partition, key }: Pick<ReplicaRead, 'partition' | 'key'>,
+  held: HeldRecord,
+  isMatch: boolean,
+): ReplicaReadResult {
+  const isBehind = metadata.isBehindAt(partition, key);
+  return {
+    record: held === null || held === CORRUPT ? null : held.record,
+    isMatch,
+    isCorrupt: held === CORRUPT,
+    isBehind,
+    loss: isBehind ? metadata.lossAt(partition, key) : null,
+    epoch: metadata.epochOf(partition),
+  };
 }
 
 export class ReplicaServer {
@@ -108,15 +126,7 @@ export class ReplicaServer {
     context.probe.sometimes('node: a read has a digest mismatch', digest !== null && !isMatch);
     // A fallback node has no record of its own, and replies with its hint (Dynamo §4.6).
     const held = isMatch ? null : replica.readForGet(partition, key);
-    const isBehind = metadata.isBehindAt(partition, key);
-    return {
-      record: held === null || held === CORRUPT ? null : held.record,
-      isMatch,
-      isCorrupt: held === CORRUPT,
-      isBehind,
-      loss: isBehind ? metadata.lossAt(partition, key) : null,
-      epoch: replica.epochOf(partition),
-    };
+    return readResultOf(metadata, { partition, key }, held, isMatch);
   }
 
   onReplicaScan(context: Context, source: ActorAddress, message: ReplicaScan): void {

@@ -1,7 +1,6 @@
 /**
  * The rules that the coordinators of reads, writes and scans share: when a request is rejected
- * before it starts, when a message is resent, when a request counts as stalled, and how long a
- * read waits for a replica node that has lost no data.
+ * before it starts, when a message is resent, and when a request counts as stalled.
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import {
@@ -84,29 +83,4 @@ export function resendDelayMs({
   timeoutMs,
 }: Pick<ClientGet | ClientPut | ClientScan, 'timeoutMs'>): number {
   return Math.min(RESEND_MS_MAX, timeoutMs * RESEND_FRACTION_MAX);
-}
-
-export interface WaitingRead {
-  readonly owners: readonly ActorAddress[];
-  readonly tally: Tally;
-  readonly startedMs: number;
-  readonly message: ClientGet | ClientScan;
-}
-
-/**
- * True while a read should keep waiting for a replica node's reply. This applies if the read's
- * quorum includes nodes that have lost records. The awaited node may then have the only replica of
- * an acknowledged write. The wait ends after twice the resend delay, which allows for one lost
- * message.
- */
-export function awaitsOwner(
-  { peers }: RequestServices,
-  { nowMs }: Context,
-  { owners, tally, startedMs, message }: WaitingRead,
-): boolean {
-  if (nowMs - startedMs >= 2 * resendDelayMs(message)) return false;
-  return owners.some(
-    (owner, slot) =>
-      tally.states[slot] === ReplyState.inFlight && !peers.isUnresponsive(owner, nowMs),
-  );
 }

@@ -1,5 +1,5 @@
 /**
- * The replies to a read as plain data, and the functions that derive its outcome, the merged record
+ * The replies to a get as plain data, and the functions that derive its outcome, the merged record
  * and the stale replicas (Dynamo §4.5). There are no messages or clocks here, so tests can try
  * every order of replies.
  *
@@ -16,19 +16,16 @@ import type {
   ReplicaReadResult,
 } from '../../../lib/core/protocol/messages.ts';
 import {
-  addFallback,
   countReply,
   createSlots,
-  createTally,
-  isReliableQuorum,
   quorumOutcome,
   type Tally,
 } from '../../../lib/core/protocol/quorum.ts';
 import type { DigestedRecord } from '../../../lib/core/store/digested-record.ts';
 import { CORRUPT, type StoredRecord } from '../../../lib/core/store/partition-store.ts';
+import { failureOf, type ReadCore } from './coordinated-read.ts';
 
-export interface GetCore {
-  readonly tally: Tally;
+export interface GetCore extends ReadCore {
   /**
    * The record from each queried node, in the order of the quorum tally. An entry is `null` if the
    * node has no record, and {@link CORRUPT} if the record is corrupt. It is `undefined` until the
@@ -46,53 +43,39 @@ export interface GetCore {
   epoch: CollectionEpoch;
   epochMax: CollectionEpoch;
   corruptCount: number;
-  overloadedCount: number;
-  /** The nodes that may have lost records of the partition, as indexes into the quorum tally. */
-  readonly behind: number[];
   /** The replica nodes that have the key in a gap, and those with amnesia, as bit sets of slots. */
   gapSlots: number;
   amnesiaSlots: number;
 }
 
-export function createGetCore(n: number, r: number, pr: number, voterCount = n): GetCore {
+export function createGetCore(tally: Tally): GetCore {
   return {
-    tally: createTally(n, r, pr, voterCount),
-    records: createSlots<StoredRecord | undefined>(n, undefined),
+    tally,
+    records: createSlots<StoredRecord | undefined>(tally.primaryCount, undefined),
     expected: null,
     epoch: Number.MAX_SAFE_INTEGER,
     epochMax: 0,
     corruptCount: 0,
-    overloadedCount: 0,
+    rejectedCount: 0,
     behind: [],
     gapSlots: 0,
     amnesiaSlots: 0,
   };
 }
 
-/** Adds a fallback node to the read and returns the node's index in the quorum tally. */
-export function addReader(core: GetCore): number {
-  core.records.push(undefined);
-  return addFallback(core.tally);
-}
-
 /**
- * Adds a node's response, which is `null` if the node rejected the request.
+ * Adds a node's response.
  * @returns `false` for a duplicate reply
  */
-export function addResponse(
-  core: GetCore,
-  slot: number,
-  answer: ReplicaReadResult | null,
-): boolean {
-  if (answer === null) return addGetFailure(core, slot, 'overloaded');
-  if (answer.isCorrupt) return addGetFailure(core, slot, 'corrupt');
+export function addResponse(core: GetCore, slot: number, answer: ReplicaReadResult): boolean {
+  if (answer.isCorrupt) return addCorrupt(core, slot);
   if (answer.isBehind) core.behind.push(slot);
   addLoss(core, slot, answer.loss);
   const record = answer.isMatch ? core.expected!.record : answer.record;
   return addRecord(core, slot, record, answer.epoch);
 }
 
-export function addLoss(core: GetCore, slot: number, loss: KeyLoss): void {
+function addLoss(core: GetCore, slot: number, loss: KeyLoss): void {
   if (loss === null || slot >= core.tally.primaryCount) return;
   if (loss === 'gap') core.gapSlots |= 1 << slot;
   else core.amnesiaSlots |= 1 << slot;
@@ -155,20 +138,13 @@ function knownAs({ records }: GetCore, record: Uint8Array): Uint8Array {
 }
 
 /**
- * Records that a node could not serve the read.
+ * Records that a node's record is corrupt.
  * @returns `false` for a duplicate reply
  */
-export function addGetFailure(
-  core: GetCore,
-  slot: number,
-  reason: 'corrupt' | 'overloaded',
-): boolean {
+export function addCorrupt(core: GetCore, slot: number): boolean {
   if (!countReply(core.tally, slot, false)) return false;
-  if (reason === 'overloaded') core.overloadedCount++;
-  else {
-    core.corruptCount++;
-    core.records[slot] = CORRUPT;
-  }
+  core.corruptCount++;
+  core.records[slot] = CORRUPT;
   return true;
 }
 
@@ -178,7 +154,7 @@ export function addGetFailure(
  * only replica.
  */
 export function getStatus(core: GetCore): GetStatus | 'pending' {
-  const { tally, records, corruptCount, overloadedCount } = core;
+  const { tally, records, corruptCount } = core;
   switch (quorumOutcome(tally)) {
     case 'pending':
       return 'pending';
@@ -188,10 +164,9 @@ export function getStatus(core: GetCore): GetStatus | 'pending' {
     case 'short':
       // The read fails as `corrupt` only if too few intact replicas remain for a quorum. Otherwise,
       // it could succeed once the other replica nodes respond.
-      if (corruptCount > tally.voterCount - tally.needed) return 'corrupt';
-      return overloadedCount > 0 && overloadedCount === tally.failed
-        ? 'overloaded'
-        : 'quorum-unmet';
+      return corruptCount > Math.max(0, tally.voterCount - tally.needed)
+        ? 'corrupt'
+        : failureOf(core);
   }
 }
 
@@ -214,14 +189,6 @@ export function mergedRecord(core: GetCore): Uint8Array | null {
     merged = merged === null ? record : mergeRecords(merged, record);
   }
   return merged;
-}
-
-/**
- * True if the replies are sure to include every write that a quorum acknowledged, even if some
- * nodes have lost data. See {@link isReliableQuorum}.
- */
-export function isReliable({ tally, behind }: GetCore): boolean {
-  return isReliableQuorum(tally, behind.length);
 }
 
 /**

@@ -23,7 +23,7 @@ export const availabilityMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'actors/request/reads/read-targets.ts',
-        replace: 'if (!this.queryOwner(context, request)) return false;',
+        replace: 'if (!this.queryOwner(context, read)) return false;',
         by: 'return false;',
       },
     ],
@@ -76,5 +76,34 @@ export const availabilityMutants: readonly Mutant[] = [
       file: 'test/sim/map-combining-isolation.test.ts',
       title: 'updates behind a read-only transaction succeed',
     },
+  },
+  {
+    id: 'read-awaits-known-ring',
+    bug: 'a read waits for a ring that its coordinator has already received',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/request/reads/read-coordinator.ts',
+        replace: 'read.view !== this.shared.ring.current',
+        by: 'false',
+      },
+    ],
+    test: {
+      file: 'test/unit/request/read-coordinator.test.ts',
+      title: 'a get restarts if the new ring arrives before',
+    },
+  },
+  {
+    id: 'read-needs-removed-replicas',
+    bug: 'a node crashes if a read restarts in a ring with fewer than PR replica nodes',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/request/reads/read-coordinator.ts',
+        replace: 'Math.min(read.primaryQuorum, owners.length)',
+        by: 'read.primaryQuorum',
+      },
+    ],
+    test: { file: 'test/unit/request/read-coordinator.test.ts', title: 'fewer than PR' },
   },
 ];

@@ -28,8 +28,8 @@ const returnedDisk: NamedTest = {
 };
 
 const readsWithoutWholeDisk: Change = {
-  file: 'actors/request/excluded-disk-reads.ts',
-  replace: 'if (disks?.count !== 2 || isReliableQuorum(tally, behind.length)) return false;',
+  file: 'actors/request/reads/disk-rules.ts',
+  replace: 'if (disks?.count !== 2 || mayBeStale || isReliable(core)) return false;',
   by: 'if (disks?.count !== 0) return false;',
 };
 

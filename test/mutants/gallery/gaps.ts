@@ -26,7 +26,7 @@ export const gapMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'actors/request/reads/get-coordinator.ts',
-        replace: 'mayBeLost(request.core)',
+        replace: 'mayBeLost(read.core)',
         by: 'false',
       },
     ],
@@ -39,7 +39,7 @@ export const gapMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'actors/request/scan-coordinator.ts',
-        replace: 'scan.losses.length > 0',
+        replace: 'losses.length > 0',
         by: 'false',
       },
     ],

@@ -147,7 +147,7 @@ export const hintMutants: readonly Mutant[] = [
     id: 'slow-is-waited-for',
     bug: 'a read waits for a slow replica instead of sending a hedged request',
     checkers: ['scenario'],
-    changes: [{ file: coordinator, replace: 'gets.hedge(context);', by: ';' }],
+    changes: [{ file: coordinator, replace: 'gets.hedge(context)', by: '0' }],
     scenario: 'quorum/hedged-read',
   },
   {

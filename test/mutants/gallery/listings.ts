@@ -11,8 +11,8 @@ export const listingMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'actors/request/scan-coordinator.ts',
-        replace: 'isWhole: isRead && isReliableQuorum(tally, scan.behind.length),',
-        by: 'isWhole: isRead,',
+        replace: 'isWhole = isReliable(scan.core)',
+        by: 'isWhole = true',
       },
     ],
     test: {

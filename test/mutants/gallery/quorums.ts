@@ -55,27 +55,14 @@ export const quorumMutants: readonly Mutant[] = [
     id: 'lost-copies-make-a-quorum',
     bug: 'nodes that have lost records count toward a read quorum, although an intact replica is available',
     checkers: ['scenario'],
-    changes: [
-      {
-        file: getCoordinator,
-        replace:
-          'if (isMet && !isReliable(request.core) && this.awaitsOwners(context, request)) return',
-        by: 'if (false) return',
-      },
-    ],
+    changes: [{ file: getCoordinator, replace: 'this.checkQuorum(context, read)', by: "'met'" }],
     scenario: 'files/read-of-lost-copies',
   },
   {
     id: 'lost-pages-make-a-quorum',
     bug: 'nodes that have lost records count toward a scan quorum, although an intact replica is available',
     checkers: ['scenario'],
-    changes: [
-      {
-        file: scanCoordinator,
-        replace: 'if (isReliableQuorum(scan.tally, scan.behind.length)) return false;',
-        by: 'return false;',
-      },
-    ],
+    changes: [{ file: scanCoordinator, replace: 'this.checkQuorum(context, scan)', by: "'met'" }],
     scenario: 'files/read-of-lost-copies',
   },
   {
@@ -165,9 +152,9 @@ export const quorumMutants: readonly Mutant[] = [
     checkers: ['scenario'],
     changes: [
       {
-        file: getCore,
-        replace: "if (answer === null) return addGetFailure(core, slot, 'overloaded');",
-        by: 'if (answer === null) return addRecord(core, slot, null, 0);',
+        file: 'actors/request/reads/coordinated-read.ts',
+        replace: 'countReply(core.tally, slot, false)',
+        by: 'countReply(core.tally, slot, true)',
       },
     ],
     scenario: 'load/refused-read',
@@ -179,8 +166,8 @@ export const quorumMutants: readonly Mutant[] = [
     changes: [
       {
         file: getCoordinator,
-        replace: "request.state === 'ended' || request.core !== core",
-        by: "request.state === 'ended'",
+        replace: "read.state === 'ended' || read.core !== core",
+        by: "read.state === 'ended'",
       },
     ],
     scenario: 'deletes/read-across-collection',

@@ -281,8 +281,7 @@ export const requestMutants: readonly Mutant[] = [
     changes: [
       {
         file: readTargets,
-        replace:
-          'this.shared.load.choose(candidates, context.random, this.shared.needsOtherThread)',
+        replace: 'load.choose(candidates, random, needsOtherThread)',
         by: 'candidates[Math.floor(Math.random() * candidates.length)]!',
       },
     ],

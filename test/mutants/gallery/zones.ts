@@ -50,8 +50,8 @@ export const zoneMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'actors/request/reads/read-targets.ts',
-        replace: 'request.roundTripMs = Math.max(request.roundTripMs, zones.roundTripTo(node));',
-        by: '',
+        replace: 'this.shared.zones.roundTripTo(node)',
+        by: "'key' in read.message ? 0 : this.shared.zones.roundTripTo(node)",
       },
     ],
     plan: distantZones,
@@ -61,7 +61,11 @@ export const zoneMutants: readonly Mutant[] = [
     bug: 'A scan is hedged before another zone can have replied.',
     checkers: ['I25'],
     changes: [
-      { file: 'actors/request/scan-coordinator.ts', replace: 'zones.roundTripTo(node)', by: '0' },
+      {
+        file: 'actors/request/reads/read-targets.ts',
+        replace: 'this.shared.zones.roundTripTo(node)',
+        by: "'wanted' in read.message ? 0 : this.shared.zones.roundTripTo(node)",
+      },
     ],
     plan: distantZones,
   },
@@ -118,8 +122,8 @@ export const zoneMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'actors/request/reads/read-targets.ts',
-        replace: 'Math.max(request.roundTripMs, zones.roundTripTo(node))',
-        by: 'request.roundTripMs || zones.roundTripTo(node)',
+        replace: 'Math.max(read.roundTripMs, this.shared.zones.roundTripTo(node))',
+        by: 'read.roundTripMs || this.shared.zones.roundTripTo(node)',
       },
     ],
     plan: { ...distantZones, unevenZones: true },

@@ -1,8 +1,8 @@
 /** Compares the merging of records, and of a read's replies, with a naive model. */
 import { fc, testProp } from '@fast-check/ava';
+import { addRejection } from '../../../actors/request/reads/coordinated-read.ts';
 import {
-  addGetFailure,
-  addReader,
+  addCorrupt,
   addRecord,
   createGetCore,
   type GetCore,
@@ -22,7 +22,7 @@ import {
   type VersionSet,
 } from '../../../lib/core/clock/version-set.ts';
 import { createActorId } from '../../../lib/core/clock/version-vector.ts';
-import { abandon, markSent } from '../../../lib/core/protocol/quorum.ts';
+import { abandon, addFallback, createTally, markSent } from '../../../lib/core/protocol/quorum.ts';
 import '../../helpers/runner/same-cases.ts';
 
 /** A replica's reply to a read. */
@@ -117,8 +117,8 @@ testProp(
   [reads],
   (t, input) => {
     const { held, needed, primariesNeeded, answers } = input;
-    const core = createGetCore(N, needed, primariesNeeded);
-    for (let slot = N; slot < NODE_COUNT; slot++) t.is(addReader(core), slot);
+    const core = createGetCore(createTally(N, needed, primariesNeeded));
+    for (let slot = N; slot < NODE_COUNT; slot++) t.is(addFallback(core.tally), slot);
     for (let slot = 0; slot < NODE_COUNT; slot++) markSent(core.tally, slot);
     const first = new Map<number, Answer>();
     let epoch = Number.MAX_SAFE_INTEGER;
@@ -151,7 +151,8 @@ function reply(
   answer: Exclude<Answer, 'down'>,
   epoch: number,
 ): boolean {
-  if (answer === 'corrupt' || answer === 'overloaded') return addGetFailure(core, slot, answer);
+  if (answer === 'corrupt') return addCorrupt(core, slot);
+  if (answer === 'overloaded') return addRejection(core, slot);
   return addRecord(core, slot, answer === 'missing' ? null : held[answer]!, epoch);
 }
 
