@@ -46,9 +46,9 @@ import { Replica } from './replica/replica.ts';
 import { RequestIds } from './replica/request-ids.ts';
 import { ShutdownSnapshot } from './replica/shutdown-snapshot.ts';
 import { TombstoneSearch } from './replica/tombstone-search.ts';
-import { BatchGetServer } from './request/batch-get-server.ts';
 import { Coordinator } from './request/coordinator.ts';
 import { DirectWriteServer } from './request/direct-write-server.ts';
+import { NodeReadServer } from './request/node-read-server.ts';
 import { ReadRepair } from './request/reads/read-repair.ts';
 import { ReplicaServer } from './request/replica-server.ts';
 import { Gossip } from './ring/gossip.ts';
@@ -123,7 +123,7 @@ export class NodeParts {
   protected readonly coordinator: Coordinator;
   protected readonly readRepair: ReadRepair;
   protected readonly server: ReplicaServer;
-  protected readonly batchGets: BatchGetServer;
+  protected readonly nodeReads: NodeReadServer;
   protected readonly directWrites: DirectWriteServer;
 
   // The background tasks that repair replicas and remove tombstones.
@@ -278,7 +278,8 @@ export class NodeParts {
       ownLoad,
       onHandoffDue: (context) => tasks.wake(context, 'handoff'),
     });
-    this.batchGets = new BatchGetServer({
+    this.nodeReads = new NodeReadServer({
+      pages,
       ring,
       store,
       hints,

@@ -143,8 +143,8 @@ export class Node extends NodeParts implements Actor {
         return this.coordinator.puts.onWithdrawRequest(context, source, message);
       case MessageKind.DirectPut:
         return this.directWrites.onDirectPut(context, source, message);
-      case MessageKind.BatchGet:
-        return this.batchGets.onBatchGet(context, source, message);
+      case MessageKind.NodeRead:
+        return this.nodeReads.onNodeRead(context, source, message);
       case MessageKind.TracedRequest:
         return this.onTracedRequest(context, source, message);
       case MessageKind.RoutedRequest:
@@ -254,7 +254,7 @@ export class Node extends NodeParts implements Actor {
       case MessageKind.ChangeRingReply:
       case MessageKind.RingUpdate:
       case MessageKind.RequestStalled:
-      case MessageKind.BatchGetReply:
+      case MessageKind.NodeReadReply:
       case MessageKind.ClientGetReply:
       case MessageKind.ClientPutReply:
       case MessageKind.DirectPutReply:

@@ -18,14 +18,7 @@ import { hasNoValue } from '../../lib/core/clock/item-tag.ts';
 import { withoutValues } from '../../lib/core/clock/version-set.ts';
 import type { CountDigest, PageRequest, RecordPage } from '../../lib/core/protocol/messages.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
-import {
-  countLeadingDeleted,
-  filterPage,
-  isDeleted,
-  mergePages,
-  type ReplicaPage,
-} from '../../lib/core/scan/merge-pages.ts';
-import { deferredRecord, isDeferred } from '../../lib/core/store/deferred-records.ts';
+import { filterPage, mergePages, type ReplicaPage } from '../../lib/core/scan/merge-pages.ts';
 import { scanEachPartition } from '../../lib/core/store/merged-scan.ts';
 import { sizeOfEntry } from '../../lib/core/store/outline.ts';
 import {
@@ -50,6 +43,11 @@ import type { HintTable } from './hint-table.ts';
 const HINT_COUNT_MAX = 8;
 
 type PageSource = Pick<BatchReader, 'scanOutlines' | 'readRecords'>;
+
+/** The outlines of a page, up to the key `through`. */
+interface Outlines extends Pick<RecordPage, 'through'> {
+  readonly entries: readonly PartitionEntry[];
+}
 
 interface PageReaderOptions {
   readonly store: PageSource;
@@ -79,10 +77,6 @@ export class PageReader {
     };
   }
 
-  private readOwn(wanted: PageRequest, keptCount = 0): RecordPage {
-    return readPage(this.options.store, wanted, keptCount);
-  }
-
   /** Counts the items of one partition. Returns `null` if only a merge of the keys can count them. */
   count({ partitions, from, to, countMax, wallMs }: PageRequest): CountDigest | null {
     const { hints, countIndex } = this.options;
@@ -96,6 +90,7 @@ export class PageReader {
    * @param passesDeleted True if the page may omit leading tombstones.
    */
   read(context: Context, wanted: PageRequest, passesDeleted: boolean): ReplicaPage {
+    const { store } = this.options;
     // A hint may contain a value for a key that is deleted locally, so no tombstones can be
     // skipped.
     const hinted = wanted.partitions.filter((partition) => this.options.hints.hasAny(partition));
@@ -103,53 +98,57 @@ export class PageReader {
       const hints = hinted.map((partition) =>
         readPage(this.hinted, { ...wanted, partitions: [partition], countMax: HINT_COUNT_MAX }),
       );
-      const pages = [this.readOwn(wanted), ...hints];
+      const pages = [readPage(store, wanted), ...hints];
       return { begin: null, page: truncate(mergePages(pages, wanted.order), wanted) };
     }
-    if (!passesDeleted) return { begin: null, page: this.readOwn(wanted) };
-    return this.readSkippingDeleted(context, wanted);
+    if (!passesDeleted) return { begin: null, page: readPage(store, wanted) };
+    const listed = this.listSkippingDeleted(context, wanted);
+    return { begin: listed.begin, page: readPage(store, wanted, listed) };
   }
 
   /**
-   * Reads a page that starts shortly before the first value, and records the deleted range before
-   * it.
+   * Lists the outlines of a page that starts shortly before the first value, and records the deleted
+   * range before it. Hints are not included.
    */
-  private readSkippingDeleted(context: Context, wanted: PageRequest): ReplicaPage {
-    const { deletedRanges } = this.options;
+  listSkippingDeleted(
+    context: Context,
+    wanted: PageRequest,
+  ): Outlines & Pick<ReplicaPage, 'begin'> {
+    const { store, deletedRanges } = this.options;
     const { partitions, order } = wanted;
     const keptCount = context.probe.buggify('scan: leave out all deleted keys') ? 0 : KEPT_COUNT;
     const start = startOf(wanted);
     let begin = deletedRanges.skipAll(partitions, start, order);
-    let page = this.readOwn(beginningAt(wanted, begin), keptCount);
-    let deletedCount = countLeadingDeleted(page);
+    let page = listOutlines(store, beginningAt(wanted, begin), keptCount);
+    let deletedCount = countLeadingTombstones(page.entries);
     let skippedCount = 0;
-    if (deletedCount === page.keys.length && page.through !== null) {
+    if (deletedCount === page.entries.length && page.through !== null) {
       // The page contains only tombstones, so it is read again from where they end.
       const skipped = deletedRanges.readPastDeleted(beginningAt(wanted, begin), keptCount);
       begin = skipped.position;
       skippedCount = skipped.count;
-      page = this.readOwn(beginningAt(wanted, begin), keptCount);
-      deletedCount = countLeadingDeleted(page);
+      page = listOutlines(store, beginningAt(wanted, begin), keptCount);
+      deletedCount = countLeadingTombstones(page.entries);
     } else if (deletedCount > keptCount) {
       skippedCount = deletedCount - keptCount;
-      begin = positionAfter(page.keys[skippedCount - 1]!, order);
-      page = filterPage(page, (index) => index >= skippedCount);
+      begin = positionAfter(page.entries[skippedCount - 1]!.key, order);
+      page = { entries: page.entries.slice(skippedCount), through: page.through };
     }
     // Ranges that start at arbitrary keys would fill the index with gaps that contain no tombstone.
     if (begin !== start || partitions.length === 1)
       this.remember(wanted, page, begin, skippedCount);
-    return { begin: begin === start ? null : begin, page };
+    return { begin: begin === start ? null : begin, entries: page.entries, through: page.through };
   }
 
   /** Records that the range before a page's first key contains no value. */
   private remember(
     { partitions, from, to, order }: PageRequest,
-    { keys, through }: RecordPage,
+    { entries, through }: Outlines,
     begin: RecordKey,
     skippedCount: number,
   ): void {
     const { deletedRanges } = this.options;
-    const first = keys[0];
+    const first = entries[0]?.key;
     if (first !== undefined || through !== null) {
       if (order === 'ascending') to = first ?? begin;
       else from = first === undefined ? begin : keyAfter(first);
@@ -158,45 +157,53 @@ export class PageReader {
   }
 }
 
-/**
- * Reads one page from a source.
- * @param keptCount The number of leading tombstones that do not count toward the page's limit.
- */
-function readPage(source: PageSource, wanted: PageRequest, keptCount = 0): RecordPage {
-  const { order, countMax, bytesMax, content } = wanted;
-  const entries: PartitionEntry[] = [];
+export function isTombstone({ key, record }: OutlineEntry): boolean {
+  return record !== CORRUPT && hasNoValue(key, record, 0);
+}
+
+function countLeadingTombstones(entries: readonly OutlineEntry[]): number {
+  let count = 0;
+  while (count < entries.length && isTombstone(entries[count]!)) count++;
+  return count;
+}
+
+/** @param keptCount The number of leading tombstones that do not count toward the page's limit. */
+function listOutlines(source: PageSource, wanted: PageRequest, keptCount = 0): Outlines {
+  const entries = wanted.from < wanted.to ? source.scanOutlines(wanted) : [];
+  if (entries.length < wanted.countMax) return { entries, through: null };
+  const through = entries.at(-1)!.key;
+  const deletedCount = countLeadingTombstones(entries);
+  const countMax = deletedCount < entries.length ? Math.min(deletedCount, keptCount) : keptCount;
+  if (countMax === 0) return { entries, through };
+  // Most pages have no leading tombstones, so the records that make up for them are listed separately.
+  const rest = beginningAt(wanted, positionAfter(through, wanted.order));
+  const more = listOutlines(source, { ...rest, countMax });
+  return { entries: entries.concat(more.entries), through: more.through };
+}
+
+/** Reads the records of as many outlines as fit in a page. */
+function readPage(
+  source: PageSource,
+  wanted: PageRequest,
+  listed: Outlines = listOutlines(source, wanted),
+): RecordPage {
   const records: (Uint8Array | null)[] = [];
   const unread: number[] = [];
+  const countMax = wanted.countMax + Math.min(KEPT_COUNT, countLeadingTombstones(listed.entries));
   let bytes = 0;
-  let deletedCount = 0;
-  const isFull = () => entries.length - deletedCount >= countMax || bytes >= bytesMax;
-  const list = (scan: PageRequest): RecordKey | null => {
-    const listed = scan.from < scan.to ? source.scanOutlines(scan) : [];
-    for (const entry of listed) {
-      const sent = recordToSend(entry, wanted);
-      const isLeading = deletedCount === entries.length && deletedCount < keptCount;
-      if (isLeading && isDeleted(entry.key, sent)) deletedCount++;
-      const needsValue = content === 'values' && isDeferred(sent);
-      if (needsValue) unread.push(entries.length);
-      entries.push(entry);
-      records.push(sent);
-      bytes += entry.key.length + (needsValue ? sizeOfEntry(entry) : (sent?.length ?? 0));
-      if (isFull()) return entry.key;
-    }
-    return listed.length < scan.countMax ? null : listed.at(-1)!.key;
-  };
-  // Most pages have no leading tombstones, so the records that make up for them are listed separately.
-  let through = list(wanted);
-  if (through !== null && !isFull()) {
-    const restCount = deletedCount < entries.length ? deletedCount : keptCount;
-    through = list({ ...beginningAt(wanted, positionAfter(through, order)), countMax: restCount });
+  for (const entry of listed.entries) {
+    const sent = recordToSend(entry, wanted);
+    const needsValue = sent !== null && wanted.content === 'values';
+    if (needsValue) unread.push(records.length);
+    bytes += entry.key.length + (needsValue ? sizeOfEntry(entry) : (sent?.length ?? 0));
+    if (records.push(sent) === countMax || bytes >= wanted.bytesMax) break;
   }
-  if (unread.length > 0) {
-    source.readRecords(unread.map((index) => entries[index]!)).forEach((record, index) => {
-      records[unread[index]!] = record === CORRUPT ? null : record;
-    });
-  }
+  const entries = listed.entries.slice(0, records.length);
+  source.readRecords(unread.map((index) => entries[index]!)).forEach((record, index) => {
+    records[unread[index]!] = record === CORRUPT ? null : record;
+  });
   const keys = entries.map(({ key }) => key);
+  const through = entries.length < listed.entries.length ? keys.at(-1)! : listed.through;
   return { through, keys, partitions: entries.map(({ partition }) => partition), records };
 }
 
@@ -210,9 +217,9 @@ function truncate(page: RecordPage, { bytesMax }: PageRequest): RecordPage {
   return page;
 }
 
-/** Returns as much of a record as the scan asks for, or `null` if it is corrupt or too large. */
+/** Returns as much of an outline as the scan asks for, or `null` if its record is corrupt or too large. */
 function recordToSend(entry: OutlineEntry, { content, bytesMax }: PageRequest): Uint8Array | null {
-  const { key, record, complete } = entry;
+  const { key, record } = entry;
   if (record === CORRUPT) return null;
   if (content === 'keys') {
     // A map stores a delete as a tagged value, so that value is sent even in a keys-only page. The
@@ -220,9 +227,7 @@ function recordToSend(entry: OutlineEntry, { content, bytesMax }: PageRequest): 
     const sent = hasNoValue(key, record, 0) ? record : withoutValues(record);
     return sent.length <= bytesMax ? sent : null;
   }
-  if (sizeOfEntry(entry) > bytesMax) return null;
-  // The outline of a delete is its complete record.
-  return complete === undefined || hasNoValue(key, record, 0) ? record : deferredRecord(complete);
+  return sizeOfEntry(entry) > bytesMax ? null : record;
 }
 
 function entryOf(key: RecordKey, record: StoredRecord): OutlineEntry | null {

@@ -5,7 +5,7 @@
  * Invariant: a key is forgotten only after its last write is durable.
  */
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
-import type { Commits } from '../../lib/core/store/partition-store.ts';
+import type { Commits, PartitionKey } from '../../lib/core/store/partition-store.ts';
 
 /** The number of keys from which a generation is retired, once the one before it is durable. */
 const GENERATION_COUNT = 256;
@@ -23,16 +23,20 @@ export class PendingWrites {
   private olderNumber = 0;
   /** The last commit of earlier sessions, which may have changed any key. */
   private readonly startNumber: number;
+  /** The last commit that any read may have to wait for. */
+  private lastNumber: number;
   private readonly epochNumbers = new Map<PartitionId, number>();
 
   constructor(store: Commits) {
     this.store = store;
     this.startNumber = store.commitNumber;
+    this.lastNumber = store.commitNumber;
   }
 
   /** Records that the current turn has changed a key's record or hint. */
   onChange(key: RecordKey): void {
     const commitNumber = this.store.commitNumber + 1;
+    this.lastNumber = commitNumber;
     const last = this.unindexed.at(-1);
     if (last?.commitNumber === commitNumber) last.keys.push(key);
     else {
@@ -65,11 +69,21 @@ export class PendingWrites {
 
   /** Records that the current turn has raised a partition's tombstone GC epoch. */
   onEpoch(partition: PartitionId): void {
-    this.epochNumbers.set(partition, this.store.commitNumber + 1);
+    this.lastNumber = this.store.commitNumber + 1;
+    this.epochNumbers.set(partition, this.lastNumber);
+  }
+
+  /** Returns the latest {@link awaitedCommit} of several keys. */
+  lastAwaitedCommit(keys: readonly PartitionKey[]): number {
+    let last = 0;
+    for (const { partition, key } of keys)
+      last = Math.max(last, this.awaitedCommit(partition, key));
+    return last;
   }
 
   /** Returns the commit that a read of this key must wait for, or 0 if that commit is durable. */
   awaitedCommit(partition: PartitionId, key: RecordKey): number {
+    if (this.lastNumber <= this.store.durableNumber) return 0;
     if (this.unindexed.length > 0) this.indexAll();
     const commitNumber = Math.max(
       this.newer.get(key) ?? this.older.get(key) ?? this.startNumber,

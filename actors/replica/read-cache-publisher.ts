@@ -67,6 +67,13 @@ export class ReadCachePublisher {
     this.options.gate.setHints(this.options.self, group, count > 0);
   }
 
+  /** Checks the gate for a client in another process. Unlike a scan, a get can find any node's hints. */
+  allowsDirectRead(ringEpoch: number, partition: PartitionId, isGet: boolean): boolean {
+    const { gate, self } = this.options;
+    if (gate.hasLinkFaults || gate.isObserved || !gate.isSettledAt(self, ringEpoch)) return false;
+    return !isGet || !gate.hasHints(partition, null);
+  }
+
   /** Offers a record or digest that was just read to the read cache. */
   onRead(partition: PartitionId, key: RecordKey, entry: CacheEntry): void {
     const { store, copies, isEnabled } = this.options;

@@ -3,8 +3,6 @@
  * decide whether the page counts toward a quorum.
  */
 import {
-  type ClientScan,
-  type DirectPage,
   emptyPage,
   type PageRequest,
   type ReplicaScanReply,
@@ -31,23 +29,4 @@ export function scanReplica(
   const behind = partitions.find((partition) => metadata.isBehindIn({ partition, from, to }));
   const loss = behind === undefined ? null : metadata.lossIn({ partition: behind, from, to });
   return { begin, page, digest, epochs, isBehind: behind !== undefined, loss };
-}
-
-/** Reads this node's page for a client. Returns `null` if the client uses another ring. */
-export function readDirectPage(
-  context: Context,
-  { ring, metadata, pages }: RequestServices,
-  { wanted, ringEpoch, replicationFactor }: ClientScan,
-): DirectPage | null {
-  const isSameRing = ringEpoch === ring.current.settled.epoch;
-  context.probe.sometimes('node: a range reads its pages directly', isSameRing);
-  if (!isSameRing) return null;
-  const { from, to } = wanted;
-  const { begin, page } = pages.read(context, wanted, true);
-  const epochs = wanted.partitions.map((partition) => {
-    const isReader = ring.readers(partition, replicationFactor).includes(context.self);
-    if (!isReader || metadata.isBehindIn({ partition, from, to })) return null;
-    return metadata.epochOf(partition);
-  });
-  return { begin, page, epochs };
 }

@@ -3,9 +3,6 @@
  * key range in partitions that have the same replica nodes, so one quorum of R nodes serves them all. If
  * a data loss or ring change separates the partitions, the client is told to split them.
  *
- * Only the coordinator reads the values that are stored apart from their keys. The other nodes send
- * their digests (`lib/core/store/deferred-records.ts`), which halves the disk reads with R=2.
- *
  * Fallback nodes are not queried, because their hints do not cover the whole interval. A scan
  * therefore sees a hint only after its handoff. Scans do no read repair, because anti-entropy
  * compares whole ranges more cheaply.
@@ -46,10 +43,9 @@ import type { Context } from '../../lib/core/runtime/actor.ts';
 import { compareCounts, prefersFirstReplicas } from '../../lib/core/scan/compare-counts.ts';
 import { firstSkippedValue, mergeReplicas } from '../../lib/core/scan/merge-pages.ts';
 import { areSameNodes } from '../../lib/core/scan/partition-groups.ts';
-import { isDeferred } from '../../lib/core/store/deferred-records.ts';
 import { CoordinatedRead, failureOf, isReliable, type ReadCore } from './reads/coordinated-read.ts';
 import { ReadCoordinator } from './reads/read-coordinator.ts';
-import { type ReplicaScanResult, readDirectPage, scanReplica } from './replica-scans.ts';
+import { type ReplicaScanResult, scanReplica } from './replica-scans.ts';
 import { resendDelayMs } from './request-policy.ts';
 import { type ScanLosses, unreliableKeys, withoutUnreliable } from './scan-gaps.ts';
 
@@ -71,8 +67,6 @@ class CoordinatedScan extends CoordinatedRead<ClientScan, ScanCore> {
   wanted: PageRequest = this.message.wanted;
   /** True if the replica nodes may omit leading tombstones. */
   passesDeleted = true;
-  /** True if the other nodes send digests in place of large values. */
-  usesDigests: boolean = this.wanted.content === 'values';
   /** The last key of each shorter range with which a count was retried. */
   readonly countEnds: RecordKey[] = [];
 
@@ -101,7 +95,6 @@ const EMPTY_REPLY = {
   status: 'read',
   isWhole: true,
   page: emptyPage,
-  direct: null,
   mustSplit: false,
   count: 0,
 } as const;
@@ -117,14 +110,6 @@ export class ScanCoordinator extends ReadCoordinator<CoordinatedScan> {
 
   onClientScan(context: Context, client: ActorAddress, message: ClientScan): void {
     this.shared.counters.scanCount++;
-    if (message.readsOwnPage) {
-      const { requestId, readQuorum } = message;
-      const direct = readDirectPage(context, this.shared, message);
-      const load = this.shared.ownLoad.report(context.nowMs);
-      const reply = { ...EMPTY_REPLY, requestId, needed: readQuorum, received: 1, direct, load };
-      context.send(client, clientScanReply(reply));
-      return;
-    }
     const resendMs = Math.min(resendDelayMs(message), RESEND_MS_MAX);
     this.start(context, new CoordinatedScan(client, message, context.nowMs, resendMs));
   }
@@ -137,8 +122,7 @@ export class ScanCoordinator extends ReadCoordinator<CoordinatedScan> {
     const epochs = scan.wanted.partitions.map((partition) => replica.epochOf(partition));
     scan.core = { tally, behind: [], rejectedCount: 0, epochs, pages: [], losses: [] };
     if (!this.hasSameReaders(scan)) return this.split(context, scan);
-    const isReplica = this.targets.querySelf(context, scan);
-    if (!isReplica || scan.core.behind.length > 0) scan.usesDigests = false;
+    this.targets.querySelf(context, scan);
   }
 
   /** True if the partitions also have the same replica nodes in this node's ring. */
@@ -156,9 +140,7 @@ export class ScanCoordinator extends ReadCoordinator<CoordinatedScan> {
     const { load, peers, ring } = this.shared;
     const { id: requestId, passesDeleted } = scan;
     const { epochs } = scan.core;
-    const wanted: PageRequest = scan.usesDigests
-      ? { ...scan.wanted, content: 'inline-values' }
-      : scan.wanted;
+    const { wanted } = scan;
     const ringEpoch = ring.ring.epoch;
     load.onSent(node);
     peers.onSent(node, context.nowMs);
@@ -247,17 +229,14 @@ export class ScanCoordinator extends ReadCoordinator<CoordinatedScan> {
       return true;
     }
     context.probe.sometimes('coordinator: a count merges the keys', true);
-    this.restartWithoutDigests(context, scan);
+    this.restartWithKeys(context, scan);
     return true;
   }
 
-  private restartWithoutDigests(context: Context, scan: CoordinatedScan): void {
+  private restartWithKeys(context: Context, scan: CoordinatedScan): void {
     const { wanted } = scan.message;
-    if (wanted.content === 'count') {
-      const countMax = Math.min(wanted.countMax, MERGED_COUNT_MAX);
-      scan.wanted = { ...wanted, content: 'keys', countMax };
-    }
-    scan.usesDigests = false;
+    const countMax = Math.min(wanted.countMax, MERGED_COUNT_MAX);
+    scan.wanted = { ...wanted, content: 'keys', countMax };
     this.restart(context, scan);
   }
 
@@ -281,7 +260,6 @@ export class ScanCoordinator extends ReadCoordinator<CoordinatedScan> {
         wanted.order === 'ascending' ? { ...wanted, from: key } : { ...wanted, to: keyAfter(key) };
     }
     scan.passesDeleted = false;
-    scan.usesDigests = false;
     this.restart(context, scan);
     return true;
   }
@@ -297,17 +275,13 @@ export class ScanCoordinator extends ReadCoordinator<CoordinatedScan> {
       this.targets.queryRemainingOwners(context, scan);
       if (tally.outstanding > 0) return;
       // A count does not list its keys.
-      if (scan.wanted.content === 'count') return this.restartWithoutDigests(context, scan);
+      if (scan.wanted.content === 'count') return this.restartWithKeys(context, scan);
     }
     const { digest } = pages[0]!;
     let status: ScanStatus = 'read';
     let page = mergeReplicas(pages, wanted.order);
     if (digest !== null)
       page = { ...page, through: digest.through ?? scan.countEnds.at(-1) ?? null };
-    if (scan.usesDigests && page.records.some(isDeferred)) {
-      context.probe.sometimes('coordinator: the digests of a page differ', true);
-      return this.restartWithoutDigests(context, scan);
-    }
     if (unreliable.length > 0) {
       const checked = withoutUnreliable(page, unreliable, wanted);
       page = checked.page;

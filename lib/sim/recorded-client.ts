@@ -21,6 +21,7 @@ import { NOT_SENT } from '../api/client/request.ts';
 import { queueMicrotask } from '../core/base/time.ts';
 import type { RingletError } from '../core/errors.ts';
 import type { Ring } from '../core/ring/ring.ts';
+import type { DirectPage } from '../core/scan/compare-rows.ts';
 import type { ActionTarget, RecordedWorld } from './recorded-world.ts';
 import type { RequestChecker, TrackedRequest } from './request-checker.ts';
 
@@ -99,12 +100,11 @@ export class RecordedClient {
     this.request(settings.signal, tracked, start, onDone, onFailed);
   };
 
-  readonly getBatch: Client['getBatch'] = (values, settings) =>
-    new Promise((resolve, reject) => {
-      const start: Start<(Uint8Array | undefined)[]> = (client, signal, onDone) =>
-        client.startGetBatch(values, { ...settings, signal }, onDone);
-      this.request(settings.signal, undefined, start, resolve, reject);
-    });
+  readonly startRange: Client['startRange'] = (wanted, settings, onDone, onFailed) => {
+    const start: Start<DirectPage | null> = (client, signal, onDone, onFailed) =>
+      client.startRange(wanted, { ...settings, signal }, onDone, onFailed);
+    this.request(settings.signal, undefined, start, onDone, onFailed);
+  };
 
   readonly put: Client['put'] = (...args) =>
     new Promise((resolve, reject) => void this.startPut(...args, resolve, reject));
@@ -124,8 +124,6 @@ export class RecordedClient {
     this.request(settings.signal, tracked, start, onDone, onFailed);
     return NOT_SENT;
   };
-
-  readonly directReaders: Client['directReaders'] = (...args) => this.client.directReaders(...args);
 
   readonly lastOutageOf: Client['lastOutageOf'] = (node) => this.client.lastOutageOf(node);
 

@@ -6,7 +6,7 @@
 
 import { type ActorAddress, splitRecordKey } from '../../core/base/address.ts';
 import { bindContext } from '../../core/base/async-context.ts';
-import { type Batches, flatten } from '../../core/base/batches.ts';
+import type { Batches } from '../../core/base/batches.ts';
 import {
   checkBoolean,
   checkFunction,
@@ -509,7 +509,7 @@ export class Bucket<T> {
           positionBytesMax,
         },
         list: (after, count) =>
-          flatten(this.records({ ...rangeAfter(scan, prefix, after), limit: count }, settings)),
+          this.records({ ...rangeAfter(scan, prefix, after), limit: count }, settings),
         positionOf: ({ key }) => key.slice(prefix.length),
       },
       { cursor, limit },

@@ -5,7 +5,9 @@
  * Invariant: an item that keeps its position appears on exactly one page, whatever else is written
  * between the pages.
  */
+
 import { keyAfter, type RecordKey } from '../../core/base/address.ts';
+import type { Batches } from '../../core/base/batches.ts';
 import { checkInteger } from '../../core/base/check.ts';
 import { type CursorScope, decodeCursor, encodeCursor } from '../../core/base/cursor.ts';
 import type { Scan } from './scan.ts';
@@ -45,7 +47,7 @@ export interface Listing<Found> {
    * @param after The sort key of the previous page's last item, or `null` for the first page.
    * @param limit The maximum number of items that the caller will read.
    */
-  list(after: string | null, limit: number): AsyncIterable<Found>;
+  list(after: string | null, limit: number): Batches<Found>;
   /** Returns an item's unique sort key as a binary string, which is stored in the cursor. */
   positionOf(found: Found): string;
 }
@@ -64,11 +66,13 @@ export async function readPage<Found>(
   const after = cursor === null ? null : decodeCursor(scope, cursor);
   const items: Found[] = [];
   // One extra item tells whether another page follows, so that the last page is never empty.
-  for await (const found of list(after, limit + 1)) {
-    if (items.length === limit) {
-      return { items, cursor: encodeCursor(scope, positionOf(items.at(-1)!)) };
+  for await (const batch of list(after, limit + 1)) {
+    for (const found of batch) {
+      if (items.length === limit) {
+        return { items, cursor: encodeCursor(scope, positionOf(items.at(-1)!)) };
+      }
+      items.push(found);
     }
-    items.push(found);
   }
   return { items, cursor: null };
 }

@@ -1,17 +1,14 @@
 /**
- * Fetches the pages of a scan, and merges them in key order. The reader has a cursor for each group of
- * partitions with the same replica nodes, and fetches a cursor's next page when few of its keys are left.
+ * Fetches the pages of a scan in key order. A page normally comes directly from the replica nodes.
  *
- * A scan with a small limit needs only some of the keys on its first pages. Those pages therefore defer
- * the values that are stored apart from their keys. Where possible, they come directly from the replica
- * nodes, with one request for each node.
+ * Whatever such a page leaves out is read through coordinators before the next one. For that, the reader
+ * has a cursor for each group of partitions with the same replica nodes, and merges their pages.
  *
  * Invariants:
  * 1. A key is returned only if it sorts before the unread ranges of all cursors.
  * 2. A cursor holds only a few bounded pages.
  */
 import {
-  type ActorAddress,
   isBefore,
   type KeyOrder,
   keyAfter,
@@ -20,19 +17,18 @@ import {
 } from '../../core/base/address.ts';
 import { inParallel } from '../../core/base/parallel.ts';
 import type { HostTime } from '../../core/base/time.ts';
-import { isTransient } from '../../core/base/transient.ts';
-import type { PageContent, PageRequest } from '../../core/protocol/messages.ts';
-import { DirectScan } from '../../core/scan/direct-scan.ts';
-import { type PartitionGroup, SCAN_PARTITION_COUNT_MAX } from '../../core/scan/partition-groups.ts';
+import type { PageRequest } from '../../core/protocol/messages.ts';
+import type { DirectPage, FoundRecord } from '../../core/scan/compare-rows.ts';
+import { type PartitionGroup, partitionGroups } from '../../core/scan/partition-groups.ts';
 import type { Client, RequestSettings, ScanResult } from '../client/client.ts';
-import { TimeoutBudget } from './timeout-budget.ts';
+import { remainingSettings } from '../client/read-exchanges.ts';
 
 /** The maximum number of pages that a scan requests concurrently. */
 const PARALLEL_COUNT = 64;
 
 /**
  * A scan without a limit starts with this many keys, in case the caller stops early, and doubles the
- * number in each round. Scans with a limit of up to this many keys defer their values.
+ * number in each round.
  */
 const FIRST_KEY_COUNT = 128;
 
@@ -41,38 +37,32 @@ const PAGE_COUNT_MIN = 4;
 const PAGE_COUNT_MAX = 256;
 const KEY_COUNT_MAX = 16_384;
 
-/**
- * From this many keys for each partition, a scan reads the partitions separately. Each one then fills a
- * page by itself, and the nodes need not read ahead in order to merge them.
- */
-const SEPARATE_COUNT_MIN = 64;
+/** A direct page has the limits of one coordinated page for each partition, up to this many. */
+const DIRECT_PAGES_MAX = 8;
+
+/** After this many rounds through coordinators, a scan tries the replica nodes again. */
+const COORDINATED_ROUNDS_MAX = 16;
 
 /**
  * The total size in bytes of one page from every cursor. The partitions share this budget equally. Each
  * page still gets at least {@link PAGE_BYTES_MIN}, because a smaller page is not worth a message.
  */
-export const PAGES_BYTES: number = 8 * 1024 * 1024;
+const PAGES_BYTES = 8 * 1024 * 1024;
 const PAGE_BYTES_MIN = 1024;
 export const PAGE_BYTES_MAX: number = 64 * 1024;
 
-/** A client that changes how pages are read omits `directReaders`. */
-export type PageClient = Pick<Client, 'scan'> & Partial<Pick<Client, 'directReaders'>>;
+/** A client that changes how pages are read omits `startRange`. */
+export type PageClient = Pick<Client, 'scan' | 'ring'> & Partial<Pick<Client, 'startRange'>>;
 
-/** An entry of a page. Its record is `null` or deferred until it has been fetched. */
-export interface FoundRecord {
-  readonly key: RecordKey;
-  readonly partition: PartitionId;
-  record: Uint8Array | null;
-  readonly coordinator: ActorAddress;
-}
-
-/** The state of a scan in one group of partitions. */
-interface Cursor {
-  readonly partitions: PartitionGroup;
-  /** The unread part of the key range starts at `from` (inclusive) and ends at `to` (exclusive). */
+/** A key range, which includes `from` and excludes `to`. */
+interface KeyRange {
   from: RecordKey;
   to: RecordKey;
-  isComplete: boolean;
+}
+
+/** The unread range of one group of partitions. It is empty once the cursor is complete. */
+interface Cursor extends KeyRange {
+  readonly partitions: PartitionGroup;
   /** The records that have been fetched but not yet returned, in scan order. */
   readonly found: FoundRecord[];
 }
@@ -88,18 +78,22 @@ export class ScanReader {
   private readonly order: KeyOrder;
   private readonly settings: RequestSettings;
   private readonly partitionCount: number;
-  private content: PageContent;
+  private readonly home: PartitionId | null;
+  private readonly content: PageRequest['content'];
+  /** The part of the scan's range that neither a direct page nor a cursor has covered. */
+  private readonly rest: KeyRange;
   /** The cursors that still have keys to fetch or to return. */
-  private cursors: Cursor[];
+  private cursors: Cursor[] = [];
   /** The number of keys that the next pages of all cursors should cover together. */
   private keyCount: number;
   /** The average size of the latest page's entries. Nodes need not list more keys than fit a page. */
   private entryBytes = 1;
-  private isFirstRound = true;
+  private coordinatedCount = 0;
 
+  /** @param home The only partition of the range, or `null` if it spans all partitions. */
   constructor(
     { client, time }: { readonly client: PageClient; readonly time: Pick<HostTime, 'nowMs'> },
-    groups: readonly PartitionGroup[],
+    home: PartitionId | null,
     { from, to, order, limit, keysOnly }: ScanRange,
     settings: RequestSettings,
   ) {
@@ -107,107 +101,92 @@ export class ScanReader {
     this.time = time;
     this.order = order;
     this.settings = settings;
-    this.cursors = groups.map((group) => createCursor(group, from, to));
-    this.partitionCount = groups.reduce((sum, { length }) => sum + length, 0);
+    this.home = home;
+    this.rest = { from, to };
+    this.partitionCount = home === null ? client.ring.partitionCount : 1;
     this.keyCount = Number.isFinite(limit) ? Math.min(limit, KEY_COUNT_MAX) : FIRST_KEY_COUNT;
-    const defersValues = this.partitionCount > 1 && limit <= FIRST_KEY_COUNT;
-    this.content = keysOnly ? 'keys' : defersValues ? 'inline-values' : 'values';
+    this.content = keysOnly ? 'keys' : 'values';
   }
 
   get isComplete(): boolean {
-    return this.cursors.length === 0;
+    return this.cursors.length === 0 && !hasKeys(this.rest);
   }
 
-  /**
-   * Fetches the next page of each cursor that has few buffered records left.
-   *
-   * @returns the next records in order, up to the first key that might not have been fetched
-   */
+  /** Returns the next records in order, up to the first key that might not have been fetched. */
   async read(): Promise<FoundRecord[]> {
-    const { isFirstRound } = this;
-    this.isFirstRound = false;
-    if (!isFirstRound) {
-      // A scan that needs more pages may be passing expired values, each of which would be fetched.
-      if (this.content === 'inline-values') this.content = 'values';
-      if (this.keyCount >= SEPARATE_COUNT_MIN * this.partitionCount) this.split(this.cursors);
+    let { settings } = this;
+    let found: FoundRecord[] = [];
+    if (this.cursors.length === 0) {
+      const beganMs = this.time.nowMs;
+      const page = await this.readDirectly();
+      found = this.addDirect(page);
+      if (page !== null && found.length === 0)
+        settings = remainingSettings({ settings, beganMs }, this.time.nowMs);
     }
-    const isLow = ({ isComplete, found, partitions }: Cursor) =>
-      !isComplete && found.length <= this.countMaxOf(partitions) / 2;
-    const isDirect = isFirstRound && this.mayReadDirectly;
-    const budget = new TimeoutBudget(this.time, this.settings);
-    const low = isDirect ? await this.fillDirectly(budget.first) : this.cursors.filter(isLow);
-    const rejected = await this.fill(low, isDirect ? budget.rest() : this.settings, budget);
-    if (rejected.length > 0) await this.fill(this.split(rejected), budget.rest(), budget);
+    if (found.length === 0 && this.cursors.length > 0) {
+      const isLow = (cursor: Cursor) =>
+        hasKeys(cursor) && cursor.found.length <= this.countMaxOf(cursor.partitions) / 2;
+      await this.fill(this.cursors.filter(isLow), settings);
+      found = this.take();
+    }
     this.keyCount = Math.min(KEY_COUNT_MAX, 2 * Math.max(this.keyCount, PAGE_COUNT_MIN));
-    const isSorted = this.cursors.length === 1;
-    const taken = this.take();
-    this.cursors = this.cursors.filter(({ isComplete, found }) => !isComplete || found.length > 0);
-    return isSorted ? taken : taken.sort((a, b) => (isBefore(a.key, b.key, this.order) ? -1 : 1));
+    return found;
   }
 
-  private get mayReadDirectly(): boolean {
-    const { content, partitionCount } = this;
-    return content !== 'values' && partitionCount > 1 && partitionCount <= SCAN_PARTITION_COUNT_MAX;
+  private readDirectly(): Promise<DirectPage | null> | null {
+    const { client, home, rest, order, content, settings } = this;
+    if (client.startRange === undefined) return null;
+    const pageCount = Math.min(this.partitionCount, DIRECT_PAGES_MAX);
+    const bytesMax = pageCount * PAGE_BYTES_MAX;
+    // Several nodes supply the records of many partitions, so more fit than in one reply.
+    const fitting = Math.ceil(((home === null ? 2 : 1) * bytesMax) / this.entryBytes);
+    const countMax = Math.min(this.keyCount, pageCount * PAGE_COUNT_MAX, fitting);
+    const wanted = { home, from: rest.from, to: rest.to, order, countMax, bytesMax, content };
+    return new Promise((resolve, reject) => client.startRange!(wanted, settings, resolve, reject));
   }
 
-  /** Reads the first pages without coordinators, and returns the cursors that still need one. */
-  private async fillDirectly(settings: RequestSettings): Promise<Cursor[]> {
-    const { client, cursors } = this;
-    const scan = new DirectScan(
-      cursors.map(({ partitions }) => partitions),
-      (partition) => client.directReaders?.(partition, settings) ?? null,
-    );
-    const replies = Array.from(scan.requests, async ([reader, partitions]) => {
-      const wanted = this.requestOf(partitions, cursors[0]!);
-      try {
-        scan.onReply(
-          reader,
-          await client.scan(wanted, { ...settings, reader, readsOwnPage: true }),
-        );
-      } catch (error) {
-        if (!isTransient(error)) throw error;
-      }
-    });
-    await Promise.all(replies);
-    const unread: Cursor[] = [];
-    for (const cursor of cursors) {
-      const result = scan.resultOf(cursor.partitions, this.order);
-      if (result === null) unread.push(cursor);
-      else this.add(cursor, result);
+  /** Creates cursors for what a direct page leaves out, and returns the records that precede them. */
+  private addDirect(page: DirectPage | null): FoundRecord[] {
+    const { client, home, rest, cursors } = this;
+    const { from, to } = rest;
+    const found = page?.found ?? [];
+    this.advance(rest, found, page?.through ?? null);
+    if (page?.declined.size === 0 && page.differing.size === 0) return found;
+    const covered = this.order === 'ascending' ? { from, to: rest.from } : { from: rest.to, to };
+    const groups =
+      home === null ? partitionGroups(client.ring, this.settings.replication) : [[home]];
+    for (const group of groups) {
+      const partitions = page === null ? group : group.filter((id) => page.declined.has(id));
+      if (partitions.length > 0) cursors.push(createCursor(partitions, covered));
     }
-    return unread;
+    for (const [partition, range] of page?.differing ?? [])
+      cursors.push(createCursor([partition], range));
+    cursors.push({ partitions: [], from, to: from, found });
+    this.coordinatedCount = 0;
+    return this.take();
   }
 
-  /** Reads pages through coordinators, and returns the cursors that must be split first. */
-  private async fill(
-    cursors: readonly Cursor[],
-    settings: RequestSettings,
-    budget: TimeoutBudget,
-  ): Promise<Cursor[]> {
-    const rejected: Cursor[] = [];
+  /** Reads the next page of each cursor through a coordinator. */
+  private async fill(cursors: readonly Cursor[], settings: RequestSettings): Promise<void> {
+    const beganMs = this.time.nowMs;
+    const split: Cursor[] = [];
+    let leftMs = settings.timeoutMs;
     await inParallel(cursors, PARALLEL_COUNT, async (cursor) => {
-      const result = await this.client.scan(this.requestOf(cursor.partitions, cursor), settings);
-      budget.onResponse(result);
-      if (result.mustSplit) rejected.push(cursor);
-      else this.add(cursor, result);
+      const result = await this.client.scan(this.requestOf(cursor), settings);
+      // A response is overdue only if this thread was blocked, which must not fail the next attempt.
+      const unusedMs = Math.ceil((result.deadlineMs ?? 0) - this.time.nowMs);
+      if (unusedMs > 0) leftMs = Math.min(leftMs, unusedMs);
+      if (!result.mustSplit) return this.add(cursor, result);
+      for (const partition of cursor.partitions) split.push(createCursor([partition], cursor));
+      cursor.to = cursor.from;
     });
-    return rejected;
+    if (split.length === 0) return;
+    this.cursors = this.cursors.concat(split);
+    const { timeoutMs } = remainingSettings({ settings, beganMs }, this.time.nowMs);
+    await this.fill(split, { ...settings, timeoutMs: Math.min(timeoutMs, leftMs) });
   }
 
-  /** Moves the unread ranges of groups to a new cursor for each partition, and returns those cursors. */
-  private split(cursors: readonly Cursor[]): Cursor[] {
-    const added: Cursor[] = [];
-    for (const cursor of cursors) {
-      const { partitions, from, to, isComplete } = cursor;
-      if (isComplete || partitions.length === 1) continue;
-      cursor.isComplete = true;
-      for (const partition of partitions) added.push(createCursor([partition], from, to));
-    }
-    this.cursors = this.cursors.concat(added);
-    return added;
-  }
-
-  private requestOf(partitions: PartitionGroup, { from, to }: Cursor): PageRequest {
+  private requestOf({ partitions, from, to }: Cursor): PageRequest {
     const { order, content } = this;
     const countMax = this.countMaxOf(partitions);
     const bytesMax = this.bytesMaxOf(partitions);
@@ -230,47 +209,53 @@ export class ScanReader {
     return Math.max(PAGE_BYTES_MIN, Math.min(PAGE_BYTES_MAX, share));
   }
 
-  private add(
-    cursor: Cursor,
-    { page, coordinator }: Pick<ScanResult, 'page' | 'coordinator'>,
-  ): void {
+  private add(cursor: Cursor, { page, coordinator }: ScanResult): void {
     const { through, keys, partitions, records } = page;
+    const found = keys.map((key, at) => ({
+      key,
+      partition: partitions[at]!,
+      record: records[at]!,
+      coordinator,
+    }));
+    cursor.found.push(...found);
+    this.advance(cursor, found, through);
+  }
+
+  /** Removes a page from the start of an unread range. */
+  private advance(range: KeyRange, found: readonly FoundRecord[], through: RecordKey | null): void {
     let bytes = 0;
-    for (let index = 0; index < keys.length; index++) {
-      const key = keys[index]!;
-      const record = records[index]!;
-      cursor.found.push({ key, partition: partitions[index]!, record, coordinator });
-      bytes += key.length + (record?.length ?? 0);
-    }
-    this.entryBytes = keys.length === 0 ? 1 : bytes / keys.length;
-    if (through === null) cursor.isComplete = true;
-    else if (this.order === 'ascending') cursor.from = keyAfter(through);
-    else cursor.to = through;
+    for (const { key, record } of found) bytes += key.length + (record?.length ?? 0);
+    this.entryBytes = found.length === 0 ? 1 : bytes / found.length;
+    if (this.order === 'ascending') range.from = through === null ? range.to : keyAfter(through);
+    else range.to = through ?? range.from;
   }
 
+  /** Removes and returns the records that precede the unread ranges of all cursors. */
   private take(): FoundRecord[] {
-    const unread = this.cursors.filter(({ isComplete }) => !isComplete);
-    if (this.order === 'ascending') {
-      const from = unread.map((cursor) => cursor.from).sort()[0];
-      return this.takeWhile((key) => from === undefined || key < from);
+    const isAscending = this.order === 'ascending';
+    const bound = isAscending ? 'from' : 'to';
+    const starts = this.cursors.filter(hasKeys).map((cursor) => cursor[bound]);
+    const start = starts.sort().at(isAscending ? 0 : -1) ?? this.rest[bound];
+    const taken = this.cursors.flatMap(({ found }) => {
+      const end = found.findIndex(({ key }) => (isAscending ? key >= start : key < start));
+      return found.splice(0, end < 0 ? found.length : end);
+    });
+    this.cursors = this.cursors.filter((cursor) => hasKeys(cursor) || cursor.found.length > 0);
+    if (
+      this.coordinatedCount++ === COORDINATED_ROUNDS_MAX &&
+      this.client.startRange !== undefined
+    ) {
+      this.rest[bound] = start;
+      this.cursors = [];
     }
-    const to = unread
-      .map((cursor) => cursor.to)
-      .sort()
-      .at(-1);
-    return this.takeWhile((key) => to === undefined || key >= to);
-  }
-
-  private takeWhile(isNext: (key: RecordKey) => boolean): FoundRecord[] {
-    const taken: FoundRecord[] = [];
-    for (const { found } of this.cursors) {
-      const end = found.findIndex(({ key }) => !isNext(key));
-      taken.push(...found.splice(0, end < 0 ? found.length : end));
-    }
-    return taken;
+    return taken.sort((a, b) => (isBefore(a.key, b.key, this.order) ? -1 : 1));
   }
 }
 
-function createCursor(partitions: PartitionGroup, from: RecordKey, to: RecordKey): Cursor {
-  return { partitions, from, to, isComplete: false, found: [] };
+function hasKeys({ from, to }: KeyRange): boolean {
+  return from < to;
+}
+
+function createCursor(partitions: PartitionGroup, { from, to }: KeyRange): Cursor {
+  return { partitions, from, to, found: [] };
 }

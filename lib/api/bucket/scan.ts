@@ -1,7 +1,7 @@
 /**
  * Ordered scans of a bucket. A bucket's keys are spread over all partitions, and are sorted within
  * each one. A scan therefore merges pages from every partition (`scan-reader.ts`), and then fetches
- * the records that those pages have omitted.
+ * the large or corrupt records that those pages have omitted.
  *
  * Invariants:
  * 1. A key that exists throughout the scan is yielded exactly once, in order. A key that is written
@@ -9,6 +9,7 @@
  * 2. Memory use does not grow with the bucket, because a scan holds only a few bounded pages for
  *    each partition.
  */
+
 import {
   type ActorAddress,
   INTENT_PREFIX,
@@ -22,12 +23,10 @@ import {
 import { type Batches, flatten } from '../../core/base/batches.ts';
 import { checkBoolean, checkInteger, checkSignal, readOptions } from '../../core/base/check.ts';
 import { binaryKey, type Key } from '../../core/base/key.ts';
-import { inParallel } from '../../core/base/parallel.ts';
 import { ALL_REPLICAS, type Quorum } from '../../core/base/quorum-size.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import { hasNoValue } from '../../core/clock/item-tag.ts';
-import { expiryOfRecord } from '../../core/clock/sibling-cursor.ts';
-import { NO_EXPIRY } from '../../core/clock/version-set.ts';
+import { expiryOfRecord, mayExpire } from '../../core/clock/sibling-cursor.ts';
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
 import type { Given } from '../../core/config/option-group.ts';
@@ -35,17 +34,9 @@ import { type Replication, resolveReplication } from '../../core/config/replicat
 import { checkAborted, isRingletError } from '../../core/errors.ts';
 import type { PageRequest } from '../../core/protocol/messages.ts';
 import { partitionOf, type Ring } from '../../core/ring/ring.ts';
-import { partitionGroups } from '../../core/scan/partition-groups.ts';
-import { isDeferred, isDeferredWithDigest } from '../../core/store/deferred-records.ts';
+import type { FoundRecord } from '../../core/scan/compare-rows.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
-import {
-  type FoundRecord,
-  PAGE_BYTES_MAX,
-  PAGES_BYTES,
-  type PageClient,
-  ScanReader,
-} from './scan-reader.ts';
-import { TimeoutBudget } from './timeout-budget.ts';
+import { PAGE_BYTES_MAX, type PageClient, ScanReader } from './scan-reader.ts';
 
 /**
  * The options of a bucket scan, such as `bucket.entries()`. Keys are compared by their bytes, and
@@ -128,7 +119,7 @@ export interface ScannedRecord {
 }
 
 export interface ScanEnvironment {
-  readonly client: Pick<Client, 'get' | 'ring'> & Partial<Pick<Client, 'getBatch'>> & PageClient;
+  readonly client: Pick<Client, 'get'> & PageClient;
   readonly ring: Ring;
   readonly time: Pick<HostTime, 'nowMs' | 'wallMs'>;
 }
@@ -245,19 +236,24 @@ export async function* scanRecordBatches(
   settings: RequestSettings,
 ): Batches<ScannedRecord> {
   if (scan.from >= scan.to || scan.limit === 0) return;
-  const groups = scan.isHomeOnly
-    ? [[scan.home ?? partitionOf(environment.ring, scan.from)]]
-    : partitionGroups(environment.client.ring, settings.replication);
-  const reader = new ScanReader(environment, groups, scan, settings);
+  const home = scan.isHomeOnly ? (scan.home ?? partitionOf(environment.ring, scan.from)) : null;
+  const reader = new ScanReader(environment, home, scan, settings);
   const progress = { leftCount: scan.limit };
   const time = scan.includesExpired ? { wallMs: 0 } : environment.time;
   while (!reader.isComplete) {
     const found = await reader.read();
-    for (let start = 0; start < found.length; ) {
-      const batch = nextBatch(found, start, progress.leftCount);
-      start += batch.length;
-      checkAborted('Scan', settings.signal);
-      if (batch.some(isOmitted)) await fetchOmitted(environment, batch, scan, settings);
+    checkAborted('Scan', settings.signal);
+    for (let start = 0, end = 1; start < found.length; start = end++) {
+      // An omitted record can be large, so it is read only when the consumer reaches it.
+      while (end < found.length && found[end]!.record !== null) end++;
+      const first = found[start]!;
+      const record =
+        first.record ??
+        (await readListedRecord(environment.client, first, settings).catch((error: unknown) =>
+          skipLost(error, first.key, scan.onLost),
+        ));
+      const batch = found.slice(start, end);
+      if (record !== first.record) batch[0] = { ...first, record };
       yield liveRecords(batch, progress, time, settings.signal);
       if (progress.leftCount === 0) return;
     }
@@ -287,28 +283,6 @@ export async function readListedRecord(
   return record === null || hasNoValue(key, record, 0) ? null : record;
 }
 
-function isOmitted({ record }: FoundRecord): boolean {
-  return record === null || isDeferred(record);
-}
-
-/**
- * Returns the entries from `start` on whose records can be fetched together. A `null` record can be
- * large, so it always starts a batch. No record beyond the first `neededCount` is fetched.
- */
-function nextBatch(
-  found: readonly FoundRecord[],
-  start: number,
-  neededCount: number,
-): FoundRecord[] {
-  const fetchedEnd = start + Math.min(neededCount, PAGES_BYTES / PAGE_BYTES_MAX);
-  let end = start + 1;
-  for (; end < found.length; end++) {
-    const { record } = found[end]!;
-    if (record === null || (end >= fetchedEnd && isDeferred(record))) break;
-  }
-  return found.slice(start, end);
-}
-
 /** Yields the entries that have a live value, and counts them toward the scan's limit. */
 function* liveRecords(
   batch: readonly FoundRecord[],
@@ -319,8 +293,7 @@ function* liveRecords(
   for (const found of batch) {
     checkAborted('Scan', signal);
     if (found.record === null) continue;
-    const expiresMs = expiryOfRecord(found.record);
-    if (expiresMs !== NO_EXPIRY && expiresMs <= time.wallMs) continue;
+    if (mayExpire(found.record) && expiryOfRecord(found.record) <= time.wallMs) continue;
     yield found as ScannedRecord;
     if (--progress.leftCount === 0) return;
   }
@@ -346,35 +319,4 @@ export function countRequest(
     content: 'count',
     wallMs: Math.max(0, Math.floor(wallMs)),
   };
-}
-
-/**
- * Reads the records that pages have omitted because they are deferred, large or corrupt. The record of
- * a key that turns out to be deleted becomes `null`.
- */
-async function fetchOmitted(
-  { client, time }: ScanEnvironment,
-  batch: readonly FoundRecord[],
-  { onLost }: Scan,
-  settings: RequestSettings,
-): Promise<void> {
-  const budget = new TimeoutBudget(time, settings);
-  const deferred = batch.filter(({ record }) => isDeferredWithDigest(record));
-  if (deferred.length > 0 && client.getBatch !== undefined) {
-    const keys = deferred.map(({ partition, key, record, coordinator }) => ({
-      partition,
-      key,
-      expected: record!,
-      holder: coordinator,
-    }));
-    const records = await client.getBatch(keys, budget.first);
-    for (const [index, found] of deferred.entries()) found.record = records[index] ?? found.record;
-  }
-  if (!batch.some(isOmitted)) return;
-  const rest = budget.rest();
-  await inParallel(batch.filter(isOmitted), batch.length, async (found) => {
-    found.record = await readListedRecord(client, found, rest).catch((error: unknown) =>
-      skipLost(error, found.key, onLost),
-    );
-  });
 }

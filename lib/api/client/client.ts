@@ -12,6 +12,7 @@
  * Invariant: a node that is no longer a replica node of a key sends the client the current ring,
  * and the client resends the request to another node (Dynamo §6.4).
  */
+
 import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
@@ -29,17 +30,21 @@ import type { MembershipState } from '../../core/ring/membership.ts';
 import { decodeMembershipState, decodeRing } from '../../core/ring/membership-codec.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 import type { Probe } from '../../core/runtime/actor.ts';
+import type { DirectPage } from '../../core/scan/compare-rows.ts';
 import {
   type ClientLink,
   type ClientTracer,
   type EndListener,
   kindOfMapCall,
 } from './client-link.ts';
-import { DirectGets, type ListedValue } from './direct-gets.ts';
+import { DirectGets } from './direct-gets.ts';
+import { type RangeRequest, readRange } from './direct-ranges.ts';
 import type { DirectReads } from './direct-reads.ts';
 import type { NodeStatus } from './node-health.ts';
 import { NodeSelector } from './node-selector.ts';
 import { ReadCounts } from './read-counts.ts';
+import { type DirectReadOptions, ReadExchanges } from './read-exchanges.ts';
+import { ReadPlans } from './read-plans.ts';
 import { ReadShortcuts } from './read-shortcuts.ts';
 import {
   ChangeRingRequest,
@@ -100,8 +105,9 @@ export class Client {
   private readonly shortcuts: ReadShortcuts;
   private readonly requests: ClientRequests;
   private readonly sender: RequestSender;
+  private readonly direct: DirectReadOptions;
+  private readonly exchanges: ReadExchanges;
   private readonly gets: DirectGets;
-  private isClosed = false;
   /** The encoded membership state that the client last received from a node. */
   private heardState: Uint8Array | null = null;
 
@@ -124,18 +130,11 @@ export class Client {
       forcesDirectWrite: options.forcesDirectWrite,
     });
     this.sender = this.requests.sender;
-    const { requests, sender, shortcuts } = this;
-    this.gets = new DirectGets({
-      link,
-      nodes,
-      requests,
-      sender,
-      shortcuts,
-      limits,
-      firstId,
-      probe,
-      onEnded,
-    });
+    const { requests, shortcuts } = this;
+    const plans = new ReadPlans(nodes, shortcuts);
+    this.direct = { link, nodes, requests, shortcuts, plans, limits, firstId, probe, onEnded };
+    this.exchanges = new ReadExchanges(this.direct);
+    this.gets = new DirectGets(this.direct, this.exchanges);
     this.useMemory(options.direct ?? null);
   }
 
@@ -161,6 +160,7 @@ export class Client {
    */
   prepareToLeave(): void {
     for (const { address } of this.ring.members) this.nodes.onMemberStatus(address, 'returning');
+    this.direct.plans.clear();
     this.requests.onNodesChanged();
   }
 
@@ -188,6 +188,7 @@ export class Client {
   private useMemory(direct: DirectReads | null): void {
     this.gets.caches = direct;
     this.nodes.health.gate = direct?.gate ?? null;
+    this.direct.plans.clear();
   }
 
   get ring(): Ring {
@@ -223,7 +224,7 @@ export class Client {
    */
   get pendingCount(): number {
     return (
-      this.requests.table.count + this.gets.pendingCount + this.sender.directWrites.pendingCount
+      this.exchanges.pendingCount + this.gets.pendingCount + this.sender.directWrites.pendingCount
     );
   }
 
@@ -263,22 +264,16 @@ export class Client {
   }
 
   /**
-   * Fetches the values of a page with one request for each node. It never fails. A result is
-   * `undefined` if the caller must read that key with {@link get}.
+   * Reads a page directly from the replica nodes. The caller must read with {@link scan} whatever the
+   * page leaves out, or the entire range if the page is `null`.
    */
-  getBatch(
-    values: readonly ListedValue[],
+  startRange(
+    wanted: RangeRequest,
     settings: RequestSettings,
-  ): Promise<(Uint8Array | undefined)[]> {
-    return new Promise((resolve) => this.startGetBatch(values, settings, resolve));
-  }
-
-  startGetBatch(
-    values: readonly ListedValue[],
-    settings: RequestSettings,
-    onDone: (records: (Uint8Array | undefined)[]) => void,
+    onDone: (page: DirectPage | null) => void,
+    onFailed: (error: RingletError) => void,
   ): void {
-    this.gets.readListed(values, settings, onDone);
+    readRange(this.direct, this.exchanges, wanted, settings, onDone, onFailed);
   }
 
   /**
@@ -302,15 +297,7 @@ export class Client {
 
   /** Makes the same check as {@link recall}, but counts no request. */
   mayRecall(partition: PartitionId, settings: RequestSettings): boolean {
-    return !this.isClosed && this.shortcuts.replicasOf(partition, settings) !== null;
-  }
-
-  /** Returns R replica nodes that a read may query itself, or `null` if it needs a coordinator. */
-  directReaders(partition: PartitionId, settings: RequestSettings): readonly ActorAddress[] | null {
-    if (!this.gets.mayReadReplicas || settings.reader !== undefined) return null;
-    // A lone scan is cheapest on few nodes, whereas concurrent scans should spread their load.
-    const isIdle = this.pendingCount === 0;
-    return this.shortcuts.selectReaders(partition, settings, this.options.link.nowMs(), isIdle);
+    return !this.exchanges.isClosed && this.shortcuts.replicasOf(partition, settings) !== null;
   }
 
   /**
@@ -349,7 +336,7 @@ export class Client {
 
   /** Tells the client whether the nodes have a modeled capacity. */
   setMetered(isMetered: boolean): void {
-    this.gets.isMetered = isMetered;
+    this.exchanges.isMetered = isMetered;
     this.sender.directWrites.isMetered = isMetered;
   }
 
@@ -425,8 +412,8 @@ export class Client {
       this.sender.directWrites.receive(source, message);
       return;
     }
-    if (message.kind === MessageKind.BatchGetReply) {
-      this.gets.batches.receive(source, message);
+    if (message.kind === MessageKind.NodeReadReply) {
+      this.exchanges.receive(source, message);
       return;
     }
     if (message.kind === MessageKind.MemberStatus) {
@@ -465,12 +452,14 @@ export class Client {
    */
   updateRing(ring: Ring): void {
     this.nodes.updateRing(ring);
+    this.direct.plans.clear();
   }
 
   /** Sets the one-way latency between zones, which forwarded writes pay and timeouts allow for. */
   setZoneLatency(latency: ZoneLatency): void {
     this.nodes.locations.zoneLatency = latency;
     this.nodes.health.zoneRoundTripMs = 2 * latency.zoneLatencyMs;
+    this.direct.plans.clear();
   }
 
   /** Returns the worst health among a partition's replica nodes. Being down counts as unresponsive. */
@@ -490,6 +479,7 @@ export class Client {
   onNetworkCommands(commands: readonly NetworkCommand[]): void {
     const nowMs = this.options.link.nowMs();
     this.nodes.locations.links.apply(commands, nowMs);
+    this.direct.plans.clear();
     this.requests.onLinksChanged(nowMs);
   }
 
@@ -502,7 +492,7 @@ export class Client {
     partition: PartitionId | null,
     { location, replication }: RequestSettings,
   ): RingletError | null {
-    if (location === undefined || this.isClosed) return null;
+    if (location === undefined || this.exchanges.isClosed) return null;
     const error = this.nodes.locations.minorityError(caller, location, partition, replication.n);
     if (error !== null) this.options.onEnded?.(kindOfMapCall(caller), 0, true, NOT_SENT, error);
     return error;
@@ -513,10 +503,11 @@ export class Client {
     if (status === 'up' && this.nodes.health.isReturning(member))
       this.nodes.health.lastReturnMs = this.options.link.nowMs();
     this.nodes.onMemberStatus(member, status);
+    this.direct.plans.clear();
     if (status !== 'up') this.requests.onMemberDown(member);
     // A starting node first checks its data, so quorums must not depend on it.
     else if (this.nodes.health.downCount < downCount) this.sender.directWrites.expedite();
-    if (status !== 'up') this.gets.batches.abandon(member);
+    if (status !== 'up') this.exchanges.onMemberDown(member);
     this.requests.onNodesChanged();
   }
 
@@ -525,13 +516,15 @@ export class Client {
    * periodically.
    */
   sweep(): void {
-    this.gets.batches.sweep();
+    this.exchanges.sweep();
     this.requests.sweep();
   }
 
   close(): void {
-    this.isClosed = true;
-    this.gets.close();
+    this.exchanges.isClosed = true;
+    // Batched gets become ordinary requests, which then fail as interrupted.
+    this.gets.sendAll();
+    this.exchanges.sweep();
     this.requests.close();
   }
 }

@@ -42,11 +42,6 @@ export class DirectReads {
     return this.gate.takeCollectedExpiryMs();
   }
 
-  /** True if quorum reads must use coordinators, so that the links' observers see them. */
-  get isObserved(): boolean {
-    return this.gate.isObserved;
-  }
-
   addNode(node: ActorAddress, copies: SharedArrayBuffer): void {
     this.copiesOf[node] = new ReadCache(copies, node);
   }

@@ -18,6 +18,10 @@ export class KnownLinks {
     this.changedMs = nowMs;
   }
 
+  get hasFaults(): boolean {
+    return this.faults.hasAny;
+  }
+
   /** True if the links have changed so recently that nodes may consider reachable peers down. */
   mayBeReconnecting(nowMs: number): boolean {
     return nowMs - this.changedMs < RECONNECT_MS;

@@ -1,7 +1,7 @@
 /**
  * Decides for each partition whether a read may bypass the coordinator. There are three shortcuts:
  * the item caches of maps, the shared-memory read cache, and direct requests to the replica nodes.
- * They all depend on {@link ReadShortcuts.replicasOf}.
+ * They all depend on {@link ReadShortcuts.readyOf}.
  *
  * Invariants:
  * 1. Any R of the returned nodes find every write that a coordinator is guaranteed to find, unless
@@ -33,11 +33,20 @@ export class ReadShortcuts {
    * least R. Returns `null` if the read may take no shortcut.
    */
   replicasOf(partition: PartitionId, settings: RequestSettings): readonly ActorAddress[] | null {
-    const { health, lists } = this.nodes;
+    if (this.nodes.health.gate === null || needsCoordinator(settings)) return null;
+    return this.readyOf(partition, this.ownersOf(partition, settings), settings.replication);
+  }
+
+  /** Like {@link replicasOf}, but a client without the read gate leaves its checks to the nodes. */
+  readyOf(
+    partition: PartitionId,
+    owners: readonly ActorAddress[],
+    { r, strict }: RequestSettings['replication'],
+  ): readonly ActorAddress[] | null {
+    const { health, lists, locations } = this.nodes;
     const { gate } = health;
-    if (gate === null || needsCoordinator(settings)) return null;
-    const { r, strict } = settings.replication;
-    const owners = this.ownersOf(partition, settings);
+    if (gate === null)
+      return locations.links.hasFaults || health.zoneRoundTripMs > 0 ? null : owners;
     if (gate.hasLinkFaults && !this.areLinksIntact(health.upOf(owners))) return null;
     // A sloppy read can find a hint on any node, but a strict read only on a replica node.
     if (gate.hasHints(partition, strict ? owners : null)) return null;
@@ -57,33 +66,6 @@ export class ReadShortcuts {
     return ready.length >= quorumSize(r, owners.length) ? ready : null;
   }
 
-  /**
-   * Selects R nodes of {@link replicasOf} for direct requests. They are responsive, not slow, and on
-   * more than one disk if the cluster has several. Returns `null` if there are no such nodes.
-   *
-   * @param prefersFewNodes True to prefer the same nodes for all partitions. That saves requests,
-   * but loads the nodes unevenly. It is ignored with several disks, which the ring's order spans.
-   */
-  selectReaders(
-    partition: PartitionId,
-    settings: RequestSettings,
-    nowMs: number,
-    prefersFewNodes = false,
-  ): readonly ActorAddress[] | null {
-    const replicas = this.replicasOf(partition, settings);
-    if (replicas === null) return null;
-    const { health, disks } = this.nodes;
-    const needed = this.quorumOf(partition, settings);
-    const ranked =
-      prefersFewNodes && disks === null ? replicas.toSorted((a, b) => a - b) : replicas;
-    const readers = ranked
-      .filter((node) => health.isResponsive(node, nowMs) && !health.isDelayed(node, ranked, nowMs))
-      .slice(0, needed);
-    if (readers.length < needed) return null;
-    const spansDisks = disks === null || readers.some((node) => disks.areApart(readers[0]!, node));
-    return spansDisks ? readers : null;
-  }
-
   private ownersOf(
     partition: PartitionId,
     { reader, replication }: RequestSettings,
@@ -98,7 +80,7 @@ export class ReadShortcuts {
 }
 
 /** True if a read has options that only the ordinary request path implements. */
-function needsCoordinator(settings: RequestSettings): boolean {
+export function needsCoordinator(settings: RequestSettings): boolean {
   return (
     settings.required.length > 0 ||
     settings.signal?.aborted === true ||

@@ -101,7 +101,10 @@ export function closedError(caller: string): RingletError {
 }
 
 /** Returns the error for a request that was pending when the cluster was closed. */
-export function interruptedError({ caller }: FailedRequest, definite: boolean): RingletError {
+export function interruptedError(
+  { caller }: Pick<FailedRequest, 'caller'>,
+  definite: boolean,
+): RingletError {
   const problem = `${callName(caller)}: the cluster was closed before the request finished`;
   const advice = 'Await all requests before you call close().';
   return new RingletError('RINGLET_INTERRUPTED', problem, { definite, advice });

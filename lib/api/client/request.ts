@@ -24,7 +24,6 @@ import {
   type ClientGet,
   type ClientPut,
   type ClientScan,
-  type DirectPage,
   MessageKind,
   type PageRequest,
   type ProposedChange,
@@ -261,8 +260,6 @@ export interface RequestSettings extends RequestTiming {
   readonly isBatched?: boolean | undefined;
   /** True if a scan returns the surviving records of a lost range instead of failing. @default false */
   readonly skipsLostKeys?: boolean;
-  /** True if a scan returns the unmerged page of `reader`. @default false */
-  readonly readsOwnPage?: boolean;
 }
 
 /** A request calls exactly one of these two callbacks, exactly once. */
@@ -449,8 +446,6 @@ export class GetRequest extends ReadRequest implements ClientGet {
 
 export interface ScanResult {
   readonly page: RecordPage;
-  /** One node's own page, if the request had `readsOwnPage`. */
-  readonly direct: DirectPage | null;
   /** True if nothing was read, because each of the partitions needs its own request. */
   readonly mustSplit: boolean;
   /** The number of items that the page covers without listing them. Only a count has any. */
@@ -463,7 +458,6 @@ export interface ScanResult {
 export class ScanRequest extends ReadRequest implements ClientScan {
   readonly kind = MessageKind.ClientScan;
   readonly wanted: PageRequest;
-  readonly readsOwnPage: boolean;
   private readonly onDone: OnDone<ScanResult>;
   private readonly skipsLostKeys: boolean;
 
@@ -475,7 +469,6 @@ export class ScanRequest extends ReadRequest implements ClientScan {
   ) {
     super('scan', wanted.partitions[0]!, settings, onFailed);
     this.wanted = wanted;
-    this.readsOwnPage = settings.readsOwnPage === true;
     this.skipsLostKeys = settings.skipsLostKeys === true;
     this.onDone = onDone;
   }
@@ -499,9 +492,9 @@ export class ScanRequest extends ReadRequest implements ClientScan {
   settle(reply: Reply): void {
     assert(reply.kind === MessageKind.ClientScanReply, 'a scan is answered by its reply');
     if (reply.status === 'read' || (reply.status === 'corrupt' && this.skipsLostKeys)) {
-      const { page, direct, mustSplit, count } = reply;
+      const { page, mustSplit, count } = reply;
       const { coordinator, deadlineMs } = this;
-      this.onDone({ page, direct, mustSplit, count, coordinator, deadlineMs });
+      this.onDone({ page, mustSplit, count, coordinator, deadlineMs });
     } else {
       this.reject(readError(this, reply.status, reply));
     }

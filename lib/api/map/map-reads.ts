@@ -109,22 +109,12 @@ export class MapReads {
    * Lists up to `limit` items that exist. A reader's limit also counts records whose item turns out
    * to be deleted or expired, so a short result does not prove that the range has ended.
    */
-  private async *listItems(
-    reader: ItemReader,
-    range: Scan & ItemRange,
-  ): AsyncGenerator<ListedRecord, void, void> {
+  private async *listItems(reader: ItemReader, range: Scan & ItemRange): Batches<ListedRecord> {
     let rest = range;
     while (rest.limit > 0) {
-      let [recordCount, itemCount, last] = [0, 0, ''];
-      for await (const batch of reader.list(this.withHome(rest))) {
-        for (const found of batch) {
-          recordCount++;
-          last = found.key;
-          if (found.item.value === null) continue;
-          itemCount++;
-          yield found;
-        }
-      }
+      const seen = { recordCount: 0, itemCount: 0, last: '' };
+      for await (const batch of reader.list(this.withHome(rest))) yield existingItems(batch, seen);
+      const { recordCount, itemCount, last } = seen;
       if (recordCount < rest.limit) return;
       rest = { ...rangeAfter(rest, '', last), limit: rest.limit - itemCount };
     }
@@ -176,6 +166,19 @@ export class MapReads {
   private readerFor({ copy, coordinator }: ReadOptions, settings: RequestSettings): ItemReader {
     if (copy === undefined || coordinator === undefined) return this.readerOf(copy, settings);
     throw conflictingOptions('coordinator', 'copy');
+  }
+}
+
+function* existingItems(
+  batch: Iterable<ListedRecord>,
+  seen: { recordCount: number; itemCount: number; last: string },
+): Iterable<ListedRecord> {
+  for (const found of batch) {
+    seen.recordCount++;
+    seen.last = found.key;
+    if (found.item.value === null) continue;
+    seen.itemCount++;
+    yield found;
   }
 }
 

@@ -85,13 +85,7 @@ export class SingleReplicaReads {
     if (wanted.partitions.length > 1) {
       // The oldest replica can be on a different node for each partition.
       const coordinator = owners[0]!;
-      return {
-        page: emptyPage,
-        direct: null,
-        mustSplit: true,
-        count: 0,
-        coordinator,
-      };
+      return { page: emptyPage, mustSplit: true, count: 0, coordinator };
     }
     return oldestOf(owners.map(ask), ({ page }) =>
       page.records.reduce((sum, record) => sum + findItem(record, false).sequenceNumber, 0),

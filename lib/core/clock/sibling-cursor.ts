@@ -31,7 +31,7 @@ export class SiblingCursor {
     const reader = new ByteReader(record, VECTOR_START);
     reader.skipVarints(2 * reader.varint());
     this.reader = reader;
-    this.isExpiring = ((record[0]! - FORMAT) & EXPIRING) !== 0;
+    this.isExpiring = mayExpire(record);
     this.count = reader.varint();
     this.leftCount = this.count;
   }
@@ -51,6 +51,11 @@ export class SiblingCursor {
     if (this.isExpiring) this.expiresMs = reader.varint() || NO_EXPIRY;
     return true;
   }
+}
+
+/** True if a record stores expiry times. It reads only the format byte. */
+export function mayExpire(record: Uint8Array): boolean {
+  return ((record[0]! - FORMAT) & EXPIRING) !== 0;
 }
 
 /** Works like `expiryOf` on an encoded set. */

@@ -17,7 +17,6 @@ import {
   oneOf,
   optional,
   optionalBytes,
-  optionalKey,
   pageRequest,
   partitionId,
   recordKeys,
@@ -416,8 +415,6 @@ export const clientScan = message('client', 'coordinator', 'data', (from) => ({
   kind: MessageKind.ClientScan,
   requestId: from.read(idOfRequest),
   wanted: from.read(pageRequest),
-  /** True if the node returns its own page of any partitions, and the client merges the replicas. */
-  readsOwnPage: from.read(flag),
   replicationFactor: from.read(uint8),
   /** The number of replica nodes that must reply. Scans never use fallback nodes. */
   readQuorum: from.read(uint8),
@@ -445,19 +442,6 @@ const scanStatus = oneOf(
   'corrupt',
 );
 
-const directEpochs = listOf(optional(collectionEpoch), 1, 9);
-
-/** One node's own page, including tombstones. */
-export type DirectPage = TypeOf<typeof directPage>;
-const directPage = structOf((from) => ({
-  /** The key at which the page starts if leading tombstones were skipped, or `null` if none were. */
-  begin: from.read(optionalKey),
-  page: from.read(recordPage),
-  /** The GC epoch of each requested partition, or `null` if the node cannot count toward its quorum. */
-  epochs: from.read(directEpochs),
-}));
-const optionalDirectPage = optional(directPage);
-
 /**
  * The reply to {@link ClientScan}, with the merged records of R replica nodes and without deleted
  * keys.
@@ -473,8 +457,6 @@ export const clientScanReply = message('coordinator', 'client', 'data', (from) =
   isWhole: from.read(flag),
   /** The page of records, which is empty unless the status is `read`. */
   page: from.read(recordPage),
-  /** The result of `readsOwnPage`, or `null` if the node uses another ring. */
-  direct: from.read(optionalDirectPage),
   /**
    * True if nothing was read, because the partitions need separate quorums after a data loss or a ring
    * change. The client must request each of them separately.

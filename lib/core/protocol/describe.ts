@@ -96,13 +96,12 @@ function contentOf(message: Message): string {
       const outcome = status === 'read' ? results.map(describeReadResult).join(', ') : status;
       return `${idOf(requestId)} ${outcome}`;
     }
-    case MessageKind.BatchGet:
-      return `${idOf(message.requestId)} ${message.reads.map(describePartitionAndKey).join(', ')}`;
-    case MessageKind.BatchGetReply: {
-      const { requestId, results } = message;
-      const servedCount = results.filter((result) => result !== null).length;
-      return `${idOf(requestId)} served ${servedCount} of ${results.length}`;
+    case MessageKind.NodeRead: {
+      const { requestId, keys, range } = message;
+      return `${idOf(requestId)} ${range ? describePageRequest(range) : keys.map(describePartitionAndKey).join(', ')}`;
     }
+    case MessageKind.NodeReadReply:
+      return `${idOf(message.requestId)} ${message.rows ? `${message.rows.length} bytes` : 'overloaded'}`;
     case MessageKind.ReplicaPut:
     case MessageKind.DirectPut:
       return `${idOf(message.requestId)} ${message.copies.map(describeReplicaWrite).join(', ')}`;
@@ -205,8 +204,7 @@ function contentOf(message: Message): string {
       return `${idOf(requestId)} ${describePageRequest(wanted)} ${quorum} ${describeMs(timeoutMs)}`;
     }
     case MessageKind.ClientScanReply: {
-      const { requestId, status, received, needed, page, direct, count } = message;
-      if (direct !== null) return `${idOf(requestId)} ${status} ${describePage(direct.page)}`;
+      const { requestId, status, received, needed, page, count } = message;
       if (message.mustSplit) return `${idOf(requestId)} split by partition`;
       return `${idOf(requestId)} ${status} ${received}/${needed} ${describePage(page, count)}`;
     }
@@ -265,7 +263,6 @@ function describeInterval({ after, through }: SyncKeys): string {
 const contentSuffixes: Readonly<Record<PageRequest['content'], string>> = {
   values: '',
   keys: ' without values',
-  'inline-values': ' with inline values',
   count: ' as a count',
 };
 

@@ -353,25 +353,22 @@ const keyOrder: FieldType<KeyOrder> = oneOf(...keyOrders);
  * What a scan returns:
  * - `values`: complete records.
  * - `keys`: records without their values (`withoutValues` in `lib/core/clock/version-set.ts`).
- * - `inline-values`: the records that are stored with their keys. The others are deferred
- *   (`lib/core/store/deferred-records.ts`).
  * - `count`: the number of a map's items if the replicas agree, and otherwise the same as `keys`.
  *   A count covers only one partition.
  */
-export type PageContent = TypeOf<typeof pageContent>;
-const pageContent = oneOf('values', 'keys', 'inline-values', 'count');
+const pageContent = oneOf('values', 'keys', 'count');
 
 // These numbers exceed the fixed allowance in a message's estimated size.
 const unixTime: FieldType<number> = { ...varint, size: (value) => (value === 0 ? 0 : 8) };
 const digestHalf: FieldType<number> = { ...uint32, size: () => 8 };
 
-const scannedPartitions = listOf(partitionId, 1, 3);
+export const partitionIds = listOf(partitionId, 1, 3);
 
 /** The key range, order and size limits of one page of a scan. */
 export type PageRequest = TypeOf<typeof pageRequest>;
 export const pageRequest = structOf((from) => ({
   /** The partitions whose keys the page merges. The first one determines the coordinator. */
-  partitions: from.read(scannedPartitions),
+  partitions: from.read(partitionIds),
   /** The inclusive lower bound of the key range. */
   from: from.read(recordKey),
   /** The exclusive upper bound of the key range. */

@@ -55,8 +55,8 @@ export const MessageKind = {
   BarrierReply: 50,
   NodeDelay: 51,
   WithdrawRequest: 52,
-  BatchGet: 53,
-  BatchGetReply: 54,
+  NodeRead: 55,
+  NodeReadReply: 56,
 } as const;
 export type MessageKind = (typeof MessageKind)[keyof typeof MessageKind];
 
@@ -67,7 +67,7 @@ export type SentKindName = keyof typeof MessageKind;
  * The message kinds of earlier releases that nodes no longer send. Applications may still name them
  * in network rules and filters, where they match nothing.
  */
-const removedKinds = { HeatReport: 38, HeatRequest: 39 } as const;
+const removedKinds = { HeatReport: 38, HeatRequest: 39, BatchGet: 53, BatchGetReply: 54 } as const;
 
 /**
  * The name of a type of message between nodes, such as `'ReplicaPut'`, for use in network fault

@@ -13,16 +13,15 @@
  *    after the commit.
  */
 import type { ActorAddress } from '../base/address.ts';
-import * as batch from './batch-messages.ts';
 import * as client from './client-messages.ts';
 import * as direct from './direct-messages.ts';
 import type { MessageCodec, MessageFactory, MessageOf, MessageRoute } from './layout.ts';
 import * as maintenance from './maintenance-messages.ts';
 import { MessageKind, type SentKindName } from './message-kind.ts';
 import * as node from './node-messages.ts';
+import * as read from './read-messages.ts';
 import * as replica from './replica-messages.ts';
 
-export * from './batch-messages.ts';
 export * from './client-messages.ts';
 export * from './direct-messages.ts';
 export {
@@ -30,7 +29,6 @@ export {
   type CountDigest,
   emptyPage,
   type LossReport,
-  type PageContent,
   type PageOf,
   type PageRequest,
   type RecordPage,
@@ -39,9 +37,10 @@ export {
 export * from './maintenance-messages.ts';
 export * from './message-kind.ts';
 export * from './node-messages.ts';
+export * from './read-messages.ts';
 export * from './replica-messages.ts';
 
-const exported = { ...client, ...node, ...replica, ...direct, ...batch, ...maintenance };
+const exported = { ...client, ...node, ...replica, ...direct, ...read, ...maintenance };
 
 export type Message = MessageOf<(typeof exported)[keyof typeof exported]>;
 

@@ -22,11 +22,8 @@ export function costOfReceiving(message: Message): number {
       return 1;
     case MessageKind.ReplicaGet:
       return message.questions.length;
-    case MessageKind.BatchGet:
-      return message.reads.reduce(
-        (sum, { content }) => sum + (content === 'listed' ? 1 / SCAN_COUNT : 1),
-        0,
-      );
+    case MessageKind.NodeRead:
+      return Math.max(1, message.keys.length);
     case MessageKind.ReplicaPut:
     case MessageKind.DirectPut:
       return message.copies.length;
@@ -40,8 +37,9 @@ export function costOfReceiving(message: Message): number {
 /** Returns the cost of reading the pages in a reply, whose size the request did not determine. */
 export function costOfSending(message: Message): number {
   switch (message.kind) {
+    case MessageKind.NodeReadReply:
+      return message.listedCount / SCAN_COUNT;
     case MessageKind.ClientScanReply:
-      return (message.direct ?? message).page.keys.length / SCAN_COUNT;
     case MessageKind.ReplicaScanReply:
       return message.page.keys.length / SCAN_COUNT;
     case MessageKind.TransferReadReply:

@@ -4,10 +4,9 @@
  * too long.
  */
 
-import type { ActorAddress } from '../base/address.ts';
+import type { ActorAddress, RequestId } from '../base/address.ts';
 import { unreachable } from '../base/assert.ts';
 import {
-  batchGetReply,
   type ClientGet,
   type ClientPut,
   type ClientScan,
@@ -18,6 +17,7 @@ import {
   type Message,
   MessageKind,
   messageTraits,
+  nodeReadReply,
   type PutStatus,
   type ReplicaPut,
   type ReplicaPutReply,
@@ -46,8 +46,8 @@ export function rejectionOf(message: Message, node: ActorAddress): Message | nul
       return rejectionOf(message.request, node);
     case MessageKind.ReplicaPut:
       return rejectionOfReplicaPut(message, status);
-    case MessageKind.BatchGet:
-      return batchGetReply({ requestId: message.requestId, results: [] });
+    case MessageKind.NodeRead:
+      return rejectionOfNodeRead(message.requestId);
     case MessageKind.DirectPut:
       return rejectionOfDirectPut(message, status);
     case MessageKind.ReplicaGet:
@@ -68,6 +68,10 @@ export function rejectionOf(message: Message, node: ActorAddress): Message | nul
   }
 }
 
+function rejectionOfNodeRead(requestId: RequestId): Message {
+  return nodeReadReply({ requestId, rows: null, listedCount: 0, through: null, declined: [] });
+}
+
 /**
  * Shrinks a reply that does not fit in a queue to an `overloaded` reply without records. The
  * requester can then retry immediately, whereas a dropped reply would make it wait until its
@@ -77,14 +81,14 @@ export function rejectionOf(message: Message, node: ActorAddress): Message | nul
 export function withoutRecords(message: Message): Message | null {
   const status = 'overloaded';
   switch (message.kind) {
-    case MessageKind.BatchGetReply:
-      return batchGetReply({ requestId: message.requestId, results: [] });
+    case MessageKind.NodeReadReply:
+      return rejectionOfNodeRead(message.requestId);
     case MessageKind.ClientGetReply:
       return message.record === null
         ? message
         : clientGetReply({ ...message, status, record: null });
     case MessageKind.ClientScanReply:
-      return clientScanReply({ ...message, status, page: emptyPage, direct: null });
+      return clientScanReply({ ...message, status, page: emptyPage });
     case MessageKind.ReplicaGetReply:
       return rejectionOfReads(message.requestId, status);
     case MessageKind.ReplicaScanReply:
@@ -149,7 +153,6 @@ export function rejectionOfRequest(
         received: 0,
         isWhole: false,
         page: emptyPage,
-        direct: null,
         mustSplit: false,
         count: 0,
         load,

@@ -41,7 +41,7 @@ export function isDeferrable(message: Message): boolean {
 /** Returns true if a message belongs to a read, so its recipient must not wait for a larger batch. */
 export function isOfRead(message: Message): boolean {
   switch (requestIn(message).kind) {
-    case MessageKind.BatchGet:
+    case MessageKind.NodeRead:
     case MessageKind.ClientGet:
     case MessageKind.ReplicaGet:
     case MessageKind.ReplicaGetReply:
@@ -54,7 +54,7 @@ export function isOfRead(message: Message): boolean {
 /** Returns true if a message starts work that a client's request is waiting for. */
 export function isForeground({ kind }: Message): boolean {
   return (
-    kind === MessageKind.BatchGet ||
+    kind === MessageKind.NodeRead ||
     kind === MessageKind.DirectPut ||
     kind === MessageKind.ClientGet ||
     kind === MessageKind.ClientPut ||

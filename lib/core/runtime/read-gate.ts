@@ -31,8 +31,11 @@ const COLLECTED = OBSERVED + 1;
 const RECENTLY_COLLECTED = COLLECTED + 1;
 const MINUTE_MS = 60_000;
 
+/** The offset of {@link ReadGate.version}. */
+const VERSION = RECENTLY_COLLECTED + 1;
+
 /** The offset of the number of words in a hint bitmap that have ever been used. */
-const USED_HINT_WORDS = RECENTLY_COLLECTED + 1;
+const USED_HINT_WORDS = VERSION + 1;
 /** The offset of the hint bitmaps. Each group of partitions has one, with a bit for each node. */
 const HINTS = USED_HINT_WORDS + 1;
 const HINT_WORDS = NODE_COUNT_MAX / 32;
@@ -54,6 +57,15 @@ export class ReadGate {
     this.words = new Int32Array(buffer);
   }
 
+  /** A counter that advances after each change of a flag, a node's state or its hints. */
+  get version(): number {
+    return Atomics.load(this.words, VERSION);
+  }
+
+  private publish(offset: number, value: number): void {
+    if (Atomics.exchange(this.words, offset, value) !== value) Atomics.add(this.words, VERSION, 1);
+  }
+
   /**
    * True while links have faults or zone latency. Read it before the state of any node. Its atomic
    * load makes all earlier changes visible to plain loads, which are much cheaper.
@@ -63,7 +75,7 @@ export class ReadGate {
   }
 
   setLinkFaults(hasLinkFaults: boolean): void {
-    Atomics.store(this.words, LINK_FAULTS, Number(hasLinkFaults));
+    this.publish(LINK_FAULTS, Number(hasLinkFaults));
   }
 
   /** Returns the epoch of the ring that a node reads from, or `null` if it serves no requests yet. */
@@ -102,6 +114,7 @@ export class ReadGate {
       this.raise(USED_HINT_WORDS, 1 + (node >>> 5));
       Atomics.or(this.words, offset, bit);
     } else Atomics.and(this.words, offset, ~bit);
+    Atomics.add(this.words, VERSION, 1);
   }
 
   /** True if quorum reads must be sent as messages, so that the links' observers see them. */
@@ -110,7 +123,7 @@ export class ReadGate {
   }
 
   setObserved(isObserved: boolean): void {
-    Atomics.store(this.words, OBSERVED, Number(isObserved));
+    this.publish(OBSERVED, Number(isObserved));
   }
 
   isPaused(node: ActorAddress): boolean {
@@ -118,12 +131,12 @@ export class ReadGate {
   }
 
   setPaused(node: ActorAddress, isPaused: boolean): void {
-    Atomics.store(this.words, PAUSES + node, Number(isPaused));
+    this.publish(PAUSES + node, Number(isPaused));
   }
 
   /** Records that a node serves no requests. */
   close(node: ActorAddress): void {
-    Atomics.store(this.words, STATES + node, CLOSED);
+    this.publish(STATES + node, CLOSED);
   }
 
   /**
@@ -132,7 +145,7 @@ export class ReadGate {
    * @param isSettled False during a ring change.
    */
   open(node: ActorAddress, ringEpoch: number, isSettled: boolean): void {
-    Atomics.store(this.words, STATES + node, isSettled ? 1 + ringEpoch : -1 - ringEpoch);
+    this.publish(STATES + node, isSettled ? 1 + ringEpoch : -1 - ringEpoch);
   }
 
   /** Clears the state of a node that restarts or was removed. */

@@ -1,6 +1,5 @@
 /**
  * Merges and compares the pages that several replica nodes return for the same partitions and key range.
- * Coordinators and clients both use it.
  *
  * Invariant: a merged page ends at the earliest `through` of its inputs. Beyond that key, one node may
  * have a record that is missing or outdated on another.
@@ -10,7 +9,6 @@ import { hasNoValue } from '../clock/item-tag.ts';
 import { isSameWrite } from '../clock/sibling-cursor.ts';
 import { mergeRecords } from '../clock/version-set.ts';
 import { emptyPage, type RecordPage, type ReplicaScanReply } from '../protocol/messages.ts';
-import { isDeferred, mergeDeferred } from '../store/deferred-records.ts';
 
 /** The page that one replica node contributes to a scan. */
 export type ReplicaPage = Pick<ReplicaScanReply, 'begin' | 'page'>;
@@ -82,7 +80,7 @@ function mergeTwoPages(
     if (through !== null && isBefore(through, key, order)) break;
     keys.push(key);
     partitions.push(isInA ? a.partitions[indexA]! : b.partitions[indexB]!);
-    if (isInBoth) records.push(mergeTwo(key, a.records[indexA++]!, b.records[indexB++]!));
+    if (isInBoth) records.push(mergeTwo(a.records[indexA++]!, b.records[indexB++]!));
     else records.push(isInA ? a.records[indexA++]! : b.records[indexB++]!);
   }
   return { through, keys, partitions, records };
@@ -105,10 +103,8 @@ export function nearestEnd(
  * Merges two pages' records of a key. If one page has the key without its record, so does
  * the result, because the other record may be older.
  */
-function mergeTwo(key: RecordKey, a: Uint8Array | null, b: Uint8Array | null): Uint8Array | null {
+function mergeTwo(a: Uint8Array | null, b: Uint8Array | null): Uint8Array | null {
   if (a === null || b === null) return null;
-  if (isDeferred(a)) return mergeDeferred(key, a, b);
-  if (isDeferred(b)) return mergeDeferred(key, b, a);
   return isSameWrite(a, b) ? a : mergeRecords(a, b);
 }
 
@@ -127,12 +123,12 @@ export function filterPage(page: RecordPage, isKept: (index: number) => boolean)
 }
 
 /** True if a page's record shows that its key is deleted. */
-export function isDeleted(key: RecordKey, record: Uint8Array | null): boolean {
-  return record !== null && !isDeferred(record) && hasNoValue(key, record, 0);
+function isDeleted(key: RecordKey, record: Uint8Array | null): boolean {
+  return record !== null && hasNoValue(key, record, 0);
 }
 
 /** Returns the number of records without a value at the start of a page. */
-export function countLeadingDeleted({ keys, records }: RecordPage): number {
+function countLeadingDeleted({ keys, records }: RecordPage): number {
   const count = records.findIndex((record, index) => !isDeleted(keys[index]!, record));
   return count < 0 ? records.length : count;
 }

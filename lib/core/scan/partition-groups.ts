@@ -10,7 +10,7 @@ import type { Ring } from '../ring/ring.ts';
 export type PartitionGroup = readonly PartitionId[];
 
 /** The maximum number of partitions in one scan request. */
-export const SCAN_PARTITION_COUNT_MAX = 256;
+const SCAN_PARTITION_COUNT_MAX = 256;
 
 const cache = new WeakMap<Ring, Map<string, readonly PartitionGroup[]>>();
 

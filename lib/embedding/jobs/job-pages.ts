@@ -15,6 +15,7 @@ import {
 import { bytesOfBinaryString } from '../../core/base/bytes.ts';
 import { checkOneOf, readOptions } from '../../core/base/check.ts';
 import { binaryKey } from '../../core/base/key.ts';
+import { inBatches } from '../../core/base/parallel.ts';
 import { type DoneJob, isJob, type Job, type JobState, jobStates } from './job.ts';
 import type { JobStore } from './job-store.ts';
 import { type ListedJob, listedDone, listedJob } from './overview.ts';
@@ -75,7 +76,10 @@ export async function readJobPage<Task>(
         positionBytesMax: keyBytesMax,
       },
       list: (after, limit) =>
-        state === null ? allJobs(store, after, limit) : jobsIn(store, state, after),
+        inBatches(
+          state === null ? allJobs(store, after, limit) : jobsIn(store, state, after),
+          limit,
+        ),
       positionOf: ({ id }) => positionOf(id),
     },
     given,

@@ -7,47 +7,33 @@ import { countRequest, keyAfterPrefix } from '../../api/bucket/scan.ts';
 import type { Client, RequestSettings, ScanResult } from '../../api/client/client.ts';
 import type { ItemLocation } from '../../api/map/item-requests.ts';
 import { type Steps, wait } from '../../api/map/steps.ts';
-import {
-  keyAfter,
-  keyOrders,
-  type PartitionId,
-  type RecordKey,
-  splitRecordKey,
-} from '../../core/base/address.ts';
+import { keyAfter, keyOrders, type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import type { PageRequest, RecordPage } from '../../core/protocol/messages.ts';
-import { DirectScan } from '../../core/scan/direct-scan.ts';
-import {
-  type PartitionGroup,
-  partitionGroups,
-  SCAN_PARTITION_COUNT_MAX,
-} from '../../core/scan/partition-groups.ts';
-import { isDeferred, isDeferredWithDigest } from '../../core/store/deferred-records.ts';
+import type { DirectPage } from '../../core/scan/compare-rows.ts';
+import { partitionGroups } from '../../core/scan/partition-groups.ts';
 
-export type ListingClient = Pick<Client, 'startScan' | 'startGetBatch' | 'directReaders' | 'ring'>;
+export type ListingClient = Pick<Client, 'startScan' | 'startRange' | 'ring'>;
 
 const PAGE_BYTES_MAX = 64 * 1024;
 
 /**
- * Scans the key's bucket or map in the key's group of partitions, with a random order and page size.
+ * Scans the key's bucket or map, directly or through coordinators, with a random order and page size.
  *
  * @returns the key's record, `null` if the scan does not list the key, or `'omitted'` if it lists
  * the key without its record, which a listing then reads with a get
  */
 export function* listedRecord(
   client: ListingClient,
-  { partition, recordKey }: ItemLocation,
+  location: ItemLocation,
   settings: RequestSettings,
   random: Prng,
 ): Steps<Uint8Array | null | 'omitted'> {
+  const { partition, recordKey } = location;
   const prefix = recordKey.slice(0, 1 + splitRecordKey(recordKey).name.length);
   const all = partitionGroups(client.ring, settings.replication);
   const own = random.chance(0.25) ? [partition] : all.find((group) => group.includes(partition))!;
-  // The nodes of a direct scan mix the keys of another group into their pages.
-  const other = random.pick(all);
-  const isMixed =
-    !other.includes(partition) && client.ring.partitionCount <= SCAN_PARTITION_COUNT_MAX;
-  const groups = isMixed ? [other, own] : [own];
+  const isDirect = random.chance(0.5);
   let wanted: PageRequest = {
     partitions: own,
     from: prefix as RecordKey,
@@ -55,27 +41,14 @@ export function* listedRecord(
     order: random.pick(keyOrders),
     countMax: random.pick([own.length, 2 * own.length, 64]),
     bytesMax: PAGE_BYTES_MAX,
-    content: random.pick(['values', 'values', 'inline-values'] as const),
+    content: 'values',
     wallMs: 0,
   };
   while (wanted.from <= recordKey && recordKey < wanted.to) {
-    const page = yield* readPage(client, groups, partition, wanted, settings);
+    const direct = isDirect ? yield* readDirectly(client, location, wanted, settings) : null;
+    const page = direct ?? (yield* readCoordinated(client, location, wanted, settings));
     const index = page.keys.indexOf(recordKey);
-    if (index >= 0) {
-      const record = page.records[index]!;
-      if (record === null || !isDeferred(record)) return record ?? 'omitted';
-      if (!isDeferredWithDigest(record)) return 'omitted';
-      // Any node may respond, including a stale one that was not part of the page's quorum.
-      const holder = random.pick(client.ring.members).address;
-      const [fetched] = yield* wait<readonly (Uint8Array | null | undefined)[]>((onDone) =>
-        client.startGetBatch(
-          [{ partition, key: recordKey, expected: record, holder }],
-          settings,
-          onDone,
-        ),
-      );
-      return fetched ?? 'omitted';
-    }
+    if (index >= 0) return page.records[index] ?? 'omitted';
     if (page.through === null) break;
     wanted =
       wanted.order === 'ascending'
@@ -85,26 +58,33 @@ export function* listedRecord(
   return null;
 }
 
-/** Reads a page as a range does: directly from the replica nodes if possible. */
-function* readPage(
+/** Returns `null` if the key needs a coordinator. */
+function* readDirectly(
   client: ListingClient,
-  groups: readonly PartitionGroup[],
-  partition: PartitionId,
+  { partition, recordKey }: ItemLocation,
+  wanted: PageRequest,
+  settings: RequestSettings,
+): Steps<Omit<RecordPage, 'partitions'> | null> {
+  const home = wanted.partitions.length === 1 ? partition : null;
+  const countMax = wanted.countMax * (home === null ? 4 : 1);
+  const page = yield* wait<DirectPage | null>((onDone, onFailed) =>
+    client.startRange({ ...wanted, home, countMax }, settings, onDone, onFailed),
+  );
+  if (page === null || page.declined.has(partition)) return null;
+  const range = page.differing.get(partition);
+  if (range !== undefined && range.from <= recordKey && recordKey < range.to) return null;
+  const { found, through } = page;
+  return { through, keys: found.map(({ key }) => key), records: found.map(({ record }) => record) };
+}
+
+function* readCoordinated(
+  client: ListingClient,
+  { partition }: ItemLocation,
   wanted: PageRequest,
   settings: RequestSettings,
 ): Steps<RecordPage> {
   const scan = (request: PageRequest, given: RequestSettings) =>
     wait<ScanResult>((onDone, onFailed) => client.startScan(request, given, onDone, onFailed));
-  const direct = new DirectScan(wanted.content === 'values' ? [] : groups, (id) =>
-    client.directReaders(id, settings),
-  );
-  for (const [reader, partitions] of direct.requests) {
-    if (!partitions.includes(partition)) continue;
-    const own = { ...settings, reader, readsOwnPage: true };
-    direct.onReply(reader, yield* scan({ ...wanted, partitions }, own));
-  }
-  const merged = direct.resultOf(wanted.partitions, wanted.order);
-  if (merged !== null) return merged.page;
   const { page, mustSplit } = yield* scan(wanted, settings);
   return mustSplit ? (yield* scan({ ...wanted, partitions: [partition] }, settings)).page : page;
 }

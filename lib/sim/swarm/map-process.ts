@@ -27,7 +27,7 @@ const CLOCK_LAG_MS = 120_000;
 export class MapProcess {
   readonly sequencer: Sequencer;
   readonly counter: EntryCounter;
-  readonly client: SequencerEnvironment['client'] & Pick<Client, 'directReaders' | 'startGetBatch'>;
+  readonly client: SequencerEnvironment['client'] & Pick<Client, 'startRange'>;
   /**
    * One callback for each operation in flight, which abandons the operation if the process crashes.
    */
@@ -66,8 +66,13 @@ export class MapProcess {
           whileAlive(onDone),
           whileAlive(onFailed),
         ),
-      startGetBatch: (values, settings, onDone) =>
-        client.startGetBatch(values, { ...settings, signal }, whileAlive(onDone)),
+      startRange: (wanted, settings, onDone, onFailed) =>
+        client.startRange(
+          wanted,
+          { ...settings, signal },
+          whileAlive(onDone),
+          whileAlive(onFailed),
+        ),
       recall: (location, settings, onDone) =>
         client.recall(location, { ...settings, signal }, whileAlive(onDone)),
       startPut: (partition, key, write, settings, onDone, onFailed) =>
@@ -82,7 +87,6 @@ export class MapProcess {
       minorityError: (...request) => client.minorityError(...request),
       replicaHealthOf: (...replicas) => client.replicaHealthOf(...replicas),
       zoneRoundTripMs: client.zoneRoundTripMs,
-      directReaders: (partition, settings) => client.directReaders(partition, settings),
       startScan: (wanted, settings, onDone, onFailed) =>
         client.startScan(wanted, { ...settings, signal }, whileAlive(onDone), whileAlive(onFailed)),
       startRepair: (repair, onDone, onFailed) =>

@@ -8,7 +8,7 @@ import {
 } from '../../../lib/core/protocol/messages.ts';
 import type { ObservedEnvelope } from '../../../lib/sim/world/world.ts';
 
-const clientKinds = ['ClientGet', 'ClientScan', 'BatchGet'] as const;
+const clientKinds = ['ClientGet', 'ClientScan', 'NodeRead'] as const;
 const peerKinds = ['ReplicaGet', 'ReplicaScan'] as const;
 const replyKinds = [...clientKinds, ...peerKinds].map((name) => `${name}Reply` as const);
 
@@ -23,12 +23,13 @@ export function isReadRequest(message: Message): boolean {
 
 /** Returns true for a client's request for a range. */
 export function isScanRequest(message: Message): boolean {
+  if (message.kind === MessageKind.NodeRead) return message.range !== null;
   return isOneOf(['ClientScan'], message);
 }
 
 /** Returns the record keys that a client requests with a message, if any. */
 export function requestedKeys(message: Message): readonly string[] {
-  if (message.kind === MessageKind.BatchGet) return message.reads.map(({ key }) => key);
+  if (message.kind === MessageKind.NodeRead) return message.keys.map(({ key }) => key);
   return message.kind === MessageKind.ClientGet ? [message.key] : [];
 }
 

@@ -5,32 +5,6 @@ const file = 'test/sim/reads/faults.test.ts';
 
 export const batchedGetMutants: readonly Mutant[] = [
   {
-    id: 'batched-get-ignores-digests',
-    bug: 'a batched get returns the record of one replica although the others differ',
-    checkers: ['test'],
-    changes: [
-      {
-        file: 'lib/api/client/replica-comparison.ts',
-        replace: 'isDeferred(a) ? matchesDeferred(key, a, b) : matchesDeferred(key, b, a)',
-        by: 'true',
-      },
-    ],
-    test: { file, title: 'bucket getMany, direct: one replica has missed' },
-  },
-  {
-    id: 'batched-get-ignores-loss',
-    bug: 'nodes that have lost data count toward the quorum of a batched get',
-    checkers: ['test'],
-    changes: [
-      {
-        file: 'actors/request/batch-get-server.ts',
-        replace: 'metadata.isBehindAt(partition, key)',
-        by: 'false',
-      },
-    ],
-    test: { file, title: 'bucket getMany: two nodes that have lost a key' },
-  },
-  {
     id: 'listed-value-read-sloppily',
     bug: 'a page reads a large value from fallback nodes, which do not have it, and omits its key',
     checkers: ['test'],

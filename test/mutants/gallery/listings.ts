@@ -27,9 +27,9 @@ export const listingMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'actors/replica/page-reader.ts',
-        replace: 'let deletedCount = countLeadingDeleted(page);',
-        by: `let deletedCount = [...page.records, null].findIndex(
-          (record, index) => !record?.[0] || !hasNoValue(page.keys[index], record, context.wallMs - 60_000));`,
+        replace: 'let deletedCount = countLeadingTombstones(page.entries);',
+        by: `let deletedCount = [...page.entries, null].findIndex(
+          (entry) => !entry || !hasNoValue(entry.key, entry.record, context.wallMs - 60_000));`,
       },
     ],
     test: {
@@ -80,19 +80,6 @@ export const listingMutants: readonly Mutant[] = [
     },
   },
   {
-    id: 'merged-page-loses-its-end',
-    bug: 'a page that was filtered by partition claims to reach the end of the range',
-    checkers: ['test'],
-    changes: [
-      {
-        file: 'lib/core/scan/direct-scan.ts',
-        replace: 'pages.push({ begin: reply.begin, page });',
-        by: 'pages.push({ begin: reply.begin, page: { ...page, through: null } });',
-      },
-    ],
-    test: { file: 'test/sim/reads/listings.test.ts', title: 'a direct listing has every key' },
-  },
-  {
     id: 'merged-page-skips-live-partition',
     bug: 'a node skips a range that is deleted in only one of the requested partitions',
     checkers: ['test'],
@@ -120,105 +107,6 @@ export const listingMutants: readonly Mutant[] = [
       },
     ],
     test: { file: 'test/sim/reads/listings.test.ts', title: 'the client has missed a ring change' },
-  },
-  {
-    id: 'direct-pages-miss-skipped-tombstone',
-    bug: 'a client lists a stale value whose tombstone another replica has skipped',
-    checkers: ['test'],
-    changes: [
-      {
-        file: 'lib/core/scan/direct-scan.ts',
-        replace: 'firstSkippedValue(pages, order) !== null',
-        by: 'false',
-      },
-    ],
-    test: {
-      file: 'test/sim/reads/listings.test.ts',
-      title: 'a direct listing omits a stale value',
-    },
-  },
-  {
-    id: 'direct-pages-of-different-epochs',
-    bug: 'a client merges a page from before a garbage collection with a later one',
-    checkers: ['test'],
-    changes: [
-      {
-        file: 'lib/core/scan/direct-scan.ts',
-        replace: ' || epoch !== epochs[index]',
-        by: ' || epochs[index] === null',
-      },
-    ],
-    test: { file: 'test/unit/client/direct-pages.test.ts', title: 'different GC epochs' },
-  },
-  {
-    id: 'range-accepts-any-record',
-    bug: 'a range accepts a record from one replica although it is not the one that the quorum listed',
-    checkers: ['test'],
-    changes: [
-      {
-        file: 'lib/api/client/replica-comparison.ts',
-        replace: 'agreed !== null && !isSameRecord(key, agreed, result)',
-        by: 'false',
-      },
-    ],
-    test: { file: 'test/sim/reads/faults.test.ts', title: 'bucket page: a replica reverts' },
-  },
-  {
-    id: 'range-keeps-one-digest',
-    bug: 'a page keeps the digest of one replica although another differs, so a range returns a stale value',
-    checkers: ['test'],
-    changes: [
-      {
-        file: 'lib/core/store/deferred-records.ts',
-        replace: '? other : CONFLICTING',
-        by: '? other : placeholder',
-      },
-    ],
-    test: {
-      file: 'test/sim/reads/faults.test.ts',
-      title: 'page, coordinated: one replica has missed',
-    },
-  },
-  {
-    id: 'direct-pages-not-compared',
-    bug: 'a range accepts the page of one replica although another differs',
-    checkers: ['test'],
-    changes: [
-      {
-        file: 'lib/core/scan/direct-scan.ts',
-        replace: 'mergeReplicas(pages, order)',
-        by: 'mergeReplicas(pages.slice(0, 1), order)',
-      },
-    ],
-    test: {
-      file: 'test/sim/reads/faults.test.ts',
-      title: 'bucket page, direct: one replica has missed',
-    },
-  },
-  {
-    id: 'direct-pages-of-another-ring',
-    bug: 'a node returns direct pages to a client that uses another ring',
-    checkers: ['test'],
-    changes: [
-      { file: 'actors/request/replica-scans.ts', replace: 'if (!isSameRing) return null;', by: '' },
-    ],
-    test: { file: 'test/unit/client/direct-pages.test.ts', title: 'an outdated ring' },
-  },
-  {
-    id: 'direct-pages-of-wiped-nodes',
-    bug: 'a range accepts the empty pages of nodes that have lost their data',
-    checkers: ['test'],
-    changes: [
-      {
-        file: 'actors/request/replica-scans.ts',
-        replace: ' || metadata.isBehindIn({ partition, from, to })',
-        by: '',
-      },
-    ],
-    test: {
-      file: 'test/sim/reads/faults.test.ts',
-      title: 'bucket page: two nodes that have lost a key',
-    },
   },
   {
     id: 'deleted-range-hides-a-write',

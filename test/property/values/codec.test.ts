@@ -109,7 +109,7 @@ const pageRequest: fc.Arbitrary<messages.PageRequest> = fc.record({
   order: fc.constantFrom(...keyOrders),
   countMax: fc.nat(1000),
   bytesMax: fc.nat(2 ** 20),
-  content: fc.constantFrom('values', 'keys', 'inline-values', 'count'),
+  content: fc.constantFrom('values', 'keys', 'count'),
   wallMs: fc.maxSafeNat(),
 });
 const pageOf = <T>(record: fc.Arbitrary<T>): fc.Arbitrary<messages.PageOf<T>> =>
@@ -267,23 +267,26 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       others: fc.array(fc.record({ index: depth, status: copyStatus, epoch: fewer })),
     })
     .map(messages.replicaPutReply),
-  BatchGet: fc
+  NodeRead: fc
     .record({
       requestId,
       ringEpoch: fewer,
-      reads: fc.array(
-        fc.record({
-          partition,
-          key,
-          replicationFactor: fc.nat(16),
-          content: fc.constantFrom('record', 'digest', 'listed'),
-        }),
-      ),
+      replicationFactor: count,
+      checksGate: fc.boolean(),
+      keys: fc.array(fc.record({ partition, key, needsRecord: fc.boolean() })),
+      range: fc.option(pageRequest),
+      supplied: fc.array(partition),
     })
-    .map(messages.batchGet),
-  BatchGetReply: fc
-    .record({ requestId, results: fc.array(fc.option(blob)) })
-    .map(messages.batchGetReply),
+    .map(messages.nodeRead),
+  NodeReadReply: fc
+    .record({
+      requestId,
+      rows: fc.option(blob),
+      listedCount: fewer,
+      through: fc.option(key),
+      declined: fc.array(partition),
+    })
+    .map(messages.nodeReadReply),
   DirectPut: fc
     .record({
       requestId,
@@ -429,7 +432,6 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
     .record({
       requestId,
       wanted: pageRequest,
-      readsOwnPage: fc.boolean(),
       replicationFactor: count,
       readQuorum: count,
       quorumRule: fc.nat(255),
@@ -453,12 +455,6 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       received: count,
       isWhole: fc.boolean(),
       page: scanPage,
-      direct: fc.option(
-        fc.record(
-          { begin: fc.option(key), page: scanPage, epochs: fc.array(fc.option(epoch)) },
-          { noNullPrototype: true },
-        ),
-      ),
       mustSplit: fc.boolean(),
       count,
       load: depth,

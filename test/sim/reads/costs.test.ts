@@ -31,9 +31,9 @@ test('getMany, pages and index queries do not request their keys one by one', as
   for (const [name, found, expected, requestCountMax, peerCountMax] of [
     ['bucket', await getMany(fixture, wanted), [undefined, ...keys], 2, 0],
     ['map', await fixture.measure(() => map.getMany(wanted)), [undefined, ...items], 2, 0],
-    ['page', await values({ gte: keys[7], limit: 15 }), items.slice(7, 22), 3, 0],
-    ['reverse', await values({ reverse: true, limit: 4 }), items.slice(-4).reverse(), 3, 0],
-    ['index', await values({ index: 'byRank' }), items, 3, 1],
+    ['page', await values({ gte: keys[7], limit: 15 }), items.slice(7, 22), 2, 0],
+    ['reverse', await values({ reverse: true, limit: 4 }), items.slice(-4).reverse(), 2, 0],
+    ['index', await values({ index: 'byRank' }), items, 4, 0],
   ] as const) {
     t.deepEqual(found.result, expected, name);
     t.true(found.requests.length <= requestCountMax, `${name}: ${found.requests.length} requests`);
@@ -98,9 +98,9 @@ test('getMany needs a coordinator only for the keys with a stale or missing repl
   }
 });
 
-test('listings read each returned value at most once, and no other value', async (t) => {
+test('listings read each returned value at most once, and few other values', async (t) => {
   const valueLength = 1000;
-  const fixture = await ReadFixture.open({ readsDirectly: false });
+  const fixture = await ReadFixture.open();
   const map = fixture.cluster.map<string>('m');
   const entries = keysUpTo(300).map((key) => [key, key.padEnd(valueLength)] as const);
   await fixture.replicate([map.setMany(entries)]);
@@ -119,15 +119,13 @@ test('listings read each returned value at most once, and no other value', async
     [() => map.count(), 300, 0],
     [() => listOf(map.keys()), keysUpTo(300), 0],
     [() => listOf(map.entries()), entries, 300],
-    [() => listOf(map.entries({ gte: entries[70]![0], limit: 10 })), entries.slice(70, 80), 10],
+    [() => listOf(map.entries({ gte: entries[70]![0], limit: 10 })), entries.slice(70, 80), 14],
     [() => map.clear({ lt: entries[50]![0] }), 50, 0],
   ] as const) {
     readCount = 0;
     const { result, peerReplies } = await fixture.measure<unknown>(read);
     t.deepEqual(result, expected);
     t.true(readCount <= readCountMax, `${read}: ${readCount} values`);
-    // Nodes exchange only the values that are stored with their keys, which is about half of them.
-    const share = bytesOf(peerReplies) / (entries.length * valueLength);
-    t.true(share < 0.8, `${read}: ${share}`);
+    t.true(bytesOf(peerReplies) < valueLength, 'nodes exchange no values');
   }
 });

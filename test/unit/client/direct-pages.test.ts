@@ -1,14 +1,10 @@
 /**
- * Tests the rules of direct pages (`lib/core/scan/direct-scan.ts`) that the results of reads do not
+ * Tests the rules of direct pages that the results of reads do not
  * reveal. The guarantees of pages are tested in `test/sim/reads/`.
  */
 import test from 'ava';
-import type { RequestSettings } from '../../../lib/api/client/client.ts';
-import { majorityOf } from '../../../lib/api/map/quorum.ts';
-import type { PartitionId } from '../../../lib/core/base/address.ts';
-import { EMPTY_VECTOR } from '../../../lib/core/clock/version-vector.ts';
 import { MessageKind } from '../../../lib/core/protocol/messages.ts';
-import { a, b, c, nodesOn } from '../../helpers/cluster/on-disks.ts';
+import { a, c, nodesOn } from '../../helpers/cluster/on-disks.ts';
 import { keysUpTo, ReadFixture } from '../../helpers/cluster/read-fixture.ts';
 import type { FixtureOptions } from '../../helpers/cluster/virtual-fixture.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
@@ -20,28 +16,55 @@ async function open(options: Partial<FixtureOptions> = {}) {
   await fixture.fill(keys);
   const page = async (r: number) => {
     const read = () => listOf(fixture.bucket.keys({ limit: 3, r }));
-    const { result, replies, peerRequests } = await fixture.measure(read);
-    const isDirect = replies.some(
-      ({ message }) => message.kind === MessageKind.ClientScanReply && message.direct !== null,
-    );
-    return { keys: result, isDirect, asksPeers: peerRequests.length > 0 };
+    const { result, requests } = await fixture.measure(read);
+    const isDirect = requests.every(({ message }) => message.kind === MessageKind.NodeRead);
+    return { keys: result, isDirect, requestCount: requests.length };
   };
   return { fixture, world: fixture.world, client: fixture.world.clients[0]!, page };
 }
 
-test('a client does not merge pages from different GC epochs', async (t) => {
-  const { fixture, world, page } = await open();
-  world.node(a).replica.observeEpoch(world.cell(a), fixture.locate(keys[0]!).partition, 7);
-  t.deepEqual(await page(3), { keys, isDirect: true, asksPeers: true });
-});
+/** Opens a cluster whose client shares no memory with the nodes, as in another process. */
+async function openWithoutGate() {
+  const opened = await open();
+  opened.client.moveTo(opened.client.address, null);
+  return opened;
+}
 
 test('nodes return no direct page to a client with an outdated ring', async (t) => {
-  const { fixture, client, page } = await open();
-  // The client has chosen the nodes just before the ring changes.
-  client.directReaders = () => [a, b];
+  const { fixture, page } = await openWithoutGate();
   fixture.join(['d']);
   t.like(await page(2), { keys, isDirect: false });
 });
+
+test('a client in another process reads directly, unless links have faults that it does not know yet', async (t) => {
+  const { fixture, client, page } = await openWithoutGate();
+  const countGets = async () =>
+    (await fixture.measure(() => fixture.bucket.getMany(keys))).singleGetCount;
+  t.like(await page(2), { keys, isDirect: true });
+  t.is(await countGets(), 0);
+  client.onNetworkCommands = () => {};
+  await fixture.cluster.network.setDefault({ latencyMs: 5 });
+  t.like(await page(2), { keys, isDirect: false });
+  t.is(await countGets(), keys.length);
+});
+
+for (const reverse of [false, true]) {
+  test(`a long scan returns to the replica nodes after a fault has ended (reverse: ${reverse})`, async (t) => {
+    const { fixture } = await open();
+    const all = keysUpTo(100);
+    await fixture.fill(all.slice(keys.length), 20_000);
+    await fixture.cluster.network.setDefault({ latencyMs: 1 });
+    const scan = fixture.bucket.entries({ reverse });
+    const first = await fixture.settle(scan.next());
+    await fixture.cluster.network.heal();
+    const { result, requests } = await fixture.measure(() => listOf(scan));
+    t.deepEqual(
+      [first.value!, ...result].map(([key]) => key),
+      reverse ? all.toReversed() : all,
+    );
+    t.is(requests.at(-1)!.message.kind, MessageKind.NodeRead);
+  });
+}
 
 test('with two disks, a page is direct only if it reads replicas on both', async (t) => {
   const { fixture, world, page } = await open({ nodes: nodesOn('xyx') });
@@ -53,12 +76,9 @@ test('with two disks, a page is direct only if it reads replicas on both', async
 });
 
 test('an idle client scans few nodes, and a busy client spreads its scans', async (t) => {
-  const { fixture, client } = await open();
-  const settings = { replication: majorityOf({ n: 3 }), required: EMPTY_VECTOR } as RequestSettings;
-  const partitions = Array.from({ length: 8 }, (_, id) => id as PartitionId);
-  const readers = () => new Set(partitions.flatMap((id) => client.directReaders(id, settings)!));
-  t.is(readers().size, 2);
-  const write = fixture.bucket.put('k', 'v');
-  t.is(readers().size, 3);
+  const { fixture, page } = await open();
+  t.like(await page(2), { requestCount: 2 });
+  const write = fixture.bucket.put('z', 'v');
+  t.like(await page(2), { requestCount: 3 });
   await fixture.settle(write);
 });

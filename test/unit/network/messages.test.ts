@@ -67,7 +67,7 @@ test('backpressure: a full mailbox rejects each request with a matching "overloa
   const status = 'overloaded';
   const nothing = { status, received: 0, load: 0 } as const;
   const replies: Partial<Record<SentKindName, Message>> = {
-    BatchGet: { ...samples.BatchGetReply, results: [] },
+    NodeRead: { ...samples.NodeReadReply, rows: null },
     ClientGet: {
       ...samples.ClientGetReply,
       ...nothing,

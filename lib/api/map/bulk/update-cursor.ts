@@ -59,7 +59,8 @@ export class UpdateCursor {
       else yield { key, item };
     }
     const after = this.last?.slice(this.prefix.length) ?? null;
-    yield* this.listing.list(after, Number.POSITIVE_INFINITY);
+    for await (const batch of this.listing.list(after, Number.POSITIVE_INFINITY))
+      for (const found of batch) yield found;
   }
 
   /** Records the outcome of an item. */

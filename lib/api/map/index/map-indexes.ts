@@ -13,7 +13,7 @@ import {
   recordKey,
 } from '../../../core/base/address.ts';
 import { bindContext, runDetached } from '../../../core/base/async-context.ts';
-import { type Batches, flatten } from '../../../core/base/batches.ts';
+import type { Batches } from '../../../core/base/batches.ts';
 import { NO_BYTES } from '../../../core/base/bytes.ts';
 import { checkBoolean, invalidOption, noOptions, show } from '../../../core/base/check.ts';
 import { type Codec, decodeShared } from '../../../core/base/codec.ts';
@@ -283,7 +283,7 @@ export class MapIndexes {
     };
     const listing = (): Listing<IndexedRecord> => ({
       scope: this.scopeOf(index, start, order),
-      list: (after, limit) => flatten(batches(after, limit)),
+      list: batches,
       positionOf: ({ entryKey }) => entryKey.slice(start.length),
     });
     const select = (): EntrySelection => {

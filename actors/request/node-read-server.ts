@@ -1,0 +1,175 @@
+/**
+ * The node's side of direct reads. It reads the outlines of the requested keys or range, and then the
+ * values that it must supply. Records are copied into the reply as they are stored.
+ *
+ * Invariants:
+ * 1. The node declines a key or partition unless it is one of its replica nodes in the client's ring,
+ *    and has neither lost data nor stored hints there.
+ * 2. A reply shows only durable writes. A requested key with a pending fsync is declined, so that it
+ *    does not delay the others, whereas the reply for a range waits.
+ */
+import type { ActorAddress, PartitionId } from '../../lib/core/base/address.ts';
+import { ByteWriter } from '../../lib/core/base/bytes.ts';
+import {
+  type NodeRead,
+  nodeReadReply,
+  type PageRequest,
+} from '../../lib/core/protocol/messages.ts';
+import { costOfReceiving } from '../../lib/core/protocol/operation-cost.ts';
+import type { RingView } from '../../lib/core/ring/ring-view.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
+import { type OwnLoad, REPLICA_WORK } from '../../lib/core/runtime/load.ts';
+import { RowStatus, writeFound } from '../../lib/core/scan/read-rows.ts';
+import { digestOfEntry, outlineOf, sizeOfEntry } from '../../lib/core/store/outline.ts';
+import {
+  type BatchReader,
+  CORRUPT,
+  type PartitionEntry,
+  type StoredRecord,
+} from '../../lib/core/store/partition-store.ts';
+import type { HintTable } from '../replica/hint-table.ts';
+import { isTombstone, type PageReader } from '../replica/page-reader.ts';
+import type { PartitionMetadata } from '../replica/partition-metadata.ts';
+import type { PendingWrites } from '../replica/pending-writes.ts';
+import type { ReadCachePublisher } from '../replica/read-cache-publisher.ts';
+import type { Gossip } from '../ring/gossip.ts';
+import type { CoordinatorCounters } from './request-services.ts';
+
+/** A larger record needs a get of its own. A reply for keys ends once its records reach this size. */
+const RECORD_BYTES_MAX = 64 * 1024;
+
+const writer = new ByteWriter();
+
+interface NodeReadServerOptions {
+  readonly ring: RingView;
+  readonly store: BatchReader;
+  readonly pages: PageReader;
+  readonly hints: HintTable;
+  readonly metadata: PartitionMetadata;
+  readonly pending: PendingWrites;
+  readonly gossip: Gossip;
+  readonly readCache: ReadCachePublisher | null;
+  readonly ownLoad: OwnLoad;
+  readonly counters: Pick<CoordinatorCounters, 'getCount' | 'scanCount'>;
+}
+
+export class NodeReadServer {
+  private readonly options: NodeReadServerOptions;
+
+  constructor(options: NodeReadServerOptions) {
+    this.options = options;
+  }
+
+  onNodeRead(context: Context, client: ActorAddress, message: NodeRead): void {
+    this.options.ownLoad.add(context.nowMs, costOfReceiving(message) * REPLICA_WORK);
+    writer.reset();
+    if (message.range === null) this.readKeys(context, client, message);
+    else this.readRange(context, client, message, message.range);
+  }
+
+  private serves({ self }: Context, message: NodeRead, partition: PartitionId): boolean {
+    const { ring, gossip, hints, readCache } = this.options;
+    const { ringEpoch, replicationFactor, checksGate, range } = message;
+    if (ringEpoch !== ring.current.settled.epoch || !gossip.isCoordinating) return false;
+    if (checksGate && !readCache?.allowsDirectRead(ringEpoch, partition, range === null))
+      return false;
+    return ring.readers(partition, replicationFactor).includes(self) && !hints.hasAny(partition);
+  }
+
+  private readKeys(context: Context, client: ActorAddress, message: NodeRead): void {
+    const { store, metadata, pending, readCache, counters } = this.options;
+    const { requestId, keys } = message;
+    const entries = store.getOutlines(keys);
+    const areServed: boolean[] = [];
+    const supplied: PartitionEntry[] = [];
+    let leftBytes = context.probe.buggify('node: end a batched get early') ? 1 : RECORD_BYTES_MAX;
+    for (let index = 0; index < keys.length && leftBytes > 0; index++) {
+      const { partition, key, needsRecord } = keys[index]!;
+      const entry = entries[index]!;
+      const isServed =
+        this.serves(context, message, partition) &&
+        !metadata.isBehindAt(partition, key) &&
+        pending.awaitedCommit(partition, key) === 0 &&
+        (entry === null || fitsReply(entry));
+      areServed.push(isServed);
+      if (!isServed || !needsRecord) continue;
+      counters.getCount++;
+      if (entry === null) continue;
+      supplied.push(entry);
+      leftBytes -= sizeOfEntry(entry);
+    }
+    const records = store.readRecords(supplied);
+    for (let index = 0, next = 0; index < areServed.length; index++) {
+      const entry = entries[index]!;
+      const record = entry === supplied[next] ? records[next++]! : null;
+      if (!areServed[index] || record === CORRUPT) writer.uint8(RowStatus.declined);
+      else if (entry === null) writer.uint8(RowStatus.absent);
+      else {
+        const digest = digestOfEntry(entry);
+        writeFound(writer, digest, record);
+        readCache?.onRead(entry.partition, entry.key, { record, digest });
+      }
+    }
+    const rows = writer.takeSmall();
+    context.send(
+      client,
+      nodeReadReply({ requestId, rows, listedCount: 0, through: null, declined: [] }),
+      0,
+    );
+  }
+
+  private readRange(
+    context: Context,
+    client: ActorAddress,
+    message: NodeRead,
+    range: PageRequest,
+  ): void {
+    const { store, pages, metadata, pending, counters } = this.options;
+    const { from, to, content } = range;
+    counters.scanCount++;
+    const partitions: PartitionId[] = [];
+    const declined: PartitionId[] = [];
+    for (const partition of range.partitions) {
+      const isServed =
+        this.serves(context, message, partition) && !metadata.isBehindIn({ partition, from, to });
+      (isServed ? partitions : declined).push(partition);
+    }
+    let { begin, entries, through } = pages.listSkippingDeleted(context, { ...range, partitions });
+    const listed: PartitionEntry[] = [];
+    const supplied: PartitionEntry[] = [];
+    let leftBytes = context.probe.buggify('node: end a direct page early') ? 1 : range.bytesMax;
+    for (let index = 0; index < entries.length && leftBytes > 0; index++) {
+      const entry = entries[index]!;
+      if (isTombstone(entry)) continue;
+      listed.push(entry);
+      leftBytes -= entry.key.length;
+      if (message.supplied.includes(entry.partition) && (content === 'keys' || fitsReply(entry))) {
+        supplied.push(entry);
+        if (content === 'values') leftBytes -= sizeOfEntry(entry);
+      }
+      if (leftBytes <= 0) through = entry.key;
+    }
+    const records = content === 'values' ? store.readRecords(supplied) : null;
+    for (let index = 0, next = 0; index < listed.length; index++) {
+      const entry = listed[index]!;
+      let record: StoredRecord = entry.record === CORRUPT ? CORRUPT : null;
+      if (entry === supplied[next]) {
+        record ??= records === null ? outlineOf(entry.record as Uint8Array) : records[next]!;
+        next++;
+      }
+      writer.binaryString(entry.key);
+      writer.uint16(entry.partition);
+      if (record === CORRUPT) writer.uint8(RowStatus.declined);
+      else writeFound(writer, digestOfEntry(entry), record);
+    }
+    const { requestId } = message;
+    const rows = writer.takeSmall();
+    const reply = nodeReadReply({ requestId, rows, listedCount: listed.length, through, declined });
+    // Skipped tombstones may belong to any commit, so such a reply waits for all of them.
+    context.send(client, reply, begin === null ? pending.lastAwaitedCommit(entries) : undefined);
+  }
+}
+
+function fitsReply(entry: PartitionEntry): boolean {
+  return entry.record !== CORRUPT && sizeOfEntry(entry) <= RECORD_BYTES_MAX;
+}

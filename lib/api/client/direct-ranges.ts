@@ -1,0 +1,90 @@
+/**
+ * Reads a page of a range in one round trip. Each node of the plan gets one request for all of its
+ * partitions, and `lib/core/scan/compare-rows.ts` compares the replies.
+ */
+import type { ActorAddress, PartitionId } from '../../core/base/address.ts';
+import type { RingletError } from '../../core/errors.ts';
+import type { PageRequest } from '../../core/protocol/messages.ts';
+import { compareRows, type DirectPage } from '../../core/scan/compare-rows.ts';
+import type { DirectReadOptions, NodeRequest, ReadExchanges } from './read-exchanges.ts';
+import type { ReadPlan } from './read-plans.ts';
+import { NOT_SENT, type RequestSettings } from './request.ts';
+import { interruptedError } from './request-errors.ts';
+
+/** A larger page spreads its load over all nodes, and so does any page of a busy client. */
+const LIGHT_COUNT_MAX = 128;
+
+/** One request for the partitions of a larger ring would occupy a node for too long. */
+const PARTITION_COUNT_MAX = 1024;
+
+/** A page of about `countMax` keys. Its `bytesMax` limits the reply of each node. */
+export interface RangeRequest extends Omit<PageRequest, 'partitions' | 'wallMs'> {
+  /** The only partition of the range, or `null` if it spans all partitions. */
+  readonly home: PartitionId | null;
+}
+
+/** The partitions to request from each node, and those that have no quorum. */
+interface Assignment {
+  readonly byNode: Map<ActorAddress, { partitions: PartitionId[]; supplied: PartitionId[] }>;
+  readonly unplanned: PartitionId[];
+}
+
+const assignments = new WeakMap<ReadPlan, Assignment>();
+
+/** @param onDone Receives `null` if no request was sent, because the range needs coordinators. */
+export function readRange(
+  { link, plans, probe, onEnded }: DirectReadOptions,
+  exchanges: ReadExchanges,
+  { home, from, to, order, countMax: count, bytesMax, content }: RangeRequest,
+  settings: RequestSettings,
+  onDone: (page: DirectPage | null) => void,
+  onFailed: (error: RingletError) => void,
+): void {
+  if (!exchanges.accepts(settings)) return onDone(null);
+  const beganMs = link.nowMs();
+  const isSpread = count > LIGHT_COUNT_MAX || exchanges.pendingCount > 0;
+  const plan = plans.planFor(settings.replication, isSpread, beganMs);
+  const partitionCount = home === null ? plan.length : 1;
+  if (home === null && !assignments.has(plan)) assignments.set(plan, assign(plan, plan.keys()));
+  const { byNode, unplanned } = home === null ? assignments.get(plan)! : assign(plan, [home]);
+  if (byNode.size === 0 || partitionCount > PARTITION_COUNT_MAX) return onDone(null);
+  const wanted = new Map<ActorAddress, NodeRequest>();
+  for (const [node, { partitions, supplied }] of byNode) {
+    // A node holds a binomial share of the next keys, and lists two standard deviations more. One that
+    // holds most of them still needs a margin for tombstones.
+    const share = partitions.length / partitionCount;
+    const countMax = Math.ceil(
+      count * share + 2 * Math.sqrt(count * share * Math.max(0.25, 1 - share)),
+    );
+    const range = { partitions, from, to, order, countMax, bytesMax, content, wallMs: 0 };
+    wanted.set(node, { keys: [], range, supplied });
+  }
+  exchanges.start(wanted, [{ settings, beganMs }], beganMs, (replies) => {
+    if (exchanges.isClosed)
+      return onFailed(interruptedError({ caller: settings.caller ?? 'scan' }, true));
+    const declined = new Set(unplanned);
+    for (const [node, { partitions }] of byNode) {
+      for (const partition of replies.get(node)?.declined ?? partitions) declined.add(partition);
+    }
+    const page = compareRows(replies, plan, declined, order);
+    probe.sometimes('client: a direct page has records', page.found.length > 0);
+    probe.sometimes('client: a direct page lacks a partition', declined.size > unplanned.length);
+    probe.sometimes('client: the replicas of a direct page differ', page.differing.size > 0);
+    if (declined.size < partitionCount)
+      onEnded('scan', link.nowMs() - beganMs, false, NOT_SENT, null);
+    onDone(page);
+  });
+}
+
+function assign(plan: ReadPlan, partitions: Iterable<number>): Assignment {
+  const { byNode, unplanned }: Assignment = { byNode: new Map(), unplanned: [] };
+  for (const partition of partitions as Iterable<PartitionId>) {
+    if (plan[partition] === null) unplanned.push(partition);
+    plan[partition]?.forEach((node, rank) => {
+      if (!byNode.has(node)) byNode.set(node, { partitions: [], supplied: [] });
+      byNode.get(node)!.partitions.push(partition);
+      if (rank === 0) byNode.get(node)!.supplied.push(partition);
+    });
+  }
+  return { byNode, unplanned };
+}

@@ -1,0 +1,163 @@
+/**
+ * The direct reads in flight. An exchange sends one `NodeRead` to each of its nodes, and collects
+ * their replies. It never retries, because a coordinator reads whatever is missing.
+ *
+ * Invariant: an exchange ends exactly once, no later than the first sweep after its deadline or abort.
+ */
+import type { ActorAddress, RequestId } from '../../core/base/address.ts';
+import { type NodeRead, type NodeReadReply, nodeRead } from '../../core/protocol/messages.ts';
+import type { Probe } from '../../core/runtime/actor.ts';
+import type { ClientLink, EndListener } from './client-link.ts';
+import { UNRESPONSIVE_MS } from './node-health.ts';
+import type { NodeSelector } from './node-selector.ts';
+import type { ReadPlans } from './read-plans.ts';
+import { needsCoordinator, type ReadShortcuts } from './read-shortcuts.ts';
+import type { RequestSettings } from './request.ts';
+import type { ClientLimits, ClientRequests } from './requests.ts';
+
+/** An exchange stops waiting for a node that has sent nothing for this long. */
+const SILENCE_MS_MAX = 100;
+
+/** Further reads go to coordinators, where the send window limits them. */
+const EXCHANGE_COUNT_MAX = 256;
+
+/** The parts of a client that its direct reads use. */
+export interface DirectReadOptions {
+  readonly link: ClientLink;
+  readonly nodes: NodeSelector;
+  readonly requests: ClientRequests;
+  readonly shortcuts: ReadShortcuts;
+  readonly plans: ReadPlans;
+  readonly limits: ClientLimits;
+  readonly firstId: number;
+  readonly onEnded: EndListener;
+  readonly probe: Pick<Probe, 'sometimes'>;
+}
+
+export interface ReadCaller {
+  readonly settings: RequestSettings;
+  readonly beganMs: number;
+}
+
+export type NodeRequest = Pick<NodeRead, 'keys' | 'range' | 'supplied'>;
+
+interface Exchange {
+  readonly sentMs: number;
+  readonly callers: readonly ReadCaller[];
+  readonly awaited: Set<ActorAddress>;
+  /** The replies that have rows. */
+  readonly replies: Map<ActorAddress, NodeReadReply>;
+  readonly onEnd: (replies: Exchange['replies']) => void;
+}
+
+/** True if a read is aborted or has used a quarter of its timeout. The rest is for a coordinator. */
+export function isOver({ settings, beganMs }: ReadCaller, nowMs: number): boolean {
+  return settings.signal?.aborted === true || nowMs - beganMs >= settings.timeoutMs / 4;
+}
+
+/** Returns the settings for the next attempt of a read, which gets the rest of its timeout. */
+export function remainingSettings(
+  { settings, beganMs }: ReadCaller,
+  nowMs: number,
+): RequestSettings {
+  // Any time beyond half of the timeout has passed in a queue, or while this thread was blocked.
+  const usedMs = Math.floor(Math.min(nowMs - beganMs, settings.timeoutMs / 2));
+  return { ...settings, timeoutMs: settings.timeoutMs - usedMs };
+}
+
+export class ReadExchanges {
+  /** True while the nodes have a modeled capacity, whose load only coordinators balance. */
+  isMetered = false;
+  isClosed = false;
+  private readonly options: DirectReadOptions;
+  private readonly exchanges = new Map<RequestId, Exchange>();
+  private lastId: number;
+
+  constructor(options: DirectReadOptions) {
+    this.options = options;
+    this.lastId = options.firstId;
+  }
+
+  /** The number of exchanges and coordinated requests that are pending. */
+  get pendingCount(): number {
+    return this.exchanges.size + this.options.requests.table.count;
+  }
+
+  /** False while a trace or an observer of the links must see the messages of each quorum read. */
+  get mayReadReplicas(): boolean {
+    const { nodes, requests } = this.options;
+    return (
+      !this.isClosed && nodes.health.gate?.isObserved !== true && requests.sender.tracer === null
+    );
+  }
+
+  accepts(settings: RequestSettings): boolean {
+    const { requests, limits } = this.options;
+    if (!this.mayReadReplicas || this.isMetered) return false;
+    if (settings.reader !== undefined || needsCoordinator(settings)) return false;
+    // A short timeout leaves no time to notice a silent node and then ask a coordinator.
+    if (settings.timeoutMs < SILENCE_MS_MAX) return false;
+    // An exchange bypasses the send window, so it would overtake queued writes.
+    if (requests.queue.next !== null || this.pendingCount >= limits.clientCountMax) return false;
+    return this.exchanges.size < Math.min(EXCHANGE_COUNT_MAX, limits.clientSentCountMax);
+  }
+
+  /** Sends requests that were just planned. All callers must have the same replication factor. */
+  start(
+    wanted: ReadonlyMap<ActorAddress, NodeRequest>,
+    callers: readonly ReadCaller[],
+    sentMs: number,
+    onEnd: Exchange['onEnd'],
+  ): void {
+    const { link, nodes, requests } = this.options;
+    const requestId = ++this.lastId as RequestId;
+    const ringEpoch = nodes.lists.ring.epoch;
+    const replicationFactor = callers[0]!.settings.replication.n;
+    const checksGate = nodes.health.gate === null;
+    const awaited = new Set<ActorAddress>();
+    // Queued writes leave first, so that a read does not find replicas that differ.
+    requests.sender.directWrites.sendAll();
+    for (const [node, { keys, range, supplied }] of wanted) {
+      const read = { requestId, ringEpoch, replicationFactor, checksGate, keys, range, supplied };
+      if (!link.send(requests.sender.address, node, nodeRead(read))) continue;
+      nodes.health.onSent(node, sentMs);
+      awaited.add(node);
+    }
+    if (awaited.size === 0) return onEnd(new Map());
+    this.exchanges.set(requestId, { sentMs, callers, awaited, replies: new Map(), onEnd });
+    link.keepSweeping();
+  }
+
+  receive(node: ActorAddress, reply: NodeReadReply): void {
+    this.options.nodes.health.onMessage(node);
+    this.stopAwaiting(reply.requestId, node, reply.rows === null ? null : reply);
+  }
+
+  private stopAwaiting(id: RequestId, node: ActorAddress, reply: NodeReadReply | null): void {
+    const exchange = this.exchanges.get(id);
+    if (exchange === undefined || !exchange.awaited.delete(node)) return;
+    if (reply !== null) exchange.replies.set(node, reply);
+    if (exchange.awaited.size > 0) return;
+    this.exchanges.delete(id);
+    exchange.onEnd(exchange.replies);
+  }
+
+  onMemberDown(node: ActorAddress): void {
+    for (const id of [...this.exchanges.keys()]) this.stopAwaiting(id, node, null);
+  }
+
+  /** Stops waiting for silent nodes, and ends the exchanges that are overdue, aborted or closed. */
+  sweep(): void {
+    const { link, nodes } = this.options;
+    const nowMs = link.nowMs();
+    for (const [id, { sentMs, callers, awaited }] of [...this.exchanges]) {
+      const ageMs = nowMs - sentMs;
+      const mustEnd =
+        this.isClosed || ageMs >= UNRESPONSIVE_MS || callers.some((one) => isOver(one, nowMs));
+      for (const node of awaited) {
+        const isSilent = Math.min(ageMs, nodes.health.onAwaited(node, nowMs)) >= SILENCE_MS_MAX;
+        if (mustEnd || isSilent) this.stopAwaiting(id, node, null);
+      }
+    }
+  }
+}

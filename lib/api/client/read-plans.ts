@@ -1,0 +1,78 @@
+/**
+ * Chooses the nodes of direct reads. A plan has a quorum for each partition that may bypass its
+ * coordinator (`read-shortcuts.ts`).
+ *
+ * Invariant: a plan is discarded when the ring, the read gate, the links or a node's health changes.
+ */
+import type { ActorAddress, PartitionId } from '../../core/base/address.ts';
+import { quorumSize } from '../../core/base/quorum-size.ts';
+import type { Replication } from '../../core/config/replication.ts';
+import type { NodeSelector } from './node-selector.ts';
+import type { ReadShortcuts } from './read-shortcuts.ts';
+
+/** The quorum of each partition, or `null` if it has none. Its first node supplies the records. */
+export type ReadPlan = readonly (readonly ActorAddress[] | null)[];
+
+export class ReadPlans {
+  private readonly nodes: NodeSelector;
+  private readonly shortcuts: ReadShortcuts;
+  private readonly plans = new Map<string, ReadPlan>();
+  private gateVersion = 0;
+  /** Identifies the nodes that were unresponsive or slow when the plans were made. */
+  private avoided = '';
+
+  constructor(nodes: NodeSelector, shortcuts: ReadShortcuts) {
+    this.nodes = nodes;
+    this.shortcuts = shortcuts;
+  }
+
+  /** Call this when the host reports a change of the ring, the links or a node's status. */
+  clear(): void {
+    this.plans.clear();
+  }
+
+  /** @param isSpread True to load all nodes evenly, and false to save requests by asking few nodes. */
+  planFor(replication: Replication, isSpread: boolean, nowMs: number): ReadPlan {
+    const { health, lists } = this.nodes;
+    const gateVersion = health.gate?.version ?? 0;
+    let avoided = '';
+    for (const { address } of lists.ring.members) {
+      if (health.isUnresponsive(address, nowMs)) avoided += `${address} is silent,`;
+      const penaltyMs = health.penaltyMs(address, nowMs);
+      if (penaltyMs > 0) avoided += `${address} is slow by ${Math.clz32(penaltyMs)},`;
+    }
+    if (gateVersion !== this.gateVersion || avoided !== this.avoided) this.clear();
+    this.gateVersion = gateVersion;
+    this.avoided = avoided;
+    const name = `${replication.n} ${replication.r} ${+replication.strict}${+isSpread}`;
+    if (!this.plans.has(name)) this.plans.set(name, this.createPlan(replication, isSpread, nowMs));
+    return this.plans.get(name)!;
+  }
+
+  private createPlan(replication: Replication, isSpread: boolean, nowMs: number): ReadPlan {
+    const { health, lists, disks } = this.nodes;
+    const choices = Array.from({ length: lists.ring.partitionCount }, (_, id) => {
+      const owners = lists.of(id as PartitionId, replication.n);
+      const needed = quorumSize(replication.r, owners.length);
+      const ready = this.shortcuts.readyOf(id as PartitionId, owners, replication) ?? [];
+      const responsive = ready.filter((node) => health.isResponsive(node, nowMs));
+      const fast = health.withoutSlow(responsive, nowMs);
+      return { needed, nodes: fast.length >= needed ? fast : responsive };
+    });
+    // With several disks, the order of the ring is kept, because it alternates between them.
+    if (!isSpread && disks === null) {
+      for (const { address } of lists.ring.members.toReversed()) {
+        const own = choices.filter(({ nodes }) => nodes.includes(address));
+        if (own.some(({ nodes, needed }) => nodes.length === needed)) continue;
+        for (const choice of own) choice.nodes = choice.nodes.filter((node) => node !== address);
+      }
+      for (const choice of choices) choice.nodes = choice.nodes.toSorted((a, b) => a - b);
+    }
+    return choices.map(({ nodes, needed }) => {
+      const readers = nodes.slice(0, needed);
+      const spansDisks =
+        disks === null || readers.some((node) => disks.areApart(readers[0]!, node));
+      return readers.length === needed && spansDisks ? readers : null;
+    });
+  }
+}

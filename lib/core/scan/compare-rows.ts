@@ -1,0 +1,100 @@
+/**
+ * Builds a page from the rows that nodes have listed for a direct read of a range.
+ *
+ * Invariants:
+ * 1. The page ends at the last key that every reply covers.
+ * 2. It has a record only if all nodes of the quorum have listed the same digest, and it silently omits
+ *    a key only if none of them has a value. Nothing is merged, so neither tombstones nor GC epochs
+ *    need to be compared.
+ */
+import {
+  type ActorAddress,
+  isBefore,
+  type KeyOrder,
+  keyAfter,
+  type PartitionId,
+  type RecordKey,
+} from '../base/address.ts';
+import type { NodeReadReply } from '../protocol/messages.ts';
+import { nearestEnd } from './merge-pages.ts';
+import { agreedRecord, RowCursor } from './read-rows.ts';
+
+/** An entry of a page. A coordinator's page has no record for a key that needs a get. */
+export interface FoundRecord {
+  readonly key: RecordKey;
+  readonly partition: PartitionId;
+  readonly record: Uint8Array | null;
+  /** The node that returned this key. */
+  readonly coordinator: ActorAddress;
+}
+
+export interface DirectPage {
+  /** The agreed records in scan order, except for those in `declined` and `differing`. */
+  readonly found: FoundRecord[];
+  readonly through: RecordKey | null;
+  /** The partitions that a coordinator must read, up to `through`. */
+  readonly declined: ReadonlySet<PartitionId>;
+  /** For other partitions, the range that a coordinator must read because the replicas differ in it. */
+  readonly differing: ReadonlyMap<PartitionId, { from: RecordKey; to: RecordKey }>;
+}
+
+/**
+ * @param readersOf The quorum of each partition. All of its nodes have replied, unless it is `declined`.
+ */
+export function compareRows(
+  replies: ReadonlyMap<ActorAddress, NodeReadReply>,
+  readersOf: readonly (readonly ActorAddress[] | null)[],
+  declined: ReadonlySet<PartitionId>,
+  order: KeyOrder,
+): DirectPage {
+  const through = nearestEnd([...replies.values()], order);
+  const byNode: RowCursor[] = [];
+  const cursors: RowCursor[] = [];
+  for (const [node, { rows }] of replies) {
+    byNode[node] = new RowCursor(rows!);
+    byNode[node].nextListed();
+    cursors.push(byNode[node]);
+  }
+  const found: FoundRecord[] = [];
+  const differing = new Map<PartitionId, { from: RecordKey; to: RecordKey }>();
+  for (let first = firstOf(cursors, order); first !== null; first = firstOf(cursors, order)) {
+    const { partition } = first;
+    const key = first.key!;
+    if (through !== null && isBefore(through, key, order)) break;
+    if (declined.has(partition)) {
+      first.nextListed();
+      continue;
+    }
+    const readers = readersOf[partition]!;
+    let record = agreedRecord(byNode, readers);
+    for (let rank = 0; rank < readers.length; rank++) {
+      const cursor = byNode[readers[rank]!]!;
+      if (cursor.key === key && cursor.partition === partition) cursor.nextListed();
+      else record = null;
+    }
+    if (record !== null) found.push({ key, partition, record, coordinator: readers[0]! });
+    else if (!differing.has(partition)) differing.set(partition, { from: key, to: keyAfter(key) });
+    else if (order === 'ascending') differing.get(partition)!.to = keyAfter(key);
+    else differing.get(partition)!.from = key;
+  }
+  const isOutside = ({ partition, key }: FoundRecord): boolean => {
+    const range = differing.get(partition);
+    return range === undefined || key < range.from || key >= range.to;
+  };
+  return {
+    found: differing.size === 0 ? found : found.filter(isOutside),
+    through,
+    declined,
+    differing,
+  };
+}
+
+function firstOf(cursors: readonly RowCursor[], order: KeyOrder): RowCursor | null {
+  let first: RowCursor | null = null;
+  for (let index = 0; index < cursors.length; index++) {
+    const { key } = cursors[index]!;
+    if (key !== null && (first === null || isBefore(key, first.key!, order)))
+      first = cursors[index]!;
+  }
+  return first;
+}
