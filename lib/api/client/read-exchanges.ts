@@ -15,8 +15,12 @@ import { needsCoordinator, type ReadShortcuts } from './read-shortcuts.ts';
 import type { RequestSettings } from './request.ts';
 import type { ClientLimits, ClientRequests } from './requests.ts';
 
-/** An exchange stops waiting for a node that has sent nothing for this long. */
+/**
+ * An exchange stops waiting for a silent node after this time, if its other nodes have replied. It allows
+ * for the other reads in flight, because repeating them would only add to the load of a busy node.
+ */
 const SILENCE_MS_MAX = 100;
+const QUEUED_READ_MS = 10;
 
 /** Further reads go to coordinators, where the send window limits them. */
 const EXCHANGE_COUNT_MAX = 256;
@@ -150,12 +154,17 @@ export class ReadExchanges {
   sweep(): void {
     const { link, nodes } = this.options;
     const nowMs = link.nowMs();
-    for (const [id, { sentMs, callers, awaited }] of [...this.exchanges]) {
+    const busyMs = SILENCE_MS_MAX + QUEUED_READ_MS * this.exchanges.size;
+    for (const [id, { sentMs, callers, awaited, replies }] of [...this.exchanges]) {
       const ageMs = nowMs - sentMs;
+      const silenceMsMax = replies.size > 0 ? Math.min(busyMs, UNRESPONSIVE_MS) : UNRESPONSIVE_MS;
+      // A node that answers other requests may have lost this one.
       const mustEnd =
-        this.isClosed || ageMs >= UNRESPONSIVE_MS || callers.some((one) => isOver(one, nowMs));
+        this.isClosed ||
+        ageMs >= busyMs + UNRESPONSIVE_MS ||
+        callers.some((one) => isOver(one, nowMs));
       for (const node of awaited) {
-        const isSilent = Math.min(ageMs, nodes.health.onAwaited(node, nowMs)) >= SILENCE_MS_MAX;
+        const isSilent = Math.min(ageMs, nodes.health.onAwaited(node, nowMs)) >= silenceMsMax;
         if (mustEnd || isSilent) this.stopAwaiting(id, node, null);
       }
     }

@@ -3,7 +3,7 @@ import test from 'ava';
 import type { PartitionId } from '../../../lib/core/base/address.ts';
 import type { StoredRecord } from '../../../lib/core/store/partition-store.ts';
 import type { ObservedEnvelope } from '../../../lib/sim/world/world.ts';
-import { keysUpTo, ReadFixture } from '../../helpers/cluster/read-fixture.ts';
+import { eachRound, keysUpTo, ReadFixture } from '../../helpers/cluster/read-fixture.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 
 type Messages = readonly ObservedEnvelope[];
@@ -128,4 +128,19 @@ test('listings read each returned value at most once, and few other values', asy
     t.true(readCount <= readCountMax, `${read}: ${readCount} values`);
     t.true(bytesOf(peerReplies) < valueLength, 'nodes exchange no values');
   }
+});
+
+test('a page is not repeated while all nodes are merely busy', async (t) => {
+  const fixture = await ReadFixture.open();
+  const { world, nodes, bucket } = fixture;
+  await fixture.fill(keys);
+  const [inject] = eachRound();
+  inject!(fixture, () => {
+    for (const node of nodes) {
+      world.pause(node);
+      world.at(world.nowMs + 300, () => world.resume(node));
+    }
+  });
+  const { requests } = await fixture.measure(() => listOf(bucket.keys({ limit: 3 })));
+  t.is(requests.length, 2);
 });
