@@ -7,11 +7,11 @@
 
 import { antiEntropyMutants } from './gallery/anti-entropy.ts';
 import { availabilityMutants } from './gallery/availability.ts';
-import { batchedGetMutants } from './gallery/batched-gets.ts';
 import { bulkMutants } from './gallery/bulk.ts';
 import { cacheMutants } from './gallery/caches.ts';
 import { codecMutants } from './gallery/codecs.ts';
 import { deleteMutants } from './gallery/deletes.ts';
+import { directReadMutants } from './gallery/direct-reads.ts';
 import { directWriteMutants } from './gallery/direct-writes.ts';
 import { diskMutants } from './gallery/disks.ts';
 import { fsyncMutants } from './gallery/fsyncs.ts';
@@ -51,7 +51,7 @@ export const gallery: readonly Mutant[] = [
   ...bulkMutants,
   ...cacheMutants,
   ...codecMutants,
-  ...batchedGetMutants,
+  ...directReadMutants,
   ...listingMutants,
   ...locationMutants,
   ...directWriteMutants,

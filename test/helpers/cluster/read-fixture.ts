@@ -2,6 +2,7 @@
  * A simulated cluster for tests of reads. Caches and background repair are off, so every read reaches
  * the stores, and a stale replica stays stale until a read repairs it.
  */
+import type { DirectReads } from '../../../lib/api/client/direct-reads.ts';
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { seed } from '../runner/seed.ts';
 import { isReadRequest, type ReadTraffic, readTrafficOf } from './read-traffic.ts';
@@ -63,6 +64,12 @@ export class ReadFixture extends VirtualFixture {
       world.node(first).gossip.add(world.cell(first), 1 + index, { type: 'join', member });
     }
     world.runUntil(world.nowMs + 10_000);
+  }
+
+  /** Hides further changes of the read gate from the client's cached plans, as in a race with them. */
+  freezePlans(): void {
+    const { gate } = (this.world as unknown as { direct: DirectReads }).direct;
+    Object.defineProperty(gate, 'version', { value: gate.version });
   }
 
   /** Runs a read, and returns its result and its messages. */

@@ -26,6 +26,8 @@ const faults: Record<string, (fixture: ReadFixture) => Promise<IsAffected>> = {
   'a hint': async (fixture) => {
     fixture.world.crash(fixture.replicasOf(first)[0]!);
     await fixture.cluster.run(200);
+    // The client caches a plan that predates the hint.
+    await fixture.settle(fixture.bucket.getMany(keys));
     await fixture.replicate([fixture.bucket.set(first, first)]);
     return sharesReplicasWithFirst(fixture);
   },

@@ -2,6 +2,7 @@
  * Tests that every kind of read returns the latest acknowledged writes under faults. Each fault hits
  * every node in turn, so it does not matter which replicas a read chooses, or which messages it sends.
  */
+import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
 import type { ActorAddress, PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import type { DiskImage, SimulatedDisk } from '../../../lib/sim/disk/disk.ts';
@@ -51,14 +52,15 @@ async function open(name: ReadName, options: Partial<FixtureOptions> = {}) {
   const { bucket, world } = fixture;
   const map = name.startsWith('map') ? mapOf(fixture) : null;
   const set = (key: string, text: string) => map?.set(key, { text }) ?? bucket.set(key, text);
+  const remove = (key: string) => (map ?? bucket).delete(key);
   await fixture.replicate(keys.filter((key) => key !== insertedKey).map((key) => set(key, 'old')));
   const revert = fixture.snapshot();
-  const images = nodes.map((node) => world.disk(node).takeImage());
+  const images = fixture.nodes.map((node) => world.disk(node).takeImage());
   const writes = liveKeys.map((key, index) => set(key, values[index]!));
-  await fixture.replicate([...writes, (map ?? bucket).delete(deletedKey)]);
+  await fixture.replicate([...writes, remove(deletedKey)]);
   const [start, expected] = reads[name];
   const read = () => fixture.settle<unknown>(start(fixture));
-  return { fixture, world, revert, images, set, expected, read };
+  return { fixture, world, revert, images, set, remove, expected, read };
 }
 
 for (const name of Object.keys(reads) as ReadName[]) {
@@ -154,17 +156,32 @@ for (const name of ['bucket getMany', 'bucket page', 'map getMany', 'map page'] 
     });
   }
 
-  test(`${name}: a write is returned only once it is durable on two nodes`, async (t) => {
-    for (const fast of nodes) {
-      const { fixture, world, set, read } = await open(name, { syncMs: 1 });
-      for (const node of othersThan(fast)) world.slowDisk(node, 200);
-      const write = set(updatedKey, 'latest');
-      await fixture.cluster.run(2);
-      const commits = nodes.map((node) => world.store(node).commitNumber);
-      const isReturned = JSON.stringify(await read()).includes('latest');
-      const durable = nodes.filter((node) => world.store(node).durableNumber >= commits[node]!);
-      t.true(!isReturned || durable.length >= 2, `node ${fast}`);
-      await fixture.settle<unknown>(write);
+  for (const kind of ['an update', 'a delete'] as const) {
+    test(`${name}: ${kind} is visible only once it is durable on two nodes`, async (t) => {
+      for (const fast of nodes) {
+        const { fixture, world, set, remove, read, expected } = await open(name, { syncMs: 1 });
+        for (const node of othersThan(fast)) world.slowDisk(node, 200);
+        const write = kind === 'an update' ? set(updatedKey, 'latest') : remove(updatedKey);
+        await fixture.cluster.run(2);
+        const commits = nodes.map((node) => world.store(node).commitNumber);
+        const isVisible = !isDeepStrictEqual(await read(), expected);
+        const durable = nodes.filter((node) => world.store(node).durableNumber >= commits[node]!);
+        t.true(!isVisible || durable.length >= 2, `node ${fast}`);
+        await fixture.settle<unknown>(write);
+      }
+    });
+  }
+
+  test(`${name}: the ring changes after the client has chosen its replicas`, async (t) => {
+    // The majority of a map grows with the ring, so its only node is no quorum afterward.
+    for (const nodeCount of name.startsWith('map') ? [1, 3] : [3]) {
+      const options = { nodes: nodeCount, replication: { n: 3 } };
+      const { fixture, revert, read, expected } = await open(name, options);
+      await read();
+      fixture.freezePlans();
+      fixture.join(['d', 'e', 'f']);
+      revert(a);
+      t.deepEqual(await read(), expected, `${nodeCount} nodes`);
     }
   });
 
@@ -237,9 +254,11 @@ for (const name of ['map getMany', 'map page'] as const) {
       const stores = nodes.map((one) => world.store(one));
       t.true(stores.some((store) => store.durableNumber < store.commitNumber));
       world.crash(node);
+      const beganMs = world.nowMs;
       const found =
         name === 'map page' ? listOf(map.values({ limit: 2 })) : map.getMany(['k', 'k']);
       t.is((await fixture.settle(found))[0], 3);
+      t.true(world.nowMs - beganMs < 30, 'the read starts the fsync');
     }
   });
 }

@@ -85,7 +85,7 @@ for (const kind of ['bucket', 'map'] as const) {
   });
 
   test(`${kind}: values exceed the size limit of a reply, alone or together`, async (t) => {
-    const lengths = [300_000, 10, ...Array(12).fill(30_000), 65_500, 10, 70_000];
+    const lengths = [300_000, 10, ...Array(12).fill(60_000), 65_500, 10, 70_000];
     const entries = lengths.map((length, at): [string, string] => [
       keys[at]!,
       `${at}`.padEnd(length),
