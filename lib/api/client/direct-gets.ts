@@ -142,7 +142,7 @@ export class DirectGets {
     const { link, plans } = this.options;
     const nowMs = link.nowMs();
     const isSpread = this.pendingCount > LIGHT_COUNT_MAX || exchanges.pendingCount > 0;
-    const plan = plans.planFor(gets[0]!.settings.replication, isSpread, nowMs);
+    const plan = plans.planFor(gets[0]!.settings.replication, isSpread, nowMs, gets);
     const wanted = new Map<ActorAddress, NodeRequest & { keys: WantedKey[] }>();
     const sent: BatchedGet[] = [];
     const waiting: BatchedGet[] = [];

@@ -33,21 +33,22 @@ const assignments = new WeakMap<ReadPlan, Assignment>();
 
 /** @param onDone Receives `null` if no request was sent, because the range needs coordinators. */
 export function readRange(
-  { link, plans, probe, onEnded }: DirectReadOptions,
+  { link, nodes, plans, probe, onEnded }: DirectReadOptions,
   exchanges: ReadExchanges,
   { home, from, to, order, countMax: count, bytesMax, content }: RangeRequest,
   settings: RequestSettings,
   onDone: (page: DirectPage | null) => void,
   onFailed: (error: RingletError) => void,
 ): void {
-  if (!exchanges.accepts(settings)) return onDone(null);
+  const partitionCount = home === null ? nodes.lists.ring.partitionCount : 1;
+  if (partitionCount > PARTITION_COUNT_MAX || !exchanges.accepts(settings)) return onDone(null);
   const beganMs = link.nowMs();
   const isSpread = count > LIGHT_COUNT_MAX || exchanges.pendingCount > 0;
-  const plan = plans.planFor(settings.replication, isSpread, beganMs);
-  const partitionCount = home === null ? plan.length : 1;
+  const only = home === null ? null : [{ partition: home }];
+  const plan = plans.planFor(settings.replication, isSpread, beganMs, only);
   if (home === null && !assignments.has(plan)) assignments.set(plan, assign(plan, plan.keys()));
   const { byNode, unplanned } = home === null ? assignments.get(plan)! : assign(plan, [home]);
-  if (byNode.size === 0 || partitionCount > PARTITION_COUNT_MAX) return onDone(null);
+  if (byNode.size === 0) return onDone(null);
   const wanted = new Map<ActorAddress, NodeRequest>();
   for (const [node, { partitions, supplied }] of byNode) {
     // A node holds a binomial share of the next keys, and lists two standard deviations more. One that

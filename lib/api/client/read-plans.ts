@@ -13,6 +13,12 @@ import type { ReadShortcuts } from './read-shortcuts.ts';
 /** The quorum of each partition, or `null` if it has none. Its first node supplies the records. */
 export type ReadPlan = readonly (readonly ActorAddress[] | null)[];
 
+/**
+ * In a larger ring, a read of a few partitions gets a plan for only those. A complete plan would be too
+ * costly during an outage, when the first hint of each partition discards it.
+ */
+const SHARED_PARTITION_COUNT_MAX = 256;
+
 export class ReadPlans {
   private readonly nodes: NodeSelector;
   private readonly shortcuts: ReadShortcuts;
@@ -31,9 +37,22 @@ export class ReadPlans {
     this.plans.clear();
   }
 
-  /** @param isSpread True to load all nodes evenly, and false to save requests by asking few nodes. */
-  planFor(replication: Replication, isSpread: boolean, nowMs: number): ReadPlan {
+  /**
+   * @param isSpread True to load all nodes evenly, and false to save requests by asking few nodes.
+   * @param wanted The partitions that the plan must cover, or `null` for all.
+   */
+  planFor(
+    replication: Replication,
+    isSpread: boolean,
+    nowMs: number,
+    wanted: readonly { readonly partition: PartitionId }[] | null,
+  ): ReadPlan {
     const { health, lists } = this.nodes;
+    const { partitionCount } = lists.ring;
+    if (wanted !== null && partitionCount > SHARED_PARTITION_COUNT_MAX) {
+      const ids = new Set(wanted.map(({ partition }) => partition));
+      return this.createPlan(replication, isSpread, nowMs, ids);
+    }
     const gateVersion = health.gate?.version ?? 0;
     let avoided = '';
     for (const { address } of lists.ring.members) {
@@ -45,19 +64,28 @@ export class ReadPlans {
     this.gateVersion = gateVersion;
     this.avoided = avoided;
     const name = `${replication.n} ${replication.r} ${+replication.strict}${+isSpread}`;
-    if (!this.plans.has(name)) this.plans.set(name, this.createPlan(replication, isSpread, nowMs));
+    if (!this.plans.has(name))
+      this.plans.set(
+        name,
+        this.createPlan(replication, isSpread, nowMs, Array(partitionCount).keys()),
+      );
     return this.plans.get(name)!;
   }
 
-  private createPlan(replication: Replication, isSpread: boolean, nowMs: number): ReadPlan {
+  private createPlan(
+    replication: Replication,
+    isSpread: boolean,
+    nowMs: number,
+    ids: Iterable<number>,
+  ): ReadPlan {
     const { health, lists, disks } = this.nodes;
-    const choices = Array.from({ length: lists.ring.partitionCount }, (_, id) => {
+    const choices = Array.from(ids, (id) => {
       const owners = lists.of(id as PartitionId, replication.n);
       const needed = quorumSize(replication.r, owners.length);
       const ready = this.shortcuts.readyOf(id as PartitionId, owners, replication) ?? [];
       const responsive = ready.filter((node) => health.isResponsive(node, nowMs));
       const fast = health.withoutSlow(responsive, nowMs);
-      return { needed, nodes: fast.length >= needed ? fast : responsive };
+      return { id, needed, nodes: fast.length >= needed ? fast : responsive };
     });
     // With several disks, the order of the ring is kept, because it alternates between them.
     if (!isSpread && disks === null) {
@@ -68,11 +96,13 @@ export class ReadPlans {
       }
       for (const choice of choices) choice.nodes = choice.nodes.toSorted((a, b) => a - b);
     }
-    return choices.map(({ nodes, needed }) => {
+    const plan: ReadPlan[number][] = [];
+    for (const { id, nodes, needed } of choices) {
       const readers = nodes.slice(0, needed);
       const spansDisks =
         disks === null || readers.some((node) => disks.areApart(readers[0]!, node));
-      return readers.length === needed && spansDisks ? readers : null;
-    });
+      plan[id] = readers.length === needed && spansDisks ? readers : null;
+    }
+    return plan;
   }
 }

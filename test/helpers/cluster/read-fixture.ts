@@ -2,7 +2,6 @@
  * A simulated cluster for tests of reads. Caches and background repair are off, so every read reaches
  * the stores, and a stale replica stays stale until a read repairs it.
  */
-import type { DirectReads } from '../../../lib/api/client/direct-reads.ts';
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { seed } from '../runner/seed.ts';
 import { isReadRequest, type ReadTraffic, readTrafficOf } from './read-traffic.ts';
@@ -66,10 +65,10 @@ export class ReadFixture extends VirtualFixture {
     world.runUntil(world.nowMs + 10_000);
   }
 
-  /** Hides further changes of the read gate from the client's cached plans, as in a race with them. */
-  freezePlans(): void {
-    const { gate } = (this.world as unknown as { direct: DirectReads }).direct;
-    Object.defineProperty(gate, 'version', { value: gate.version });
+  /** Removes the client's read gate, as in another process. Only the nodes can then reject its plans. */
+  detachClient(): void {
+    const client = this.world.clients[0]!;
+    client.moveTo(client.address, null);
   }
 
   /** Runs a read, and returns its result and its messages. */

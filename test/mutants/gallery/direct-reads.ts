@@ -93,11 +93,9 @@ export const directReadMutants: readonly Mutant[] = [
   },
   {
     id: 'direct-page-ends-too-late',
-    bug: 'a page ends with its first reply instead of its shortest one',
+    bug: 'a page extends beyond the last key that its replies cover',
     checkers: ['test'],
-    changes: [
-      { file: compare, replace: '[...replies.values()]', by: '[...replies.values()].slice(0, 1)' },
-    ],
+    changes: [{ file: compare, replace: 'nearestEnd([...replies.values()], order)', by: 'null' }],
     test: { file: listings, title: 'a direct listing has every key' },
   },
   {
@@ -165,7 +163,7 @@ export const directReadMutants: readonly Mutant[] = [
     bug: 'nodes that have lost data count toward the quorum of a batched get',
     checkers: ['test'],
     changes: [{ file: server, replace: 'metadata.isBehindAt(partition, key)', by: 'false' }],
-    test: { file: faults, title: 'map getMany: two nodes are' },
+    test: { file: faults, title: 'map getMany: a stale node and one that was' },
   },
   {
     id: 'direct-page-ignores-loss',
@@ -174,13 +172,20 @@ export const directReadMutants: readonly Mutant[] = [
     changes: [
       { file: server, replace: 'metadata.isBehindIn({ partition, from, to })', by: 'false' },
     ],
-    test: { file: faults, title: 'map page: two nodes are' },
+    test: { file: faults, title: 'map page: a stale node and one that was' },
   },
   {
     id: 'direct-read-of-another-ring',
     bug: 'a node serves a client whose quorum is too small for the current ring',
     checkers: ['test'],
-    changes: [{ file: server, replace: 'ringEpoch !== ring.current.settled.epoch', by: 'false' }],
+    changes: [
+      { file: server, replace: 'ringEpoch !== ring.current.settled.epoch', by: 'false' },
+      {
+        file: 'actors/replica/read-cache-publisher.ts',
+        replace: 'gate.isSettledAt(self, ringEpoch)',
+        by: 'true',
+      },
+    ],
     test: { file: faults, title: 'map page: the ring changes' },
   },
   {
@@ -221,6 +226,19 @@ export const directReadMutants: readonly Mutant[] = [
       },
     ],
     test: { file: scope, title: 'getMany: a hint' },
+  },
+  {
+    id: 'read-plans-a-large-ring',
+    bug: 'a read of a few keys plans every partition of a large ring',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/client/read-plans.ts',
+        replace: 'partitionCount > SHARED_PARTITION_COUNT_MAX',
+        by: 'false',
+      },
+    ],
+    test: { file: 'test/sim/reads/costs.test.ts', title: 'in a large ring' },
   },
   {
     id: 'link-fault-stops-all-direct-reads',

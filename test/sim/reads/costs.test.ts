@@ -1,5 +1,6 @@
 /** Tests upper bounds for the requests, bytes and store reads that reads take. */
 import test from 'ava';
+import type { ReadShortcuts } from '../../../lib/api/client/read-shortcuts.ts';
 import type { PartitionId } from '../../../lib/core/base/address.ts';
 import type { StoredRecord } from '../../../lib/core/store/partition-store.ts';
 import type { ObservedEnvelope } from '../../../lib/sim/world/world.ts';
@@ -143,4 +144,22 @@ test('a page is not repeated while all nodes are merely busy', async (t) => {
   });
   const { requests } = await fixture.measure(() => listOf(bucket.keys({ limit: 3 })));
   t.is(requests.length, 2);
+});
+
+test('in a large ring, a read of a few partitions does not plan all the others', async (t) => {
+  const fixture = await ReadFixture.open({ partitions: 512 });
+  const map = fixture.cluster.map('m');
+  await fixture.fill(keys);
+  await fixture.replicate([map.set(['group', 'key'], 1)]);
+  const { shortcuts } = fixture.world.clients[0] as unknown as { shortcuts: ReadShortcuts };
+  const readyOf = shortcuts.readyOf.bind(shortcuts);
+  const checked = new Set<PartitionId>();
+  shortcuts.readyOf = (partition, ...rest) => {
+    checked.add(partition);
+    return readyOf(partition, ...rest);
+  };
+  t.like(await getMany(fixture), { result: keys, singleGetCount: 0 });
+  t.deepEqual(await fixture.settle(listOf(map.values({ group: 'group' }))), [1]);
+  t.true(checked.size < 2 * keys.length, `${checked.size} partitions`);
+  t.deepEqual(await fixture.settle(listOf(fixture.bucket.keys())), keys);
 });

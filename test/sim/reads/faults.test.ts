@@ -177,8 +177,8 @@ for (const name of ['bucket getMany', 'bucket page', 'map getMany', 'map page'] 
     for (const nodeCount of name.startsWith('map') ? [1, 3] : [3]) {
       const options = { nodes: nodeCount, replication: { n: 3 } };
       const { fixture, revert, read, expected } = await open(name, options);
+      fixture.detachClient();
       await read();
-      fixture.freezePlans();
       fixture.join(['d', 'e', 'f']);
       revert(a);
       t.deepEqual(await read(), expected, `${nodeCount} nodes`);
@@ -246,6 +246,24 @@ for (const name of ['map getMany', 'map page'] as const) {
     });
   }
 
+  for (const fault of ['wiped', 'rolled back', 'salvaged']) {
+    test(`${name}: a stale node and one that was ${fault} do not form a quorum`, async (t) => {
+      const { fixture, world, images, revert, read } = await open(name);
+      // Both nodes end up with the same records, so a comparison cannot reveal the loss.
+      if (fault === 'rolled back') revert(a);
+      else
+        for (const { partition, key } of [...world.store(a).all()]) {
+          if (keys.some((one) => key.endsWith(one))) world.store(a).remove(partition, key);
+        }
+      for (const node of [b, c]) world.crash(node);
+      diskFaults[fault]!(world.disk(b), images[b]!);
+      world.restart(b);
+      await fixture.cluster.run(2000);
+      fixture.detachClient();
+      t.regex(await read().then(JSON.stringify, (error) => error.code), /^RINGLET_/);
+    });
+  }
+
   test(`${name}: the third replica has deferred its fsync, and another node crashes`, async (t) => {
     for (const node of nodes) {
       const { fixture, world } = await open(name, { syncMs: 1, threads: 3 });
@@ -256,7 +274,7 @@ for (const name of ['map getMany', 'map page'] as const) {
       world.crash(node);
       const beganMs = world.nowMs;
       const found =
-        name === 'map page' ? listOf(map.values({ limit: 2 })) : map.getMany(['k', 'k']);
+        name === 'map page' ? listOf(map.values({ limit: 2 })) : map.getMany(['k', ...keys]);
       t.is((await fixture.settle(found))[0], 3);
       t.true(world.nowMs - beganMs < 30, 'the read starts the fsync');
     }

@@ -46,8 +46,8 @@ for (const [path, options] of readPaths) {
 
 for (const kind of ['bucket', 'map'] as const) {
   /** Stores the entries. `check` compares pages, scans and a batched get with the expected ones. */
-  const open = async (t: ExecutionContext, entries: readonly [string, string][]) => {
-    const fixture = await ReadFixture.open();
+  const open = async (t: ExecutionContext, entries: readonly [string, string][], nodes = 3) => {
+    const fixture = await ReadFixture.open({ nodes });
     const store = kind === 'map' ? fixture.cluster.map<string>('m') : fixture.bucket;
     const removeRecords = fixture.snapshot();
     await fixture.replicate(entries.map(([key, value]) => store.set(key, value)));
@@ -85,12 +85,12 @@ for (const kind of ['bucket', 'map'] as const) {
   });
 
   test(`${kind}: values exceed the size limit of a reply, alone or together`, async (t) => {
-    const lengths = [300_000, 10, ...Array(12).fill(60_000), 65_500, 10, 70_000];
+    const lengths = [300_000, 10, 65_500, 70_000, ...Array(12).fill(60_000), 10];
     const entries = lengths.map((length, at): [string, string] => [
       keys[at]!,
       `${at}`.padEnd(length),
     ]);
-    await (await open(t, entries)).check(entries);
+    for (const nodes of [1, 3]) await (await open(t, entries, nodes)).check(entries);
   });
 }
 

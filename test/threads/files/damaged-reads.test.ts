@@ -11,8 +11,8 @@ import { quickFolder } from '../../helpers/store/quick-folder.ts';
 import { damageOptions } from '../../helpers/store/store-damage.ts';
 import { rootOf, StoredRows } from '../../helpers/store/table-layout.ts';
 
-const keys = Array.from({ length: 12 }, (_, index) => `k${10 + index}`);
-const wanted = keys.slice(3, 9);
+const keys = Array.from({ length: 16 }, (_, index) => `k${10 + index}`);
+const wanted = keys.slice(2, 14);
 const expected = wanted.map((key) => `new ${key}`);
 const range = { gte: wanted[0], limit: wanted.length };
 
@@ -69,8 +69,10 @@ for (const [name, read] of Object.entries(reads)) {
       for (const nodeId of 'abc') {
         const dataDir = copyOf(t, intact);
         new StoredRows(fileOf(dataDir, nodeId)).hide({ keySuffix });
-        await using cluster = await open(dataDir, 3);
-        t.deepEqual(await read(cluster), expected, `${keySuffix} on node ${nodeId}`);
+        const cluster = await open(dataDir, 3);
+        t.deepEqual(await read(cluster).catch(String), expected, `${keySuffix} on node ${nodeId}`);
+        // If the read has not asked that node, its final flush may discover the damage instead.
+        await cluster.close().catch((error) => t.is(error.code, 'RINGLET_STORE_FAILED'));
       }
     }
   });
@@ -87,6 +89,9 @@ for (const [name, read] of Object.entries(reads)) {
       const file = fileOf(dataDir, nodeId);
       fs.writeFileSync(file, fs.readFileSync(file).fill(page, start, start + PAGE_SIZE));
       await using cluster = await open(dataDir, 3);
+      // Reads use coordinators until all nodes and the sequencer have started.
+      await bucketOf(cluster).get('absent', { r: 3 });
+      await cluster.map('other').count();
       t.deepEqual(await read(cluster), expected, `node ${nodeId}`);
       t.false(
         cluster.events.recent.some(
