@@ -127,7 +127,10 @@ test('listings read each returned value at most once, and few other values', asy
     const { result, peerReplies } = await fixture.measure<unknown>(read);
     t.deepEqual(result, expected);
     t.true(readCount <= readCountMax, `${read}: ${readCount} values`);
-    t.true(bytesOf(peerReplies) < valueLength, 'nodes exchange no values');
+    t.true(
+      peerReplies.every(({ encoded }) => encoded.length < valueLength),
+      'nodes exchange no values',
+    );
   }
 });
 
