@@ -9,7 +9,7 @@
  *    does not delay the others, whereas the reply for a range waits.
  */
 import type { ActorAddress, PartitionId } from '../../lib/core/base/address.ts';
-import { ByteWriter } from '../../lib/core/base/bytes.ts';
+import { ByteWriter, copyBytes } from '../../lib/core/base/bytes.ts';
 import {
   type NodeRead,
   nodeReadReply,
@@ -25,7 +25,6 @@ import {
   type BatchReader,
   CORRUPT,
   type PartitionEntry,
-  type StoredRecord,
 } from '../../lib/core/store/partition-store.ts';
 import type { HintTable } from '../replica/hint-table.ts';
 import { isTombstone, type PageReader } from '../replica/page-reader.ts';
@@ -98,22 +97,23 @@ export class NodeReadServer {
       supplied.push(entry);
       leftBytes -= sizeOfEntry(entry);
     }
-    const records = store.readRecords(supplied);
+    const read = store.readRecords(supplied);
     for (let index = 0, next = 0; index < areServed.length; index++) {
       const entry = entries[index]!;
-      const record = entry === supplied[next] ? records[next++]! : null;
+      const record = entry === supplied[next] ? read[next++]! : null;
       if (!areServed[index] || record === CORRUPT) writer.uint8(RowStatus.declined);
       else if (entry === null) writer.uint8(RowStatus.absent);
       else {
         const digest = digestOfEntry(entry);
-        writeFound(writer, digest, record);
+        writeFound(writer, digest, record !== null);
         readCache?.onRead(entry.partition, entry.key, { record, digest });
       }
     }
     const rows = writer.takeSmall();
+    const records = read.filter((record) => record !== CORRUPT);
     context.send(
       client,
-      nodeReadReply({ requestId, rows, listedCount: 0, through: null, declined: [] }),
+      nodeReadReply({ requestId, rows, records, listedCount: 0, through: null, declined: [] }),
       0,
     );
   }
@@ -149,25 +149,33 @@ export class NodeReadServer {
       }
       if (leftBytes <= 0) through = entry.key;
     }
-    const records = content === 'values' ? store.readRecords(supplied) : null;
+    const read = content === 'values' ? store.readRecords(supplied) : supplied.map(withoutValue);
     for (let index = 0, next = 0; index < listed.length; index++) {
       const entry = listed[index]!;
-      let record: StoredRecord = entry.record === CORRUPT ? CORRUPT : null;
-      if (entry === supplied[next]) {
-        record ??= records === null ? outlineOf(entry.record as Uint8Array) : records[next]!;
-        next++;
-      }
+      const record = entry === supplied[next] ? read[next++]! : null;
       writer.binaryString(entry.key);
       writer.uint16(entry.partition);
-      if (record === CORRUPT) writer.uint8(RowStatus.declined);
-      else writeFound(writer, digestOfEntry(entry), record);
+      if (entry.record === CORRUPT || record === CORRUPT) writer.uint8(RowStatus.declined);
+      else writeFound(writer, digestOfEntry(entry), record !== null);
     }
     const { requestId } = message;
     const rows = writer.takeSmall();
-    const reply = nodeReadReply({ requestId, rows, listedCount: listed.length, through, declined });
+    const records = read.filter((record) => record !== CORRUPT);
+    const reply = nodeReadReply({
+      requestId,
+      rows,
+      records,
+      listedCount: listed.length,
+      through,
+      declined,
+    });
     // Skipped tombstones may belong to any commit, so such a reply waits for all of them.
     context.send(client, reply, begin === null ? pending.lastAwaitedCommit(entries) : undefined);
   }
+}
+
+function withoutValue({ record, complete }: PartitionEntry): PartitionEntry['record'] {
+  return record === CORRUPT || complete !== undefined ? record : copyBytes(outlineOf(record));
 }
 
 function fitsReply(entry: PartitionEntry): boolean {

@@ -131,7 +131,7 @@ export class Client {
     });
     this.sender = this.requests.sender;
     const { requests, shortcuts } = this;
-    const plans = new ReadPlans(nodes, shortcuts);
+    const plans = new ReadPlans(nodes, shortcuts, link);
     this.direct = { link, nodes, requests, shortcuts, plans, limits, firstId, probe, onEnded };
     this.exchanges = new ReadExchanges(this.direct);
     this.gets = new DirectGets(this.direct, this.exchanges);

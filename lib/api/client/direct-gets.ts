@@ -167,7 +167,7 @@ export class DirectGets {
     exchanges.start(wanted, sent.concat(waiting), nowMs, (replies) => {
       const endMs = link.nowMs();
       const cursors: RowCursor[] = [];
-      for (const [node, { rows }] of replies) cursors[node] = new RowCursor(rows!);
+      for (const [node, reply] of replies) cursors[node] = new RowCursor(reply);
       const truncated: BatchedGet[] = [];
       for (const get of sent) {
         const readers = plan[get.partition]!;

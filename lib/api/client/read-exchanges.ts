@@ -22,8 +22,8 @@ import type { ClientLimits, ClientRequests } from './requests.ts';
 const SILENCE_MS_MAX = 100;
 const QUEUED_READ_MS = 10;
 
-/** Further reads go to coordinators, where the send window limits them. */
-const EXCHANGE_COUNT_MAX = 256;
+/** Each exchange is assumed to use this much of a link's credit. Further reads go to coordinators. */
+const EXCHANGE_BYTES = 32 * 1024;
 
 /** The parts of a client that its direct reads use. */
 export interface DirectReadOptions {
@@ -103,7 +103,8 @@ export class ReadExchanges {
     if (settings.timeoutMs < SILENCE_MS_MAX) return false;
     // An exchange bypasses the send window, so it would overtake queued writes.
     if (requests.queue.next !== null || this.pendingCount >= limits.clientCountMax) return false;
-    return this.exchanges.size < Math.min(EXCHANGE_COUNT_MAX, limits.clientSentCountMax);
+    const { size } = this.exchanges;
+    return size < limits.clientSentCountMax && size * EXCHANGE_BYTES < limits.linkCreditBytes;
   }
 
   /** Sends requests that were just planned. All callers must have the same replication factor. */

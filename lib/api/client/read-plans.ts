@@ -4,9 +4,11 @@
  *
  * Invariant: a plan is discarded when the ring, the read gate, the links or a node's health changes.
  */
+
 import type { ActorAddress, PartitionId } from '../../core/base/address.ts';
 import { quorumSize } from '../../core/base/quorum-size.ts';
 import type { Replication } from '../../core/config/replication.ts';
+import type { ClientLink } from './client-link.ts';
 import type { NodeSelector } from './node-selector.ts';
 import type { ReadShortcuts } from './read-shortcuts.ts';
 
@@ -22,12 +24,14 @@ const SHARED_PARTITION_COUNT_MAX = 256;
 export class ReadPlans {
   private readonly nodes: NodeSelector;
   private readonly shortcuts: ReadShortcuts;
+  private readonly link: ClientLink;
   private readonly plans = new Map<string, ReadPlan>();
   private gateVersion = 0;
   /** Identifies the nodes that were unresponsive or slow when the plans were made. */
   private avoided = '';
 
-  constructor(nodes: NodeSelector, shortcuts: ReadShortcuts) {
+  constructor(nodes: NodeSelector, shortcuts: ReadShortcuts, link: ClientLink) {
+    this.link = link;
     this.nodes = nodes;
     this.shortcuts = shortcuts;
   }
@@ -38,7 +42,7 @@ export class ReadPlans {
   }
 
   /**
-   * @param isSpread True to load all nodes evenly, and false to save requests by asking few nodes.
+   * @param isSpread True to load all threads evenly, and false to save requests by asking few nodes.
    * @param wanted The partitions that the plan must cover, or `null` for all.
    */
   planFor(
@@ -88,7 +92,8 @@ export class ReadPlans {
       return { id, needed, nodes: fast.length >= needed ? fast : responsive };
     });
     // With several disks, the order of the ring is kept, because it alternates between them.
-    if (!isSpread && disks === null) {
+    const threads = new Set(lists.ring.members.map(({ address }) => this.link.threadOf(address)));
+    if ((!isSpread || threads.size === 1) && disks === null) {
       for (const { address } of lists.ring.members.toReversed()) {
         const own = choices.filter(({ nodes }) => nodes.includes(address));
         if (own.some(({ nodes, needed }) => nodes.length === needed)) continue;

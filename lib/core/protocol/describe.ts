@@ -101,7 +101,7 @@ function contentOf(message: Message): string {
       return `${idOf(requestId)} ${range ? describePageRequest(range) : keys.map(describePartitionAndKey).join(', ')}`;
     }
     case MessageKind.NodeReadReply:
-      return `${idOf(message.requestId)} ${message.rows ? `${message.rows.length} bytes` : 'overloaded'}`;
+      return `${idOf(message.requestId)} ${message.rows ? `${message.records.length} records` : 'overloaded'}`;
     case MessageKind.ReplicaPut:
     case MessageKind.DirectPut:
       return `${idOf(message.requestId)} ${message.copies.map(describeReplicaWrite).join(', ')}`;

@@ -352,7 +352,8 @@ const keyOrder: FieldType<KeyOrder> = oneOf(...keyOrders);
 /**
  * What a scan returns:
  * - `values`: complete records.
- * - `keys`: records without their values (`withoutValues` in `lib/core/clock/version-set.ts`).
+ * - `keys`: records without their values (`withoutValues` in `lib/core/clock/version-set.ts`), or
+ *   their outlines in a direct read.
  * - `count`: the number of a map's items if the replicas agree, and otherwise the same as `keys`.
  *   A count covers only one partition.
  */

@@ -2,6 +2,7 @@
 
 import type { PartitionId, RecordKey } from '../base/address.ts';
 import {
+  bytes,
   flag,
   idOfRequest,
   listOf,
@@ -40,6 +41,7 @@ const wantedKey: FieldType<WantedKey> = {
 };
 
 const wantedKeys = listOf(wantedKey, 4, 5);
+const suppliedRecords = listOf(bytes, 1, 3);
 const wantedRange = optional(pageRequest);
 
 /** A client's request for a node's own records, either of some keys or in a range. */
@@ -65,6 +67,8 @@ export const nodeReadReply = message('replica', 'client', 'data', (from) => ({
   requestId: from.read(idOfRequest),
   /** As many rows as fit (`lib/core/scan/read-rows.ts`), or `null` if the node is overloaded. */
   rows: from.read(optionalBytes),
+  /** The records of those rows that have one. They are copied only once, into the frame. */
+  records: from.read(suppliedRecords),
   /** The number of rows of a range. */
   listedCount: from.read(varint),
   /** The last key that the rows of a range cover, or `null` if they reach its end. */

@@ -69,7 +69,14 @@ export function rejectionOf(message: Message, node: ActorAddress): Message | nul
 }
 
 function rejectionOfNodeRead(requestId: RequestId): Message {
-  return nodeReadReply({ requestId, rows: null, listedCount: 0, through: null, declined: [] });
+  return nodeReadReply({
+    requestId,
+    rows: null,
+    records: [],
+    listedCount: 0,
+    through: null,
+    declined: [],
+  });
 }
 
 /**

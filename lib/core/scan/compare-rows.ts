@@ -50,8 +50,8 @@ export function compareRows(
   const through = nearestEnd([...replies.values()], order);
   const byNode: RowCursor[] = [];
   const cursors: RowCursor[] = [];
-  for (const [node, { rows }] of replies) {
-    byNode[node] = new RowCursor(rows!);
+  for (const [node, reply] of replies) {
+    byNode[node] = new RowCursor(reply);
     byNode[node].nextListed();
     cursors.push(byNode[node]);
   }

@@ -3,20 +3,22 @@
  *
  * A row of a range starts with its key and partition, whereas the rows of requested keys are simply in
  * the order of the request. Every row then has a {@link RowStatus}. A key that was found also has the
- * digest of its record, and the record itself if this node supplies it.
+ * digest of its record, and a flag that tells whether the reply's `records` include it.
  */
+
 import type { ActorAddress, PartitionId, RecordKey } from '../base/address.ts';
 import { ByteReader, type ByteWriter, NO_BYTES } from '../base/bytes.ts';
+import type { NodeReadReply } from '../protocol/messages.ts';
 import { DIGEST_BYTES, type Digest } from '../store/digest.ts';
 
 /** A node declines a key if its replica is unreliable or too large for the reply. */
 export const RowStatus = { declined: 0, absent: 1, found: 2 } as const;
 
-export function writeFound(writer: ByteWriter, digest: Digest, record: Uint8Array | null): void {
+export function writeFound(writer: ByteWriter, digest: Digest, hasRecord: boolean): void {
   writer.uint8(RowStatus.found);
   writer.uint32(digest.high);
   writer.uint32(digest.low);
-  writer.optionalBlob(record);
+  writer.uint8(Number(hasRecord));
 }
 
 /** A position in the rows of one node. It starts before the first row. */
@@ -28,9 +30,12 @@ export class RowCursor {
   record: Uint8Array | null = null;
   private digestStart = 0;
   private readonly reader: ByteReader;
+  private readonly records: readonly Uint8Array[];
+  private recordCount = 0;
 
-  constructor(rows: Uint8Array) {
-    this.reader = new ByteReader(rows);
+  constructor({ rows, records }: NodeReadReply) {
+    this.records = records;
+    this.reader = new ByteReader(rows!);
   }
 
   /** Moves to the row of the next requested key. Returns `false` if the reply has no more. */
@@ -40,7 +45,7 @@ export class RowCursor {
     this.status = reader.uint8();
     if (this.status === RowStatus.found) {
       this.digestStart = reader.skip(DIGEST_BYTES);
-      this.record = reader.optionalBlob();
+      this.record = reader.uint8() === 1 ? this.records[this.recordCount++]! : null;
     }
     return true;
   }

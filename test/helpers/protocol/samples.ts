@@ -173,6 +173,7 @@ export const samples = {
   NodeReadReply: messages.nodeReadReply({
     requestId,
     rows: Uint8Array.of(1, 0),
+    records: [],
     listedCount: 0,
     through: null,
     declined: [],

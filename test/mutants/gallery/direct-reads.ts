@@ -78,7 +78,7 @@ export const directReadMutants: readonly Mutant[] = [
     changes: [
       {
         file: server,
-        replace: 'listedCount: listed.length, through,',
+        replace: 'listedCount: listed.length,\n      through,',
         by: 'listedCount: listed.length, through: listed.length < range.countMax ? null : through,',
       },
     ],

@@ -282,6 +282,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
     .record({
       requestId,
       rows: fc.option(blob),
+      records: fc.array(blob),
       listedCount: fewer,
       through: fc.option(key),
       declined: fc.array(partition),

@@ -70,8 +70,8 @@ test('a coordinated page takes one request for all partitions with the same repl
   t.is(page.singleGetCount, 0);
 });
 
-test('a large getMany spreads its keys over all nodes', async (t) => {
-  const { requests } = await getMany(await ReadFixture.open(), keysUpTo(60));
+test('a large getMany spreads its keys over all threads', async (t) => {
+  const { requests } = await getMany(await ReadFixture.open({ threads: 3 }), keysUpTo(60));
   t.deepEqual([requests.length, targetsOf(requests).size], [3, 3]);
 });
 

@@ -76,7 +76,7 @@ test('with two disks, a page is direct only if it reads replicas on both', async
 });
 
 test('an idle client scans few nodes, and a busy client spreads its scans', async (t) => {
-  const { fixture, page } = await open();
+  const { fixture, page } = await open({ threads: 3 });
   t.like(await page(2), { requestCount: 2 });
   const write = fixture.bucket.put('z', 'v');
   t.like(await page(2), { requestCount: 3 });

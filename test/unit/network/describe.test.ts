@@ -100,7 +100,7 @@ const lines: [Message, string][] = [
   ],
   [{ ...samples.ReplicaPutReply, status: 'disk-full' }, 'ReplicaPutReply #17 disk-full'],
   [samples.NodeRead, 'NodeRead #17 p5 carts/k17'],
-  [samples.NodeReadReply, 'NodeReadReply #17 2 bytes'],
+  [samples.NodeReadReply, 'NodeReadReply #17 0 records'],
   [samples.DirectPut, 'DirectPut #17 p5 carts/k17 {a.3f:8="milk" | [a.3f:8 n27.01:2]}'],
   [samples.DirectPutReply, 'DirectPutReply #17 stored, but copy 0 stale'],
   [{ ...samples.MemberStatus, status: 'down' }, 'MemberStatus b down'],
