@@ -4,6 +4,7 @@ import type { PartitionId } from '../../../lib/core/base/address.ts';
 import { MessageKind } from '../../../lib/core/protocol/messages.ts';
 import { a, b } from '../../helpers/cluster/on-disks.ts';
 import { keysUpTo, ReadFixture } from '../../helpers/cluster/read-fixture.ts';
+import { requestedKeys } from '../../helpers/cluster/read-traffic.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { rotRecord } from '../../helpers/store/rot-record.ts';
 
@@ -33,11 +34,15 @@ const faults: Record<string, (fixture: ReadFixture) => Promise<IsAffected>> = {
   },
   'a corrupt record': async (fixture) => {
     const { partition, key } = fixture.locate(first);
-    for (const node of fixture.replicasOf(first).slice(0, 2)) {
-      rotRecord(fixture.world.disk(node), partition, key);
-      // A store notices a corrupt value only when it reads that value.
-      fixture.world.store(node).get(partition, key);
-    }
+    // The node must be one that the previous read has asked for this partition.
+    const { target } = fixture.sent.find(
+      ({ message }) =>
+        message.kind === MessageKind.NodeRead &&
+        (message.range?.partitions.includes(partition) ?? requestedKeys(message).includes(key)),
+    )!;
+    rotRecord(fixture.world.disk(target), partition, key);
+    // A store notices a corrupt value only when it reads that value.
+    fixture.world.store(target).get(partition, key);
     return sharesReplicasWithFirst(fixture);
   },
 };
