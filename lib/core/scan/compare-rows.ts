@@ -17,9 +17,9 @@ import {
 } from '../base/address.ts';
 import type { NodeReadReply } from '../protocol/messages.ts';
 import { nearestEnd } from './merge-pages.ts';
-import { agreedRecord, RowCursor } from './read-rows.ts';
+import { agreedRecord, RowCursor, RowStatus } from './read-rows.ts';
 
-/** An entry of a page. A coordinator's page has no record for a key that needs a get. */
+/** An entry of a page. It has no record if its key needs a get, as a large value does. */
 export interface FoundRecord {
   readonly key: RecordKey;
   readonly partition: PartitionId;
@@ -29,7 +29,7 @@ export interface FoundRecord {
 }
 
 export interface DirectPage {
-  /** The agreed records in scan order, except for those in `declined` and `differing`. */
+  /** The entries in scan order, except for those in `declined` and `differing`. */
   readonly found: FoundRecord[];
   readonly through: RecordKey | null;
   /** The partitions that a coordinator must read, up to `through`. */
@@ -66,13 +66,21 @@ export function compareRows(
       continue;
     }
     const readers = readersOf[partition]!;
+    const supplier = byNode[readers[0]!]!;
+    // A coordinated page would omit a large record too, and its get consults a quorum anyway.
+    const isLarge =
+      supplier.record === null &&
+      supplier.status === RowStatus.found &&
+      supplier.key === key &&
+      supplier.partition === partition;
     let record = agreedRecord(byNode, readers);
     for (let rank = 0; rank < readers.length; rank++) {
       const cursor = byNode[readers[rank]!]!;
       if (cursor.key === key && cursor.partition === partition) cursor.nextListed();
       else record = null;
     }
-    if (record !== null) found.push({ key, partition, record, coordinator: readers[0]! });
+    if (record !== null || isLarge)
+      found.push({ key, partition, record, coordinator: readers[0]! });
     else if (!differing.has(partition)) differing.set(partition, { from: key, to: keyAfter(key) });
     else if (order === 'ascending') differing.get(partition)!.to = keyAfter(key);
     else differing.get(partition)!.from = key;

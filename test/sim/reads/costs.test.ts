@@ -86,6 +86,16 @@ test('the replies to getMany are limited in size, and each value is sent once', 
   t.true(singleGetCount <= 1);
 });
 
+test('a large value adds one get to a page, and no coordinated scan', async (t) => {
+  const fixture = await ReadFixture.open();
+  await fixture.fill(keys.slice(5));
+  await fixture.fill(keys.slice(0, 5), 100_000);
+  const found = await fixture.measure(() => listOf(fixture.bucket.values({ limit: 20 })));
+  const values = found.result.map((value) => value.trimEnd());
+  t.deepEqual(values, keys.slice(0, 20));
+  t.true(found.requests.length <= 2 + 5, `${found.requests.length} requests`);
+});
+
 test('getMany needs a coordinator only for the keys with a stale or missing replica', async (t) => {
   for (const index of [0, 1, 2]) {
     const fixture = await ReadFixture.open();
