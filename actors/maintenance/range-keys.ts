@@ -24,8 +24,8 @@ import { DIGEST_BYTES, writeDigest } from '../../lib/core/store/digest.ts';
 import { hasLeaf, leafOf } from '../../lib/core/store/hash-tree.ts';
 import { digestOfEntry, isDigestOfEntry, sizeOfEntry } from '../../lib/core/store/outline.ts';
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
+import { OUTLINE_PAGE, PartitionWalk, type RecordSource } from '../replica/partition-walk.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
-import { OUTLINE_PAGE, type RecordSource, RecordWalk } from '../replica/record-walk.ts';
 import type { Replica } from '../replica/replica.ts';
 import { NO_REPLY } from '../replica/request-ids.ts';
 
@@ -73,14 +73,14 @@ const STEP_BYTES_MAX = 256 * 1024;
 
 export class RangeKeys {
   private readonly options: RangeKeysOptions;
-  private readonly walk: RecordWalk;
-  private readonly outlineWalk: RecordWalk;
+  private readonly walk: PartitionWalk;
+  private readonly outlineWalk: PartitionWalk;
   readonly counters: SentCounters = { syncSentCount: 0, syncSentBytes: 0 };
 
   constructor(options: RangeKeysOptions) {
     this.options = options;
-    this.walk = new RecordWalk(options.replica);
-    this.outlineWalk = new RecordWalk(options.outlines, OUTLINE_PAGE);
+    this.walk = new PartitionWalk(options.replica);
+    this.outlineWalk = new PartitionWalk(options.outlines, OUTLINE_PAGE);
   }
 
   /**

@@ -24,7 +24,7 @@ import type { Limits } from '../../lib/core/config/limits.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { CORRUPT, type PartitionStore } from '../../lib/core/store/partition-store.ts';
 import type { HintTable } from '../replica/hint-table.ts';
-import { RecordWalk } from '../replica/record-walk.ts';
+import { PartitionWalk } from '../replica/partition-walk.ts';
 import { ScrubCursor } from './scrub-cursor.ts';
 import { TreeBuilder, type TreeBuilderOptions } from './tree-builder.ts';
 
@@ -106,7 +106,7 @@ const STEP_MS = 1;
 
 export class Scrub {
   private readonly options: ScrubOptions;
-  private readonly walk: RecordWalk;
+  private readonly walk: PartitionWalk;
   private readonly builder: TreeBuilder;
   private readonly cursor: ScrubCursor;
   private phase: Phase = { type: 'new' };
@@ -121,7 +121,7 @@ export class Scrub {
   constructor(options: ScrubOptions) {
     const { store, trees } = options;
     this.options = options;
-    this.walk = new RecordWalk(store);
+    this.walk = new PartitionWalk(store);
     this.builder = new TreeBuilder(options);
     this.cursor = new ScrubCursor(store.notes);
     for (const { partition, key } of this.cursor.found) {

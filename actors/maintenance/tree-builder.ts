@@ -9,8 +9,8 @@
 import type { PartitionId } from '../../lib/core/base/address.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
+import { OUTLINE_PAGE, PartitionWalk, type RecordSource } from '../replica/partition-walk.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
-import { OUTLINE_PAGE, type RecordSource, RecordWalk } from '../replica/record-walk.ts';
 
 export interface TreeBuilderOptions {
   readonly partitionCount: number;
@@ -21,7 +21,7 @@ export interface TreeBuilderOptions {
 
 export class TreeBuilder {
   private readonly options: TreeBuilderOptions;
-  private readonly walk: RecordWalk;
+  private readonly walk: PartitionWalk;
   /** The partitions that wait for a scan or are being scanned. */
   private readonly requested = new Set<PartitionId>();
   /** The number of misplaced records that the last scan of each partition found, unless it is 0. */
@@ -30,7 +30,7 @@ export class TreeBuilder {
 
   constructor(options: TreeBuilderOptions) {
     this.options = options;
-    this.walk = new RecordWalk(options.outlines, OUTLINE_PAGE);
+    this.walk = new PartitionWalk(options.outlines, OUTLINE_PAGE);
   }
 
   get isIdle(): boolean {

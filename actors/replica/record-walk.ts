@@ -1,93 +1,114 @@
 /**
- * Iterates over a partition's records in key order, one page at a time. The page size adapts to the
- * size of the records, so a walk holds about one {@link PageSize} in memory as long as adjacent
- * records have similar sizes.
+ * Iterates over the records of a set of partitions in key order, in bounded steps. A store orders
+ * its records by key, so reading one partition passes the rows of all others. Background work
+ * therefore walks all the partitions that it needs together.
+ *
+ * Invariants:
+ * 1. A step visits every record of its partitions up to the key that it returns, and none after it.
+ *    That key is the entire position, so a walk can resume after any write or a restart.
+ * 2. A step passes a bounded number of rows, even if few of them are in its partitions.
+ * 3. A step holds about {@link PAGE_BYTES} of values at a time, or one larger record.
  */
-import {
-  isBefore,
-  type KeyOrder,
-  type PartitionId,
-  type RecordKey,
-} from '../../lib/core/base/address.ts';
+import { keyAfter, type PartitionId, type RecordKey } from '../../lib/core/base/address.ts';
 import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
-import type { OutlineEntry } from '../../lib/core/store/partition-store.ts';
+import { sizeOfEntry } from '../../lib/core/store/outline.ts';
+import {
+  type BatchReader,
+  CORRUPT,
+  type PartitionEntry,
+  type StoreScan,
+} from '../../lib/core/store/partition-store.ts';
 
-/** A source of records in key order, such as the store or its hint table. */
-export interface RecordSource {
-  /**
-   * Returns at most `countMax` records of a partition in the given key order, starting after the
-   * key `after`, or at the beginning if that is `null`. A source may omit the keys that follow
-   * `through`.
-   */
-  entries(
-    partition: PartitionId,
-    after: RecordKey | null,
-    countMax: number,
-    order?: KeyOrder,
-    through?: RecordKey | null,
-  ): OutlineEntry[];
-}
+export type WalkSource = Pick<BatchReader, 'scanOutlines' | 'readRecords' | 'keyAhead'>;
 
-/** The target size of a page, in bytes and records. */
-export interface PageSize {
-  readonly bytes: number;
-  readonly countMax: number;
-}
+/** A key that sorts after all real keys. */
+export const LAST_KEY = '\uffff' as RecordKey;
 
-const smallPage: PageSize = { bytes: 64 * 1024, countMax: 64 };
-/** The page size for a source of outlines. */
-export const OUTLINE_PAGE: PageSize = { bytes: 128 * 1024, countMax: 256 };
+const PAGE_BYTES = 128 * 1024;
+const PAGE_COUNT_MAX = 256;
+/** A step may pass this many rows for each record that it may visit, because skipping is cheaper. */
+const SKIPS_PER_VISIT = 16;
 
 export class RecordWalk {
-  readonly source: RecordSource;
-  private readonly pageSize: PageSize;
-  /**
-   * The number of records in the next page. It can at most double from page to page, but shrinks
-   * immediately.
-   */
-  private pageCount = 4;
+  private readonly source: WalkSource;
+  private readonly readsValues: boolean;
+  /** The number of outlines in the next page. It shrinks if their values do not fit in a page. */
+  private pageCount = PAGE_COUNT_MAX;
 
-  constructor(source: RecordSource, pageSize = smallPage) {
+  constructor(source: WalkSource, content: 'outlines' | 'records') {
     this.source = source;
-    this.pageSize = pageSize;
+    this.readsValues = content === 'records';
   }
 
   /**
-   * Visits at most `countMax` records of an interval in order, and stops early if `visit` returns
-   * `false`.
-   * @returns the last key that was visited, or `null` if the end of the interval was reached
+   * Visits the next records of an interval. The step ends after `countMax` records, when `visit`
+   * returns `false`, or when it has passed many rows of other partitions. If several partitions have
+   * the same key, it visits all of them before it ends. `visit` may change the record that it gets.
+   *
+   * @returns the key after which the next step continues, which may have no record, or `null` at the
+   * end of the interval
    */
   walk(
-    partition: PartitionId,
+    partitions: readonly PartitionId[],
     { after, through }: KeyInterval,
     countMax: number,
-    visit: (entry: OutlineEntry) => boolean,
-    order: KeyOrder = 'ascending',
+    visit: (entry: PartitionEntry) => boolean,
   ): RecordKey | null {
-    let last = after;
-    for (let leftCount = countMax; leftCount > 0; ) {
-      const wantedCount = Math.min(leftCount, this.pageCount);
-      const page = this.source.entries(partition, last, wantedCount, order, through);
-      if (page.length > 0) this.adapt(page);
-      for (const entry of page) {
-        if (through !== null && isBefore(through, entry.key, order)) return null;
-        last = entry.key;
-        if (!visit(entry)) return last;
+    if (partitions.length === 0) return null;
+    let from = after === null ? ('' as RecordKey) : keyAfter(after);
+    const ahead = this.source.keyAhead?.(from, SKIPS_PER_VISIT * countMax) ?? null;
+    const stop = through === null || (ahead !== null && ahead < through) ? ahead : null;
+    const end = stop ?? through;
+    const to = end === null ? LAST_KEY : keyAfter(end);
+    for (let leftCount = countMax; ; ) {
+      const count = Math.min(leftCount, this.pageCount);
+      const scan = { partitions, from, to, order: 'ascending', countMax: count + 1 } as const;
+      const { entries, hasMore } = this.readPage(scan);
+      let isStopped = false;
+      for (let index = 0; index < entries.length; index++) {
+        const entry = entries[index]!;
+        if (!visit(entry)) isStopped = true;
+        if (isStopped && entries[index + 1]?.key !== entry.key) return entry.key;
       }
-      if (page.length < wantedCount) return null;
-      leftCount -= page.length;
+      if (!hasMore) return stop;
+      const { key } = entries.at(-1)!;
+      leftCount -= entries.length;
+      if (leftCount <= 0) return key;
+      from = keyAfter(key);
     }
-    return last;
   }
 
-  private adapt(page: readonly OutlineEntry[]): void {
-    const bytes = page.reduce((sum, { record }) => sum + sizeOf(record), 0);
-    const fittingCount = Math.floor((this.pageSize.bytes * page.length) / Math.max(1, bytes));
-    const countMax = Math.min(this.pageSize.countMax, Math.max(this.pageCount, 2 * page.length));
-    this.pageCount = Math.max(1, Math.min(countMax, fittingCount));
+  /** Reads a page that ends between two keys. The scan's last entry only shows which key follows. */
+  private readPage(scan: StoreScan): { entries: PartitionEntry[]; hasMore: boolean } {
+    const listed = this.source.scanOutlines(scan);
+    let count = Math.min(listed.length, scan.countMax - 1);
+    if (this.readsValues) count = this.fittingCount(listed, count);
+    while (count < listed.length && listed[count]!.key === listed[count - 1]!.key) count++;
+    const entries = listed.slice(0, count);
+    if (count === scan.countMax) {
+      const { key, partition } = listed.at(-1)!;
+      const partitions = scan.partitions.filter((other) => other > partition);
+      const rest = { partitions, from: key, to: keyAfter(key), countMax: partitions.length };
+      entries.push(...this.source.scanOutlines({ ...scan, ...rest }));
+    }
+    const hasMore = count < listed.length || count === scan.countMax;
+    return { entries: this.readsValues ? this.withValues(entries) : entries, hasMore };
   }
-}
 
-function sizeOf(record: OutlineEntry['record']): number {
-  return record instanceof Uint8Array ? record.length : 0;
+  /** Returns the number of records that fit in this page, and sizes the next page accordingly. */
+  private fittingCount(listed: readonly PartitionEntry[], countMax: number): number {
+    let [count, bytes] = [0, 0];
+    for (; count < countMax && bytes < PAGE_BYTES; count++) {
+      if (listed[count]!.record !== CORRUPT) bytes += sizeOfEntry(listed[count]!);
+    }
+    this.pageCount = bytes < PAGE_BYTES ? Math.min(PAGE_COUNT_MAX, this.pageCount + count) : count;
+    return count;
+  }
+
+  private withValues(entries: readonly PartitionEntry[]): PartitionEntry[] {
+    return this.source.readRecords(entries).map((record, index) => {
+      const { partition, key } = entries[index]!;
+      return { partition, key, record, complete: undefined };
+    });
+  }
 }

@@ -29,7 +29,7 @@ import type { Background } from '../../lib/core/config/background.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
-import type { RecordSource } from './record-walk.ts';
+import type { RecordSource } from './partition-walk.ts';
 
 interface TombstoneSearchOptions {
   readonly self: ActorAddress;

@@ -42,9 +42,9 @@ import { CORRUPT, type OutlineSource } from '../../lib/core/store/partition-stor
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { LossDetector } from '../replica/loss-detector.ts';
 import { isDataKey } from '../replica/partition-trees.ts';
+import { PartitionWalk } from '../replica/partition-walk.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import type { RecordRemoval } from '../replica/record-removal.ts';
-import { RecordWalk } from '../replica/record-walk.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestIds } from '../replica/request-ids.ts';
 import { StoredKeyCursor } from '../replica/stored-key-cursor.ts';
@@ -114,7 +114,7 @@ const OFFER_BYTES_MAX = 1024 * 1024;
 
 export class PartitionHandover {
   private readonly options: PartitionHandoverOptions;
-  private readonly walk: RecordWalk;
+  private readonly walk: PartitionWalk;
   private offer: Offer | null = null;
   /**
    * The records in flight to replica nodes that were missing them. `index` is the key's position in
@@ -137,7 +137,7 @@ export class PartitionHandover {
   constructor(options: PartitionHandoverOptions) {
     this.options = options;
     // An offer usually ends early in a large page, whose rest would be read again.
-    this.walk = new RecordWalk(options.outlines);
+    this.walk = new PartitionWalk(options.outlines);
   }
 
   get isIdle(): boolean {

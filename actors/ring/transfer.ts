@@ -47,8 +47,8 @@ import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { LossDetector } from '../replica/loss-detector.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
+import { PartitionWalk, type RecordSource } from '../replica/partition-walk.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
-import { type RecordSource, RecordWalk } from '../replica/record-walk.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestIds } from '../replica/request-ids.ts';
 
@@ -143,7 +143,7 @@ const WORK_MS = 10;
 
 export class Transfers {
   private readonly options: TransfersOptions;
-  private readonly walk: RecordWalk;
+  private readonly walk: PartitionWalk;
   private transfers = new Map<PartitionId, Transfer>();
   /** The transfers that are waiting for a batch, by request ID. */
   private readonly reads = new Map<RequestId, Transfer>();
@@ -163,7 +163,7 @@ export class Transfers {
 
   constructor(options: TransfersOptions) {
     this.options = options;
-    this.walk = new RecordWalk(options.replica, { bytes: BATCH_BYTES_MAX / 4, countMax: 512 });
+    this.walk = new PartitionWalk(options.replica, { bytes: BATCH_BYTES_MAX / 4, countMax: 512 });
   }
 
   /** True if no batch is waiting or expected from a node that is up, and none can be requested now. */

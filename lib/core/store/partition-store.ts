@@ -90,6 +90,13 @@ export interface BatchReader {
    */
   scanOutlines(scan: StoreScan): PartitionEntry[];
 
+  /**
+   * Returns a key, not less than `from`, up to which a scan passes roughly `count` rows of all
+   * partitions, or `null` if fewer follow. It reads no rows. A store needs this method only if its
+   * scans take time to skip the rows of other partitions.
+   */
+  keyAhead?(from: RecordKey, count: number): RecordKey | null;
+
   /** Returns the outline of each key, or `null` for a key that does not exist. */
   getOutlines(keys: readonly PartitionKey[]): (PartitionEntry | null)[];
 

@@ -4,7 +4,7 @@
  */
 
 import test from 'ava';
-import { RecordWalk } from '../../../actors/replica/record-walk.ts';
+import { PartitionWalk } from '../../../actors/replica/partition-walk.ts';
 import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
 import { intervalOf, wholePartition } from '../../../lib/core/base/key-interval.ts';
 import { decodeVersionSet, siblingCount } from '../../../lib/core/clock/version-set.ts';
@@ -318,7 +318,7 @@ test('a background scan reads smaller pages when records are large', (t) => {
     const record = new Uint8Array(index < 200 ? 100 : 50_000);
     return { key: keyOf(String(index).padStart(3, '0')), record };
   });
-  const walk = new RecordWalk({
+  const walk = new PartitionWalk({
     entries: (_partition, after, countMax) => {
       sizes.push(countMax);
       return entries.filter(({ key }) => after === null || key > after).slice(0, countMax);
@@ -337,7 +337,7 @@ test('a background scan reads smaller pages when records are large', (t) => {
 
 test('a background scan stops at the end of its range, at its limit, or when the visitor returns false', (t) => {
   const entries = names.map((name): StoreEntry => ({ key: keyOf(name), record: CORRUPT }));
-  const walk = new RecordWalk({
+  const walk = new PartitionWalk({
     entries: (_partition, after, countMax) =>
       entries.filter(({ key }) => after === null || key > after).slice(0, countMax),
   });

@@ -1,13 +1,13 @@
 /** Tests how a walk sizes the pages that it reads from the store. */
 import test from 'ava';
-import { RecordWalk } from '../../../actors/replica/record-walk.ts';
+import { PartitionWalk } from '../../../actors/replica/partition-walk.ts';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { wholePartition } from '../../../lib/core/base/key-interval.ts';
 
 test('background scan pages shrink for large records, even if every scan stops at its first record', (t) => {
   let record = new Uint8Array(10);
   const counts: number[] = [];
-  const walk = new RecordWalk({
+  const walk = new PartitionWalk({
     entries: (_partition, _after, countMax) => {
       counts.push(countMax);
       return Array.from({ length: countMax }, () => ({ key: 'key' as RecordKey, record }));
