@@ -52,7 +52,8 @@ function checkReads(t: ExecutionContext, store: PartitionStore, model: Model, ra
         scan.partitions.includes(partition) && key >= scan.from && key < scan.to,
     )
     .sort((a, b) => {
-      if (a.key === b.key) return a.partition - b.partition;
+      if (a.key === b.key)
+        return (a.partition - b.partition) * (scan.order === 'ascending' ? 1 : -1);
       return isBefore(a.key, b.key, scan.order) ? -1 : 1;
     })
     .slice(0, scan.countMax)

@@ -160,13 +160,11 @@ async function readSpaces(
     if (record === CORRUPT) tally.addCorrupt(partitionOfKeyspace(keyspaceId), key);
     else tally.add(partitionOfKeyspace(keyspaceId), key, record);
   }
-  for (const keyspaceId of logged.keyspaceIds()) {
+  for (const { keyspaceId, key } of logged.sorted.keys()) {
     const tally = tallies[spaceOf(keyspaceId)];
-    for (const key of logged.sortedKeys(keyspaceId)) {
-      if (++tally.journalCount % SLICE_COUNT === 0) await yieldToEventLoop(signal);
-      const record = logged.get(keyspaceId, key)!;
-      if (!isRemoval(record)) tally.add(partitionOfKeyspace(keyspaceId), key, record);
-    }
+    if (++tally.journalCount % SLICE_COUNT === 0) await yieldToEventLoop(signal);
+    const record = logged.get(keyspaceId, key)!;
+    if (!isRemoval(record)) tally.add(partitionOfKeyspace(keyspaceId), key, record);
   }
   return bySpace((space) => tallies[space].content());
 }

@@ -205,7 +205,6 @@ export class BackgroundWriter {
     if (checkpointer.isRunning) this.tryWrite(() => checkpointer.advance());
     else if (this.isCheckpointDue) this.tryWrite(() => checkpointer.start(this.checkpointRequest));
     else if (this.frozen !== null) {
-      if (this.frozen.sortNext()) return;
       this.wasOverdue ||= this.backlog === 'overdue';
       if (sliceMs !== undefined) this.flushFor(this.frozen, sliceMs);
       else this.flushSlice(this.frozen, this.dueCount > 0 ? SLICE_COUNT_MAX : recordCountMax);

@@ -89,7 +89,6 @@ export class BatchedReplay {
       const { lastNumber } = yield* replay(this.nextRows(bytes), this.writtenNumber, buffer);
       const batch = new FrozenBuffer(buffer, lastNumber);
       do {
-        while (batch.sortNext()) yield;
         if (checkpointer.countNewPages() >= WAL_PAGES_MAX) yield* checkpointer.runSteps();
         this.flushSlice(batch);
         yield;

@@ -1,16 +1,12 @@
 /** Scans and batched reads of a store on disk, which combine its write buffers with its tables. */
+
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
+import { type BufferLayer, bufferCursors } from '../../lib/core/store/buffer-layer.ts';
 import type { KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
 import { listKeyspace, type StoreLayers } from '../../lib/core/store/keyspace-listing.ts';
 import type { PageBounds } from '../../lib/core/store/keyspace-store.ts';
-import {
-  type BufferLayer,
-  bufferCursors,
-  inPartition,
-  isEmptyScan,
-  mergeCursors,
-} from '../../lib/core/store/merged-scan.ts';
+import { inPartition, isEmptyScan, mergeCursors } from '../../lib/core/store/merged-scan.ts';
 import type {
   BatchReader,
   OutlineEntry,

@@ -587,7 +587,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
       if (checkpointer.countNewPages() >= writer.walPagesMax) {
         yield* tryWriteSteps(checkpointer.runSteps(), options.path);
       }
-      if (!writer.frozen.sortNext()) this.runWriter(() => writer.flushUpTo(OPENING_SLICE_COUNT));
+      this.runWriter(() => writer.flushUpTo(OPENING_SLICE_COUNT));
       yield;
     }
   }

@@ -2,12 +2,15 @@
  * An index of the newest logged record of each key, for readers that cannot flush the write-ahead
  * log. It keeps keys and small records in memory, and reads other records from the log on demand.
  */
+
 import { crc32 } from 'node:zlib';
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { type BufferLayer, bufferCursors } from '../../lib/core/store/buffer-layer.ts';
 import type { KeyspaceId, SpaceName } from '../../lib/core/store/keyspace-id.ts';
-import type { BufferLayer, EntryContent } from '../../lib/core/store/merged-scan.ts';
+import { type EntryContent, mergeCursors } from '../../lib/core/store/merged-scan.ts';
 import { OWN_OUTLINE_BYTES_MAX, outlineEntryOf } from '../../lib/core/store/outline.ts';
 import type { OutlineEntry } from '../../lib/core/store/partition-store.ts';
+import type { SortedIndex, StoredKey } from '../../lib/core/store/sorted-index.ts';
 import { changedLogError, type RowSource, readAgain } from './logged-rows.ts';
 import { WriteBuffer } from './write-buffer.ts';
 
@@ -77,16 +80,19 @@ export class LogIndex implements BufferLayer {
     return record.length <= OWN_OUTLINE_BYTES_MAX ? { key, record } : outlineEntryOf(key, record);
   }
 
-  keyspaceIds(): KeyspaceId[] {
-    return this.buffer.keyspaceIds();
+  get sorted(): SortedIndex {
+    return this.buffer.sorted;
   }
 
-  sortedKeys(keyspaceId: KeyspaceId): readonly RecordKey[] {
-    return this.buffer.sortedKeys(keyspaceId);
+  /** Lists the keys that the log writes or removes in a range, without reading their records. */
+  keysIn(keyspaceIds: readonly KeyspaceId[], from: RecordKey, to: RecordKey | null): StoredKey[] {
+    const range = { from, to, order: 'ascending', countMax: Number.POSITIVE_INFINITY } as const;
+    const cursors = bufferCursors([this.buffer], keyspaceIds, range, 'record');
+    return mergeCursors(cursors, range, (keyspaceId, { key }) => ({ keyspaceId, key }));
   }
 
-  entryAt(keyspaceId: KeyspaceId, index: number, content: EntryContent): OutlineEntry {
-    const key = this.sortedKeys(keyspaceId)[index]!;
+  readEntry(entry: number, key: RecordKey, content: EntryContent): OutlineEntry {
+    const keyspaceId = this.buffer.keyspaceAt(entry);
     if (content === 'outline') return this.getOutline(keyspaceId, key)!;
     return { key, record: this.get(keyspaceId, key)! };
   }

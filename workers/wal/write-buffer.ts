@@ -1,15 +1,15 @@
 /**
  * The write buffer (a memtable, or the object buffer of Dynamo §6.1). It holds the recent WAL rows
- * in memory, with a hash index that points to the newest record of each key.
+ * in memory, with a hash index that points to the newest record of each key, and a sorted index for
+ * scans and flushes.
  *
- * A record stays inside the WAL row that it was written to, and the index uses typed arrays, so a
+ * A record stays inside the WAL row that it was written to, and the indexes use typed arrays, so a
  * buffered record needs no JavaScript object. That matters because the garbage collector would
  * repeatedly visit hundreds of thousands of them.
  *
  * Invariants:
  * 1. Reads return copies, so a memory block can be freed as soon as the buffer no longer needs it.
- * 2. Each key has one index entry. Entries keep their numbers, and those with the same keyspace ID
- *    form a linked list.
+ * 2. Each key has one index entry. Entries keep their numbers, by which both indexes refer to them.
  * 3. The memory blocks before the current one take at most twice the size of the live records, plus
  *    a constant. Later puts incrementally move live records out of old blocks.
  */
@@ -18,19 +18,23 @@ import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
 import { allocateBytes, readBinaryString, writeBinaryString } from '../../lib/core/base/bytes.ts';
 import { LARGE_VALUE_BYTES } from '../../lib/core/base/padded-bytes.ts';
-import { upperBound } from '../../lib/core/base/search.ts';
+import type { BufferLayer } from '../../lib/core/store/buffer-layer.ts';
 import {
   type KeyspaceId,
   nextPartitionOf,
   type SpaceName,
 } from '../../lib/core/store/keyspace-id.ts';
-import type { BufferLayer, EntryContent } from '../../lib/core/store/merged-scan.ts';
+import type { EntryContent } from '../../lib/core/store/merged-scan.ts';
 import { OWN_OUTLINE_BYTES_MAX, outlineEntryOf } from '../../lib/core/store/outline.ts';
 import type { OutlineEntry } from '../../lib/core/store/partition-store.ts';
+import { type KeySource, SortedIndex } from '../../lib/core/store/sorted-index.ts';
 import { RECORD_HEAD_BYTES_MAX, ROW_HEAD_BYTES } from './log-file.ts';
 import { allocateBlock, freeBlock } from './memory-blocks.ts';
 
-/** The approximate size of the index for each key, including its spare capacity. */
+/**
+ * The approximate size of the indexes for each key: 24 bytes for its entry, 16 to 32 in the hash table,
+ * and 14 to 21 in the sorted index.
+ */
 export const INDEX_BYTES_PER_KEY = 64;
 
 /**
@@ -71,56 +75,31 @@ const MOVE_COUNT = 2;
  * The size of an index entry in 32-bit words. The following constants are the offsets of its
  * fields.
  */
-const ENTRY_WORDS = 8;
-const HASH = 0;
-const KEYSPACE_ID = 1;
-/** The field with the number of the previous entry in the same keyspace, or -1. */
-const PREVIOUS = 2;
+const ENTRY_WORDS = 6;
+const KEYSPACE_ID = 0;
 /**
  * The field with the number of the memory block that holds the key and record. Their offsets and
  * lengths follow.
  */
-const BLOCK = 3;
-const KEY_START = 4;
-const KEY_LENGTH = 5;
-const RECORD_START = 6;
-const RECORD_LENGTH = 7;
-
-/**
- * If more keys than this arrive out of order between two scans of a keyspace, its cached sorted
- * keys are dropped and rebuilt.
- */
-const UNSORTED_COUNT_MAX = 256;
+const BLOCK = 1;
+const KEY_START = 2;
+const KEY_LENGTH = 3;
+const RECORD_START = 4;
+const RECORD_LENGTH = 5;
 
 /** Up to this size, a loop copies a record faster than `set` with a new view of its block. */
 const LOOP_BYTES_MAX = 48;
 
-/** A key with the offset of its index entry. */
-export interface BufferedKey {
-  readonly key: RecordKey;
-  readonly entry: number;
-}
-
-/** The cached key order of a keyspace that has been scanned. */
-interface SortedKeyspace {
-  readonly keys: RecordKey[];
-  /**
-   * The offset of each key's index entry, so that a scan needs no hash lookups. It is -1 until a
-   * scan has reached the key.
-   */
-  readonly entries: number[];
-  /** The keys that have arrived out of order since the last scan. */
-  readonly unsorted: RecordKey[];
-}
-
 /** Holds the newest record of each recently written key. A removed key has the record `REMOVAL`. */
-export class WriteBuffer implements BufferLayer {
+export class WriteBuffer implements BufferLayer, KeySource {
   /** The number of distinct keys in the buffer. */
   count = 0;
   /** The total size of the buffer's keys and their newest records. */
   bytes = 0;
   /** The total size of the completed WAL rows, including overwritten records. */
   walBytes = 0;
+  /** The offsets of the index entries, in the order of their keys. */
+  readonly sorted: SortedIndex = new SortedIndex(this);
 
   private isReleased = false;
   private readonly blockBytesMax: number;
@@ -135,12 +114,12 @@ export class WriteBuffer implements BufferLayer {
   private rowStart = 0;
   private rowEnd = ROW_HEAD_BYTES;
 
-  private table = new Int32Array(64 * ENTRY_WORDS);
+  private table = new Int32Array(4 * ENTRY_WORDS);
   /**
    * A hash table with open addressing. Each slot has two words: the key's hash, and the number of
    * its index entry plus one. The second word is 0 in a free slot.
    */
-  private slots = new Int32Array(2 * 128);
+  private slots = new Int32Array(2 * 16);
   /**
    * The key of the last {@link find}, whose result is cached because a record is usually read and
    * then written.
@@ -152,9 +131,8 @@ export class WriteBuffer implements BufferLayer {
   /** The slot at which the last search ended: the key's own slot, or a free one. */
   private foundSlot = 0;
 
-  /** The number of the newest index entry in each keyspace. */
-  private readonly lastOf = new Map<KeyspaceId, number>();
-  private readonly sorted = new Map<KeyspaceId, SortedKeyspace>();
+  /** The keyspaces that have keys. */
+  private readonly keyspaceIds = new Set<KeyspaceId>();
   /** The outlines of large records that have been read, by the offset of their index entry. */
   private readonly outlines = new Map<number, OutlineEntry>();
 
@@ -255,8 +233,8 @@ export class WriteBuffer implements BufferLayer {
     this.rowEnd += record.length;
 
     // The index entry now points to the new bytes, so the previous record becomes unreachable.
-    let entry = this.find(keyspaceId, key);
-    if (entry < 0) entry = this.add(keyspaceId, key);
+    const found = this.find(keyspaceId, key);
+    const entry = found < 0 ? this.add(keyspaceId, key) : found;
     const { table } = this;
     if (table[entry + RECORD_LENGTH]! > OWN_OUTLINE_BYTES_MAX) this.outlines.delete(entry);
     this.bytes += record.length - table[entry + RECORD_LENGTH]!;
@@ -264,6 +242,7 @@ export class WriteBuffer implements BufferLayer {
     table[entry + KEY_START] = keyStart;
     table[entry + RECORD_START] = recordStart;
     table[entry + RECORD_LENGTH] = record.length;
+    if (found < 0) this.sorted.add(keyspaceId, key, entry);
 
     const earlierBytes = this.blockBytes - this.block.length;
     const isWasteful = earlierBytes > 2 * this.bytes + WASTE_BLOCKS * this.blockBytesMax;
@@ -318,36 +297,27 @@ export class WriteBuffer implements BufferLayer {
       freeBlock(this.table);
       this.table = table;
     }
-    this.table[entry + HASH] = this.foundHash;
     this.table[entry + KEYSPACE_ID] = keyspaceId;
-    this.table[entry + PREVIOUS] = this.lastOf.get(keyspaceId) ?? -1;
     this.table[entry + KEY_LENGTH] = key.length;
     this.slots[this.foundSlot] = this.foundHash;
     this.slots[this.foundSlot + 1] = number + 1;
     if (4 * this.count > this.slots.length) this.growSlots();
     this.foundKey = null;
-    this.lastOf.set(keyspaceId, number);
+    this.keyspaceIds.add(keyspaceId);
     this.bytes += key.length;
-    const sorted = this.sorted.get(keyspaceId);
-    if (sorted === undefined) return entry;
-    // The keyspace's cached sorted keys are updated instead of discarded, because a partition
-    // transfer writes keys in order and scans between its batches.
-    if (sorted.keys.at(-1)! < key) {
-      sorted.keys.push(key);
-      sorted.entries.push(entry);
-    } else if (sorted.unsorted.push(key) > UNSORTED_COUNT_MAX) this.sorted.delete(keyspaceId);
     return entry;
   }
 
   private growSlots(): void {
     const slots = new Int32Array(2 * this.slots.length);
     const mask = slots.length - 1;
-    for (let number = 0; number < this.count; number++) {
-      const hash = this.table[number * ENTRY_WORDS + HASH]!;
+    for (let old = 0; old < this.slots.length; old += 2) {
+      if (this.slots[old + 1] === 0) continue;
+      const hash = this.slots[old]!;
       let slot = (hash << 1) & mask;
       while (slots[slot + 1] !== 0) slot = (slot + 2) & mask;
       slots[slot] = hash;
-      slots[slot + 1] = number + 1;
+      slots[slot + 1] = this.slots[old + 1]!;
     }
     freeBlock(this.slots);
     this.slots = slots;
@@ -476,76 +446,37 @@ export class WriteBuffer implements BufferLayer {
 
   // ---------------------------------------------------------------- Accessing keys in sorted order
 
-  /** Returns the IDs of the keyspaces that have keys, in ascending order. */
-  keyspaceIds(): KeyspaceId[] {
-    return [...this.lastOf.keys()].sort((a, b) => a - b);
+  keyspaceAt(entry: number): KeyspaceId {
+    return this.table[entry + KEYSPACE_ID] as KeyspaceId;
   }
 
-  /** Returns the keys of one keyspace in ascending order. */
-  sortedKeys(keyspaceId: KeyspaceId): readonly RecordKey[] {
-    return this.sortedKeyspace(keyspaceId)?.keys ?? [];
-  }
-
-  /** Brings the cached order of a keyspace up to date. Returns `null` if it has no keys. */
-  private sortedKeyspace(keyspaceId: KeyspaceId): SortedKeyspace | null {
-    let sorted = this.sorted.get(keyspaceId);
-    if (sorted === undefined) {
-      if (!this.lastOf.has(keyspaceId)) return null;
-      const keys = this.keysOf(keyspaceId);
-      sorted = { keys, entries: keys.map(() => -1), unsorted: [] };
-      this.sorted.set(keyspaceId, sorted);
-    }
-    for (const key of sorted.unsorted.splice(0)) {
-      const index = upperBound(sorted.keys, key);
-      sorted.keys.splice(index, 0, key);
-      sorted.entries.splice(index, 0, -1);
-    }
-    return sorted;
-  }
-
-  private keysOf(keyspaceId: KeyspaceId): RecordKey[] {
-    const { keys } = this.keysFrom(this.lastEntryOf(keyspaceId), Number.POSITIVE_INFINITY);
-    // The default order compares UTF-16 code units, which are bytes in a binary string.
-    return keys.map(({ key }) => key).sort();
-  }
-
-  /** Returns the number of a keyspace's newest index entry, or -1 if it has none. */
-  lastEntryOf(keyspaceId: KeyspaceId): number {
-    return this.lastOf.get(keyspaceId) ?? -1;
-  }
-
-  /**
-   * Returns up to `countMax` unsorted keys of one keyspace, and the entry at which to continue.
-   *
-   * @param entry The number of the index entry to start from.
-   */
-  keysFrom(entry: number, countMax: number): { keys: BufferedKey[]; nextEntry: number } {
+  keyAt(entry: number): RecordKey {
     const { table } = this;
-    const keys: BufferedKey[] = [];
-    let number = entry;
-    while (number >= 0 && keys.length < countMax) {
-      const offset = number * ENTRY_WORDS;
-      const start = table[offset + KEY_START]!;
-      const block = this.blocks[table[offset + BLOCK]!]!;
-      const key = readBinaryString(block, start, start + table[offset + KEY_LENGTH]!);
-      keys.push({ key: key as RecordKey, entry: offset });
-      number = table[offset + PREVIOUS]!;
-    }
-    return { keys, nextEntry: number };
+    const block = this.blocks[table[entry + BLOCK]!]!;
+    const start = table[entry + KEY_START]!;
+    return readBinaryString(block, start, start + table[entry + KEY_LENGTH]!) as RecordKey;
   }
 
-  entryAt(keyspaceId: KeyspaceId, index: number, content: EntryContent): OutlineEntry {
-    const { keys, entries } = this.sorted.get(keyspaceId)!;
-    const key = keys[index]!;
-    if (entries[index]! < 0) entries[index] = this.find(keyspaceId, key);
-    const entry = entries[index]!;
+  compareKeyAt(entry: number, key: RecordKey): number {
+    const { table } = this;
+    const block = this.blocks[table[entry + BLOCK]!]!;
+    const start = table[entry + KEY_START]!;
+    const length = table[entry + KEY_LENGTH]!;
+    for (let index = 0, end = Math.min(length, key.length); index < end; index++) {
+      const difference = block[start + index]! - key.charCodeAt(index);
+      if (difference !== 0) return difference;
+    }
+    return length - key.length;
+  }
+
+  readEntry(entry: number, key: RecordKey, content: EntryContent): OutlineEntry {
     return content === 'outline'
       ? this.outlineAt(entry, key)
       : { key, record: this.recordAt(entry) };
   }
 
   nextPartition(space: SpaceName, after: PartitionId | null): PartitionId | null {
-    return nextPartitionOf(this.lastOf.keys(), space, after);
+    return nextPartitionOf(this.keyspaceIds, space, after);
   }
 }
 

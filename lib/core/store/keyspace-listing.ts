@@ -1,15 +1,10 @@
 /** Lists a single keyspace of a layered store, with the merge of `merged-scan.ts`. */
+
 import { keyAfter, type PartitionId, type RecordKey } from '../base/address.ts';
+import { type BufferLayer, bufferCursors } from './buffer-layer.ts';
 import { type KeyspaceId, keyspaceIdOf, type SpaceName } from './keyspace-id.ts';
 import type { PageBounds } from './keyspace-store.ts';
-import {
-  type BufferLayer,
-  bufferCursors,
-  type EntryContent,
-  mergeCursors,
-  type ScanCursor,
-  type ScanRange,
-} from './merged-scan.ts';
+import { type EntryContent, mergeCursors, type ScanCursor, type ScanRange } from './merged-scan.ts';
 import type { OutlineEntry } from './partition-store.ts';
 
 /** The flushed records of a store. Its cursors always return outlines. */

@@ -4,7 +4,7 @@
  */
 import type { KeyOrder, PartitionId, RecordKey } from '../base/address.ts';
 import { type KeyspaceId, keyspaceIdOf, type SpaceName } from './keyspace-id.ts';
-import { inPartition, scanEachPartition } from './merged-scan.ts';
+import { inPartition } from './merged-scan.ts';
 import type {
   BatchReader,
   OutlineEntry,
@@ -44,14 +44,11 @@ export abstract class KeyspaceStore
   abstract put(keyspaceId: KeyspaceId, key: RecordKey, record: Uint8Array): boolean;
   abstract remove(keyspaceId: KeyspaceId, key: RecordKey): boolean;
   abstract entries(keyspaceId: KeyspaceId, ...page: PageBounds): StoreEntry[];
+  abstract scanOutlines(scan: StoreScan): PartitionEntry[];
   abstract nextPartitionIn(space: SpaceName, after: PartitionId | null): PartitionId | null;
 
   nextPartition(after: PartitionId | null): PartitionId | null {
     return this.nextPartitionIn('records', after);
-  }
-
-  scanOutlines(scan: StoreScan): PartitionEntry[] {
-    return scanEachPartition(this.outlines, scan);
   }
 
   getOutlines(keys: readonly PartitionKey[]): (PartitionEntry | null)[] {

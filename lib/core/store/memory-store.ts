@@ -5,13 +5,15 @@
  * A {@link MemoryImage} holds the state that a disk would keep. To simulate a crash, discard the
  * store and open another one on the same image.
  */
+
 import type { PartitionId, RecordKey } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
 import { copyBytes } from '../base/bytes.ts';
+import { bufferCursors } from './buffer-layer.ts';
 import type { KeyspaceId, SpaceName } from './keyspace-id.ts';
 import { listKeyspace, nextLivePartition, type StoreLayers } from './keyspace-listing.ts';
 import { KeyspaceStore, type PageBounds } from './keyspace-store.ts';
-import { bufferCursors, inPartition, isEmptyScan, mergeCursors } from './merged-scan.ts';
+import { inPartition, isEmptyScan, mergeCursors } from './merged-scan.ts';
 import { ObjectBuffer } from './object-buffer.ts';
 import type {
   PartitionEntry,
@@ -137,7 +139,7 @@ class MemoryStore extends KeyspaceStore implements PartitionStore {
     return listKeyspace(this.layers(), keyspaceId, page, 'record');
   }
 
-  override scanOutlines(scan: StoreScan): PartitionEntry[] {
+  scanOutlines(scan: StoreScan): PartitionEntry[] {
     assert(this.isOpen, 'the store is closed');
     if (isEmptyScan(scan)) return [];
     const cursors = bufferCursors(this.layers().buffers, scan.partitions, scan, 'outline');
@@ -146,11 +148,13 @@ class MemoryStore extends KeyspaceStore implements PartitionStore {
 
   nextPartitionIn(space: SpaceName, after: PartitionId | null): PartitionId | null {
     assert(this.isOpen, 'the store is closed');
+    if (!this.hasUncommitted) return this.image.committed.nextPartition(space, after);
     return nextLivePartition(this.layers(), space, after);
   }
 
   private layers(): StoreLayers {
-    return { buffers: [this.pending, this.image.committed] };
+    const { committed } = this.image;
+    return { buffers: this.hasUncommitted ? [this.pending, committed] : [committed] };
   }
 
   allowLoss(): boolean {

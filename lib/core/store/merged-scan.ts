@@ -8,7 +8,7 @@
  * were removed.
  */
 import { isBefore, type PartitionId, type RecordKey } from '../base/address.ts';
-import type { KeyspaceId, SpaceName } from './keyspace-id.ts';
+import type { KeyspaceId } from './keyspace-id.ts';
 import {
   CORRUPT,
   type OutlineEntry,
@@ -17,7 +17,6 @@ import {
   type StoreScan,
 } from './partition-store.ts';
 import { isRemoval } from './removal-marker.ts';
-import { lowerBound } from './sorted-records.ts';
 
 /** A cursor's reads may grow to this size even for a smaller page, to skip removed keys quickly. */
 const SKIP_COUNT = 64;
@@ -107,69 +106,14 @@ class CursorQueue {
       const other = cursors[sorted[middle]!]!;
       const isEarlier =
         key === other.key
-          ? (keyspaceId - other.keyspaceId || index - sorted[middle]!) < 0
+          ? ((keyspaceId - other.keyspaceId) * (scan.order === 'ascending' ? 1 : -1) ||
+              index - sorted[middle]!) < 0
           : isBefore(key, other.key!, scan.order);
       if (isEarlier) low = middle + 1;
       else high = middle;
     }
     for (let at = sorted.length; at > low; at--) sorted[at] = sorted[at - 1]!;
     sorted[low] = index;
-  }
-}
-
-/** A layer of a store whose keys are all in memory. Its entries include removal markers. */
-export interface BufferLayer {
-  sortedKeys(keyspaceId: KeyspaceId): readonly RecordKey[];
-  /** Reads the key at an index of {@link sortedKeys}. The layer must not have changed since. */
-  entryAt(keyspaceId: KeyspaceId, index: number, content: EntryContent): OutlineEntry;
-  /** Returns the first partition after `after` for which the layer has entries in a table. */
-  nextPartition(space: SpaceName, after: PartitionId | null): PartitionId | null;
-}
-
-/** Opens a cursor on each keyspace that has keys in a layer, in the order of the layers. */
-export function bufferCursors(
-  layers: readonly BufferLayer[],
-  keyspaceIds: readonly KeyspaceId[],
-  range: ScanRange,
-  content: EntryContent,
-): ScanCursor[] {
-  const cursors: ScanCursor[] = [];
-  for (const layer of layers) {
-    for (const keyspaceId of keyspaceIds) {
-      if (layer.sortedKeys(keyspaceId).length > 0)
-        cursors.push(new BufferCursor(layer, keyspaceId, range, content));
-    }
-  }
-  return cursors;
-}
-
-class BufferCursor implements ScanCursor {
-  readonly keyspaceId: KeyspaceId;
-  key: RecordKey | undefined;
-  private readonly layer: BufferLayer;
-  private readonly content: EntryContent;
-  private readonly keys: readonly RecordKey[];
-  private readonly step: number;
-  private index: number;
-
-  constructor(layer: BufferLayer, keyspaceId: KeyspaceId, range: ScanRange, content: EntryContent) {
-    this.keyspaceId = keyspaceId;
-    this.layer = layer;
-    this.content = content;
-    this.keys = layer.sortedKeys(keyspaceId);
-    this.step = range.order === 'ascending' ? 1 : -1;
-    if (this.step > 0) this.index = lowerBound(this.keys, range.from) - 1;
-    else this.index = range.to === null ? this.keys.length : lowerBound(this.keys, range.to);
-    this.advance();
-  }
-
-  read(): OutlineEntry {
-    return this.layer.entryAt(this.keyspaceId, this.index, this.content);
-  }
-
-  advance(): void {
-    this.index += this.step;
-    this.key = this.index < 0 ? undefined : this.keys[this.index];
   }
 }
 

@@ -6,11 +6,12 @@
  * Invariant: every keyspace in the buffer has at least one key.
  */
 import type { PartitionId, RecordKey } from '../base/address.ts';
+import type { BufferLayer } from './buffer-layer.ts';
 import { type KeyspaceId, nextPartitionOf, type SpaceName } from './keyspace-id.ts';
-import type { BufferLayer } from './merged-scan.ts';
 import type { StoreEntry } from './partition-store.ts';
 import { isRemoval } from './removal-marker.ts';
-import { SortedRecords } from './sorted-records.ts';
+import type { SortedIndex } from './sorted-index.ts';
+import { SortedKeys } from './sorted-keys.ts';
 
 /**
  * Holds the latest record of each key, which may be a `REMOVAL` marker. The buffer is unbounded, so
@@ -21,7 +22,9 @@ export class ObjectBuffer implements BufferLayer {
   count = 0;
   /** The total size in bytes of the keys and records in the buffer. */
   bytes = 0;
-  private readonly buffered = new Map<KeyspaceId, SortedRecords<Uint8Array>>();
+  private readonly buffered = new Map<KeyspaceId, Map<RecordKey, Uint8Array>>();
+  /** The first scan creates this, because most buffers of uncommitted changes are never scanned. */
+  private keys: SortedKeys | null = null;
 
   get(keyspaceId: KeyspaceId, key: RecordKey): Uint8Array | null {
     return this.buffered.get(keyspaceId)?.get(key) ?? null;
@@ -31,12 +34,14 @@ export class ObjectBuffer implements BufferLayer {
   put(keyspaceId: KeyspaceId, key: RecordKey, record: Uint8Array): void {
     let records = this.buffered.get(keyspaceId);
     if (records === undefined) {
-      records = new SortedRecords();
+      records = new Map();
       this.buffered.set(keyspaceId, records);
     }
-    const previous = records.set(key, record);
+    const previous = records.get(key) ?? null;
+    records.set(key, record);
     this.bytes += record.length - (previous?.length ?? 0);
     if (previous !== null) return;
+    this.keys?.add(keyspaceId, key);
     this.count++;
     this.bytes += key.length;
   }
@@ -44,27 +49,26 @@ export class ObjectBuffer implements BufferLayer {
   /** Deletes a key from the buffer if it is present, without leaving a removal marker. */
   delete(keyspaceId: KeyspaceId, key: RecordKey): void {
     const records = this.buffered.get(keyspaceId);
-    const previous = records?.set(key, null) ?? null;
+    const previous = records?.get(key) ?? null;
     if (records === undefined || previous === null) return;
+    records.delete(key);
+    this.keys?.delete(keyspaceId, key);
     if (records.size === 0) this.buffered.delete(keyspaceId);
     this.count--;
     this.bytes -= key.length + previous.length;
   }
 
-  /** Returns the IDs of the non-empty keyspaces, in ascending order. */
-  keyspaceIds(): KeyspaceId[] {
-    return [...this.buffered.keys()].sort((a, b) => a - b);
+  get sorted(): SortedIndex {
+    if (this.keys === null) {
+      this.keys = new SortedKeys();
+      for (const [keyspaceId, records] of this.buffered)
+        for (const key of records.keys()) this.keys.add(keyspaceId, key);
+    }
+    return this.keys.index;
   }
 
-  /** Returns the keys of one keyspace, in ascending order. */
-  sortedKeys(keyspaceId: KeyspaceId): readonly RecordKey[] {
-    return this.buffered.get(keyspaceId)?.keys() ?? [];
-  }
-
-  entryAt(keyspaceId: KeyspaceId, index: number): StoreEntry {
-    const records = this.buffered.get(keyspaceId)!;
-    const key = records.keys()[index]!;
-    return { key, record: records.get(key)! };
+  readEntry(entry: number, key: RecordKey): StoreEntry {
+    return { key, record: this.get(this.keys!.keyspaceAt(entry), key)! };
   }
 
   nextPartition(space: SpaceName, after: PartitionId | null): PartitionId | null {
@@ -73,6 +77,8 @@ export class ObjectBuffer implements BufferLayer {
 
   /** Applies all changes in `newer` to this buffer, deleting the keys that have removal markers. */
   applyAll(newer: ObjectBuffer): void {
+    // This buffer can become large, so its first scan must not have to sort it.
+    if (this.count === 0) this.keys = new SortedKeys();
     for (const [keyspaceId, records] of newer.buffered) {
       for (const [key, record] of records) {
         if (isRemoval(record)) this.delete(keyspaceId, key);

@@ -9,7 +9,9 @@
 import type { KeyOrder, PartitionId, RecordKey } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import { CORRUPT, type StoredRecord, type StoreEntry } from '../../core/store/partition-store.ts';
-import { SortedRecords } from '../../core/store/sorted-records.ts';
+import type { SortedIndex } from '../../core/store/sorted-index.ts';
+import { SortedKeys } from '../../core/store/sorted-keys.ts';
+import { SortedRecords } from './sorted-records.ts';
 
 /** A record whose value is corrupt, but whose outline is still readable. */
 export class CorruptValue {
@@ -38,6 +40,17 @@ export class RecordTable {
   bytes = 0;
   private readonly partitions: (Partition | undefined)[] = [];
   private owner = Symbol('table');
+  /** The first scan creates this, so that a fork does not have to copy it. */
+  private keys: SortedKeys | null = null;
+
+  /** The keys of all partitions, ordered by key and then by partition. */
+  get sorted(): SortedIndex {
+    if (this.keys === null) {
+      this.keys = new SortedKeys();
+      for (const { partition, key } of this.all()) this.keys.add(partition, key);
+    }
+    return this.keys.index;
+  }
 
   get(partition: PartitionId, key: RecordKey): StoredRecord {
     const row = this.partitions[partition]?.records.get(key) ?? null;
@@ -56,6 +69,8 @@ export class RecordTable {
    */
   set(partition: PartitionId, key: RecordKey, record: Row | null): StoredRecord {
     const previous = this.writable(partition).set(key, record);
+    if (previous === null && record !== null) this.keys?.add(partition, key);
+    if (previous !== null && record === null) this.keys?.delete(partition, key);
     this.count += countOf(record) - countOf(previous);
     this.bytes += bytesOf(key, record) - bytesOf(key, previous);
     return previous && recordOf(previous);

@@ -13,6 +13,7 @@
 import type { KeyOrder, PartitionId, RecordKey } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
+import { bufferCursors } from '../../core/store/buffer-layer.ts';
 import { FsyncTimer } from '../../core/store/fsync-timer.ts';
 import {
   type KeyspaceId,
@@ -22,15 +23,18 @@ import {
   spaceOf,
 } from '../../core/store/keyspace-id.ts';
 import { KeyspaceStore, type PageBounds } from '../../core/store/keyspace-store.ts';
+import { inPartition, isEmptyScan, mergeCursors } from '../../core/store/merged-scan.ts';
 import { minHighWaterMark, type OpenReport, type SessionMeta } from '../../core/store/opening.ts';
 import {
   type Backlog,
   CORRUPT,
   type OutlineEntry,
+  type PartitionEntry,
   type PartitionStore,
   type RecordRemains,
   type StoredRecord,
   type StoreEntry,
+  type StoreScan,
   type StoreStats,
 } from '../../core/store/partition-store.ts';
 import { isRemoval } from '../../core/store/removal-marker.ts';
@@ -222,6 +226,19 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
     this.assertOpen();
     const entries = this.file.tables.records.entries(partition, ...page);
     return entries.map((entry) => this.outlineOf(partition, entry));
+  }
+
+  scanOutlines(scan: StoreScan): PartitionEntry[] {
+    this.assertOpen();
+    if (isEmptyScan(scan)) return [];
+    const { records } = this.file.tables;
+    const { sorted } = records;
+    const readEntry = (entry: number, key: RecordKey): OutlineEntry => {
+      const partition = partitionOfKeyspace(sorted.source.keyspaceAt(entry));
+      return this.outlineOf(partition, { key, record: records.get(partition, key)! });
+    };
+    const cursors = bufferCursors([{ sorted, readEntry }], scan.partitions, scan, 'outline');
+    return mergeCursors(cursors, scan, inPartition);
   }
 
   /** Hides a corrupt value behind its intact outline, until a read of the value has found it. */

@@ -4,8 +4,8 @@ import { isDeepStrictEqual } from 'node:util';
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
+import type { BufferLayer } from '../../../lib/core/store/buffer-layer.ts';
 import type { KeyspaceId } from '../../../lib/core/store/keyspace-id.ts';
-import type { BufferLayer } from '../../../lib/core/store/merged-scan.ts';
 import { ObjectBuffer } from '../../../lib/core/store/object-buffer.ts';
 import { REMOVAL } from '../../../lib/core/store/removal-marker.ts';
 import { ROW_HEAD_BYTES, readRecords } from '../../../workers/wal/log-file.ts';
@@ -22,9 +22,12 @@ const step = fc.record({
   isLast: fc.boolean(),
 });
 
-function entriesOf(layer: BufferLayer, keyspaceId: KeyspaceId, start = 0, end?: number) {
-  const keys = layer.sortedKeys(keyspaceId).slice(start, end);
-  return keys.map((_, offset) => layer.entryAt(keyspaceId, start + offset, 'record'));
+function entriesOf(layer: BufferLayer) {
+  const { sorted } = layer;
+  return Array.from(sorted.keys(), ({ keyspaceId, key }) => ({
+    keyspaceId,
+    ...layer.readEntry(sorted.entryAt(sorted.seek(keyspaceId, key)), key, 'record'),
+  }));
 }
 
 testProp(
@@ -46,19 +49,11 @@ testProp(
       const written = buffer.endRow();
       t.deepEqual(readRecords(written.subarray(ROW_HEAD_BYTES)), row);
       row = [];
-      // Keys that come after a list are put into it.
-      t.deepEqual(buffer.sortedKeys(keyspaceId), model.sortedKeys(keyspaceId));
-      // A scan remembers where it found each key, and later puts must not invalidate that.
-      const index = model.sortedKeys(keyspaceId).indexOf(key);
-      const page = [keyspaceId, Math.max(0, index - 3), index + 3] as const;
-      t.true(isDeepStrictEqual(entriesOf(buffer, ...page), entriesOf(model, ...page)));
     }
     t.is(buffer.count, model.count);
     t.is(buffer.bytes, model.bytes);
-    t.deepEqual(buffer.keyspaceIds(), model.keyspaceIds());
+    t.true(isDeepStrictEqual(entriesOf(buffer), entriesOf(model)));
     for (const keyspaceId of keyspaceIds) {
-      t.deepEqual(buffer.sortedKeys(keyspaceId), model.sortedKeys(keyspaceId));
-      t.deepEqual(entriesOf(buffer, keyspaceId), entriesOf(model, keyspaceId));
       t.is(buffer.get(keyspaceId, 'none' as RecordKey), null);
     }
     // Later writes have not modified the bytes that earlier reads returned.

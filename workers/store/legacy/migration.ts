@@ -143,14 +143,11 @@ function recoverLog(
     markFile.write({ ...mark, commitNumber: lastNumber + 1 });
     markFile.sync();
   }
-  const changes = buffer
-    .keyspaceIds()
-    .toSorted((one, other) => one - other)
-    .flatMap((keyspaceId) =>
-      buffer
-        .sortedKeys(keyspaceId)
-        .map((key) => ({ keyspaceId, key, record: buffer.get(keyspaceId, key)! })),
-    );
+  const changes = Array.from(buffer.sorted.keys(), ({ keyspaceId, key }) => ({
+    keyspaceId,
+    key,
+    record: buffer.get(keyspaceId, key)!,
+  }));
   return { changes, writtenNumber: lastNumber };
 }
 

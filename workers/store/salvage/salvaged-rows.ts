@@ -3,7 +3,6 @@
  * for every record that is missing.
  */
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
-import { firstIndexOf } from '../../../lib/core/base/search.ts';
 import {
   AMNESIA,
   behindEntry,
@@ -99,10 +98,8 @@ export class SalvagedRows {
         else yield* this.searchOrphans(space, found);
       }
     }
-    for (const keyspaceId of log.index.keyspaceIds()) {
-      for (const key of log.index.sortedKeys(keyspaceId)) {
-        yield { keyspaceId, key, record: log.index.get(keyspaceId, key)! };
-      }
+    for (const { keyspaceId, key } of log.index.sorted.keys()) {
+      yield { keyspaceId, key, record: log.index.get(keyspaceId, key)! };
     }
     for (let partition = 0; log.mayHaveStaleRows && partition < partitionCount; partition++) {
       yield* this.addGap(entirePartitionGap(partition as PartitionId), true);
@@ -120,8 +117,7 @@ export class SalvagedRows {
         else if ('entry' in found) rollback.matchKey(keyspaceAt(found.position), found.entry.key);
       }
     }
-    for (const keyspaceId of log.index.keyspaceIds())
-      for (const key of log.index.sortedKeys(keyspaceId)) rollback.matchKey(keyspaceId, key);
+    for (const { keyspaceId, key } of log.index.sorted.keys()) rollback.matchKey(keyspaceId, key);
     for (const [keyspaceId, key] of rollback.matchedMarks())
       if (!this.isLogged(positionOf(keyspaceId, key))) yield { keyspaceId, key, record: PRESENT };
   }
@@ -214,10 +210,7 @@ export class SalvagedRows {
   }
 
   private loggedKeysIn(gap: Gap): RecordKey[] {
-    const keys = this.source.log.index.sortedKeys(gap.partition);
-    const start = firstIndexOf(keys, (key) => key >= gap.from);
-    const end = firstIndexOf(keys, (key) => gap.to !== null && key >= gap.to);
-    return keys.slice(start, end);
+    return this.source.log.index.keysIn([gap.partition], gap.from, gap.to).map(({ key }) => key);
   }
 }
 

@@ -2,8 +2,8 @@
  * A map of records that can also be listed in key order. The keys are sorted lazily, and must be
  * sorted again after a key is removed or is inserted anywhere but at the end.
  */
-import type { KeyOrder, RecordKey } from '../base/address.ts';
-import { upperBound } from '../base/search.ts';
+import type { KeyOrder, RecordKey } from '../../core/base/address.ts';
+import { upperBound } from '../../core/base/search.ts';
 
 interface Entry<Content> {
   readonly key: RecordKey;
@@ -75,7 +75,7 @@ export class SortedRecords<Content> {
 }
 
 /** Returns the index of the first key that is not less than `key`. */
-export function lowerBound(sorted: readonly RecordKey[], key: RecordKey): number {
+function lowerBound(sorted: readonly RecordKey[], key: RecordKey): number {
   const index = upperBound(sorted, key);
   return index > 0 && sorted[index - 1] === key ? index - 1 : index;
 }
