@@ -146,6 +146,10 @@ class MemoryStore extends KeyspaceStore implements PartitionStore {
     return mergeCursors(cursors, scan, inPartition);
   }
 
+  keyAhead(from: RecordKey, count: number): RecordKey | null {
+    return this.image.committed.sorted.keyAhead(from, count);
+  }
+
   nextPartitionIn(space: SpaceName, after: PartitionId | null): PartitionId | null {
     assert(this.isOpen, 'the store is closed');
     if (!this.hasUncommitted) return this.image.committed.nextPartition(space, after);

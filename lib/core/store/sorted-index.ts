@@ -7,7 +7,7 @@
  * search reads a key only if the abbreviations are equal.
  *
  * Invariant: a leaf holds the entries from its lower bound up to that of the next leaf, in the order
- * of {@link compareStored}. No leaf is empty.
+ * of {@link isStoredBefore}. No leaf is empty.
  */
 import type { RecordKey } from '../base/address.ts';
 import { type KeyspaceId, PARTITION_COUNT_MAX } from './keyspace-id.ts';
@@ -39,6 +39,10 @@ interface Leaf extends StoredKey {
   readonly words: Int32Array;
   count: number;
   prefixLength: number;
+  /** True if a split has narrowed the range, so that the prefix may have become longer. */
+  isNarrowed: boolean;
+  /** The slot after the last insert. A search starts there, because keys often arrive in order. */
+  nextSlot: number;
 }
 
 /**
@@ -50,15 +54,9 @@ export function sectionOf(keyspaceId: KeyspaceId): KeyspaceId {
 }
 
 /** Compares two keys in the order of a store: by section, then by key, and then by partition. */
-export function compareStored(
-  keyspaceId: KeyspaceId,
-  key: RecordKey,
-  otherId: KeyspaceId,
-  otherKey: RecordKey,
-): number {
-  if (sectionOf(keyspaceId) !== sectionOf(otherId)) return keyspaceId - otherId;
-  if (key < otherKey) return -1;
-  return key === otherKey ? keyspaceId - otherId : 1;
+export function isStoredBefore(keyspaceId: KeyspaceId, key: RecordKey, other: StoredKey): boolean {
+  if (sectionOf(keyspaceId) !== sectionOf(other.keyspaceId)) return keyspaceId < other.keyspaceId;
+  return keyspaceId < other.keyspaceId ? key <= other.key : key < other.key;
 }
 
 /**
@@ -78,7 +76,12 @@ export class SortedIndex {
     if (this.leaves.length === 0) this.leaves.push(createLeaf(keyspaceId, key, NO_PREFIX));
     const number = this.findLeaf(keyspaceId, key);
     const leaf = this.leaves[number]!;
-    const word = 2 * this.findSlot(leaf, keyspaceId, key);
+    if (leaf.isNarrowed && this.prefixLengthOf(number) !== leaf.prefixLength)
+      this.abbreviateAll(number);
+    leaf.isNarrowed = false;
+    const slot = this.findSlot(leaf, keyspaceId, key);
+    const word = 2 * slot;
+    leaf.nextSlot = slot + 1;
     leaf.words.copyWithin(word + 2, word, 2 * leaf.count);
     leaf.words[word] = abbreviate(key, leaf.prefixLength);
     leaf.words[word + 1] = entry;
@@ -131,6 +134,15 @@ export class SortedIndex {
     return position - LEAF_COUNT + this.leaves[(position >> LEAF_BITS) - 1]!.count - 1;
   }
 
+  /** Implements `BatchReader.keyAhead`. It skips entire leaves, so it may pass more than `count` keys. */
+  keyAhead(from: RecordKey, count: number): RecordKey | null {
+    const { leaves } = this;
+    let number = this.findLeaf(0 as KeyspaceId, from) + 1;
+    for (let left = count; left > 0 && number < leaves.length; ) left -= leaves[number++]!.count;
+    const leaf = leaves[number];
+    return leaf !== undefined && sectionOf(leaf.keyspaceId) === 0 ? leaf.key : null;
+  }
+
   /** Iterates over all keys in order. */
   *keys(): Generator<StoredKey, void> {
     for (let position = 0; position < this.end; position = this.next(position)) {
@@ -145,7 +157,7 @@ export class SortedIndex {
     for (let high = leaves.length; low < high; ) {
       const middle = (low + high) >>> 1;
       const leaf = leaves[middle]!;
-      if (compareStored(keyspaceId, key, leaf.keyspaceId, leaf.key) < 0) high = middle;
+      if (isStoredBefore(keyspaceId, key, leaf)) high = middle;
       else low = middle + 1;
     }
     return low - 1;
@@ -155,8 +167,9 @@ export class SortedIndex {
     const { words } = leaf;
     const abbreviation = abbreviate(key, leaf.prefixLength);
     let low = 0;
-    for (let high = leaf.count; low < high; ) {
-      const middle = (low + high) >>> 1;
+    for (let high = leaf.count, guess = leaf.nextSlot - 1; low < high; guess++) {
+      const isGuess = guess <= leaf.nextSlot && guess >= low && guess < high;
+      const middle = isGuess ? guess : (low + high) >>> 1;
       const other = words[2 * middle]!;
       const isLess =
         other === abbreviation
@@ -183,9 +196,7 @@ export class SortedIndex {
     right.words.set(left.words.subarray(2 * left.count));
     right.count = left.count;
     leaves.splice(number + 1, 0, right);
-    for (const half of [number, number + 1]) {
-      if (this.prefixLengthOf(half) !== leaves[half]!.prefixLength) this.abbreviateAll(half);
-    }
+    left.isNarrowed = true;
   }
 
   /** Merges a leaf with the next one if either is empty, or if together they are at most half full. */
@@ -220,7 +231,15 @@ export class SortedIndex {
 }
 
 function createLeaf(keyspaceId: KeyspaceId, key: RecordKey, prefixLength: number): Leaf {
-  return { keyspaceId, key, words: new Int32Array(2 * LEAF_COUNT), count: 0, prefixLength };
+  return {
+    keyspaceId,
+    key,
+    words: new Int32Array(2 * LEAF_COUNT),
+    count: 0,
+    prefixLength,
+    isNarrowed: true,
+    nextSlot: 0,
+  };
 }
 
 /** Returns the four bytes after a key's prefix as a signed integer that preserves their order. */

@@ -241,6 +241,10 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
     return mergeCursors(cursors, scan, inPartition);
   }
 
+  keyAhead(from: RecordKey, count: number): RecordKey | null {
+    return this.file.tables.records.sorted.keyAhead(from, count);
+  }
+
   /** Hides a corrupt value behind its intact outline, until a read of the value has found it. */
   private outlineOf(partition: PartitionId, { key, record }: StoreEntry): OutlineEntry {
     if (record !== CORRUPT) return keyRowOf(key, record);

@@ -6,7 +6,7 @@ import { type BufferLayer, bufferCursors } from '../../../lib/core/store/buffer-
 import type { KeyspaceId } from '../../../lib/core/store/keyspace-id.ts';
 import { mergeCursors, type ScanRange } from '../../../lib/core/store/merged-scan.ts';
 import { ObjectBuffer } from '../../../lib/core/store/object-buffer.ts';
-import { compareStored, type StoredKey } from '../../../lib/core/store/sorted-index.ts';
+import { isStoredBefore, type StoredKey } from '../../../lib/core/store/sorted-index.ts';
 import { WriteBuffer } from '../../../workers/wal/write-buffer.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 
@@ -42,7 +42,7 @@ for (const kind of ['write buffer', 'object buffer']) {
         if (buffer.get(keyspaceId, key) === null) model.push({ keyspaceId, key });
         buffer.put(keyspaceId, key, RECORD);
       }
-      model.sort((a, b) => compareStored(a.keyspaceId, a.key, b.keyspaceId, b.key));
+      model.sort((a, b) => (isStoredBefore(a.keyspaceId, a.key, b) ? -1 : 1));
       for (let run = 0; buffer instanceof ObjectBuffer && run < round ** 2; run++) {
         const removed = model.splice(random.int(model.length || 1), run === 0 ? 150 : 1);
         for (const { keyspaceId, key } of removed) buffer.delete(keyspaceId, key);
@@ -81,4 +81,15 @@ test('a page does not skip the keys of other partitions far beyond its end', (t)
   const range = { from: '' as RecordKey, to: null, order: 'ascending', countMax: 1 } as const;
   t.is(scan([newer, older], [RARE_PARTITION], range), '32/a');
   t.true(visitCount < 500);
+});
+
+test('keyAhead passes about the given number of records, and ignores other tables', (t) => {
+  const buffer = new WriteBuffer();
+  t.is(buffer.sorted.keyAhead('' as RecordKey, 1), null);
+  for (let number = 1000; number < 4000; number++)
+    for (const id of [number % 7, 65_536])
+      buffer.put(id as KeyspaceId, `${number}` as RecordKey, RECORD);
+  const ahead = Number(buffer.sorted.keyAhead('2000' as RecordKey, 1000));
+  t.true(ahead >= 3000 && ahead < 3256);
+  t.is(buffer.sorted.keyAhead('3500' as RecordKey, 1000), null);
 });
