@@ -385,7 +385,7 @@ export function createReplicaParts(
     self,
     partitionCount,
     ring,
-    outlines: store.outlines,
+    store,
     limits,
     background,
     clockSkewMsMax: CLOCK_SKEW_MS_MAX,

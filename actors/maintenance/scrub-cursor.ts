@@ -5,26 +5,35 @@
  */
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { ByteReader, ByteWriter, equalBytes } from '../../lib/core/base/bytes.ts';
-import type { RecordSpace } from '../../lib/core/store/partition-store.ts';
+import type { PartitionKey, RecordSpace } from '../../lib/core/store/partition-store.ts';
 
 const CURSOR = 'scrub' as RecordKey;
 const NODE = 0 as PartitionId;
 /** The maximum number of corrupt records that the cursor lists. */
 const FOUND_COUNT_MAX = 1024;
+/** The progress is saved as an integer, in millionths. */
+const PROGRESS_SCALE = 1_000_000;
+
+const IS_URGENT = 1;
+/** Without this flag, the position is within one partition, so the pass must start again. */
+const IS_IN_KEY_ORDER = 2;
+const IS_AT_END = 4;
 
 export class ScrubCursor {
   private readonly notes: RecordSpace;
   private saved: Uint8Array | null = null;
-  /** The partition that is being read. It equals the number of partitions after the last one. */
-  partition = 0 as PartitionId;
-  /** The last key that was read in that partition. */
+  /** The key through which all partitions have been read. */
   after: RecordKey | null = null;
+  /** True once the pass has read all records. */
+  isAtEnd = false;
+  /** The estimated fraction of the records that the pass has read. */
+  progress = 0;
   /** True if this pass runs at full speed, because the store is likely to be corrupt. */
   isUrgent = false;
   /** Roughly when the last pass ended or the first one began, as Unix time in milliseconds. */
   checkedMs: number | null = null;
   /** The corrupt records that the pass has found, and that the Merkle trees may still include. */
-  found: { readonly partition: PartitionId; readonly key: RecordKey }[] = [];
+  found: PartitionKey[] = [];
   /** True if a restart would continue a pass, so the end of that pass must be saved too. */
   isPassSaved = false;
 
@@ -35,29 +44,31 @@ export class ScrubCursor {
     this.saved = saved.slice();
     const reader = new ByteReader(saved);
     this.checkedMs = reader.float64();
-    this.isUrgent = reader.uint8() === 1;
-    this.partition = reader.varint() as PartitionId;
+    const flags = reader.uint8();
+    this.isUrgent = (flags & IS_URGENT) !== 0;
+    this.isAtEnd = (flags & IS_AT_END) !== 0;
+    this.progress = reader.varint() / PROGRESS_SCALE;
     this.after = (reader.binaryString() as RecordKey) || null;
     for (let left = reader.varint(); left > 0; left--) {
       const partition = reader.varint() as PartitionId;
       this.found.push({ partition, key: reader.binaryString() as RecordKey });
     }
+    if ((flags & IS_IN_KEY_ORDER) === 0) this.rewind();
     this.isPassSaved = this.isInPass;
   }
 
   private get isInPass(): boolean {
-    return this.isUrgent || this.partition > 0 || this.after !== null;
+    return this.isUrgent || this.isAtEnd || this.after !== null;
   }
 
-  /** Moves to the start of a partition. */
-  moveTo(partition: number): void {
-    this.partition = partition as PartitionId;
+  rewind(): void {
     this.after = null;
+    this.isAtEnd = false;
+    this.progress = 0;
   }
 
-  /** Records a corrupt record of the current partition. */
-  addFound(key: RecordKey): void {
-    if (this.found.length < FOUND_COUNT_MAX) this.found.push({ partition: this.partition, key });
+  addFound({ partition, key }: PartitionKey): void {
+    if (this.found.length < FOUND_COUNT_MAX) this.found.push({ partition, key });
   }
 
   /** Saves the cursor if it has changed. If the disk is full, the next call retries. */
@@ -65,8 +76,10 @@ export class ScrubCursor {
     if (this.checkedMs === null) return;
     const writer = new ByteWriter(64);
     writer.float64(this.checkedMs);
-    writer.uint8(this.isUrgent ? 1 : 0);
-    writer.varint(this.partition);
+    writer.uint8(
+      IS_IN_KEY_ORDER | (this.isUrgent ? IS_URGENT : 0) | (this.isAtEnd ? IS_AT_END : 0),
+    );
+    writer.varint(Math.round(this.progress * PROGRESS_SCALE));
     writer.binaryString(this.after ?? '');
     writer.varint(this.found.length);
     for (const { partition, key } of this.found) {

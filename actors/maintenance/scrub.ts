@@ -4,32 +4,32 @@
  * everything that it reads, and fails if the corruption goes beyond individual records. The scrub
  * handles individual corrupt records.
  *
- * A pass reads the records in bursts of {@link BURST_BYTES} that are spread over the period, and
- * then reads the hints. It continues after a restart (`scrub-cursor.ts`), and every start allows
- * one burst, so a series of short-lived processes also completes a pass. There are no pauses in a
- * small or suspect store, or in the rest of a partition in which corruption was found.
+ * A pass reads the records of all partitions in key order, in bursts of {@link BURST_BYTES} that are
+ * spread over the period, and then reads the hints. It continues after a restart (`scrub-cursor.ts`),
+ * and every start allows one burst, so a series of short-lived processes also completes a pass. There
+ * are no pauses in a small or suspect store, or directly after a corrupt record.
  *
  * The scrub also runs the builder of the Merkle trees (`tree-builder.ts`), which never waits for a
- * pause. After the pass has read a partition, the builder verifies the partition's trees, and
- * removes the corrupt records from them.
+ * pause. The builder verifies all trees after the pass has read the records, and removes the corrupt
+ * records from them. It does so earlier for the partitions in which the pass has found corruption.
  *
  * Invariants:
  * 1. A partition with corrupt records is marked for anti-entropy, which restores them from the
  *    other replica nodes.
  * 2. A corrupt hint is dropped, because it cannot be delivered.
  */
-import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { allPartitions, type PartitionId, type RecordKey } from '../../lib/core/base/address.ts';
 import type { Background } from '../../lib/core/config/background.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { CORRUPT, type PartitionStore } from '../../lib/core/store/partition-store.ts';
 import type { HintTable } from '../replica/hint-table.ts';
-import { PartitionWalk } from '../replica/partition-walk.ts';
+import { RecordWalk, type WalkSource } from '../replica/record-walk.ts';
 import { ScrubCursor } from './scrub-cursor.ts';
 import { TreeBuilder, type TreeBuilderOptions } from './tree-builder.ts';
 
 interface ScrubOptions extends TreeBuilderOptions {
-  readonly store: Pick<PartitionStore, 'get' | 'entries' | 'notes' | 'dropCaches'>;
+  readonly store: WalkSource & Pick<PartitionStore, 'get' | 'notes' | 'dropCaches'>;
   readonly hints: Pick<HintTable, 'nextPartition' | 'entries' | 'drop'>;
   readonly limits: Pick<Limits, 'maintainCountMax'>;
   readonly background: Pick<Background, 'scrubPeriodMs'>;
@@ -88,6 +88,11 @@ const SMALL_STORE_BYTES = 8 * 1024 * 1024;
 const ROW_BYTES = 64;
 /** A pass is planned to take this fraction of the period, which leaves time for delays. */
 const PERIOD_FRACTION = 0.9;
+/**
+ * After a corrupt record, a pass reads this fraction of the store before it has the trees verified.
+ * Corrupt records are often adjacent, and each verification passes all rows of the store.
+ */
+const SUSPECT_FRACTION = 1 / 16;
 /** A step of the tree builder reads this many times as many records as a step of a pass. */
 const OUTLINES_PER_READ = 4;
 /**
@@ -106,7 +111,8 @@ const STEP_MS = 1;
 
 export class Scrub {
   private readonly options: ScrubOptions;
-  private readonly walk: PartitionWalk;
+  private readonly walk: RecordWalk;
+  private readonly partitions: readonly PartitionId[];
   private readonly builder: TreeBuilder;
   private readonly cursor: ScrubCursor;
   private phase: Phase = { type: 'new' };
@@ -115,20 +121,25 @@ export class Scrub {
   private nextPassMs = 0;
   /** The amount of data that the running burst has read. */
   private burstBytes = 0;
+  /** The amount of data read since the first corrupt record that the trees may still include. */
+  private suspectBytes = 0;
+  /** True if the builder was asked to verify the partitions of all such records. */
+  private isVerifying = false;
   private corruptHintCount = 0;
   private readonly counts = { scrubPassCount: 0, scrubReadCount: 0, scrubStrayCount: 0 };
 
   constructor(options: ScrubOptions) {
     const { store, trees } = options;
     this.options = options;
-    this.walk = new PartitionWalk(store);
+    this.walk = new RecordWalk(store, 'records');
+    this.partitions = allPartitions(options.partitionCount);
     this.builder = new TreeBuilder(options);
     this.cursor = new ScrubCursor(store.notes);
     for (const { partition, key } of this.cursor.found) {
       if (store.get(partition, key) === CORRUPT) trees.markCorrupt(partition, key);
     }
     if (options.mayBeCorrupt !== true) return;
-    this.cursor.moveTo(0);
+    this.cursor.rewind();
     this.cursor.isUrgent = true;
   }
 
@@ -152,7 +163,8 @@ export class Scrub {
    */
   get progress(): number | null {
     if (!this.isReading && this.phase.type !== 'paused') return null;
-    return this.cursor.partition / this.options.partitionCount;
+    const { isAtEnd, progress } = this.cursor;
+    return isAtEnd ? 1 : Math.min(1, progress + this.burstBytes / Math.max(1, this.storeBytes));
   }
 
   /**
@@ -183,7 +195,7 @@ export class Scrub {
   // ---------------------------------------------------------------- scheduling passes and bursts
 
   private start(context: Context, stepCount: number): void {
-    const { scrubDelayMs = 0, background, partitionCount } = this.options;
+    const { scrubDelayMs = 0, background } = this.options;
     const { cursor } = this;
     this.phase = { type: 'starting' };
     this.dueMs = context.nowMs + scrubDelayMs;
@@ -193,10 +205,10 @@ export class Scrub {
     // therefore reads one batch immediately.
     const isOverdue = Math.abs(context.wallMs - cursor.checkedMs) > background.scrubPeriodMs;
     if (!isOverdue || scrubDelayMs === 0) return;
-    for (let count = 0; count < stepCount && cursor.partition < partitionCount; ) {
+    for (let count = 0; count < stepCount && !cursor.isAtEnd; ) {
       count += Math.max(1, this.readRecords(stepCount - count));
     }
-    if (cursor.partition >= partitionCount) this.rewind(context);
+    if (cursor.isAtEnd) this.rewind(context);
   }
 
   private beginBurst(context: Context): void {
@@ -206,13 +218,13 @@ export class Scrub {
       this.builder.buildMissing();
       const isSmall =
         trees.completeCount === partitionCount && this.storeBytes <= SMALL_STORE_BYTES;
-      if (isSmall && !context.probe.buggify('scrub: resume in a small store')) cursor.moveTo(0);
-      context.probe.sometimes('scrub: a pass continues after a restart', cursor.partition > 0);
+      if (isSmall && !context.probe.buggify('scrub: resume in a small store')) cursor.rewind();
+      context.probe.sometimes('scrub: a pass continues after a restart', cursor.after !== null);
     }
     // A store that fits in its cache would otherwise never be read from the disk again.
     if (phase.type === 'waiting') this.options.store.dropCaches?.();
     if (phase.type !== 'paused') {
-      const leftFraction = 1 - cursor.partition / partitionCount;
+      const leftFraction = 1 - cursor.progress;
       this.dueMs = context.nowMs;
       this.nextPassMs = context.nowMs + leftFraction * background.scrubPeriodMs;
     }
@@ -229,10 +241,14 @@ export class Scrub {
     const { cursor, burstBytes } = this;
     const isForced = burstBytes > 0 && probe.buggify('scrub: pause in a small store');
     if (burstBytes < BURST_BYTES && !isForced) return;
+    cursor.progress = this.progress!;
     this.burstBytes = 0;
     const { storeBytes } = this;
     if (storeBytes <= SMALL_STORE_BYTES && !isForced) return;
     cursor.save();
+    if (cursor.found.length > 0) this.suspectBytes += burstBytes;
+    if (this.suspectBytes > SUSPECT_FRACTION * storeBytes)
+      this.verify(cursor.found.map(({ partition }) => partition));
     if (cursor.isUrgent || cursor.found.length > 0) return;
     const { scrubPeriodMs } = this.options.background;
     const pauseMs = (PERIOD_FRACTION * scrubPeriodMs * burstBytes) / storeBytes;
@@ -249,10 +265,10 @@ export class Scrub {
     this.dueMs = this.nextPassMs;
   }
 
-  /** Moves the cursor back to the first partition, after it has passed the last one. */
+  /** Moves the cursor back to the first key, after it has passed the last one. */
   private rewind({ wallMs }: Context): void {
     const { cursor } = this;
-    cursor.moveTo(0);
+    cursor.rewind();
     cursor.isUrgent = false;
     // The time is updated rarely, so that a process that only reads has nothing to save.
     const ageMs = Math.abs(wallMs - cursor.checkedMs!);
@@ -273,9 +289,13 @@ export class Scrub {
       return Math.ceil(count / OUTLINES_PER_READ);
     }
     if (phase.type === 'hints') return this.readHints(context, phase, countMax);
-    // The builder is idle, so the trees of the partitions that were read know their corrupt keys.
-    cursor.found = cursor.found.filter(({ partition }) => partition === cursor.partition);
-    if (cursor.partition >= this.options.partitionCount) {
+    if (this.isVerifying) {
+      // The builder is idle, so the trees know the corrupt keys.
+      cursor.found = [];
+      this.suspectBytes = 0;
+      this.isVerifying = false;
+    }
+    if (cursor.isAtEnd) {
       const partition = this.options.hints.nextPartition(null);
       this.phase = { type: 'hints', partition, after: null };
       return 0;
@@ -287,22 +307,25 @@ export class Scrub {
 
   private readRecords(countMax: number): number {
     const { cursor } = this;
-    const { partition, after } = cursor;
+    const interval = { after: cursor.after, through: null };
     let count = 0;
-    cursor.after = this.walk.walk(partition, { after, through: null }, countMax, (entry) => {
-      const { key, record } = entry;
-      if (record === CORRUPT) cursor.addFound(key);
+    cursor.after = this.walk.walk(this.partitions, interval, countMax, (entry) => {
+      const { record } = entry;
+      if (record === CORRUPT) cursor.addFound(entry);
       const size = record === CORRUPT ? 0 : record.length;
       this.counts.scrubReadCount++;
       this.burstBytes += ROW_BYTES + size;
       count += 1 + Math.floor(size / BYTES_PER_READ);
       return count < countMax;
     });
-    if (cursor.after === null) {
-      this.builder.verify(partition);
-      cursor.moveTo(partition + 1);
-    }
-    return count;
+    cursor.isAtEnd = cursor.after === null;
+    if (cursor.isAtEnd) this.verify(this.partitions);
+    return cursor.isAtEnd ? count : countMax;
+  }
+
+  private verify(partitions: readonly PartitionId[]): void {
+    for (const partition of partitions) this.builder.verify(partition);
+    this.isVerifying = true;
   }
 
   private readHints(context: Context, phase: Phase & { type: 'hints' }, countMax: number): number {

@@ -1,7 +1,7 @@
 /**
  * Builds and verifies a node's Merkle trees for the scrub (`scrub.ts`). It scans outlines, which
- * have the digests of their records, and reads no values. Invalidated trees come first, then those
- * that were missing at startup, and then those that the scrub wants verified.
+ * have the digests of their records, and reads no values. One scan builds all missing and
+ * invalidated trees. The trees that the scrub wants verified follow in another.
  *
  * Invariant: a partition with corrupt records or wrong trees is marked for anti-entropy, which
  * restores it from the other replica nodes.
@@ -9,19 +9,24 @@
 import type { PartitionId } from '../../lib/core/base/address.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
-import { OUTLINE_PAGE, PartitionWalk, type RecordSource } from '../replica/partition-walk.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
+import { LAST_KEY, RecordWalk, type WalkSource } from '../replica/record-walk.ts';
 
 export interface TreeBuilderOptions {
   readonly partitionCount: number;
-  readonly outlines: RecordSource;
+  readonly store: WalkSource;
   readonly metadata: Pick<PartitionMetadata, 'requireSync'>;
   readonly trees: RangeTrees;
 }
 
+/** The maximum number of partitions that one scan verifies, because it holds a copy of their trees. */
+const VERIFIED_COUNT_MAX = 4096;
+
 export class TreeBuilder {
   private readonly options: TreeBuilderOptions;
-  private readonly walk: PartitionWalk;
+  private readonly walk: RecordWalk;
+  /** The partitions with which the running scan began. */
+  private partitions: readonly PartitionId[] = [];
   /** The partitions that wait for a scan or are being scanned. */
   private readonly requested = new Set<PartitionId>();
   /** The number of misplaced records that the last scan of each partition found, unless it is 0. */
@@ -30,11 +35,11 @@ export class TreeBuilder {
 
   constructor(options: TreeBuilderOptions) {
     this.options = options;
-    this.walk = new PartitionWalk(options.outlines, OUTLINE_PAGE);
+    this.walk = new RecordWalk(options.store, 'outlines');
   }
 
   get isIdle(): boolean {
-    return this.requested.size === 0 && this.options.trees.invalidPartition === null;
+    return this.requested.size === 0 && this.options.trees.invalidPartitions.size === 0;
   }
 
   /** The number of records found for which this node is not a replica node. */
@@ -57,34 +62,40 @@ export class TreeBuilder {
 
   /**
    * Scans the next outlines. The builder must not be idle.
-   * @returns the number of outlines that were read
+   * @returns the cost of the step, as a number of outlines
    */
   advance(context: Context, countMax: number): number {
     const { trees } = this.options;
-    if (trees.scanned === null) {
-      const { invalidPartition } = trees;
-      context.probe.sometimes('scrub: Merkle trees are rebuilt', invalidPartition !== null);
-      trees.beginScan(invalidPartition ?? this.requested.values().next().value!);
+    if (!trees.isScanning) this.beginScan(context);
+    if (trees.scanPosition === LAST_KEY) {
+      this.endScan(context);
+      return 1;
     }
-    const { partition, position } = trees.scanned!;
     let count = 0;
-    const last = this.walk.walk(
-      partition,
-      { after: position, through: null },
-      countMax,
-      (entry) => {
-        trees.addScanned(entry);
-        count++;
-        return true;
-      },
-    );
-    if (last === null) this.endScan(context, partition);
-    return count;
+    const interval = { after: trees.scanPosition, through: null };
+    const last = this.walk.walk(this.partitions, interval, countMax, (entry) => {
+      trees.addScanned(entry);
+      count++;
+      return true;
+    });
+    trees.scanPosition = last ?? LAST_KEY;
+    return last === null ? count : countMax;
   }
 
-  private endScan(context: Context, partition: PartitionId): void {
+  private beginScan(context: Context): void {
+    const { trees } = this.options;
+    context.probe.sometimes('scrub: Merkle trees are rebuilt', trees.invalidPartitions.size > 0);
+    for (const partition of trees.invalidPartitions) this.requested.add(partition);
+    const requested = [...this.requested];
+    const missing = requested.filter((partition) => !trees.isComplete(partition));
+    this.partitions = missing.length > 0 ? missing : requested.slice(0, VERIFIED_COUNT_MAX);
+    trees.beginScan(this.partitions);
+  }
+
+  private endScan(context: Context): void {
     const { counters } = this;
-    const { corruptCount, strayCount, isBuilt, isMismatch } = this.options.trees.endScan();
+    const { partition, corruptCount, strayCount, isBuilt, isMismatch } =
+      this.options.trees.endScan();
     this.requested.delete(partition);
     context.probe.sometimes('scrub: a record is corrupt', corruptCount > 0);
     counters.scrubCorruptCount += corruptCount;

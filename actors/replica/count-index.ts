@@ -3,8 +3,11 @@
  * writes keep them up to date, so later counts read only the segments that they cover in part or in
  * which an item has expired. The summaries exist only in memory.
  *
+ * A count covers one partition, or a group of partitions that have the same replica nodes. A partition
+ * can have summaries of both kinds, but belongs only to the group with which it was last counted.
+ *
  * Invariants:
- * 1. The segments of a partition are sorted, do not overlap, and match the store.
+ * 1. The segments of a group are sorted, do not overlap, and match the store.
  * 2. The segments stay within a size limit. At the limit, adjacent segments are merged, and if that
  *    frees too little, the shortest are discarded.
  * 3. Each call reads a bounded number of outlines, and does not depend on the node's clock.
@@ -16,13 +19,19 @@ import type { PartitionStore, StoredRecord } from '../../lib/core/store/partitio
 import { CountSegment } from './count-segment.ts';
 
 interface CountedRange {
-  readonly partition: PartitionId;
+  readonly partitions: readonly PartitionId[];
   readonly from: RecordKey;
   readonly to: RecordKey;
   /** The number of outlines to read. A count may need one more to find a key at which to stop. */
   readonly countMax: number;
   /** The reader's time, which decides which items have expired. */
   readonly wallMs: number;
+}
+
+/** The summaries of one or more partitions that are counted together. */
+interface Group {
+  readonly partitions: readonly PartitionId[];
+  readonly segments: CountSegment[];
 }
 
 interface CountIndexLimits {
@@ -43,7 +52,8 @@ const SEGMENT_BYTES = 200;
 export class CountIndex {
   private readonly store: Pick<PartitionStore, 'scanOutlines'>;
   private readonly limits: CountIndexLimits;
-  private readonly partitions = new Map<PartitionId, CountSegment[]>();
+  private readonly singles = new Map<PartitionId, Group>();
+  private readonly groups = new Map<PartitionId, Group>();
   private usedBytes = 0;
 
   constructor(store: Pick<PartitionStore, 'scanOutlines'>, limits = defaultLimits) {
@@ -61,8 +71,19 @@ export class CountIndex {
     before: StoredRecord,
     after: StoredRecord,
   ): void {
-    const segments = this.partitions.get(partition);
-    if (segments === undefined) return;
+    if (this.usedBytes === 0) return;
+    this.change(this.singles.get(partition), key, before, after);
+    this.change(this.groups.get(partition), key, before, after);
+  }
+
+  private change(
+    group: Group | undefined,
+    key: RecordKey,
+    before: StoredRecord,
+    after: StoredRecord,
+  ): void {
+    if (group === undefined) return;
+    const { segments } = group;
     const index = indexAt(segments, key);
     const segment = segments[index];
     if (segment === undefined || key < segment.from) return;
@@ -75,13 +96,15 @@ export class CountIndex {
    * @returns `null` if such a record leaves nothing to report
    */
   read(range: CountedRange): CountDigest | null {
+    const group = this.groupOf(range.partitions);
+    const { segments } = group;
     const total = new CountSegment(range.from, range.from);
     const stops: RecordKey[] = [];
     let through: RecordKey | null = null;
     let leftCount = range.countMax;
     while (total.to < range.to && (leftCount > 0 || through === null)) {
-      const known = this.find(range, total.to);
-      const part = known ?? this.readPart(range, total.to, Math.max(1, leftCount));
+      const known = this.find(segments, range, total.to);
+      const part = known ?? this.readPart(segments, range, total.to, Math.max(1, leftCount));
       if (part === null) break;
       if (known === null) leftCount -= part.recordCount;
       total.append(part);
@@ -90,6 +113,7 @@ export class CountIndex {
       through = canStop ? (part.to.slice(0, -1) as RecordKey) : null;
       if (through !== null) stops.push(through);
     }
+    if (segments.length === 0) this.discard(group);
     if (this.usedBytes > this.limits.bytesMax) this.shrink();
     if (through === null && total.to < range.to) return null;
     if (through !== null) stops.pop();
@@ -97,12 +121,37 @@ export class CountIndex {
     return { through, middle, count: total.count, high: total.high, low: total.low };
   }
 
+  /** Returns the group of exactly these partitions. A new group replaces those that it overlaps. */
+  private groupOf(partitions: readonly PartitionId[]): Group {
+    const groups = partitions.length === 1 ? this.singles : this.groups;
+    const known = groups.get(partitions[0]!);
+    const isSame =
+      known?.partitions.length === partitions.length &&
+      known.partitions.every((partition, index) => partition === partitions[index]);
+    if (isSame) return known;
+    for (const partition of partitions) {
+      if (groups.has(partition)) this.discard(groups.get(partition)!);
+    }
+    const group = { partitions, segments: [] };
+    for (const partition of partitions) groups.set(partition, group);
+    return group;
+  }
+
+  private discard({ partitions, segments }: Group): void {
+    const groups = partitions.length === 1 ? this.singles : this.groups;
+    for (const partition of partitions) groups.delete(partition);
+    for (const segment of segments) this.usedBytes -= bytesOf(segment);
+  }
+
   /**
    * Returns the segment with which a count can continue at `start`, if there is one. It discards a
    * segment that the count should replace.
    */
-  private find(range: CountedRange, start: RecordKey): CountSegment | null {
-    const segments = this.partitions.get(range.partition) ?? [];
+  private find(
+    segments: CountSegment[],
+    range: CountedRange,
+    start: RecordKey,
+  ): CountSegment | null {
     const index = indexAt(segments, start);
     const segment = segments[index];
     if (segment === undefined || start < segment.from) return null;
@@ -115,8 +164,12 @@ export class CountIndex {
   }
 
   /** Reads from `start` to the next bound of a segment at most, and keeps the result if it is new. */
-  private readPart(range: CountedRange, start: RecordKey, countMax: number): CountSegment | null {
-    const segments = this.partitions.get(range.partition) ?? [];
+  private readPart(
+    segments: CountSegment[],
+    range: CountedRange,
+    start: RecordKey,
+    countMax: number,
+  ): CountSegment | null {
     const index = indexAt(segments, start);
     const next = segments[index];
     const isInside = next !== undefined && next.from <= start;
@@ -125,7 +178,6 @@ export class CountIndex {
     const part = this.summarize({ ...range, from: start, to, countMax });
     if (part === null || isInside || isLookup(range)) return part;
     segments.splice(index, 0, part);
-    this.partitions.set(range.partition, segments);
     this.usedBytes += bytesOf(part);
     return part;
   }
@@ -136,10 +188,10 @@ export class CountIndex {
 
   /** Reads the first segment of a range. Returns `null` if a record is corrupt or has siblings. */
   private summarize(range: CountedRange): CountSegment | null {
-    const { partition, from, to, wallMs } = range;
+    const { partitions, from, to, wallMs } = range;
     const countMax = Math.min(range.countMax, this.limits.segmentLength);
     const entries = this.store.scanOutlines({
-      partitions: [partition],
+      partitions,
       from,
       to,
       order: 'ascending',
@@ -162,11 +214,12 @@ export class CountIndex {
   private shrink(): void {
     const isFull = () => this.usedBytes > 0.75 * this.limits.bytesMax;
     for (let lengthMax = this.limits.segmentLength; isFull(); lengthMax *= 2) {
-      for (const [partition, segments] of this.partitions) {
+      for (const group of new Set([...this.singles.values(), ...this.groups.values()])) {
+        const { segments } = group;
         this.merge(segments, lengthMax);
         for (let index = segments.length - 1; index >= 0 && isFull(); index--)
           if (segments[index]!.recordCount < lengthMax / 16) this.remove(segments, index);
-        if (segments.length === 0) this.partitions.delete(partition);
+        if (segments.length === 0) this.discard(group);
       }
     }
   }

@@ -24,6 +24,7 @@ import {
 import { firstIndexOf } from '../../lib/core/base/search.ts';
 import { hasNoValue } from '../../lib/core/clock/item-tag.ts';
 import { type BatchReader, CORRUPT, type StoreScan } from '../../lib/core/store/partition-store.ts';
+import { LAST_KEY } from './record-walk.ts';
 
 type ScanRange = Omit<StoreScan, 'countMax'>;
 
@@ -67,13 +68,15 @@ const REST_COUNT_MIN = 64;
 const SKIP_COUNT_MAX = 4096;
 const SLICE_COUNT_MIN = 32;
 const SLICE_COUNT_MAX = 256;
+/** The maximum number of rows, of any partition, that a write passes to extend a range. */
+const PASSED_COUNT_MAX = 16_384;
 
 export class DeletedRanges {
-  private readonly store: Pick<BatchReader, 'scanOutlines'>;
+  private readonly store: Pick<BatchReader, 'scanOutlines' | 'keyAhead'>;
   private readonly partitions = new Map<PartitionId, DeletedRange[]>();
   private rangeCount = 0;
 
-  constructor(store: Pick<BatchReader, 'scanOutlines'>) {
+  constructor(store: Pick<BatchReader, 'scanOutlines' | 'keyAhead'>) {
     this.store = store;
   }
 
@@ -167,7 +170,8 @@ export class DeletedRanges {
   private extend(partition: PartitionId, range: DeletedRange): void {
     const { from, to } = range;
     range.deletedCount = 0;
-    const rest = { partitions: [partition], from: to, to: LAST_KEY, order: 'ascending' } as const;
+    const end = this.store.keyAhead?.(to, PASSED_COUNT_MAX) ?? LAST_KEY;
+    const rest = { partitions: [partition], from: to, to: end, order: 'ascending' } as const;
     const { position, count } = this.readPastDeleted(rest, KEPT_COUNT);
     this.add(partition, from, position, count);
   }
@@ -190,9 +194,6 @@ export class DeletedRanges {
     this.rangeCount = 0;
   }
 }
-
-/** A key that sorts after all real keys. */
-const LAST_KEY = '\uffff' as RecordKey;
 
 /**
  * Returns the position at which a scan continues after `key`. In descending order this is `key`

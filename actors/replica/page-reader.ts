@@ -77,12 +77,11 @@ export class PageReader {
     };
   }
 
-  /** Counts the items of one partition. Returns `null` if only a merge of the keys can count them. */
-  count({ partitions, from, to, countMax, wallMs }: PageRequest): CountDigest | null {
+  /** Counts the items of a range. Returns `null` if only a merge of the keys can count them. */
+  count(wanted: PageRequest): CountDigest | null {
     const { hints, countIndex } = this.options;
-    const partition = partitions[0]!;
-    if (hints.hasAny(partition)) return null;
-    return countIndex.read({ partition, from, to, countMax, wallMs });
+    if (wanted.partitions.some((partition) => hints.hasAny(partition))) return null;
+    return countIndex.read(wanted);
   }
 
   /**

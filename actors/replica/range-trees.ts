@@ -5,10 +5,11 @@
  * same turn as its record, and is discarded together with the open store if the turn fails. A clean
  * shutdown saves the trees for the next start (`shutdown-snapshot.ts`).
  *
- * A scan reads a partition in key order, in batches, and builds new trees. A concurrent write is
- * also applied to the new trees if the scan has passed its key. Otherwise the scan reads it later.
- * At the end, the new trees replace the old ones. The first scan builds the trees, and later scans
- * verify them.
+ * A scan reads a set of partitions in key order, in batches, and builds new trees. A concurrent
+ * write is also applied to the new trees if the scan has passed its key. Otherwise the scan reads it
+ * later. At the end, the new trees replace the old ones. The first scan builds the trees, and later
+ * scans verify them. If a record that the scan has added turns out to be corrupt, its partition
+ * leaves the scan and needs another one.
  *
  * A partition is called complete if it has valid trees.
  *
@@ -30,7 +31,7 @@ import type { Digest } from '../../lib/core/store/digest.ts';
 import type { HashTree } from '../../lib/core/store/hash-tree.ts';
 import {
   CORRUPT,
-  type OutlineEntry,
+  type PartitionEntry,
   type RecordSummary,
   type StoredRecord,
 } from '../../lib/core/store/partition-store.ts';
@@ -45,6 +46,7 @@ interface RangeTreesOptions {
 
 /** The result of scanning a partition to build its Merkle trees. */
 interface TreeScanResult {
+  readonly partition: PartitionId;
   /** The number of corrupt records. */
   readonly corruptCount: number;
   /** The number of records for which this node is not a replica node. */
@@ -58,12 +60,9 @@ interface TreeScanResult {
   readonly isMismatch: boolean;
 }
 
-/** The state of a running scan that builds a partition's Merkle trees. */
+/** What the running scan has found in one partition. */
 interface TreeScan {
-  readonly partition: PartitionId;
-  /** The last key that the scan has read, or `null` at the start. */
-  position: RecordKey | null;
-  trees: PartitionTrees;
+  readonly trees: PartitionTrees;
   corruptCount: number;
   strayCount: number;
 }
@@ -74,7 +73,10 @@ export class RangeTrees {
   private readonly partitions = new Map<PartitionId, PartitionTrees>();
   /** The partitions whose trees were invalidated and must be rebuilt. */
   private readonly invalid = new Set<PartitionId>();
-  private scan: TreeScan | null = null;
+  /** The partitions of the running scan. */
+  private readonly scans = new Map<PartitionId, TreeScan>();
+  /** The key through which the scan has read all its partitions, or `null` at the start. */
+  scanPosition: RecordKey | null = null;
   /** The highest replication factor of any record so far, or 0 if there was none. */
   factorMax = 0;
   /**
@@ -255,10 +257,8 @@ export class RangeTrees {
     after: Uint8Array | null,
     complete?: RecordSummary,
   ): void {
-    const { scan } = this;
-    if (scan !== null && hasPassed(scan, partition, key)) {
-      if (!scan.trees.change(key, before, after, complete)) restart(scan);
-    }
+    const scanned = this.scannedTreesAt(partition, key);
+    if (scanned?.change(key, before, after, complete) === false) this.scans.delete(partition);
     const trees = this.partitions.get(partition);
     if (trees !== undefined && !trees.change(key, before, after, complete))
       this.invalidate(partition);
@@ -274,10 +274,8 @@ export class RangeTrees {
    * @returns `true` if the corruption is new, so the partition's trees were invalidated
    */
   markCorrupt(partition: PartitionId, key: RecordKey): boolean {
-    const { scan } = this;
-    if (scan !== null && hasPassed(scan, partition, key) && !scan.trees.isKnownCorrupt(key)) {
-      restart(scan);
-    }
+    const scanned = this.scannedTreesAt(partition, key);
+    if (scanned?.isKnownCorrupt(key) === false) this.scans.delete(partition);
     const trees = this.partitions.get(partition);
     if (trees === undefined || trees.isKnownCorrupt(key)) return false;
     this.invalidate(partition);
@@ -305,31 +303,34 @@ export class RangeTrees {
 
   // ------------------------------------------------------ scanning partitions to build their trees
 
-  /** A partition whose trees must be rebuilt, or `null` if there is none. */
-  get invalidPartition(): PartitionId | null {
-    for (const partition of this.invalid) return partition;
-    return null;
+  /** The partitions whose trees must be rebuilt. */
+  get invalidPartitions(): ReadonlySet<PartitionId> {
+    return this.invalid;
   }
 
-  /** The running scan, which continues after `position`, or `null` if there is none. */
-  get scanned(): Readonly<Pick<TreeScan, 'partition' | 'position'>> | null {
-    return this.scan;
+  get isScanning(): boolean {
+    return this.scans.size > 0;
   }
 
-  beginScan(partition: PartitionId): void {
-    assert(this.scan === null, 'one scan at a time');
-    const trees = new PartitionTrees();
-    this.scan = { partition, position: null, trees, corruptCount: 0, strayCount: 0 };
+  beginScan(partitions: readonly PartitionId[]): void {
+    assert(!this.isScanning, 'one scan at a time');
+    this.scanPosition = null;
+    for (const partition of partitions)
+      this.scans.set(partition, { trees: new PartitionTrees(), corruptCount: 0, strayCount: 0 });
   }
 
-  /** Adds the partition's next record to the running scan. */
-  addScanned({ key, record, complete }: OutlineEntry): void {
-    const { scan } = this;
-    assert(
-      scan !== null && (scan.position === null || scan.position < key),
-      'a scan goes in order',
-    );
-    scan.position = key;
+  /** Returns a partition's new trees if the scan has passed the key, even if it had no record. */
+  private scannedTreesAt(partition: PartitionId, key: RecordKey): PartitionTrees | undefined {
+    if (!this.isScanning || this.scanPosition === null || key > this.scanPosition) return undefined;
+    return this.scans.get(partition)?.trees;
+  }
+
+  /** Adds the next record to the running scan, unless its partition has left the scan. */
+  addScanned({ partition, key, record, complete }: PartitionEntry): void {
+    assert(this.scanPosition === null || this.scanPosition <= key, 'a scan goes in order');
+    this.scanPosition = key;
+    const scan = this.scans.get(partition);
+    if (scan === undefined) return;
     if (record === CORRUPT) {
       scan.corruptCount++;
       scan.trees.addCorruptKey(key);
@@ -338,23 +339,22 @@ export class RangeTrees {
     scan.trees.add(key, record, complete);
     const replicationFactor = replicationFactorOf(record);
     this.factorMax = Math.max(this.factorMax, replicationFactor);
-    const range = { partition: scan.partition, replicationFactor };
+    const range = { partition, replicationFactor };
     if (!this.isOwner(range)) scan.strayCount++;
   }
 
-  /** Finishes the scan of a partition, and replaces its trees with the new ones. */
+  /** Replaces the trees of the scan's next partition, after the scan has read all records. */
   endScan(): TreeScanResult {
-    const { scan } = this;
-    assert(scan !== null, 'a scan is in progress');
-    const { partition, trees, corruptCount, strayCount } = scan;
+    assert(this.isScanning, 'a scan is in progress');
+    const [partition, { trees, corruptCount, strayCount }] = this.scans.entries().next().value!;
     const before = this.partitions.get(partition);
-    this.scan = null;
+    this.scans.delete(partition);
     this.invalid.delete(partition);
     this.partitions.set(partition, trees);
     this.findUnowned(partition, trees);
     const isBuilt = before === undefined;
     const isMismatch = !isBuilt && hasSameCorruption(before, trees) && !before.isEqual(trees);
-    return { corruptCount, strayCount, isBuilt, isMismatch };
+    return { partition, corruptCount, strayCount, isBuilt, isMismatch };
   }
 }
 
@@ -364,17 +364,4 @@ export class RangeTrees {
  */
 function hasSameCorruption(before: PartitionTrees, after: PartitionTrees): boolean {
   return before.corruptCount === after.corruptCount && after.corruptCount < CORRUPT_COUNT_MAX;
-}
-
-/** True if the scan has passed the key, whether or not the key had a record at that time. */
-function hasPassed(scan: TreeScan, partition: PartitionId, key: RecordKey): boolean {
-  return scan.partition === partition && scan.position !== null && key <= scan.position;
-}
-
-/** Restarts the scan from the beginning of its partition. */
-function restart(scan: TreeScan): void {
-  scan.position = null;
-  scan.trees = new PartitionTrees();
-  scan.corruptCount = 0;
-  scan.strayCount = 0;
 }

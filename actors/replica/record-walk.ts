@@ -112,3 +112,18 @@ export class RecordWalk {
     });
   }
 }
+
+/** Yields the outlines of some partitions. The caller may change the record that it has received. */
+export function* walkOutlines(
+  source: WalkSource,
+  partitions: readonly PartitionId[],
+  after: RecordKey | null = null,
+): Generator<PartitionEntry> {
+  const walk = new RecordWalk(source, 'outlines');
+  do {
+    const page: PartitionEntry[] = [];
+    const add = (entry: PartitionEntry): boolean => page.push(entry) > 0;
+    after = walk.walk(partitions, { after, through: null }, PAGE_COUNT_MAX, add);
+    yield* page;
+  } while (after !== null);
+}

@@ -1,7 +1,8 @@
 /**
  * Finds the candidates for tombstone garbage collection (GC) in the partitions that this node
  * leads: deleted keys, expired keys, and records with too many unused version vector entries. It
- * scans in small batches.
+ * scans all partitions that are due together, in small batches, and collects the keys of each
+ * partition for its own GC rounds.
  *
  * A stored delete marks its partition for a scan. Expiry causes no write, and a scan has to read
  * every outline. The search therefore tracks the earliest expiry in each partition, scans the
@@ -29,13 +30,14 @@ import type { Background } from '../../lib/core/config/background.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
-import type { RecordSource } from './partition-walk.ts';
+import type { PartitionEntry } from '../../lib/core/store/partition-store.ts';
+import { RecordWalk, type WalkSource } from './record-walk.ts';
 
 interface TombstoneSearchOptions {
   readonly self: ActorAddress;
   readonly partitionCount: number;
   readonly ring: Pick<RingView, 'owners'>;
-  readonly outlines: RecordSource;
+  readonly store: WalkSource;
   readonly limits: Pick<Limits, 'collectCountMax' | 'spentCountMax'>;
   readonly background: Pick<Background, 'collectMs'>;
   /** The maximum clock skew at which the members still agree on what has expired. */
@@ -67,13 +69,10 @@ interface ExpiringPartition {
   readonly rescanMs: number;
 }
 
-/** The state of a running scan of one partition for tombstones. */
+/** What the running scan has found in one partition. */
 interface PartitionScan {
   readonly partition: PartitionId;
   readonly failureCount: number;
-  /** The last key that the scan has read. */
-  after: RecordKey | null;
-  isComplete: boolean;
   readCount: number;
   foundCount: number;
   /** The collectable keys that the collector has not taken yet, and their total length. */
@@ -90,6 +89,8 @@ const SLICE_COUNT = 256;
  * of its messages.
  */
 const KEYS_LENGTH_MAX = 64 * 1024;
+/** Once the keys of all partitions reach this length, a GC round starts without a full batch. */
+const HELD_LENGTH_MAX = 4 * KEYS_LENGTH_MAX;
 /**
  * The backoff after a failed attempt doubles from `collectMs` up to this multiple of `collectMs`.
  */
@@ -105,12 +106,21 @@ export class TombstoneSearch {
   private readonly led = new Set<PartitionId>();
   private readonly candidates = new Map<PartitionId, Candidate>();
   private readonly expiring = new Map<PartitionId, ExpiringPartition>();
-  private scan: PartitionScan | null = null;
+  private readonly walk: RecordWalk;
+  /** The partitions that are being scanned, or whose keys are being collected. */
+  private readonly scans = new Map<PartitionId, PartitionScan>();
+  /** The position of the scan, or `null` once it has read all records. */
+  private position: { readonly partitions: PartitionId[]; after: RecordKey | null } | null = null;
+  /** The total length of the keys in {@link scans}. */
+  private heldLength = 0;
+  /** The partition whose keys are ready for a GC round, or are in one. */
+  private ready: PartitionScan | null = null;
   /** The time of the collector's last tick. */
   tickedMs = 0;
 
   constructor(options: TombstoneSearchOptions) {
     this.options = options;
+    this.walk = new RecordWalk(options.store, 'outlines');
     this.onRingChanged();
   }
 
@@ -131,7 +141,7 @@ export class TombstoneSearch {
         this.candidates.set(partition, { readyMs: 0, failureCount: 0 });
       }
     }
-    this.scan = null;
+    this.scans.clear();
   }
 
   /**
@@ -139,7 +149,7 @@ export class TombstoneSearch {
    * Returns `null` if only a scan can tell whether the partition has something to collect.
    */
   firstExpiryOf(partition: PartitionId): number | null {
-    const isPending = this.candidates.has(partition) || this.scan?.partition === partition;
+    const isPending = this.candidates.has(partition) || this.scans.has(partition);
     if (isPending || !this.led.has(partition)) return null;
     return this.expiring.get(partition)?.firstMs ?? NO_EXPIRY;
   }
@@ -150,11 +160,11 @@ export class TombstoneSearch {
   }
 
   /**
-   * The number of partitions that may contain tombstones to collect, including the one being
+   * The number of partitions that may contain tombstones to collect, including those being
    * scanned.
    */
   get candidateCount(): number {
-    return this.candidates.size + (this.scan === null ? 0 : 1);
+    return this.candidates.size + this.scans.size;
   }
 
   /** Schedules a scan if a changed local record is collectable or will expire. */
@@ -195,15 +205,22 @@ export class TombstoneSearch {
   // ------------------------------------------------------------ scanning partitions for tombstones
 
   /**
-   * Scans the next batch of records.
+   * Scans the next batch of records. No GC round may be running.
    * @returns `false` if no partition is due
    */
   advance(context: Context): boolean {
-    this.scan ??= this.beginScan(context);
-    const { scan } = this;
-    if (scan === null) return false;
-    if (!scan.isComplete) this.scanSlice(context, scan);
-    if (scan.isComplete && scan.keys.length === 0) this.endScan(context, scan);
+    this.ready = null;
+    if (this.scans.size === 0) this.beginScan(context);
+    if (this.scans.size === 0) return false;
+    this.scanSlice(context);
+    if (this.position !== null) return true;
+    for (const scan of this.scans.values()) {
+      if (scan.keys.length > 0) {
+        this.ready = scan;
+        break;
+      }
+      this.endScan(context, scan);
+    }
     return true;
   }
 
@@ -212,10 +229,10 @@ export class TombstoneSearch {
    * Returns `null` if the scan must continue first.
    */
   takeKeys(): FoundKeys | null {
-    const { scan } = this;
-    if (scan === null || scan.keys.length === 0) return null;
-    if (!scan.isComplete && !this.isFull(scan)) return null;
+    const { ready: scan } = this;
+    if (scan === null) return null;
     const { partition, keys } = scan;
+    this.heldLength -= scan.keysLength;
     scan.keys = [];
     scan.keysLength = 0;
     return { partition, keys };
@@ -226,18 +243,18 @@ export class TombstoneSearch {
     this.currentScan.hasRemainder = true;
   }
 
-  /** Ends the scan after a failed GC round. The partition is retried after a backoff. */
+  /** Removes the partition of a failed GC round from the scan. It is retried after a backoff. */
   abortScan(context: Context): void {
     this.markRemainder();
     this.endScan(context, this.currentScan);
   }
 
   private get currentScan(): PartitionScan {
-    assert(this.scan !== null, 'what is collected was looked for');
-    return this.scan;
+    assert(this.ready !== null, 'what is collected was looked for');
+    return this.ready;
   }
 
-  private beginScan(context: Context): PartitionScan | null {
+  private beginScan(context: Context): void {
     this.addExpired(context);
     const isEarly = context.probe.buggify('tombstone GC: begin at once');
     for (const [partition, { readyMs, failureCount }] of this.candidates) {
@@ -247,19 +264,18 @@ export class TombstoneSearch {
       this.candidates.delete(partition);
       const expiring = this.expiring.get(partition);
       if (expiring !== undefined) this.expiring.set(partition, { ...expiring, firstMs: NO_EXPIRY });
-      return {
+      this.scans.set(partition, {
         partition,
         failureCount,
-        after: null,
-        isComplete: false,
         readCount: 0,
         foundCount: 0,
         keys: [],
         keysLength: 0,
         hasRemainder: false,
-      };
+      });
     }
-    return null;
+    this.position = { partitions: [...this.scans.keys()], after: null };
+    this.heldLength = 0;
   }
 
   /** Adds the partitions in which a value has expired to the candidates. */
@@ -271,26 +287,34 @@ export class TombstoneSearch {
     }
   }
 
-  private scanSlice(context: Context, scan: PartitionScan): void {
-    const { outlines, limits } = this.options;
+  private scanSlice(context: Context): void {
+    const { position } = this;
+    if (position === null) return;
     const expiredMs = this.expiredByAllMs(context);
     const countMax = context.sliceOf(SLICE_COUNT);
-    const entries = outlines.entries(scan.partition, scan.after, countMax);
-    for (const { key, record } of entries) {
-      if (this.isFull(scan)) return;
-      scan.after = key;
-      scan.readCount++;
-      if (!(record instanceof Uint8Array)) continue;
-      const set = decodeVersionSet(record);
-      if (!isCollectable(set, expiredMs, limits)) {
-        this.trackExpiry(scan.partition, expiryOf(set));
-        continue;
-      }
-      scan.foundCount++;
-      scan.keys.push(key);
-      scan.keysLength += key.length;
+    const interval = { after: position.after, through: null };
+    position.after = this.walk.walk(position.partitions, interval, countMax, (entry) => {
+      this.examine(entry, expiredMs);
+      return this.ready === null;
+    });
+    if (position.after === null) this.position = null;
+  }
+
+  private examine({ partition, key, record }: PartitionEntry, expiredMs: number): void {
+    const scan = this.scans.get(partition);
+    if (scan === undefined) return;
+    scan.readCount++;
+    if (!(record instanceof Uint8Array)) return;
+    const set = decodeVersionSet(record);
+    if (!isCollectable(set, expiredMs, this.options.limits)) {
+      this.trackExpiry(scan.partition, expiryOf(set));
+      return;
     }
-    scan.isComplete = entries.length < countMax;
+    scan.foundCount++;
+    scan.keys.push(key);
+    scan.keysLength += key.length;
+    this.heldLength += key.length;
+    if (this.isFull(scan) || this.heldLength >= HELD_LENGTH_MAX) this.ready ??= scan;
   }
 
   private isFull({ keys, keysLength }: PartitionScan): boolean {
@@ -298,7 +322,7 @@ export class TombstoneSearch {
   }
 
   private endScan(context: Context, scan: PartitionScan): void {
-    this.scan = null;
+    this.scans.delete(scan.partition);
     this.scheduleRescan(context, scan);
     if (!scan.hasRemainder) return;
     const { partition, failureCount } = scan;

@@ -45,8 +45,8 @@ function createTrees(): RangeTrees {
 }
 
 function build(trees: RangeTrees): RangeTrees {
-  trees.beginScan(PARTITION);
-  for (const key of keys) trees.addScanned({ key, record: before });
+  trees.beginScan([PARTITION]);
+  for (const key of keys) trees.addScanned({ partition: PARTITION, key, record: before });
   trees.endScan();
   return trees;
 }

@@ -24,6 +24,7 @@ import { CORRUPT } from '../core/store/partition-store.ts';
 import {
   entriesIn,
   knownKeys,
+  outlinesOf,
   partitionsOf,
   replicaNodesOf,
   type StoreSet,
@@ -62,11 +63,13 @@ export class MapMetadata {
     }
     for (const store of this.stores.values()) store.commit();
     for (const store of this.stores.values()) {
-      for (const space of [store, store.hints]) {
-        for (const partition of partitionsOf(space)) {
-          for (const { key } of entriesIn(space, { partition, from: ENTRIES_START, to: null })) {
-            if (isReset(splitRecordKey(key).name)) afterWrite(store, space.remove(partition, key));
-          }
+      const { hints } = store;
+      for (const { partition, key } of outlinesOf(store, ENTRIES_START)) {
+        if (isReset(splitRecordKey(key).name)) afterWrite(store, store.remove(partition, key));
+      }
+      for (const partition of partitionsOf(hints)) {
+        for (const { key } of entriesIn(hints, { partition, from: ENTRIES_START, to: null })) {
+          if (isReset(splitRecordKey(key).name)) afterWrite(store, hints.remove(partition, key));
         }
       }
       store.commit();
@@ -88,11 +91,8 @@ export class MapMetadata {
   restoreReservation(): void {
     let highest = 0;
     for (const store of this.stores.values()) {
-      for (const partition of partitionsOf(store)) {
-        const range = { partition, from: MAP_START as RecordKey, to: null };
-        for (const { record } of entriesIn(store.outlines, range)) {
-          if (record !== CORRUPT) highest = Math.max(highest, newestSequenceNumber(record));
-        }
+      for (const { record } of outlinesOf(store, MAP_START as RecordKey)) {
+        if (record !== CORRUPT) highest = Math.max(highest, newestSequenceNumber(record));
       }
     }
     const { value, sequenceNumber } = this.read(SEQUENCE_KEY);

@@ -1,12 +1,18 @@
 /** Reads the stores of a closed cluster together, to find their damage and what survives of it. */
 import { decodeHint } from '../../actors/replica/hint-table.ts';
+import { walkOutlines } from '../../actors/replica/record-walk.ts';
 import type { PartitionId, RecordKey } from '../core/base/address.ts';
 import { copyBytes } from '../core/base/bytes.ts';
 import { mergeRecords } from '../core/clock/version-set.ts';
 import { preferenceList } from '../core/ring/preference-lists.ts';
 import type { Ring } from '../core/ring/ring.ts';
 import { coversKey, type Gap } from '../core/store/gaps.ts';
-import type { PartitionStore, RecordSpace, StoreEntry } from '../core/store/partition-store.ts';
+import type {
+  PartitionEntry,
+  PartitionStore,
+  RecordSpace,
+  StoreEntry,
+} from '../core/store/partition-store.ts';
 
 /** The open stores of a cluster, by node ID. */
 export type StoreSet = ReadonlyMap<string, PartitionStore>;
@@ -18,6 +24,14 @@ const PAGE_COUNT = 64;
 export function* partitionsOf(space: RecordSpace): Generator<PartitionId> {
   let partition = space.nextPartition(null);
   for (; partition !== null; partition = space.nextPartition(partition)) yield partition;
+}
+
+/** Lists the outlines of all partitions in one pass. The caller may remove the current record. */
+export function outlinesOf(
+  store: PartitionStore,
+  after: RecordKey | null = null,
+): Generator<PartitionEntry> {
+  return walkOutlines(store, [...partitionsOf(store)], after);
 }
 
 /** Lists the entries of a range. The caller may change the store between two entries. */

@@ -26,10 +26,9 @@ import {
 import { keyFingerprint } from '../../lib/core/store/key-hash.ts';
 import { CORRUPT, type PartitionStore } from '../../lib/core/store/partition-store.ts';
 import {
-  entriesIn,
   type KeyRange,
   knownKeys,
-  partitionsOf,
+  outlinesOf,
   replicaNodesOf,
   type StoreSet,
   survivorOf,
@@ -69,20 +68,23 @@ interface RecordScan {
   readonly factors: ReadonlySet<number>;
 }
 
+/** The number of records that are verified between two checks of the abort signal. */
+const SLICE_COUNT = 4096;
+
 /** Verifies every record of a store. */
 async function scanRecords(store: PartitionStore, signal: AbortSignal): Promise<RecordScan> {
   const corrupt: Gap[] = [];
   const factors = new Set<number>();
-  for (const partition of partitionsOf(store)) {
-    await setImmediate();
-    signal.throwIfAborted();
-    const all = entirePartitionGap(partition);
-    for (const { key, record, complete } of entriesIn(store.outlines, all)) {
-      if (record !== CORRUPT) factors.add(replicationFactorOf(record));
-      if ((complete === undefined ? record : store.get(partition, key)) !== CORRUPT) continue;
-      const version = store.remainsOf?.(partition, key)?.version ?? null;
-      corrupt.push({ ...all, from: key, to: keyAfter(key), version });
+  let count = 0;
+  for (const { partition, key, record, complete } of outlinesOf(store)) {
+    if (count++ % SLICE_COUNT === 0) {
+      await setImmediate();
+      signal.throwIfAborted();
     }
+    if (record !== CORRUPT) factors.add(replicationFactorOf(record));
+    if ((complete === undefined ? record : store.get(partition, key)) !== CORRUPT) continue;
+    const version = store.remainsOf?.(partition, key)?.version ?? null;
+    corrupt.push({ ...entirePartitionGap(partition), from: key, to: keyAfter(key), version });
   }
   return { corrupt, factors };
 }

@@ -3,6 +3,7 @@
  * part of the JSON output of `ringlet inspect` and `ringlet recover`.
  */
 
+import { walkOutlines } from '../../actors/replica/record-walk.ts';
 import { keyAfterPrefix } from '../../lib/api/bucket/scan.ts';
 import type { MapIndex } from '../../lib/api/map/index/map-index.ts';
 import { findItem } from '../../lib/api/map/item.ts';
@@ -160,12 +161,10 @@ function namedSections(stores: StoreSet, ranges: readonly LostRange[]): Section[
     if (bound && bound !== MAP_START) add(bound);
   for (const store of stores.values()) {
     for (const { key } of unconfirmedOf(store)) add(key);
-    for (const partition of partitionsOf(store)) {
-      let [entry] = store.outlines.entries(partition, null, 1);
-      while (entry !== undefined) {
-        [entry] = store.outlines.entries(partition, add(entry.key).end as RecordKey, 1);
-      }
-    }
+    const partitions = [...partitionsOf(store)];
+    let [entry] = walkOutlines(store, partitions);
+    while (entry !== undefined)
+      [entry] = walkOutlines(store, partitions, add(entry.key).end as RecordKey);
   }
   return [...sections.keys()].sort().map((start) => sections.get(start)!);
 }

@@ -49,6 +49,8 @@ function isRequest({ kind }: Message): boolean {
 
 const node = integer(0, ADDRESS_MAX);
 const partition = integer();
+const partitions: Schema = (value) =>
+  Array.isArray(value) && value.length > 0 && value.every((one) => partition(one));
 const skewMs: Schema = (value) => typeof value === 'number' && Math.abs(value) <= SKEW_MS_MAX;
 
 const parameterSchemas = {
@@ -68,7 +70,12 @@ const parameterSchemas = {
   stats: tuple(),
   diskReport: tuple(),
   checkFiles: tuple(node, flag),
-  listRecords: tuple(node, oneOf('records', 'hints'), partition, either(oneOf(null), text)),
+  listRecords: tuple(
+    node,
+    oneOf('records', 'hints'),
+    either(oneOf(null), partitions),
+    either(oneOf(null), text),
+  ),
   readHint: tuple(node, partition, text),
   ringReports: tuple(),
   lostStores: tuple(),

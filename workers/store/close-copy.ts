@@ -13,8 +13,9 @@ import fs from 'node:fs';
 import type Database from 'better-sqlite3';
 import { retirement } from '../../actors/replica/dot-floor.ts';
 import { PartitionTrees } from '../../actors/replica/partition-trees.ts';
+import { walkOutlines } from '../../actors/replica/record-walk.ts';
 import { type PartitionState, snapshotEntries } from '../../actors/replica/shutdown-snapshot.ts';
-import type { PartitionId } from '../../lib/core/base/address.ts';
+import { allPartitions, type PartitionId } from '../../lib/core/base/address.ts';
 import { expiryOfOnlyValue, NO_EXPIRY } from '../../lib/core/clock/version-set.ts';
 import { keyspaceIdOf } from '../../lib/core/store/keyspace-id.ts';
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
@@ -23,12 +24,13 @@ import { logSuffixes } from '../wal/file-names.ts';
 import { FrozenBuffer } from '../wal/frozen-buffer.ts';
 import type { WalRow } from '../wal/logged-rows.ts';
 import { WriteBuffer } from '../wal/write-buffer.ts';
+import { LayeredReader } from './layered-reader.ts';
 import { CorruptFileError } from './store-errors.ts';
 import type { OpenStoreFile } from './store-file.ts';
 import { MetaWriter } from './store-meta.ts';
 import { RecordTables } from './tables/record-tables.ts';
 
-/** The number of records that are written or read at a time. */
+/** The number of records that are written at a time. */
 const SLICE_COUNT = 512;
 
 /** The size of SQLite's WAL, in pages, at which a checkpoint runs. */
@@ -64,9 +66,7 @@ export function* closeCopy(
     throw new CorruptFileError('the write-ahead log has changed since it was verified');
   yield* flush(database, tables, buffer);
 
-  const partitions: PartitionState[] = [];
-  for (let id = 0; id < settings.partitionCount; id++)
-    partitions.push(yield* scanPartition(tables, id as PartitionId, settings.spentCountMax));
+  const partitions = yield* scanPartitions(tables, settings);
   const stamp = { ...settings, incarnation: meta.incarnation, commitNumber: lastNumber };
   const metadata = new WriteBuffer();
   for (const { key, record } of [...snapshotEntries(stamp, (id) => partitions[id]!), retirement])
@@ -96,22 +96,24 @@ function* flush(
   buffer.release();
 }
 
-function* scanPartition(
+function* scanPartitions(
   tables: RecordTables,
-  partition: PartitionId,
-  spentCountMax: number,
-): Generator<void, PartitionState> {
-  const trees = new PartitionTrees();
-  let expiryMs: number | null = NO_EXPIRY;
-  let page = tables.entries(partition, null, SLICE_COUNT);
-  for (; page.length > 0; page = tables.entries(partition, page.at(-1)!.key, SLICE_COUNT)) {
-    for (const { key, record, complete } of page) {
-      if (record === CORRUPT) throw new CorruptFileError('a flushed record fails its checksum');
-      trees.add(key, record, complete);
-      const ownMs = expiryOfOnlyValue(record, spentCountMax);
-      expiryMs = expiryMs === null || ownMs === null ? null : Math.min(expiryMs, ownMs);
-      yield;
-    }
+  { partitionCount, spentCountMax }: Pick<CopyClosing, 'partitionCount' | 'spentCountMax'>,
+): Generator<void, PartitionState[]> {
+  const partitions = allPartitions(partitionCount);
+  const states = partitions.map(() => ({
+    trees: new PartitionTrees(),
+    expiryMs: NO_EXPIRY as number | null,
+  }));
+  const reader = new LayeredReader([], tables);
+  for (const { partition, key, record, complete } of walkOutlines(reader, partitions)) {
+    if (record === CORRUPT) throw new CorruptFileError('a flushed record fails its checksum');
+    const state = states[partition]!;
+    const { trees, expiryMs } = state;
+    trees.add(key, record, complete);
+    const ownMs = expiryOfOnlyValue(record, spentCountMax);
+    state.expiryMs = expiryMs === null || ownMs === null ? null : Math.min(expiryMs, ownMs);
+    yield;
   }
-  return { trees, expiryMs };
+  return states;
 }

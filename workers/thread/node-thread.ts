@@ -10,7 +10,12 @@
 
 import type { MessagePort } from 'node:worker_threads';
 import { decodeHint } from '../../actors/replica/hint-table.ts';
-import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import {
+  type ActorAddress,
+  allPartitions,
+  type PartitionId,
+  type RecordKey,
+} from '../../lib/core/base/address.ts';
 import { runDetached } from '../../lib/core/base/async-context.ts';
 import { copyBytes } from '../../lib/core/base/bytes.ts';
 import { encodeError } from '../../lib/core/error-serialization.ts';
@@ -124,6 +129,7 @@ export class NodeThread {
     idleHeap: IdleHeap | null = null,
   ) {
     const { config } = task;
+    this.partitions = allPartitions(config.partitions);
     this.task = task;
     this.nodeCount = task.nodeCount;
     this.idleHeap = idleHeap;
@@ -463,12 +469,14 @@ export class NodeThread {
   listRecords(
     address: ActorAddress,
     space: ListedSpace,
-    partition: PartitionId,
+    partitions: readonly PartitionId[] | null,
     after: RecordKey | null,
   ): ReplicaPage {
-    return this.readStore(address, (store) =>
-      listReplicas(store, space, partition, after, hostTime.wallMs),
+    const page = this.readStore(address, (store) =>
+      listReplicas(store, space, partitions ?? this.partitions, after, hostTime.wallMs),
     );
+    if (space === 'hints' || after !== null) return page;
+    return { ...page, recordCount: nodeOf(this.cell(address)).counters.recordCount };
   }
 
   /**

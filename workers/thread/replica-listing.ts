@@ -2,6 +2,7 @@
  * Lists the replicas in a node's store as digests, so that the host can compare them across nodes.
  */
 import { decodeHint } from '../../actors/replica/hint-table.ts';
+import { RecordWalk } from '../../actors/replica/record-walk.ts';
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { hasNoValue } from '../../lib/core/clock/item-tag.ts';
 import {
@@ -15,8 +16,8 @@ import type { ListedSpace, ReplicaPage, StoredReplica } from '../../lib/core/run
 import { recordDigest } from '../../lib/core/store/digest.ts';
 import {
   CORRUPT,
+  type PartitionEntry,
   type PartitionStore,
-  type StoreEntry,
 } from '../../lib/core/store/partition-store.ts';
 
 /** The maximum number of rows in a page of a listing. Reading a page blocks the thread. */
@@ -26,34 +27,49 @@ const PAGE_COUNT_MAX = 64;
 export function listReplicas(
   store: PartitionStore,
   space: ListedSpace,
+  partitions: readonly PartitionId[],
+  after: RecordKey | null,
+  wallMs: number,
+): ReplicaPage {
+  if (space === 'hints') return listHints(store, partitions[0]!, after, wallMs);
+  const copies: StoredReplica[] = [];
+  const walk = new RecordWalk(store, 'records');
+  const through = walk.walk(partitions, { after, through: null }, PAGE_COUNT_MAX, (entry) => {
+    copies.push(replicaOf(entry, space, wallMs));
+    return true;
+  });
+  return { copies, through, nextPartition: null };
+}
+
+function listHints(
+  { hints }: PartitionStore,
   partition: PartitionId,
   after: RecordKey | null,
   wallMs: number,
 ): ReplicaPage {
-  const rows = space === 'hints' ? store.hints : store;
-  const entries = rows.entries(partition, after, PAGE_COUNT_MAX);
+  const entries = hints.entries(partition, after, PAGE_COUNT_MAX);
   return {
-    copies: entries.map((entry) => replicaOf(entry, space, wallMs)),
-    hasMore: entries.length === PAGE_COUNT_MAX,
-    nextPartition: rows.nextPartition(partition),
+    copies: entries.map((entry) => replicaOf({ ...entry, partition }, 'hints', wallMs)),
+    through: entries[PAGE_COUNT_MAX - 1]?.key ?? null,
+    nextPartition: hints.nextPartition(partition),
   };
 }
 
 function replicaOf(
-  { key, record: row }: StoreEntry,
+  { partition, key, record: row }: PartitionEntry,
   space: ListedSpace,
   wallMs: number,
 ): StoredReplica {
-  if (row === CORRUPT) return { key, content: null };
+  if (row === CORRUPT) return { partition, key, content: null };
   const record = space === 'hints' ? decodeHint(row).record : row;
   const content = {
     digest: recordDigest(key, record),
     replicationFactor: replicationFactorOf(record),
   };
   if (hasNoValue(key, record, wallMs))
-    return { key, content: { ...content, collectedDigest: null } };
+    return { partition, key, content: { ...content, collectedDigest: null } };
   const set = decodeVersionSet(record);
-  if (unusedEntryCount(set) === 0) return { key, content };
+  if (unusedEntryCount(set) === 0) return { partition, key, content };
   const collectedDigest = recordDigest(key, encodeVersionSet(withoutUnusedEntries(set)));
-  return { key, content: { ...content, collectedDigest } };
+  return { partition, key, content: { ...content, collectedDigest } };
 }

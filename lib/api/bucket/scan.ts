@@ -301,16 +301,11 @@ function* liveRecords(
 
 /** Returns the request that counts a slice of a map's items, without those expired at `wallMs`. */
 export function countRequest(
-  {
-    partition,
-    from,
-    to,
-    countMax,
-  }: Pick<PageRequest, 'from' | 'to' | 'countMax'> & { readonly partition: PartitionId },
+  { partitions, from, to, countMax }: Pick<PageRequest, 'partitions' | 'from' | 'to' | 'countMax'>,
   wallMs: number,
 ): PageRequest {
   return {
-    partitions: [partition],
+    partitions,
     from,
     to,
     order: 'ascending',

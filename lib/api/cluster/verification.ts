@@ -3,7 +3,9 @@
  * rows rather than the Merkle trees of anti-entropy (Dynamo §4.7), because a bug in those trees
  * would hide itself.
  *
- * Invariant: only the keys and digests of one partition are in memory at a time.
+ * Each node lists all partitions in one pass, and the lists are merged by key.
+ *
+ * Invariant: at most two pages of keys and digests from each node are in memory at a time.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
 import { intervalOf } from '../../core/base/key-interval.ts';
@@ -12,6 +14,7 @@ import type { PreferenceLists } from '../../core/ring/preference-lists.ts';
 import type {
   ClusterHost,
   ListedSpace,
+  ReplicaPage,
   ReplicaSummary,
   StoredReplica,
 } from '../../core/runtime/host.ts';
@@ -58,10 +61,11 @@ export interface VerifyReport {
 
 /** Options for `cluster.verify`. */
 export interface VerifyOptions {
-  /** Aborts the check after the current partition. The call then rejects with RINGLET_ABORTED. */
+  /** Aborts the check. The call then rejects with RINGLET_ABORTED. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * Called with the number of partitions compared so far and the total number of partitions. If the
+   * Called with the progress so far and the total number of partitions. All partitions are compared
+   * together, so `doneCount` is the completed fraction of the work times `partitionCount`. If the
    * callback throws, the check fails with that error.
    */
   readonly onProgress?: ((doneCount: number, partitionCount: number) => void) | undefined;
@@ -74,17 +78,20 @@ export interface VerifyScope {
   readonly preferenceLists: PreferenceLists;
 }
 
-/** One node's replicas of the keys in a partition. */
-interface NodeReplicas {
+/** The position of a listing on one node. */
+interface NodeCursor {
   readonly node: ActorAddress;
-  readonly copies: readonly StoredReplica[];
+  /** The replicas that have been listed but not yet compared. */
+  readonly copies: StoredReplica[];
+  after: RecordKey | null;
+  isComplete: boolean;
 }
 
-interface PartitionReplicas {
-  readonly holdings: readonly NodeReplicas[];
-  /** The next partition in which any node has a record, or `null` if there is none. */
-  readonly next: PartitionId | null;
-}
+/** A description of the replicas of each key that differs, by partition. */
+type Differences = Map<PartitionId, Map<RecordKey, string>>;
+
+/** A node's next page is requested once fewer of its replicas than this wait for comparison. */
+const WAITING_COUNT_MIN = 64;
 
 /** The replicas of one key, by node. A corrupt replica is `null`. */
 type ReplicasByNode = Map<ActorAddress, ReplicaSummary | null>;
@@ -102,17 +109,18 @@ export async function verifyReplicas(
 }
 
 /**
- * Compares the replicas of the keys with a prefix in one partition.
+ * Compares the replicas of the keys with a prefix in some partitions.
  *
  * @returns a description of the replicas of each key that is not identical on its replica nodes, or
  * that another node stores. It is `null` if a node is down
  */
 export function findDifferences(
   scope: VerifyScope,
-  partition: PartitionId,
+  partitions: readonly PartitionId[],
   prefix: string,
-): Promise<ReadonlyMap<RecordKey, string> | null> {
-  return new Verification(scope, {}, prefix).differencesIn(partition);
+  signal?: AbortSignal,
+): Promise<Differences | null> {
+  return new Verification(scope, { signal }, prefix).differencesIn(partitions);
 }
 
 /**
@@ -135,6 +143,10 @@ class Verification {
   /** Only keys with this prefix are read. */
   private readonly prefix: string;
   private readonly reached: Set<ActorAddress>;
+  /** The number of records that the nodes store, and the number that they have listed. */
+  private storedCount = 0;
+  private listedCount = 0;
+  private doneCount = 0;
   private readonly counts: Counts = {
     keyCount: 0,
     divergedCount: 0,
@@ -154,25 +166,22 @@ class Verification {
 
   async run(): Promise<VerifyReport> {
     const { partitionCount, nodes } = this.scope;
-    await this.scan('hints', (_, holdings) => this.countHints(holdings));
-    await this.scan('records', (partition, holdings) => {
-      this.compare(partition, holdings);
-      this.options.onProgress?.(partition + 1, partitionCount);
-    });
+    await this.hintCountIn(undefined);
+    await this.compareRecords(null, null);
     this.options.onProgress?.(partitionCount, partitionCount);
     this.counts.downCount = nodes.length - this.reached.size;
     return this.counts;
   }
 
-  async differencesIn(partition: PartitionId): Promise<ReadonlyMap<RecordKey, string> | null> {
-    const { holdings } = await this.read('records', partition);
-    return this.hasReachedAll ? this.compare(partition, holdings) : null;
+  async differencesIn(partitions: readonly PartitionId[]): Promise<Differences | null> {
+    const differences: Differences = new Map();
+    const isAll = partitions.length === this.scope.partitionCount;
+    if (partitions.length > 0) await this.compareRecords(isAll ? null : partitions, differences);
+    return this.hasReachedAll ? differences : null;
   }
 
   async hintCountIn(partition: PartitionId | undefined): Promise<number | null> {
-    if (partition === undefined)
-      await this.scan('hints', (_, holdings) => this.countHints(holdings));
-    else this.countHints((await this.read('hints', partition)).holdings);
+    await Promise.all([...this.reached].map((node) => this.countHints(node, partition)));
     return this.hasReachedAll ? this.counts.hintCount : null;
   }
 
@@ -180,84 +189,82 @@ class Verification {
     return this.reached.size === this.scope.nodes.length;
   }
 
-  /** Visits, in order, each partition in which any node has a record. */
-  private async scan(
-    space: ListedSpace,
-    visit: (partition: PartitionId, holdings: readonly NodeReplicas[]) => void,
-  ): Promise<void> {
-    for (let partition: PartitionId | null = 0 as PartitionId; partition !== null; ) {
-      checkAborted('verify()', this.options.signal);
-      const { holdings, next }: PartitionReplicas = await this.read(space, partition);
-      visit(partition, holdings);
-      partition = next;
-    }
+  private cursorOf(node: ActorAddress): NodeCursor {
+    return { node, copies: [], after: intervalOf(this.prefix).after, isComplete: false };
   }
 
-  private async read(space: ListedSpace, partition: PartitionId): Promise<PartitionReplicas> {
-    const holdings: NodeReplicas[] = [];
-    let next: PartitionId | null = null;
-    const collect = async (node: ActorAddress): Promise<void> => {
-      const { copies, nextPartition } = await this.list(node, space, partition);
-      holdings.push({ node, copies });
-      if (next === null || (nextPartition !== null && nextPartition < next)) next = nextPartition;
-    };
-    await Promise.all([...this.reached].map(collect));
-    return { holdings: holdings.filter(({ node }) => this.reached.has(node)), next };
-  }
-
-  /**
-   * Lists a node's records in a partition. If the node goes down, it is excluded from the
-   * comparison.
-   */
-  private async list(
-    node: ActorAddress,
+  /** Lists a node's next page. If the node goes down, it is excluded from the comparison. */
+  private async advance(
+    cursor: NodeCursor,
     space: ListedSpace,
-    partition: PartitionId,
-  ): Promise<{ copies: StoredReplica[]; nextPartition: PartitionId | null }> {
-    const copies: StoredReplica[] = [];
+    partitions: readonly PartitionId[] | null,
+  ): Promise<ReplicaPage | null> {
     const { prefix } = this;
-    const interval = intervalOf(prefix);
+    const end = intervalOf(prefix).through;
     try {
-      for (let { after } = interval; ; ) {
-        const page = await this.scope.host.listRecords(node, space, partition, after);
-        copies.push(...page.copies.filter(({ key }) => key.startsWith(prefix)));
-        after = page.copies.at(-1)?.key ?? null;
-        const isPastPrefix =
-          after !== null && interval.through !== null && after > interval.through;
-        if (!page.hasMore || isPastPrefix) return { copies, nextPartition: page.nextPartition };
-      }
+      const page = await this.scope.host.listRecords(cursor.node, space, partitions, cursor.after);
+      cursor.copies.push(...page.copies.filter(({ key }) => key.startsWith(prefix)));
+      cursor.after = page.through;
+      cursor.isComplete = page.through === null || (end !== null && page.through > end);
+      return page;
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_NODE_STOPPED')) throw error;
-      this.reached.delete(node);
-      return { copies: [], nextPartition: null };
+      this.reached.delete(cursor.node);
+      cursor.copies.length = 0;
+      cursor.isComplete = true;
+      return null;
     }
   }
 
-  private countHints(holdings: readonly NodeReplicas[]): void {
-    for (const { copies } of holdings) {
-      this.counts.hintCount += copies.length;
-      this.counts.damagedCount += copies.filter(({ content }) => content === null).length;
-    }
-  }
-
-  /** Compares the replicas of each key in a partition, and describes the keys that differ. */
-  private compare(
-    partition: PartitionId,
-    holdings: readonly NodeReplicas[],
-  ): Map<RecordKey, string> {
-    const copiesByKey = new Map<RecordKey, ReplicasByNode>();
-    for (const { node, copies } of holdings) {
-      for (const { key, content } of copies) {
-        const found = copiesByKey.get(key);
-        if (found === undefined) copiesByKey.set(key, new Map([[node, content]]));
-        else found.set(node, content);
+  private async countHints(node: ActorAddress, only: PartitionId | undefined): Promise<void> {
+    let cursor = this.cursorOf(node);
+    for (let partition: PartitionId | null = only ?? (0 as PartitionId); partition !== null; ) {
+      checkAborted('verify()', this.options.signal);
+      const page = await this.advance(cursor, 'hints', [partition]);
+      for (const { content } of cursor.copies.splice(0)) {
+        this.counts.hintCount++;
+        if (content === null) this.counts.damagedCount++;
       }
+      if (!cursor.isComplete) continue;
+      partition = only === undefined ? (page?.nextPartition ?? null) : null;
+      cursor = this.cursorOf(node);
     }
-    const differences = new Map<RecordKey, string>();
-    for (const [key, copies] of copiesByKey) {
-      if (!this.checkKey(partition, copies)) differences.set(key, describe(copies));
+  }
+
+  /** @param differences Receives the keys that differ, for a repair. */
+  private async compareRecords(
+    partitions: readonly PartitionId[] | null,
+    differences: Differences | null,
+  ): Promise<void> {
+    const cursors = [...this.reached].map((node) => this.cursorOf(node));
+    let open = cursors;
+    do {
+      checkAborted(differences === null ? 'verify()' : 'repair()', this.options.signal);
+      const low = open.filter(({ copies }) => copies.length < WAITING_COUNT_MIN);
+      const pages = await Promise.all(low.map((one) => this.advance(one, 'records', partitions)));
+      open = open.filter(({ isComplete }) => !isComplete);
+      const [through = null] = open.map(({ after }) => after).sort();
+      for (const [partition, keys] of takeThrough(cursors, through)) {
+        for (const [key, copies] of keys) {
+          if (this.checkKey(partition, copies) || differences === null) continue;
+          if (!differences.has(partition)) differences.set(partition, new Map());
+          differences.get(partition)!.set(key, describe(copies));
+        }
+      }
+      this.reportProgress(pages);
+    } while (open.length > 0);
+  }
+
+  private reportProgress(pages: readonly (ReplicaPage | null)[]): void {
+    const { partitionCount } = this.scope;
+    for (const page of pages) {
+      this.storedCount += page?.recordCount ?? 0;
+      this.listedCount += page?.copies.length ?? 0;
     }
-    return differences;
+    if (this.listedCount >= this.storedCount) return;
+    const doneCount = Math.floor((partitionCount * this.listedCount) / this.storedCount);
+    if (doneCount > this.doneCount) this.options.onProgress?.(doneCount, partitionCount);
+    this.doneCount = doneCount;
   }
 
   /**
@@ -289,6 +296,24 @@ class Verification {
     }
     return isEqual && copies.size === owners.length;
   }
+}
+
+/** Removes the replicas up to a key that all nodes have reached, and groups them by their key. */
+function takeThrough(
+  cursors: readonly NodeCursor[],
+  through: RecordKey | null,
+): Map<PartitionId, Map<RecordKey, ReplicasByNode>> {
+  const taken = new Map<PartitionId, Map<RecordKey, ReplicasByNode>>();
+  for (const { node, copies } of cursors) {
+    const count = copies.findLastIndex(({ key }) => through === null || key <= through) + 1;
+    for (const { partition, key, content } of copies.splice(0, count)) {
+      if (!taken.has(partition)) taken.set(partition, new Map());
+      const keys = taken.get(partition)!;
+      if (!keys.has(key)) keys.set(key, new Map());
+      keys.get(key)!.set(node, content);
+    }
+  }
+  return taken;
 }
 
 /** Returns a string that changes whenever one of the replicas does. */

@@ -1,13 +1,15 @@
 /**
- * Counts the items of a key range on the nodes, in bounded slices of each partition. A slice whose
- * replicas agree arrives as a number, and any other as a page of merged keys.
+ * Counts the items of a key range on the nodes, in bounded slices of each group of partitions with the
+ * same replica nodes. A slice whose replicas agree arrives as a number, and any other as a page of
+ * merged keys.
  *
  * Invariant: an item that exists throughout the call is counted exactly once, as in a scan.
  */
-import { keyAfter, type PartitionId, type RecordKey } from '../../core/base/address.ts';
+import { keyAfter, type RecordKey } from '../../core/base/address.ts';
 import { inParallel } from '../../core/base/parallel.ts';
 import { expiryOfRecord, SiblingCursor } from '../../core/clock/sibling-cursor.ts';
 import { partitionOf } from '../../core/ring/ring.ts';
+import { type PartitionGroup, partitionGroups } from '../../core/scan/partition-groups.ts';
 import { countRequest } from '../bucket/scan.ts';
 import type { RequestSettings } from '../client/client.ts';
 import { currentItem } from './item.ts';
@@ -22,9 +24,9 @@ import { type ItemScanEnvironment, readListedItem, scanItemBatches } from './ite
 const FIRST_SLICES = { countMax: 64, parallelCount: 64 };
 const LATER_SLICES = { countMax: 1024, parallelCount: 4 };
 
-/** The position of a count in one partition. `from` is `null` once the partition is complete. */
+/** The position of a count in one group. `from` is `null` once the group is complete or was split. */
 interface Cursor {
-  readonly partition: PartitionId;
+  readonly partitions: PartitionGroup;
   from: RecordKey | null;
 }
 
@@ -37,43 +39,53 @@ export async function countItems(
   const { client, ring, items, time } = environment;
   if (!(await items.ready(settings))) return countInDoubt(environment, scan, settings);
   if (scan.from >= scan.to) return 0;
+  const groups = scan.isHomeOnly
+    ? [[scan.home ?? partitionOf(ring, scan.from)]]
+    : partitionGroups(client.ring, settings.replication);
+  const waiting: Cursor[] = groups.map((partitions) => ({ partitions, from: scan.from }));
   let total = 0;
 
   async function countSlice(cursor: Cursor, countMax: number): Promise<void> {
-    const { partition } = cursor;
+    const { partitions } = cursor;
     const wanted = countRequest(
-      { partition, from: cursor.from!, to: scan.to, countMax },
+      { partitions, from: cursor.from!, to: scan.to, countMax },
       time.wallMs,
     );
-    const { page, count } = await client.scan(wanted, settings);
+    const { page, count, mustSplit } = await client.scan(wanted, settings);
+    if (mustSplit) {
+      for (const partition of partitions)
+        waiting.push({ partitions: [partition], from: cursor.from });
+      cursor.from = null;
+      return;
+    }
     total += count;
-    const ambiguous: RecordKey[] = [];
+    const ambiguous: number[] = [];
     for (const [index, record] of page.records.entries()) {
       // Without their values, siblings do not show whether the newest one is a delete.
-      if (record === null || new SiblingCursor(record).count > 1) ambiguous.push(page.keys[index]!);
+      if (record === null || new SiblingCursor(record).count > 1) ambiguous.push(index);
       else if (expiryOfRecord(record) > wanted.wallMs) total++;
     }
-    for (const recordKey of ambiguous) {
+    for (const index of ambiguous) {
+      const [partition, recordKey] = [page.partitions[index]!, page.keys[index]!];
       const { value } = await readListedItem(environment, { partition, recordKey }, settings);
       if (value !== null) total++;
     }
     cursor.from = page.through === null ? null : keyAfter(page.through);
   }
 
-  const partitions = scan.isHomeOnly
-    ? [scan.home ?? partitionOf(ring, scan.from)]
-    : Array.from({ length: ring.partitionCount }, (_, index) => index as PartitionId);
-  const cursors: Cursor[] = partitions.map((partition) => ({ partition, from: scan.from }));
-  if (cursors.length > 1) {
-    await inParallel(cursors, FIRST_SLICES.parallelCount, (cursor) =>
-      countSlice(cursor, FIRST_SLICES.countMax),
-    );
-  }
   let hasEnded = false;
   try {
-    await inParallel(cursors, LATER_SLICES.parallelCount, async (cursor) => {
-      while (cursor.from !== null && !hasEnded) await countSlice(cursor, LATER_SLICES.countMax);
-    });
+    while (waiting.length > 0) {
+      const cursors = waiting.splice(0);
+      if (cursors.length > 1) {
+        await inParallel(cursors, FIRST_SLICES.parallelCount, (cursor) =>
+          countSlice(cursor, FIRST_SLICES.countMax),
+        );
+      }
+      await inParallel(cursors, LATER_SLICES.parallelCount, async (cursor) => {
+        while (cursor.from !== null && !hasEnded) await countSlice(cursor, LATER_SLICES.countMax);
+      });
+    }
   } finally {
     hasEnded = true;
   }

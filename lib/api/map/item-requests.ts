@@ -119,7 +119,12 @@ export class ItemRequests {
     { partition, recordKey }: ItemLocation,
     settings: TimedSettings,
   ): Steps<boolean> {
-    const slice = { partition, from: recordKey, to: keyAfter(recordKey), countMax: 1 };
+    const slice = {
+      partitions: [partition],
+      from: recordKey,
+      to: keyAfter(recordKey),
+      countMax: 1,
+    };
     const wanted = countRequest(slice, this.time.wallMs);
     const { count } = yield* wait<ScanResult>((onDone, onFailed) =>
       this.client.startScan(wanted, this.remaining(settings), onDone, onFailed),

@@ -50,6 +50,10 @@ export function clientAddress(index: number): ActorAddress {
   return (CLIENT_ADDRESS_MIN + index) as ActorAddress;
 }
 
+export function allPartitions(length: number): PartitionId[] {
+  return Array.from({ length }, (_, id) => id as PartitionId);
+}
+
 /**
  * Returns the prefix of all record keys of a bucket: the length of its name in one byte, followed
  * by the name.

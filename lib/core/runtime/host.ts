@@ -133,18 +133,21 @@ export interface StoredHint {
 
 /** One node's replica of a record. */
 export interface StoredReplica {
+  readonly partition: PartitionId;
   readonly key: RecordKey;
   /** The summary of the replica, or `null` if it is corrupt. */
   readonly content: ReplicaSummary | null;
 }
 
-/** A page of the replicas that a node stores for one partition, in key order. */
+/** A page of the replicas that a node stores for some partitions, in key order. */
 export interface ReplicaPage {
   readonly copies: readonly StoredReplica[];
-  /** True if the partition may have more replicas after this page. */
-  readonly hasMore: boolean;
-  /** The next partition for which the store has records, or `null` if this is the last one. */
+  /** The key after which the next page starts, or `null` if this is the last page. */
+  readonly through: RecordKey | null;
+  /** For hints, the next partition that has any. It is `null` for records. */
   readonly nextPartition: PartitionId | null;
+  /** The approximate number of all the node's records. Only a first page of records has it. */
+  readonly recordCount?: number;
 }
 
 /**
@@ -311,12 +314,13 @@ export interface ClusterHost<Stats> extends RingHost {
    * Lists a page of the records in a node's store. For a hint, it describes the record that the
    * hint contains.
    *
+   * @param partitions `null` stands for all partitions. Hints are listed only for the first one.
    * @param after The key after which the page starts, or `null` to start at the first key.
    */
   listRecords(
     address: ActorAddress,
     space: ListedSpace,
-    partition: PartitionId,
+    partitions: readonly PartitionId[] | null,
     after: RecordKey | null,
   ): Promise<ReplicaPage>;
   /**

@@ -2,7 +2,7 @@
  * Divides a ring into groups of partitions that have the same replica nodes. The partitions of a group
  * share their coordinators and quorums, so a scan reads them with one request.
  */
-import type { ActorAddress, PartitionId } from '../base/address.ts';
+import { type ActorAddress, allPartitions, type PartitionId } from '../base/address.ts';
 import type { Replication } from '../config/replication.ts';
 import { PreferenceLists } from '../ring/preference-lists.ts';
 import type { Ring } from '../ring/ring.ts';
@@ -27,14 +27,16 @@ export function partitionGroups(
 
 function findGroups(ring: Ring, n: number, isLocal: boolean): PartitionGroup[] {
   const lists = new PreferenceLists(ring);
-  const partitions = Array.from({ length: ring.partitionCount }, (_, id) => id as PartitionId);
-  const groups = Map.groupBy(partitions, (partition) => {
+  const groups = Map.groupBy(allPartitions(ring.partitionCount), (partition) => {
     const nodes = lists.of(partition, n);
-    const block = Math.floor(partition / SCAN_PARTITION_COUNT_MAX);
     // The order of the nodes decides which zone serves a local quorum.
-    return `${block} ${isLocal ? nodes : nodes.toSorted()}`;
+    return `${isLocal ? nodes : nodes.toSorted()}`;
   });
-  return [...groups.values()];
+  const parts: PartitionGroup[] = [];
+  for (const group of groups.values()) {
+    while (group.length > 0) parts.push(group.splice(0, SCAN_PARTITION_COUNT_MAX));
+  }
+  return parts;
 }
 
 export function areSameNodes(a: readonly ActorAddress[], b: readonly ActorAddress[]): boolean {

@@ -101,7 +101,7 @@ export function* countedRecord(
 ): Steps<null | 'omitted'> {
   // With a limit above 1, the nodes keep a summary of the range, so later counts check that too.
   const wanted = countRequest(
-    { partition, from: recordKey, to: keyAfter(recordKey), countMax: 2 },
+    { partitions: [partition], from: recordKey, to: keyAfter(recordKey), countMax: 2 },
     0,
   );
   const { page, count } = yield* wait<ScanResult>((onDone, onFailed) =>

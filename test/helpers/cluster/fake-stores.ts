@@ -4,10 +4,14 @@
  */
 
 import type { VerifyScope } from '../../../lib/api/cluster/verification.ts';
-import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
+import {
+  type ActorAddress,
+  nodeAddress,
+  type PartitionId,
+} from '../../../lib/core/base/address.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { PreferenceLists } from '../../../lib/core/ring/preference-lists.ts';
-import type { StoredReplica } from '../../../lib/core/runtime/host.ts';
+import type { ListedSpace, StoredReplica } from '../../../lib/core/runtime/host.ts';
 import { recordDigest } from '../../../lib/core/store/digest.ts';
 import { equalMembers } from '../protocol/ring-members.ts';
 import { bytesOf, keyOf } from '../store/store-fixture.ts';
@@ -30,11 +34,13 @@ const preferenceLists = new PreferenceLists({
  */
 export type Row = readonly [partition: number, key: string, record: string | null];
 
-function copyOf([, text, record]: Row): StoredReplica {
+function copyOf([id, text, record]: Row): StoredReplica {
+  const partition = id as PartitionId;
   const key = keyOf(text);
-  if (record === null) return { key, content: null };
+  if (record === null) return { partition, key, content: null };
   const n = /^(\d):/.exec(record)?.[1] ?? '3';
   return {
+    partition,
     key,
     content: { digest: recordDigest(key, bytesOf(record)), replicationFactor: Number(n) },
   };
@@ -45,7 +51,7 @@ export interface FakeHost {
   readonly hints?: readonly (readonly Row[])[];
   /** The nodes that are down. Listing their records throws `RINGLET_NODE_STOPPED`. */
   readonly down?: Set<ActorAddress>;
-  readonly onList?: (node: ActorAddress, partition: number) => void;
+  readonly onList?: (node: ActorAddress, space: ListedSpace, after: string | null) => void;
 }
 
 /** Creates a scope whose host lists the given records in pages of two. */
@@ -54,19 +60,25 @@ export function scopeOf({ records, hints = [], down = new Set(), onList }: FakeH
     ringReports: async () => [],
     checkFiles: async () => {},
     isUp: (node) => !down.has(node),
-    async listRecords(node, space, partition, after) {
-      onList?.(node, partition);
+    async listRecords(node, space, partitions, after) {
+      onList?.(node, space, after);
       if (down.has(node)) throw new RingletError('RINGLET_NODE_STOPPED', 'the node is down');
       const rows = (space === 'hints' ? hints : records)[node] ?? [];
-      const found = rows
-        .filter(([at, key]) => at === partition && (after === null || key > after))
-        .sort(([, a], [, b]) => (a < b ? -1 : 1))
-        .slice(0, 2);
-      const later = rows.map(([at]) => at).filter((at) => at > partition);
-      const nextPartition = later.length === 0 ? null : Math.min(...later);
-      return { copies: found.map(copyOf), hasMore: found.length === 2, nextPartition } as Awaited<
-        ReturnType<VerifyScope['host']['listRecords']>
-      >;
+      const rest = rows
+        .map(copyOf)
+        .filter(({ partition }) => partitions?.includes(partition) ?? true)
+        .filter(({ key }) => after === null || key > after)
+        .sort((a, b) => (a.key < b.key ? -1 : 1));
+      const through = rest[1]?.key ?? null;
+      const later = rows
+        .map(([at]) => at)
+        .filter((at) => space === 'hints' && at > partitions![0]!);
+      return {
+        copies: rest.filter(({ key }) => through === null || key <= through),
+        through,
+        nextPartition: later.length === 0 ? null : (Math.min(...later) as PartitionId),
+        recordCount: after === null ? rows.length : 0,
+      };
     },
   };
   return { host, nodes: NODES, partitionCount: PARTITION_COUNT, preferenceLists };

@@ -63,7 +63,10 @@ export class OpenLoop {
     const partition = partitionOf(client.ring, key);
     const percent = random.int(100);
     if (percent < scanPercent) {
-      const wanted = countRequest({ partition, from: key, to: keyAfter(key), countMax: 1 }, 0);
+      const wanted = countRequest(
+        { partitions: [partition], from: key, to: keyAfter(key), countMax: 1 },
+        0,
+      );
       client.startScan(wanted, settings, onDone, fail);
     } else if (percent < 100 - setPercent) {
       client.startGet(partition, key, 'quorum', settings, onDone, fail);

@@ -62,8 +62,8 @@ export const antiEntropyMutants: readonly Mutant[] = [
     changes: [
       {
         file: rangeTrees,
-        replace: 'if (scan !== null && hasPassed(scan, partition, key)) {',
-        by: 'if (false) {',
+        replace: 'if (scanned?.change(key, before, after, complete) === false)',
+        by: 'if (false)',
       },
     ],
     test: { file: 'test/unit/replica/range-trees.test.ts', title: 'behind and ahead of its scan' },

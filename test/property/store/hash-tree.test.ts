@@ -136,12 +136,13 @@ class Partition {
   /** Reads so many records, and ends the scan if there are no more. */
   private scan(count: number): void {
     const { trees } = this;
-    if (trees.scanned === null) trees.beginScan(PARTITION);
-    const { position } = trees.scanned!;
+    if (!trees.isScanning) trees.beginScan([PARTITION]);
+    const position = trees.scanPosition;
     const entries = [...this.records]
       .filter(([key]) => position === null || key > position)
       .sort(([a], [b]) => (a < b ? -1 : 1));
-    for (const [key, record] of entries.slice(0, count)) trees.addScanned({ key, record });
+    for (const [key, record] of entries.slice(0, count))
+      trees.addScanned({ partition: PARTITION, key, record });
     if (entries.length >= count) return;
     if (trees.endScan().isMismatch) this.mismatchCount++;
   }
@@ -327,8 +328,8 @@ testProp(
       ring: viewOf(ring),
       replicationFactor: 3,
     });
-    trees.beginScan(PARTITION);
-    trees.addScanned({ key: keyOf('k'), record });
+    trees.beginScan([PARTITION]);
+    trees.addScanned({ partition: PARTITION, key: keyOf('k'), record });
     const { strayCount } = trees.endScan();
     const range = { partition: PARTITION, replicationFactor: factor };
     t.is(strayCount, trees.isOwner(range) ? 0 : 1);

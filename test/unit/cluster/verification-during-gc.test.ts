@@ -61,11 +61,11 @@ for (const [title, records, divergedCount, missingCount] of cases) {
       ringReports: async () => [],
       checkFiles: async () => {},
       isUp: () => true,
-      async listRecords(node, space, partition, after) {
+      async listRecords(node, space, _partitions, after) {
         const store = openMemoryStore({ incarnation: 1, image: createMemoryImage() });
         const record = records[node];
         if (record) store.put(0 as PartitionId, recordKey(bucketPrefix('b'), 'k'), record);
-        return listReplicas(store, space, partition, after, NOW_MS);
+        return listReplicas(store, space, [0 as PartitionId], after, NOW_MS);
       },
     };
     const report = await verifyReplicas({ ...scopeOf({ records: [] }), host });

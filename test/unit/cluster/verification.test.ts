@@ -112,20 +112,22 @@ test('verify skips a node that goes down during the run', async (t) => {
     scopeOf({
       records: [full, full, full.slice(0, 3), []],
       down,
-      onList: (node, partition) => {
-        if (partition === 4) down.add(node === nodeAddress(2) ? node : nodeAddress(2));
+      onList: (_node, _space, after) => {
+        if (after !== null) down.add(nodeAddress(2));
       },
     }),
   );
   t.deepEqual(report, { ...clean, keyCount: 4, downCount: 1 });
 });
 
-test('verify skips empty partitions and still reports complete progress', async (t) => {
-  const asked = new Set<number>();
+test('verify lists each store once and reports its progress', async (t) => {
+  let passCount = 0;
   const seen: number[] = [];
   const scope = scopeOf({
     records: [full, full, full],
-    onList: (_, partition) => asked.add(partition),
+    onList: (_, space, after) => {
+      if (space === 'records' && after === null) passCount++;
+    },
   });
   await verifyReplicas(scope, {
     onProgress: (doneCount, partitionCount) => {
@@ -133,11 +135,11 @@ test('verify skips empty partitions and still reports complete progress', async 
       seen.push(doneCount);
     },
   });
-  t.deepEqual(seen, [1, 5, 8]);
-  t.deepEqual([...asked], [0, 4]);
+  t.deepEqual(seen, [4, 8]);
+  t.is(passCount, 4);
 });
 
-test('verify stops between partitions when it is aborted', async (t) => {
+test('verify stops between pages when it is aborted', async (t) => {
   const controller = new AbortController();
   const seen: number[] = [];
   const verifying = verifyReplicas(scopeOf({ records: [full, full, full] }), {
@@ -148,7 +150,7 @@ test('verify stops between partitions when it is aborted', async (t) => {
     },
   });
   await t.throwsAsync(verifying, { code: 'RINGLET_ABORTED', name: 'AbortError' });
-  t.deepEqual(seen, [1]);
+  t.deepEqual(seen, [4]);
 });
 
 test('verify propagates unexpected host errors', async (t) => {

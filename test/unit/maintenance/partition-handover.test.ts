@@ -15,8 +15,8 @@ test('rebalancing: a corrupt record that the node may still own is left to the s
   const self = nodeAddress(0);
   // The node is a replica only for N=5. This record has N=3, and was intact when it was scanned.
   const trees = new RangeTrees({ self, ring: { firstFactor: () => 5 }, replicationFactor: 5 });
-  trees.beginScan(partition);
-  trees.addScanned({ key, record: encodeVersionSet(emptyVersionSet(false, 3)) });
+  trees.beginScan([partition]);
+  trees.addScanned({ partition, key, record: encodeVersionSet(emptyVersionSet(false, 3)) });
   trees.endScan();
   const { context } = new ReplicaMachine();
   const handover = new PartitionHandover({
@@ -40,5 +40,5 @@ test('rebalancing: a corrupt record that the node may still own is left to the s
   t.false(handover.isIdle);
   handover.tick(context);
   t.true(handover.isIdle, 'the record is not read in a busy loop');
-  t.is(trees.invalidPartition, partition);
+  t.deepEqual([...trees.invalidPartitions], [partition]);
 });

@@ -136,7 +136,7 @@ test('short-lived processes still find corruption once a scrub pass is overdue',
     machine.restart();
     return machine.turn((parts, context) => {
       const settings = { limits, background, partitionCount, scrubDelayMs: 1000 };
-      const scrub = new Scrub({ ...parts, ...settings, outlines: parts.store.outlines });
+      const scrub = new Scrub({ ...parts, ...settings });
       while (!scrub.isIdle) scrub.tick(context);
       scrub.close();
       return scrub.counters.scrubReadCount;

@@ -15,7 +15,7 @@ import { seed } from '../../helpers/runner/seed.ts';
 const partition = 0 as PartitionId;
 const KEY_COUNT = 200;
 const keyOf = (index: number) => `k${1000 + index}` as RecordKey;
-const all = { partition, from: keyOf(0), to: keyOf(8000), countMax: 8000, wallMs: 0 };
+const all = { partitions: [partition], from: keyOf(0), to: keyOf(8000), countMax: 8000, wallMs: 0 };
 
 function recordOf(tag: number, expiresMs = NO_EXPIRY, actors = [1]): Uint8Array {
   const vector = actors.map((actor) => ({ actor: actor as ActorId, counter: 1 }));

@@ -15,8 +15,8 @@ const key = 'k' as RecordKey;
 function treesOfOneDamagedRecord(firstFactor: number): RangeTrees {
   const ring = { firstFactor: () => firstFactor };
   const trees = new RangeTrees({ self: nodeAddress(0), ring, replicationFactor: 3 });
-  trees.beginScan(partition);
-  trees.addScanned({ key, record: CORRUPT });
+  trees.beginScan([partition]);
+  trees.addScanned({ partition, key, record: CORRUPT });
   trees.endScan();
   return trees;
 }
@@ -45,7 +45,7 @@ test('a record that the node does not own is flagged for handover on write or af
   let firstFactor = 3;
   const ring = { firstFactor: () => firstFactor };
   const trees = new RangeTrees({ self: nodeAddress(0), ring, replicationFactor: 3 });
-  trees.beginScan(partition);
+  trees.beginScan([partition]);
   trees.endScan();
   const recordOf = (n: number) => encodeVersionSet(emptyVersionSet(false, n));
   trees.onChange(partition, key, null, recordOf(3));
@@ -68,11 +68,11 @@ test('a new tree includes the records that are written behind and ahead of its s
   const trees = new RangeTrees({ self: nodeAddress(0), ring, replicationFactor: 3 });
   const record = encodeVersionSet(emptyVersionSet(false, 3));
   const [behind, ahead] = ['a' as RecordKey, 'z' as RecordKey];
-  trees.beginScan(partition);
-  trees.addScanned({ key, record });
+  trees.beginScan([partition]);
+  trees.addScanned({ partition, key, record });
   trees.onChange(partition, behind, null, record);
   trees.onChange(partition, ahead, null, record);
-  trees.addScanned({ key: ahead, record });
+  trees.addScanned({ partition, key: ahead, record });
   trees.endScan();
   const expected = new HashTree();
   for (const each of [behind, key, ahead]) expected.toggle(each, record);

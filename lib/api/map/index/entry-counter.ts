@@ -8,7 +8,7 @@
  * listed, and what the sequencer knows about their pending entries overrides the listing. A count
  * returns only after the writes that it includes have been committed.
  */
-import { keyAfter, type RecordKey } from '../../../core/base/address.ts';
+import { keyAfter, type PartitionId, type RecordKey } from '../../../core/base/address.ts';
 import { countRequest } from '../../bucket/scan.ts';
 import type { RequestSettings, ScanResult } from '../../client/client.ts';
 import type { Sequencer } from '../sequencer.ts';
@@ -16,9 +16,10 @@ import type { SequencerEnvironment } from '../sequencer-parts.ts';
 import { type Steps, wait } from '../steps.ts';
 import {
   everyInParallel,
+  everyPartition,
+  type GroupRange,
   listEntries,
-  type PartitionRange,
-  splitByPartition,
+  splitByGroup,
 } from './entry-pages.ts';
 import type { PendingEntry } from './entry-tracker.ts';
 import { type CountAttempt, EntryVerifier } from './entry-verifier.ts';
@@ -40,7 +41,10 @@ export type EntryCount = number | 'retry' | null;
 interface Tally {
   readonly wallMs: number;
   /** The entries that have been pending since the start, and whether each is counted. */
-  readonly overrides: Map<RecordKey, { readonly partition: number; readonly isCounted: boolean }>;
+  readonly overrides: Map<
+    RecordKey,
+    { readonly partition: PartitionId; readonly isCounted: boolean }
+  >;
   total: number;
 }
 
@@ -104,7 +108,7 @@ export class EntryCounter {
   private *countExact(attempt: CountAttempt): Steps<EntryCount> {
     const { ranges } = attempt;
     const { tracker } = this.sequencer.indexes;
-    const { time, ring } = this.environment;
+    const { time, client } = this.environment;
     const included = tracker.pendingIn(ranges);
     if (included.some(tracker.hasFailed)) return 'retry';
     const tally: Tally = { wallMs: Math.floor(time.wallMs), overrides: new Map(), total: 0 };
@@ -121,8 +125,8 @@ export class EntryCounter {
     };
     tracker.observers.add(observer);
     try {
-      const parts = ranges.flatMap((range) => splitByPartition(range, ring.partitionCount));
-      const countPart = (part: PartitionRange) => this.countPart(attempt, part, tally);
+      const parts = ranges.flatMap((range) => splitByGroup(client, range, attempt.settings));
+      const countPart = (part: GroupRange) => this.countPart(attempt, part, tally);
       if (!(yield* everyInParallel(parts, PARALLEL_COUNT, countPart))) return 'retry';
     } finally {
       tracker.observers.delete(observer);
@@ -131,30 +135,30 @@ export class EntryCounter {
     return (yield* this.awaitCommits(included, attempt)) ? tally.total : null;
   }
 
-  /** Adds the entries of one partition to the tally. Returns false if it could not finish. */
-  private *countPart(
-    { settings, endMs }: CountAttempt,
-    part: PartitionRange,
-    tally: Tally,
-  ): Steps<boolean> {
+  /** Adds the entries of one group to the tally. Returns false if it could not finish. */
+  private *countPart(attempt: CountAttempt, part: GroupRange, tally: Tally): Steps<boolean> {
     const { client, time } = this.environment;
-    const { partition, to } = part;
+    const { settings, endMs } = attempt;
+    const { partitions, to } = part;
     const { overrides, wallMs } = tally;
     let { from } = part;
     const overriddenBefore = (end: RecordKey): RecordKey[] => {
       const keys: RecordKey[] = [];
       for (const [key, one] of overrides)
-        if (one.partition === partition && from <= key && key < end) keys.push(key);
+        if (from <= key && key < end && partitions.includes(one.partition)) keys.push(key);
       return keys;
     };
+    const countEach = (): Steps<boolean> =>
+      everyPartition({ partitions, from, to }, (one) => this.countPart(attempt, one, tally));
     while (from < to) {
       if (time.nowMs >= endMs) return false;
       const stop = overriddenBefore(to).reduce((first, key) => (key < first ? key : first), to);
       if (from < stop) {
-        const wanted = countRequest({ partition, from, to: stop, countMax: SLICE_LENGTH }, wallMs);
-        const { page, count } = yield* wait<ScanResult>((onDone, onFailed) =>
+        const wanted = countRequest({ partitions, from, to: stop, countMax: SLICE_LENGTH }, wallMs);
+        const { page, count, mustSplit } = yield* wait<ScanResult>((onDone, onFailed) =>
           client.startScan(wanted, settings, onDone, onFailed),
         );
+        if (mustSplit) return yield* countEach();
         const end = page.through === null ? stop : keyAfter(page.through);
         // The reply has keys if the replicas disagree.
         if (page.keys.length === 0 && overriddenBefore(end).length === 0) {
@@ -163,7 +167,8 @@ export class EntryCounter {
           continue;
         }
       }
-      const page = yield* listEntries(client, { partition, from, to }, wallMs, settings);
+      const page = yield* listEntries(client, { partitions, from, to }, wallMs, settings);
+      if (page === 'split') return yield* countEach();
       if (page === null) return false;
       tally.total += page.entries.size;
       for (const key of overriddenBefore(page.end))

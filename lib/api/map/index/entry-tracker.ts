@@ -22,14 +22,13 @@
  * An expired item is deleted independently of its entries. The invariant therefore holds only while
  * the clock is not behind any time at which that may have happened.
  */
-import { type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
+import { allPartitions, type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import { bytesOfText, NO_BYTES } from '../../../core/base/bytes.ts';
 import type { Clocks } from '../../../core/base/time.ts';
 import type { Ring } from '../../../core/ring/ring.ts';
 import type { ItemLocation } from '../item-requests.ts';
 import type { OutageTracker } from '../outage-tracker.ts';
 import {
-  allPartitions,
   type EntryRange,
   entireIndex,
   isInRanges,

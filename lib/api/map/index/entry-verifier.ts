@@ -6,7 +6,7 @@
  * listing could miss it. Verification therefore starts only after anti-entropy has made all replicas
  * equal. Later writes are tracked, so an entry that matches its item needs no lock.
  */
-import { mapPrefix, recordKey } from '../../../core/base/address.ts';
+import { allPartitions, mapPrefix, recordKey } from '../../../core/base/address.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import type { ItemWrite } from '../item.ts';
 import type { ItemLocation } from '../item-requests.ts';
@@ -18,12 +18,13 @@ import { all, awaited, type Steps, Task } from '../steps.ts';
 import { splitEntry } from './entry-keys.ts';
 import {
   everyInParallel,
+  everyPartition,
+  type GroupRange,
   listEntries,
-  type PartitionRange,
-  splitByPartition,
+  splitByGroup,
 } from './entry-pages.ts';
 import type { TrackedMap } from './entry-tracker.ts';
-import { allPartitions, type EntryRange, unverifiedPart } from './exact-ranges.ts';
+import { type EntryRange, unverifiedPart } from './exact-ranges.ts';
 import type { Indexer } from './item-indexes.ts';
 import type { MapIndex } from './map-index.ts';
 
@@ -92,11 +93,11 @@ export class EntryVerifier {
   *verify(attempt: CountAttempt): Steps<boolean> {
     const { tracked, index, ranges, endMs } = attempt;
     const { tracker } = this.sequencer.indexes;
-    const { ring, time, limits } = this.environment;
+    const { client, time, limits } = this.environment;
     for (const range of ranges) {
       if (unverifiedPart(tracked.ranges.get(index.id) ?? [], range) === null) continue;
       const window = new ReadWindow(limits);
-      for (const part of splitByPartition(range, ring.partitionCount))
+      for (const part of splitByGroup(client, range, attempt.settings))
         if (!(yield* this.verifyPart(attempt, part, window))) return false;
       tracker.markExact(tracked, index.id, range);
     }
@@ -108,32 +109,35 @@ export class EntryVerifier {
     return failed.length === 0;
   }
 
-  private *verifyPart(
-    attempt: CountAttempt,
-    part: PartitionRange,
-    window: ReadWindow,
-  ): Steps<boolean> {
+  private *verifyPart(attempt: CountAttempt, part: GroupRange, window: ReadWindow): Steps<boolean> {
     const { map, tracked, index, settings, endMs } = attempt;
     const { client, time } = this.environment;
     const { tracker } = this.sequencer.indexes;
-    const { partition, to } = part;
+    const { partitions, to } = part;
     for (;;) {
-      const from = unverifiedPart(tracked.ranges.get(index.id) ?? [], part)?.from;
+      const exact = tracked.ranges.get(index.id) ?? [];
+      const [from] = partitions
+        .flatMap((partition) => unverifiedPart(exact, { ...part, partition })?.from ?? [])
+        .sort();
       if (from === undefined) return true;
       const { wallMs } = time;
       if (time.nowMs >= endMs || tracker.of(map) !== tracked) return false;
-      const page = yield* listEntries(client, { partition, from, to }, wallMs, settings);
+      const page = yield* listEntries(client, { partitions, from, to }, wallMs, settings);
+      if (page === 'split')
+        return yield* everyPartition(part, (one) => this.verifyPart(attempt, one, window));
       if (page === null) return false;
       const left = [...page.entries];
       do {
         const batch = left.splice(0, window.countMax);
         yield* all(
-          batch.map(([key, write]) =>
+          batch.map(([key, { partition, write }]) =>
             this.verifyEntry(attempt, { partition, recordKey: key }, write, window),
           ),
         );
       } while (left.length > 0 && time.nowMs < endMs);
-      tracker.markExact(tracked, index.id, { partition, from, to: left[0]?.[0] ?? page.end });
+      const end = left[0]?.[0] ?? page.end;
+      for (const partition of partitions)
+        tracker.markExact(tracked, index.id, { partition, from, to: end });
     }
   }
 

@@ -50,7 +50,3 @@ export function entireIndex(map: string, id: number): EntryRange {
 export function isInRanges(ranges: readonly EntryRange[], key: RecordKey): boolean {
   return ranges.some(({ from, to }) => from <= key && key < to);
 }
-
-export function allPartitions(length: number): PartitionId[] {
-  return Array.from({ length }, (_, id) => id as PartitionId);
-}
