@@ -95,6 +95,7 @@ const READS_EXPECTED_MS = 1000;
 export type ThreadApi = Omit<NodeThread, never>;
 
 export class NodeThread {
+  private readonly partitions: readonly PartitionId[];
   private readonly task: ThreadTask;
   private readonly ringNotifier: RingNotifier;
   protected readonly runner: TurnRunner;

@@ -322,12 +322,18 @@ class Repair {
     return countHints(environment.verifyScope, only, request.prefix).catch(ignoreTransient);
   }
 
-  private findDifferences(partition: PartitionId): ReturnType<typeof findDifferences> {
+  private async findDifferences(
+    partition: PartitionId,
+  ): Promise<ReadonlyMap<RecordKey, string> | null> {
     const { environment, request } = this;
     checkAborted('repair()', request.signal);
-    return findDifferences(environment.verifyScope, partition, request.prefix).catch(
-      ignoreTransient,
-    );
+    const found = await findDifferences(
+      environment.verifyScope,
+      [partition],
+      request.prefix,
+      request.signal,
+    ).catch(ignoreTransient);
+    return found && (found.get(partition) ?? new Map());
   }
 }
 

@@ -118,9 +118,9 @@ export function findDifferences(
   scope: VerifyScope,
   partitions: readonly PartitionId[],
   prefix: string,
-  signal?: AbortSignal,
+  signal: AbortSignal | null = null,
 ): Promise<Differences | null> {
-  return new Verification(scope, { signal }, prefix).differencesIn(partitions);
+  return new Verification(scope, { signal: signal ?? undefined }, prefix).differencesIn(partitions);
 }
 
 /**

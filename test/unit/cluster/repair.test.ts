@@ -218,8 +218,8 @@ for (const [name, stores] of Object.entries(problems)) {
 
 test('a repair is incomplete if a node stops during its final verification', async (t) => {
   const down = new Set<ActorAddress>();
-  const onList = (node: ActorAddress, partition: number) => {
-    if (node === nodeAddress(1) && partition === 7) down.add(node);
+  const onList = (node: ActorAddress, space: string) => {
+    if (node === nodeAddress(1) && space === 'records') down.add(node);
   };
   const environment = createClient(() => done, { records: [], down, onList });
   t.false((await repairPartitions(environment, {})).isComplete);
