@@ -153,10 +153,15 @@ export class ReplicaMachine {
   }
 
   private addFaults(store: PartitionStore): void {
-    const { renewIncarnation, stats } = store;
+    const { renewIncarnation, stats, scanOutlines } = store;
     this.addFaultsTo(store, 'records');
     this.addFaultsTo(store.hints, 'hints');
     this.addFaultsTo(store.notes, 'notes');
+    store.scanOutlines = (scan) =>
+      scanOutlines.call(store, scan).map((entry) => {
+        const isDamaged = this.damaged.has(`records,${entry.partition},${entry.key}`);
+        return isDamaged ? { ...entry, record: CORRUPT } : entry;
+      });
     store.stats = () => ({ ...stats.call(store), isReadOnly: this.isFull });
     store.renewIncarnation = (incarnation) => {
       if (this.isFull) throw new RingletError('RINGLET_DISK_FULL', 'a full disk');
