@@ -78,6 +78,7 @@ export class TreeBuilder {
       count++;
       return true;
     });
+    context.probe.sometimes('scrub: a scan for Merkle trees takes several steps', last !== null);
     trees.scanPosition = last ?? LAST_KEY;
     return last === null ? count : countMax;
   }

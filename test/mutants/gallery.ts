@@ -24,6 +24,7 @@ import { locationMutants } from './gallery/locations.ts';
 import { lossMutants } from './gallery/losses.ts';
 import { majorityMutants } from './gallery/majorities.ts';
 import { mapMutants } from './gallery/maps.ts';
+import { passMutants } from './gallery/passes.ts';
 import { quorumMutants } from './gallery/quorums.ts';
 import { requestMutants } from './gallery/requests.ts';
 import { ringMutants } from './gallery/ring.ts';
@@ -48,6 +49,7 @@ export const gallery: readonly Mutant[] = [
   ...ringMutants,
   ...mapMutants,
   ...indexCountMutants,
+  ...passMutants,
   ...bulkMutants,
   ...cacheMutants,
   ...codecMutants,

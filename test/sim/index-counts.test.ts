@@ -1,6 +1,6 @@
 /** Tests the rules by which index counts and key listings avoid reading items, in virtual time. */
 import test from 'ava';
-import type { Client } from '../../lib/api/client/client.ts';
+import type { Client, ScanResult } from '../../lib/api/client/client.ts';
 import { restoreIndexEntry } from '../../lib/api/map/index/map-indexes.ts';
 import { environmentOf } from '../../lib/api/map/internal.ts';
 import type { ItemLocation } from '../../lib/api/map/item-requests.ts';
@@ -11,6 +11,7 @@ import {
   type RequestId,
 } from '../../lib/core/base/address.ts';
 import { RingletError } from '../../lib/core/errors.ts';
+import { emptyPage } from '../../lib/core/protocol/messages.ts';
 import { bytes, json } from '../../lib/index.ts';
 import { MapMetadata } from '../../lib/recovery/map-metadata.ts';
 import type { World } from '../../lib/sim/world/world.ts';
@@ -443,4 +444,34 @@ test('the first writes to a new map wait for its empty backfill, which would oth
   await cluster.settle(map.set('a', { v: 1 }));
   t.is(await cluster.settle(map.count(ALL)), 1);
   t.deepEqual(reports.at(-1), { completedCount: 0, isDone: true });
+});
+
+test('counts are exact if coordinators split their groups of partitions', async (t) => {
+  const shop = await open();
+  await shop.failing(ITEMS, () => shop.map.set('d', { v: 4 }));
+  await shop.restart('crash');
+  const { client } = shop.process.environment;
+  const { startScan } = client;
+  const splits = new Set<string>();
+  const startSplitScan: Client['startScan'] = (wanted, settings, onDone, onFailed) => {
+    const respond = (result: ScanResult): void => {
+      if (wanted.partitions.length === 1) return onDone(result);
+      splits.add(`${wanted.content} of ${wanted.from.startsWith(ENTRIES) ? 'entries' : 'items'}`);
+      onDone({ ...result, page: emptyPage, count: 0, mustSplit: true });
+    };
+    return startScan(wanted, settings, respond, onFailed);
+  };
+  const spies: Partial<Client> = {
+    startScan: startSplitScan,
+    scan: (wanted, settings) =>
+      new Promise((resolve, reject) => startSplitScan(wanted, settings, resolve, reject)),
+  };
+  Object.assign(client, spies);
+  Object.assign(environmentOf(shop.map).client, { scan: spies.scan });
+  await shop.total();
+  await shop.cluster.run(30_000);
+  t.is(await shop.total(), 3);
+  t.is(await shop.cluster.settle(shop.map.count()), 3);
+  for (const split of ['values of entries', 'count of entries', 'count of items'])
+    t.true(splits.has(split), split);
 });

@@ -1,7 +1,9 @@
 /** Tests the reads after a restart: the shutdown snapshot, the tree builder and the scrub. */
 import test from 'ava';
 import { Scrub } from '../../../actors/maintenance/scrub.ts';
+import { ScrubCursor } from '../../../actors/maintenance/scrub-cursor.ts';
 import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
+import { ByteWriter } from '../../../lib/core/base/bytes.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 import { keyOf, recordOf } from '../../helpers/protocol/copies.ts';
 import { ReplicaMachine } from '../../helpers/protocol/replica-fixture.ts';
@@ -170,4 +172,45 @@ test('manual repair finds corrupt values whose record metadata is intact', async
   const corrupted = corruptSome(fixture);
   await fixture.settle(fixture.cluster.repair());
   for (const key of corrupted) t.deepEqual(fixture.valuesAt(NODE, key), ['v'.repeat(20)]);
+});
+
+test('a scrub position within one partition, from an earlier release, restarts the pass', (t) => {
+  const { notes } = new ReplicaMachine({}).parts.store;
+  const writer = new ByteWriter();
+  writer.float64(1234);
+  writer.uint8(1);
+  writer.varint(5);
+  writer.binaryString('position');
+  writer.varint(1);
+  writer.varint(5);
+  writer.binaryString('corrupt');
+  notes.put(0 as PartitionId, 'scrub' as RecordKey, writer.take());
+  const found = [{ partition: 5, key: 'corrupt' }];
+  t.like(new ScrubCursor(notes), {
+    after: null,
+    progress: 0,
+    isUrgent: true,
+    checkedMs: 1234,
+    found,
+  });
+});
+
+test('the scrub reports a corrupt record long before its pass ends', async (t) => {
+  const fixture = await openFilled(LARGE_BYTES);
+  const { partition, key } = fixture.locate('k0');
+  rotRecord(fixture.world.disk(NODE), partition, key);
+  const node = reopen(fixture);
+  await fixture.cluster.run(2000);
+  t.like(node.counters, { scrubCorruptCount: 1, scrubPassCount: 0 });
+});
+
+test('a tombstone search that a shutdown interrupts is repeated for all its partitions', async (t) => {
+  const fixture = await openFilled();
+  const { world } = fixture;
+  await fixture.settle(Promise.all(keys.map((key) => fixture.bucket.delete(key))));
+  world.runUntil(world.nowMs + 60_000, () => world.node(NODE).counters.collectedCount > 0);
+  const node = reopen(fixture);
+  t.true(node.counters.recordCount > 0 && node.counters.recordCount < keys.length);
+  await fixture.cluster.run(60_000);
+  t.is(node.counters.recordCount, 0);
 });

@@ -12,10 +12,10 @@ import { createMemoryImage, openMemoryStore } from '../../../lib/core/store/memo
 import { CORRUPT, type StoreScan } from '../../../lib/core/store/partition-store.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 
-const partition = 0 as PartitionId;
+const first = 0 as PartitionId;
 const KEY_COUNT = 200;
 const keyOf = (index: number) => `k${1000 + index}` as RecordKey;
-const all = { partitions: [partition], from: keyOf(0), to: keyOf(8000), countMax: 8000, wallMs: 0 };
+const all = { partitions: [first], from: keyOf(0), to: keyOf(8000), countMax: 8000, wallMs: 0 };
 
 function recordOf(tag: number, expiresMs = NO_EXPIRY, actors = [1]): Uint8Array {
   const vector = actors.map((actor) => ({ actor: actor as ActorId, counter: 1 }));
@@ -32,7 +32,7 @@ function open(itemCount: number, bytesMax = 100_000) {
     return entries;
   };
   const index = new CountIndex({ scanOutlines }, { segmentLength: 4, bytesMax });
-  const write = (key: RecordKey, record: Uint8Array | null) => {
+  const write = (key: RecordKey, record: Uint8Array | null, partition = first) => {
     index.onChange(partition, key, store.get(partition, key), record);
     if (record === null) store.remove(partition, key);
     else store.put(partition, key, record);
@@ -118,9 +118,23 @@ test('counts of many short ranges do not evict the summaries of a long range', (
 test('a count stops before a record with siblings, and rereads a replaced corrupt record', (t) => {
   const { index, write, count } = open(20);
   count();
-  index.onChange(partition, keyOf(1), CORRUPT, recordOf(ItemTag.held));
+  index.onChange(first, keyOf(1), CORRUPT, recordOf(ItemTag.held));
   t.like(count(), { count: 20, readCount: 4 });
   write(keyOf(9), recordOf(ItemTag.held, NO_EXPIRY, [1, 2]));
   t.like(count(), { count: 8, through: keyOf(7) });
   t.is(index.read({ ...all, from: keyAfter(keyOf(7)) }), null);
+});
+
+test('counts of overlapping groups of partitions see every write', (t) => {
+  t.log(`seed ${seed}`);
+  const random = new Prng(seed);
+  const { write, count } = open(0, 3000);
+  const groups = [[0], [1], [0, 1], [0, 2], [1, 2], [0, 1, 2]] as PartitionId[][];
+  const written: PartitionId[] = [];
+  for (let item = 0; item < 200; item++) {
+    written.push(random.int(3) as PartitionId);
+    write(keyOf(item), recordOf(ItemTag.held), written[item]);
+    const partitions = random.pick(groups);
+    t.is(count({ partitions }).count, written.filter((id) => partitions.includes(id)).length);
+  }
 });

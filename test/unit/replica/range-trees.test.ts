@@ -78,3 +78,18 @@ test('a new tree includes the records that are written behind and ahead of its s
   for (const each of [behind, key, ahead]) expected.toggle(each, record);
   t.deepEqual(trees.treeOf({ partition, replicationFactor: 3 })?.root, expected.root);
 });
+
+test('corruption behind a scan removes only its own partition from the scan', (t) => {
+  const ring = { firstFactor: () => 3 };
+  const trees = new RangeTrees({ self: nodeAddress(0), ring, replicationFactor: 3 });
+  const record = encodeVersionSet(emptyVersionSet(false, 3));
+  const other = 1 as PartitionId;
+  trees.beginScan([partition, other]);
+  trees.addScanned({ partition, key, record });
+  trees.markCorrupt(partition, key);
+  trees.addScanned({ partition, key: 'y' as RecordKey, record });
+  trees.addScanned({ partition: other, key: 'z' as RecordKey, record });
+  while (trees.isScanning) trees.endScan();
+  t.false(trees.isComplete(partition));
+  t.is(trees.countOf(other), 1);
+});
