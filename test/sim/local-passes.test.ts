@@ -46,8 +46,8 @@ test('one search finds the tombstones of all partitions', async (t) => {
   const { cluster, world, map, watchScans } = await open();
   await cluster.settle(Promise.all(keys.slice(0, 200).map((key) => map.delete(key))));
   const passCount = watchScans();
-  await cluster.run(60_000);
-  t.true(world.node(NODE).counters.collectedCount >= 400);
+  await cluster.run(600_000);
+  t.is(world.node(NODE).counters.collectedCount, 400);
   // The deletes may straddle a tick of the collector.
   t.true(passCount() <= 2);
 });

@@ -128,10 +128,10 @@ test('a count stops before a record with siblings, and rereads a replaced corrup
 test('counts of overlapping groups of partitions see every write', (t) => {
   t.log(`seed ${seed}`);
   const random = new Prng(seed);
-  const { write, count } = open(0, 3000);
+  const { write, count } = open(0, Number.POSITIVE_INFINITY);
   const groups = [[0], [1], [0, 1], [0, 2], [1, 2], [0, 1, 2]] as PartitionId[][];
   const written: PartitionId[] = [];
-  for (let item = 0; item < 200; item++) {
+  for (let item = 0; item < 600; item++) {
     written.push(random.int(3) as PartitionId);
     write(keyOf(item), recordOf(ItemTag.held), written[item]);
     const partitions = random.pick(groups);
