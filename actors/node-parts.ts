@@ -224,6 +224,7 @@ export class NodeParts {
       hints,
       metadata,
       trees,
+      store,
       outlines: store.outlines,
     };
     this.handoff = new HintedHandoff(shared);

@@ -8,7 +8,7 @@
  *   Records that only the peer stores are found by the peer's own sweep.
  * - Pending: the partitions that are marked as needing a comparison, with all their other replica
  *   nodes. The mark is cleared once the partition is in sync with each of them.
- * - Manual: one partition that a client asked to repair, with all its other replica nodes. A second
+ * - Manual: the partitions that a client asked to repair, with their other replica nodes. A second
  *   round follows if a later peer supplied records that the earlier peers may lack. If a thorough
  *   repair finds nothing to compare, the node still scans its own records for corruption.
  *
@@ -30,7 +30,6 @@ import {
   type RangeRoot,
   type RangeState,
   type RepairRange,
-  type RepairRangeReply,
   repairRangeReply,
   type SyncKeys,
   type SyncKeysReply,
@@ -46,8 +45,8 @@ import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { isEqualDigest } from '../../lib/core/store/digest.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
-import type { RecordSource } from '../replica/partition-walk.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
+import type { WalkSource } from '../replica/record-walk.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestIds } from '../replica/request-ids.ts';
 import { GapRepair, type GapRepairOptions } from './gap-repair.ts';
@@ -60,7 +59,8 @@ interface AntiEntropyOptions {
   /** The default replication factor, which is assumed for partitions without known records. */
   readonly replicationFactor: number;
   readonly ring: Pick<RingView, 'owners' | 'readers' | 'firstFactor'>;
-  readonly replica: RecordSource & Pick<Replica, 'read' | 'epochOf' | 'observeEpoch'>;
+  readonly store: WalkSource;
+  readonly replica: Pick<Replica, 'read' | 'epochOf' | 'observeEpoch'>;
   readonly outlines: GapRepairOptions['outlines'];
   readonly metadata: GapRepairOptions['metadata'] &
     Pick<PartitionMetadata, 'nextToSync' | 'finishSync' | 'syncRequestCount'>;
@@ -178,7 +178,7 @@ export class AntiEntropy {
     this.gaps = new GapRepair(options);
     this.keys = new RangeKeys(options);
     const { replica, trees, transfers, ids, losses } = options;
-    this.parts = { replica, trees, transfers, ids, losses, keys: this.keys };
+    this.parts = { replica, trees, transfers, ids, losses, keys: this.keys, counts: this.counts };
   }
 
   get counters(): AntiEntropyCounters {
@@ -276,18 +276,22 @@ export class AntiEntropy {
 
   onSyncKeys(context: Context, source: ActorAddress, message: SyncKeys): void {
     const { replica, trees, transfers } = this.options;
-    const { requestId, partition, epoch } = message;
-    // This node does not reply if it is still fetching the range, does not replicate it, or cannot
-    // store the GC epoch. The peer then retries later.
-    if (!message.isThorough && transfers.isFilling(partition)) return;
-    if (!trees.isOwner(message) || !replica.observeEpoch(context, partition, epoch)) return;
-    const { through, wanted, sentCount } = this.keys.compare(context, source, message);
-    const known = replica.epochOf(partition);
-    const loss = this.gaps.report(partition);
-    context.send(
-      source,
-      syncKeysReply({ requestId, loss, through, wanted, sentCount, epoch: known }),
-    );
+    // This node omits a partition if it is still fetching it, does not replicate one of its ranges,
+    // or cannot store the GC epoch. The peer then retries later.
+    const declined = new Set<PartitionId>();
+    for (const range of message.ranges) {
+      const { partition, epoch } = range;
+      const isReady =
+        trees.isOwner(range) && (message.isThorough || !transfers.isFilling(partition));
+      if (!isReady || !replica.observeEpoch(context, partition, epoch)) declined.add(partition);
+    }
+    const ranges = message.ranges.filter(({ partition }) => !declined.has(partition));
+    const { through, differences } = this.keys.compare(context, source, { ...message, ranges });
+    const results = Array.from(differences, ([partition, { wanted, sentCount }]) => {
+      const loss = this.gaps.report(partition);
+      return { partition, loss, wanted, sentCount, epoch: replica.epochOf(partition) };
+    });
+    context.send(source, syncKeysReply({ requestId: message.requestId, through, results }));
   }
 
   // -------------------------------------------------------------------------- running comparisons
@@ -311,6 +315,12 @@ export class AntiEntropy {
    * Runs comparisons with peers until one must wait for a reply, or nothing is left to compare.
    */
   private advance(context: Context): void {
+    const isPreempted = this.manualSweeps.length > 0 && this.sweep?.plan.type !== 'manual';
+    if (isPreempted && this.comparison?.isInFlight === false) {
+      this.sweep!.suspended = this.comparison;
+      this.comparison = null;
+      this.sweep = null;
+    }
     for (;;) {
       if (this.comparison === null && !this.beginComparison(context)) return;
       this.comparison!.advance(context);
@@ -329,6 +339,12 @@ export class AntiEntropy {
       const sweep =
         this.manualSweeps[0] ?? this.beginPending(context) ?? this.beginPeriodic(context);
       if (sweep === null) return false;
+      if (sweep.suspended !== null) {
+        this.sweep = sweep;
+        this.comparison = sweep.suspended;
+        sweep.suspended = null;
+        return true;
+      }
       const { peer } = sweep;
       if (peer === undefined) {
         if (!this.endSweep(context, sweep)) return false;
@@ -341,15 +357,17 @@ export class AntiEntropy {
         continue;
       }
       const { isThorough } = sweep;
-      const { interval, request } = sweep.plan;
-      const deadlineMs = request?.deadlineMs ?? null;
+      const { interval, request, partitions } = sweep.plan;
+      // A manual repair has no later attempt, so it waits for half of a partition's remaining time.
+      const leftMs = request === null ? 0 : request.deadlineMs - context.nowMs;
       this.sweep = sweep;
       this.comparison = new RangeComparison(this.parts, {
         peer,
         ranges,
         isThorough,
         interval,
-        deadlineMs,
+        waitMsMin: leftMs / partitions.length / 2,
+        onCorrupt: (corrupt) => sweep.addCorruptKey(corrupt),
       });
       this.counts.syncCount++;
       return true;
@@ -362,9 +380,6 @@ export class AntiEntropy {
     this.sweep = null;
     if (comparison === null || sweep === null) return;
     counts.syncRangeCount += comparison.plan.ranges.length;
-    counts.syncDifferentCount += comparison.differentCount;
-    counts.syncKeyCount += comparison.keyCount;
-    counts.syncReceivedCount += comparison.receivedCount;
     if (comparison.hasFailed) counts.syncFailedCount++;
     sweep.add(comparison);
   }
@@ -503,15 +518,16 @@ export class AntiEntropy {
 
   // ----------------------------------------------------------- manual repairs that clients request
 
-  /** Queues a client's request to compare one partition with all its other replica nodes. */
+  /** Queues a client's request to compare partitions with all their other replica nodes. */
   repair(context: Context, client: ActorAddress, message: RepairRange): void {
-    const { requestId, partition, prefix, isThorough } = message;
+    const { requestId, partitions, prefix, isThorough } = message;
     if (this.manualSweeps.length >= REPAIR_COUNT_MAX) {
       context.send(
         client,
         repairRangeReply({
           requestId,
           status: 'overloaded',
+          outcomes: [],
           comparedCount: 0,
           sentCount: 0,
           receivedCount: 0,
@@ -523,7 +539,7 @@ export class AntiEntropy {
     const deadlineMs = context.nowMs + message.timeoutMs;
     const request = { client, requestId, deadlineMs, isThorough };
     const interval = intervalOf(prefix);
-    this.manualSweeps.push(this.createSweep('manual', [partition], null, interval, request));
+    this.manualSweeps.push(this.createSweep('manual', partitions, null, interval, request));
     this.advance(context);
   }
 
@@ -533,12 +549,11 @@ export class AntiEntropy {
    */
   private scanForCorruption(context: Context, sweep: Sweep): boolean {
     const { unread } = sweep;
-    if (unread === null) return true;
-    const partition = sweep.plan.partitions[0]!;
     const countMax = context.sliceOf(READ_COUNT_MAX);
-    const onCorrupt = (key: RecordKey) => sweep.addCorruptKey(key);
-    const last = this.keys.findCorruption(context, partition, unread, countMax, onCorrupt);
-    sweep.unread = last === null ? null : { after: last, through: unread.through };
+    const last = this.keys.findCorruption(context, unread.partitions, unread, countMax, (corrupt) =>
+      sweep.addCorruptKey(corrupt),
+    );
+    sweep.unread = { ...unread, after: last };
     return last === null;
   }
 
@@ -559,13 +574,26 @@ export class AntiEntropy {
     this.manualSweeps.splice(this.manualSweeps.indexOf(sweep), 1);
     const { client, requestId } = sweep.plan.request!;
     const { keyCount: comparedCount, sentCount, receivedCount } = sweep;
-    const partition = sweep.plan.partitions[0]!;
-    if (sweep.isThorough) this.gaps.onManualRepair(context, partition, sweep.lossesIn(partition));
-    const damagedKeys = this.remainingCorruptKeys(sweep);
-    const status = this.repairStatus(sweep, damagedKeys.length > 0);
+    const damagedKeys: RecordKey[] = [];
+    const outcomes = sweep.plan.partitions.map((partition) => {
+      if (sweep.isThorough) this.gaps.onManualRepair(context, partition, sweep.lossesIn(partition));
+      const corruptKeys = this.remainingCorruptKeys(sweep, partition);
+      damagedKeys.push(...corruptKeys);
+      return this.failureOf(sweep, partition) ?? (corruptKeys.length > 0 ? 'damaged' : 'done');
+    });
+    const isPartial = outcomes.includes('partial') || outcomes.includes('misrouted');
+    const status = isPartial ? 'partial' : damagedKeys.length > 0 ? 'damaged' : 'done';
     context.send(
       client,
-      repairRangeReply({ requestId, status, comparedCount, sentCount, receivedCount, damagedKeys }),
+      repairRangeReply({
+        requestId,
+        status,
+        outcomes,
+        comparedCount,
+        sentCount,
+        receivedCount,
+        damagedKeys,
+      }),
     );
   }
 
@@ -573,21 +601,21 @@ export class AntiEntropy {
    * Returns the corrupt keys that a manual repair found, except those that have since been repaired
    * or overwritten.
    */
-  private remainingCorruptKeys({ plan, damagedKeys }: Sweep): RecordKey[] {
+  private remainingCorruptKeys({ damagedKeys }: Sweep, partition: PartitionId): RecordKey[] {
     const { replica } = this.options;
-    return [...damagedKeys]
-      .filter((key) => !(replica.read(plan.partitions[0]!, key) instanceof Uint8Array))
+    return [...(damagedKeys.get(partition) ?? [])]
+      .filter((key) => !(replica.read(partition, key) instanceof Uint8Array))
       .sort();
   }
 
-  private repairStatus(
-    { plan, unsynced, waiting }: Sweep,
-    hasCorruption: boolean,
-  ): RepairRangeReply['status'] {
+  /** Returns why a manual repair has not compared all replicas of a partition, or `null` if it has. */
+  private failureOf(
+    { unsynced, waiting }: Sweep,
+    partition: PartitionId,
+  ): 'misrouted' | 'partial' | null {
     const { trees, replicationFactor } = this.options;
     const factorMax = Math.max(trees.factorMax, replicationFactor);
-    const isOwner = plan.partitions.every((partition) => trees.firstFactor(partition) <= factorMax);
-    if (!isOwner || unsynced.size > 0 || waiting.size > 0) return 'partial';
-    return hasCorruption ? 'damaged' : 'done';
+    if (trees.firstFactor(partition) > factorMax) return 'misrouted';
+    return unsynced.has(partition) || waiting.has(partition) ? 'partial' : null;
   }
 }

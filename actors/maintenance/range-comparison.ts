@@ -2,14 +2,15 @@
  * The initiator side of a Merkle tree comparison with one other replica node (Dynamo §4.7). The
  * peer is stateless, so a lost request can be resent. One request is in flight at a time.
  *
- * 1. The root hashes of all ranges are compared in one request.
+ * 1. The root hashes of all ranges are compared, {@link ROOT_COUNT_MAX} in each request.
  * 2. If the roots of a range differ, its leaves are compared, repeatedly as long as fewer leaves
  *    differ each time. Writes in flight make leaves differ briefly, and reading the keys of every
  *    such range would cost more than all client requests together.
  * 3. For the leaves that still differ, the keys are compared one interval at a time, and the
- *    differing records are sent.
- * 4. A range in which records were sent is compared again, because they may have been lost or
- *    rejected. This ends when the range is in sync or a round makes no progress.
+ *    differing records are sent. This step covers all ranges together, so each node passes over its
+ *    store once. A partition that either node can no longer compare drops out as unsynced.
+ * 4. A partition in which records were sent is compared again, because they may have been lost or
+ *    rejected. This ends when it is in sync or a round makes no progress.
  *
  * A thorough comparison does not trust the trees, because they do not reflect corruption in records
  * that have not been read. It compares all keys of every range in which either node has a record,
@@ -46,7 +47,7 @@ import {
 } from '../../lib/core/protocol/messages.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { DIGEST_BYTES } from '../../lib/core/store/digest.ts';
-import { allLeaves } from '../../lib/core/store/hash-tree.ts';
+import type { PartitionKey } from '../../lib/core/store/partition-store.ts';
 import type { LossDetector } from '../replica/loss-detector.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -60,6 +61,8 @@ export interface ComparisonParts {
   readonly transfers: { isFilling(partition: PartitionId): boolean };
   readonly losses: Pick<LossDetector, 'isGone' | 'isDown' | 'detectLoss' | 'detectTimeout'>;
   readonly ids: RequestIds;
+  /** The node's counters, which show the progress of a long comparison. */
+  readonly counts: { syncDifferentCount: number; syncKeyCount: number; syncReceivedCount: number };
 }
 
 /** A peer's report of what it has lost in a partition. */
@@ -70,15 +73,15 @@ export interface PeerLoss extends LossReport {
 
 interface ComparisonPlan {
   readonly peer: ActorAddress;
-  /**
-   * The key ranges to compare, at most {@link RANGE_COUNT_MAX}. Both nodes replicate all of them.
-   */
+  /** The key ranges to compare. Both nodes replicate all of them. */
   readonly ranges: readonly RangeName[];
   readonly isThorough: boolean;
   /** Only keys in this interval are compared. */
   readonly interval: KeyInterval;
-  /** The deadline of a manual repair, or `null` for a background comparison. */
-  readonly deadlineMs: number | null;
+  /** The minimum time to wait for a silent peer. */
+  readonly waitMsMin: number;
+  /** Reports a record that is corrupt on either node. It may be repaired afterward. */
+  readonly onCorrupt: (corrupt: PartitionKey) => void;
 }
 
 interface LeavesStep {
@@ -99,16 +102,17 @@ interface LeavesStep {
 type Step =
   | { readonly type: 'roots'; readonly ranges: readonly RangeName[] }
   | LeavesStep
-  | {
-      readonly type: 'keys';
-      readonly range: RangeName;
-      readonly leaves: Uint8Array;
-      readonly after: RecordKey | null;
-      /** The number of keys in the range that have differed so far. */
-      readonly foundCount: number;
-      /** The number of keys in the range that are corrupt on one node and missing on the other. */
-      readonly lostCount: number;
-    };
+  | { readonly type: 'keys'; readonly after: RecordKey | null };
+
+/** The state of one partition in the comparison of keys. */
+interface KeyExchange {
+  /** The ranges, each with a bitmap of the leaves to compare, or `null` for all leaves. */
+  readonly ranges: Map<RangeName, Uint8Array | null>;
+  /** The number of keys that have differed so far. */
+  foundCount: number;
+  /** The number of keys that are corrupt on one node and missing on the other. */
+  lostCount: number;
+}
 
 interface PendingRequest {
   readonly message: Message & { readonly requestId: RequestId };
@@ -126,8 +130,8 @@ const UNKNOWN: RangeState = Object.freeze({
   loss: null,
   epoch: 0,
 });
-/** The maximum number of ranges in one message. */
-export const RANGE_COUNT_MAX = 64;
+/** The maximum number of root hashes in one message. */
+const ROOT_COUNT_MAX = 64;
 /**
  * The maximum number of times (rounds) that a comparison checks and repairs a range. Ranges that
  * still differ afterward are reported as unsynced.
@@ -138,6 +142,8 @@ const ARRIVAL_MS = 100;
 /** Loss detection starts after this time, and the request is resent if it was lost. */
 const RESEND_MS = 500;
 const RETRY_COUNT_MAX = 3;
+/** A comparison of keys gets more retries, because the next one would start at the first key. */
+const KEYS_RETRY_COUNT_MAX = 8;
 /**
  * The comparison fails if the peer is silent for this long, or longer if it is slow. An unreachable
  * peer must not block the comparisons with others.
@@ -152,17 +158,21 @@ export class RangeComparison {
    */
   private step: Step | null;
   private request: PendingRequest | null = null;
+  /** Ranges whose roots have not been compared in this round. */
+  private unchecked: RangeName[];
   /** Ranges with different roots whose leaves or keys have not been compared yet. */
   private different: RangeName[] = [];
   /** Ranges whose leaves will be compared again, in the order in which they are due. */
   private readonly suspected: LeavesStep[] = [];
+  /** The partitions whose keys are compared once all roots and leaves have been. */
+  private readonly exchanges = new Map<PartitionId, KeyExchange>();
   /** The ranges in which keys differed, and which are compared again to verify the repair. */
   private repeated: RangeName[] = [];
   /**
-   * The ranges in {@link repeated} that differed only in lost records. A lost record is corrupt on
+   * The partitions in {@link repeated} that differed only in lost records. A lost record is corrupt on
    * one node and missing on the other.
    */
-  private readonly lossy = new Set<RangeName>();
+  private readonly lossy = new Set<PartitionId>();
   private roundCount = 1;
   /**
    * The number of keys that differed in this round of comparing the ranges. `earlierFoundCount` is
@@ -173,7 +183,7 @@ export class RangeComparison {
   /**
    * The ranges that were not found to be in sync. The list is complete once the comparison has
    * finished. A thorough comparison omits ranges that differ only in corrupt records, and reports
-   * those in {@link damagedKeys}.
+   * those to `onCorrupt`.
    */
   readonly unsynced: RangeName[] = [];
   /** The ranges in which the peer reported corrupt application data. */
@@ -181,8 +191,6 @@ export class RangeComparison {
   readonly peerLosses: PeerLoss[] = [];
   /** Identifies the reports in {@link peerLosses}, most of which arrive many times. */
   private readonly knownLosses = new Set<string>();
-  /** The number of ranges whose Merkle tree roots differed when they were first compared. */
-  differentCount = 0;
   /** The number of keys that were sent to the peer for comparison. */
   keyCount = 0;
   /**
@@ -191,21 +199,23 @@ export class RangeComparison {
    */
   sentCount = 0;
   receivedCount = 0;
-  /** The keys whose record is corrupt on either node. Some may have been repaired since. */
-  readonly damagedKeys = new Set<RecordKey>();
   /**
-   * True if this node has read all its records in the compared key interval, whatever their
-   * replication factor.
+   * The partitions of which this node has read all records in the compared key interval, whatever
+   * their replication factor.
    */
-  hasReadAll = false;
+  readonly fullyRead = new Set<PartitionId>();
   /** True if the comparison was aborted, for example because the peer did not respond. */
   hasFailed = false;
 
   constructor(parts: ComparisonParts, plan: ComparisonPlan) {
-    assert(plan.ranges.length <= RANGE_COUNT_MAX, 'ranges of a message');
     this.parts = parts;
     this.plan = plan;
-    this.step = { type: 'roots', ranges: plan.ranges };
+    this.unchecked = [...plan.ranges];
+    this.step = this.nextInRound();
+  }
+
+  get isInFlight(): boolean {
+    return this.request !== null;
   }
 
   get isFinished(): boolean {
@@ -215,7 +225,7 @@ export class RangeComparison {
   /** Sends the next request, if none is in flight. */
   advance(context: Context): void {
     while (this.step !== null) {
-      if (this.step.type !== 'roots' && this.awaitsTransfer(this.step.range)) {
+      if (this.step.type === 'leaves' && this.awaitsTransfer(this.step.range.partition)) {
         this.unsynced.push(this.step.range);
         this.selectNextStep(context);
         continue;
@@ -226,10 +236,10 @@ export class RangeComparison {
   }
 
   /**
-   * True if a transfer is fetching the range, so the comparison would fetch the same records again.
+   * True if a transfer is fetching the partition, so the comparison would fetch its records again.
    * The transfer may have started after the comparison.
    */
-  private awaitsTransfer({ partition }: RangeName): boolean {
+  private awaitsTransfer(partition: PartitionId): boolean {
     return !this.plan.isThorough && this.parts.transfers.isFilling(partition);
   }
 
@@ -243,7 +253,8 @@ export class RangeComparison {
     }
     if (request === null || context.nowMs - request.sentMs < RESEND_MS) return;
     const isLost = losses.detectLoss(context, this.plan.peer, request.sentMs);
-    if (isLost ? request.retryCount === RETRY_COUNT_MAX : this.hasTimedOut(context, request)) {
+    const retryCountMax = request.step.type === 'keys' ? KEYS_RETRY_COUNT_MAX : RETRY_COUNT_MAX;
+    if (isLost ? request.retryCount === retryCountMax : this.hasTimedOut(context, request)) {
       context.probe.sometimes('anti-entropy: a peer does not respond', true);
       this.fail();
     } else if (isLost) this.retry(context, request);
@@ -251,9 +262,8 @@ export class RangeComparison {
 
   private hasTimedOut(context: Context, { sentMs }: PendingRequest): boolean {
     const { losses } = this.parts;
-    const { peer, deadlineMs } = this.plan;
-    // A manual repair has no later attempt, so it waits for at least half of its remaining time.
-    if (deadlineMs !== null && context.nowMs < (sentMs + deadlineMs) / 2) return false;
+    const { peer, waitMsMin } = this.plan;
+    if (context.nowMs - sentMs < waitMsMin) return false;
     return losses.isDown(peer) || losses.detectTimeout(context, peer, sentMs, TIMEOUT_MS);
   }
 
@@ -263,40 +273,43 @@ export class RangeComparison {
    */
   private retry(context: Context, request: PendingRequest): void {
     const { message, step, retryCount } = request;
-    const changedCount =
-      message.kind === MessageKind.SyncKeys ? this.countChanged(context, message) : 0;
-    if (step.type === 'keys' && changedCount > 0) {
-      this.receivedCount += changedCount;
-      this.sendKeys(context, { ...step, foundCount: step.foundCount + changedCount });
-    } else this.send(context, step, message, request.through);
-    this.request!.retryCount = retryCount + 1;
+    const changed = message.kind === MessageKind.SyncKeys ? this.findChanged(context, message) : [];
+    for (const partition of changed) this.addReceived(partition, 1);
+    if (step.type === 'keys' && changed.length > 0) this.sendKeys(context, step);
+    else this.send(context, step, message, request.through);
+    if (this.request !== null) this.request.retryCount = retryCount + 1;
   }
 
-  /** Counts the local records that were added or changed since a request listed their interval. */
-  private countChanged(context: Context, sent: SyncKeys): number {
-    const digestAt = (digests: Uint8Array, index: number): Uint8Array =>
-      digests.subarray(index * DIGEST_BYTES, (index + 1) * DIGEST_BYTES);
-    const before = new Map(sent.keys.map((key, index) => [key, digestAt(sent.digests, index)]));
-    const { keys, digests } = this.parts.keys.list(
-      context,
-      sent,
-      sent.leaves,
-      sent,
-      sent.isThorough,
-    );
-    return keys.filter((key, index) => {
-      const digest = before.get(key);
-      return digest === undefined || !equalBytes(digest, digestAt(digests, index));
-    }).length;
+  /** Returns the partition of each local record that was added or changed since a request was sent. */
+  private findChanged(context: Context, sent: SyncKeys): PartitionId[] {
+    const before = new Set(sent.keys.map((_, index) => versionAt(sent, index)));
+    const list = this.parts.keys.list(context, sent);
+    return list.partitions.filter((_, index) => !before.has(versionAt(list, index)));
+  }
+
+  private addReceived(partition: PartitionId, count: number): void {
+    this.exchanges.get(partition)!.foundCount += count;
+    this.receivedCount += count;
+    this.parts.counts.syncReceivedCount += count;
+  }
+
+  /** Stops comparing the keys of the selected partitions, and reports their ranges as unsynced. */
+  private dropExchanges(isDropped: (partition: PartitionId) => boolean): void {
+    for (const [partition, { ranges }] of this.exchanges) {
+      if (!isDropped(partition)) continue;
+      this.unsynced.push(...ranges.keys());
+      this.exchanges.delete(partition);
+    }
   }
 
   /** Aborts the comparison and reports all remaining ranges as unsynced. */
   fail(): void {
     const sent = this.request?.step ?? this.step;
     if (sent?.type === 'roots') this.unsynced.push(...sent.ranges);
-    else if (sent !== null) this.unsynced.push(sent.range);
+    else if (sent?.type === 'leaves') this.unsynced.push(sent.range);
+    this.dropExchanges(() => true);
     const suspected = this.suspected.map(({ range }) => range);
-    this.unsynced.push(...this.different, ...suspected, ...this.repeated);
+    this.unsynced.push(...this.unchecked, ...this.different, ...suspected, ...this.repeated);
     this.request = null;
     this.step = null;
     this.hasFailed = true;
@@ -365,29 +378,33 @@ export class RangeComparison {
   }
 
   private sendKeys(context: Context, step: Step & { type: 'keys' }): void {
-    const { range, leaves, after } = step;
-    const interval = { after, through: this.plan.interval.through };
-    const { isThorough } = this.plan;
-    const list = this.parts.keys.list(context, range, leaves, interval, isThorough);
-    const { keys, digests, through, damagedKeys } = list;
-    for (const key of damagedKeys) this.damagedKeys.add(key);
-    const requestId = this.parts.ids.take();
-    const epoch = this.parts.replica.epochOf(range.partition);
-    const message = syncKeys({
-      requestId,
-      ...range,
-      leaves,
-      after,
-      through,
-      keys,
-      digests,
-      epoch,
-      isThorough,
+    this.dropExchanges((partition) => this.awaitsTransfer(partition));
+    if (this.exchanges.size === 0) {
+      this.request = null;
+      return this.selectNextStep(context);
+    }
+    const { keys, replica, ids, counts } = this.parts;
+    const { isThorough, interval, onCorrupt } = this.plan;
+    const ranges = [...this.exchanges].flatMap(([partition, exchange]) => {
+      const epoch = replica.epochOf(partition);
+      return Array.from(exchange.ranges, ([{ replicationFactor }, leaves]) => ({
+        partition,
+        replicationFactor,
+        leaves,
+        epoch,
+      }));
     });
-    this.keyCount += keys.length;
-    const foundCount = step.foundCount + damagedKeys.length;
-    const lostCount = step.lostCount + damagedKeys.length;
-    this.send(context, { ...step, foundCount, lostCount }, message, through);
+    const wanted = { ranges, after: step.after, through: interval.through, isThorough };
+    const { damagedKeys, ...list } = keys.list(context, wanted);
+    for (const corrupt of damagedKeys) {
+      onCorrupt(corrupt);
+      const exchange = this.exchanges.get(corrupt.partition)!;
+      exchange.foundCount++;
+      exchange.lostCount++;
+    }
+    this.keyCount += list.keys.length;
+    counts.syncKeyCount += list.keys.length;
+    this.send(context, step, syncKeys({ requestId: ids.take(), ...wanted, ...list }), list.through);
   }
 
   /**
@@ -409,7 +426,7 @@ export class RangeComparison {
     for (const [index, range] of request.step.ranges.entries()) {
       const { state, hasCorruptData, loss, epoch } = states[index] ?? UNKNOWN;
       if (hasCorruptData) this.corruptOnPeer.push(range);
-      this.addLoss(range, loss);
+      this.addLoss(range.partition, loss);
       context.probe.sometimes(
         'anti-entropy: a peer is still building its Merkle tree',
         state === 'building',
@@ -422,12 +439,12 @@ export class RangeComparison {
       else if (state === 'different' || isLater) this.different.push(range);
       else if (this.plan.isThorough && (state === 'damaged' || !this.isEmpty(range)))
         this.different.push(range);
-      if (state === 'different' && this.roundCount === 1) this.differentCount++;
+      if (state === 'different' && this.roundCount === 1) this.parts.counts.syncDifferentCount++;
     }
     this.selectNextStep(context);
   }
 
-  private addLoss({ partition }: RangeName, loss: LossReport | null): void {
+  private addLoss(partition: PartitionId, loss: LossReport | null): void {
     if (loss === null) return;
     const name = [partition, loss.hasAmnesia, ...loss.gaps.map(binaryStringOf)].join();
     if (this.knownLosses.has(name)) return;
@@ -443,7 +460,7 @@ export class RangeComparison {
     const request = this.takeRequest(requestId, 'leaves');
     if (request === null) return;
     const { range, suspects } = request.step;
-    this.addLoss(range, loss);
+    this.addLoss(range.partition, loss);
     if (differing === null) {
       this.handleMissingTree(range);
       this.selectNextStep(context);
@@ -451,7 +468,8 @@ export class RangeComparison {
     }
     const left = differing.map((byte, index) => byte & (suspects?.[index] ?? 0xff));
     if (suspects !== null && equalBytes(left, suspects)) {
-      this.step = this.firstKeys(range, left);
+      this.addExchange(range, left);
+      this.selectNextStep(context);
       return;
     }
     const isClear = left.every((byte) => byte === 0);
@@ -464,41 +482,47 @@ export class RangeComparison {
   onKeysReply(context: Context, message: SyncKeysReply): void {
     const request = this.takeRequest(message.requestId, 'keys');
     if (request === null) return;
-    const { range } = request.step;
-    this.addLoss(range, message.loss);
-    const { wanted } = message;
-    let { lostCount } = request.step;
-    if (wanted.length > 0) lostCount += this.addPeerCorruption(wanted, request.message);
-    if (this.parts.replica.observeEpoch(context, range.partition, message.epoch)) {
-      this.sentCount += this.parts.keys.send(context, this.plan.peer, range.partition, wanted);
+    const { replica, keys } = this.parts;
+    const compared = new Set(message.results.map(({ partition }) => partition));
+    this.dropExchanges((partition) => !compared.has(partition));
+    for (const { partition, loss, wanted, sentCount, epoch } of message.results) {
+      this.addLoss(partition, loss);
+      this.addReceived(partition, sentCount);
+      if (wanted.length > 0) this.addWanted(partition, wanted, request.message as SyncKeys);
+      if (replica.observeEpoch(context, partition, epoch)) {
+        this.sentCount += keys.send(context, this.plan.peer, partition, wanted);
+      }
     }
-    this.receivedCount += message.sentCount;
-    const foundCount = request.step.foundCount + wanted.length + message.sentCount;
     if (message.through !== null || request.through !== this.plan.interval.through) {
-      const after = message.through ?? request.through;
-      this.step = { ...request.step, after, foundCount, lostCount };
-      return;
+      this.step = { type: 'keys', after: message.through ?? request.through };
+    } else this.endExchanges(context);
+  }
+
+  private endExchanges(context: Context): void {
+    for (const [partition, { ranges, foundCount, lostCount }] of this.exchanges) {
+      this.fullyRead.add(partition);
+      const isRepeated = foundCount === 0 && this.roundCount > 1;
+      context.probe.sometimes('anti-entropy: a range is in sync when compared again', isRepeated);
+      this.foundCount += foundCount;
+      if (foundCount > 0) this.repeated.push(...ranges.keys());
+      if (foundCount === lostCount) this.lossy.add(partition);
+      else this.lossy.delete(partition);
     }
-    this.hasReadAll = true;
-    const isRepeated = foundCount === 0 && this.roundCount > 1;
-    context.probe.sometimes('anti-entropy: a range is in sync when compared again', isRepeated);
-    this.foundCount += foundCount;
-    if (foundCount > 0) this.repeated.push(range);
-    if (foundCount === lostCount) this.lossy.add(range);
-    else this.lossy.delete(range);
+    this.exchanges.clear();
     this.selectNextStep(context);
   }
 
   /**
-   * Records the keys that are corrupt on the peer. A key counts as corrupt there if the peer asks
-   * for its record although this node did not list the key.
-   * @returns the number of such keys
+   * Counts the keys that the peer wants. A key is corrupt there if the peer asks for its record
+   * although this node did not list the key.
    */
-  private addPeerCorruption(wanted: readonly RecordKey[], sent: Message): number {
-    const named = new Set(sent.kind === MessageKind.SyncKeys ? sent.keys : []);
-    const corruptKeys = wanted.filter((key) => !named.has(key));
-    for (const key of corruptKeys) this.damagedKeys.add(key);
-    return corruptKeys.length;
+  private addWanted(partition: PartitionId, wanted: readonly RecordKey[], sent: SyncKeys): void {
+    const listed = new Set(sent.keys.filter((_, index) => sent.partitions[index] === partition));
+    const corruptKeys = wanted.filter((key) => !listed.has(key));
+    for (const key of corruptKeys) this.plan.onCorrupt({ partition, key });
+    const exchange = this.exchanges.get(partition)!;
+    exchange.foundCount += wanted.length;
+    exchange.lostCount += corruptKeys.length;
   }
 
   /**
@@ -518,25 +542,28 @@ export class RangeComparison {
 
   // ----------------------------------------------------------------------- choosing the next step
 
-  private firstKeys(range: RangeName, leaves: Uint8Array): Step {
-    const { after } = this.plan.interval;
-    return { type: 'keys', range, leaves, after, foundCount: 0, lostCount: 0 };
+  private addExchange(range: RangeName, leaves: Uint8Array | null): void {
+    const { partition } = range;
+    if (!this.exchanges.has(partition)) {
+      this.exchanges.set(partition, { ranges: new Map(), foundCount: 0, lostCount: 0 });
+    }
+    this.exchanges.get(partition)!.ranges.set(range, leaves);
   }
 
-  /**
-   * Continues with the next range that differs. If there is none, it compares the repaired ranges
-   * again, or finishes the comparison.
-   */
+  /** Continues the round. At its end, the repaired ranges are compared again, if there are any. */
   private selectNextStep(context: Context): void {
-    this.step = this.nextRange() ?? this.nextRound(context);
+    this.step = this.nextInRound() ?? this.nextRound(context);
   }
 
-  private nextRange(): Step | null {
+  private nextInRound(): Step | null {
+    const { isThorough, interval } = this.plan;
+    const ranges = this.unchecked.splice(0, ROOT_COUNT_MAX);
+    if (ranges.length > 0) return { type: 'roots', ranges };
+    if (isThorough) for (const range of this.different.splice(0)) this.addExchange(range, null);
     const range = this.different.shift();
-    if (range === undefined) return this.suspected.shift() ?? null;
-    return this.plan.isThorough
-      ? this.firstKeys(range, allLeaves())
-      : { type: 'leaves', range, suspects: null, dueMs: 0 };
+    if (range !== undefined) return { type: 'leaves', range, suspects: null, dueMs: 0 };
+    if (this.suspected.length > 0) return this.suspected.shift()!;
+    return this.exchanges.size > 0 ? { type: 'keys', after: interval.after } : null;
   }
 
   private nextRound(context: Context): Step | null {
@@ -546,14 +573,25 @@ export class RangeComparison {
     context.probe.sometimes('anti-entropy: a comparison makes no progress', !isBetter);
     if (!isBetter || this.roundCount === ROUND_COUNT_MAX) {
       const { isThorough } = this.plan;
-      this.unsynced.push(...ranges.filter((range) => !isThorough || !this.lossy.has(range)));
+      this.unsynced.push(
+        ...ranges.filter(({ partition }) => !isThorough || !this.lossy.has(partition)),
+      );
       return null;
     }
     this.roundCount++;
     this.earlierFoundCount = this.foundCount;
     this.foundCount = 0;
-    if (!this.plan.isThorough) return { type: 'roots', ranges };
-    this.different = ranges;
-    return this.nextRange();
+    if (this.plan.isThorough) this.different = ranges;
+    else this.unchecked = ranges;
+    return this.nextInRound();
   }
+}
+
+/** Returns a string that identifies a listed key and its digest. */
+function versionAt(
+  { keys, partitions, digests }: Pick<SyncKeys, 'keys' | 'partitions' | 'digests'>,
+  index: number,
+): string {
+  const digest = digests.subarray(index * DIGEST_BYTES, (index + 1) * DIGEST_BYTES);
+  return `${partitions[index]} ${binaryStringOf(digest)}${keys[index]}`;
 }

@@ -1,9 +1,9 @@
 /**
- * The key exchange of anti-entropy, which is the last step in comparing a range. One replica node
+ * The key exchange of anti-entropy, which is the last step in comparing ranges. One replica node
  * sends the keys of an interval with the digests of their records. The other compares them with its
  * own keys and replies with the differences. Both sides of `actors/maintenance/anti-entropy.ts` use
  * this file. It reads outlines, and only the values of the records that it sends. A thorough
- * exchange reads all values, to find corrupt ones.
+ * exchange reads all values, to find corrupt ones. All ranges share one pass over each store.
  *
  * Invariants:
  * 1. A record is sent only if the peer lacks it or has a different one. If the two records of a key
@@ -18,20 +18,20 @@ import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/a
 import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
-import { type RangeName, replicaPut, type SyncKeys } from '../../lib/core/protocol/messages.ts';
+import { type ComparedRange, replicaPut, type SyncKeys } from '../../lib/core/protocol/messages.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
-import { DIGEST_BYTES, writeDigest } from '../../lib/core/store/digest.ts';
+import { DIGEST_BYTES, type Digest, encodeDigests } from '../../lib/core/store/digest.ts';
 import { hasLeaf, leafOf } from '../../lib/core/store/hash-tree.ts';
 import { digestOfEntry, isDigestOfEntry, sizeOfEntry } from '../../lib/core/store/outline.ts';
-import { CORRUPT } from '../../lib/core/store/partition-store.ts';
-import { OUTLINE_PAGE, PartitionWalk, type RecordSource } from '../replica/partition-walk.ts';
+import { CORRUPT, type PartitionKey } from '../../lib/core/store/partition-store.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
+import { LAST_KEY, RecordWalk, type WalkSource } from '../replica/record-walk.ts';
 import type { Replica } from '../replica/replica.ts';
 import { NO_REPLY } from '../replica/request-ids.ts';
 
 interface RangeKeysOptions {
-  readonly replica: RecordSource & Pick<Replica, 'read' | 'epochOf'>;
-  readonly outlines: RecordSource;
+  readonly replica: Pick<Replica, 'read' | 'epochOf'>;
+  readonly store: WalkSource;
   readonly trees: RangeTrees;
   readonly limits: Pick<Limits, 'syncCountMax'>;
 }
@@ -46,25 +46,24 @@ export interface SentCounters {
   syncSentBytes: number;
 }
 
-/** The first keys of a range within an interval, with their digests. */
-interface KeyList {
-  readonly keys: readonly RecordKey[];
-  /** The digest of each key's record. */
-  readonly digests: Uint8Array;
-  /** The list is complete up to this key, or up to the end of the partition if this is `null`. */
-  readonly through: RecordKey | null;
+/** The first keys of some ranges within an interval. The list is complete up to `through`. */
+interface KeyList extends Pick<SyncKeys, 'keys' | 'partitions' | 'digests' | 'through'> {
   /**
    * The keys of corrupt records in the interval, of any replication factor. They are not in `keys`.
    */
-  readonly damagedKeys: readonly RecordKey[];
+  readonly damagedKeys: readonly PartitionKey[];
 }
 
 /** The differences between this node's keys and a peer's key list. */
 interface KeyDiff {
-  /** The last key that was compared, or `null` if the whole interval was compared. */
+  /** The key up to which the interval was compared, or `null` if all of it was. */
   readonly through: RecordKey | null;
-  readonly wanted: readonly RecordKey[];
-  readonly sentCount: number;
+  readonly differences: ReadonlyMap<PartitionId, Difference>;
+}
+
+interface Difference {
+  readonly wanted: RecordKey[];
+  sentCount: number;
 }
 
 const READS_PER_KEY = 2;
@@ -73,14 +72,14 @@ const STEP_BYTES_MAX = 256 * 1024;
 
 export class RangeKeys {
   private readonly options: RangeKeysOptions;
-  private readonly walk: PartitionWalk;
-  private readonly outlineWalk: PartitionWalk;
+  private readonly walk: RecordWalk;
+  private readonly outlineWalk: RecordWalk;
   readonly counters: SentCounters = { syncSentCount: 0, syncSentBytes: 0 };
 
   constructor(options: RangeKeysOptions) {
     this.options = options;
-    this.walk = new PartitionWalk(options.replica);
-    this.outlineWalk = new PartitionWalk(options.outlines, OUTLINE_PAGE);
+    this.walk = new RecordWalk(options.store, 'records');
+    this.outlineWalk = new RecordWalk(options.store, 'outlines');
   }
 
   /**
@@ -89,101 +88,107 @@ export class RangeKeys {
    */
   list(
     context: Context,
-    range: RangeName,
-    leaves: Uint8Array,
-    interval: KeyInterval,
-    isThorough: boolean,
+    request: Pick<SyncKeys, 'ranges' | 'after' | 'through' | 'isThorough'>,
   ): KeyList {
-    const { partition } = range;
+    const ranges = Map.groupBy(request.ranges, ({ partition }) => partition);
     const isTiny = context.probe.buggify('anti-entropy: list one key at a time');
     const countMax = isTiny ? 1 : context.sliceOf(this.options.limits.syncCountMax);
     const keys: RecordKey[] = [];
-    const digests = new Uint8Array(countMax * DIGEST_BYTES);
-    const damagedKeys: RecordKey[] = [];
+    const partitions: PartitionId[] = [];
+    const digests: Digest[] = [];
+    const damagedKeys: PartitionKey[] = [];
     let bytes = 0;
-    const walk = isThorough ? this.walk : this.outlineWalk;
-    const last = walk.walk(partition, interval, READS_PER_KEY * countMax, (entry) => {
-      const { key, record } = entry;
+    const walk = request.isThorough ? this.walk : this.outlineWalk;
+    const last = walk.walk([...ranges.keys()], request, READS_PER_KEY * countMax, (entry) => {
+      const { partition, key, record } = entry;
       if (record === CORRUPT) {
         this.markCorrupt(context, partition, key);
-        damagedKeys.push(key);
+        damagedKeys.push({ partition, key });
         return true;
       }
-      if (!isOfRange(range, leaves, key, record)) return true;
-      writeDigest(digests, keys.length * DIGEST_BYTES, digestOfEntry(entry));
+      if (!isCompared(ranges.get(partition)!, key, record)) return true;
       keys.push(key);
+      partitions.push(partition);
+      digests.push(digestOfEntry(entry));
       bytes += key.length + sizeOfEntry(entry);
       return keys.length < countMax && bytes < STEP_BYTES_MAX;
     });
-    return {
-      keys,
-      digests: digests.slice(0, keys.length * DIGEST_BYTES),
-      through: last ?? interval.through,
-      damagedKeys,
-    };
+    const through = last ?? request.through;
+    return { keys, partitions, digests: encodeDigests(digests), through, damagedKeys };
   }
 
   /**
    * Compares this node's keys with a peer's key list, and sends the peer the records that it lacks.
+   * It ignores listed keys whose partition has no range in the message.
    */
   compare(context: Context, requester: ActorAddress, message: SyncKeys): KeyDiff {
-    const { partition, leaves, keys, digests } = message;
+    const { keys, partitions, digests } = message;
+    const ranges = Map.groupBy(message.ranges, ({ partition }) => partition);
     const isTiny = context.probe.buggify('anti-entropy: compare one key at a time');
     const fullCount = READS_PER_KEY * this.options.limits.syncCountMax;
     // The limit is twice that of a list, so that it rarely cuts the requester's interval short.
     const countMax = isTiny ? 1 : Math.min(fullCount, context.sliceOf(2 * fullCount));
-    const wanted: RecordKey[] = [];
-    let [index, sentCount, sentBytes] = [0, 0, 0];
+    const differences = new Map<PartitionId, Difference>();
+    for (const partition of ranges.keys()) differences.set(partition, { wanted: [], sentCount: 0 });
+    let [index, sentBytes] = [0, 0];
+    /** Requests the listed keys before a position, which the walk has passed without finding them. */
+    const wantBefore = (key: RecordKey, partition: number): void => {
+      for (; index < keys.length; index++) {
+        if (keys[index] === key ? partitions[index]! >= partition : keys[index]! > key) return;
+        differences.get(partitions[index]!)?.wanted.push(keys[index]!);
+      }
+    };
     const walk = message.isThorough ? this.walk : this.outlineWalk;
-    const through = walk.walk(partition, message, countMax, (entry) => {
-      const { key } = entry;
-      while (index < keys.length && keys[index]! < key) wanted.push(keys[index++]!);
-      const isListed = keys[index] === key;
+    const through = walk.walk([...ranges.keys()], message, countMax, (entry) => {
+      const { partition, key } = entry;
+      wantBefore(key, partition);
+      const isListed = keys[index] === key && partitions[index] === partition;
       const offset = index * DIGEST_BYTES;
       if (isListed) index++;
       if (entry.record !== CORRUPT) {
         const isDifferent = isListed
           ? !isDigestOfEntry(digests, offset, entry)
-          : isOfRange(message, leaves, key, entry.record);
+          : isCompared(ranges.get(partition)!, key, entry.record);
         if (!isDifferent) return true;
       }
+      const difference = differences.get(partition)!;
       const record =
         entry.complete === undefined ? entry.record : this.options.replica.read(partition, key)!;
       if (record === CORRUPT) {
         this.markCorrupt(context, partition, key);
-        wanted.push(key);
+        difference.wanted.push(key);
         return true;
       }
       context.probe.sometimes('anti-entropy: two replicas of a key differ', isListed);
-      if (isListed) wanted.push(key);
+      if (isListed) difference.wanted.push(key);
       this.sendRecord(context, requester, partition, key, record);
-      sentCount++;
+      difference.sentCount++;
       sentBytes += record.length;
       return sentBytes < STEP_BYTES_MAX;
     });
-    if (through === null) wanted.push(...keys.slice(index));
+    wantBefore(through ?? LAST_KEY, Number.POSITIVE_INFINITY);
     context.probe.sometimes(
       'anti-entropy: a response covers only part of a range',
       through !== null,
     );
-    return { through, wanted, sentCount };
+    return { through, differences };
   }
 
   /**
    * Reads the records of an interval and reports the corrupt ones.
-   * @returns the last key that was read, or `null` at the end of the interval
+   * @returns the key after which to continue, or `null` at the end of the interval
    */
   findCorruption(
     context: Context,
-    partition: PartitionId,
+    partitions: readonly PartitionId[],
     interval: KeyInterval,
     countMax: number,
-    onCorrupt: (key: RecordKey) => void,
+    onCorrupt: (corrupt: PartitionKey) => void,
   ): RecordKey | null {
-    return this.walk.walk(partition, interval, countMax, ({ key, record }) => {
+    return this.walk.walk(partitions, interval, countMax, ({ partition, key, record }) => {
       if (record === CORRUPT) {
         this.markCorrupt(context, partition, key);
-        onCorrupt(key);
+        onCorrupt({ partition, key });
       }
       return true;
     });
@@ -242,11 +247,9 @@ export class RangeKeys {
   }
 }
 
-function isOfRange(
-  { replicationFactor }: RangeName,
-  leaves: Uint8Array,
-  key: RecordKey,
-  record: Uint8Array,
-): boolean {
-  return replicationFactorOf(record) === replicationFactor && hasLeaf(leaves, leafOf(key));
+/** True if a record is in a selected leaf of one of its partition's ranges. */
+function isCompared(ranges: readonly ComparedRange[], key: RecordKey, record: Uint8Array): boolean {
+  const factor = replicationFactorOf(record);
+  const range = ranges.find(({ replicationFactor }) => replicationFactor === factor);
+  return range !== undefined && (range.leaves === null || hasLeaf(range.leaves, leafOf(key)));
 }

@@ -1,6 +1,6 @@
 /**
  * The state of one anti-entropy sweep, which compares a set of partitions with one peer after
- * another, in batches of {@link RANGE_COUNT_MAX} ranges. The sweep tracks its position and results,
+ * another, in batches of {@link PARTITION_COUNT_MAX}. The sweep tracks its position and results,
  * and `actors/maintenance/anti-entropy.ts` runs the comparisons.
  *
  * Invariant: at the end, {@link Sweep.unsynced} contains every partition that was not found to be
@@ -16,9 +16,10 @@ import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
 import { allFactors } from '../../lib/core/config/replication.ts';
 import type { RangeName } from '../../lib/core/protocol/messages.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
+import type { PartitionKey } from '../../lib/core/store/partition-store.ts';
 import type { LossDetector } from '../replica/loss-detector.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
-import { type PeerLoss, RANGE_COUNT_MAX, type RangeComparison } from './range-comparison.ts';
+import type { PeerLoss, RangeComparison } from './range-comparison.ts';
 
 /** A client's request for a manual repair. */
 export interface RepairRequest {
@@ -52,7 +53,9 @@ export interface SweepPlan {
   readonly syncRequestCount: number;
 }
 
-/** The maximum number of corrupt keys that a sweep records and lists in its reply. */
+/** The maximum number of partitions in a comparison. Each request for keys lists those that differ. */
+const PARTITION_COUNT_MAX = 256;
+/** The maximum number of corrupt keys that a sweep records for each partition. */
 const CORRUPT_COUNT_MAX = 1000;
 
 export class Sweep {
@@ -68,16 +71,18 @@ export class Sweep {
   keyCount = 0;
   sentCount = 0;
   receivedCount = 0;
+  /** The comparison that a manual repair has preempted, which resumes afterward. */
+  suspended: RangeComparison | null = null;
   /**
-   * The local keys that still have to be scanned for corruption, or `null` if none are left. Only a
-   * thorough repair, which reads every record, does this scan.
+   * The local records that still have to be scanned for corruption. Only a thorough repair, which
+   * reads every record, has any.
    */
-  unread: KeyInterval | null;
+  unread: KeyInterval & { readonly partitions: readonly PartitionId[] };
   /**
    * The first keys whose record was corrupt on some replica node, for the reply to a manual repair.
    * Some may have been repaired since.
    */
-  readonly damagedKeys = new Set<RecordKey>();
+  readonly damagedKeys = new Map<PartitionId, Set<RecordKey>>();
   private readonly options: SweepOptions;
   private peerIndex = 0;
   private partitionIndex = 0;
@@ -88,12 +93,12 @@ export class Sweep {
   constructor(options: SweepOptions, plan: SweepPlan) {
     this.options = options;
     this.plan = plan;
-    this.unread = this.ownInterval;
+    this.unread = this.ownRecords;
     this.peers = plan.peers ?? this.ownersUp();
   }
 
-  private get ownInterval(): KeyInterval | null {
-    return this.isThorough ? this.plan.interval : null;
+  private get ownRecords(): Sweep['unread'] {
+    return { ...this.plan.interval, partitions: this.isThorough ? this.plan.partitions : [] };
   }
 
   /** True if the sweep reads all records instead of trusting the Merkle trees. */
@@ -134,7 +139,7 @@ export class Sweep {
     this.isSecondRound = true;
     this.unsynced.clear();
     this.damagedKeys.clear();
-    this.unread = this.ownInterval;
+    this.unread = this.ownRecords;
     this.peerIndex = 0;
     this.partitionIndex = 0;
   }
@@ -145,13 +150,12 @@ export class Sweep {
    */
   nextRanges(): RangeName[] {
     const { partitions } = this.plan;
-    const ranges: RangeName[] = [];
-    for (; this.partitionIndex < partitions.length; this.partitionIndex++) {
-      const shared = this.sharedRanges(partitions[this.partitionIndex]!);
-      if (ranges.length + shared.length > RANGE_COUNT_MAX) break;
-      ranges.push(...shared);
+    const batch: RangeName[][] = [];
+    while (this.partitionIndex < partitions.length && batch.length < PARTITION_COUNT_MAX) {
+      const shared = this.sharedRanges(partitions[this.partitionIndex++]!);
+      if (shared.length > 0) batch.push(shared);
     }
-    return ranges;
+    return batch.flat();
   }
 
   /**
@@ -161,6 +165,9 @@ export class Sweep {
    */
   private sharedRanges(partition: PartitionId): RangeName[] {
     const { ring, trees } = this.options;
+    // A peer that is compared for other partitions must not decide the outcome of this one.
+    if (this.plan.type === 'manual' && !otherOwners(this.options, partition).includes(this.peer!))
+      return [];
     const peerFactor = ring.firstFactor(partition, this.peer!);
     const factorMin = Math.max(trees.firstFactor(partition), peerFactor);
     const factors = this.plan.type === 'periodic' ? trees.factorsOf(partition) : allFactors;
@@ -191,8 +198,8 @@ export class Sweep {
       this.peerLosses.set(loss.partition, [...this.lossesIn(loss.partition), loss]);
       if (loss.gaps.length > 0) this.corruptOnPeers.add(loss.partition);
     }
-    for (const key of comparison.damagedKeys) this.addCorruptKey(key);
-    if (comparison.hasReadAll) this.unread = null;
+    const partitions = this.unread.partitions.filter((each) => !comparison.fullyRead.has(each));
+    this.unread = { ...this.unread, partitions };
     if (comparison.hasFailed) this.skipPeer();
   }
 
@@ -201,8 +208,9 @@ export class Sweep {
     return this.peerLosses.get(partition) ?? [];
   }
 
-  addCorruptKey(key: RecordKey): void {
-    if (this.damagedKeys.size < CORRUPT_COUNT_MAX) this.damagedKeys.add(key);
+  addCorruptKey({ partition, key }: PartitionKey): void {
+    const keys = this.damagedKeys.get(partition) ?? new Set();
+    if (keys.size < CORRUPT_COUNT_MAX) this.damagedKeys.set(partition, keys.add(key));
   }
 }
 

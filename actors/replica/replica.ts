@@ -34,7 +34,6 @@
 import {
   type ActorAddress,
   isBucketKey,
-  type KeyOrder,
   type PartitionId,
   type RecordKey,
 } from '../../lib/core/base/address.ts';
@@ -86,10 +85,10 @@ import { isVersionCovered } from '../../lib/core/store/gaps.ts';
 import { digestOfEntry } from '../../lib/core/store/outline.ts';
 import {
   CORRUPT,
+  type PartitionKey,
   type PartitionStore,
   type RecordSummary,
   type StoredRecord,
-  type StoreEntry,
 } from '../../lib/core/store/partition-store.ts';
 import type { CollectedRecords } from './collected-records.ts';
 import type { DotFloor } from './dot-floor.ts';
@@ -98,7 +97,6 @@ import type { OwnRecords } from './own-records.ts';
 import type { PartitionMetadata } from './partition-metadata.ts';
 import type { ReadCachePublisher } from './read-cache-publisher.ts';
 import type { RecordRemoval } from './record-removal.ts';
-import { StoredKeyCursor } from './stored-key-cursor.ts';
 
 interface ReplicaOptions {
   readonly store: PartitionStore;
@@ -282,17 +280,6 @@ export class Replica {
   private cacheOf(partition: PartitionId, key: RecordKey): ReadCachePublisher | null {
     const { metadata, readCache } = this.options;
     return metadata.isBehindAt(partition, key) ? null : readCache;
-  }
-
-  /** Returns up to `countMax` of the node's own records in a partition, in key order. */
-  entries(
-    partition: PartitionId,
-    after: RecordKey | null,
-    countMax: number,
-    order?: KeyOrder,
-    through?: RecordKey | null,
-  ): StoreEntry[] {
-    return this.options.store.entries(partition, after, countMax, order, through);
   }
 
   // -------------------------------------------------------------------- writes on the coordinator
@@ -689,32 +676,29 @@ export class Replica {
   }
 
   /**
-   * Runs {@link repair} for a batch of one partition's records in key order. Keys that the node
-   * does not have are written without individual lookups.
-   * @param after A key before the first one in the batch, or `null` for the start of the partition.
+   * Runs {@link repair} for a batch of records, whose keys are looked up together.
+   * @param epochs The GC epoch in which each of their partitions was read.
    * @returns `false` if the batch predates a GC round, or the disk or the commit is full. Some
    * records may have been merged
    */
   repairAll(
     context: Context,
-    partition: PartitionId,
-    after: RecordKey | null,
-    keys: readonly RecordKey[],
-    records: readonly Uint8Array[],
-    epoch: CollectionEpoch,
+    batch: readonly (PartitionKey & { readonly record: Uint8Array })[],
+    epochs: ReadonlyMap<PartitionId, CollectionEpoch>,
   ): boolean {
     const { store, metadata, collected } = this.options;
-    if (epoch < metadata.epochOf(partition)) {
-      this.counters.staleCount += keys.length;
-      return false;
+    for (const [partition, epoch] of epochs) {
+      if (epoch < metadata.epochOf(partition)) {
+        this.counters.staleCount += batch.length;
+        return false;
+      }
+      if (!this.observeEpoch(context, partition, epoch)) return false;
     }
-    if (!this.observeEpoch(context, partition, epoch)) return false;
     const { oversizedCount } = this;
-    const held = new StoredKeyCursor(store.outlines, partition, after);
-    for (const [index, key] of keys.entries()) {
-      const record = records[index]!;
-      if (held.find(key) !== null || collected.has(partition, key, record, context.nowMs)) {
-        this.repair(context, partition, key, record, epoch, null);
+    const held = store.getOutlines(batch);
+    for (const [index, { partition, key, record }] of batch.entries()) {
+      if (held[index] !== null || collected.has(partition, key, record, context.nowMs)) {
+        this.repair(context, partition, key, record, epochs.get(partition)!, null);
         if (this.oversizedCount > oversizedCount) return false;
         continue;
       }

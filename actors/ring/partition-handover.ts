@@ -4,8 +4,9 @@
  * Those nodes usually have them already, so this node offers keys with digests, and sends only the
  * missing records.
  *
- * An offer lists keys of a single range, so they all have the same replica nodes. If a message is
- * lost or a replica node is down, the records stay and are offered again.
+ * One pass over the store covers all partitions with such records. An offer has the next keys of that
+ * pass, and each replica node receives its share of them. If a message is lost or a replica node is
+ * down, the affected records stay and the next pass offers them again.
  *
  * Invariants:
  * 1. A record is removed only after each of its replica nodes has confirmed that it has committed
@@ -25,6 +26,7 @@ import type {
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import {
+  type OfferCheck,
   type ReplicaPutReply,
   rangeOwed,
   replicaPut,
@@ -36,23 +38,31 @@ import {
 } from '../../lib/core/protocol/messages.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
-import { DIGEST_BYTES, writeDigest } from '../../lib/core/store/digest.ts';
+import {
+  DIGEST_BYTES,
+  type Digest,
+  encodeDigests,
+  isEqualDigest,
+} from '../../lib/core/store/digest.ts';
 import { digestOfEntry, isDigestOfEntry, sizeOfEntry } from '../../lib/core/store/outline.ts';
-import { CORRUPT, type OutlineSource } from '../../lib/core/store/partition-store.ts';
+import {
+  type BatchReader,
+  CORRUPT,
+  type PartitionKey,
+} from '../../lib/core/store/partition-store.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { LossDetector } from '../replica/loss-detector.ts';
 import { isDataKey } from '../replica/partition-trees.ts';
-import { PartitionWalk } from '../replica/partition-walk.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import type { RecordRemoval } from '../replica/record-removal.ts';
+import { RecordWalk } from '../replica/record-walk.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestIds } from '../replica/request-ids.ts';
-import { StoredKeyCursor } from '../replica/stored-key-cursor.ts';
 
 interface PartitionHandoverOptions {
   readonly self: ActorAddress;
   readonly ring: Pick<RingView, 'owners'>;
-  readonly outlines: OutlineSource;
+  readonly store: BatchReader;
   readonly replica: Pick<Replica, 'read' | 'epochOf' | 'observeEpoch'>;
   readonly removal: Pick<RecordRemoval, 'release'>;
   readonly trees: Pick<RangeTrees, 'strayPartitions' | 'isOwner' | 'mayOwnCorrupt' | 'markCorrupt'>;
@@ -77,20 +87,31 @@ export interface ReleaseCounters {
   releaseSentCount: number;
 }
 
+interface OfferedRecord extends PartitionKey {
+  /** The record's digest, or `null` if it is corrupt. */
+  readonly digest: Digest | null;
+  readonly owners: readonly ActorAddress[];
+  /** The number of those replica nodes that have confirmed the record. */
+  confirmedCount: number;
+}
+
+/** The records of an offer that one node replicates. */
+interface Share {
+  readonly owner: ActorAddress;
+  readonly records: OfferedRecord[];
+}
+
+/** A pass over the partitions that had misplaced records when it began. */
+interface Pass {
+  readonly partitions: readonly PartitionId[];
+  readonly after: RecordKey | null;
+}
+
 /** A batch of keys that this node has offered to all their replica nodes. */
 interface Offer {
-  readonly partition: PartitionId;
-  readonly keys: readonly RecordKey[];
-  /** The digest of each key's record. */
-  readonly digests: Uint8Array;
-  /** True if all the records are corrupt, so that their digests are unknown. */
-  readonly isCorrupt: boolean;
-  /** The replica nodes that have not yet reported which records they are missing. */
-  readonly unanswered: Map<RequestId, ActorAddress>;
-  /**
-   * The indexes of the keys that some replica node did not store. These records are not removed.
-   */
-  readonly rejected: Set<number>;
+  readonly records: readonly OfferedRecord[];
+  /** The shares whose replica nodes have not yet reported which records they are missing. */
+  readonly unanswered: Map<RequestId, Share>;
   /** When the offer or the latest of its records was sent. */
   sentMs: number;
 }
@@ -104,31 +125,25 @@ const REPLY_TIMEOUT_MS = 2000;
 const WORK_MS = 10;
 const PAUSED_POLL_MS = 200;
 const RETRY_MS = 500;
-/**
- * Limits the search for records to hand over. One step reads at most this many times the number of
- * keys that fit in an offer.
- */
-const READS_PER_KEY = 4;
+const UNKNOWN_DIGEST: Digest = { high: 0, low: 0 };
 /** An offer ends once its records reach this size, which bounds what a receiver reads in one turn. */
 const OFFER_BYTES_MAX = 1024 * 1024;
 
 export class PartitionHandover {
   private readonly options: PartitionHandoverOptions;
-  private readonly walk: PartitionWalk;
+  private readonly walk: RecordWalk;
   private offer: Offer | null = null;
-  /**
-   * The records in flight to replica nodes that were missing them. `index` is the key's position in
-   * the offer.
-   */
-  readonly sent = new Map<RequestId, { readonly owner: ActorAddress; readonly index: number }>();
+  /** The records in flight to replica nodes that were missing them. */
+  readonly sent = new Map<
+    RequestId,
+    { readonly owner: ActorAddress; readonly offered: OfferedRecord }
+  >();
   /**
    * True while rebalancing is paused, so that no further records are offered to their new replica
    * nodes.
    */
   isPaused = false;
-  /** The position at which the search for misplaced records continues. */
-  private position: { readonly partition: PartitionId; readonly after: RecordKey | null } | null =
-    null;
+  private pass: Pass | null = null;
   /** The partitions with a corrupt record that no replica node has confirmed. */
   private readonly unconfirmed = new Set<PartitionId>();
   private readonly abandoned = new Set<PartitionId>();
@@ -136,12 +151,11 @@ export class PartitionHandover {
 
   constructor(options: PartitionHandoverOptions) {
     this.options = options;
-    // An offer usually ends early in a large page, whose rest would be read again.
-    this.walk = new PartitionWalk(options.outlines);
+    this.walk = new RecordWalk(options.store, 'outlines');
   }
 
   get isIdle(): boolean {
-    return this.offer === null && this.nextPartition(null) === null;
+    return this.offer === null && this.strays.length === 0;
   }
 
   /** The partitions in which this node stores records that belong to other nodes. */
@@ -165,7 +179,7 @@ export class PartitionHandover {
    */
   onRingChanged(): void {
     this.withdrawOffer();
-    this.position = null;
+    this.pass = null;
     this.unconfirmed.clear();
     this.abandoned.clear();
   }
@@ -185,114 +199,90 @@ export class PartitionHandover {
     if (offer !== null) {
       if (!this.isLost(context, offer)) return context.sliceOf(WORK_MS);
       context.probe.sometimes('handover: a replica node does not respond', true);
-      this.withdrawOffer();
+      this.endOffer(context, offer);
       return RETRY_MS;
     }
-    this.position ??= this.firstPosition();
-    if (this.position === null) return Number.POSITIVE_INFINITY;
+    const pass = this.pass ?? { partitions: this.strays, after: null };
+    if (pass.partitions.length === 0) return Number.POSITIVE_INFINITY;
     if (this.isPaused) return PAUSED_POLL_MS;
-    return this.makeOffer(context, this.position) ? context.sliceOf(WORK_MS) : RETRY_MS;
+    return this.makeOffer(context, pass) ? context.sliceOf(WORK_MS) : RETRY_MS;
   }
 
   /** True if one of the replies that an offer still needs will not arrive. */
   private isLost(context: Context, { unanswered, sentMs }: Offer): boolean {
     if (context.nowMs - sentMs < REPLY_TIMEOUT_MS) return false;
-    const owners = [
-      ...unanswered.values(),
-      ...Array.from(this.sent.values(), ({ owner }) => owner),
-    ];
-    return owners.some((owner) => this.options.losses.detectLoss(context, owner, sentMs));
-  }
-
-  private firstPosition(): PartitionHandover['position'] {
-    const partition = this.nextPartition(null);
-    return partition === null ? null : { partition, after: null };
-  }
-
-  /**
-   * Returns the first partition after `after` with records that belong to other nodes. If `after`
-   * is `null`, the search starts at the beginning.
-   */
-  private nextPartition(after: PartitionId | null): PartitionId | null {
-    return this.strays.find((partition) => partition > (after ?? -1)) ?? null;
+    const owners = new Set(
+      [...unanswered.values(), ...this.sent.values()].map(({ owner }) => owner),
+    );
+    return [...owners].some((owner) => this.options.losses.detectLoss(context, owner, sentMs));
   }
 
   /**
    * Offers the next batch of misplaced records to their replica nodes.
    * @returns `false` if the next attempt should wait, because a node is down or records are corrupt
    */
-  private makeOffer(
-    context: Context,
-    { partition, after }: NonNullable<PartitionHandover['position']>,
-  ): boolean {
-    const { trees, limits } = this.options;
-    const keys: RecordKey[] = [];
-    const digests = new Uint8Array(limits.syncCountMax * DIGEST_BYTES);
-    const corruptKeys: RecordKey[] = [];
-    let factor: number | null = null;
-    let bytes = 0;
-    const keyCountMax = context.sliceOf(limits.syncCountMax);
-    const countMax = READS_PER_KEY * keyCountMax;
-    const last = this.walk.walk(partition, { after, through: null }, countMax, (entry) => {
-      const { key, record } = entry;
-      if (record === CORRUPT) {
-        // If this node may be a replica node of the corrupt record, it keeps the record for repair.
-        // The record must be marked as corrupt, or it would count as belonging to other nodes.
-        trees.markCorrupt(partition, key);
-        if (trees.mayOwnCorrupt(partition)) return true;
-        const isAbandoned = this.abandoned.has(partition);
-        if (isDataKey(key) && !isAbandoned) corruptKeys.push(key);
-        else this.discardCorrupt(context, partition, key);
-        return corruptKeys.length < limits.syncCountMax;
-      }
-      const replicationFactor = replicationFactorOf(record);
+  private makeOffer(context: Context, { partitions, after }: Pass): boolean {
+    const { trees, limits, ring, peers } = this.options;
+    const records: OfferedRecord[] = [];
+    let [strayCount, bytes] = [0, 0];
+    const countMax = context.sliceOf(limits.syncCountMax);
+    const last = this.walk.walk(partitions, { after, through: null }, countMax, (entry) => {
+      const { partition, key, record } = entry;
+      const isCorrupt = record === CORRUPT;
+      // A corrupt record's replication factor is unreadable, but the first replica node is the same
+      // for all factors.
+      const replicationFactor = isCorrupt ? 1 : replicationFactorOf(record);
+      if (isCorrupt && !this.handleCorrupt(context, entry)) return true;
       if (trees.isOwner({ partition, replicationFactor })) return true;
-      factor ??= replicationFactor;
-      // Records with another replication factor have different replica nodes, so a later pass
-      // offers them.
-      if (factor !== replicationFactor) return true;
-      writeDigest(digests, keys.length * DIGEST_BYTES, digestOfEntry(entry));
-      keys.push(key);
-      bytes += sizeOfEntry(entry);
-      return keys.length < keyCountMax && bytes < OFFER_BYTES_MAX;
+      strayCount++;
+      const owners = ring
+        .owners(partition, replicationFactor)
+        .filter((owner) => owner !== this.options.self);
+      if (owners.length === 0 || owners.some((owner) => peers.isDown(owner))) return true;
+      const digest = isCorrupt ? null : digestOfEntry(entry);
+      records.push({ partition, key, digest, owners, confirmedCount: 0 });
+      if (!isCorrupt) bytes += sizeOfEntry(entry);
+      return bytes < OFFER_BYTES_MAX;
     });
-    const next = last === null ? this.nextPartition(partition) : partition;
-    this.position = next === null ? null : { partition: next, after: last };
-    if (factor !== null) {
-      const offered = digests.slice(0, keys.length * DIGEST_BYTES);
-      return this.sendOffer(context, factor, {
-        partition,
-        keys,
-        digests: offered,
-        isCorrupt: false,
-      });
-    }
-    if (corruptKeys.length === 0) return true;
-    // The replication factor is unreadable, but the first replica node is the same for all factors.
-    const unknown = new Uint8Array(corruptKeys.length * DIGEST_BYTES);
-    this.sendOffer(context, 1, { partition, keys: corruptKeys, digests: unknown, isCorrupt: true });
+    this.pass = last === null ? null : { partitions, after: last };
+    if (records.length > 0) this.sendOffer(context, records);
+    return strayCount === 0 || bytes > 0;
+  }
+
+  /** Keeps or discards a corrupt record, or returns `true` if it must be offered. */
+  private handleCorrupt(context: Context, { partition, key }: PartitionKey): boolean {
+    const { trees } = this.options;
+    // If this node may be a replica node of the corrupt record, it keeps the record for repair.
+    // The record must be marked as corrupt, or it would count as belonging to other nodes.
+    trees.markCorrupt(partition, key);
+    if (trees.mayOwnCorrupt(partition)) return false;
+    if (isDataKey(key) && !this.abandoned.has(partition)) return true;
+    this.discardCorrupt(context, partition, key);
     return false;
   }
 
-  /** @returns `false` if one of the replica nodes is down */
-  private sendOffer(
-    context: Context,
-    factor: number,
-    batch: Pick<Offer, 'partition' | 'keys' | 'digests' | 'isCorrupt'>,
-  ): boolean {
-    const { peers, ring, self, ids, replica } = this.options;
-    const { partition, keys, digests, isCorrupt } = batch;
-    const owners = ring.owners(partition, factor).filter((owner) => owner !== self);
-    if (owners.some((owner) => peers.isDown(owner))) return false;
-    const unanswered = new Map(owners.map((owner) => [ids.take(), owner]));
-    const rejected = new Set<number>();
-    this.offer = { ...batch, unanswered, rejected, sentMs: context.nowMs };
-    const epoch = replica.epochOf(partition);
-    for (const [requestId, owner] of unanswered) {
-      const check = isCorrupt ? 'any' : owner === owners[0] ? 'value' : 'digest';
-      context.send(owner, transferOffer({ requestId, partition, epoch, keys, digests, check }));
+  private sendOffer(context: Context, all: readonly OfferedRecord[]): void {
+    const { ids, replica } = this.options;
+    const shares = new Map<ActorAddress, Share>();
+    for (const offered of all) {
+      for (const owner of offered.owners) {
+        if (!shares.has(owner)) shares.set(owner, { owner, records: [] });
+        shares.get(owner)!.records.push(offered);
+      }
     }
-    return true;
+    const unanswered = new Map(Array.from(shares.values(), (share) => [ids.take(), share]));
+    this.offer = { records: all, unanswered, sentMs: context.nowMs };
+    for (const [requestId, { owner, records }] of unanswered) {
+      const offer = transferOffer({
+        requestId,
+        keys: records.map(({ key }) => key),
+        partitions: records.map(({ partition }) => partition),
+        epochs: records.map(({ partition }) => replica.epochOf(partition)),
+        digests: encodeDigests(records.map(({ digest }) => digest ?? UNKNOWN_DIGEST)),
+        checks: records.map((offered) => checkOf(offered, owner)),
+      });
+      context.send(owner, offer);
+    }
   }
 
   private discardCorrupt(context: Context, partition: PartitionId, key: RecordKey): void {
@@ -313,14 +303,15 @@ export class PartitionHandover {
 
   /** Replies to an offer with the keys for which this node does not have the offered record. */
   onTransferOffer(context: Context, source: ActorAddress, message: TransferOffer): void {
-    const { replica, ring, self } = this.options;
-    const { requestId, partition, epoch, keys, digests, check } = message;
+    const { store, replica, ring, self } = this.options;
+    const { requestId, partitions, digests, checks } = message;
+    const keys = message.keys.map((key, index) => ({ partition: partitions[index]!, key }));
     // If the offering node gets no reply, it keeps its records.
-    if (!replica.observeEpoch(context, partition, epoch)) return;
+    if (!this.observeEpochs(context, keys, message.epochs)) return;
     const wanted = new Uint8Array(Math.ceil(keys.length / 8));
-    const stored = new StoredKeyCursor(this.options.outlines, partition).expect(keys.length);
-    for (const [index, key] of keys.entries()) {
-      const entry = stored.find(key);
+    for (const [index, entry] of store.getOutlines(keys).entries()) {
+      const { partition, key } = keys[index]!;
+      const check = checks[index];
       const isHeld =
         entry?.record instanceof Uint8Array &&
         (check === 'any' || isDigestOfEntry(digests, index * DIGEST_BYTES, entry)) &&
@@ -330,9 +321,19 @@ export class PartitionHandover {
           replica.read(partition, key) !== CORRUPT);
       if (!isHeld) wanted[index >> 3]! |= 1 << (index & 7);
     }
-    context.send(
-      source,
-      transferOfferReply({ requestId, wanted, epoch: replica.epochOf(partition) }),
+    const epochs = partitions.map((partition) => replica.epochOf(partition));
+    context.send(source, transferOfferReply({ requestId, wanted, epochs }));
+  }
+
+  /** Adopts the GC epoch of each key's partition. Returns `false` if the disk is full. */
+  private observeEpochs(
+    context: Context,
+    keys: readonly PartitionKey[],
+    epochs: readonly number[],
+  ): boolean {
+    const { replica } = this.options;
+    return keys.every(({ partition }, index) =>
+      replica.observeEpoch(context, partition, epochs[index]!),
     );
   }
 
@@ -340,28 +341,38 @@ export class PartitionHandover {
 
   onTransferOfferReply(context: Context, source: ActorAddress, message: TransferOfferReply): void {
     const { offer } = this;
-    if (offer === null || offer.unanswered.get(message.requestId) !== source) return;
+    const share = offer?.unanswered.get(message.requestId);
+    if (offer === null || share?.owner !== source) return;
     const { replica, ids } = this.options;
-    const { partition, keys, unanswered } = offer;
     // The reply is ignored if this node cannot store the reply's GC epoch. A node must store an
     // epoch before it sends records with that epoch.
-    if (!replica.observeEpoch(context, partition, message.epoch)) return;
-    unanswered.delete(message.requestId);
-    for (const [index, key] of keys.entries()) {
-      if ((message.wanted[index >> 3]! & (1 << (index & 7))) === 0) continue;
+    if (!this.observeEpochs(context, share.records, message.epochs)) return;
+    offer.unanswered.delete(message.requestId);
+    const unconfirmed = new Set<PartitionId>();
+    for (const [index, offered] of share.records.entries()) {
+      if ((message.wanted[index >> 3]! & (1 << (index & 7))) === 0) {
+        offered.confirmedCount++;
+        continue;
+      }
+      const { partition, key } = offered;
       const record = replica.read(partition, key);
       if (!(record instanceof Uint8Array)) {
-        offer.rejected.add(index);
+        if (offered.digest === null) unconfirmed.add(partition);
         continue;
       }
       context.probe.sometimes('handover: a replica node is missing a record', true);
       const requestId = ids.take();
-      this.sent.set(requestId, { owner: source, index });
+      this.sent.set(requestId, { owner: source, offered });
       offer.sentMs = context.nowMs;
       this.counters.releaseSentCount++;
       const epoch = replica.epochOf(partition);
       const copies = [{ partition, key, epoch, hintFor: null, record }];
       context.send(source, replicaPut({ requestId, progress: null, answer: 'synced', copies }));
+    }
+    for (const partition of unconfirmed) {
+      this.unconfirmed.add(partition);
+      // Another replica node may have the records that the first one lacks.
+      this.requestSync(context, partition);
     }
     this.endIfDone(context, offer);
   }
@@ -373,31 +384,37 @@ export class PartitionHandover {
     if (offer === null || sent?.owner !== source) return;
     this.sent.delete(message.requestId);
     const { status, epoch } = statusOfWrite(message, 0);
-    if (status !== 'stored') offer.rejected.add(sent.index);
-    this.options.replica.observeEpoch(context, offer.partition, epoch);
+    if (status === 'stored') sent.offered.confirmedCount++;
+    this.options.replica.observeEpoch(context, sent.offered.partition, epoch);
     this.endIfDone(context, offer);
   }
 
   private endIfDone(context: Context, offer: Offer): void {
-    if (offer.unanswered.size > 0 || this.sent.size > 0) return;
-    this.offer = null;
-    const { outlines, removal } = this.options;
-    const { partition, keys, digests, rejected, isCorrupt } = offer;
-    if (isCorrupt && rejected.size > 0) {
-      this.unconfirmed.add(partition);
-      // Another replica node may have the records that the first one lacks.
-      this.requestSync(context, partition);
-    }
-    const stored = new StoredKeyCursor(outlines, partition).expect(keys.length);
-    for (const [index, key] of keys.entries()) {
-      const entry = stored.find(key);
-      if (rejected.has(index) || entry === null) continue;
-      if (isCorrupt && entry.record === CORRUPT) this.discardCorrupt(context, partition, key);
-      if (isCorrupt || entry.record === CORRUPT) continue;
-      const isSame = isDigestOfEntry(digests, index * DIGEST_BYTES, entry);
+    if (offer.unanswered.size === 0 && this.sent.size === 0) this.endOffer(context, offer);
+  }
+
+  /** Removes the unchanged records that all their replica nodes have confirmed. */
+  private endOffer(context: Context, { records }: Offer): void {
+    this.withdrawOffer();
+    const { store, removal } = this.options;
+    const confirmed = records.filter((each) => each.confirmedCount === each.owners.length);
+    for (const [index, entry] of store.getOutlines(confirmed).entries()) {
+      const { partition, key, digest } = confirmed[index]!;
+      if (entry === null) continue;
+      if (digest === null && entry.record === CORRUPT) this.discardCorrupt(context, partition, key);
+      if (digest === null || entry.record === CORRUPT) continue;
+      const isSame = isEqualDigest(digest, digestOfEntry(entry));
       context.probe.sometimes('handover: a record changes after it is offered', !isSame);
       if (isSame && removal.release(partition, entry)) this.counters.releasedCount++;
     }
-    context.probe.sometimes('handover: records move to their new replica nodes', true);
+    context.probe.sometimes(
+      'handover: records move to their new replica nodes',
+      confirmed.length > 0,
+    );
   }
+}
+
+function checkOf({ digest, owners }: OfferedRecord, owner: ActorAddress): OfferCheck {
+  if (digest === null) return 'any';
+  return owner === owners[0] ? 'value' : 'digest';
 }

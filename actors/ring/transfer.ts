@@ -8,13 +8,17 @@
  *
  * Batches are pipelined: the node requests the next one before it merges the last, so the source
  * reads while this node writes. It sends the request in a separate turn, because the messages of a
- * turn with writes wait for an fsync. Several partitions are transferred concurrently, because most
- * are small.
+ * turn with writes wait for an fsync.
+ *
+ * Stores are ordered by key, so transfers that have reached the same key and have a common source
+ * share their requests. The resulting streams advance through the keys together, so that this node
+ * writes each page of its store once. Each transfer keeps its own state, and continues separately if
+ * it is paused or its source declines it.
  *
  * Invariants:
  * 1. At most {@link READ_COUNT_MAX} batches are in flight and twice as many wait to be merged, each of
  *    about {@link BATCH_BYTES_MAX}.
- * 2. A batch is accepted only if it replies to the latest request for its partition. It continues
+ * 2. A partition's records are accepted only from the reply to its latest request. They continue
  *    where the previous batch ended.
  * 3. Anti-entropy compares a partition only after its transfer has finished or was canceled.
  * 4. A batch is requested again only if it was lost, however long it takes. Another source would not
@@ -30,7 +34,6 @@ import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/replication.ts';
 import {
-  emptyPage,
   type TransferRead,
   type TransferReadReply,
   transferRead,
@@ -47,8 +50,8 @@ import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { LossDetector } from '../replica/loss-detector.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
-import { PartitionWalk, type RecordSource } from '../replica/partition-walk.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
+import { RecordWalk, type WalkSource } from '../replica/record-walk.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestIds } from '../replica/request-ids.ts';
 
@@ -63,7 +66,8 @@ interface TransfersOptions {
     RingView,
     'current' | 'readers' | 'firstFactor' | 'settledFactor' | 'isNewOwner'
   >;
-  readonly replica: RecordSource & Pick<Replica, 'repairAll' | 'epochOf' | 'observeEpoch'>;
+  readonly store: WalkSource;
+  readonly replica: Pick<Replica, 'repairAll' | 'epochOf' | 'observeEpoch'>;
   readonly metadata: Pick<PartitionMetadata, 'isBehind'>;
   readonly trees: Pick<RangeTrees, 'isComplete' | 'factorsOf' | 'markCorrupt'>;
   readonly peers: Pick<FailureDetector, 'healthOf'>;
@@ -98,15 +102,12 @@ interface Transfer {
   readonly factorMax: number;
   state: TransferState;
   source: ActorAddress | null;
-  /**
-   * The time at which the request in flight is overdue or, if there is none, the earliest time for
-   * the next request.
-   */
+  /** The earliest time for the next request. */
   dueMs: number;
-  /** When the latest request was sent. */
-  sentMs: number;
   /** The key after which the next batch starts. */
   after: RecordKey | null;
+  /** The key after which the previous batch started. */
+  previous: RecordKey | null;
   recordCount: number;
   bytes: number;
   /**
@@ -118,15 +119,25 @@ interface Transfer {
   timeoutCount: number;
 }
 
-/** A batch of records that has arrived and is merged in the next turn. */
-interface Batch {
-  readonly transfer: Transfer;
+/** A request for the next batch of several transfers. */
+interface Read {
+  /** The transfers that still want the batch, each with its index in the request. */
+  readonly transfers: Map<Transfer, number>;
+  readonly source: ActorAddress;
   /** The key after which the batch starts. */
   readonly after: RecordKey | null;
+  readonly sentMs: number;
+  readonly overdueMs: number;
+}
+
+/** A batch of records that has arrived and is merged in the next turn. */
+interface Batch extends Read {
   readonly content: TransferReadReply;
 }
 
 export const READ_COUNT_MAX = 4;
+/** The maximum number of partitions in a request, each of which it must list. */
+const PARTITION_COUNT_MAX = 1024;
 const BATCH_BYTES_MAX = 256 * 1024;
 /** A batch uses at most this fraction of the mailbox, so that all batches in flight fit. */
 const MAILBOX_FRACTION = 1 / 8;
@@ -143,10 +154,10 @@ const WORK_MS = 10;
 
 export class Transfers {
   private readonly options: TransfersOptions;
-  private readonly walk: PartitionWalk;
+  private readonly walk: RecordWalk;
   private transfers = new Map<PartitionId, Transfer>();
-  /** The transfers that are waiting for a batch, by request ID. */
-  private readonly reads = new Map<RequestId, Transfer>();
+  /** The requests in flight. */
+  private readonly reads = new Map<RequestId, Read>();
   private batches: Batch[] = [];
   /** The epoch of the ring that was in effect when the transfers began. */
   private epoch = 0;
@@ -163,7 +174,7 @@ export class Transfers {
 
   constructor(options: TransfersOptions) {
     this.options = options;
-    this.walk = new PartitionWalk(options.replica, { bytes: BATCH_BYTES_MAX / 4, countMax: 512 });
+    this.walk = new RecordWalk(options.store, 'records');
   }
 
   /** True if no batch is waiting or expected from a node that is up, and none can be requested now. */
@@ -171,7 +182,7 @@ export class Transfers {
     const transfers = [...this.transfers.values()];
     return (
       [...this.reads.values()].every(
-        ({ source }) => this.options.peers.healthOf(source!) === 'down',
+        ({ source }) => this.options.peers.healthOf(source) === 'down',
       ) &&
       this.batches.length === 0 &&
       (this.reads.size >= READ_COUNT_MAX ||
@@ -182,7 +193,7 @@ export class Transfers {
   /** True if a transfer can request a batch, or must be canceled because it has no source left. */
   private canAdvance(transfer: Transfer): boolean {
     if (transfer.state === 'waiting' && this.sourcesOf(transfer).length === 0) return true;
-    return this.sourceFor(transfer) !== null;
+    return this.bestSourcesOf(transfer).length > 0;
   }
 
   /**
@@ -254,17 +265,22 @@ export class Transfers {
    * node.
    */
   private prune(): void {
-    const isKnown = (transfer: Transfer) => this.transfers.get(transfer.partition) === transfer;
-    for (const [requestId, transfer] of this.reads) {
-      if (!isKnown(transfer)) this.reads.delete(requestId);
+    for (const { transfers } of [...this.reads.values(), ...this.batches]) {
+      for (const transfer of transfers.keys()) {
+        if (this.transfers.get(transfer.partition) !== transfer) this.discardBatches(transfer);
+      }
     }
-    this.batches = this.batches.filter(({ transfer }) => isKnown(transfer));
   }
 
-  /** Cancels a transfer's request in flight, so that its reply is ignored. */
+  private discardBatches(transfer: Transfer): void {
+    this.cancelRead(transfer);
+    for (const { transfers } of this.batches) transfers.delete(transfer);
+  }
+
+  /** Removes a transfer from its request in flight, so that its part of the reply is ignored. */
   private cancelRead(transfer: Transfer): void {
-    for (const [requestId, other] of this.reads) {
-      if (other === transfer) this.reads.delete(requestId);
+    for (const [requestId, { transfers }] of this.reads) {
+      if (transfers.delete(transfer) && transfers.size === 0) this.reads.delete(requestId);
     }
   }
 
@@ -279,62 +295,89 @@ export class Transfers {
       this.merge(context, batch);
       if (context.isContended && this.batches.length > 0) return 0;
     }
-    for (const [requestId, transfer] of this.reads) {
-      if (!this.isLost(context, transfer)) continue;
+    for (const [requestId, read] of this.reads) {
+      if (!this.isLost(context, read)) continue;
       context.probe.sometimes('transfer: a replica node does not respond', true);
       this.reads.delete(requestId);
-      transfer.avoided.add(transfer.source!);
-      transfer.timeoutCount = Math.min(TIMEOUT_COUNT_MAX, transfer.timeoutCount + 1);
-      this.fail(context, transfer);
+      this.counters.transferFailedCount++;
+      for (const transfer of read.transfers.keys()) {
+        transfer.avoided.add(read.source);
+        transfer.timeoutCount = Math.min(TIMEOUT_COUNT_MAX, transfer.timeoutCount + 1);
+        retryLater(context, transfer);
+      }
     }
     this.advance(context);
     return [...this.transfers.values()].every(hasEnded) ? Number.POSITIVE_INFINITY : WORK_MS;
   }
 
-  /** True if a transfer's request in flight will get no reply, or its source has been removed. */
-  private isLost(context: Context, transfer: Transfer): boolean {
+  /** True if a request in flight will get no reply, or its source has been removed. */
+  private isLost(context: Context, { transfers, source, sentMs, overdueMs }: Read): boolean {
     const { losses } = this.options;
-    const source = transfer.source!;
-    if (context.nowMs < transfer.dueMs) return losses.isGone(source);
-    if (!this.sourcesOf(transfer).includes(source)) return true;
-    return losses.detectLoss(context, source, transfer.sentMs);
+    if (context.nowMs < overdueMs) return losses.isGone(source);
+    if ([...transfers.keys()].some((each) => !this.sourcesOf(each).includes(source))) return true;
+    return losses.detectLoss(context, source, sentMs);
   }
 
-  /** Requests more batches, until {@link READ_COUNT_MAX} are in flight. */
+  /** Requests more batches, lowest keys first, until {@link READ_COUNT_MAX} are in flight. */
   private advance(context: Context): void {
     if (this.reads.size >= READ_COUNT_MAX || this.batches.length > READ_COUNT_MAX) return;
-    for (const transfer of this.transfers.values()) {
-      if (transfer.state !== 'waiting' || context.nowMs < transfer.dueMs) continue;
-      const source = this.sourceFor(transfer);
-      // All current replica nodes may have been removed permanently. Anti-entropy then fetches
-      // whatever the other new replica nodes have.
-      if (this.sourcesOf(transfer).length === 0) transfer.state = 'canceled';
-      if (source === null) continue;
-      this.requestBatch(context, transfer, source);
-      if (this.reads.size >= READ_COUNT_MAX) return;
+    const due = [...this.transfers.values()].filter(
+      ({ state, dueMs }) => state === 'waiting' && dueMs <= context.nowMs,
+    );
+    const groups = [...Map.groupBy(due, ({ after }) => after)];
+    for (const [, group] of groups.sort(([a], [b]) => (isEarlier(a, b) ? -1 : 1))) {
+      for (const transfer of group) {
+        if (transfer.state !== 'waiting') continue;
+        if (this.isAhead(context, transfer)) break;
+        // All current replica nodes may have been removed permanently. Anti-entropy then fetches
+        // whatever the other new replica nodes have.
+        if (this.sourcesOf(transfer).length === 0) transfer.state = 'canceled';
+        const [best] = this.bestSourcesOf(transfer)
+          .map((source) => ({ source, served: this.servedBy(source, group) }))
+          .sort(
+            (a, b) =>
+              b.served.length - a.served.length || this.loadOf(a.source) - this.loadOf(b.source),
+          );
+        if (best !== undefined) this.requestBatch(context, best.served, best.source);
+        if (this.reads.size >= READ_COUNT_MAX) return;
+      }
     }
+  }
+
+  /** True if a transfer must wait for a stream that is more than one batch behind it. */
+  private isAhead({ nowMs }: Context, { previous }: Transfer): boolean {
+    return [...this.reads.values()].some(
+      ({ after, overdueMs }) => nowMs < overdueMs && isEarlier(after, previous),
+    );
+  }
+
+  private loadOf(source: ActorAddress): number {
+    return [...this.reads.values()].filter((read) => read.source === source).length;
   }
 
   /**
-   * Returns the least busy source that is up, or `null` if there is none or the transfer needs no
-   * batch now.
+   * Selects the transfers for one request to a source. It leaves enough for the other requests in
+   * flight, which hide the latency and spread the load.
    */
-  private sourceFor(transfer: Transfer): ActorAddress | null {
-    if (this.isPaused || transfer.state !== 'waiting') return null;
-    const { peers } = this.options;
-    const loadOf = (owner: ActorAddress) => {
-      let load = transfer.avoided.has(owner) ? 4 * READ_COUNT_MAX : 0;
-      if (peers.healthOf(owner) === 'slow') load += 2 * READ_COUNT_MAX;
-      for (const { source } of this.reads.values()) if (source === owner) load++;
-      return load;
-    };
-    let [best, bestLoad] = [null as ActorAddress | null, Number.POSITIVE_INFINITY];
-    for (const owner of this.sourcesOf(transfer)) {
-      if (peers.healthOf(owner) === 'down') continue;
-      const load = loadOf(owner);
-      if (load < bestLoad) [best, bestLoad] = [owner, load];
+  private servedBy(source: ActorAddress, group: readonly Transfer[]): Transfer[] {
+    const countMax = Math.min(PARTITION_COUNT_MAX, this.transfers.size / READ_COUNT_MAX);
+    const served: Transfer[] = [];
+    for (const transfer of group) {
+      if (this.bestSourcesOf(transfer).includes(source)) served.push(transfer);
+      if (served.length >= countMax) break;
     }
-    return best;
+    return served;
+  }
+
+  /** Returns the healthiest sources that are up, or none if the transfer needs no batch now. */
+  private bestSourcesOf(transfer: Transfer): ActorAddress[] {
+    if (this.isPaused || transfer.state !== 'waiting') return [];
+    const { peers } = this.options;
+    const penaltyOf = (owner: ActorAddress): number =>
+      (transfer.avoided.has(owner) ? 2 : 0) + (peers.healthOf(owner) === 'slow' ? 1 : 0);
+    const up = this.sourcesOf(transfer).filter((owner) => peers.healthOf(owner) !== 'down');
+    const penaltyMin = Math.min(...up.map(penaltyOf));
+    return up.filter((owner) => penaltyOf(owner) === penaltyMin);
   }
 
   /** Returns the partition's current replica nodes, except this node. */
@@ -344,21 +387,27 @@ export class Transfers {
     return owners.filter((owner) => owner !== self);
   }
 
-  private requestBatch(context: Context, transfer: Transfer, source: ActorAddress): void {
+  private requestBatch(context: Context, served: readonly Transfer[], source: ActorAddress): void {
     const { ids, replica } = this.options;
-    const { partition, factorMin, factorMax, after, timeoutCount } = transfer;
-    transfer.state = 'reading';
-    transfer.source = source;
-    transfer.sentMs = context.nowMs;
-    transfer.dueMs = context.nowMs + REPLY_TIMEOUT_MS * (1 + timeoutCount);
-    const epoch = replica.epochOf(partition);
-    const bytesMax = Math.ceil(this.batchBytes(context) / 2 ** timeoutCount);
+    const { after, timeoutCount } = served[0]!;
+    for (const transfer of served) {
+      transfer.state = 'reading';
+      transfer.source = source;
+    }
     const requestId = ids.take();
-    this.reads.set(requestId, transfer);
-    context.send(
-      source,
-      transferRead({ requestId, partition, epoch, factorMin, factorMax, after, bytesMax }),
-    );
+    const transfers = new Map(served.map((transfer, index) => [transfer, index]));
+    const overdueMs = context.nowMs + REPLY_TIMEOUT_MS * (1 + timeoutCount);
+    this.reads.set(requestId, { transfers, source, after, sentMs: context.nowMs, overdueMs });
+    const request = transferRead({
+      requestId,
+      partitions: served.map(({ partition }) => partition),
+      epochs: served.map(({ partition }) => replica.epochOf(partition)),
+      factorMin: Uint8Array.from(served, ({ factorMin }) => factorMin),
+      factorMax: Uint8Array.from(served, ({ factorMax }) => factorMax),
+      after,
+      bytesMax: Math.ceil(this.batchBytes(context) / 2 ** timeoutCount),
+    });
+    context.send(source, request);
   }
 
   private batchBytes(context: Context): number {
@@ -366,33 +415,32 @@ export class Transfers {
     return Math.min(context.sliceOf(BATCH_BYTES_MAX), bytesMax);
   }
 
-  private fail(context: Context, transfer: Transfer): void {
-    this.counters.transferFailedCount++;
-    transfer.state = 'waiting';
-    transfer.dueMs = context.nowMs + RETRY_MS;
-  }
-
   /**
    * Queues a batch that has arrived and requests the next one.
    * @returns `true` if the caller must run {@link tick} in the next turn to merge the batch
    */
   onTransferReadReply(context: Context, source: ActorAddress, message: TransferReadReply): boolean {
-    const transfer = this.reads.get(message.requestId);
-    const isLate = transfer === undefined || transfer.source !== source;
+    const read = this.reads.get(message.requestId);
+    const isLate = read === undefined || read.source !== source;
     context.probe.sometimes('transfer: a batch arrives late', isLate);
     if (isLate) return false;
     this.reads.delete(message.requestId);
-    transfer.timeoutCount = 0;
-    const { status, page } = message;
-    if (status !== 'read') {
-      this.fail(context, transfer);
-      if (status === 'behind') this.avoidBehind(context, transfer, source);
-      return false;
+    const { statuses, page } = message;
+    if (statuses.some((status) => status !== 'read')) this.counters.transferFailedCount++;
+    for (const [transfer, index] of read.transfers) {
+      transfer.timeoutCount = 0;
+      if (statuses[index] === 'read') {
+        transfer.previous = read.after;
+        transfer.after = page.through;
+        transfer.state = page.through === null ? 'merging' : 'waiting';
+      } else {
+        read.transfers.delete(transfer);
+        retryLater(context, transfer);
+        if (statuses[index] === 'behind') this.avoidBehind(context, transfer, source);
+      }
     }
-    this.batches.push({ transfer, after: transfer.after, content: message });
-    transfer.after = page.through;
-    transfer.dueMs = 0;
-    transfer.state = page.through === null ? 'merging' : 'waiting';
+    if (read.transfers.size === 0) return false;
+    this.batches.push({ ...read, content: message });
     this.advance(context);
     return true;
   }
@@ -411,86 +459,103 @@ export class Transfers {
     if (isHopeless) transfer.state = 'canceled';
   }
 
-  private merge(context: Context, { transfer, after, content }: Batch): void {
-    const { keys, records, through } = content.page;
-    const { partition } = transfer;
-    const { replica } = this.options;
-    if (!replica.repairAll(context, partition, after, keys, records, content.epoch)) {
-      context.probe.sometimes('transfer: a batch is rejected', true);
-      if (hasEnded(transfer)) return;
-      this.cancelRead(transfer);
-      this.batches = this.batches.filter((batch) => batch.transfer !== transfer);
-      transfer.after = after;
-      if (transfer.state !== 'paused') this.fail(context, transfer);
-      return;
+  private merge(context: Context, batch: Batch): void {
+    const { transfers, content } = batch;
+    const { keys, partitions, records, through } = content.page;
+    const epochs = new Map(
+      Array.from(transfers, ([{ partition }, index]) => [partition, content.epochs[index]!]),
+    );
+    const entries = keys
+      .map((key, index) => ({ partition: partitions[index]!, key, record: records[index]! }))
+      .filter(({ partition }) => epochs.has(partition));
+    if (!this.options.replica.repairAll(context, entries, epochs))
+      return this.rewind(context, batch);
+    this.counters.transferRecordCount += entries.length;
+    for (const { partition, record } of entries) {
+      const transfer = this.transfers.get(partition)!;
+      transfer.recordCount++;
+      transfer.bytes += record.length;
+      this.counters.transferBytes += record.length;
     }
-    const bytes = records.reduce((sum, record) => sum + record.length, 0);
-    this.counters.transferRecordCount += keys.length;
-    this.counters.transferBytes += bytes;
-    transfer.recordCount += keys.length;
-    transfer.bytes += bytes;
-    if (through !== null || transfer.state !== 'merging') return;
-    transfer.state = 'filled';
-    context.probe.sometimes('transfer: a partition is complete', true);
+    for (const transfer of transfers.keys()) {
+      if (through !== null || transfer.state !== 'merging') continue;
+      transfer.state = 'filled';
+      context.probe.sometimes('transfer: a partition is complete', true);
+    }
+  }
+
+  /** Returns the transfers of a rejected batch to its start, and discards their later batches. */
+  private rewind(context: Context, { transfers, after }: Batch): void {
+    context.probe.sometimes('transfer: a batch is rejected', true);
+    this.counters.transferFailedCount++;
+    for (const transfer of transfers.keys()) {
+      if (hasEnded(transfer)) continue;
+      this.discardBatches(transfer);
+      transfer.after = after;
+      if (transfer.state !== 'paused') retryLater(context, transfer);
+    }
   }
 
   // ------------------------------------------------------------------------------ serving batches
 
   onTransferRead(context: Context, source: ActorAddress, message: TransferRead): void {
     const { replica, metadata, ring, self } = this.options;
-    const { requestId, partition } = message;
-    const isEpochSaved = replica.observeEpoch(context, partition, message.epoch);
-    const epoch = replica.epochOf(partition);
-    // A node that is missing data of the partition normally cannot be a source. The exception is a
-    // node that is only waiting for additional keys from the next ring (keys with another
-    // replication factor). It can still serve the keys that it already replicated.
-    const isBehind = metadata.isBehind(partition) && !ring.isNewOwner(partition, self);
-    if (isBehind || !isEpochSaved) {
-      const status = isBehind ? 'behind' : 'busy';
-      context.send(source, transferReadReply({ requestId, status, epoch, page: emptyPage }));
-      return;
-    }
-    const keys: RecordKey[] = [];
-    const records: Uint8Array[] = [];
-    const through = this.read(context, message, keys, records);
-    this.counters.transferSentCount += keys.length;
-    const page = { through, keys, records };
-    context.send(source, transferReadReply({ requestId, status: 'read', epoch, page }));
+    const { requestId, partitions } = message;
+    const statuses = partitions.map((partition, index) => {
+      const isEpochSaved = replica.observeEpoch(context, partition, message.epochs[index]!);
+      // A node that is missing data of the partition normally cannot be a source. The exception is a
+      // node that is only waiting for additional keys from the next ring (keys with another
+      // replication factor). It can still serve the keys that it already replicated.
+      if (metadata.isBehind(partition) && !ring.isNewOwner(partition, self)) return 'behind';
+      return isEpochSaved ? 'read' : 'busy';
+    });
+    const epochs = partitions.map((partition) => replica.epochOf(partition));
+    const page = this.read(context, message, statuses);
+    this.counters.transferSentCount += page.keys.length;
+    context.send(source, transferReadReply({ requestId, statuses, epochs, page }));
   }
 
-  /**
-   * Reads the next batch into `keys` and `records`.
-   * @returns the last key that was examined, or `null` at the end of the partition
-   */
+  /** Reads the next batch of the partitions whose status is `read`. */
   private read(
     context: Context,
-    { partition, factorMin, factorMax, after, bytesMax }: TransferRead,
-    keys: RecordKey[],
-    records: Uint8Array[],
-  ): RecordKey | null {
+    message: TransferRead,
+    statuses: TransferReadReply['statuses'],
+  ): TransferReadReply['page'] {
     const { trees } = this.options;
-    const isWanted = (factor: number) => factorMin <= factor && factor <= factorMax;
-    if (trees.isComplete(partition) && !trees.factorsOf(partition).some(isWanted)) return null;
+    const { factorMin, factorMax, after, bytesMax } = message;
+    const indexes = new Map(message.partitions.map((partition, index) => [partition, index]));
+    const isWanted = (index: number, factor: number): boolean =>
+      factorMin[index]! <= factor && factor <= factorMax[index]!;
+    const walked = message.partitions.filter(
+      (partition, index) =>
+        statuses[index] === 'read' &&
+        (!trees.isComplete(partition) ||
+          trees.factorsOf(partition).some((n) => isWanted(index, n))),
+    );
     const bytesLeft = Math.min(bytesMax, this.batchBytes(context));
     // The read is limited to about as many records as fit in the batch. Any extra records would
     // have to be read again for the next batch.
     const batchCount = context.isContended ? context.sliceOf(SLICED_COUNT_MAX) : BATCH_COUNT_MAX;
     const countMax = Math.min(batchCount, Math.ceil(bytesLeft / this.entryBytes));
+    const keys: RecordKey[] = [];
+    const partitions: PartitionId[] = [];
+    const records: Uint8Array[] = [];
     let bytes = 0;
-    const through = this.walk.walk(partition, { after, through: null }, countMax, (entry) => {
-      const { key, record } = entry;
+    const through = this.walk.walk(walked, { after, through: null }, countMax, (entry) => {
+      const { partition, key, record } = entry;
       if (record === CORRUPT) {
         trees.markCorrupt(partition, key);
         return true;
       }
-      if (!isWanted(replicationFactorOf(record))) return true;
+      if (!isWanted(indexes.get(partition)!, replicationFactorOf(record))) return true;
       keys.push(key);
+      partitions.push(partition);
       records.push(record);
       bytes += key.length + record.length;
       return bytes < bytesLeft;
     });
     if (keys.length > 0) this.entryBytes = bytes / keys.length;
-    return through;
+    return { through, keys, partitions, records };
   }
 }
 
@@ -502,8 +567,8 @@ function createTransfer(partition: PartitionId, factorMin: number, factorMax: nu
     state: 'waiting',
     source: null,
     dueMs: 0,
-    sentMs: 0,
     after: null,
+    previous: null,
     recordCount: 0,
     bytes: 0,
     avoided: new Set(),
@@ -513,4 +578,14 @@ function createTransfer(partition: PartitionId, factorMin: number, factorMax: nu
 
 function hasEnded({ state }: Transfer): boolean {
   return state === 'filled' || state === 'canceled';
+}
+
+function retryLater({ nowMs }: Context, transfer: Transfer): void {
+  transfer.state = 'waiting';
+  transfer.dueMs = nowMs + RETRY_MS;
+}
+
+/** Compares two positions of transfers, where `null` is the start. */
+function isEarlier(a: RecordKey | null, b: RecordKey | null): boolean {
+  return b !== null && (a === null || a < b);
 }

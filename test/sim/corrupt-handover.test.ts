@@ -77,7 +77,7 @@ test('a repair clears a corrupt leftover from a node that does not replicate its
   t.is(read(second), CORRUPT);
   world.node(second).trees.markCorrupt(partition, key);
   run();
-  const repair = { partition, prefix: key, replicationFactor: 2, isThorough: true };
+  const repair = { partitions: [partition], prefix: key, replicationFactor: 2, isThorough: true };
   client.startRepair({ ...repair, timeoutMs: 5000, signal: null }, ignore, ignore);
   run();
   t.is(read(second), null);

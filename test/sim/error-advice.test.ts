@@ -36,11 +36,17 @@ function failRepairs(
 ): void {
   const { startRepair } = client;
   const failing: Client['startRepair'] = (repair, onDone, onFailed) => {
-    const outcome = outcomeOf(repair.partition);
-    if (outcome instanceof RingletError) return onFailed(outcome);
+    const failures = repair.partitions.map(outcomeOf);
+    const failure = failures.find((each) => each !== null);
+    if (failure instanceof RingletError) return onFailed(failure);
     startRepair(
       repair,
-      (result) => onDone({ ...result, status: outcome ?? result.status }),
+      (result) => {
+        const outcomes = result.outcomes.map((outcome, index) =>
+          failures[index] === null ? outcome : 'partial',
+        );
+        onDone({ ...result, status: failure ?? result.status, outcomes });
+      },
       onFailed,
     );
   };

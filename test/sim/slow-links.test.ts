@@ -173,7 +173,13 @@ for (const [name, condition] of Object.entries(conditions)) {
     lose(b);
     slowDown();
     const statuses: string[] = [];
-    const repair = { partition, prefix: key, replicationFactor: 3, isThorough: true, signal: null };
+    const repair = {
+      partitions: [partition],
+      prefix: key,
+      replicationFactor: 3,
+      isThorough: true,
+      signal: null,
+    };
     client.startRepair(
       { ...repair, timeoutMs: 600_000 },
       ({ status }) => statuses.push(status),

@@ -709,9 +709,10 @@ function versionedWriteOf({ record, sequenceNumber }: SequencedWrite): Versioned
 
 // --------------------------------------------------- Requests for repairs and ring changes
 
-/** A request for a replica node to run anti-entropy with the other replicas of a partition. */
+/** A request for a replica node to run anti-entropy with the other replicas of some partitions. */
 export interface ClientRepair {
-  readonly partition: PartitionId;
+  /** The first partition determines the node, which should replicate the others too. */
+  readonly partitions: readonly PartitionId[];
   /** The number of replica nodes. The first healthy one receives the request. */
   readonly replicationFactor: number;
   /** Limits the repair to keys with this prefix. An empty prefix matches all keys. */
@@ -724,12 +725,12 @@ export interface ClientRepair {
 
 export type ClientRepairResult = Pick<
   RepairRangeReply,
-  'status' | 'comparedCount' | 'sentCount' | 'receivedCount' | 'damagedKeys'
+  'status' | 'outcomes' | 'comparedCount' | 'sentCount' | 'receivedCount' | 'damagedKeys'
 >;
 
 export class RepairRequest extends Request implements RepairRange {
   readonly kind = MessageKind.RepairRange;
-  readonly partition: PartitionId;
+  readonly partitions: readonly PartitionId[];
   readonly prefix: string;
   readonly isThorough: boolean;
   /** The nodes that received the request before its current coordinator. */
@@ -741,7 +742,7 @@ export class RepairRequest extends Request implements RepairRange {
 
   constructor(repair: ClientRepair, onDone: OnDone<ClientRepairResult>, onFailed: OnFailed) {
     super('repair', repair, 0, onFailed);
-    this.partition = repair.partition;
+    this.partitions = repair.partitions;
     this.prefix = repair.prefix;
     this.isThorough = repair.isThorough;
     this.replicationFactor = repair.replicationFactor;
@@ -753,13 +754,13 @@ export class RepairRequest extends Request implements RepairRange {
     avoided: readonly ActorAddress[],
     nowMs: number,
   ): ActorAddress | null {
-    return nodes.firstOwner(this.partition, this.replicationFactor, avoided, nowMs);
+    return nodes.firstOwner(this.partitions[0]!, this.replicationFactor, avoided, nowMs);
   }
 
   settle(reply: Reply): void {
     assert(reply.kind === MessageKind.RepairRangeReply, 'a repair is answered by its reply');
-    const { status, comparedCount, sentCount, receivedCount, damagedKeys } = reply;
-    this.onDone({ status, comparedCount, sentCount, receivedCount, damagedKeys });
+    const { status, outcomes, comparedCount, sentCount, receivedCount, damagedKeys } = reply;
+    this.onDone({ status, outcomes, comparedCount, sentCount, receivedCount, damagedKeys });
   }
 }
 

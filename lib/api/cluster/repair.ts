@@ -5,7 +5,7 @@
  * makes a node rebuild its store, which can leave gaps in the partitions that were already compared.
  *
  * Invariants:
- * 1. Only one partition is compared at a time, so the load of a repair does not grow with the ring.
+ * 1. Only one node runs a comparison at a time, so the load of a repair does not grow with the ring.
  * 2. A repair is complete only if each partition has passed the check of `cluster.verify` since the last
  *    time that a node stopped or a hint was pending.
  * 3. The replicas are read from the nodes' files, because a cached page can hide a corrupt one.
@@ -23,12 +23,13 @@ import { type ItemKey, type Key, publicNames } from '../../core/base/key.ts';
 import type { StepTiming } from '../../core/base/time.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import type { ClusterConfig } from '../../core/config/cluster-config.ts';
-import { checkTimeout } from '../../core/config/durations.ts';
+import { checkTimeout, REQUEST_TIMEOUT_MS_MAX } from '../../core/config/durations.ts';
 import { checkAborted } from '../../core/errors.ts';
 import type { GapStatus } from '../../core/runtime/host.ts';
 import { isSingleKey } from '../../core/store/gaps.ts';
 import { bucketKeyPrefix, mapKeyPrefix } from '../bucket/format.ts';
-import type { Client, ClientRepair } from '../client/client.ts';
+import type { Client, ClientRepair, ClientRepairResult } from '../client/client.ts';
+import { RepairQueue } from '../client/repair-queue.ts';
 import { countHints, findDifferences, type VerifyScope } from './verification.ts';
 
 /** Options for `cluster.repair`. */
@@ -42,17 +43,21 @@ export interface RepairOptions {
   readonly map?: string | undefined;
   /**
    * Repairs only the partition with this number, starting at 0.
-   * @default all partitions, one at a time
+   * @default all partitions
    */
   readonly partition?: number | undefined;
   /**
    * The timeout for each partition, and for the delivery of pending hints, in milliseconds.
+   * Partitions that are compared together share the sum of their timeouts.
    * @default the cluster's `requestTimeoutMs`
    */
   readonly timeoutMs?: number | undefined;
   /** Aborts the repair. Repairs that were already made are kept. */
   readonly signal?: AbortSignal | undefined;
-  /** Called after each partition. If the callback throws, the repair fails with that error. */
+  /**
+   * Called once for each partition after it was compared. Partitions are compared in groups, and not
+   * in numerical order. If the callback throws, the repair fails with that error.
+   */
   readonly onProgress?: ((progress: RepairProgress) => void) | undefined;
 }
 
@@ -179,7 +184,7 @@ export async function repairPartitions(
 
 class Repair {
   private readonly environment: RepairEnvironment;
-  private readonly request: Omit<ClientRepair, 'partition'>;
+  private readonly request: Omit<ClientRepair, 'partitions'>;
   private readonly partitions: readonly PartitionId[];
   private readonly counts = { comparedCount: 0, sentCount: 0, receivedCount: 0 };
   private readonly damaged = new Set<RecordKey>();
@@ -199,12 +204,11 @@ class Repair {
     await this.checkFiles();
     const { outageCount } = this.environment.client;
     const hadHints = (await this.countHints()) !== 0;
-    let isComplete = true;
-    for (const [index, partition] of partitions.entries()) {
-      const isDone = (await this.repair(partition)) && (await this.check(partition));
-      isComplete &&= isDone;
-      onProgress?.({ ...counts, partition, doneCount: index + 1, totalCount: partitions.length });
-    }
+    let doneCount = 0;
+    const synced = await this.repair(partitions, (partition) =>
+      onProgress?.({ ...counts, partition, doneCount: ++doneCount, totalCount: partitions.length }),
+    );
+    let isComplete = (await this.check(synced)) && synced.length === partitions.length;
     isComplete &&= await this.confirm(outageCount, hadHints);
     const gaps = await this.awaitGaps();
     isComplete &&= gaps?.length === 0;
@@ -254,31 +258,57 @@ class Repair {
     }
   }
 
-  /** Runs anti-entropy on a partition. Returns `true` if its nodes report that they are in sync. */
-  private async repair(partition: PartitionId): Promise<boolean> {
+  /** Runs anti-entropy, and returns the partitions whose nodes report that they are in sync. */
+  private async repair(
+    partitions: readonly PartitionId[],
+    onCompared?: (partition: PartitionId) => void,
+  ): Promise<PartitionId[]> {
+    const { preferenceLists, host } = this.environment.verifyScope;
+    const queue = new RepairQueue(partitions, (partition) =>
+      preferenceLists.of(partition, this.request.replicationFactor).find((node) => host.isUp(node)),
+    );
+    const synced: PartitionId[] = [];
+    for (const group of queue.groups) {
+      for (const [partition, outcome] of queue.settle(group, await this.repairGroup(group))) {
+        if (outcome === 'done') synced.push(partition);
+        onCompared?.(partition);
+      }
+    }
+    return synced.sort((a, b) => a - b);
+  }
+
+  private async repairGroup(
+    partitions: readonly PartitionId[],
+  ): Promise<ClientRepairResult['outcomes']> {
     const { client } = this.environment;
-    const result = await client.repair({ ...this.request, partition }).catch(ignoreTransient);
-    if (result === null) return false;
+    const timeoutMs = Math.min(REQUEST_TIMEOUT_MS_MAX, this.request.timeoutMs * partitions.length);
+    const result = await client
+      .repair({ ...this.request, partitions, timeoutMs })
+      .catch(ignoreTransient);
+    if (result === null) return [];
     this.counts.comparedCount += result.comparedCount;
     this.counts.sentCount += result.sentCount;
     this.counts.receivedCount += result.receivedCount;
     for (const key of result.damagedKeys) this.damaged.add(key);
-    return result.status === 'done';
+    return result.outcomes;
   }
 
   /**
-   * Returns true if the stored replicas of a partition agree. If they differ, the partition is
-   * repaired and compared again. A difference counts only if it is exactly the same both times,
-   * because a write in flight also makes replicas differ briefly.
+   * Returns true if the stored replicas of the partitions agree. Those that differ are repaired and
+   * compared again. A difference counts only if it is exactly the same both times, because a write in
+   * flight also makes replicas differ briefly.
    */
-  private async check(partition: PartitionId): Promise<boolean> {
-    const before = await this.findDifferences(partition);
+  private async check(partitions: readonly PartitionId[]): Promise<boolean> {
+    const before = await this.findDifferences(partitions);
     if (before === null) return false;
     if (before.size === 0) return true;
-    await this.repair(partition);
-    const after = await this.findDifferences(partition);
+    const different = partitions.filter((partition) => before.has(partition));
+    await this.repair(different);
+    const after = await this.findDifferences(different);
     if (after === null || this.damaged.size > 0) return false;
-    return [...after].every(([key, replicas]) => before.get(key) !== replicas);
+    return [...after].every(([partition, keys]) =>
+      [...keys].every(([key, replicas]) => before.get(partition)!.get(key) !== replicas),
+    );
   }
 
   /**
@@ -297,7 +327,7 @@ class Repair {
       if (!mayHaveDelivered && client.outageCount === outageCount) return true;
       if (recheckCount === RECHECK_COUNT_MAX || !(await this.awaitHints())) return false;
       outageCount = client.outageCount;
-      for (const partition of this.partitions) if (!(await this.check(partition))) return false;
+      if (!(await this.check(this.partitions))) return false;
     }
   }
 
@@ -322,18 +352,12 @@ class Repair {
     return countHints(environment.verifyScope, only, request.prefix).catch(ignoreTransient);
   }
 
-  private async findDifferences(
-    partition: PartitionId,
-  ): Promise<ReadonlyMap<RecordKey, string> | null> {
-    const { environment, request } = this;
-    checkAborted('repair()', request.signal);
-    const found = await findDifferences(
-      environment.verifyScope,
-      [partition],
-      request.prefix,
-      request.signal,
-    ).catch(ignoreTransient);
-    return found && (found.get(partition) ?? new Map());
+  private findDifferences(partitions: readonly PartitionId[]): ReturnType<typeof findDifferences> {
+    const { prefix, signal } = this.request;
+    checkAborted('repair()', signal);
+    return findDifferences(this.environment.verifyScope, partitions, prefix, signal).catch(
+      ignoreTransient,
+    );
   }
 }
 
@@ -356,7 +380,7 @@ function namesOf(damaged: readonly RecordKey[]) {
   return { damagedKeys, damagedItems, damagedTransactionCount };
 }
 
-/** Turns a transient error into `null`, so that the repair continues with the next partition. */
+/** Turns a transient error into `null`, so that the repair continues with other partitions. */
 function ignoreTransient(error: unknown): null {
   if (isTransient(error)) return null;
   throw error;

@@ -21,21 +21,28 @@
  * Writes of the current process whose outcome is unknown are handled in `unfinished-changes.ts`.
  */
 
-import { INTENT_PREFIX, type PartitionId, type RecordKey } from '../../core/base/address.ts';
+import {
+  type ActorAddress,
+  INTENT_PREFIX,
+  type PartitionId,
+  type RecordKey,
+} from '../../core/base/address.ts';
 import { type Backoff, backoffMs } from '../../core/base/backoff.ts';
 import { FailureStreak } from '../../core/base/failure-streak.ts';
 import type { StepTime } from '../../core/base/time.ts';
 import { isTransient } from '../../core/base/transient.ts';
+import { REQUEST_TIMEOUT_MS_MAX } from '../../core/config/durations.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import { adviceOf, isRingletError, problemOf, RingletError } from '../../core/errors.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 import type { Client, ClientRepairResult } from '../client/client.ts';
+import { RepairQueue } from '../client/repair-queue.ts';
 import type { FoundItem } from './item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
 import { run, runInBackground, type Steps, sleep, wait } from './steps.ts';
 
 interface InDoubtWritesOptions {
-  readonly client: Pick<Client, 'startRepair' | 'replicaHealthOf'> &
+  readonly client: Pick<Client, 'ring' | 'startRepair' | 'replicaHealthOf'> &
     Partial<Pick<Client, 'zoneRoundTripMs'>>;
   readonly requests: ItemRequests;
   readonly time: StepTime;
@@ -54,6 +61,7 @@ const FIRST_ATTEMPT_MS = 750;
 
 /** The backoff between background passes over the unresolved partitions. */
 const BACKOFF: Backoff = { firstMs: 100, maxMs: 10_000 };
+/** The timeout of a comparison, for each of its partitions. */
 const COMPARISON_TIMEOUT_MS = 30_000;
 
 /** The reasons for an incomplete comparison, by the state of the replica nodes, with their advice. */
@@ -179,13 +187,8 @@ export class InDoubtWrites {
     );
     for (let retryCount = 0; ; retryCount++) {
       const { size } = this.partitions;
-      let cause: RingletError | null = null;
-      for (const partition of [...this.partitions]) {
-        if (this.isClosed) return;
-        const error = yield* this.compare(partition);
-        if (error === null) this.partitions.delete(partition);
-        else cause = error;
-      }
+      const cause = yield* this.compare(this.partitions, (equal) => this.partitions.delete(equal));
+      if (this.isClosed) return;
       if (this.partitions.size < size) {
         failures.reset();
         this.options.onResolved();
@@ -200,25 +203,51 @@ export class InDoubtWrites {
   }
 
   /**
-   * Runs anti-entropy on a partition, and returns `null` if all of its replicas are then equal, or
-   * else the reason. A record that is corrupt on every replica is ignored, because it cannot
-   * resurrect a write and reading it fails.
+   * Runs anti-entropy, and reports each partition whose replicas are then equal. A record that is
+   * corrupt on every replica is ignored, because it cannot resurrect a write and reading it fails.
+   * @returns the reason why a comparison was incomplete, or `null` if none was
    */
-  *compare(partition: PartitionId): Steps<RingletError | null> {
-    const { client, replication, requests, settings } = this.options;
-    const timeoutMs = COMPARISON_TIMEOUT_MS;
+  *compare(
+    partitions: Iterable<PartitionId>,
+    onEqual: (partition: PartitionId) => void,
+  ): Steps<RingletError | null> {
+    const { owners } = this.options.client.ring;
+    const queue = new RepairQueue(partitions, (partition) => owners[partition] as ActorAddress);
+    let cause: RingletError | null = null;
+    for (const group of queue.groups) {
+      if (this.isClosed) break;
+      const result = yield* this.repair(group);
+      const outcomes = result instanceof RingletError ? [] : result.outcomes;
+      let failed: PartitionId | null = null;
+      for (const [partition, outcome] of queue.settle(group, outcomes)) {
+        if (outcome === 'done' || outcome === 'damaged') onEqual(partition);
+        else failed ??= partition;
+      }
+      if (failed !== null) cause = yield* this.explain(failed, result);
+    }
+    return cause;
+  }
+
+  private repair(partitions: readonly PartitionId[]): Steps<ClientRepairResult | RingletError> {
+    const { client, replication } = this.options;
+    const timeoutMs = Math.min(REQUEST_TIMEOUT_MS_MAX, COMPARISON_TIMEOUT_MS * partitions.length);
     const request = {
-      partition,
+      partitions,
       replicationFactor: replication.n,
       prefix: '',
       isThorough: false,
       timeoutMs,
       signal: null,
     };
-    const outcome = yield* wait<ClientRepairResult['status'] | RingletError>((onDone) =>
-      client.startRepair(request, ({ status }) => onDone(status), onDone),
-    );
-    if (outcome === 'done' || outcome === 'damaged') return null;
+    return wait((onDone) => client.startRepair(request, onDone, onDone));
+  }
+
+  /** Returns the reason for a partition's incomplete comparison. */
+  private *explain(
+    partition: PartitionId,
+    result: ClientRepairResult | RingletError,
+  ): Steps<RingletError> {
+    const { client, replication, requests, settings } = this.options;
     // The comparison may have failed because the client asked a node that no longer stores the
     // partition. Reading any key of the partition updates the client's view of the ring.
     const location = { partition, recordKey: INTENT_PREFIX as RecordKey };
@@ -229,9 +258,9 @@ export class InDoubtWrites {
         () => onDone(),
       ),
     );
-    if (typeof outcome !== 'string') return outcome;
+    if (result instanceof RingletError) return result;
     const health = client.replicaHealthOf(partition, replication.n);
-    const [problem, advice] = OBSTACLES[outcome === 'overloaded' ? outcome : health];
+    const [problem, advice] = OBSTACLES[result.status === 'overloaded' ? result.status : health];
     return new RingletError('RINGLET_UNAVAILABLE', problem, { advice });
   }
 }

@@ -407,9 +407,11 @@ export class Sequencer {
     }
   }
 
-  /** Runs anti-entropy on a partition, and returns true if all of its replicas are then equal. */
-  *compareReplicas(partition: PartitionId): Steps<boolean> {
-    return !this.isClosed && (yield* this.parts.inDoubtWrites.compare(partition)) === null;
+  /** Runs anti-entropy on partitions, and returns true if all of their replicas are then equal. */
+  *compareReplicas(partitions: readonly PartitionId[]): Steps<boolean> {
+    let equalCount = 0;
+    if (!this.isClosed) yield* this.parts.inDoubtWrites.compare(partitions, () => equalCount++);
+    return equalCount === partitions.length;
   }
 
   /** Waits until the changes of a key that have started so far have released its lock. */

@@ -18,7 +18,7 @@ import {
   optional,
   optionalBytes,
   pageRequest,
-  partitionId,
+  partitionIds,
   recordKeys,
   recordPage,
   timeLimit,
@@ -533,14 +533,14 @@ export const routedRequest = message('any', 'coordinator', 'data', (from) => ({
 // ------------------------------------------------------------------------ administrative requests
 
 /**
- * A request to a replica node to run anti-entropy on a partition with all other replica nodes now.
+ * A request to a replica node to run anti-entropy on partitions with all their other replica nodes now.
  * It replies with {@link RepairRangeReply} when it has finished.
  */
 export type RepairRange = MessageOf<typeof repairRange>;
 export const repairRange = message('client', 'replica', 'data', (from) => ({
   kind: MessageKind.RepairRange,
   requestId: from.read(idOfRequest),
-  partition: from.read(partitionId),
+  partitions: from.read(partitionIds),
   timeoutMs: from.read(timeLimit),
   /** The prefix of the keys to repair, or an empty string for all keys. */
   prefix: from.read(binaryString),
@@ -557,12 +557,16 @@ export const repairRange = message('client', 'replica', 'data', (from) => ({
  * replica.
  */
 const repairStatus = oneOf('done', 'partial', 'overloaded', 'damaged');
+/** `misrouted` means that the node is not a replica node of the partition. */
+const repairOutcomes = listOf(oneOf('done', 'partial', 'damaged', 'misrouted'), 1, 1);
 
 export type RepairRangeReply = MessageOf<typeof repairRangeReply>;
 export const repairRangeReply = message('replica', 'client', 'data', (from) => ({
   kind: MessageKind.RepairRangeReply,
   requestId: from.read(idOfRequest),
   status: from.read(repairStatus),
+  /** The outcome for each requested partition, in order. A rejected request has none. */
+  outcomes: from.read(repairOutcomes),
   comparedCount: from.read(varint),
   sentCount: from.read(varint),
   receivedCount: from.read(varint),

@@ -135,32 +135,40 @@ function contentOf(message: Message): string {
       return `${idOf(requestId)} ${differing === null ? 'building' : `${countBits(differing)} differ`}`;
     }
     case MessageKind.SyncKeys: {
-      const { requestId, keys, leaves } = message;
-      const what = `${keys.length} keys of ${countBits(leaves)} leaves`;
-      return `${idOf(requestId)} ${describeRange(message)} ${what} ${describeInterval(message)}`;
+      const { requestId, keys, ranges } = message;
+      const what = `${keys.length} keys ${describeInterval(message)}`;
+      return `${idOf(requestId)} ${ranges.map(describeRange).join(' ')} ${what}`;
     }
     case MessageKind.SyncKeysReply: {
-      const { requestId, through, wanted, sentCount } = message;
+      const { requestId, through, results } = message;
+      const wanted = results.flatMap((result) => result.wanted);
+      const sentCount = results.reduce((sum, result) => sum + result.sentCount, 0);
       const rest = through === null ? '' : `, through ${describeKey(through)}`;
       return `${idOf(requestId)} sent ${sentCount}, wants ${wanted.length}${rest}`;
     }
     case MessageKind.TransferOfferReply:
       return `${idOf(message.requestId)} wants ${countBits(message.wanted)}`;
     case MessageKind.TransferRead: {
-      const { requestId, partition, factorMin, factorMax, after } = message;
+      const { requestId, partitions, factorMin, factorMax, after } = message;
+      const ranges = partitions.map(
+        (id, index) => `p${id}/${factorMin[index]}-${factorMax[index]}`,
+      );
       const start = after === null ? 'from the first' : `after ${describeKey(after)}`;
-      return `${idOf(requestId)} p${partition}/${factorMin}-${factorMax} ${start}`;
+      return `${idOf(requestId)} ${ranges.join(' ')} ${start}`;
     }
     case MessageKind.TransferReadReply: {
-      const { requestId, status, epoch } = message;
+      const { requestId, statuses, epochs } = message;
       const { keys, through } = message.page;
-      if (status !== 'read') return `${idOf(requestId)} ${status}`;
+      if (!statuses.includes('read')) return `${idOf(requestId)} ${statuses.join(' ')}`;
       const rest = through === null ? 'to the last' : `through ${describeKey(through)}`;
-      return `${idOf(requestId)} ${keys.length} records, epoch ${epoch}, ${rest}`;
+      return `${idOf(requestId)} ${keys.length} records, epoch ${epochs.join(' ')}, ${rest}`;
+    }
+    case MessageKind.TransferOffer: {
+      const { requestId, partitions, keys } = message;
+      return `${idOf(requestId)} p${[...new Set(partitions)].join(' p')} ${keys.length} keys`;
     }
     case MessageKind.CollectCheck:
-    case MessageKind.Collect:
-    case MessageKind.TransferOffer: {
+    case MessageKind.Collect: {
       const { requestId, partition, epoch, keys } = message;
       return `${idOf(requestId)} p${partition} ${keys.length} keys, epoch ${epoch}`;
     }
@@ -190,7 +198,7 @@ function contentOf(message: Message): string {
     case MessageKind.RingUpdate:
       return `ring ${decodeRing(message.ring).epoch}`;
     case MessageKind.RepairRange:
-      return `${idOf(message.requestId)} p${message.partition} ${describeMs(message.timeoutMs)}`;
+      return `${idOf(message.requestId)} p${message.partitions.join(' p')} ${describeMs(message.timeoutMs)}`;
     case MessageKind.RepairRangeReply: {
       const { requestId, status, comparedCount, sentCount, receivedCount, damagedKeys } = message;
       const counts = `compared ${comparedCount}, sent ${sentCount}, received ${receivedCount}`;

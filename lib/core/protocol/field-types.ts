@@ -280,11 +280,13 @@ export function checkDigestCount<M extends { keys: readonly RecordKey[]; digests
   return message;
 }
 
-/** A page of a partition's records, in the requested order. */
+/** A page of the records of several partitions, in the requested order. */
 export interface PageOf<R> {
   /** The last key that this page covers, or `null` if it reaches the end of the requested range. */
   readonly through: RecordKey | null;
   readonly keys: readonly RecordKey[];
+  /** The partition of each key. */
+  readonly partitions: readonly PartitionId[];
   /** The records, at the same indexes as their keys. */
   readonly records: readonly R[];
 }
@@ -293,54 +295,41 @@ export interface PageOf<R> {
  * A page of a scan. A `null` record is corrupt or too large for the page, so its key must be read
  * separately.
  */
-export interface RecordPage extends PageOf<Uint8Array | null> {
-  /** The partition of each key. */
-  readonly partitions: readonly PartitionId[];
-}
+export type RecordPage = PageOf<Uint8Array | null>;
 
 /** An empty page that ends a scan. */
-export const emptyPage: PageOf<never> & RecordPage = Object.freeze({
+export const emptyPage: PageOf<never> = Object.freeze({
   through: null,
   keys: [],
   partitions: [],
   records: [],
 });
 
-const keysAndRecords = pageOf(optionalBytes, 5);
-
 /** The field type of a scan page. Each record's estimated size includes its length and partition. */
-export const recordPage: FieldType<RecordPage> = {
-  read: (reader) => {
-    const { through, keys, records } = keysAndRecords.read(reader);
-    return { through, keys, partitions: keys.map(() => partitionId.read(reader)), records };
-  },
-  write: (writer, page) => {
-    keysAndRecords.write(writer, page);
-    for (const partition of page.partitions) partitionId.write(writer, partition);
-  },
-  size: keysAndRecords.size!,
-};
+export const recordPage: FieldType<RecordPage> = pageOf(optionalBytes, 5);
 
 /**
  * The field type of a page that has only intact records, which the receiver merges into its store.
  */
-export const intactPage = pageOf(bytes, 0);
+export const intactPage = pageOf(bytes, 2);
 
 /**
- * Returns the field type of a page. The records have no count prefix, because there is one for each
- * key.
+ * Returns the field type of a page. The records and partitions have no count prefix, because there is
+ * one for each key.
  */
 function pageOf<R>(record: FieldType<R>, countedBytes: number): FieldType<PageOf<R>> {
   return {
     read: (reader: ByteReader) => {
       const through = optionalKey.read(reader);
       const keys = recordKeys.read(reader);
-      return { through, keys, records: keys.map(() => record.read(reader)) };
+      const records = keys.map(() => record.read(reader));
+      return { through, keys, partitions: keys.map(() => partitionId.read(reader)), records };
     },
-    write: (writer: ByteWriter, { through, keys, records }: PageOf<R>) => {
+    write: (writer: ByteWriter, { through, keys, partitions, records }: PageOf<R>) => {
       optionalKey.write(writer, through);
       recordKeys.write(writer, keys);
       for (const entry of records) record.write(writer, entry);
+      for (const partition of partitions) partitionId.write(writer, partition);
     },
     size: ({ through, keys, records }) =>
       (through?.length ?? 0) + recordKeys.size!(keys) + sizeOfAll(record, records, countedBytes),

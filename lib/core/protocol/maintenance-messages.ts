@@ -15,6 +15,7 @@ import {
   optionalKey,
   optionalLossReport,
   partitionId,
+  partitionIds,
   recordKeys,
   uint8,
   uint32,
@@ -108,9 +109,24 @@ export const syncLeavesReply = message('replica', 'replica', 'data', (from) => (
   differing: from.read(optionalBytes),
 }));
 
+/** A range whose keys are being compared. */
+export type ComparedRange = TypeOf<typeof comparedRange>;
+const comparedRange = structOf((from) => ({
+  partition: from.read(partitionId),
+  replicationFactor: from.read(uint8),
+  /** A bitmap in which bit i is set if leaf i is being compared, or `null` for all leaves. */
+  leaves: from.read(optionalBytes),
+  /**
+   * The partition's tombstone GC epoch at the sender. Both nodes adopt the later of their epochs
+   * before they read records for each other.
+   */
+  epoch: from.read(collectionEpoch),
+}));
+const comparedRanges = listOf(comparedRange, 5, 12);
+
 /**
  * The last step of anti-entropy, which compares individual keys. The sender lists its keys and
- * their digests, limited to one key interval and to the selected Merkle tree leaves. The receiver
+ * their digests, limited to one key interval and to selected leaves of several ranges. The receiver
  * sends back the records that are missing or different at the sender. The reply is
  * {@link SyncKeysReply}.
  */
@@ -119,40 +135,42 @@ export const syncKeys = message('replica', 'replica', 'data', (from) =>
   checkDigestCount({
     kind: MessageKind.SyncKeys,
     requestId: from.read(idOfRequest),
-    partition: from.read(partitionId),
-    replicationFactor: from.read(uint8),
-    /** A bitmap in which bit i is set if leaf i is being compared. */
-    leaves: from.read(bytes),
+    ranges: from.read(comparedRanges),
     /** The exclusive lower bound of the key interval, or `null` to start at the first key. */
     after: from.read(optionalKey),
     /** The inclusive upper bound of the key interval, or `null` to end at the last key. */
     through: from.read(optionalKey),
-    /** The sender's keys, in ascending order. */
+    /** The sender's keys, ordered by key and then by partition. */
     keys: from.read(recordKeys),
+    /** The partition of each key. */
+    partitions: from.read(partitionIds),
     /** The 8-byte digest of each key's record. */
     digests: from.read(bytes),
-    /**
-     * The partition's tombstone GC epoch at the sender. Both nodes adopt the later of their epochs
-     * before they read records for each other.
-     */
-    epoch: from.read(collectionEpoch),
     /** True if the receiver must read its values to find corrupt ones, and not only their digests. */
     isThorough: from.read(flag),
   }),
 );
 
-export type SyncKeysReply = MessageOf<typeof syncKeysReply>;
-export const syncKeysReply = message('replica', 'replica', 'data', (from) => ({
-  kind: MessageKind.SyncKeysReply,
-  requestId: from.read(idOfRequest),
+/** The result of comparing the keys of one partition. */
+const keyDifference = structOf((from) => ({
+  partition: from.read(partitionId),
   loss: from.read(optionalLossReport),
-  /** The last key that was compared, or `null` if the entire interval was. */
-  through: from.read(optionalKey),
   /** The keys whose records the replying node needs from the requester. */
   wanted: from.read(recordKeys),
   /** The number of records that were sent to the requester. */
   sentCount: from.read(varint),
   epoch: from.read(collectionEpoch),
+}));
+const keyDifferences = listOf(keyDifference, 6, 14);
+
+export type SyncKeysReply = MessageOf<typeof syncKeysReply>;
+export const syncKeysReply = message('replica', 'replica', 'data', (from) => ({
+  kind: MessageKind.SyncKeysReply,
+  requestId: from.read(idOfRequest),
+  /** The key up to which the interval was compared, or `null` if all of it was. */
+  through: from.read(optionalKey),
+  /** The result for each partition, except those that the node cannot compare now. */
+  results: from.read(keyDifferences),
 }));
 
 // ------------------------------------------------------------------- tombstone garbage collection
@@ -229,24 +247,34 @@ export const rangeOwed = message('any', 'replica', 'data', (from) => ({
  * What the receiver of an offer must have for a key: a record with the same stored `digest`, also an
  * intact `value`, or `any` intact record because the sender's is corrupt.
  */
+export type OfferCheck = TypeOf<typeof offerCheck>;
 const offerCheck = oneOf('digest', 'value', 'any');
+const offerChecks = listOf(offerCheck, 1, 1);
+const collectionEpochs = listOf(collectionEpoch, 1, 4);
 
 /**
- * Offers a replica node the records that the sender is about to drop, listed by key and digest. The
- * reply is {@link TransferOfferReply}.
+ * Offers a replica node the records that the sender is about to drop, listed by key and digest. Each
+ * list has one element for each key. The reply is {@link TransferOfferReply}.
  */
 export type TransferOffer = MessageOf<typeof transferOffer>;
-export const transferOffer = message('replica', 'replica', 'data', (from) => ({
-  kind: MessageKind.TransferOffer,
-  ...namedRecords(from),
-  check: from.read(offerCheck),
-}));
+export const transferOffer = message('replica', 'replica', 'data', (from) =>
+  checkDigestCount({
+    kind: MessageKind.TransferOffer,
+    requestId: from.read(idOfRequest),
+    keys: from.read(recordKeys),
+    partitions: from.read(partitionIds),
+    epochs: from.read(collectionEpochs),
+    digests: from.read(bytes),
+    checks: from.read(offerChecks),
+  }),
+);
 
 export type TransferOfferReply = MessageOf<typeof transferOfferReply>;
 export const transferOfferReply = message('replica', 'replica', 'data', (from) => ({
   kind: MessageKind.TransferOfferReply,
   requestId: from.read(idOfRequest),
-  epoch: from.read(collectionEpoch),
+  /** The tombstone GC epoch of each key's partition. */
+  epochs: from.read(collectionEpochs),
   /**
    * A bitmap of the offered records that the replica node wants to receive. Bit i is set unless the
    * node already has an identical record for key i.
@@ -255,19 +283,20 @@ export const transferOfferReply = message('replica', 'replica', 'data', (from) =
 }));
 
 /**
- * A future replica node's request to a current one for the next batch of a partition's records, in
+ * A future replica node's request to a current one for the next batch of several partitions, in
  * key order. The source keeps no state between requests. The reply is {@link TransferReadReply}.
  */
 export type TransferRead = MessageOf<typeof transferRead>;
 export const transferRead = message('replica', 'replica', 'data', (from) => ({
   kind: MessageKind.TransferRead,
   requestId: from.read(idOfRequest),
-  partition: from.read(partitionId),
-  epoch: from.read(collectionEpoch),
-  /** The lowest replication factor of the requested records. */
-  factorMin: from.read(uint8),
-  /** The highest replication factor of the requested records. */
-  factorMax: from.read(uint8),
+  partitions: from.read(partitionIds),
+  /** The tombstone GC epoch of each partition. */
+  epochs: from.read(collectionEpochs),
+  /** The lowest replication factor of the requested records, for each partition. */
+  factorMin: from.read(bytes),
+  /** The highest replication factor of the requested records, for each partition. */
+  factorMax: from.read(bytes),
   /** The last key that the requester has already received, or `null` to start at the first key. */
   after: from.read(optionalKey),
   /** The target size of the batch, which ends with the record that exceeds this size. */
@@ -279,13 +308,15 @@ export const transferRead = message('replica', 'replica', 'data', (from) => ({
  * the source is itself missing data of the partition. Neither includes records.
  */
 const transferStatus = oneOf('read', 'busy', 'behind');
+const transferStatuses = listOf(transferStatus, 1, 1);
 
 export type TransferReadReply = MessageOf<typeof transferReadReply>;
 export const transferReadReply = message('replica', 'replica', 'data', (from) => ({
   kind: MessageKind.TransferReadReply,
   requestId: from.read(idOfRequest),
-  status: from.read(transferStatus),
-  /** The tombstone GC epoch in which the records were read. */
-  epoch: from.read(collectionEpoch),
+  /** The outcome for each requested partition, in order. */
+  statuses: from.read(transferStatuses),
+  /** The tombstone GC epoch in which each partition was read. */
+  epochs: from.read(collectionEpochs),
   page: from.read(intactPage),
 }));

@@ -58,6 +58,7 @@ export function rejectionOf(message: Message, node: ActorAddress): Message | nul
       return repairRangeReply({
         requestId: message.requestId,
         status,
+        outcomes: [],
         comparedCount: 0,
         sentCount: 0,
         receivedCount: 0,

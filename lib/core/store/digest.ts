@@ -48,3 +48,10 @@ export function readDigest(source: Uint8Array, offset: number): Digest {
   const view = new DataView(source.buffer, source.byteOffset + offset, DIGEST_BYTES);
   return { high: view.getUint32(0, true), low: view.getUint32(4, true) };
 }
+
+/** Encodes digests one after another, as messages list them. */
+export function encodeDigests(digests: readonly Digest[]): Uint8Array {
+  const bytes = new Uint8Array(digests.length * DIGEST_BYTES);
+  for (const [index, digest] of digests.entries()) writeDigest(bytes, index * DIGEST_BYTES, digest);
+  return bytes;
+}

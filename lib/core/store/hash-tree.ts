@@ -35,11 +35,6 @@ export function leafOf(key: RecordKey): number {
   return hashEntryKey(key) & (LEAF_COUNT - 1);
 }
 
-/** Returns a bitmap that selects all leaves. */
-export function allLeaves(): Uint8Array {
-  return new Uint8Array(LEAF_SET_BYTES).fill(0xff);
-}
-
 /** Returns true if `leaf` is set in `leaves`, which is a bitmap of {@link LEAF_SET_BYTES} bytes. */
 export function hasLeaf(leaves: Uint8Array, leaf: number): boolean {
   return (leaves[leaf >>> 3]! & (1 << (leaf & 7))) !== 0;

@@ -21,9 +21,6 @@ const POLL_MS = 100;
 /** How long replicas may differ before `converge` runs anti-entropy instead of waiting for it. */
 const REPAIR_AFTER_MS = 1000;
 
-/** The number of partitions that are repaired concurrently, which hides the latency between zones. */
-const REPAIR_CONCURRENCY = 8;
-
 /**
  * Creates the commands `sleep` and `converge`.
  * @param interrupt Aborts a wait when the session ends.
@@ -99,7 +96,8 @@ async function converge(
         if ((await check.differences(interrupt)).length === 0) return null;
         repairAtMs ??= performance.now() + REPAIR_AFTER_MS;
         if (performance.now() >= repairAtMs) {
-          await repairAll(target, signal);
+          // In the background, a node compares with only one peer every ten seconds.
+          await target.repair({ signal });
           repairAtMs = null;
         }
       }
@@ -109,15 +107,6 @@ async function converge(
     if (!timeout.aborted) throw error;
     return check.explain(interrupt);
   }
-}
-
-/** Runs anti-entropy now. In the background, a node compares with only one peer every ten seconds. */
-async function repairAll(target: ReplTarget, signal: AbortSignal): Promise<void> {
-  const partitions = target.ring().owners.keys();
-  const repairRest = async (): Promise<void> => {
-    for (const partition of partitions) await target.repair({ partition, signal });
-  };
-  await Promise.all(Array.from({ length: REPAIR_CONCURRENCY }, repairRest));
 }
 
 /** Parses a duration into milliseconds. A plain number means seconds, as in a shell. */

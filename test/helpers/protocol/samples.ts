@@ -56,6 +56,7 @@ const state = encodeMembershipState({ ...initialMembership(ring).state, changes 
 const place = { requestId, partition, key };
 const range = { partition, replicationFactor: 3 };
 const named = { requestId, partition, epoch: 4, keys: [key], digests };
+const listed = { requestId, keys: [key], partitions: [partition], digests };
 const answered = { requestId, needed: 2, received: 2, load: 0 };
 const read = {
   ...place,
@@ -75,8 +76,7 @@ const write = {
   isStrict: false,
 };
 const progress = { incarnation: 1, commitNumber: 2 };
-const page = { through: key, keys: [key], records: [sampleRecord] };
-const scanPage = { ...page, partitions: [partition] };
+const page = { through: key, keys: [key], partitions: [partition], records: [sampleRecord] };
 const wanted: messages.PageRequest = {
   partitions: [partition],
   from: key,
@@ -211,19 +211,15 @@ export const samples = {
   }),
   SyncKeys: messages.syncKeys({
     isThorough: false,
-    ...named,
-    ...range,
-    leaves: Uint8Array.of(1),
+    ...listed,
+    ranges: [{ ...range, leaves: Uint8Array.of(1), epoch: 4 }],
     after: null,
     through: key,
   }),
   SyncKeysReply: messages.syncKeysReply({
-    loss: null,
     requestId,
     through: key,
-    wanted: [key],
-    sentCount: 2,
-    epoch: 4,
+    results: [{ partition, loss: null, wanted: [key], sentCount: 2, epoch: 4 }],
   }),
   CollectCheck: messages.collectCheck(named),
   CollectCheckReply: messages.collectCheckReply({
@@ -236,7 +232,7 @@ export const samples = {
   CollectReply: messages.collectReply({ requestId, removedCount: 1 }),
   RepairRange: messages.repairRange({
     requestId,
-    partition,
+    partitions: [partition],
     timeoutMs: 100,
     prefix: '',
     isThorough: true,
@@ -244,6 +240,7 @@ export const samples = {
   RepairRangeReply: messages.repairRangeReply({
     requestId,
     status: 'partial',
+    outcomes: ['partial'],
     comparedCount: 3,
     sentCount: 2,
     receivedCount: 1,
@@ -264,25 +261,25 @@ export const samples = {
   }),
   ChangeRingReply: messages.changeRingReply({ requestId, status: 'taken', state }),
   RingUpdate: messages.ringUpdate({ ring: encodeRing(ring) }),
-  TransferOffer: messages.transferOffer({ ...named, check: 'value' }),
+  TransferOffer: messages.transferOffer({ ...listed, epochs: [4], checks: ['value'] }),
   TransferOfferReply: messages.transferOfferReply({
     requestId,
-    epoch: 4,
+    epochs: [4],
     wanted: Uint8Array.of(5),
   }),
   TransferRead: messages.transferRead({
     requestId,
-    partition,
-    epoch: 4,
-    factorMin: 1,
-    factorMax: 3,
+    partitions: [partition],
+    epochs: [4],
+    factorMin: Uint8Array.of(1),
+    factorMax: Uint8Array.of(3),
     after: key,
     bytesMax: 100,
   }),
   TransferReadReply: messages.transferReadReply({
     requestId,
-    status: 'read',
-    epoch: 4,
+    statuses: ['read'],
+    epochs: [4],
     page,
   }),
   ClientScan: messages.clientScan({
@@ -299,7 +296,7 @@ export const samples = {
     ...answered,
     isWhole: true,
     status: 'read',
-    page: scanPage,
+    page,
     mustSplit: false,
     count: 0,
   }),
@@ -314,7 +311,7 @@ export const samples = {
     requestId,
     status: 'read',
     begin: null,
-    page: scanPage,
+    page,
     digest: null,
     load: 0,
     epochs: [4],

@@ -56,8 +56,8 @@ export class SyncNode extends ReplicaMachine {
   readonly metadata = this.parts.metadata;
   readonly scrub: Scrub;
   readonly antiEntropy: AntiEntropy;
-  /** True while the node pretends that transfers are fetching all its partitions. */
-  isFilling = false;
+  /** The partitions that the node pretends to be fetching with transfers. */
+  readonly filling = new Set<PartitionId>();
 
   constructor(fixture: SyncFixture, options: ReplicaMachineOptions) {
     super(options);
@@ -65,7 +65,7 @@ export class SyncNode extends ReplicaMachine {
     this.scrub = new Scrub(shared);
     this.antiEntropy = new AntiEntropy({
       ...shared,
-      transfers: { isFilling: () => this.isFilling },
+      transfers: { isFilling: (partition) => this.filling.has(partition) },
     });
   }
 
@@ -74,7 +74,7 @@ export class SyncNode extends ReplicaMachine {
   }
 
   private entries(partition: PartitionId): StoreEntry[] {
-    return this.parts.replica.entries(partition, null, Number.MAX_SAFE_INTEGER);
+    return this.parts.store.entries(partition, null, Number.MAX_SAFE_INTEGER);
   }
 
   held(): (StoreEntry & { readonly partition: PartitionId })[] {
@@ -230,10 +230,10 @@ export class SyncFixture extends LinkedMachines<SyncNode> {
     }
   }
 
-  /** Sends a client's request to repair a partition to a node. */
+  /** Sends a client's request to repair partitions to a node. */
   repair(
     node: SyncNode,
-    partition: number,
+    partitions: PartitionId | readonly PartitionId[],
     prefix = '',
     timeoutMs = 5000,
     isThorough = true,
@@ -242,7 +242,7 @@ export class SyncFixture extends LinkedMachines<SyncNode> {
     ids.start(this.random);
     const message = repairRange({
       requestId: ids.take(),
-      partition: partition as PartitionId,
+      partitions: [partitions].flat(),
       prefix,
       timeoutMs,
       isThorough,

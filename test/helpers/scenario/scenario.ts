@@ -437,7 +437,7 @@ export class Scenario {
       this.print(`repair ${key}: ${how}`);
     };
     const request = {
-      partition,
+      partitions: [partition],
       replicationFactor: config.replication.n,
       prefix: '',
       isThorough: true,

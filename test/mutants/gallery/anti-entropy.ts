@@ -94,4 +94,43 @@ export const antiEntropyMutants: readonly Mutant[] = [
     ],
     plan: wipedReplica,
   },
+  {
+    id: 'failed-exchange-counts-as-synced',
+    bug: 'an interrupted key exchange leaves only its first partition unsynced',
+    checkers: ['scenario'],
+    changes: [
+      {
+        file: rangeComparison,
+        replace: 'this.dropExchanges(() => true);',
+        by: 'const [first] = this.exchanges.keys(); this.dropExchanges((each) => each === first);',
+      },
+    ],
+    scenario: 'disk/interrupted-refill',
+  },
+  {
+    id: 'declined-partition-counts-as-synced',
+    bug: 'a partition that the peer omits from a key exchange counts as compared',
+    checkers: ['test'],
+    changes: [{ file: rangeComparison, replace: '!compared.has(partition)', by: 'false' }],
+    test: {
+      file: 'test/unit/maintenance/anti-entropy.test.ts',
+      title: 'a partition that the peer declines',
+    },
+  },
+  {
+    id: 'empty-step-skips-keys',
+    bug: 'a step of a key exchange ignores the listed keys after its last local record',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/maintenance/range-keys.ts',
+        replace: 'wantBefore(through ?? LAST_KEY,',
+        by: 'if (through === null) wantBefore(LAST_KEY,',
+      },
+    ],
+    test: {
+      file: 'test/unit/maintenance/anti-entropy.test.ts',
+      title: 'a step in which the peer finds no record',
+    },
+  },
 ];

@@ -200,6 +200,48 @@ export const ringMutants: readonly Mutant[] = [
     test: { file: 'test/sim/slow-links.test.ts', title: 'a lost batch' },
   },
   {
+    id: 'transfer-rewinds-one-partition',
+    bug: 'a rejected batch is requested again for only the first of its partitions',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/ring/transfer.ts',
+        replace: "if (transfer.state !== 'paused') retryLater(context, transfer);",
+        by: 'return retryLater(context, transfer);',
+      },
+    ],
+    test: {
+      file: 'test/unit/maintenance/transfer.test.ts',
+      title: 'a batch from an older tombstone GC epoch',
+    },
+  },
+  {
+    id: 'transfer-retries-one-partition',
+    bug: 'a lost batch is requested again for only the first of its partitions',
+    checkers: ['scenario'],
+    changes: [
+      {
+        file: 'actors/ring/transfer.ts',
+        replace: 'of read.transfers.keys())',
+        by: 'of [...read.transfers.keys()].slice(0, 1))',
+      },
+    ],
+    scenario: 'ring/interrupted-transfer',
+  },
+  {
+    id: 'handover-needs-one-confirmation',
+    bug: 'an interrupted handover removes records that only some replica nodes have confirmed',
+    checkers: ['scenario'],
+    changes: [
+      {
+        file: release,
+        replace: 'each.confirmedCount === each.owners.length',
+        by: 'each.confirmedCount > 0',
+      },
+    ],
+    scenario: 'ring/interrupted-handover',
+  },
+  {
     id: 'handover-trusts-digest',
     bug: "a node deletes the last intact replica, because the receiver's corrupt one has its digest",
     checkers: ['test'],

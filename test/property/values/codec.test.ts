@@ -114,15 +114,16 @@ const pageRequest: fc.Arbitrary<messages.PageRequest> = fc.record({
 });
 const pageOf = <T>(record: fc.Arbitrary<T>): fc.Arbitrary<messages.PageOf<T>> =>
   fc
-    .tuple(fc.option(key), fc.array(fc.tuple(key, record), { maxLength: 5 }))
+    .tuple(fc.option(key), fc.array(fc.tuple(key, record, partition), { maxLength: 5 }))
     .map(([through, entries]) => ({
       through,
       keys: entries.map(([name]) => name),
+      partitions: entries.map(([, , id]) => id),
       records: entries.map(([, entry]) => entry),
     }));
-const scanPage = pageOf(optionalBlob).chain((page) =>
-  fc.tuple(...page.keys.map(() => partition)).map((partitions) => ({ ...page, partitions })),
-);
+const scanPage = pageOf(optionalBlob);
+const partitions = fc.array(partition);
+const epochs = fc.array(epoch);
 /** Keys and as many digests of 8 bytes. */
 const digested = keys.chain((list) =>
   fc.record({
@@ -357,10 +358,13 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
     .tuple(
       fc.record({
         requestId,
-        partition,
-        replicationFactor: count,
-        leaves: blob,
-        epoch,
+        partitions,
+        ranges: fc.array(
+          fc.record(
+            { partition, replicationFactor: count, leaves: optionalBlob, epoch },
+            { noNullPrototype: true },
+          ),
+        ),
         isThorough: fc.boolean(),
       }),
       fc.record({ after: fc.option(key), through: fc.option(key) }),
@@ -370,11 +374,13 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
   SyncKeysReply: fc
     .record({
       requestId,
-      loss,
       through: fc.option(key),
-      wanted: keys,
-      sentCount: fc.nat(1000),
-      epoch,
+      results: fc.array(
+        fc.record(
+          { partition, loss, wanted: keys, sentCount: fc.nat(1000), epoch },
+          { noNullPrototype: true },
+        ),
+      ),
     })
     .map(messages.syncKeysReply),
   CollectCheck: digestedRecords.map(messages.collectCheck),
@@ -388,18 +394,26 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
   BarrierReply: fc.record({ sentMs: fc.maxSafeNat() }).map(messages.barrierReply),
   RecallEpochs: fc.record({ requestId }).map(messages.recallEpochs),
   TransferOffer: fc
-    .tuple(digestedRecords, fc.constantFrom('digest', 'value', 'any'))
-    .map(([named, check]) => messages.transferOffer({ ...named, check })),
+    .tuple(
+      digested,
+      fc.record({
+        requestId,
+        partitions,
+        epochs,
+        checks: fc.array(fc.constantFrom('digest', 'value', 'any')),
+      }),
+    )
+    .map(([named, rest]) => messages.transferOffer({ ...named, ...rest })),
   TransferOfferReply: fc
-    .record({ requestId, wanted: blob, epoch })
+    .record({ requestId, wanted: blob, epochs })
     .map(messages.transferOfferReply),
   TransferRead: fc
     .record({
       requestId,
-      partition,
-      epoch,
-      factorMin: count,
-      factorMax: count,
+      partitions,
+      epochs,
+      factorMin: blob,
+      factorMax: blob,
       after: fc.option(key),
       bytesMax: fc.nat(2 ** 20),
     })
@@ -407,8 +421,8 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
   TransferReadReply: fc
     .record({
       requestId,
-      status: fc.constantFrom('read', 'busy', 'behind'),
-      epoch,
+      statuses: fc.array(fc.constantFrom('read', 'busy', 'behind')),
+      epochs,
       page: pageOf(blob),
     })
     .map(messages.transferReadReply),
@@ -510,12 +524,13 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
     messages.routedRequest({ client, request: samples.TracedRequest }),
   ),
   RepairRange: fc
-    .record({ requestId, partition, prefix: key, timeoutMs, isThorough: fc.boolean() })
+    .record({ requestId, partitions, prefix: key, timeoutMs, isThorough: fc.boolean() })
     .map(messages.repairRange),
   RepairRangeReply: fc
     .record({
       requestId,
       status: fc.constantFrom('done', 'partial', 'overloaded'),
+      outcomes: fc.array(fc.constantFrom('done', 'partial', 'damaged', 'misrouted')),
       comparedCount: fc.nat(1000),
       sentCount: fc.nat(1000),
       receivedCount: fc.nat(1000),

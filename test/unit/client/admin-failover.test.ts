@@ -87,7 +87,13 @@ test('a repair leaves a frozen or cut-off node, but stays on one that waits for 
     if (fault === 'cut off') await isolate(fixture, first!);
     else fixture.world.pause(fault === 'frozen' ? first! : second!);
     const { partition } = fixture.locate('k');
-    const repair = { partition, replicationFactor: 3, prefix: '', isThorough: true, ...timing };
+    const repair = {
+      partitions: [partition],
+      replicationFactor: 3,
+      prefix: '',
+      isThorough: true,
+      ...timing,
+    };
     await fixture.settle(fixture.world.clients[0]!.repair(repair));
     const expected = { frozen: [first, second], 'cut off': [second], 'frozen peer': [first] };
     t.deepEqual(

@@ -33,15 +33,25 @@ const undamaged = { damagedKeys: [], damagedItems: [], damagedTransactionCount: 
 
 /** Creates a fake client that returns scripted responses and records its requests. */
 function createClient(
-  answer: (partition: number) => ClientRepairResult | ErrorCode,
+  answer: (partition: number) => Omit<ClientRepairResult, 'outcomes'> | ErrorCode,
   stores: FakeHost = { records: [] },
 ) {
   const requests: ClientRepair[] = [];
-  const repair = async (request: ClientRepair) => {
+  const repair = async (request: ClientRepair): Promise<ClientRepairResult> => {
     requests.push(request);
-    const result = answer(request.partition);
-    if (typeof result === 'string') throw new RingletError(result, 'repair');
-    return result;
+    const results = request.partitions.map((partition) => {
+      const result = answer(partition);
+      if (typeof result === 'string') throw new RingletError(result, 'repair');
+      return result;
+    });
+    return {
+      status: results[0]!.status,
+      outcomes: results.flatMap(({ status }) => (status === 'overloaded' ? [] : [status])),
+      comparedCount: done.comparedCount * results.length,
+      sentCount: done.sentCount * results.length,
+      receivedCount: done.receivedCount * results.length,
+      damagedKeys: results.flatMap(({ damagedKeys }) => damagedKeys),
+    };
   };
   const time = {
     nowMs: 0,
@@ -53,7 +63,7 @@ function createClient(
   return { client: { repair, outageCount: 0 }, time, verifyScope, config, requests };
 }
 
-test('repair processes all partitions in order, and reports progress and totals', async (t) => {
+test('repair sends one request to each first replica node, and reports progress and totals', async (t) => {
   const environment = createClient(() => done);
   const progress: RepairProgress[] = [];
   const result = await repairPartitions(environment, {
@@ -62,19 +72,19 @@ test('repair processes all partitions in order, and reports progress and totals'
   const counts = { comparedCount: 40, sentCount: 16, receivedCount: 8 };
   t.deepEqual(result, { ...counts, ...undamaged, isComplete: true });
   t.deepEqual(
-    environment.requests.map(({ partition }) => partition as number),
-    [0, 1, 2, 3, 4, 5, 6, 7],
+    environment.requests.map(({ partitions }) => partitions.join()),
+    ['0,4', '1,5', '2,6', '3,7'],
   );
   t.like(environment.requests[0], {
     prefix: '',
     isThorough: true,
     replicationFactor: 3,
-    timeoutMs: 700,
+    timeoutMs: 2 * 700,
     signal: null,
   });
   t.is(progress.length, 8);
   t.deepEqual(progress[1], {
-    partition: 1,
+    partition: 4,
     doneCount: 2,
     totalCount: 8,
     comparedCount: 10,
@@ -100,7 +110,7 @@ test('repair honors its partition, bucket, timeoutMs and signal options', async 
   await repairPartitions(environment, { partition: 7, bucket: 'carts', timeoutMs: 9, signal });
   t.deepEqual(environment.requests as unknown, [
     {
-      partition: 7,
+      partitions: [7],
       prefix: '\x05carts',
       isThorough: true,
       replicationFactor: 3,
@@ -141,7 +151,7 @@ test('repair skips unreachable partitions and reports an incomplete result', asy
   ] as const) {
     const environment = createClient((partition) => (partition === 2 ? code : done));
     const result = await repairPartitions(environment, {});
-    const counts = { comparedCount: 35, sentCount: 14, receivedCount: 7 };
+    const counts = { comparedCount: 30, sentCount: 12, receivedCount: 6 };
     t.deepEqual(result, { ...counts, ...undamaged, isComplete: false });
   }
   for (const status of ['partial', 'overloaded'] as const) {
@@ -151,6 +161,21 @@ test('repair skips unreachable partitions and reports an incomplete result', asy
     );
     t.false(isComplete);
   }
+});
+
+test('repair requests a partition again if its group reached a node that does not store it', async (t) => {
+  const environment = createClient(() => done);
+  const { repair } = environment.client;
+  environment.client.repair = async (request) => ({
+    ...(await repair(request)),
+    outcomes: request.partitions.map((_, index) => (index === 0 ? 'done' : 'misrouted')),
+  });
+  const reported: number[] = [];
+  const result = await repairPartitions(environment, {
+    onProgress: ({ partition }) => reported.push(partition),
+  });
+  t.true(result.isComplete);
+  t.deepEqual(reported, [0, 1, 2, 3, 4, 5, 6, 7]);
 });
 
 test('repair stops when it is aborted or the cluster closes', async (t) => {
@@ -189,7 +214,7 @@ test('a partition is repaired again if a node loses its store later in the repai
   );
   t.true((await repairPartitions(environment, {})).isComplete);
   t.deepEqual(records, [[row], [row], [row], []]);
-  t.is(environment.requests.length, 9);
+  t.is(environment.requests.length, 5);
 });
 
 const problems: Record<string, FakeHost> = {

@@ -4,12 +4,10 @@
  */
 
 import test from 'ava';
-import { PartitionWalk } from '../../../actors/replica/partition-walk.ts';
-import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
-import { intervalOf, wholePartition } from '../../../lib/core/base/key-interval.ts';
+import { allPartitions, nodeAddress, type PartitionId } from '../../../lib/core/base/address.ts';
+import { intervalOf } from '../../../lib/core/base/key-interval.ts';
 import { decodeVersionSet, siblingCount } from '../../../lib/core/clock/version-set.ts';
 import { MessageKind, type RepairRangeReply } from '../../../lib/core/protocol/messages.ts';
-import { CORRUPT, type StoreEntry } from '../../../lib/core/store/partition-store.ts';
 import { copiesIn, keyOf, recordOf } from '../../helpers/protocol/copies.ts';
 import { SyncFixture, type SyncNode } from '../../helpers/protocol/sync-fixture.ts';
 
@@ -71,10 +69,10 @@ test('anti-entropy stops sending records to a node whose transfer has started', 
   const [first] = fixture.owners(P);
   for (const name of names.slice(1)) first!.remove(P, keyOf(name));
   fixture.runUntil(() => fixture.counts().SyncLeaves !== undefined, 5_000);
-  first!.isFilling = true;
+  first!.filling.add(P);
   sweepAll(fixture);
   t.deepEqual(fixture.keysSent(), []);
-  first!.isFilling = false;
+  first!.filling.clear();
   sweepAll(fixture);
   t.true(fixture.isConverged);
 });
@@ -312,49 +310,6 @@ test('anti-entropy: a partition converges when it is compared in batches of two 
   t.true(Number.isFinite(fixture.runUntil(() => fixture.isConverged, 60_000)));
 });
 
-test('a background scan reads smaller pages when records are large', (t) => {
-  const sizes: number[] = [];
-  const entries = Array.from({ length: 400 }, (_, index): StoreEntry => {
-    const record = new Uint8Array(index < 200 ? 100 : 50_000);
-    return { key: keyOf(String(index).padStart(3, '0')), record };
-  });
-  const walk = new PartitionWalk({
-    entries: (_partition, after, countMax) => {
-      sizes.push(countMax);
-      return entries.filter(({ key }) => after === null || key > after).slice(0, countMax);
-    },
-  });
-  const visited: RecordKey[] = [];
-  const visit = ({ key }: StoreEntry) => visited.push(key) > 0;
-  t.is(walk.walk(P, wholePartition, 1000, visit), null);
-  t.deepEqual(
-    visited,
-    entries.map(({ key }) => key),
-  );
-  t.is(Math.max(...sizes), 64);
-  t.is(sizes.at(-1), 1);
-});
-
-test('a background scan stops at the end of its range, at its limit, or when the visitor returns false', (t) => {
-  const entries = names.map((name): StoreEntry => ({ key: keyOf(name), record: CORRUPT }));
-  const walk = new PartitionWalk({
-    entries: (_partition, after, countMax) =>
-      entries.filter(({ key }) => after === null || key > after).slice(0, countMax),
-  });
-  const visited: string[] = [];
-  const visit = ({ key }: StoreEntry) => {
-    visited.push(key.slice(2));
-    return key !== keyOf('k33');
-  };
-  const interval = { after: keyOf('k10'), through: keyOf('k13') };
-  t.is(walk.walk(P, interval, 10, visit), null);
-  t.deepEqual(visited.splice(0), ['k11', 'k12', 'k13']);
-  t.is(walk.walk(P, { ...interval, through: null }, 2, visit), keyOf('k12'));
-  t.deepEqual(visited.splice(0), ['k11', 'k12']);
-  t.is(walk.walk(P, { after: keyOf('k31'), through: null }, 10, visit), keyOf('k33'));
-  t.is(walk.walk(P, { after: keyOf('k59'), through: null }, 10, visit), null);
-});
-
 // --- Partitions marked for sync ------------------------------------------------------------------
 
 test('anti-entropy: a partition marked for sync is promptly compared with all other replicas', (t) => {
@@ -447,6 +402,94 @@ test('anti-entropy: an unresponsive peer is skipped instead of being retried for
   t.is(node!.antiEntropy.counters.syncFailedCount, 2);
   fixture.faults.loss = 0;
   t.true(Number.isFinite(fixture.runUntil(() => node!.metadata.owedCount === 0, 10_000)));
+});
+
+// --- Several partitions in one pass --------------------------------------------------------------
+
+const ALL = allPartitions(8);
+
+/** Starts the refill of node 0, which lacks all records, and runs until it compares keys. */
+function beginRefill(): SyncFixture {
+  const fixture = new SyncFixture({ seed: 39, antiEntropyMs: 1_000_000_000 });
+  const [empty, ...peers] = fixture.nodes;
+  fixture.run(100);
+  for (const partition of ALL) {
+    for (const peer of peers)
+      for (const name of names) peer.put(partition, keyOf(name), recordOf(9, `${partition}`));
+    empty!.metadata.requireSync(partition);
+  }
+  fixture.runUntil(() => fixture.counts().SyncKeys !== undefined, 5_000);
+  return fixture;
+}
+
+test('anti-entropy compares the keys of all partitions in one pass', (t) => {
+  const fixture = beginRefill();
+  sweepAll(fixture);
+  t.deepEqual(fixture.differences(), []);
+  const passes = fixture.sent.filter(
+    ({ message }) => message.kind === MessageKind.SyncKeys && message.after === null,
+  );
+  t.is(passes.length, 1);
+  t.is(fixture.keysSent().length, ALL.length * names.length);
+});
+
+test('anti-entropy: a partition that the peer declines stays pending, and the others finish', (t) => {
+  const fixture = new SyncFixture({ seed: 40, antiEntropyMs: 1_000_000_000 });
+  const [node, peer] = fixture.nodes;
+  fixture.run(100);
+  for (const partition of ALL) {
+    for (const name of names)
+      peer!.put(partition, keyOf(`${7 - partition}${name}`), recordOf(9, name));
+    node!.metadata.requireSync(partition);
+  }
+  fixture.runUntil(() => fixture.counts().SyncKeys !== undefined, 5_000);
+  peer!.filling.add(P);
+  sweepAll(fixture);
+  t.deepEqual(
+    ALL.filter((partition) => node!.metadata.syncReason(partition) !== null),
+    [P],
+  );
+});
+
+test('anti-entropy requests the listed keys of a step in which the peer finds no record', (t) => {
+  const fixture = new SyncFixture({ seed: 41, antiEntropyMs: 1_000_000_000 });
+  const [node, ...peers] = fixture.nodes;
+  node!.put(P, keyOf('a'), recordOf(9, 'v'));
+  // The peers' first step ends among the rows of other partitions.
+  for (const { parts } of peers)
+    parts.store.keyAhead = (from) => (from < keyOf('b') ? keyOf('b') : null);
+  fixture.run(100);
+  fixture.repair(node!, P);
+  fixture.run(1_000);
+  t.deepEqual(fixture.differences(), []);
+});
+
+test('a manual repair preempts a long comparison, which then resumes', (t) => {
+  const fixture = beginRefill();
+  fixture.repair(fixture.nodes[0]!, P, keyOf('none'));
+  fixture.runUntil(() => fixture.clientInbox.length > 0, 5_000);
+  t.is(repliesOf(fixture)[0]!.status, 'done');
+  t.false(fixture.isConverged);
+  sweepAll(fixture);
+  t.true(fixture.isConverged);
+  t.is(owed(fixture.nodes), 0);
+});
+
+test('a manual repair reports the outcome of each partition', (t) => {
+  const fixture = new SyncFixture({ seed: 42, nodeCount: 4, antiEntropyMs: 1_000_000_000 });
+  const [node] = fixture.owners(P);
+  const intact = ALL.findLast((partition) => fixture.owners(partition).includes(node!))!;
+  const foreign = ALL.find((partition) => !fixture.owners(partition).includes(node!))!;
+  node!.put(intact, keyOf('k'), recordOf(9, 'v'));
+  node!.put(P, keyOf('k'), recordOf(9, 'v', 1));
+  fixture.run(100);
+  node!.rot(P, keyOf('k'));
+  fixture.repair(node!, [intact, P, foreign]);
+  fixture.run(3_000);
+  t.like(repliesOf(fixture)[0], {
+    outcomes: ['done', 'damaged', 'misrouted'],
+    damagedKeys: [keyOf('k')],
+  });
 });
 
 // --- Corruption and the scrub --------------------------------------------------------------------

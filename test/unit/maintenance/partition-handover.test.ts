@@ -22,7 +22,11 @@ test('rebalancing: a corrupt record that the node may still own is left to the s
   const handover = new PartitionHandover({
     self,
     ring: { owners: () => [] },
-    outlines: { entries: () => [{ key, record: CORRUPT }], get: () => ({ key, record: CORRUPT }) },
+    store: {
+      scanOutlines: () => [{ partition, key, record: CORRUPT }],
+      getOutlines: () => [],
+      readRecords: () => [],
+    },
     replica: {
       read: () => CORRUPT,
       epochOf: () => 0,

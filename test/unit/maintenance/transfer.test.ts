@@ -25,7 +25,7 @@ import { equalMembers } from '../../helpers/protocol/ring-members.ts';
 
 const NODE_COUNT = 4;
 const NEW_OWNER = nodeAddress(3);
-const partitionCount = 8;
+const partitionCount = 16;
 const settled = createRing({
   members: equalMembers(NODE_COUNT - 1),
   partitionCount,
@@ -122,7 +122,7 @@ class TransferFixture extends LinkedMachines<TestNode> {
   sources(partition: PartitionId): ActorAddress[] {
     return this.sent
       .filter(({ message }) => {
-        return message.kind === MessageKind.TransferRead && message.partition === partition;
+        return message.kind === MessageKind.TransferRead && message.partitions.includes(partition);
       })
       .map(({ target }) => target);
   }
@@ -169,6 +169,36 @@ test('rebalancing limits the number and size of batches in flight', (t) => {
     message.kind === MessageKind.TransferReadReply ? [message.page.keys.length] : [],
   );
   t.true(Math.max(...sizes) < names.length / 2);
+});
+
+test('rebalancing: partitions share their requests, and advance through the keys together', (t) => {
+  const fixture = begin({ delayMs: 200 });
+  let leadMax = 0;
+  for (let step = 0; step < 1000; step++) {
+    fixture.run(20);
+    const counts = fixture.owner.transfers.list().map(({ recordCount }) => recordCount);
+    leadMax = Math.max(leadMax, Math.max(...counts) - Math.min(...counts));
+  }
+  t.is(fixture.missingCount, 0);
+  const passes = fixture.sent.filter(
+    ({ message }) => message.kind === MessageKind.TransferRead && message.after === null,
+  );
+  t.is(passes.length, READ_COUNT_MAX);
+  t.true(leadMax <= 6, `a partition led by ${leadMax} records, which is more than two batches`);
+});
+
+test('rebalancing: a transfer that is paused in flight takes nothing from the shared batch', (t) => {
+  const fixture = begin({ delayMs: 200 });
+  const { transfers } = fixture.owner;
+  fixture.run(1);
+  const { partition, recordCount } = transfers.list().find(({ state }) => state === 'reading')!;
+  transfers.control(partition, 'pause');
+  fixture.run(20_000);
+  t.is(fixture.missingCount, names.length - recordCount);
+  transfers.control(partition, 'resume');
+  fixture.run(20_000);
+  t.is(fixture.missingCount, 0);
+  t.true(transfers.list().every((status) => status.recordCount === names.length));
 });
 
 test('rebalancing: a transfer resumes from another replica if its source is down or lagging', (t) => {
@@ -242,7 +272,7 @@ test('rebalancing: a transfer can be paused, resumed, switched to another source
   t.is(statusOf().state, 'paused');
   t.true(transfers.isFilling(partition!));
   t.true(transfers.isIdle);
-  const [source] = fixture.sources(partition!);
+  const { source } = statusOf();
   t.true(transfers.control(partition!, 'switch'));
   t.is(statusOf().state, 'paused');
   t.true(transfers.control(partition!, 'resume'));

@@ -653,7 +653,7 @@ test('a rolled-back store with a full disk adopts a newer GC epoch only after di
   machine.isFull = false;
   t.is(merge(machine, setOf(9), { epoch: 1 }), 'stored');
   t.deepEqual(
-    machine.parts.replica.entries(P, null, 300).map(({ key }) => key),
+    machine.parts.store.entries(P, null, 300).map(({ key }) => key),
     [k],
   );
 });
@@ -690,9 +690,9 @@ test('writes, merges, hints and repairs that do not fit in the commit are reject
   t.is(write(machine, 2).status, 'overloaded');
   t.is(merge(machine, setOf(3)), 'overloaded');
   t.is(merge(machine, setOf(4), { partition: FOREIGN, hintFor: b }), 'overloaded');
-  const records = [encodeVersionSet(setOf(5))];
+  const batch = [{ partition: P, key: k, record: encodeVersionSet(setOf(5)) }];
   t.false(
-    machine.turn(({ replica }, context) => replica.repairAll(context, P, null, [k], records, 0)),
+    machine.turn(({ replica }, context) => replica.repairAll(context, batch, new Map([[P, 0]]))),
   );
   checkValues(t, machine, [1]);
 });

@@ -9,7 +9,6 @@ import {
   writeDigest,
 } from '../../../lib/core/store/digest.ts';
 import {
-  allLeaves,
   HashTree,
   hasLeaf,
   LEAF_COUNT,
@@ -152,6 +151,5 @@ test('anti-entropy: two Merkle trees differ in exactly the leaves of their diffe
   const expected = [...new Set(changed.map(leafOf))].sort((a, b) => a - b);
   t.deepEqual(leavesIn(one.differingLeaves(other.leaves())), expected);
   t.deepEqual(leavesIn(other.differingLeaves(one.leaves())), expected);
-  t.is(leavesIn(allLeaves()).length, LEAF_COUNT);
   t.throws(() => one.differingLeaves(new Uint8Array(LEAVES_BYTES - 1)));
 });

@@ -117,7 +117,7 @@ export class RingObstacles {
   private async repair(partition: PartitionId, prefix: RecordKey): Promise<boolean> {
     const { client, config } = this.scope;
     const { status } = await client.repair({
-      partition,
+      partitions: [partition],
       prefix,
       replicationFactor: config.replication.n,
       isThorough: true,

@@ -16,13 +16,7 @@ import type { Sequencer } from '../sequencer.ts';
 import type { SequencerEnvironment } from '../sequencer-parts.ts';
 import { all, awaited, type Steps, Task } from '../steps.ts';
 import { splitEntry } from './entry-keys.ts';
-import {
-  everyInParallel,
-  everyPartition,
-  type GroupRange,
-  listEntries,
-  splitByGroup,
-} from './entry-pages.ts';
+import { everyPartition, type GroupRange, listEntries, splitByGroup } from './entry-pages.ts';
 import type { TrackedMap } from './entry-tracker.ts';
 import { type EntryRange, unverifiedPart } from './exact-ranges.ts';
 import type { Indexer } from './item-indexes.ts';
@@ -82,8 +76,7 @@ export class EntryVerifier {
     try {
       // A write whose entries are unknown may still be in flight.
       yield* sequencer.awaitChanges(settings);
-      if (yield* everyInParallel(partitions, 1, (id) => sequencer.compareReplicas(id)))
-        this.comparedCount = discardCount;
+      if (yield* sequencer.compareReplicas(partitions)) this.comparedCount = discardCount;
     } finally {
       this.nextComparisonMs = this.isCompared ? 0 : time.nowMs + RETRY_MS;
     }
