@@ -19,15 +19,13 @@ import { withoutValues } from '../../lib/core/clock/version-set.ts';
 import type { CountDigest, PageRequest, RecordPage } from '../../lib/core/protocol/messages.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { filterPage, mergePages, type ReplicaPage } from '../../lib/core/scan/merge-pages.ts';
-import { scanEachPartition } from '../../lib/core/store/merged-scan.ts';
 import { sizeOfEntry } from '../../lib/core/store/outline.ts';
 import {
   type BatchReader,
   CORRUPT,
   type OutlineEntry,
-  type OutlineSource,
   type PartitionEntry,
-  type StoredRecord,
+  type StoreScan,
 } from '../../lib/core/store/partition-store.ts';
 import type { CountIndex } from './count-index.ts';
 import {
@@ -64,15 +62,8 @@ export class PageReader {
   constructor(options: PageReaderOptions) {
     const { hints } = options;
     this.options = options;
-    const source: OutlineSource = {
-      get: (partition, key) => entryOf(key, hints.read(partition, key)),
-      entries: (partition, after, countMax, order) =>
-        hints
-          .entries(partition, after, countMax, order)
-          .map(({ key, hint }) => ({ key, record: hint === CORRUPT ? hint : hint.record })),
-    };
     this.hinted = {
-      scanOutlines: (scan) => scanEachPartition(source, scan),
+      scanOutlines: (scan) => scanHints(hints, scan),
       readRecords: (entries) => entries.map(({ record }) => record),
     };
   }
@@ -229,6 +220,17 @@ function recordToSend(entry: OutlineEntry, { content, bytesMax }: PageRequest): 
   return sizeOfEntry(entry) > bytesMax ? null : record;
 }
 
-function entryOf(key: RecordKey, record: StoredRecord): OutlineEntry | null {
-  return record === null ? null : { key, record };
+/** Implements `BatchReader.scanOutlines` for the hints of one partition. */
+function scanHints(
+  hints: HintTable,
+  { partitions, from, to, order, countMax }: StoreScan,
+): PartitionEntry[] {
+  const partition = partitions[0]!;
+  const entries: PartitionEntry[] = hints
+    .entries(partition, order === 'ascending' ? from : to, countMax, order)
+    .filter(({ key }) => key >= from && key < to)
+    .map(({ key, hint }) => ({ partition, key, record: hint === CORRUPT ? hint : hint.record }));
+  const first = order === 'ascending' ? hints.read(partition, from) : null;
+  if (first !== null) entries.unshift({ partition, key: from, record: first });
+  return entries.slice(0, countMax);
 }

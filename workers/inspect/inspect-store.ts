@@ -23,7 +23,7 @@ import { CORRUPT, type StoreEntry } from '../../lib/core/store/partition-store.t
 import { isRemoval } from '../../lib/core/store/removal-marker.ts';
 import { LegacyReader } from '../store/legacy/legacy-reader.ts';
 import { checkPages } from '../store/store-file.ts';
-import { formatOf, STORE_FORMAT_VERSION } from '../store/store-format.ts';
+import { formatOf, MANIFEST_FORMAT_VERSION } from '../store/store-format.ts';
 import { readTables } from '../store/tables/read-tables.ts';
 import { RecordTables, type TableChange } from '../store/tables/record-tables.ts';
 import { runBlocking } from '../wal/disk-steps.ts';
@@ -122,7 +122,7 @@ export async function readContent(
     replay(journalRows, writtenNumber, logged),
   );
   const versions = new VersionTally();
-  const isCurrent = formatOf(database) >= STORE_FORMAT_VERSION;
+  const isCurrent = formatOf(database) >= MANIFEST_FORMAT_VERSION;
   const flushed = isCurrent
     ? readTables(new RecordTables(database))
     : new LegacyReader(database).records();

@@ -54,7 +54,7 @@ import { withSalvageReport } from '../store/salvage/salvage-report.ts';
 import type { StoreCopy } from '../store/store-copy.ts';
 import { CorruptFileError, isCorruption, reportsReadError } from '../store/store-errors.ts';
 import { checkHeader, hasCompanion, openStoreFile } from '../store/store-file.ts';
-import { formatOf, SALVAGED_FORMAT_VERSION, STORE_FORMAT_VERSION } from '../store/store-format.ts';
+import { formatOf, isSalvagedFormat, MANIFEST_FORMAT_VERSION } from '../store/store-format.ts';
 import type { StoreMeta } from '../store/store-meta.ts';
 import { RecordTables } from '../store/tables/record-tables.ts';
 import { readBootId } from '../system/boot-id.ts';
@@ -305,11 +305,11 @@ async function inspectStore(
       const foreign = checkForeignFile(meta, survey, node);
       const found = foundStoreOf(copy, meta, content, note);
       let report = classifyFoundStore(found);
-      if (formatOf(database) >= SALVAGED_FORMAT_VERSION)
+      if (isSalvagedFormat(formatOf(database)))
         report = withSalvageReport(report, new RecordTables(database), content.journal.lastSeq);
       let opening = foreign ?? predictOpening(report, evidenceOf(found), survey);
       const saved =
-        formatOf(database) >= STORE_FORMAT_VERSION
+        formatOf(database) >= MANIFEST_FORMAT_VERSION
           ? withSavedLoss(report, new RecordTables(database), content.journal.lastSeq)
           : report;
       if (saved !== report && opening.status !== 'refused')

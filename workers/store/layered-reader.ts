@@ -37,13 +37,23 @@ export class LayeredReader implements BatchReader, StoreLayers {
   entries(keyspaceId: KeyspaceId, page: PageBounds): StoreEntry[] {
     // The layers are merged first, so that no value is read that a write buffer replaces.
     const merged: StoreEntry[] = listKeyspace(this, keyspaceId, page, 'record');
-    return this.tables.withValues(keyspaceId, merged);
+    return this.tables.withValues(merged, () => keyspaceId);
   }
 
   scanOutlines(scan: StoreScan): PartitionEntry[] {
     if (isEmptyScan(scan)) return [];
-    const buffered = bufferCursors(this.buffers, scan.partitions, scan, 'outline');
-    return mergeCursors(buffered.concat(this.tables.openCursors(scan)), scan, inPartition);
+    const cursors = bufferCursors(this.buffers, scan.partitions, scan, 'outline');
+    cursors.push(this.tables.openCursor(scan.partitions, scan));
+    return mergeCursors(cursors, scan, inPartition);
+  }
+
+  keyAhead(from: RecordKey, count: number): RecordKey | null {
+    let nearest = this.tables.keyAhead(from, count);
+    for (const { sorted } of this.buffers) {
+      const key = sorted.keyAhead(from, count);
+      if (key !== null && (nearest === null || key < nearest)) nearest = key;
+    }
+    return nearest;
   }
 
   getOutlines(keys: readonly PartitionKey[]): (PartitionEntry | null)[] {

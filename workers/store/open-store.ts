@@ -46,7 +46,7 @@ import {
   setAside,
   sqliteVersion,
 } from './store-file.ts';
-import { formatOf, SALVAGED_FORMAT_VERSION, STORE_FORMAT_VERSION } from './store-format.ts';
+import { formatOf, isSalvagedFormat, STORE_FORMAT_VERSION } from './store-format.ts';
 import { checkLastSession, StoreSession } from './store-session.ts';
 import { readTables } from './tables/read-tables.ts';
 import { RecordTables } from './tables/record-tables.ts';
@@ -181,7 +181,7 @@ function* recoverStore(
     if (report === null && mark.stored === null) for (const _ of readTables(tables)) yield;
     let openReport =
       report ?? checkLastSession(options, meta, session.mark, { lastNumber, damagedCount });
-    if (formatOf(connection) >= SALVAGED_FORMAT_VERSION)
+    if (isSalvagedFormat(formatOf(connection)))
       openReport = withSalvageReport(openReport, tables, lastNumber);
     removeBlockFile(options.path);
     session.begin(openReport, report !== null, lastNumber);

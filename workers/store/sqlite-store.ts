@@ -386,6 +386,10 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     return this.list(() => this.layers().scanOutlines(scan));
   }
 
+  keyAhead(from: RecordKey, count: number): RecordKey | null {
+    return this.attempt('read', () => this.layers().keyAhead(from, count));
+  }
+
   override getOutlines(keys: readonly PartitionKey[]): (PartitionEntry | null)[] {
     this.getCount += keys.length;
     return this.list(() => this.layers().getOutlines(keys));

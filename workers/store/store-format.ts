@@ -28,18 +28,28 @@ const createMetaTableSql =
   'written_seq INTEGER NOT NULL, checksum INTEGER NOT NULL) STRICT';
 
 /** The format of new files, which is stored in SQLite's `user_version`. Older files are migrated. */
-export const STORE_FORMAT_VERSION = 6;
+export const STORE_FORMAT_VERSION = 10;
 
-/** The first format of salvaged files. Earlier releases must reject it, because they would ignore its gaps. */
-export const SALVAGED_FORMAT_VERSION = 8;
+/**
+ * The format that salvage writes. It has the same tables, and shows that the store may have gaps even
+ * if their records are lost. A file with a newer format is rejected.
+ */
+export const STORE_FORMAT_VERSION_MAX = 11;
 
-/** The format that salvage writes, which adds unconfirmed records. A file with a newer one is rejected. */
-export const STORE_FORMAT_VERSION_MAX = 9;
+/** The first format with a key manifest, which `RecordTables` can read. */
+export const MANIFEST_FORMAT_VERSION = 6;
+
+/** Returns true if only salvage writes files of this format. */
+export function isSalvagedFormat(format: number): boolean {
+  return format === 8 || format === 9 || format >= STORE_FORMAT_VERSION_MAX;
+}
 
 /** Creates the tables of a new file. */
 export function createTables(database: Database.Database, version = STORE_FORMAT_VERSION): void {
   const tables =
-    version >= STORE_FORMAT_VERSION ? createRecordTablesSql : createLegacyTablesSql(version);
+    version >= MANIFEST_FORMAT_VERSION
+      ? createRecordTablesSql(version)
+      : createLegacyTablesSql(version);
   database.exec(`${createMetaTableSql}; ${tables}; PRAGMA user_version = ${version}`);
 }
 

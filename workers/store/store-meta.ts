@@ -8,7 +8,10 @@ import { crc32 } from 'node:zlib';
 import type Database from 'better-sqlite3';
 import type { SessionDurability } from '../../lib/core/store/opening.ts';
 import { CorruptFileError } from './store-errors.ts';
-import { formatOf, SALVAGED_FORMAT_VERSION } from './store-format.ts';
+import { formatOf } from './store-format.ts';
+
+/** The first format whose version is part of the checksum. */
+const CHECKED_FORMAT_VERSION = 8;
 
 export interface StoreMeta {
   readonly clusterId: string;
@@ -77,5 +80,5 @@ function valuesOf(meta: StoreMeta): (string | number | boolean)[] {
 }
 
 function checksumOf(meta: StoreMeta, format: number): number {
-  return crc32(JSON.stringify(valuesOf(meta)), format < SALVAGED_FORMAT_VERSION ? 0 : format);
+  return crc32(JSON.stringify(valuesOf(meta)), format < CHECKED_FORMAT_VERSION ? 0 : format);
 }

@@ -19,7 +19,12 @@ import { HighWaterMarkFile } from './high-water-mark.ts';
 import { LegacyReader } from './legacy/legacy-reader.ts';
 import { CorruptFileError, isCorruption } from './store-errors.ts';
 import { checkPages, type OpenStoreFile, openStoreFile } from './store-file.ts';
-import { formatOf, SALVAGED_FORMAT_VERSION, STORE_FORMAT_VERSION } from './store-format.ts';
+import {
+  formatOf,
+  isSalvagedFormat,
+  MANIFEST_FORMAT_VERSION,
+  STORE_FORMAT_VERSION,
+} from './store-format.ts';
 import { readTables } from './tables/read-tables.ts';
 import { RecordTables, type TableChange } from './tables/record-tables.ts';
 
@@ -46,7 +51,7 @@ export function* verifyCopy({ closing, ...files }: CopyTask): Generator<void, Co
     checkPages(file.database);
     if (closing !== undefined && mayClose(file, losses))
       yield* closeCopy(file, rows, lastNumber, closing);
-    const isSalvaged = formatOf(file.database) >= SALVAGED_FORMAT_VERSION;
+    const isSalvaged = isSalvagedFormat(formatOf(file.database));
     return {
       problem: null,
       corruptCount: losses.corrupt.size,
@@ -89,7 +94,7 @@ function replayLog(
 }
 
 function flushedRows({ database }: OpenStoreFile): Iterable<TableChange> {
-  return formatOf(database) >= STORE_FORMAT_VERSION
+  return formatOf(database) >= MANIFEST_FORMAT_VERSION
     ? readTables(new RecordTables(database))
     : new LegacyReader(database).records();
 }

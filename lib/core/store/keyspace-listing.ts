@@ -9,7 +9,7 @@ import type { OutlineEntry } from './partition-store.ts';
 
 /** The flushed records of a store. Its cursors always return outlines. */
 interface TableLayer extends Pick<BufferLayer, 'nextPartition'> {
-  openCursor(keyspaceId: KeyspaceId, ...page: PageBounds): ScanCursor;
+  openCursor(keyspaceIds: readonly KeyspaceId[], range: ScanRange): ScanCursor;
 }
 
 export interface StoreLayers {
@@ -34,7 +34,7 @@ export function listKeyspace(
   const range = rangeOf(...page);
   if (range.countMax === 0) return [];
   const cursors = bufferCursors(buffers, [keyspaceId], range, content);
-  if (tables !== undefined) cursors.push(tables.openCursor(keyspaceId, ...page));
+  if (tables !== undefined) cursors.push(tables.openCursor([keyspaceId], range));
   return mergeCursors(cursors, range, (_, entry) => entry);
 }
 
@@ -51,11 +51,13 @@ export function nextLivePartition(
   after: PartitionId | null,
 ): PartitionId | null {
   for (let partition = after; ; ) {
-    const candidates = [...layers.buffers, layers.tables]
-      .map((layer) => layer?.nextPartition(space, partition) ?? null)
+    const flushed = layers.tables?.nextPartition(space, partition) ?? null;
+    const buffered = layers.buffers
+      .map((layer) => layer.nextPartition(space, partition))
       .filter((next) => next !== null);
-    if (candidates.length === 0) return null;
-    partition = Math.min(...candidates) as PartitionId;
+    // Only a partition with buffered changes can have removal markers.
+    if (buffered.every((next) => flushed !== null && flushed < next)) return flushed;
+    partition = Math.min(...buffered) as PartitionId;
     const keyspaceId = keyspaceIdOf(space, partition);
     if (listKeyspace(layers, keyspaceId, [null, 1], 'record').length > 0) return partition;
   }

@@ -8,10 +8,8 @@ import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import type { SpaceName } from '../../../lib/core/store/keyspace-id.ts';
 import type { PartitionKey } from '../../../lib/core/store/partition-store.ts';
 import { LayeredReader } from '../../../workers/store/layered-reader.ts';
-import {
-  createRecordTablesSql,
-  RecordTables,
-} from '../../../workers/store/tables/record-tables.ts';
+import { createTables } from '../../../workers/store/store-format.ts';
+import { RecordTables } from '../../../workers/store/tables/record-tables.ts';
 
 export { INLINE_BYTES_MAX } from '../../../workers/store/tables/key-row.ts';
 
@@ -35,7 +33,7 @@ export const FIRST_PAGES: readonly number[] = [1, 2, ...Object.keys(tables).map(
 
 /** Compares two replicas by the position of their rows. */
 export function compareRows(a: PartitionKey, b: PartitionKey): number {
-  return a.partition - b.partition || Number(a.key > b.key) - Number(a.key < b.key);
+  return Number(a.key > b.key) - Number(a.key < b.key) || a.partition - b.partition;
 }
 
 export interface PageInfo {
@@ -62,7 +60,7 @@ export function replicasIn<Row extends RawRow>(
 ): (PartitionKey & { record: Buffer; rows: Row[] })[] {
   const values = new Map(parsed.get(tables.values)!.map((row) => [row.id, row]));
   return parsed.get(tables.records)!.map((row) => {
-    const [partition, key, valueId, sealed] = row.columns as [PartitionId, Buffer, number, Buffer];
+    const [key, partition, valueId, sealed] = row.columns as [Buffer, PartitionId, number, Buffer];
     const value = values.get(valueId);
     return {
       partition,
@@ -120,7 +118,10 @@ export class StoredRows {
   }
 
   countManifestKeys(): number {
-    return this.query('SELECT total(length(sealed) - 4) / 2 FROM manifest');
+    const withPartitions = '(length(sealed) - 5) / (2 + unicode(substr(sealed, 5, 1)))';
+    return this.query(
+      `SELECT total(iif(keyspace = 0, ${withPartitions}, (length(sealed) - 4) / 2)) FROM manifest`,
+    );
   }
 
   /** Counts the parts of split records, except for the first part of each. */
@@ -169,7 +170,9 @@ export class StoredRows {
   /** Inserts a corrupt row that the manifest does not list. */
   insertUnlisted(space: SpaceName, partition: number, key: string, size = 1): void {
     const columns = `${partition}, ${blobOf(key)}, 0, zeroblob(${size})`;
-    this.change(`INSERT INTO ${tables[space]} VALUES (${columns})`);
+    this.change(
+      `INSERT INTO ${tables[space]} (partition, key, value_id, sealed) VALUES (${columns})`,
+    );
   }
 
   private update(rows: Selection, assignment: string): void {
@@ -225,7 +228,8 @@ export function createBareTables(t: { teardown(work: () => void): void }) {
   const statements: unknown[] = [];
   const database = new Database(':memory:', { verbose: (sql) => statements.push(sql) });
   t.teardown(() => void database.close());
-  const records = new RecordTables(database.exec(createRecordTablesSql));
+  createTables(database);
+  const records = new RecordTables(database);
   return {
     statements,
     rows: new StoredRows(database),

@@ -3,8 +3,8 @@ import type { DiskSteps } from '../../wal/disk-steps.ts';
 import { legacyTableNames } from '../legacy/legacy-schema.ts';
 import type { WalCheckpoint } from '../sqlite-wal.ts';
 import {
+  MANIFEST_FORMAT_VERSION,
   PAGE_SIZE,
-  STORE_FORMAT_VERSION,
   STORE_FORMAT_VERSION_MAX,
   storeTableNames,
   USER_VERSION_OFFSET,
@@ -26,8 +26,8 @@ interface VerifiedMeta extends StoreMeta {
 }
 
 const currentFormats = Array.from(
-  { length: STORE_FORMAT_VERSION_MAX - STORE_FORMAT_VERSION + 1 },
-  (_, index) => STORE_FORMAT_VERSION + index,
+  { length: STORE_FORMAT_VERSION_MAX - MANIFEST_FORMAT_VERSION + 1 },
+  (_, index) => MANIFEST_FORMAT_VERSION + index,
 );
 
 export class StorePages {
@@ -139,7 +139,7 @@ export class StorePages {
   /** Returns the formats before 6 whose tables are all in the schema. */
   private legacyFormats(): number[] {
     const names = this.schemaNames();
-    return Array.from({ length: STORE_FORMAT_VERSION - 1 }, (_, index) => index + 1).filter(
+    return Array.from({ length: MANIFEST_FORMAT_VERSION - 1 }, (_, index) => index + 1).filter(
       (format) => legacyTableNames(format).every((name) => names.includes(name)),
     );
   }

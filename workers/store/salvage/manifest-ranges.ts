@@ -1,9 +1,10 @@
 /** Reads what a possibly corrupt key manifest proves about the keys of a store. */
-import { KEYSPACE_COUNT } from '../../../lib/core/store/keyspace-id.ts';
+import { KEYSPACE_COUNT, partitionOfKeyspace } from '../../../lib/core/store/keyspace-id.ts';
 import type { Column } from '../pages/btree-page.ts';
 import { Hole, type IndexRow, IndexScan } from '../pages/index-scan.ts';
 import type { PageTree } from '../pages/page-tree.ts';
-import { verifySegment } from '../tables/key-manifest.ts';
+import { decodeSegment } from '../tables/key-manifest.ts';
+import { END_KEY } from '../tables/statements.ts';
 import { isIndexBelow, type KeyRange, keyAt, keyspaceAt, positionOf } from './positions.ts';
 
 interface SegmentRow extends IndexRow {
@@ -64,6 +65,7 @@ function decodeRow([keyspaceId, key, sealed]: Column[]): SegmentRow | null {
 function verify({ position: from, sealed }: SegmentRow, next: string): KeyRange | null {
   const keyspaceId = keyspaceAt(from);
   const to = keyspaceAt(next) === keyspaceId ? next : positionOf(keyspaceId + 1);
-  const fingerprints = verifySegment(keyspaceId, keyAt(from), keyAt(to), sealed);
-  return fingerprints === null ? null : { from, to, fingerprints };
+  const run = { keyspaceId, partition: partitionOfKeyspace(keyspaceId) };
+  const segment = decodeSegment(run, keyAt(from), keyAt(to) || END_KEY, sealed);
+  return segment && { from, to, fingerprints: segment.fingerprints };
 }

@@ -24,7 +24,7 @@ import { REMOVAL } from '../../../lib/core/store/removal-marker.ts';
 import { unconfirmedEntry } from '../../../lib/core/store/unconfirmed.ts';
 import type { PageTree } from '../pages/page-tree.ts';
 import type { StorePages } from '../pages/store-pages.ts';
-import { SALVAGED_FORMAT_VERSION, STORE_FORMAT_VERSION } from '../store-format.ts';
+import { isSalvagedFormat, MANIFEST_FORMAT_VERSION } from '../store-format.ts';
 import type { TableChange } from '../tables/record-tables.ts';
 import { type FoundRow, fingerprintAt, KeySurvey, rangeOfKey } from './key-survey.ts';
 import type { LoggedCommits } from './logged-commits.ts';
@@ -63,7 +63,7 @@ export class SalvagedRows {
     this.source = source;
     const { meta, headerVersion } = source.pages;
     const format = meta?.formats[0] ?? headerVersion;
-    this.wasSalvaged = format < STORE_FORMAT_VERSION || format >= SALVAGED_FORMAT_VERSION;
+    this.wasSalvaged = format < MANIFEST_FORMAT_VERSION || isSalvagedFormat(format);
   }
 
   /** Describes the loss after {@link changes} has ended. */

@@ -62,6 +62,7 @@ export interface KeyRow {
 
 /** A record whose key row is about to be written. */
 export interface NewRow extends Pick<KeyRow, 'key' | 'keyHash'> {
+  readonly keyspaceId: KeyspaceId;
   readonly record: Uint8Array;
   /** The ID of the record once it is in the value table, and otherwise 0. */
   valueId: number;

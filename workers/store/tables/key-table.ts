@@ -1,39 +1,29 @@
 /**
- * The SQL of one key table, which has a row for each record, hint or metadata entry, sorted by
- * partition and key. `key-row.ts` describes the rows.
+ * The SQL of one key table, which has a row for each record, hint or metadata entry. `key-row.ts`
+ * describes the rows, and `key-run.ts` their order. Scans take the partition of their run, which is
+ * `null` in a table that is sorted by key.
  *
- * better-sqlite3 allocates a `Buffer` for every blob that it returns, which costs ten times as much
- * as reading the row. SQLite therefore concatenates everything that a query returns into one blob,
- * and returns a single small row as hexadecimal text.
- *
- * Invariant: rows that are out of order, or whose key is not a blob, are never returned. Reading
- * them throws.
+ * A `Buffer` costs more than reading a row, so a query returns many rows as one blob
+ * (`packed-rows.ts`), and a single small row as hexadecimal text. A `+` before a parameter keeps SQLite
+ * from compiling the statement again for each value that is bound to it.
  */
 import type Database from 'better-sqlite3';
-import {
-  isBefore,
-  type KeyOrder,
-  type PartitionId,
-  type RecordKey,
-} from '../../../lib/core/base/address.ts';
-import { readBinaryString, writeBinaryString } from '../../../lib/core/base/bytes.ts';
-import type { KeyInterval } from '../../../lib/core/base/key-interval.ts';
+import type { KeyOrder, PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
+import { writeBinaryString } from '../../../lib/core/base/bytes.ts';
 import {
   type KeyspaceId,
+  keyspaceIdOf,
   partitionOfKeyspace,
   type SpaceName,
 } from '../../../lib/core/store/keyspace-id.ts';
+import type { PartitionKey } from '../../../lib/core/store/partition-store.ts';
 import { RowOrderError } from '../store-errors.ts';
-import { hashOfKey, type KeyRow, type NewRow, sealRow } from './key-row.ts';
+import { type NewRow, sealRow } from './key-row.ts';
 import { nextInsertCount, prepareInserts } from './multi-row-insert.ts';
+import { type ListedRow, NO_ROW_SQL, PackedRows, packedRowSql } from './packed-rows.ts';
+import { filterSql, type PartitionFilter } from './partition-filter.ts';
 import { ScratchViews } from './scratch-views.ts';
-import {
-  blobOf,
-  bytesOf,
-  type LazyStatement,
-  prepareLazily,
-  transientBlobOf,
-} from './statements.ts';
+import { blobOf, bytesOf, END_KEY, NO_KEY, prepareLazily, transientBlobOf } from './statements.ts';
 
 /** The names of the key tables in a store's SQLite file. */
 export const tableNames = {
@@ -42,52 +32,82 @@ export const tableNames = {
   notes: 'note',
 } as const satisfies Record<SpaceName, string>;
 
-export function createKeyTableSql(space: SpaceName): string {
+/** The first store format whose record table is sorted by key instead of by partition. */
+export const KEY_ORDER_FORMAT_VERSION = 10;
+
+function isSortedByKey(space: SpaceName, format: number): boolean {
+  return space === 'records' && format >= KEY_ORDER_FORMAT_VERSION;
+}
+
+export function createKeyTableSql(space: SpaceName, format: number): string {
+  const [columns, primaryKey] = isSortedByKey(space, format)
+    ? ['key BLOB NOT NULL, partition INTEGER NOT NULL', 'key, partition']
+    : ['partition INTEGER NOT NULL, key BLOB NOT NULL', 'partition, key'];
   return (
-    `CREATE TABLE ${tableNames[space]} (partition INTEGER NOT NULL, key BLOB NOT NULL, ` +
-    'value_id INTEGER NOT NULL, sealed BLOB NOT NULL, PRIMARY KEY (partition, key)) STRICT, WITHOUT ROWID'
+    `CREATE TABLE ${tableNames[space]} (${columns}, value_id INTEGER NOT NULL, ` +
+    `sealed BLOB NOT NULL, PRIMARY KEY (${primaryKey})) STRICT, WITHOUT ROWID`
   );
 }
 
-/**
- * The result of a page query: the key and the column `sealed` of each row, concatenated, and JSON
- * arrays with the size and the value ID of each row. A size is `null` if the key is not a blob.
- */
-type PackedPage = [rows: Buffer | null, sizes: string, valueIds: string];
-
-/** The size of a row is the length of `sealed` times this number, plus the length of its key. */
-const KEY_LENGTH_END = 2 ** 20;
+/** The wanted rows with the keys from `from` up to, but excluding, `to`, which may be `END_KEY`. */
+export interface RowRange {
+  readonly from: RecordKey;
+  readonly to: RecordKey;
+  readonly order: KeyOrder;
+  readonly filter: PartitionFilter;
+}
 
 /** The memory for the keys and the columns `sealed` of one statement. */
 const blobs = new ScratchViews(64, 320);
 
 export class KeyTable {
+  readonly isSortedByKey: boolean;
   private readonly database: Database.Database;
-  private readonly name: string;
+  private readonly firstKeyspace: KeyspaceId;
+  /** The `FROM` and `WHERE` clauses that select a run. */
+  private readonly ofRun: string;
   private readonly statements: ReturnType<typeof statementsOf>;
-  /** The page query for each combination of order and bounds. */
-  private readonly pages: (LazyStatement | undefined)[] = [];
+  /** The page query for each combination of order, bounds and kind of filter. */
+  private readonly pages: (Database.Statement | undefined)[] = [];
 
-  constructor(database: Database.Database, space: SpaceName) {
+  constructor(database: Database.Database, space: SpaceName, format: number) {
     this.database = database;
-    this.name = tableNames[space];
-    this.statements = statementsOf(database, this.name);
+    this.isSortedByKey = isSortedByKey(space, format);
+    this.firstKeyspace = keyspaceIdOf(space, 0 as PartitionId);
+    this.ofRun = `FROM ${tableNames[space]} WHERE ${this.isSortedByKey ? 'true' : 'partition = +?'}`;
+    this.statements = statementsOf(database, tableNames[space], this.ofRun);
+  }
+
+  keyspaceOf(partition: PartitionId): KeyspaceId {
+    return (this.firstKeyspace + partition) as KeyspaceId;
   }
 
   /** Returns the column `sealed` of a key's row, or `null` if SQLite finds no row. */
   get(keyspaceId: KeyspaceId, key: RecordKey): Uint8Array | null {
     const found = this.statements.get().get(partitionOfKeyspace(keyspaceId), transientBlobOf(key));
-    return found === undefined ? null : bytesOfRow(found);
+    return found === undefined ? null : bytesOfResult(found);
   }
 
   /** Works like {@link get}, but returns the complete row. */
-  getRow(keyspaceId: KeyspaceId, key: RecordKey): KeyRow | null {
-    const found = this.statements.getRow().get(partitionOfKeyspace(keyspaceId), blobOf(key));
-    if (found === undefined) return null;
-    const [sealed, valueId] = found as [unknown, number];
-    const bytes = bytesOf(sealed);
-    const keyHash = hashOfKey(keyspaceId, key);
-    return { key, keyHash, bytes, start: 0, end: bytes.length, valueId };
+  getRow(keyspaceId: KeyspaceId, key: RecordKey): ListedRow | null {
+    const found = this.statements
+      .getRow()
+      .get(partitionOfKeyspace(keyspaceId), transientBlobOf(key));
+    return found === undefined ? null : this.unpack(found).read(key);
+  }
+
+  /** Works like {@link getRow} for many keys, with one statement. */
+  getRows(keys: readonly PartitionKey[]): (ListedRow | null)[] {
+    if (keys.length <= 1) return keys.map(({ partition, key }) => this.getRow(partition, key));
+    const hex = blobOf(keys.map(({ key }) => key).join('')).toString('hex');
+    let end = 0;
+    // `json_each` visits the members of an object in order, even if their names repeat.
+    const members = keys.map(({ partition, key }) => {
+      end += 2 * key.length;
+      return `"${hex.slice(end - 2 * key.length, end)}":${partition}`;
+    });
+    const rows = this.unpack(this.statements.getRows().get(`{${members.join()}}`));
+    return keys.map(({ key }) => rows.read(key));
   }
 
   /**
@@ -100,70 +120,76 @@ export class KeyTable {
       .getWithValue()
       .get(partitionOfKeyspace(keyspaceId), transientBlobOf(key));
     if (found === null) throw new RowOrderError();
-    return found === undefined ? null : bytesOfRow(found);
+    return found === undefined ? null : bytesOfResult(found);
   }
 
   /**
-   * Reads the rows of an interval, with the nearest row outside each of its bounds. These neighbors
-   * count toward `countMax`, and let the caller verify that no row is missing at either end.
+   * Reads the rows of a range, and those of the nearest key outside each bound, in any partition. These
+   * neighbors count toward `limit`, and let the caller verify that no row is missing at either end.
    */
-  readWithNeighbors(
-    keyspaceId: KeyspaceId,
-    { after, through }: KeyInterval,
-    countMax: number,
-    order: KeyOrder,
-  ): KeyRow[] {
-    const partition = partitionOfKeyspace(keyspaceId);
-    const parameters: unknown[] = [partition];
-    for (const key of [after, through]) {
-      if (key === null) continue;
-      const blob = blobOf(key);
-      parameters.push(partition, blob, blob);
+  readWithNeighbors(run: PartitionId | null, range: RowRange, limit: number): ListedRow[] {
+    const { order, filter } = range;
+    const from = range.from === NO_KEY ? null : transientBlobOf(range.from);
+    const to = range.to === END_KEY ? null : (from ? blobOf : transientBlobOf)(range.to);
+    const scope = run === null ? [] : [run];
+    const parameters: unknown[] = [...scope];
+    if (from !== null) parameters.push(...scope, from);
+    if (to !== null) parameters.push(...scope, to, to);
+    let variant = (order === 'ascending' ? 0 : 1) + (from ? 2 : 0) + (to ? 4 : 0);
+    if (filter !== null) {
+      variant += typeof filter === 'number' ? 8 : 16;
+      parameters.push(filter);
+      if (from !== null) parameters.push(from);
+      if (to !== null) parameters.push(to);
     }
-    const statement = this.pageQuery(order, after !== null, through !== null);
-    return unpack(keyspaceId, statement.get(...parameters, countMax) as PackedPage, order);
+    parameters.push(limit);
+    this.pages[variant] ??= this.database.prepare(pageSql(this.ofRun, range)).pluck();
+    return this.unpack(this.pages[variant]!.get(...parameters)).readAll(order);
   }
 
-  private pageQuery(order: KeyOrder, hasAfter: boolean, hasThrough: boolean): Database.Statement {
-    const index = (order === 'ascending' ? 0 : 4) + (hasAfter ? 2 : 0) + (hasThrough ? 1 : 0);
-    if (this.pages[index] === undefined) {
-      const sql = pageSql(this.name, neighborClauses(this.name, '+?', order, hasAfter, hasThrough));
-      this.pages[index] = prepareLazily(this.database, sql, 'raw');
-    }
-    return this.pages[index]();
+  /** Reads up to `limit` rows in ascending order, starting at the key `first`, without `sealed`. */
+  readKeysFrom(run: PartitionId | null, first: RecordKey, limit: number): ListedRow[] {
+    const scope = run === null ? [] : [run];
+    const found = this.statements.keysFrom().get(...scope, transientBlobOf(first), limit);
+    return this.unpack(found).readAll('ascending');
   }
 
-  /** Reads up to `countMax` rows in ascending order, starting at the key `first`, without `sealed`. */
-  readFrom(keyspaceId: KeyspaceId, first: RecordKey, countMax: number): KeyRow[] {
-    const page = this.statements
-      .from()
-      .get(partitionOfKeyspace(keyspaceId), blobOf(first), countMax);
-    return unpack(keyspaceId, page as PackedPage, 'ascending');
+  /** Works like {@link readKeysFrom}, but starts at the nearest key before `key`. */
+  readKeysAround(run: PartitionId | null, key: RecordKey, limit: number): ListedRow[] {
+    const scope = run === null ? [] : [run, run];
+    const found = this.statements.keysAround().get(...scope, transientBlobOf(key), limit);
+    return this.unpack(found).readAll('ascending');
   }
 
+  private unpack(found: unknown): PackedRows {
+    return new PackedRows(bytesOfResult(found), this.firstKeyspace);
+  }
+
+  hasRows(run: PartitionId | null): boolean {
+    return this.statements.hasRows().get(run === null ? [] : [run]) !== undefined;
+  }
+
+  /** Returns the next partition that has rows. The table must be sorted by partition. */
   nextPartition(after: number): PartitionId | null {
     return (this.statements.nextPartition().get(after) ?? null) as PartitionId | null;
   }
 
   /** Adds the rows of new keys. */
-  insert(keyspaceId: KeyspaceId, rows: readonly NewRow[]): void {
-    const shared = { partition: partitionOfKeyspace(keyspaceId) };
+  insert(rows: readonly NewRow[]): void {
     for (let start = 0, count = 0; start < rows.length; start += count) {
       count = nextInsertCount(rows.length - start);
       const batch = rows.slice(start, start + count);
       if (count > 1) {
-        const { changes } = this.statements
-          .insert(count)
-          .run(shared, ...columnsOf(keyspaceId, batch));
+        const { changes } = this.statements.insert(count).run(...columnsOf(batch));
         // The insert skips a key if corruption has left a row that the manifest does not list.
         if (changes === count) continue;
       }
-      for (const row of batch) this.put(keyspaceId, row);
+      for (const row of batch) this.put(row);
     }
   }
 
   /** Adds or replaces the row of a key. */
-  put(keyspaceId: KeyspaceId, { key, keyHash, record, valueId }: NewRow): void {
+  put({ keyspaceId, key, keyHash, record, valueId }: NewRow): void {
     blobs.reset();
     this.putSealed(
       keyspaceId,
@@ -185,96 +211,75 @@ export class KeyTable {
 }
 
 /** Returns the parameters of a multi-row insert, which are valid until the next write. */
-function columnsOf(keyspaceId: KeyspaceId, rows: readonly NewRow[]): unknown[] {
+function columnsOf(rows: readonly NewRow[]): unknown[] {
   const columns: unknown[] = [];
   blobs.reset();
-  for (const { key, keyHash, record, valueId } of rows) {
+  for (const { keyspaceId, key, keyHash, record, valueId } of rows) {
     const keyBlob = blobs.allocate(key.length);
     writeBinaryString(keyBlob, 0, key);
-    columns.push(keyBlob, valueId, sealRow(keyspaceId, key, keyHash, record, blobs.allocate));
+    const sealed = sealRow(keyspaceId, key, keyHash, record, blobs.allocate);
+    columns.push(partitionOfKeyspace(keyspaceId), keyBlob, valueId, sealed);
   }
   return columns;
 }
 
-function bytesOfRow(found: unknown): Uint8Array {
+function bytesOfResult(found: unknown): Uint8Array {
   return bytesOf(typeof found === 'string' ? Buffer.from(found, 'hex') : found);
 }
 
-function unpack(keyspaceId: KeyspaceId, page: PackedPage, order: KeyOrder): KeyRow[] {
-  const bytes = bytesOf(page[0]);
-  const valueIds = JSON.parse(page[2]) as number[];
-  const rows: KeyRow[] = [];
-  let last: RecordKey | null = null;
-  let end = 0;
-  for (const size of JSON.parse(page[1]) as (number | null)[]) {
-    if (size === null) throw new RowOrderError();
-    const sealedLength = Math.floor(size / KEY_LENGTH_END);
-    const start = end + size - sealedLength * KEY_LENGTH_END;
-    const key = readBinaryString(bytes, end, start) as RecordKey;
-    if (last !== null && !isBefore(last, key, order)) throw new RowOrderError();
-    last = key;
-    end = start + sealedLength;
-    const keyHash = hashOfKey(keyspaceId, key);
-    rows.push({ key, keyHash, bytes, start, end, valueId: valueIds[rows.length]! });
+function previousKeySql(ofRun: string): string {
+  return `coalesce((SELECT key ${ofRun} AND key < +? ORDER BY key DESC LIMIT 1), x'')`;
+}
+
+function pageSql(ofRun: string, { from, to, order, filter }: RowRange): string {
+  let bounds = '';
+  let neighbors = '';
+  if (from !== NO_KEY) {
+    bounds += ` AND key >= ${previousKeySql(ofRun)}`;
+    neighbors += ' OR +key < ?';
   }
-  return rows;
-}
-
-/**
- * Returns the conditions and the `ORDER BY` clause that select an interval with the nearest row
- * outside each bound. Each bound must be passed as two parameters.
- *
- * @param partition The SQL expression of the partition, which occurs once before each bound.
- */
-export function neighborClauses(
-  table: string,
-  partition: string,
-  order: KeyOrder,
-  hasAfter: boolean,
-  hasThrough: boolean,
-): string {
-  const [later, earlier, forward, backward] =
-    order === 'ascending' ? ['>', '<', 'ASC', 'DESC'] : ['<', '>', 'DESC', 'ASC'];
-  const nearest = (comparison: string, direction: string) =>
-    `coalesce((SELECT key FROM ${table} WHERE partition = ${partition} AND key ${comparison} +? ` +
-    `ORDER BY key ${direction} LIMIT 1), ?)`;
-  const start = hasAfter ? `AND key ${later}= ${nearest(`${earlier}=`, backward)}` : '';
-  const end = hasThrough ? `AND key ${earlier}= ${nearest(later, forward)}` : '';
-  return `${start} ${end} ORDER BY key ${forward}`;
-}
-
-/** @param clauses The conditions on the key, followed by an `ORDER BY` clause. */
-function pageSql(table: string, clauses: string): string {
-  // The columns of a corrupt row can have any type. Only a blob compares as `>= x''`. A `+` before
-  // a parameter keeps SQLite from compiling the statement again for each value that is bound to it.
+  if (to !== END_KEY) {
+    bounds += ` AND key <= coalesce((SELECT key ${ofRun} AND key >= +? ORDER BY key LIMIT 1), ?)`;
+    neighbors += ' OR +key >= ?';
+  }
+  const wanted = filter === null ? '' : `AND (${filterSql(filter)} ${neighbors})`;
+  const direction = order === 'ascending' ? 'ASC' : 'DESC';
   return `
-    SELECT CAST(group_concat(key || sealed, '') AS BLOB),
-      json_group_array(
-        CASE WHEN key >= x'' THEN octet_length(sealed) * ${KEY_LENGTH_END} + length(key) END),
-      json_group_array(value_id + 0)
-    FROM (SELECT key, value_id, sealed FROM ${table} WHERE partition = +? ${clauses} LIMIT +?)`;
+    SELECT CAST(group_concat(packed, '') AS BLOB) FROM (
+      SELECT ${packedRowSql()} AS packed ${ofRun} ${bounds} ${wanted}
+      ORDER BY key ${direction}, partition ${direction} LIMIT +?)`;
 }
 
-/** Works like {@link pageSql} for an ascending page whose rows have an empty column `sealed`. */
-function keysSql(table: string): string {
-  return `
-    SELECT CAST(group_concat(key, '') AS BLOB),
-      json_group_array(CASE WHEN key >= x'' THEN length(key) END), json_group_array(value_id + 0)
-    FROM (SELECT key, value_id FROM ${table} WHERE partition = +? AND key >= +? ORDER BY key LIMIT +?)`;
-}
-
-function statementsOf(database: Database.Database, table: string) {
+function statementsOf(database: Database.Database, table: string, ofRun: string) {
+  const keysFrom = (first: string) => `
+    FROM (SELECT ${packedRowSql('sealed')} AS packed ${ofRun} AND key >= ${first}
+      ORDER BY key, partition LIMIT +?)`;
+  const getRows = `
+    SELECT CAST(group_concat(coalesce((SELECT ${packedRowSql('key')} FROM ${table}
+      WHERE partition = wanted.value AND key = unhex(wanted.key)), ${NO_ROW_SQL}), '') AS BLOB)
+    FROM json_each(?) AS wanted`;
   const ofKey = `FROM ${table} WHERE partition = ? AND key = ?`;
   const withValue = 'CAST(sealed || (SELECT record FROM value WHERE id = value_id) AS BLOB)';
   return {
     get: prepareLazily(database, `SELECT hex(sealed) ${ofKey}`, 'pluck'),
-    getRow: prepareLazily(database, `SELECT sealed, value_id ${ofKey}`, 'raw'),
+    getRow: prepareLazily(database, `SELECT hex(${packedRowSql('key')}) ${ofKey}`, 'pluck'),
+    getRows: prepareLazily(database, getRows, 'pluck'),
     getWithValue: prepareLazily(
       database,
       `SELECT iif(value_id = 0, hex(sealed), ${withValue}) ${ofKey}`,
       'pluck',
     ),
-    from: prepareLazily(database, keysSql(table), 'raw'),
+    keysFrom: prepareLazily(
+      database,
+      `SELECT CAST(group_concat(packed, '') AS BLOB) ${keysFrom('+?')}`,
+      'pluck',
+    ),
+    keysAround: prepareLazily(
+      database,
+      `SELECT hex(group_concat(packed, '')) ${keysFrom(previousKeySql(ofRun))}`,
+      'pluck',
+    ),
+    hasRows: prepareLazily(database, `SELECT 1 ${ofRun} LIMIT 1`, 'pluck'),
     nextPartition: prepareLazily(
       database,
       `SELECT partition FROM ${table} WHERE partition > +? ORDER BY partition LIMIT 1`,
@@ -283,7 +288,7 @@ function statementsOf(database: Database.Database, table: string) {
     insert: prepareInserts(
       database,
       `INSERT OR IGNORE INTO ${table} (partition, key, value_id, sealed)`,
-      '(@partition, ?, ?, ?)',
+      '(?, ?, ?, ?)',
     ),
     put: prepareLazily(
       database,

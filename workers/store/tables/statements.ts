@@ -3,6 +3,7 @@
  * session never needs.
  */
 import type Database from 'better-sqlite3';
+import type { RecordKey } from '../../../lib/core/base/address.ts';
 import { writeBinaryString } from '../../../lib/core/base/bytes.ts';
 
 export type LazyStatement = () => Database.Statement;
@@ -19,6 +20,11 @@ export function prepareLazily(
     return statement;
   };
 }
+
+export const NO_KEY = '' as RecordKey;
+
+/** A bound above all keys. It is not a binary string, so it must not be passed to SQLite. */
+export const END_KEY = '\uffff' as RecordKey;
 
 /** Converts a binary string to the bytes that SQLite compares. */
 export function blobOf(key: string): Buffer {

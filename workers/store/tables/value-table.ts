@@ -27,9 +27,6 @@ const BATCH_BYTES_MAX = 128 * 1024;
 /** Larger records are inserted singly, because SQLite copies all parameters of a statement. */
 const MULTI_ROW_BYTES_MAX = 16 * 1024;
 
-/** The format version that a file gets with its first split record. */
-const SPLIT_FORMAT_VERSION = 7;
-
 /** better-sqlite3 limits rows and query results to V8's maximum string length, just under 512 MiB. */
 const PART_BYTES_MAX = 500 * 1024 * 1024;
 
@@ -43,12 +40,10 @@ export function partIdOf(id: number, index: number): number {
 /** The value table of an open store file. Its methods throw `RowOrderError` if a row is missing. */
 export class ValueTable {
   private readonly statements: ReturnType<typeof statementsOf>;
-  private readonly database: Database.Database;
   /** Whether the file may have split records, or `null` until a write needs to know. */
   private mayHaveParts: boolean | null = null;
 
   constructor(database: Database.Database) {
-    this.database = database;
     this.statements = statementsOf(database);
   }
 
@@ -133,20 +128,14 @@ export class ValueTable {
 
   private insertOtherParts(id: number, keyHash: number, record: Uint8Array): void {
     if (record.length <= PART_BYTES_MAX) return;
-    if (!this.hasSplitFormat()) this.database.exec(`PRAGMA user_version = ${SPLIT_FORMAT_VERSION}`);
     this.mayHaveParts = true;
     for (let index = 1; index * PART_BYTES_MAX < record.length; index++) {
       this.statements.insertPart().run(partIdOf(id, index), keyHash, partOf(record, index));
     }
   }
 
-  private hasSplitFormat(): boolean {
-    const version = this.database.pragma('user_version', { simple: true }) as number;
-    return version >= SPLIT_FORMAT_VERSION;
-  }
-
   private removeOtherParts(id: number): void {
-    this.mayHaveParts ??= this.hasSplitFormat();
+    this.mayHaveParts ??= this.statements.hasParts().get() !== undefined;
     if (!this.mayHaveParts) return;
     this.statements.removeParts().run(partIdOf(id, PART_COUNT_MAX), partIdOf(id, 0));
   }
@@ -165,6 +154,7 @@ function statementsOf(database: Database.Database) {
   return {
     one: prepareLazily(database, 'SELECT record FROM value WHERE id = ?', 'pluck'),
     has: prepareLazily(database, 'SELECT 1 FROM value WHERE id = ? AND key_hash = ?', 'pluck'),
+    hasParts: prepareLazily(database, 'SELECT 1 FROM value WHERE id < 0 LIMIT 1', 'pluck'),
     many: prepareLazily(database, many, 'pluck'),
     insert: prepareInserts(database, 'INSERT OR FAIL INTO value (key_hash, record)', '(?, ?)'),
     update: prepareLazily(database, 'UPDATE value SET record = ? WHERE id = ? AND key_hash = ?'),

@@ -1,0 +1,161 @@
+/**
+ * Applies the changes of a flush to the rows of one segment, and to its entry in the manifest.
+ *
+ * Invariants:
+ * 1. The fingerprints of unchanged keys are copied from the manifest, so a hidden row stays listed.
+ * 2. A key is added or removed only between neighbors that are verified against the manifest. Its
+ *    fingerprint therefore never lands on the wrong side of a hidden row, which would mislead salvage.
+ */
+import type { RecordKey } from '../../../lib/core/base/address.ts';
+import { NO_BYTES } from '../../../lib/core/base/bytes.ts';
+import { type KeyspaceId, partitionOfKeyspace } from '../../../lib/core/store/keyspace-id.ts';
+import { CORRUPT, type StoreEntry } from '../../../lib/core/store/partition-store.ts';
+import { isRemoval } from '../../../lib/core/store/removal-marker.ts';
+import { indexOfKey, listsAt, type Segment } from './key-manifest.ts';
+import { hashOfKey, INLINE_BYTES_MAX, type KeyRow, type NewRow } from './key-row.ts';
+import { type KeyRun, SEGMENT_COUNT_MAX } from './key-run.ts';
+import type { KeyTable } from './key-table.ts';
+import type { ListedRow } from './packed-rows.ts';
+import type { ValueTable } from './value-table.ts';
+
+/** A record to write. It is `REMOVAL` to remove the key, or `CORRUPT` to keep it as corrupt. */
+export interface TableChange extends StoreEntry {
+  readonly keyspaceId: KeyspaceId;
+  /** The remaining bytes of the column `sealed` of a `CORRUPT` record. */
+  readonly remains?: Uint8Array;
+}
+
+/** Searching for one key costs as much as reading this many keys of a segment. */
+const SEARCH_COST_COUNT = 10;
+
+/** The position of a change in its segment, and the row that it replaces. */
+interface Place {
+  readonly index: number;
+  readonly old: KeyRow | null;
+}
+
+/** @param changes Sorted changes that all belong to the segment. */
+export function writeSegment(
+  run: KeyRun,
+  segment: Segment,
+  changes: readonly TableChange[],
+  values: ValueTable,
+): void {
+  const searched = searchPlaces(run, segment, changes);
+  const rows = searched === null ? run.readSegment(segment) : null;
+  const keys: RecordKey[] | null = rows && [];
+  const added: NewRow[] = [];
+  const list = { fingerprints: '', partitions: '' };
+  let keptEnd = 0;
+  const keepUpTo = (end: number): void => {
+    list.fingerprints += segment.fingerprints.slice(keptEnd, end);
+    list.partitions += segment.partitions.slice(keptEnd, end);
+    if (rows !== null) for (let at = keptEnd; at < end; at++) keys!.push(rows[at]!.key);
+    keptEnd = end;
+  };
+  let haveKeysChanged = false;
+  for (let next = 0, start = 0; next < changes.length; next++) {
+    const change = changes[next]!;
+    const { keyspaceId, key, record } = change;
+    const { index, old } = searched?.[next] ?? placeAmong(rows!, change, start);
+    start = index;
+    const keyHash = old?.keyHash ?? hashOfKey(keyspaceId, key);
+    const isKept = !removes(change);
+    if (old === null && !isKept) continue;
+    if (old !== null || record === CORRUPT) replaceRow(run.table, values, change, old);
+    else added.push({ keyspaceId, key, keyHash, record, valueId: 0 });
+    if (old !== null && isKept) continue;
+    haveKeysChanged = true;
+    if (index > keptEnd) keepUpTo(index);
+    if (isKept) {
+      list.fingerprints += String.fromCharCode(keyHash & 0xffff);
+      list.partitions += String.fromCharCode(partitionOfKeyspace(keyspaceId));
+      keys?.push(key);
+    } else keptEnd++;
+  }
+  if (!haveKeysChanged) return;
+  values.insert(added.filter(({ record }) => record.length > INLINE_BYTES_MAX));
+  run.table.insert(added);
+  keepUpTo(segment.fingerprints.length);
+  run.replace(segment, list, keys);
+}
+
+function removes({ record }: TableChange): boolean {
+  return record !== CORRUPT && isRemoval(record);
+}
+
+function placeAmong(rows: readonly ListedRow[], change: TableChange, start: number): Place {
+  const { key } = change;
+  const partition = partitionOfKeyspace(change.keyspaceId);
+  let index = start;
+  while (index < rows.length && rows[index]!.key < key) index++;
+  for (; index < rows.length && rows[index]!.key === key; index++) {
+    if (rows[index]!.partition === partition) return { index, old: rows[index]! };
+    if (rows[index]!.partition > partition) break;
+  }
+  return { index, old: null };
+}
+
+/** Finds the places of a few changes without reading their segment. Returns `null` if it must be read. */
+function searchPlaces(
+  run: KeyRun,
+  segment: Segment,
+  changes: readonly TableChange[],
+): Place[] | null {
+  let count = segment.fingerprints.length;
+  if (changes.length * SEARCH_COST_COUNT > count) return null;
+  const places: Place[] = [];
+  for (const change of changes) {
+    const place = searchPlace(run, segment, change);
+    // A split needs the keys of the segment.
+    if (place === null || (place.old === null && ++count > SEGMENT_COUNT_MAX)) return null;
+    places.push(place);
+  }
+  return places;
+}
+
+/** Returns `null` unless a key and its neighbors match the segment at exactly one position. */
+function searchPlace(run: KeyRun, segment: Segment, change: TableChange): Place | null {
+  const { keyspaceId, key } = change;
+  const keyHash = hashOfKey(keyspaceId, key);
+  const listedIndex = indexOfKey(segment, partitionOfKeyspace(keyspaceId), keyHash);
+  if (listedIndex >= 0 && !removes(change)) {
+    // An update leaves the manifest unchanged, so its exact position does not matter.
+    const old = run.table.getRow(keyspaceId, key);
+    return old && { index: listedIndex, old };
+  }
+  const rows = run.table
+    .readKeysAround(run.partition, key, listedIndex < 0 ? 2 : 3)
+    .filter((row) => row.key >= segment.from && row.key < segment.to);
+  if (rows.length === 0) return null;
+  const first = rows[0]!;
+  const start = indexOfKey(segment, first.partition, first.keyHash);
+  const isVerified =
+    rows.every((row, index) => listsAt(segment, start + index, row)) &&
+    indexOfKey(segment, first.partition, first.keyHash, start + 1) < 0 &&
+    (first.key < key || start === 0) &&
+    (rows.at(-1)!.key > key || start + rows.length === segment.fingerprints.length);
+  if (!isVerified) return null;
+  const { index, old } = placeAmong(rows, change, 0);
+  return { index: start + index, old };
+}
+
+/** Overwrites or removes a row, or stores a corrupt one. */
+function replaceRow(
+  table: KeyTable,
+  values: ValueTable,
+  { keyspaceId, key, record, remains = NO_BYTES }: TableChange,
+  old: KeyRow | null,
+): void {
+  const hasOldValue = old !== null && old.valueId !== 0;
+  const hasValue = record !== CORRUPT && record.length > INLINE_BYTES_MAX;
+  if (hasOldValue && !hasValue) values.remove(old);
+  if (record === CORRUPT) return table.putSealed(keyspaceId, key, 0, remains);
+  if (isRemoval(record)) return table.remove(keyspaceId, key);
+  const row = { keyspaceId, key, keyHash: old!.keyHash, record, valueId: 0 };
+  if (hasValue && hasOldValue) {
+    values.update(old, record);
+    row.valueId = old.valueId;
+  } else if (hasValue) values.insert([row]);
+  table.put(row);
+}
