@@ -6,7 +6,7 @@
  *
  * A stored delete marks its partition for a scan. Expiry causes no write, and a scan has to read
  * every outline. The search therefore tracks the earliest expiry in each partition, scans the
- * partition at that time, and waits at least {@link RESCAN_MS_MIN} before the next scan. The
+ * partition at that time, and waits about {@link RESCAN_MS_MIN} before the next scan. The
  * interval is halved if at least 25% of the records were collectable, and is otherwise doubled, up
  * to {@link RESCAN_MS_MAX}. If many values expire, four to eight records are read for each one
  * removed, and about 25% of the stored records are expired. If few expire, each record is read once
@@ -99,6 +99,8 @@ const RESCAN_MS_MIN = 60_000;
 const RESCAN_MS_MAX = 3_600_000;
 /** If at least this fraction of the scanned records was collectable, the next scan comes sooner. */
 const FOUND_FRACTION = 1 / 4;
+/** A partition may be scanned early by this fraction of its interval, to share another's scan. */
+const EARLY_FRACTION = 1 / 4;
 
 export class TombstoneSearch {
   private readonly options: TombstoneSearchOptions;
@@ -280,8 +282,11 @@ export class TombstoneSearch {
 
   /** Adds the partitions in which a value has expired to the candidates. */
   private addExpired(context: Context): void {
-    for (const [partition, { firstMs, readyMs }] of this.expiring) {
-      if (firstMs > this.expiredByAllMs(context) || readyMs > context.nowMs) continue;
+    const expiredMs = this.expiredByAllMs(context);
+    const expired = [...this.expiring].filter(([, { firstMs }]) => firstMs <= expiredMs);
+    if (expired.every(([, { readyMs }]) => readyMs > context.nowMs)) return;
+    for (const [partition, { readyMs, rescanMs }] of expired) {
+      if (readyMs - EARLY_FRACTION * rescanMs > context.nowMs) continue;
       if (this.candidates.has(partition)) continue;
       this.candidates.set(partition, { readyMs: 0, failureCount: 0 });
     }
