@@ -161,7 +161,7 @@ const keyDifference = structOf((from) => ({
   sentCount: from.read(varint),
   epoch: from.read(collectionEpoch),
 }));
-const keyDifferences = listOf(keyDifference, 6, 14);
+const keyDifferences = listOf(keyDifference, 6, 16);
 
 export type SyncKeysReply = MessageOf<typeof syncKeysReply>;
 export const syncKeysReply = message('replica', 'replica', 'data', (from) => ({
@@ -250,7 +250,7 @@ export const rangeOwed = message('any', 'replica', 'data', (from) => ({
 export type OfferCheck = TypeOf<typeof offerCheck>;
 const offerCheck = oneOf('digest', 'value', 'any');
 const offerChecks = listOf(offerCheck, 1, 1);
-const collectionEpochs = listOf(collectionEpoch, 1, 4);
+const collectionEpochs = listOf(collectionEpoch, 1, 8);
 
 /**
  * Offers a replica node the records that the sender is about to drop, listed by key and digest. Each
