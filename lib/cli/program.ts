@@ -32,6 +32,7 @@ import {
   number,
   parsePercent,
   parseReplication,
+  quickCloseOption,
   splitList,
 } from '../terminal/options.ts';
 import { createOutput } from '../terminal/output.ts';
@@ -178,7 +179,9 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
       ).conflicts(['map', 'bucket']),
     )
     .action(run(async () => (await import('./start.ts')).start));
-  addLocationOption(addClusterOptions(start), 'the servers and the REPL');
+  addLocationOption(addClusterOptions(start), 'the servers and the REPL').addOption(
+    quickCloseOption(),
+  );
 
   addCommand(program, 'ctl', help.ctlHelp)
     .argument('[command...]', 'REPL command and its arguments (default: read commands from stdin)')

@@ -44,6 +44,7 @@ export async function serveCluster(
     requestTimeoutMs,
     controlTimeoutMs,
     memoryBudget,
+    flushOnClose,
     ...rest
   }: ServeArguments,
   { output, signal }: Terminal,
@@ -67,7 +68,7 @@ export async function serveCluster(
     isInMemory: memory,
     memoryBytesMax: memoryBudget,
     seed: given.seed,
-    overrides: { ...overrides, ...remarkOnMigration(output) },
+    overrides: { ...overrides, flushOnClose, ...remarkOnMigration(output) },
     ...timeouts,
   });
   remarkOnLostData(cluster, output);

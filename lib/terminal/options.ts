@@ -25,6 +25,7 @@ export interface ClusterArguments extends ZoneArguments, MemoryArguments {
   readonly durability: Durability;
   readonly data?: string;
   readonly seed?: number;
+  readonly flushOnClose?: boolean;
   readonly json?: boolean;
 }
 
@@ -82,6 +83,14 @@ export function addClusterOptionsWithoutData(
     );
 }
 
+/** Returns the option with which a server closes its cluster quickly. */
+export function quickCloseOption(): Option {
+  return new Option(
+    '--no-flush-on-close',
+    'stop quickly by keeping recent writes in the logs, which the next start replays; no write is lost',
+  );
+}
+
 /** Adds the cluster options of `ringlet serve`, whose defaults differ from those of other commands. */
 export function addServeClusterOptions(command: Command): Command {
   command
@@ -106,7 +115,8 @@ export function addServeClusterOptions(command: Command): Command {
         .choices(durabilities)
         .conflicts('memory'),
     )
-    .addOption(memoryBudgetOption());
+    .addOption(memoryBudgetOption())
+    .addOption(quickCloseOption());
   return addLocationOption(addZoneOptions(command), 'the servers');
 }
 
@@ -123,6 +133,7 @@ export function clusterOptionsOf(given: ClusterArguments): ClusterOptions {
     ...(given.replication === undefined ? {} : { replication: given.replication }),
     ...(given.data === undefined ? {} : { dataDir: given.data }),
     ...(given.seed === undefined ? {} : { seed: given.seed }),
+    ...(given.flushOnClose === false && { flushOnClose: false }),
   };
 }
 

@@ -250,9 +250,9 @@ export class ThreadFleet {
    *
    * @returns the combined report of the threads that responded
    */
-  async stopAll(): Promise<StopReport> {
+  async stopAll(flush: boolean): Promise<StopReport> {
     this.isStopping = true;
-    const reports = await Promise.all(this.running.map((thread) => this.stop(thread)));
+    const reports = await Promise.all(this.running.map((thread) => this.stop(thread, flush)));
     await Promise.all(this.pendingExits.values());
     return {
       closed: reports.flatMap(({ closed }) => closed),
@@ -261,8 +261,8 @@ export class ThreadFleet {
   }
 
   /** Shuts down one thread, and resolves after it has exited. */
-  private async stop({ control, runner }: Thread): Promise<StopReport> {
-    const stopped = control.call('stop').catch((error) => {
+  private async stop({ control, runner }: Thread, flush: boolean): Promise<StopReport> {
+    const stopped = control.call('stop', flush).catch((error) => {
       runner.end(error);
       return { closed: [], errors: isThreadGone(error) ? [] : [encodeError(error)] };
     });

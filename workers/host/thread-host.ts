@@ -41,12 +41,12 @@ import { DiskRedundancy } from '../../lib/core/runtime/disk-redundancy.ts';
 import type {
   ClusterHost,
   DiskReport,
+  HostCloseOptions,
   HostEvent,
   HostFault,
   HostNode,
   LostStore,
   NodeRingReport,
-  OnCloseProgress,
   RestoredBackup,
 } from '../../lib/core/runtime/host.ts';
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
@@ -721,9 +721,9 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
    *
    * @throws {RingletError} the error from closing a store, after everything else is closed
    */
-  close(onProgress?: OnCloseProgress): Promise<void> {
+  close(options?: HostCloseOptions): Promise<void> {
     this.phase.current = 'closed';
-    this.closing ??= this.stopAll(onProgress);
+    this.closing ??= this.stopAll(options);
     return this.closing;
   }
 
@@ -764,7 +764,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     await this.closing.catch(() => {});
   }
 
-  private async stopAll(onProgress: OnCloseProgress = () => {}): Promise<void> {
+  private async stopAll(options: HostCloseOptions = {}): Promise<void> {
+    const { flush = this.options.config.flushOnClose, onProgress = () => {} } = options;
     // Injected delays must not prolong the shutdown.
     for (const address of this.hosted.addresses) void this.supervisor.slowDisk(address, 0);
     this.endWatch();
@@ -783,7 +784,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       else if (savesProgress) await this.disks.pollNodes();
       const nodes = this.supervisor.nodesWithState;
       this.closeReporter = new CloseReporter(this.threads.running.length, onProgress);
-      const { closed, errors } = await this.threads.stopAll();
+      const { closed, errors } = await this.threads.stopAll(flush);
       // Polls skip busy threads, and an outdated commit in `cluster.json` would hide a rollback.
       const closedNodes = this.supervisor.onClosed(closed);
       const { directories } = this.options.directory;

@@ -7,7 +7,7 @@ import type { OwnItems } from '../../lib/api/map/item-access.ts';
 import { cacheSettingsOf, openItems } from '../../lib/api/map/open-items.ts';
 import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
 import { messageOf, quote } from '../../lib/core/errors.ts';
-import type { OnCloseProgress } from '../../lib/core/runtime/host.ts';
+import type { HostCloseOptions } from '../../lib/core/runtime/host.ts';
 import { type DataDirectory, openDataDirectory } from '../directory/data-directory.ts';
 import { awaitOwnerExits } from '../directory/hold-cluster.ts';
 import { watchForIdleness } from '../host/forgotten-close.ts';
@@ -237,20 +237,20 @@ export class InProcessHost {
    * @param endpoint The object's client to close, or `null` if it has none or is moving it to
    * another host.
    */
-  async leave(endpoint: ClientEndpoint | null, onProgress?: OnCloseProgress): Promise<void> {
+  async leave(endpoint: ClientEndpoint | null, options?: HostCloseOptions): Promise<void> {
     if (endpoint !== null) this.host.clients.end(endpoint);
     if (--this.users.count > 0) return;
     // From now on, a cluster object that opens the directory must wait for its lock instead of
     // joining this host, which is shutting down.
     if (openings.get(this.directory)?.users === this.users) openings.delete(this.directory);
-    this.closing = this.close(onProgress);
+    this.closing = this.close(options);
     await this.closing;
   }
 
-  private async close(onProgress?: OnCloseProgress): Promise<void> {
+  private async close(options?: HostCloseOptions): Promise<void> {
     this.items.keepEphemeral();
     await this.server?.drain(this.started.config.requestTimeoutMs);
     await this.items.close();
-    await this.host.close(onProgress);
+    await this.host.close(options);
   }
 }

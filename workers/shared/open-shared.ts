@@ -46,7 +46,7 @@ import {
   quote,
   RingletError,
 } from '../../lib/core/errors.ts';
-import type { HostEvent, OnCloseProgress } from '../../lib/core/runtime/host.ts';
+import type { HostCloseOptions, HostEvent } from '../../lib/core/runtime/host.ts';
 import { probeCluster } from '../directory/cluster-search.ts';
 import { findOwner, findSharing, lockedError } from '../directory/directory-lock.ts';
 import { checkName, isWritable, prepareDirectory } from '../directory/directory-names.ts';
@@ -87,7 +87,7 @@ interface Backend {
    * failover.
    */
   readonly ended: Promise<void>;
-  close(onProgress?: OnCloseProgress): Promise<void>;
+  close(options?: HostCloseOptions): Promise<void>;
   /**
    * Returns how long this process waits after losing this host. The wait lets the processes with a
    * better failover rank take over first.
@@ -567,11 +567,11 @@ class SharedDirectory implements ItemSource {
     own.latencies.subscribers.add(endpoint.latencies);
     const ended = Promise.withResolvers<void>();
     let left: Promise<void> | null = null;
-    const leave = (closed: ClientEndpoint | null, onProgress?: OnCloseProgress) => {
+    const leave = (closed: ClientEndpoint | null, options?: HostCloseOptions) => {
       endWatch();
       listeners.delete(this.onEvent);
       own.latencies.subscribers.delete(endpoint.latencies);
-      left = own.leave(closed, onProgress);
+      left = own.leave(closed, options);
       return left;
     };
     const handOver = async () => {
@@ -601,7 +601,7 @@ class SharedDirectory implements ItemSource {
       openEvents,
       ended: ended.promise,
       yieldMs: () => 0,
-      close: (onProgress) => left ?? leave(endpoint, onProgress),
+      close: (options) => left ?? leave(endpoint, options),
     };
   }
 
@@ -775,7 +775,7 @@ class SharedDirectory implements ItemSource {
     };
   }
 
-  async close(onProgress?: OnCloseProgress): Promise<void> {
+  async close(options?: HostCloseOptions): Promise<void> {
     if (this.isClosed) return;
     this.isClosed = true;
     this.closing.abort();
@@ -783,7 +783,7 @@ class SharedDirectory implements ItemSource {
     this.notifyRingListeners();
     const { backend } = this;
     if (backend === null) this.latest?.endpoint.close();
-    else await backend.close(onProgress);
+    else await backend.close(options);
     await (backend === null ? this.failoverLoop : null);
   }
 }

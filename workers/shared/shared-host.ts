@@ -6,7 +6,7 @@ import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
 import { isRingletError } from '../../lib/core/errors.ts';
 import type { MembershipState } from '../../lib/core/ring/membership.ts';
-import type { OnCloseProgress } from '../../lib/core/runtime/host.ts';
+import type { HostCloseOptions } from '../../lib/core/runtime/host.ts';
 import type { HostHandle } from '../host/open-host.ts';
 import type { ThreadHost } from '../host/thread-host.ts';
 import { stoppedError } from './shared-items.ts';
@@ -24,7 +24,7 @@ interface HostSource {
   readonly host: CurrentHost;
   nextHost(operation: string): Promise<CurrentHost>;
   onRingNews(listener: () => void): () => void;
-  close(onProgress?: OnCloseProgress): Promise<void>;
+  close(options?: HostCloseOptions): Promise<void>;
 }
 
 type AsyncMethod = {
@@ -154,7 +154,7 @@ export class SharedHost implements HostHandle {
     return call as HostHandle[Name];
   }
 
-  close(onProgress?: OnCloseProgress): Promise<void> {
-    return this.source.close(onProgress);
+  close(options?: HostCloseOptions): Promise<void> {
+    return this.source.close(options);
   }
 }

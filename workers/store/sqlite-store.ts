@@ -621,16 +621,16 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     }
   }
 
-  close(): void {
+  close(flush = true): void {
     assert(this.state === 'open', 'a failed store is discarded, not closed');
     try {
       this.commit();
       // An application may delete its data directory before it closes the cluster. Nothing needs to
       // be written then.
       if (!fs.existsSync(dirname(this.options.path))) return;
-      if (!this.isReadOnly) this.flushAll();
+      if (flush && !this.isReadOnly) this.flushAll();
       // A store that is only ever open briefly has no other time to return free space.
-      if (!this.isReadOnly) this.runWriter(() => this.writer.shrinkOnClose());
+      if (flush && !this.isReadOnly) this.runWriter(() => this.writer.shrinkOnClose());
       if (!this.isReadOnly) this.endWriting();
     } finally {
       runBlocking(this.discardSteps());
@@ -638,11 +638,14 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   }
 
   /**
-   * Records a clean shutdown, checkpoints and deletes the WAL. This is the counterpart of
-   * {@link startWriting}.
+   * Records a clean shutdown, checkpoints, and deletes the WAL unless it has unflushed commits. This
+   * is the counterpart of {@link startWriting}.
    */
   private endWriting(): void {
     this.attempt('close', () => {
+      const keepsLog = this.log.commitNumber > this.session.meta.writtenNumber;
+      // The next open trusts a clean shutdown to have lost nothing, even after a power loss.
+      if (keepsLog) this.log.sync();
       this.log.checkFiles();
       tryWrite(() => {
         runBlocking(this.session.end(this.log.commitNumber));
@@ -652,7 +655,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
         this.database.connection.pragma('wal_checkpoint(TRUNCATE)');
         // After the checkpoint, commits with a deferred fsync are durable too.
         this.log.syncedNumber = this.log.commitNumber;
-        this.log.remove();
+        if (!keepsLog) this.log.remove();
       }, this.options.path);
     });
   }

@@ -213,7 +213,7 @@ export class NodeLifecycle {
   }
 
   /** Closes all stores, even if some of them fail. */
-  async closeAll(): Promise<StopReport> {
+  async closeAll(flush: boolean): Promise<StopReport> {
     const { runner, onProgress } = this.options;
     const closed: ClosedNode[] = [];
     const errors: unknown[] = [];
@@ -223,7 +223,7 @@ export class NodeLifecycle {
       onProgress();
       try {
         nodeOf(cell).close();
-        cell.store.close();
+        cell.store.close(flush);
         closed.push({
           address: cell.self,
           life: this.lifeOf(cell.self),

@@ -607,8 +607,8 @@ export class NodeThread {
    * Shuts the thread down by closing all stores and ports. If a store fails to close, the others
    * are still closed.
    */
-  stop(): Promise<StopReport> {
-    this.beginCloseReports();
+  stop(flush = true): Promise<StopReport> {
+    this.beginCloseReports(flush);
     this.backups.stop();
     if (this.hold !== null) clearTimeout(this.hold);
     if (this.timer !== null) clearTimeout(this.timer);
@@ -619,14 +619,16 @@ export class NodeThread {
       this.task.controlPort.close();
       this.task.noticePort.close();
     };
-    return this.lifecycle.closeAll().finally(() => setImmediate(() => setImmediate(closePorts)));
+    return this.lifecycle
+      .closeAll(flush)
+      .finally(() => setImmediate(() => setImmediate(closePorts)));
   }
 
-  private beginCloseReports(): void {
+  private beginCloseReports(flush: boolean): void {
     const { threadIndex } = this.task;
     const stores = [...this.runner.all()].map(({ store }) => store as NodeStore);
     const countLeft = () => stores.reduce((sum, store) => sum + (store.unflushedCount ?? 0), 0);
-    const totalCount = countLeft();
+    const totalCount = flush ? countLeft() : 0;
     let flushedCount = 0;
     this.reportClosing = () => {
       // A closing node adds a few records, which must not make the progress decrease.

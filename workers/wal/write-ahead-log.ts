@@ -13,7 +13,8 @@
  * buffer is full, the WAL rotates to the other file and overwrites it. Rotation is postponed while
  * the store, a backup or a follower's replication slot (`replication-slots.ts`) still needs the
  * rows in that file. A clean shutdown flushes everything and deletes the files that no follower
- * needs. An idle store truncates its files under the same conditions as for a rotation.
+ * needs, whereas a quick close only fsyncs them. An idle store truncates its files under the same
+ * conditions as for a rotation.
  *
  * Invariants:
  * 1. A commit is one row of the current file, and rows have consecutive numbers.
@@ -58,7 +59,7 @@ export function seedOf(clusterId: string, nodeId: string): number {
   return crc32(JSON.stringify([clusterId, nodeId]));
 }
 
-/** Returns true if both WAL files exist, as they do from the start of a session until a clean close. */
+/** Returns true if both WAL files exist, as they do from the start of a session until its final flush. */
 export function hasLogs(storePath: string): boolean {
   return logSuffixes.every((suffix) => fs.existsSync(storePath + suffix));
 }

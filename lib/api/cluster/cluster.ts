@@ -91,6 +91,14 @@ export interface ClusterEnvironment extends BucketEnvironment {
 /** Options for `cluster.close`. */
 export interface CloseOptions {
   /**
+   * Whether to flush the write buffers. With `false`, the cluster [closes quickly](sizing.md#close-quickly),
+   * and the next open replays its logs. It has no effect if the cluster is already closing, or if
+   * another process runs the nodes.
+   *
+   * @default the cluster option `flushOnClose`
+   */
+  readonly flush?: boolean | undefined;
+  /**
    * Called about twice per second while this process closes the stores, and once when they are closed.
    * If it throws or rejects, the shutdown continues with the warning `RINGLET_LISTENER_FAILED`.
    */
@@ -504,7 +512,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
   }
 
   /**
-   * Shuts the cluster down, and reports the progress.
+   * Shuts the cluster down, optionally without a flush or with progress reports.
    *
    * @throws {RingletError} RINGLET_OPTION_INVALID, in which case the cluster stays open.
    * @example await cluster.close({ onProgress: console.log });
@@ -520,7 +528,11 @@ export class RunningCluster<NodeStats> extends MapAccess {
   close(): Promise<void>;
   close(options?: CloseOptions): Promise<void> {
     // Other arguments are ignored, because applications also use the bound method as a listener.
-    warnIfMisspelled(this.environment.time, 'close', options, ['onProgress']);
+    warnIfMisspelled(this.environment.time, 'close', options, ['flush', 'onProgress']);
+    const flush = options?.flush;
+    // A listener may receive a stream or a logger, which has a method of this name.
+    if (!['undefined', 'boolean', 'function'].includes(typeof flush))
+      return Promise.reject(invalidOption('flush', flush, 'true or false'));
     const onProgress = options?.onProgress;
     if (typeof onProgress === 'function')
       this.closeListeners.push(guardListener(onProgress, this.environment.onListenerError));
@@ -528,15 +540,18 @@ export class RunningCluster<NodeStats> extends MapAccess {
       return Promise.reject(invalidOption('onProgress', onProgress, 'a function'));
     this.tracing.close();
     this.closed.abort();
-    this.closing ??= this.closeHost(this.items.close());
+    this.closing ??= this.closeHost(
+      this.items.close(),
+      typeof flush === 'boolean' ? flush : undefined,
+    );
     return this.closing;
   }
 
-  private closeHost(first: Promise<void> | null): Promise<void> {
-    const close = () =>
-      this.host.close((progress) => {
-        for (const listener of this.closeListeners) listener(progress);
-      });
+  private closeHost(first: Promise<void> | null, flush: boolean | undefined): Promise<void> {
+    const onProgress: OnCloseProgress = (progress) => {
+      for (const listener of this.closeListeners) listener(progress);
+    };
+    const close = () => this.host.close({ flush, onProgress });
     return first === null ? close() : first.then(close);
   }
 

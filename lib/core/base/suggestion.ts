@@ -21,6 +21,8 @@ const otherNames: Readonly<Record<string, string>> = {
   durability: 'fsync sync synchronous appendfsync inMemory memory persistence',
   memoryBytesMax: 'memoryBudget memoryLimit maxMemory',
   create: 'createIfMissing fileMustExist',
+  flushOnClose: 'flush quickClose fastShutdown avoidFlushDuringShutdown',
+  flush: 'flushOnClose quick',
   requestTimeoutMs: 'timeout commandTimeout',
   lockTimeoutMs: 'busyTimeout',
   timeoutMs: 'timeout deadline expireInSeconds',

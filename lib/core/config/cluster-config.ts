@@ -49,6 +49,8 @@ export interface ClusterConfig {
   readonly lockTimeoutMs: number;
   /** The time limit in milliseconds for warming up a large cluster when it opens. */
   readonly warmUpMs: number;
+  /** Whether closing the cluster flushes the write buffers by default. */
+  readonly flushOnClose: boolean;
   /** Whether a new cluster is created if the data directory does not contain one. */
   readonly create: boolean;
   /** Whether multiple processes can open the data directory at the same time. */

@@ -140,6 +140,15 @@ export interface ClusterOptions {
    */
   readonly warmUpMs?: number | undefined;
   /**
+   * Whether closing the cluster flushes the write buffers, so that the `.db` files have all records.
+   * With `false`, it [closes quickly](sizing.md#close-quickly): it only fsyncs the write-ahead logs, and
+   * the next open replays them. No write is lost in either case. In a shared data directory, the setting
+   * of the host applies.
+   *
+   * @default true
+   */
+  readonly flushOnClose?: boolean | undefined;
+  /**
    * Called repeatedly while this process migrates the stores of an earlier release, one node at a
    * time. `Cluster.open()` resolves after the migration. It is also called while a node salvages a corrupt
    * store, which can happen at any time.
@@ -235,6 +244,7 @@ export const clusterOptionNames: Record<keyof ClusterOptions, true> = {
   controlTimeoutMs: true,
   lockTimeoutMs: true,
   warmUpMs: true,
+  flushOnClose: true,
   onMigrationProgress: true,
   create: true,
   shared: true,

@@ -339,7 +339,7 @@ export interface ClusterHost<Stats> extends RingHost {
     partition: PartitionId,
     key: RecordKey,
   ): Promise<StoredHint | null>;
-  close(onProgress?: OnCloseProgress): Promise<void>;
+  close(options?: HostCloseOptions): Promise<void>;
 }
 
 /** The state of the backup from which some or all nodes of a host have started. */
@@ -357,6 +357,13 @@ export interface CloseProgress {
 }
 
 export type OnCloseProgress = (progress: CloseProgress) => void;
+
+/** For internal use. The validated options of a shutdown. */
+export interface HostCloseOptions {
+  /** Whether the stores flush their write buffers. @default the host's `flushOnClose` */
+  readonly flush?: boolean | undefined;
+  readonly onProgress?: OnCloseProgress;
+}
 
 /** An interval in which a node has lost records (see `lib/core/store/gaps.ts`). */
 export interface GapStatus {

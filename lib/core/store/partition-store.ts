@@ -288,8 +288,12 @@ export interface PartitionStore extends RecordSpace, BatchReader {
 
   stats(): StoreStats;
 
-  /** Commits, flushes all buffered records to sorted storage and closes the file. */
-  close(): void;
+  /**
+   * Commits, makes all commits durable at any durability level, and closes the file.
+   *
+   * @param flush If `false`, buffered records stay in the log instead of being flushed. @default true
+   */
+  close(flush?: boolean): void;
 
   /** Closes the file without committing, after a failure or to simulate a crash. */
   discard(): void;

@@ -405,13 +405,14 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
 
   // ---------------------------------------------------- Closing the store and reporting statistics
 
-  close(): void {
+  close(flush = true): void {
     this.assertOpen();
     try {
       this.commit();
       if (!this.isReadOnly && !this.isFull) {
         this.writeMeta({ ...this.meta, isClean: true });
-        this.file.checkpoint(0);
+        if (flush) this.file.checkpoint(0);
+        else this.file.sync();
         this.writeMark();
         this.files.mark.sync();
       }

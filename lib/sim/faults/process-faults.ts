@@ -68,7 +68,8 @@ export class ProcessFaults {
 
   private bounce(node: ActorAddress, count: number): void {
     const { scope } = this;
-    if (scope.random.chance(SHUTDOWN_PROBABILITY)) scope.world.shutDown(node);
+    if (scope.random.chance(SHUTDOWN_PROBABILITY))
+      scope.world.shutDown(node, scope.random.chance(0.5));
     else scope.world.crash(node, 'crash');
     if (count === 0) return;
     scope.restart(node);

@@ -315,11 +315,11 @@ export class NodeHost {
   }
 
   /** Stops a node and closes its store cleanly. An injected disk fault turns this into a crash. */
-  shutDown(node: ActorAddress): void {
+  shutDown(node: ActorAddress, flush: boolean): void {
     const { actor, store } = this.runningNode(node);
     try {
       actor.close();
-      store.close();
+      store.close(flush);
     } catch (error) {
       if (!isDiskError(error)) this.options.onFailure({ node, error });
     }

@@ -581,9 +581,13 @@ export class World {
     this.host.crash(node, reason);
   }
 
-  /** Stops a node and closes its store cleanly, as closing a cluster does. */
-  shutDown(node: ActorAddress): void {
-    this.host.shutDown(node);
+  /**
+   * Stops a node and closes its store cleanly, as closing a cluster does.
+   *
+   * @param flush If `false`, the store keeps its write-ahead log, which later faults can corrupt.
+   */
+  shutDown(node: ActorAddress, flush = true): void {
+    this.host.shutDown(node, flush);
   }
 
   /**

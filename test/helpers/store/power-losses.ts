@@ -34,8 +34,8 @@ import { type FolderImage, SyncedFiles, writeImage } from './synced-files.ts';
 const p0 = partitionId(0);
 
 const TURN_COUNT = 100;
-/** A run with idle periods is shorter, because each of them has many power losses. */
-const IDLE_TURN_COUNT = 30;
+/** A run with idle periods or quick closes is shorter, because each has many power losses. */
+const SHORT_TURN_COUNT = 30;
 const KEY_COUNT = 8;
 
 /** The contents of a disk after a power loss, and what the store had guaranteed at that time. */
@@ -57,11 +57,17 @@ export async function losePowerOften(
   seed: number,
   durability: Durability,
   hasIdlePeriods = false,
+  closesQuickly = false,
 ): Promise<string | null> {
   const world = new World(t, seed, durability);
-  for (let turn = 0; turn < (hasIdlePeriods ? IDLE_TURN_COUNT : TURN_COUNT); turn++) {
+  for (
+    let turn = 0;
+    turn < (hasIdlePeriods || closesQuickly ? SHORT_TURN_COUNT : TURN_COUNT);
+    turn++
+  ) {
     await world.act();
     if (hasIdlePeriods && turn % 5 === 4) await world.idle();
+    if (closesQuickly && turn % 7 === 6) world.closeQuickly();
   }
   return world.findProblem();
 }
@@ -135,6 +141,18 @@ class World {
     // After the first write, the file is no longer marked as cleanly closed but nothing is fsynced
     // yet, so this case is always tested.
     this.lose(isFirst ? 1 : 0.05);
+  }
+
+  /** Closes the store without a flush, while its last commit has not been fsynced. */
+  closeQuickly(): void {
+    const { store } = this;
+    if (store === null) return;
+    store.isPatient = true;
+    this.write(store);
+    store.close(false);
+    this.store = null;
+    this.endedIndex = this.states.length - 1;
+    this.lose(1);
   }
 
   /** Lets an idle period pass, with power losses and a few writes between the cleanup's steps. */

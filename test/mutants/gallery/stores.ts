@@ -617,6 +617,32 @@ export const storeMutants: readonly Mutant[] = [
     test: { file: 'test/unit/store/field-flips.test.ts', title: 'sorted runs' },
   },
   {
+    id: 'quick-close-skips-fsync',
+    bug: 'a quick close records a clean shutdown without an fsync of the log',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/store/sqlite-store.ts',
+        replace: 'if (keepsLog) this.log.sync();',
+        by: '',
+      },
+    ],
+    test: { file: 'test/unit/store/quick-close.test.ts', title: 'survives a power loss' },
+  },
+  {
+    id: 'merged-leaf-keeps-prefix',
+    bug: 'a merged leaf of a sorted index keeps the abbreviations of its narrower range',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/core/store/sorted-index.ts',
+        replace: 'this.leaves.splice(number + 1, 1);',
+        by: 'if (this.leaves.splice(number + 1, 1)) return;',
+      },
+    ],
+    test: { file: 'test/property/store/sorted-index.test.ts', title: 'large object buffer' },
+  },
+  {
     id: 'scheduler-ignores-admission',
     bug: 'background steps keep their full share of the thread while requests are slow',
     checkers: ['test'],

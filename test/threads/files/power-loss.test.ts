@@ -15,4 +15,8 @@ for (const durability of ['full', 'normal'] as const) {
   test(`the guarantees of durability '${durability}' hold after a power loss in an idle period (seed 1)`, async (t) => {
     t.is(await losePowerOften(t, 1, durability, true), null);
   });
+
+  test(`a quick close with durability '${durability}' survives a power loss (seed 1)`, async (t) => {
+    t.is(await losePowerOften(t, 1, durability, false, true), null);
+  });
 }

@@ -213,7 +213,7 @@ test("control RPC: a thread's last response is delivered even if its exit event 
     exit();
     throw new RingletError('RINGLET_STORE_FAILED', 'cannot close');
   });
-  t.like(await fleet.stopAll(), { errors: [{ code: 'RINGLET_STORE_FAILED' }] });
+  t.like(await fleet.stopAll(true), { errors: [{ code: 'RINGLET_STORE_FAILED' }] });
 });
 
 // A call that waits has a timer, which would keep the process running.
@@ -223,7 +223,7 @@ test('control RPC: no call stays pending after the threads have stopped, even if
     exit();
     return { closed: [], errors: [] };
   });
-  const stopped = fleet.stopAll();
+  const stopped = fleet.stopAll(true);
   const told = fleet.notifyAll('detachClient', clientAddress(0)).then(() => 'has ended');
   await stopped;
   t.is(await Promise.race([told, setImmediate('waits')]), 'has ended');
