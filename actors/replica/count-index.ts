@@ -5,6 +5,8 @@
  *
  * A count covers one partition, or a group of partitions that have the same replica nodes. A partition
  * can have summaries of both kinds, but belongs only to the group with which it was last counted.
+ * Groups that have begun to count the same range read the rest of it together (`count-pass.ts`).
+ * Until that pass ends, each of their requests advances it and reports an empty slice.
  *
  * Invariants:
  * 1. The segments of a group are sorted, do not overlap, and match the store.
@@ -16,6 +18,7 @@ import { keyAfter, type PartitionId, type RecordKey } from '../../lib/core/base/
 import { firstIndexOf } from '../../lib/core/base/search.ts';
 import type { CountDigest } from '../../lib/core/protocol/messages.ts';
 import type { PartitionStore, StoredRecord } from '../../lib/core/store/partition-store.ts';
+import { type CountGroup, CountPass } from './count-pass.ts';
 import { CountSegment } from './count-segment.ts';
 
 interface CountedRange {
@@ -26,12 +29,6 @@ interface CountedRange {
   readonly countMax: number;
   /** The reader's time, which decides which items have expired. */
   readonly wallMs: number;
-}
-
-/** The summaries of one or more partitions that are counted together. */
-interface Group {
-  readonly partitions: readonly PartitionId[];
-  readonly segments: CountSegment[];
 }
 
 interface CountIndexLimits {
@@ -48,12 +45,16 @@ const defaultLimits: CountIndexLimits = {
 
 /** The approximate memory of a segment without the characters of its keys. */
 const SEGMENT_BYTES = 200;
+/** Beyond this number of passes, the oldest is dropped. Its count may have been abandoned. */
+const PASS_COUNT_MAX = 16;
 
 export class CountIndex {
   private readonly store: Pick<PartitionStore, 'scanOutlines'>;
   private readonly limits: CountIndexLimits;
-  private readonly singles = new Map<PartitionId, Group>();
-  private readonly groups = new Map<PartitionId, Group>();
+  private readonly singles = new Map<PartitionId, CountGroup>();
+  private readonly groups = new Map<PartitionId, CountGroup>();
+  /** The shared passes, by the end of their range. */
+  private readonly passes = new Map<RecordKey, CountPass>();
   private usedBytes = 0;
 
   constructor(store: Pick<PartitionStore, 'scanOutlines'>, limits = defaultLimits) {
@@ -77,7 +78,7 @@ export class CountIndex {
   }
 
   private change(
-    group: Group | undefined,
+    group: CountGroup | undefined,
     key: RecordKey,
     before: StoredRecord,
     after: StoredRecord,
@@ -97,6 +98,44 @@ export class CountIndex {
    */
   read(range: CountedRange): CountDigest | null {
     const group = this.groupOf(range.partitions);
+    const digest = this.advancePass(group, range) ?? this.readSlice(group, range);
+    if (group.segments.length === 0) this.discard(group);
+    if (this.usedBytes > this.limits.bytesMax) this.shrink();
+    return digest;
+  }
+
+  /** Returns an empty slice if the request was used to advance a shared pass. */
+  private advancePass(group: CountGroup, range: CountedRange): CountDigest | null {
+    const { from, to } = range;
+    const pass = this.passes.get(to);
+    if (isLookup(range) || !from.endsWith('\0') || !pass?.serves(group, from)) return null;
+    pass.advance(this.store, range, ({ segments }, part) => this.add(segments, part));
+    return { through: from.slice(0, -1) as RecordKey, middle: null, count: 0, high: 0, low: 0 };
+  }
+
+  /** Adds a segment of a pass. Returns `false` if it overlaps an existing one. */
+  private add(segments: CountSegment[], part: CountSegment): boolean {
+    const index = indexAt(segments, part.from);
+    if (index < segments.length && segments[index]!.from < part.to) return false;
+    segments.splice(index, 0, part);
+    this.usedBytes += bytesOf(part);
+    if (index > 0) this.mergeAt(segments, index, this.limits.segmentLength);
+    return true;
+  }
+
+  /** Records where a group's count continues, so that it can share the rest with other groups. */
+  private updatePass(group: CountGroup, start: RecordKey, to: RecordKey): void {
+    const { passes } = this;
+    passes.get(to)?.leave(group);
+    if (passes.get(to)?.isEmpty) passes.delete(to);
+    const next = group.segments[indexAt(group.segments, start)];
+    if (start >= to || (next !== undefined && next.from <= start)) return;
+    if (!passes.has(to)) passes.set(to, new CountPass(to));
+    passes.get(to)!.join(group, start);
+    if (passes.size > PASS_COUNT_MAX) passes.delete(passes.keys().next().value!);
+  }
+
+  private readSlice(group: CountGroup, range: CountedRange): CountDigest | null {
     const { segments } = group;
     const total = new CountSegment(range.from, range.from);
     const stops: RecordKey[] = [];
@@ -113,8 +152,7 @@ export class CountIndex {
       through = canStop ? (part.to.slice(0, -1) as RecordKey) : null;
       if (through !== null) stops.push(through);
     }
-    if (segments.length === 0) this.discard(group);
-    if (this.usedBytes > this.limits.bytesMax) this.shrink();
+    this.updatePass(group, leftCount > 0 ? range.to : total.to, range.to);
     if (through === null && total.to < range.to) return null;
     if (through !== null) stops.pop();
     const middle = this.isLong(total) ? (stops[stops.length >> 1] ?? null) : null;
@@ -122,7 +160,7 @@ export class CountIndex {
   }
 
   /** Returns the group of exactly these partitions. A new group replaces those that it overlaps. */
-  private groupOf(partitions: readonly PartitionId[]): Group {
+  private groupOf(partitions: readonly PartitionId[]): CountGroup {
     const groups = partitions.length === 1 ? this.singles : this.groups;
     const known = groups.get(partitions[0]!);
     const isSame =
@@ -137,7 +175,9 @@ export class CountIndex {
     return group;
   }
 
-  private discard({ partitions, segments }: Group): void {
+  private discard(group: CountGroup): void {
+    const { partitions, segments } = group;
+    for (const pass of this.passes.values()) pass.leave(group);
     const groups = partitions.length === 1 ? this.singles : this.groups;
     for (const partition of partitions) groups.delete(partition);
     for (const segment of segments) this.usedBytes -= bytesOf(segment);
@@ -216,7 +256,8 @@ export class CountIndex {
     for (let lengthMax = this.limits.segmentLength; isFull(); lengthMax *= 2) {
       for (const group of new Set([...this.singles.values(), ...this.groups.values()])) {
         const { segments } = group;
-        this.merge(segments, lengthMax);
+        for (let index = segments.length - 1; index > 0; index--)
+          this.mergeAt(segments, index, lengthMax);
         for (let index = segments.length - 1; index >= 0 && isFull(); index--)
           if (segments[index]!.recordCount < lengthMax / 16) this.remove(segments, index);
         if (segments.length === 0) this.discard(group);
@@ -224,15 +265,14 @@ export class CountIndex {
     }
   }
 
-  private merge(segments: CountSegment[], lengthMax: number): void {
-    for (let index = segments.length - 1; index > 0; index--) {
-      const first = segments[index - 1]!;
-      const second = segments[index]!;
-      if (first.recordCount + second.recordCount > lengthMax || !first.canAppend(second)) continue;
-      this.usedBytes += second.to.length - first.to.length;
-      first.append(second);
-      this.remove(segments, index);
-    }
+  /** Merges a segment into its predecessor, if they are adjacent and short enough. */
+  private mergeAt(segments: CountSegment[], index: number, lengthMax: number): void {
+    const first = segments[index - 1]!;
+    const second = segments[index]!;
+    if (first.recordCount + second.recordCount > lengthMax || !first.canAppend(second)) return;
+    this.usedBytes += second.to.length - first.to.length;
+    first.append(second);
+    this.remove(segments, index);
   }
 }
 

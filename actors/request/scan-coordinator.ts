@@ -11,7 +11,8 @@
  * 1. A page merges the records of R replica nodes, up to the last key that all of them cover. If R
  *    + W > N, it therefore has the latest version of each key that W replica nodes acknowledged
  *    before the request. If that may not hold because nodes have lost records, the reply says so.
- * 2. A page that is not the last one has advanced beyond its start.
+ * 2. A page that is not the last one has advanced beyond its start. A count may instead have
+ *    advanced the summaries of a node (`count-pass.ts`).
  * 3. A page never passes keys that a majority has lost to corruption (`scan-gaps.ts`).
  */
 

@@ -1,24 +1,25 @@
 /** Tests that a node's local work reads all its partitions together. */
 import test from 'ava';
-import { isIndexKey, nodeAddress } from '../../lib/core/base/address.ts';
+import { indexPrefix, mapPrefix, nodeAddress } from '../../lib/core/base/address.ts';
 import { VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
 
 const NODE = nodeAddress(0);
-const ITEM_COUNT = 600;
-const keys = Array.from({ length: ITEM_COUNT }, (_, index) => `k${index}`);
+const keysOf = (length: number) => Array.from({ length }, (_, index) => `k${index}`);
 
-async function open() {
-  const { cluster, world } = new VirtualFixture({ seed: 1, nodes: 1, partitions: 32 });
+async function open(nodes = 1, itemCount = 600) {
+  const { cluster, world } = new VirtualFixture({ seed: 1, nodes, partitions: 32 });
   const map = cluster.map<{ rank: number }>('m', { indexes: { rank: 'rank' } });
-  await cluster.settle(map.setMany(keys.map((key, rank) => [key, { rank }] as const)));
+  await cluster.settle(map.setMany(keysOf(itemCount).map((key, rank) => [key, { rank }] as const)));
   await cluster.run(5000);
 
-  /** Returns a function that reports how many scans have since passed a key, in any partition. */
-  const watchScans = () => {
+  /** Returns a function that reports how many scans have since passed the last item or entry. */
+  const watchScans = (isEntry = false) => {
     const store = world.store(NODE);
-    const { key } = [...store.all()].find(
-      (entry) => !isIndexKey(entry.key) && entry.key.includes('k300'),
-    )!;
+    const prefix = isEntry ? indexPrefix('m', 0).slice(0, -2) : mapPrefix('m');
+    const key = [...store.all()]
+      .map((entry) => entry.key)
+      .sort()
+      .findLast((one) => one.startsWith(prefix))!;
     const scanOutlines = store.scanOutlines.bind(store);
     let count = 0;
     store.scanOutlines = (scan) => {
@@ -44,7 +45,7 @@ test('after a crash, each background pass reads the store once', async (t) => {
 
 test('one search finds the tombstones of all partitions', async (t) => {
   const { cluster, world, map, watchScans } = await open();
-  await cluster.settle(Promise.all(keys.slice(0, 200).map((key) => map.delete(key))));
+  await cluster.settle(Promise.all(keysOf(200).map((key) => map.delete(key))));
   const passCount = watchScans();
   await cluster.run(600_000);
   t.is(world.node(NODE).counters.collectedCount, 400);
@@ -52,11 +53,12 @@ test('one search finds the tombstones of all partitions', async (t) => {
   t.true(passCount() <= 2);
 });
 
-test('a first count reads the store once, and a repeated count does not read it', async (t) => {
-  const { cluster, map, watchScans } = await open();
-  const passCount = watchScans();
-  t.is(await cluster.settle(map.count()), ITEM_COUNT);
-  await cluster.settle(map.set('new', { rank: 0 }));
-  t.is(await cluster.settle(map.count()), ITEM_COUNT + 1);
-  t.is(passCount(), 1);
+test('a first count reads a store once for all groups, and a repeated count does not read it', async (t) => {
+  const { cluster, map, watchScans } = await open(5, 3000);
+  for (const options of [{}, { index: 'rank' }]) {
+    const passCount = watchScans('index' in options);
+    t.is(await cluster.settle(map.count(options)), 3000);
+    t.is(await cluster.settle(map.count(options)), 3000);
+    t.is(passCount(), 1);
+  }
 });

@@ -17,11 +17,12 @@ import type { ItemScan } from './item-reads.ts';
 import { type ItemScanEnvironment, readListedItem, scanItemBatches } from './item-scan.ts';
 
 /**
- * The first slices are small and concurrent, so a small map takes one round trip. Few of the larger
- * slices are in flight at a time, because other requests wait behind them. `countMax` limits the keys
- * that a node reads, so a slice that the nodes have summarized can be much longer.
+ * The first slices are small and concurrent, so a small map takes one round trip, and a node learns
+ * which groups it can read together. Few of the larger slices are in flight at a time, because other
+ * requests wait behind them. `countMax` limits the keys that a node reads, so a slice that the nodes
+ * have summarized can be much longer.
  */
-const FIRST_SLICES = { countMax: 64, parallelCount: 64 };
+export const FIRST_SLICES = { countMax: 64, parallelCount: 64 } as const;
 const LATER_SLICES = { countMax: 1024, parallelCount: 4 };
 
 /** The position of a count in one group. `from` is `null` once the group is complete or was split. */

@@ -134,4 +134,33 @@ export const passMutants: readonly Mutant[] = [
     ],
     test: { file: 'test/sim/index-counts.test.ts', title: 'split their groups' },
   },
+  {
+    id: 'count-pass-repeats-keys',
+    bug: 'a shared pass counts the keys that a group had counted before it joined',
+    checkers: ['test'],
+    changes: [{ file: 'actors/replica/count-pass.ts', replace: 'key < start', by: 'false' }],
+    test: { file: 'test/unit/replica/count-index.test.ts', title: 'share a pass' },
+  },
+  {
+    id: 'count-pass-overlaps-summary',
+    bug: 'a shared pass adds a summary that overlaps another, so one of them misses writes',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/replica/count-index.ts',
+        replace: 'segments[index]!.from < part.to',
+        by: 'false',
+      },
+    ],
+    test: { file: 'test/unit/replica/count-index.test.ts', title: 'share a pass' },
+  },
+  {
+    id: 'count-pass-is-not-shared',
+    bug: 'a count reads a store once for each group of partitions',
+    checkers: ['test'],
+    changes: [
+      { file: 'actors/replica/count-pass.ts', replace: 'this.starts.size > 1', by: 'false' },
+    ],
+    test: { file: 'test/sim/local-passes.test.ts', title: 'once for all groups' },
+  },
 ];

@@ -138,3 +138,40 @@ test('counts of overlapping groups of partitions see every write', (t) => {
     t.is(count({ partitions }).count, written.filter((id) => partitions.includes(id)).length);
   }
 });
+
+test('slices of groups that share a pass match a model during writes', (t) => {
+  t.log(`seed ${seed}`);
+  const random = new Prng(seed);
+  let emptyCount = 0;
+  for (let round = 0; round < 30; round++) {
+    const { index, write, count } = open(0, round % 2 === 0 ? 3000 : 100_000);
+    const live = new Set<number>();
+    const toggle = (item: number): void => {
+      if (!live.delete(item)) live.add(item);
+      write(keyOf(item), live.has(item) ? recordOf(ItemTag.held) : null, (item % 5) as PartitionId);
+    };
+    for (let item = 0; item < KEY_COUNT; item++) toggle(item);
+    const groups = [[0, 1], [2, 3], [4], [0]] as PartitionId[][];
+    count({ partitions: random.pick(groups), from: keyOf(100), to: keyOf(110) });
+    const cursors = new Map(groups.map((partitions) => [partitions, all.from]));
+    for (let step = 0; step < 500 && cursors.size > 0; step++) {
+      toggle(random.int(KEY_COUNT));
+      const [partitions, from] = random.pick([...cursors]);
+      const found = count({ partitions, from, countMax: 8 });
+      const end = found.through === null ? all.to : keyAfter(found.through);
+      const expected = [...live].filter(
+        (item) =>
+          partitions.includes((item % 5) as PartitionId) &&
+          from <= keyOf(item) &&
+          keyOf(item) < end,
+      );
+      t.is(found.count, expected.length);
+      t.true(found.readCount <= 9 && index.bytes >= 0);
+      if (end === from) emptyCount++;
+      if (found.through === null) cursors.delete(partitions);
+      else cursors.set(partitions, end);
+    }
+    t.is(cursors.size, 0);
+  }
+  t.true(emptyCount > 0);
+});

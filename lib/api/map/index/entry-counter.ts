@@ -11,6 +11,7 @@
 import { keyAfter, type PartitionId, type RecordKey } from '../../../core/base/address.ts';
 import { countRequest } from '../../bucket/scan.ts';
 import type { RequestSettings, ScanResult } from '../../client/client.ts';
+import { FIRST_SLICES } from '../item-count.ts';
 import type { Sequencer } from '../sequencer.ts';
 import type { SequencerEnvironment } from '../sequencer-parts.ts';
 import { type Steps, wait } from '../steps.ts';
@@ -126,8 +127,11 @@ export class EntryCounter {
     tracker.observers.add(observer);
     try {
       const parts = ranges.flatMap((range) => splitByGroup(client, range, attempt.settings));
-      const countPart = (part: GroupRange) => this.countPart(attempt, part, tally);
-      if (!(yield* everyInParallel(parts, PARALLEL_COUNT, countPart))) return 'retry';
+      const rest = parts.length === 1 ? parts.splice(0) : [];
+      const begin = (part: GroupRange) => this.countPart(attempt, part, tally, rest);
+      if (!(yield* everyInParallel(parts, FIRST_SLICES.parallelCount, begin))) return 'retry';
+      const countPart = (part: GroupRange) => this.countPart(attempt, part, tally, null);
+      if (!(yield* everyInParallel(rest, PARALLEL_COUNT, countPart))) return 'retry';
     } finally {
       tracker.observers.delete(observer);
     }
@@ -135,8 +139,16 @@ export class EntryCounter {
     return (yield* this.awaitCommits(included, attempt)) ? tally.total : null;
   }
 
-  /** Adds the entries of one group to the tally. Returns false if it could not finish. */
-  private *countPart(attempt: CountAttempt, part: GroupRange, tally: Tally): Steps<boolean> {
+  /**
+   * Adds the entries of one group to the tally. Returns false if it could not finish.
+   * @param rest If given, only a small first slice is counted, and the remainder is added to this.
+   */
+  private *countPart(
+    attempt: CountAttempt,
+    part: GroupRange,
+    tally: Tally,
+    rest: GroupRange[] | null,
+  ): Steps<boolean> {
     const { client, time } = this.environment;
     const { settings, endMs } = attempt;
     const { partitions, to } = part;
@@ -149,12 +161,17 @@ export class EntryCounter {
       return keys;
     };
     const countEach = (): Steps<boolean> =>
-      everyPartition({ partitions, from, to }, (one) => this.countPart(attempt, one, tally));
+      everyPartition({ partitions, from, to }, (one) => this.countPart(attempt, one, tally, rest));
+    const countMax = rest === null ? SLICE_LENGTH : FIRST_SLICES.countMax;
     while (from < to) {
+      if (rest !== null && from > part.from) {
+        rest.push({ partitions, from, to });
+        break;
+      }
       if (time.nowMs >= endMs) return false;
       const stop = overriddenBefore(to).reduce((first, key) => (key < first ? key : first), to);
       if (from < stop) {
-        const wanted = countRequest({ partitions, from, to: stop, countMax: SLICE_LENGTH }, wallMs);
+        const wanted = countRequest({ partitions, from, to: stop, countMax }, wallMs);
         const { page, count, mustSplit } = yield* wait<ScanResult>((onDone, onFailed) =>
           client.startScan(wanted, settings, onDone, onFailed),
         );
