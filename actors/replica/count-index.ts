@@ -109,17 +109,20 @@ export class CountIndex {
     const { from, to } = range;
     const pass = this.passes.get(to);
     if (isLookup(range) || !from.endsWith('\0') || !pass?.serves(group, from)) return null;
-    pass.advance(this.store, range, ({ segments }, part) => this.add(segments, part));
+    pass.advance(this.store, range, ({ segments }, part, isFirst) =>
+      this.add(segments, part, isFirst),
+    );
     return { through: from.slice(0, -1) as RecordKey, middle: null, count: 0, high: 0, low: 0 };
   }
 
   /** Adds a segment of a pass. Returns `false` if it overlaps an existing one. */
-  private add(segments: CountSegment[], part: CountSegment): boolean {
+  private add(segments: CountSegment[], part: CountSegment, isFirst: boolean): boolean {
     const index = indexAt(segments, part.from);
     if (index < segments.length && segments[index]!.from < part.to) return false;
     segments.splice(index, 0, part);
     this.usedBytes += bytesOf(part);
-    if (index > 0) this.mergeAt(segments, index, this.limits.segmentLength);
+    // The group's count will continue at the start of its first segment, so that bound must stay.
+    if (!isFirst && index > 0) this.mergeAt(segments, index, this.limits.segmentLength);
     return true;
   }
 

@@ -50,9 +50,9 @@ export class CountPass {
   advance(
     store: Pick<BatchReader, 'scanOutlines'>,
     { countMax, wallMs }: { readonly countMax: number; readonly wallMs: number },
-    add: (group: CountGroup, segment: CountSegment) => boolean,
+    add: (group: CountGroup, segment: CountSegment, isFirst: boolean) => boolean,
   ): void {
-    const { starts, to } = this;
+    const { starts, to, position } = this;
     const from = [...starts.values()].sort()[0]!;
     const partitions = [...new Set([...starts.keys()].flatMap((group) => group.partitions))];
     const entries = store.scanOutlines({ partitions, from, to, order: 'ascending', countMax });
@@ -67,7 +67,7 @@ export class CountPass {
           ({ key, record }) => key < start || segment.change(key, null, record, wallMs),
         ),
       );
-      if (isValid && add(group, segment) && end < to) starts.set(group, end);
+      if (isValid && add(group, segment, start !== position) && end < to) starts.set(group, end);
       else starts.delete(group);
     }
   }
