@@ -136,11 +136,12 @@ function checkMergedPages(store: NodeStore, random: Prng): string | null {
     const [from, to] = [keyAt(first), keyAt(first + length)];
     const page = store.scanOutlines({ partitions, from, to, order, countMax: 2 * length });
     const corrupt = page.filter(({ record }) => record === CORRUPT).map(nameOf);
-    const expected = (order === 'ascending' ? indexes : indexes.reverse()).flatMap((index) =>
+    const expected = indexes.flatMap((index) =>
       partitions
         .map((partition) => nameOf({ partition, key: keyAt(index) }))
         .filter((name) => valueAt(index, 1) !== null || corrupt.includes(name)),
     );
+    if (order === 'descending') expected.reverse();
     if (page.map(nameOf).join() !== expected.join())
       return `a merged page from ${from} has the wrong keys`;
   }

@@ -269,8 +269,8 @@ export const directReadMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'workers/store/tables/verified-page.ts',
-        replace: '!isComplete || !isInside',
-        by: '!isInside',
+        replace: '!isComplete(run, range, rows, start > 0, !hasNext && !isCut)',
+        by: 'false',
       },
     ],
     test: { file: damage, title: 'map page: a hidden first or last row fails' },

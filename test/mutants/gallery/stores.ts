@@ -571,37 +571,50 @@ export const storeMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'workers/store/tables/verified-page.ts',
-        replace: '!isComplete || !isInside',
-        by: '!isInside',
+        replace: '!isComplete(run, range, rows, start > 0, !hasNext && !isCut)',
+        by: 'false',
       },
     ],
     test: { file: 'test/unit/store/field-flips.test.ts', title: 'in the tables' },
   },
   {
-    id: 'merged-scan-ignores-the-manifest',
-    bug: 'a scan of several partitions does not verify that SQLite has returned all rows',
+    id: 'filtered-scan-skips-hidden-rows',
+    bug: 'a scan mistakes a hidden row for a row of another partition',
     checkers: ['test'],
     changes: [
       {
-        file: 'workers/store/tables/record-tables.ts',
-        replace: 'verifiedPage(this.segmentsOf(partition), rows, interval, count, order)',
-        by: 'rows.filter(({ key }) => isBefore(start, key, order))',
+        file: 'workers/store/tables/verified-page.ts',
+        replace: 'else if (isWanted(filter, partitions.charCodeAt(index)))',
+        by: 'else if (filter === null)',
       },
     ],
-    test: { file: 'test/unit/store/batch-reads.test.ts', title: 'a hidden row' },
+    test: { file: 'test/unit/store/key-order.test.ts', title: 'detects each of their hidden rows' },
   },
   {
-    id: 'merged-scan-reads-a-partition-once',
-    bug: 'a scan omits the keys of a partition that has more than its expected share of the page',
+    id: 'table-cursor-reads-once',
+    bug: 'a scan ends at the first segment that has no row of its partitions',
     checkers: ['test'],
     changes: [
       {
-        file: 'lib/core/store/merged-scan.ts',
-        replace: 'this.rows.length >= this.readCount',
+        file: 'workers/store/tables/table-cursor.ts',
+        replace: 'this.page.rest !== null',
         by: 'false',
       },
     ],
-    test: { file: 'test/contract/store-sqlite.test.ts', title: 'of the SQLite store' },
+    test: { file: 'test/unit/store/key-order.test.ts', title: 'match a model' },
+  },
+  {
+    id: 'small-flush-trusts-neighbors',
+    bug: 'a flush lists a new key on the wrong side of a hidden row',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/store/tables/segment-writer.ts',
+        replace: 'if (!isVerified) return null;',
+        by: '',
+      },
+    ],
+    test: { file: 'test/unit/store/key-order.test.ts', title: 'a small flush' },
   },
   {
     id: 'run-trusts-corrupt-keys',

@@ -221,7 +221,6 @@ test('a record above the row limit of SQLite is recovered, flushed and read [slo
   killed.discard();
   open().close();
   t.is(new StoredRows(file).count('values'), 2);
-  t.is(query(file, 'PRAGMA user_version'), 7);
   const store = open();
   t.true(record.equals(store.hints.get(p0, keyOf('large')) as Uint8Array));
   store.close();

@@ -131,10 +131,15 @@ export class KeyTable {
     const { order, filter } = range;
     const from = range.from === NO_KEY ? null : transientBlobOf(range.from);
     const to = range.to === END_KEY ? null : (from ? blobOf : transientBlobOf)(range.to);
-    const scope = run === null ? [] : [run];
-    const parameters: unknown[] = [...scope];
-    if (from !== null) parameters.push(...scope, from);
-    if (to !== null) parameters.push(...scope, to, to);
+    const parameters: unknown[] = run === null ? [] : [run];
+    if (from !== null) {
+      if (run !== null) parameters.push(run);
+      parameters.push(from);
+    }
+    if (to !== null) {
+      if (run !== null) parameters.push(run);
+      parameters.push(to, to);
+    }
     let variant = (order === 'ascending' ? 0 : 1) + (from ? 2 : 0) + (to ? 4 : 0);
     if (filter !== null) {
       variant += typeof filter === 'number' ? 8 : 16;

@@ -32,8 +32,9 @@ export function readPage(run: KeyRun, range: RowRange, count: number): RowPage {
     const bounds = nextBounds(run, rest, limit);
     if (bounds === null) break;
     const rows = run.table.readWithNeighbors(run.partition, bounds, limit);
-    const [low, high] = [bounds.from, bounds.to];
-    let [start, end] = [0, rows.length];
+    const { from: low, to: high } = bounds;
+    let start = 0;
+    let end = rows.length;
     while (start < end && (isAscending ? rows[start]!.key < low : rows[start]!.key >= high))
       start++;
     while (end > start && (isAscending ? rows[end - 1]!.key >= high : rows[end - 1]!.key < low))
