@@ -23,7 +23,7 @@ test('scans of any partitions match a model after large and small flushes', (t) 
   t.log(`RINGLET_SEED=${seed}`);
   const random = new Prng(seed);
   const { reader, flush } = createBareTables(t);
-  const ids = [0, 1, 2, 200, 0xd800, 65_535].map(partitionId);
+  const ids = [0, 1, 31, 32, 0xd800, 65_535].map(partitionId);
   const model = new Map<string, PartitionKey>();
   for (let round = 0; round < 120; round++) {
     const changes = new Map<string, ReturnType<typeof rowAt>>();
@@ -70,7 +70,7 @@ test('a scan of some partitions detects each of their hidden rows', (t) => {
     flush(Array.from({ length: 901 }, (_, index) => rowAt(index, Number(index % 450 === 0))));
     rows.setPartition({ key: keyAt(hidden) }, 0);
     for (const order of keyOrders) {
-      for (const partitions of [[1], [1, 2]].map((ids) => ids.map(partitionId)))
+      for (const partitions of [[1], [1, 200]].map((ids) => ids.map(partitionId)))
         t.throws(() => reader.scanOutlines({ ...allKeys, partitions, order }), isHidden);
     }
   }

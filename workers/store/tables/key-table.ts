@@ -21,7 +21,7 @@ import { RowOrderError } from '../store-errors.ts';
 import { type NewRow, sealRow } from './key-row.ts';
 import { nextInsertCount, prepareInserts } from './multi-row-insert.ts';
 import { type ListedRow, NO_ROW_SQL, PackedRows, packedRowSql } from './packed-rows.ts';
-import { filterSql, type PartitionFilter } from './partition-filter.ts';
+import { bindFilter, filterSql, type PartitionFilter } from './partition-filter.ts';
 import { ScratchViews } from './scratch-views.ts';
 import { blobOf, bytesOf, END_KEY, NO_KEY, prepareLazily, transientBlobOf } from './statements.ts';
 
@@ -142,8 +142,8 @@ export class KeyTable {
     }
     let variant = (order === 'ascending' ? 0 : 1) + (from ? 2 : 0) + (to ? 4 : 0);
     if (filter !== null) {
-      variant += typeof filter === 'number' ? 8 : 16;
-      parameters.push(filter);
+      variant += filter.mask === null ? 8 : 16;
+      bindFilter(filter, parameters);
       if (from !== null) parameters.push(from);
       if (to !== null) parameters.push(to);
     }
