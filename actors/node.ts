@@ -226,6 +226,7 @@ export class Node extends NodeParts implements Actor {
       case MessageKind.SyncLeaves:
         return this.antiEntropy.onSyncLeaves(context, source, message);
       case MessageKind.SyncLeavesReply:
+        if (this.handover.leaves.onSyncLeavesReply(source, message)) return;
         return this.steps.add(context, 'anti-entropy', () =>
           this.antiEntropy.onSyncLeavesReply(context, source, message),
         );

@@ -6,7 +6,8 @@
  *
  * One pass over the store covers all partitions with such records. An offer has the next keys of that
  * pass, and each replica node receives its share of them. If a message is lost or a replica node is
- * down, the affected records stay and the next pass offers them again.
+ * down, the affected records stay and the next pass offers them again. A node is not offered the keys
+ * that it has confirmed by their Merkle leaves (`handover-leaves.ts`).
  *
  * Invariants:
  * 1. A record is removed only after each of its replica nodes has confirmed that it has committed
@@ -24,7 +25,6 @@ import type {
   RequestId,
 } from '../../lib/core/base/address.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
-import type { Limits } from '../../lib/core/config/limits.ts';
 import {
   type OfferCheck,
   type ReplicaPutReply,
@@ -36,7 +36,6 @@ import {
   transferOffer,
   transferOfferReply,
 } from '../../lib/core/protocol/messages.ts';
-import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import {
   DIGEST_BYTES,
@@ -48,6 +47,7 @@ import { digestOfEntry, isDigestOfEntry, sizeOfEntry } from '../../lib/core/stor
 import {
   type BatchReader,
   CORRUPT,
+  type PartitionEntry,
   type PartitionKey,
 } from '../../lib/core/store/partition-store.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
@@ -57,19 +57,16 @@ import type { RangeTrees } from '../replica/range-trees.ts';
 import type { RecordRemoval } from '../replica/record-removal.ts';
 import { RecordWalk } from '../replica/record-walk.ts';
 import type { Replica } from '../replica/replica.ts';
-import type { RequestIds } from '../replica/request-ids.ts';
+import { HandoverLeaves, type HandoverLeavesOptions } from './handover-leaves.ts';
 
-interface PartitionHandoverOptions {
-  readonly self: ActorAddress;
-  readonly ring: Pick<RingView, 'owners'>;
+interface PartitionHandoverOptions extends HandoverLeavesOptions {
   readonly store: BatchReader;
   readonly replica: Pick<Replica, 'read' | 'epochOf' | 'observeEpoch'>;
   readonly removal: Pick<RecordRemoval, 'release'>;
-  readonly trees: Pick<RangeTrees, 'strayPartitions' | 'isOwner' | 'mayOwnCorrupt' | 'markCorrupt'>;
+  readonly trees: HandoverLeavesOptions['trees'] &
+    Pick<RangeTrees, 'strayPartitions' | 'mayOwnCorrupt' | 'markCorrupt'>;
   readonly peers: Pick<FailureDetector, 'isDown'>;
   readonly losses: Pick<LossDetector, 'detectLoss'>;
-  readonly ids: Pick<RequestIds, 'take'>;
-  readonly limits: Pick<Limits, 'syncCountMax'>;
 }
 
 /** A node's counters for the records that it gives up after a ring change. */
@@ -88,8 +85,11 @@ export interface ReleaseCounters {
 }
 
 interface OfferedRecord extends PartitionKey {
+  readonly replicationFactor: number;
+  readonly entry: PartitionEntry;
   /** The record's digest, or `null` if it is corrupt. */
   readonly digest: Digest | null;
+  /** The replica nodes to which the record is offered. */
   readonly owners: readonly ActorAddress[];
   /** The number of those replica nodes that have confirmed the record. */
   confirmedCount: number;
@@ -132,6 +132,7 @@ const OFFER_BYTES_MAX = 1024 * 1024;
 export class PartitionHandover {
   private readonly options: PartitionHandoverOptions;
   private readonly walk: RecordWalk;
+  readonly leaves: HandoverLeaves;
   private offer: Offer | null = null;
   /** The records in flight to replica nodes that were missing them. */
   readonly sent = new Map<
@@ -151,6 +152,7 @@ export class PartitionHandover {
 
   constructor(options: PartitionHandoverOptions) {
     this.options = options;
+    this.leaves = new HandoverLeaves(options);
     this.walk = new RecordWalk(options.store, 'outlines');
   }
 
@@ -205,6 +207,8 @@ export class PartitionHandover {
     const pass = this.pass ?? { partitions: this.strays, after: null };
     if (pass.partitions.length === 0) return Number.POSITIVE_INFINITY;
     if (this.isPaused) return PAUSED_POLL_MS;
+    if (this.pass === null) this.leaves.beginPass(context, pass.partitions);
+    else this.leaves.dropChanged();
     return this.makeOffer(context, pass) ? context.sliceOf(WORK_MS) : RETRY_MS;
   }
 
@@ -222,7 +226,7 @@ export class PartitionHandover {
    * @returns `false` if the next attempt should wait, because a node is down or records are corrupt
    */
   private makeOffer(context: Context, { partitions, after }: Pass): boolean {
-    const { trees, limits, ring, peers } = this.options;
+    const { trees, limits, ring, peers, self } = this.options;
     const records: OfferedRecord[] = [];
     let [strayCount, bytes] = [0, 0];
     const countMax = context.sliceOf(limits.syncCountMax);
@@ -233,14 +237,16 @@ export class PartitionHandover {
       // for all factors.
       const replicationFactor = isCorrupt ? 1 : replicationFactorOf(record);
       if (isCorrupt && !this.handleCorrupt(context, entry)) return true;
-      if (trees.isOwner({ partition, replicationFactor })) return true;
+      const range = { partition, replicationFactor };
+      if (trees.isOwner(range)) return true;
       strayCount++;
-      const owners = ring
-        .owners(partition, replicationFactor)
-        .filter((owner) => owner !== this.options.self);
-      if (owners.length === 0 || owners.some((owner) => peers.isDown(owner))) return true;
+      const all = ring.owners(partition, replicationFactor).filter((owner) => owner !== self);
+      if (all.length === 0 || all.some((owner) => peers.isDown(owner))) return true;
+      const owners = all.filter(
+        (owner) => isCorrupt || !this.leaves.isConfirmed(range, key, owner),
+      );
       const digest = isCorrupt ? null : digestOfEntry(entry);
-      records.push({ partition, key, digest, owners, confirmedCount: 0 });
+      records.push({ partition, key, replicationFactor, entry, digest, owners, confirmedCount: 0 });
       if (!isCorrupt) bytes += sizeOfEntry(entry);
       return bytes < OFFER_BYTES_MAX;
     });
@@ -398,8 +404,14 @@ export class PartitionHandover {
     this.withdrawOffer();
     const { store, removal } = this.options;
     const confirmed = records.filter((each) => each.confirmedCount === each.owners.length);
-    for (const [index, entry] of store.getOutlines(confirmed).entries()) {
-      const { partition, key, digest } = confirmed[index]!;
+    const uncertain: OfferedRecord[] = [];
+    this.leaves.dropChanged();
+    for (const offered of confirmed) {
+      if (offered.digest === null || !this.leaves.isUnchanged(offered)) uncertain.push(offered);
+      else if (removal.release(offered.partition, offered.entry)) this.counters.releasedCount++;
+    }
+    for (const [index, entry] of store.getOutlines(uncertain).entries()) {
+      const { partition, key, digest } = uncertain[index]!;
       if (entry === null) continue;
       if (digest === null && entry.record === CORRUPT) this.discardCorrupt(context, partition, key);
       if (digest === null || entry.record === CORRUPT) continue;
@@ -407,6 +419,7 @@ export class PartitionHandover {
       context.probe.sometimes('handover: a record changes after it is offered', !isSame);
       if (isSame && removal.release(partition, entry)) this.counters.releasedCount++;
     }
+    this.leaves.onRemoved();
     context.probe.sometimes(
       'handover: records move to their new replica nodes',
       confirmed.length > 0,

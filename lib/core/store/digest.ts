@@ -38,15 +38,21 @@ export function digestBytes(key: RecordKey, record: Uint8Array): Uint8Array {
 
 /** Writes a digest as {@link DIGEST_BYTES} bytes. The caller must ensure that it fits. */
 export function writeDigest(target: Uint8Array, offset: number, { high, low }: Digest): void {
-  const view = new DataView(target.buffer, target.byteOffset + offset, DIGEST_BYTES);
-  view.setUint32(0, high, true);
-  view.setUint32(4, low, true);
+  for (let index = 0; index < 4; index++) {
+    target[offset + index] = high >>> (8 * index);
+    target[offset + 4 + index] = low >>> (8 * index);
+  }
 }
 
 /** Reads a digest that {@link writeDigest} has written. */
 export function readDigest(source: Uint8Array, offset: number): Digest {
-  const view = new DataView(source.buffer, source.byteOffset + offset, DIGEST_BYTES);
-  return { high: view.getUint32(0, true), low: view.getUint32(4, true) };
+  return { high: uint32At(source, offset), low: uint32At(source, offset + 4) };
+}
+
+function uint32At(bytes: Uint8Array, at: number): number {
+  return (
+    (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0
+  );
 }
 
 /** Encodes digests one after another, as messages list them. */

@@ -1,0 +1,124 @@
+/**
+ * Lets a handover confirm most records by their Merkle leaves instead of looking up each key. At the
+ * start of a pass, the node compares the leaves of its large misplaced ranges with their replica nodes.
+ * An equal leaf confirms all of its records. Only the writes since the ring change make leaves differ,
+ * and a lost message only means that all keys are offered.
+ *
+ * Invariants:
+ * 1. A range is tracked only while the handover's own removals are its only changes.
+ * 2. Leaves confirm nothing for the first replica node, which must verify each value, or for a node
+ *    that reports a data loss.
+ */
+import type {
+  ActorAddress,
+  PartitionId,
+  RecordKey,
+  RequestId,
+} from '../../lib/core/base/address.ts';
+import type { Limits } from '../../lib/core/config/limits.ts';
+import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/replication.ts';
+import {
+  type RangeName,
+  type SyncLeavesReply,
+  syncLeaves,
+} from '../../lib/core/protocol/messages.ts';
+import type { RingView } from '../../lib/core/ring/ring-view.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
+import { type Digest, isEqualDigest } from '../../lib/core/store/digest.ts';
+import { hasLeaf, leafOf } from '../../lib/core/store/hash-tree.ts';
+import type { RangeTrees } from '../replica/range-trees.ts';
+import type { RequestIds } from '../replica/request-ids.ts';
+
+export interface HandoverLeavesOptions {
+  readonly self: ActorAddress;
+  readonly ring: Pick<RingView, 'owners'>;
+  readonly trees: Pick<RangeTrees, 'countOf' | 'factorsOf' | 'isOwner' | 'rootOf' | 'treeOf'>;
+  readonly ids: Pick<RequestIds, 'take'>;
+  readonly limits: Pick<Limits, 'syncCountMax'>;
+}
+
+interface TrackedRange extends RangeName {
+  /** The root of the local tree after the handover's last removal. */
+  root: Digest | null;
+  /** The bitmap of the leaves that differed, for each replica node that has replied. */
+  readonly differing: Map<ActorAddress, Uint8Array>;
+}
+
+/** The maximum number of tracked ranges, whose leaves are all sent in one turn. */
+const RANGE_COUNT_MAX = 64;
+
+export class HandoverLeaves {
+  private readonly options: HandoverLeavesOptions;
+  private readonly ranges = new Map<number, TrackedRange>();
+  private readonly requests = new Map<RequestId, TrackedRange>();
+
+  constructor(options: HandoverLeavesOptions) {
+    this.options = options;
+  }
+
+  /** Forgets the previous pass, and compares the partitions that have more records than one offer. */
+  beginPass(context: Context, partitions: readonly PartitionId[]): void {
+    const { trees, limits } = this.options;
+    this.ranges.clear();
+    this.requests.clear();
+    const ranges = partitions
+      .filter((partition) => trees.countOf(partition) > limits.syncCountMax)
+      .flatMap((partition) =>
+        trees.factorsOf(partition).map((replicationFactor) => ({ partition, replicationFactor })),
+      )
+      .filter((range) => !trees.isOwner(range));
+    for (const range of ranges.slice(0, RANGE_COUNT_MAX)) this.compare(context, range);
+  }
+
+  private compare(context: Context, range: RangeName): void {
+    const { trees, ring, ids, self } = this.options;
+    const tree = trees.treeOf(range)!;
+    const tracked: TrackedRange = { ...range, root: tree.root, differing: new Map() };
+    this.ranges.set(idOf(range), tracked);
+    const owners = ring.owners(range.partition, range.replicationFactor);
+    for (const owner of owners.filter((each) => each !== self).slice(1)) {
+      const requestId = ids.take();
+      this.requests.set(requestId, tracked);
+      context.send(owner, syncLeaves({ requestId, ...range, leaves: tree.leaves() }));
+    }
+  }
+
+  /** @returns `false` if the reply does not belong to this pass */
+  onSyncLeavesReply(
+    source: ActorAddress,
+    { requestId, differing, loss }: SyncLeavesReply,
+  ): boolean {
+    if (differing !== null && loss === null)
+      this.requests.get(requestId)?.differing.set(source, differing);
+    return this.requests.delete(requestId);
+  }
+
+  /** Stops tracking the ranges that have changed. Each turn must call this before the methods below. */
+  dropChanged(): void {
+    for (const [id, range] of this.ranges) {
+      const root = this.options.trees.rootOf(range);
+      if (root === null || range.root === null || !isEqualDigest(root, range.root))
+        this.ranges.delete(id);
+    }
+  }
+
+  /** True if the remaining records of a range are known to be as they were at the start of the pass. */
+  isUnchanged(range: RangeName): boolean {
+    return this.ranges.has(idOf(range));
+  }
+
+  /** True if a replica node has confirmed the local record of a key. */
+  isConfirmed(range: RangeName, key: RecordKey, owner: ActorAddress): boolean {
+    const differing = this.ranges.get(idOf(range))?.differing.get(owner);
+    return differing !== undefined && !hasLeaf(differing, leafOf(key));
+  }
+
+  /** Accounts for the records that the handover has removed in this turn. */
+  onRemoved(): void {
+    for (const range of this.ranges.values()) range.root = this.options.trees.rootOf(range);
+  }
+}
+
+function idOf({ partition, replicationFactor }: RangeName): number {
+  return partition * (REPLICATION_FACTOR_MAX + 1) + replicationFactor;
+}
