@@ -242,6 +242,55 @@ export const ringMutants: readonly Mutant[] = [
     scenario: 'ring/interrupted-handover',
   },
   {
+    id: 'handover-trusts-any-leaf',
+    bug: 'a handover treats a leaf that differs as a confirmation',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/ring/handover-leaves.ts',
+        replace: ' && !hasLeaf(differing, leafOf(key))',
+        by: '',
+      },
+    ],
+    test: {
+      file: 'test/unit/maintenance/handover-leaves.test.ts',
+      title: 'while any replica node lacks it',
+    },
+  },
+  {
+    id: 'handover-trusts-old-leaves',
+    bug: 'a comparison of leaves confirms a record that was written after it',
+    checkers: ['test'],
+    changes: [{ file: release, replace: 'else this.leaves.dropChanged();', by: '' }],
+    test: {
+      file: 'test/unit/maintenance/handover-leaves.test.ts',
+      title: 'changed after their comparison',
+    },
+  },
+  {
+    id: 'handover-removes-changed-record',
+    bug: 'a handover removes a record that has changed since it was offered',
+    checkers: ['test'],
+    changes: [{ file: release, replace: ' || !this.leaves.isUnchanged(offered)', by: '' }],
+    test: {
+      file: 'test/unit/maintenance/handover-leaves.test.ts',
+      title: 'while its offer is in flight',
+    },
+  },
+  {
+    id: 'removal-unlists-other-key',
+    bug: 'a flush removes the manifest entry of another key with the same fingerprint',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/store/tables/segment-writer.ts',
+        replace: ' || indexOfKey(segment, partition, keyHash, index + 1) >= 0',
+        by: '',
+      },
+    ],
+    test: { file: 'test/unit/store/key-order.test.ts', title: 'a removal unlists the right key' },
+  },
+  {
     id: 'handover-trusts-digest',
     bug: "a node deletes the last intact replica, because the receiver's corrupt one has its digest",
     checkers: ['test'],

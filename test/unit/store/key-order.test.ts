@@ -5,6 +5,7 @@ import { Prng } from '../../../lib/core/base/prng.ts';
 import type { PartitionKey } from '../../../lib/core/store/partition-store.ts';
 import { REMOVAL } from '../../../lib/core/store/removal-marker.ts';
 import { RowOrderError } from '../../../workers/store/store-errors.ts';
+import { hashOfKey } from '../../../workers/store/tables/key-row.ts';
 import { readTables } from '../../../workers/store/tables/read-tables.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { bytesOf, keyOf, partitionId } from '../../helpers/store/store-fixture.ts';
@@ -91,6 +92,20 @@ test('a small flush checks the neighbors of its keys, and keeps other hidden row
     flush([rowAt(51), rowAt(60), rowAt(150, 0, REMOVAL)]);
     t.throws(() => get(partitionId(0), keyAt(hidden)), isHidden);
     t.throws(() => flush([rowAt(beside)]), isHidden);
+  }
+});
+
+test('a removal unlists the right key if another one has the same fingerprint', (t) => {
+  const { reader, flush } = createBareTables(t);
+  const fingerprintOf = (index: number) => hashOfKey(partitionId(0), keyAt(index)) & 0xffff;
+  let twin = 2;
+  while (fingerprintOf(twin) !== fingerprintOf(0)) twin++;
+  const kept = [rowAt(0), rowAt(1)];
+  flush([...kept, rowAt(twin)]);
+  for (const state of ['stored', 'absent']) {
+    flush([rowAt(twin, 0, REMOVAL)]);
+    const found = reader.scanOutlines({ ...allKeys, partitions: [partitionId(0)] });
+    t.deepEqual(found.map(nameOf), kept.map(nameOf), `the removed key was ${state}`);
   }
 });
 

@@ -210,6 +210,12 @@ export class KeyTable {
       .run(partitionOfKeyspace(keyspaceId), transientBlobOf(key), valueId, sealed);
   }
 
+  /** Removes a row unless its record is in the value table. Returns `true` if it was removed. */
+  removeInline(keyspaceId: KeyspaceId, key: RecordKey): boolean {
+    const partition = partitionOfKeyspace(keyspaceId);
+    return this.statements.removeInline().run(partition, transientBlobOf(key)).changes === 1;
+  }
+
   remove(keyspaceId: KeyspaceId, key: RecordKey): void {
     this.statements.remove().run(partitionOfKeyspace(keyspaceId), transientBlobOf(key));
   }
@@ -299,6 +305,7 @@ function statementsOf(database: Database.Database, table: string, ofRun: string)
       database,
       `REPLACE INTO ${table} (partition, key, value_id, sealed) VALUES (?, ?, ?, ?)`,
     ),
+    removeInline: prepareLazily(database, `DELETE ${ofKey} AND value_id = 0`),
     remove: prepareLazily(database, `DELETE ${ofKey}`),
   };
 }

@@ -5,6 +5,7 @@
  * 1. The fingerprints of unchanged keys are copied from the manifest, so a hidden row stays listed.
  * 2. A key is added or removed only between neighbors that are verified against the manifest. Its
  *    fingerprint therefore never lands on the wrong side of a hidden row, which would mislead salvage.
+ *    The exception is the removal of a row whose fingerprint is unique, and so gives its position.
  */
 import type { RecordKey } from '../../../lib/core/base/address.ts';
 import { NO_BYTES } from '../../../lib/core/base/bytes.ts';
@@ -36,6 +37,52 @@ interface Place {
 
 /** @param changes Sorted changes that all belong to the segment. */
 export function writeSegment(
+  run: KeyRun,
+  segment: Segment,
+  changes: readonly TableChange[],
+  values: ValueTable,
+): void {
+  const rest = changes.some(removes) ? removeUnique(run, segment, changes) : changes;
+  // The removals may have merged the segment with its neighbor.
+  if (rest.length > 0)
+    writeVerified(run, rest === changes ? segment : run.at(rest[0]!.key), rest, values);
+}
+
+/**
+ * Removes small records without reading their segment, which a handover would otherwise do for the
+ * entire table. It stops at the first large record, because the neighboring ones are probably large too.
+ * @returns the remaining changes
+ */
+function removeUnique(
+  run: KeyRun,
+  segment: Segment,
+  changes: readonly TableChange[],
+): readonly TableChange[] {
+  const list = { fingerprints: '', partitions: '' };
+  let keptEnd = 0;
+  let isInline = true;
+  const rest = changes.filter((change) => {
+    if (!isInline || !removes(change)) return true;
+    const { keyspaceId, key } = change;
+    const partition = partitionOfKeyspace(keyspaceId);
+    const keyHash = hashOfKey(keyspaceId, key);
+    const index = indexOfKey(segment, partition, keyHash);
+    if (index < keptEnd || indexOfKey(segment, partition, keyHash, index + 1) >= 0) return true;
+    isInline = run.table.removeInline(keyspaceId, key);
+    if (!isInline) return true;
+    list.fingerprints += segment.fingerprints.slice(keptEnd, index);
+    list.partitions += segment.partitions.slice(keptEnd, index);
+    keptEnd = index + 1;
+    return false;
+  });
+  if (keptEnd === 0) return changes;
+  list.fingerprints += segment.fingerprints.slice(keptEnd);
+  list.partitions += segment.partitions.slice(keptEnd);
+  run.replace(segment, list, null);
+  return rest;
+}
+
+function writeVerified(
   run: KeyRun,
   segment: Segment,
   changes: readonly TableChange[],
