@@ -467,7 +467,7 @@ test('counts are exact if coordinators split their groups of partitions', async 
       new Promise((resolve, reject) => startSplitScan(wanted, settings, resolve, reject)),
   };
   Object.assign(client, spies);
-  Object.assign(environmentOf(shop.map).client, { scan: spies.scan });
+  Object.assign(Reflect.get(environmentOf(shop.map), 'client') as Client, { scan: spies.scan });
   await shop.total();
   await shop.cluster.run(30_000);
   t.is(await shop.total(), 3);

@@ -12,17 +12,15 @@ import { partitionOf } from '../../core/ring/ring.ts';
 import { type PartitionGroup, partitionGroups } from '../../core/scan/partition-groups.ts';
 import { countRequest } from '../bucket/scan.ts';
 import type { RequestSettings } from '../client/client.ts';
+import { FIRST_PARALLEL_COUNT, firstSliceLength } from './first-slices.ts';
 import { currentItem } from './item.ts';
 import type { ItemScan } from './item-reads.ts';
 import { type ItemScanEnvironment, readListedItem, scanItemBatches } from './item-scan.ts';
 
 /**
- * The first slices are small and concurrent, so a small map takes one round trip, and a node learns
- * which groups it can read together. Few of the larger slices are in flight at a time, because other
- * requests wait behind them. `countMax` limits the keys that a node reads, so a slice that the nodes
- * have summarized can be much longer.
+ * Few of the later slices are in flight at a time, because other requests wait behind them. `countMax`
+ * limits the keys that a node reads, so a slice that the nodes have summarized can be much longer.
  */
-export const FIRST_SLICES = { countMax: 64, parallelCount: 64 } as const;
 const LATER_SLICES = { countMax: 1024, parallelCount: 4 };
 
 /** The position of a count in one group. `from` is `null` once the group is complete or was split. */
@@ -79,8 +77,8 @@ export async function countItems(
     while (waiting.length > 0) {
       const cursors = waiting.splice(0);
       if (cursors.length > 1) {
-        await inParallel(cursors, FIRST_SLICES.parallelCount, (cursor) =>
-          countSlice(cursor, FIRST_SLICES.countMax),
+        await inParallel(cursors, FIRST_PARALLEL_COUNT, (cursor) =>
+          countSlice(cursor, firstSliceLength(cursor.partitions, ring.partitionCount)),
         );
       }
       await inParallel(cursors, LATER_SLICES.parallelCount, async (cursor) => {

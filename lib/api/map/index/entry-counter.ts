@@ -11,7 +11,7 @@
 import { keyAfter, type PartitionId, type RecordKey } from '../../../core/base/address.ts';
 import { countRequest } from '../../bucket/scan.ts';
 import type { RequestSettings, ScanResult } from '../../client/client.ts';
-import { FIRST_SLICES } from '../item-count.ts';
+import { FIRST_PARALLEL_COUNT, firstSliceLength } from '../first-slices.ts';
 import type { Sequencer } from '../sequencer.ts';
 import type { SequencerEnvironment } from '../sequencer-parts.ts';
 import { type Steps, wait } from '../steps.ts';
@@ -129,7 +129,7 @@ export class EntryCounter {
       const parts = ranges.flatMap((range) => splitByGroup(client, range, attempt.settings));
       const rest = parts.length === 1 ? parts.splice(0) : [];
       const begin = (part: GroupRange) => this.countPart(attempt, part, tally, rest);
-      if (!(yield* everyInParallel(parts, FIRST_SLICES.parallelCount, begin))) return 'retry';
+      if (!(yield* everyInParallel(parts, FIRST_PARALLEL_COUNT, begin))) return 'retry';
       const countPart = (part: GroupRange) => this.countPart(attempt, part, tally, null);
       if (!(yield* everyInParallel(rest, PARALLEL_COUNT, countPart))) return 'retry';
     } finally {
@@ -162,7 +162,8 @@ export class EntryCounter {
     };
     const countEach = (): Steps<boolean> =>
       everyPartition({ partitions, from, to }, (one) => this.countPart(attempt, one, tally, rest));
-    const countMax = rest === null ? SLICE_LENGTH : FIRST_SLICES.countMax;
+    const countMax =
+      rest === null ? SLICE_LENGTH : firstSliceLength(partitions, client.ring.partitionCount);
     while (from < to) {
       if (rest !== null && from > part.from) {
         rest.push({ partitions, from, to });
