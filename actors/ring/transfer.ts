@@ -74,6 +74,8 @@ interface TransfersOptions {
   readonly losses: Pick<LossDetector, 'isGone' | 'detectLoss'>;
   readonly ids: Pick<RequestIds, 'take'>;
   readonly limits: Pick<Limits, 'mailboxBytesMax'>;
+  /** Overrides {@link SPLIT_COUNT_MIN}. */
+  readonly splitCountMin?: number;
 }
 
 /** A node's counters for partition transfers during ring changes. */
@@ -138,6 +140,8 @@ interface Batch extends Read {
 export const READ_COUNT_MAX = 4;
 /** The maximum number of partitions in a request, each of which it must list. */
 const PARTITION_COUNT_MAX = 1024;
+/** Up to this many partitions stay in one stream, because each stream costs its source a pass. */
+const SPLIT_COUNT_MIN = 32;
 const BATCH_BYTES_MAX = 256 * 1024;
 /** A batch uses at most this fraction of the mailbox, so that all batches in flight fit. */
 const MAILBOX_FRACTION = 1 / 8;
@@ -356,11 +360,13 @@ export class Transfers {
   }
 
   /**
-   * Selects the transfers for one request to a source. It leaves enough for the other requests in
-   * flight, which hide the latency and spread the load.
+   * Selects the transfers for one request to a source. Many transfers are split into several
+   * streams, which hide the latency and spread the load.
    */
   private servedBy(source: ActorAddress, group: readonly Transfer[]): Transfer[] {
-    const countMax = Math.min(PARTITION_COUNT_MAX, this.transfers.size / READ_COUNT_MAX);
+    const { splitCountMin = SPLIT_COUNT_MIN } = this.options;
+    const share = Math.max(splitCountMin, this.transfers.size / READ_COUNT_MAX);
+    const countMax = Math.min(PARTITION_COUNT_MAX, share);
     const served: Transfer[] = [];
     for (const transfer of group) {
       if (this.bestSourcesOf(transfer).includes(source)) served.push(transfer);

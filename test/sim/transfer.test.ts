@@ -26,6 +26,8 @@ class JoinFixture {
     replication,
     threads: 2,
     steward: 'off',
+    // A small mailbox divides each transfer into several batches.
+    limits: { mailboxBytesMax: 128 * 1024 },
   });
   readonly keys: readonly RecordKey[];
   private changeCount = 0;

@@ -79,6 +79,7 @@ class TransferFixture extends LinkedMachines<TestNode> {
       trees: { isComplete: () => false, factorsOf: () => [], markCorrupt: () => true },
       peers: { healthOf: (peer) => (this.down.has(peer) ? 'down' : 'up') },
       limits: { mailboxBytesMax: 2048 },
+      splitCountMin: 1,
     });
     return Object.assign(machine, { transfers });
   }
