@@ -29,10 +29,17 @@ export class SalvageFixture {
   readonly file: string;
   /** The current value of each record by its index, or `null` if it was removed. */
   readonly model = new Map<number, string | null>();
+  private readonly partitionCount: number;
   private readonly keyLength: number;
 
   /** @param keyLength Long keys give a small store a deep tree. */
-  constructor(t: Parameters<typeof temporaryFolder>[0], count = 600, keyLength = 400) {
+  constructor(
+    t: Parameters<typeof temporaryFolder>[0],
+    count = 600,
+    keyLength = 400,
+    partitionCount = 2,
+  ) {
+    this.partitionCount = partitionCount;
     this.folder = temporaryFolder(t);
     this.file = path.join(this.folder, 'a.db');
     this.keyLength = keyLength;
@@ -51,7 +58,12 @@ export class SalvageFixture {
   }
 
   options(change: Partial<NodeStoreOptions> = {}): NodeStoreOptions {
-    return storeOptions(this.file, { limits: defaultLimits, hasPeers: false, ...change });
+    return storeOptions(this.file, {
+      limits: defaultLimits,
+      hasPeers: false,
+      partitionCount: this.partitionCount,
+      ...change,
+    });
   }
 
   open(change: Partial<NodeStoreOptions> = {}): NodeStore {
@@ -59,7 +71,10 @@ export class SalvageFixture {
   }
 
   addressOf(index: number): [PartitionId, RecordKey] {
-    return [partitionId(index % 2), keyOf(`key ${100_000 + index}`.padEnd(this.keyLength, '-'))];
+    return [
+      partitionId(index % this.partitionCount),
+      keyOf(`key ${100_000 + index}`.padEnd(this.keyLength, '-')),
+    ];
   }
 
   write(store: NodeStore, index: number, value: string | null): void {
@@ -69,13 +84,13 @@ export class SalvageFixture {
   }
 
   /** Changes some records, and leaves these commits only in the log. */
-  crashAfterWrites(): void {
+  crashAfterWrites(stop = (store: NodeStore) => store.discard()): void {
     const store = this.open();
     for (let index = 0; index < this.model.size; index += 7) {
       this.write(store, index, index % 3 === 0 ? null : `logged ${index}`);
       store.commit();
     }
-    store.discard();
+    stop(store);
   }
 
   query<Row>(sql: string): Row[] {

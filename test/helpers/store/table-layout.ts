@@ -60,7 +60,12 @@ export function replicasIn<Row extends RawRow>(
 ): (PartitionKey & { record: Buffer; rows: Row[] })[] {
   const values = new Map(parsed.get(tables.values)!.map((row) => [row.id, row]));
   return parsed.get(tables.records)!.map((row) => {
-    const [key, partition, valueId, sealed] = row.columns as [Buffer, PartitionId, number, Buffer];
+    const [first, second, valueId, sealed] = row.columns as [unknown, unknown, number, Buffer];
+    // In formats 6 to 9, the partition precedes the key.
+    const [key, partition] = (Buffer.isBuffer(first) ? [first, second] : [second, first]) as [
+      Buffer,
+      PartitionId,
+    ];
     const value = values.get(valueId);
     return {
       partition,

@@ -7,16 +7,21 @@ import { behindEntry, readGaps, removeGap } from '../../../lib/core/store/gaps.t
 import { unconfirmedOf } from '../../../lib/core/store/unconfirmed.ts';
 import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
 import { WAL_FRAME_HEAD_BYTES } from '../../../workers/store/sqlite-wal.ts';
-import { PAGE_SIZE, USER_VERSION_OFFSET } from '../../../workers/store/store-format.ts';
+import {
+  PAGE_SIZE,
+  STORE_FORMAT_VERSION_MAX,
+  USER_VERSION_OFFSET,
+} from '../../../workers/store/store-format.ts';
 import { MetaWriter, readMeta } from '../../../workers/store/store-meta.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { SalvageFixture } from '../../helpers/store/salvage-fixture.ts';
-import { unpackStore } from '../../helpers/store/store-archive.ts';
+import { archivedRecords, unpackStore } from '../../helpers/store/store-archive.ts';
 import {
   bytesOf,
   damageText,
   keyOf,
   partitionId,
+  spaceOf,
   textOf,
   untilDurable,
 } from '../../helpers/store/store-fixture.ts';
@@ -240,9 +245,9 @@ test('salvage does not hide a rollback or adopt the file of another node', (t) =
 
 test('a flipped bit of the format version is corruption, and a newer file is rejected unchanged', (t) => {
   const fixture = new SalvageFixture(t, 10);
-  // Bit 0 turns format 6 into 7, which is harmless. The first salvage raises the format to 9.
+  // The second list applies to the format that salvage writes.
   for (const bits of [
-    [1, 2, 3, 19, 31],
+    [0, 1, 2, 3, 19, 31],
     [0, 1, 3, 4],
   ]) {
     const intact = fixture.files();
@@ -254,7 +259,9 @@ test('a flipped bit of the format version is corruption, and a newer file is rej
   }
   const database = new Database(fixture.file);
   const meta = readMeta(database);
-  new MetaWriter(database.exec('PRAGMA user_version = 10')).write(meta);
+  new MetaWriter(database.exec(`PRAGMA user_version = ${STORE_FORMAT_VERSION_MAX + 1}`)).write(
+    meta,
+  );
   database.close();
   const files = fixture.files();
   t.throws(() => fixture.open(), { code: 'RINGLET_FORMAT_NEWER' });
@@ -274,23 +281,28 @@ test('a corrupt file of formats 1 to 5 is not mistaken for an empty store', (t) 
   }
 });
 
-test('salvage reads the archives of formats 7 to 9, with their split records and gaps', (t) => {
+test('salvage reads the archives of formats 6 to 9, with their split records and gaps', (t) => {
   const fixture = new SalvageFixture(t, 0);
   for (const [format, lost] of [
+    [6, []],
     [7, []],
     [8, ['lost']],
     [9, ['lost']],
   ] as const) {
     fixture.restore(new Map());
     unpackStore(format, fixture.folder);
-    fixture.open().close();
     fixture.damage(1);
-    const store = fixture.open();
+    const store = fixture.open({ partitionCount: 8 });
     t.regex(store.openReport.detail, /all records were intact/);
     t.deepEqual(
       readGaps(store.notes).map(({ from }) => from),
       lost,
     );
+    for (const { space, partition, key, record } of archivedRecords())
+      t.true(
+        textOf(spaceOf(store, space).get(partitionId(partition), keyOf(key))) === textOf(record),
+        key,
+      );
     t.is([...unconfirmedOf(store)].length, format === 9 ? 1 : 0);
     store.close();
   }

@@ -6,7 +6,7 @@
  * manifest therefore loses nothing.
  */
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
-import { hashOfKey, keyFingerprint } from '../../../lib/core/store/key-hash.ts';
+import { hashOfKey } from '../../../lib/core/store/key-hash.ts';
 import {
   keyspaceIdOf,
   PARTITION_COUNT_MAX,
@@ -22,17 +22,26 @@ import { tableNames } from '../tables/key-table.ts';
 import { bytesOf } from '../tables/statements.ts';
 import { manifestRanges } from './manifest-ranges.ts';
 import {
+  boundOf,
   isIndexBelow,
   type KeyRange,
-  keyAt,
-  keyspaceAt,
   positionOf,
+  type RecordOrder,
   successorOf,
+  tagAt,
+  tagOf,
 } from './positions.ts';
 
 export interface FoundRow extends IndexRow {
+  readonly tag: number;
   readonly entry: TableEntry;
   readonly sealed: Uint8Array;
+}
+
+export interface SurveyedFile {
+  readonly pages: StorePages;
+  readonly tree: PageTree;
+  readonly order: RecordOrder;
 }
 
 /** Rows with verified keys and ranges with missing rows, and `undefined` wherever the survey may pause. */
@@ -52,14 +61,13 @@ export class KeySurvey {
 
   /** @param isLogged Returns true if the write-ahead log supersedes the row at a position. */
   constructor(
-    pages: StorePages,
-    tree: PageTree,
+    { pages, tree, order }: SurveyedFile,
     space: SpaceName,
     isLogged: (position: string) => boolean,
   ) {
     this.firstKeyspace = keyspaceIdOf(space, 0 as PartitionId);
-    this.ranges = manifestRanges(tree, pages.rootOf('manifest'));
-    this.scan = new IndexScan(tree, (row) => decodeRow(space, row)).rows([
+    this.ranges = manifestRanges(order, tree, pages.rootOf('manifest'));
+    this.scan = new IndexScan(tree, (row) => decodeRow(order, space, row)).rows([
       pages.rootOf(tableNames[space]),
     ]);
     this.isTorn = pages.file.isTorn;
@@ -67,16 +75,16 @@ export class KeySurvey {
   }
 
   *run(): Findings {
-    const start = positionOf(this.firstKeyspace);
-    const end = positionOf(this.firstKeyspace + PARTITION_COUNT_MAX);
+    const start = boundOf(this.firstKeyspace);
+    const end = boundOf(this.firstKeyspace + PARTITION_COUNT_MAX);
     yield* this.advance();
-    for (const { from, to, fingerprints } of this.ranges) {
+    for (const { from, to, tags } of this.ranges) {
       if (from >= end) return;
       yield;
       if (to <= start) continue;
-      const range = { from: from < start ? start : from, to: to > end ? end : to, fingerprints };
-      if (fingerprints) yield* this.compareWithSegment(range, fingerprints);
-      else if (fingerprints === null || this.hasRowIn(range)) yield* this.followPages(range);
+      const range = { from: from < start ? start : from, to: to > end ? end : to, tags };
+      if (tags?.length) yield* this.compareWithSegment(range, tags);
+      else if (tags === null || this.hasRowIn(range)) yield* this.followPages(range);
     }
   }
 
@@ -100,11 +108,11 @@ export class KeySurvey {
   /** Surveys a range for which the manifest has no intact segment. */
   private *followPages(range: KeyRange): Findings {
     // Torn pages can lack rows although each of them is intact.
-    if (this.isTorn) yield { ...range, fingerprints: null };
+    if (this.isTorn) yield { ...range, tags: null };
     for (let { from } = range; ; ) {
       const row = this.hasRowIn(range) ? this.next : null;
       const to = row?.position ?? range.to;
-      if (this.holes.size > 0 && !this.isTorn && from < to) yield { from, to, fingerprints: null };
+      if (this.holes.size > 0 && !this.isTorn && from < to) yield { from, to, tags: null };
       if (row === null) return;
       yield row;
       from = successorOf(row.position);
@@ -112,14 +120,14 @@ export class KeySurvey {
     }
   }
 
-  private *compareWithSegment(range: KeyRange, listed: string): Findings {
-    const found: string[] = [];
+  private *compareWithSegment(range: KeyRange, listed: readonly number[]): Findings {
+    const found: FoundRow[] = [];
     const holes = new Set(this.holes);
     let hasUnlisted = false;
     while (this.hasRowIn(range)) {
-      const { position } = this.next!;
-      if (listed.includes(fingerprintAt(position))) {
-        found.push(position);
+      const { position, tag } = this.next!;
+      if (listed.includes(tag)) {
+        found.push(this.next!);
         yield this.next!;
       } else hasUnlisted ||= !this.isLogged(position);
       yield* this.advance();
@@ -127,16 +135,19 @@ export class KeySurvey {
     }
     const missing = hasUnlisted ? null : missingRanges(range, listed, found);
     // An unlisted row may have been deleted. Its page is then outdated, and so may its neighbors be.
-    if (missing === null) return yield { ...range, fingerprints: null };
+    if (missing === null) return yield { ...range, tags: null };
     const corrupt = [...holes].flatMap(({ corruptRows }) => corruptRows).sort(byPosition);
     for (const part of missing) yield* narrowToRows(part, corrupt);
   }
 }
 
 export function decodeRow(
+  order: RecordOrder,
   space: SpaceName,
-  [partition, keyBytes, valueId, sealed]: Column[],
+  [first, second, valueId, sealed]: Column[],
 ): FoundRow | null {
+  const [keyBytes, partition] =
+    order === 'key' && space === 'records' ? [first, second] : [second, first];
   if (!isIndexBelow(partition, PARTITION_COUNT_MAX) || !Buffer.isBuffer(keyBytes)) return null;
   const keyspaceId = keyspaceIdOf(space, partition as PartitionId);
   const key = keyBytes.toString('latin1') as RecordKey;
@@ -151,40 +162,40 @@ export function decodeRow(
     valueId: Number(valueId),
   });
   return {
-    position: positionOf(keyspaceId, key),
+    position: positionOf(order, keyspaceId, key),
+    tag: tagOf(partition, keyHash),
     entry,
     sealed: bytes,
     isIntact: entry.record !== CORRUPT,
   };
 }
 
-export function fingerprintAt(position: string): string {
-  return keyFingerprint(keyspaceAt(position), keyAt(position));
-}
-
-/** Returns the range that contains only one key. */
+/** Returns the range that contains only one row. */
 export function rangeOfKey(position: string): KeyRange {
-  return { from: position, to: successorOf(position), fingerprints: fingerprintAt(position) };
+  return { from: position, to: successorOf(position), tags: [tagAt(position)] };
 }
 
 /** Returns what is missing between the rows of a segment, or `null` if they contradict it. */
 function missingRanges(
   segment: KeyRange,
-  listed: string,
-  found: readonly string[],
+  listed: readonly number[],
+  found: readonly FoundRow[],
 ): KeyRange[] | null {
+  if (found.length === listed.length)
+    return found.every(({ tag }, index) => tag === listed[index]) ? [] : null;
   // Keys can share a fingerprint, so each row has an earliest and a latest possible place in the list.
   const latest = new Array<number>(found.length + 1).fill(listed.length);
   for (let index = found.length - 1; index >= 0; index--) {
-    latest[index] = listed.slice(0, latest[index + 1]).lastIndexOf(fingerprintAt(found[index]!));
+    latest[index] = listed.slice(0, latest[index + 1]).lastIndexOf(found[index]!.tag);
     if (latest[index]! < 0) return null;
   }
   const ranges: KeyRange[] = [];
   let [from, start] = [segment.from, 0];
-  for (const [index, to] of [...found, segment.to].entries()) {
-    const fingerprints = listed.slice(start, latest[index]);
-    if (fingerprints !== '' && from < to) ranges.push({ from, to, fingerprints });
-    [from, start] = [successorOf(to), listed.indexOf(fingerprintAt(to), start) + 1];
+  for (const [index, row] of [...found, null].entries()) {
+    const to = row?.position ?? segment.to;
+    const tags = listed.slice(start, latest[index]);
+    if (tags.length > 0 && from < to) ranges.push({ from, to, tags });
+    if (row !== null) [from, start] = [successorOf(to), listed.indexOf(row.tag, start) + 1];
   }
   return ranges;
 }
@@ -192,6 +203,5 @@ function missingRanges(
 /** Replaces a range with its corrupt rows if their keys account for all that is missing. */
 function narrowToRows(range: KeyRange, corrupt: readonly FoundRow[]): (FoundRow | KeyRange)[] {
   const inside = corrupt.filter(({ position }) => range.from <= position && position < range.to);
-  const fingerprints = inside.map(({ position }) => fingerprintAt(position)).join('');
-  return fingerprints === range.fingerprints ? inside : [range];
+  return inside.map(({ tag }) => tag).join() === range.tags?.join() ? inside : [range];
 }

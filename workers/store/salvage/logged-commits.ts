@@ -37,7 +37,8 @@ export function* readLoggedCommits(
   const { starts, endNumber, corruptCount } = yield* readLogBounds(options);
   const firstNumber = Math.min(...starts);
   // Without the metadata row, the log shows what was flushed: a file is reused only after its commits
-  // are in the tables, and deleted only by a clean shutdown. The unknown boot counts as a power loss.
+  // are in the tables, and deleted only by a shutdown that has flushed them.
+  // The unknown boot counts as a power loss.
   const isClean = starts.length === 0;
   const writtenNumber = isClean ? recordedNumber : firstNumber;
   const old = pages.meta ?? {

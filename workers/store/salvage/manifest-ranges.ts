@@ -1,11 +1,24 @@
 /** Reads what a possibly corrupt key manifest proves about the keys of a store. */
-import { KEYSPACE_COUNT, partitionOfKeyspace } from '../../../lib/core/store/keyspace-id.ts';
+import {
+  KEYSPACE_COUNT,
+  PARTITION_COUNT_MAX,
+  partitionOfKeyspace,
+} from '../../../lib/core/store/keyspace-id.ts';
 import type { Column } from '../pages/btree-page.ts';
 import { Hole, type IndexRow, IndexScan } from '../pages/index-scan.ts';
 import type { PageTree } from '../pages/page-tree.ts';
 import { decodeSegment } from '../tables/key-manifest.ts';
 import { END_KEY } from '../tables/statements.ts';
-import { isIndexBelow, type KeyRange, keyAt, keyspaceAt, positionOf } from './positions.ts';
+import {
+  boundOf,
+  isIndexBelow,
+  isInSharedRun,
+  type KeyRange,
+  keyAt,
+  type RecordOrder,
+  runAt,
+  tagOf,
+} from './positions.ts';
 
 interface SegmentRow extends IndexRow {
   readonly sealed: Buffer;
@@ -15,14 +28,18 @@ interface SegmentRow extends IndexRow {
  * Yields consecutive ranges that cover all positions: one for each intact segment, and one for the
  * space between two of them, whose keys are unknown if a segment may be missing there.
  */
-export function* manifestRanges(tree: PageTree, root: number): Generator<KeyRange, void> {
-  let from = positionOf(0);
+export function* manifestRanges(
+  order: RecordOrder,
+  tree: PageTree,
+  root: number,
+): Generator<KeyRange, void> {
+  let from = boundOf(0);
   let mayLackSegment = false;
   const rangeUpTo = (to: string): KeyRange => {
     const isEmpty = !mayLackSegment && !tree.file.isTorn && keyAt(from) === '' && keyAt(to) === '';
-    return { from, to, fingerprints: isEmpty ? '' : null };
+    return { from, to, tags: isEmpty ? [] : null };
   };
-  for (const segment of readSegments(tree, root)) {
+  for (const segment of readSegments(order, tree, root)) {
     if (segment === null || segment.from < from) {
       mayLackSegment = true;
       continue;
@@ -32,22 +49,26 @@ export function* manifestRanges(tree: PageTree, root: number): Generator<KeyRang
     from = segment.to;
     mayLackSegment = false;
   }
-  yield rangeUpTo(positionOf(KEYSPACE_COUNT));
+  yield rangeUpTo(boundOf(KEYSPACE_COUNT));
 }
 
 /** Yields the intact segments, and `null` wherever one is corrupt or may be missing. */
-function* readSegments(tree: PageTree, root: number): Generator<KeyRange | null> {
+function* readSegments(
+  order: RecordOrder,
+  tree: PageTree,
+  root: number,
+): Generator<KeyRange | null> {
   let previous: SegmentRow | null = null;
   let hasHole = false;
   for (const row of new IndexScan(tree, decodeRow).rows([root])) {
     if (row instanceof Hole) hasHole = true;
     else if (row !== undefined) {
-      if (previous !== null) yield verify(previous, row.position);
+      if (previous !== null) yield verify(order, previous, row.position);
       if (hasHole) yield null;
       [previous, hasHole] = [row, false];
     }
   }
-  if (previous !== null) yield verify(previous, positionOf(KEYSPACE_COUNT));
+  if (previous !== null) yield verify(order, previous, boundOf(KEYSPACE_COUNT));
   if (hasHole) yield null;
 }
 
@@ -59,13 +80,24 @@ function decodeRow([keyspaceId, key, sealed]: Column[]): SegmentRow | null {
     !Buffer.isBuffer(sealed)
   )
     return null;
-  return { position: positionOf(keyspaceId, key.toString('latin1')), sealed, isIntact: true };
+  return { position: boundOf(keyspaceId, key.toString('latin1')), sealed, isIntact: true };
 }
 
-function verify({ position: from, sealed }: SegmentRow, next: string): KeyRange | null {
-  const keyspaceId = keyspaceAt(from);
-  const to = keyspaceAt(next) === keyspaceId ? next : positionOf(keyspaceId + 1);
-  const run = { keyspaceId, partition: partitionOfKeyspace(keyspaceId) };
+function verify(
+  order: RecordOrder,
+  { position: from, sealed }: SegmentRow,
+  next: string,
+): KeyRange | null {
+  const keyspaceId = runAt(from);
+  const isShared = isInSharedRun(order, keyspaceId);
+  const to =
+    runAt(next) === keyspaceId ? next : boundOf(isShared ? PARTITION_COUNT_MAX : keyspaceId + 1);
+  const run = { keyspaceId, partition: isShared ? null : partitionOfKeyspace(keyspaceId) };
   const segment = decodeSegment(run, keyAt(from), keyAt(to) || END_KEY, sealed);
-  return segment && { from, to, fingerprints: segment.fingerprints };
+  if (segment === null) return null;
+  const { partitions, fingerprints } = segment;
+  const tags = Array.from({ length: partitions.length }, (_, index) =>
+    tagOf(partitions.charCodeAt(index), fingerprints.charCodeAt(index)),
+  );
+  return { from, to, tags };
 }

@@ -12,7 +12,7 @@ import { readBtreePage, readRow } from '../pages/btree-page.ts';
 import { byPosition } from '../pages/index-scan.ts';
 import type { PageTree } from '../pages/page-tree.ts';
 import { decodeRow, type FoundRow } from './key-survey.ts';
-import { type KeyRange, keyAt, keyspaceAt } from './positions.ts';
+import { type KeyRange, keyAt, keyspaceAt, type RecordOrder } from './positions.ts';
 import type { ValueLookup } from './value-lookup.ts';
 
 interface OrphanedRow extends FoundRow {
@@ -29,6 +29,7 @@ export interface OrphanedKey {
 
 /** Merges the rows of all orphans in key order. It holds only the pages that span the current key. */
 export class OrphanedRows {
+  private readonly order: RecordOrder;
   private readonly tree: PageTree;
   private readonly values: ValueLookup;
   /** The unread pages with the positions of their first rows, in descending order. */
@@ -36,7 +37,8 @@ export class OrphanedRows {
   /** The remaining rows of the pages that have been read, in descending order. */
   private readonly rows: OrphanedRow[] = [];
 
-  constructor(tree: PageTree, values: ValueLookup) {
+  constructor(order: RecordOrder, tree: PageTree, values: ValueLookup) {
+    this.order = order;
     this.tree = tree;
     this.values = values;
   }
@@ -82,7 +84,7 @@ export class OrphanedRows {
     return (readBtreePage(file, page, 'index')?.cells ?? []).flatMap((cell) => {
       const columns = readRow(file, cell);
       for (const space of spaceNames) {
-        const row = decodeRow(space, columns);
+        const row = decodeRow(this.order, space, columns);
         if (row?.isIntact) return { ...row, page };
       }
       return [];

@@ -2,7 +2,8 @@
  * Salvage rebuilds a corrupt store from its verifiable rows and its write-ahead log, and records what is
  * missing as gaps (`lib/core/store/gaps.ts`). It streams the rows, so apart from the log's keys and the new
  * file's manifest, it keeps only a few numbers per page, and one key per orphaned page, in memory.
- * Formats 1 to 5 are quarantined
+ *
+ * It reads format 6 and later, and always writes the current format. Formats 1 to 5 are quarantined
  * instead: they have no manifest, and an unreadable sorted run would uncover older versions.
  *
  * Invariants:
@@ -19,7 +20,6 @@ import { salvagedSuffix, scratchSuffix } from '../../wal/file-names.ts';
 import { HighWaterMarkFile } from '../high-water-mark.ts';
 import { hasFreeSpace } from '../legacy/migration.ts';
 import type { NodeStoreOptions } from '../node-store.ts';
-import type { PageTree } from '../pages/page-tree.ts';
 import { StorePages } from '../pages/store-pages.ts';
 import { ReplacementFile } from '../replacement-file.ts';
 import { isDiskFull, writeReason } from '../store-errors.ts';
@@ -29,10 +29,11 @@ import type { TableChange } from '../tables/record-tables.ts';
 import { bytesOf } from '../tables/statements.ts';
 import { examineBlocks } from '../unreadable-blocks.ts';
 import { installSalvagedFile } from './installation.ts';
-import { KeySurvey } from './key-survey.ts';
+import { KeySurvey, type SurveyedFile } from './key-survey.ts';
 import { readLoggedCommits } from './logged-commits.ts';
 import { OrphanedRows } from './orphaned-rows.ts';
 import { positionOf } from './positions.ts';
+import { findRecordOrder } from './record-order.ts';
 import { reportRow } from './salvage-report.ts';
 import { SalvagedRows } from './salvaged-rows.ts';
 import { salvageUserObjects } from './user-objects.ts';
@@ -62,9 +63,10 @@ export function* salvageStore(options: NodeStoreOptions, problem: string): DiskS
   const totalBytes = pages.file.pageCount * pages.file.pageSize;
   try {
     const tree = yield* pages.readTree();
+    const file = { pages, tree, order: yield* findRecordOrder(pages, tree) };
     const values = new ValueLookup(tree);
-    const orphans = new OrphanedRows(tree, values);
-    if (!(yield* isSalvageable(pages, tree, yield* orphans.load()))) {
+    const orphans = new OrphanedRows(file.order, tree, values);
+    if (!(yield* isSalvageable(file, yield* orphans.load()))) {
       yield* checkReadErrors(options, pages);
       return false;
     }
@@ -75,7 +77,7 @@ export function* salvageStore(options: NodeStoreOptions, problem: string): DiskS
     options.onSalvageProgress?.({ migratedBytes: 0, totalBytes });
     yield* values.load(pages.rootOf('value'));
     const { partitionCount = PARTITION_COUNT_MAX } = options;
-    const rows = new SalvagedRows({ pages, tree, values, orphans, log, partitionCount });
+    const rows = new SalvagedRows({ ...file, values, orphans, log, partitionCount });
     target.create(log.meta, options.diskPagesMax?.(), STORE_FORMAT_VERSION_MAX);
     const reportProgress = throttleProgress(() =>
       options.onSalvageProgress?.({
@@ -107,23 +109,19 @@ export function* salvageStore(options: NodeStoreOptions, problem: string): DiskS
   return true;
 }
 
-/** Returns true if the file is recognizable as a store of a current format. */
-function* isSalvageable(
-  pages: StorePages,
-  tree: PageTree,
-  hasOrphanedRows: boolean,
-): DiskSteps<boolean> {
+/** Returns true if the file is recognizable as a store of format 6 or later. */
+function* isSalvageable(file: SurveyedFile, hasOrphanedRows: boolean): DiskSteps<boolean> {
   // A newer release may keep these tables, but changes the checksum of the metadata row.
-  if (pages.mayBeNewer) return false;
+  if (file.pages.mayBeNewer) return false;
   if (hasOrphanedRows) return true;
   for (const space of spaceNames) {
-    for (const found of new KeySurvey(pages, tree, space, () => false).run()) {
+    for (const found of new KeySurvey(file, space, () => false).run()) {
       if (found === undefined) yield;
-      else if ('entry' in found || found.fingerprints !== null) return true;
+      else if ('entry' in found || found.tags !== null) return true;
     }
   }
   // A store that has never flushed has no row with a checksum, and all of its records are in the log.
-  return pages.isEmptyStore;
+  return file.pages.isEmptyStore;
 }
 
 /** Throws unless the blocks that salvage could not read are permanently unreadable. */
@@ -150,7 +148,7 @@ function* writeChanges(
       yield;
       continue;
     }
-    batch.set(positionOf(change.keyspaceId, change.key), change);
+    batch.set(positionOf('key', change.keyspaceId, change.key), change);
     bytes += bytesOf(change.record).length;
     if (batch.size < STEP_COUNT && bytes < STEP_BYTES) continue;
     flush();

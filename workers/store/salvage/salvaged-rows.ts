@@ -6,15 +6,14 @@ import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import {
   AMNESIA,
   behindEntry,
-  coversKey,
   entirePartitionGap,
   filledMarkOf,
   type Gap,
   gapEntry,
 } from '../../../lib/core/store/gaps.ts';
-import { keyFingerprint } from '../../../lib/core/store/key-hash.ts';
 import {
   keyspaceIdOf,
+  PARTITION_COUNT_MAX,
   partitionOfKeyspace,
   type SpaceName,
   spaceNames,
@@ -22,21 +21,18 @@ import {
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import { REMOVAL } from '../../../lib/core/store/removal-marker.ts';
 import { unconfirmedEntry } from '../../../lib/core/store/unconfirmed.ts';
-import type { PageTree } from '../pages/page-tree.ts';
-import type { StorePages } from '../pages/store-pages.ts';
 import { isSalvagedFormat, MANIFEST_FORMAT_VERSION } from '../store-format.ts';
 import type { TableChange } from '../tables/record-tables.ts';
-import { type FoundRow, fingerprintAt, KeySurvey, rangeOfKey } from './key-survey.ts';
+import { type FoundRow, KeySurvey, rangeOfKey, type SurveyedFile } from './key-survey.ts';
 import type { LoggedCommits } from './logged-commits.ts';
 import { lostFlags, mayHaveHeldGap, RECORD_COUNT_KEY } from './lost-metadata.ts';
 import type { OrphanedKey, OrphanedRows } from './orphaned-rows.ts';
-import { type KeyRange, keyAt, keyspaceAt, positionOf } from './positions.ts';
+import { boundOf, type KeyRange, keyAt, keyspaceAt, splitByPartition, tagAt } from './positions.ts';
+import { type NewGap, RecordGaps } from './record-gaps.ts';
 import { RollbackState } from './rollback-state.ts';
 import type { ValueLookup } from './value-lookup.ts';
 
-export interface SalvageSource {
-  readonly pages: StorePages;
-  readonly tree: PageTree;
+export interface SalvageSource extends SurveyedFile {
   readonly values: ValueLookup;
   readonly orphans: OrphanedRows;
   readonly log: LoggedCommits;
@@ -56,11 +52,13 @@ export class SalvagedRows {
   private hasLostHints = false;
   private hasLostMetadata = false;
   private readonly rollback = new RollbackState();
+  private readonly gaps: RecordGaps;
   private readonly source: SalvageSource;
   private readonly wasSalvaged: boolean;
 
   constructor(source: SalvageSource) {
     this.source = source;
+    this.gaps = new RecordGaps(source.order, source.log.index, source.partitionCount);
     const { meta, headerVersion } = source.pages;
     const format = meta?.formats[0] ?? headerVersion;
     this.wasSalvaged = format < MANIFEST_FORMAT_VERSION || isSalvagedFormat(format);
@@ -90,9 +88,9 @@ export class SalvagedRows {
   }
 
   private *rowsAndGaps(): Changes {
-    const { pages, tree, log, partitionCount } = this.source;
+    const { log } = this.source;
     for (const space of spaceNames) {
-      for (const found of new KeySurvey(pages, tree, space, this.isLogged).run()) {
+      for (const found of new KeySurvey(this.source, space, this.isLogged).run()) {
         if (found === undefined) yield;
         else if ('entry' in found) yield* this.copyRow(space, found);
         else yield* this.searchOrphans(space, found);
@@ -101,25 +99,27 @@ export class SalvagedRows {
     for (const { keyspaceId, key } of log.index.sorted.keys()) {
       yield { keyspaceId, key, record: log.index.get(keyspaceId, key)! };
     }
-    for (let partition = 0; log.mayHaveStaleRows && partition < partitionCount; partition++) {
-      yield* this.addGap(entirePartitionGap(partition as PartitionId), true);
+    if (log.mayHaveStaleRows) {
+      const allRecords = { from: boundOf(0), to: boundOf(PARTITION_COUNT_MAX), tags: null };
+      yield* this.recordLoss('records', allRecords, null);
     }
+    for (const gap of this.gaps.end()) yield* this.writeGap(gap);
     yield metadataRow(0 as PartitionId, RECORD_COUNT_KEY, REMOVAL);
   }
 
   /** Reads the keys a second time, to find those whose marks have the lost fingerprints. */
   private *restoreMarks(): Changes {
     const { rollback } = this;
-    const { pages, tree, log } = this.source;
+    const { log } = this.source;
     for (const space of ['records', 'hints'] as const) {
-      for (const found of new KeySurvey(pages, tree, space, this.isLogged).run()) {
+      for (const found of new KeySurvey(this.source, space, this.isLogged).run()) {
         if (found === undefined) yield;
         else if ('entry' in found) rollback.matchKey(keyspaceAt(found.position), found.entry.key);
       }
     }
     for (const { keyspaceId, key } of log.index.sorted.keys()) rollback.matchKey(keyspaceId, key);
     for (const [keyspaceId, key] of rollback.matchedMarks())
-      if (!this.isLogged(positionOf(keyspaceId, key))) yield { keyspaceId, key, record: PRESENT };
+      if (!log.index.has(keyspaceId, key)) yield { keyspaceId, key, record: PRESENT };
   }
 
   private readonly isLogged = (position: string): boolean =>
@@ -127,20 +127,20 @@ export class SalvagedRows {
 
   /** Copies what orphaned pages have of a range that its table lacks, and records the rest as lost. */
   private *searchOrphans(space: SpaceName, range: KeyRange): Changes {
-    let missing = range.fingerprints;
+    const missing = range.tags && [...range.tags];
     for (const found of this.source.orphans.keysIn(range)) {
       yield;
       if (found === undefined) continue;
       const { position, current } = found;
-      const fingerprint = fingerprintAt(position);
-      if (current !== undefined && missing?.includes(fingerprint)) {
-        missing = missing.replace(fingerprint, '');
+      const tag = tagAt(position);
+      if (current !== undefined && missing?.includes(tag)) {
+        missing.splice(missing.indexOf(tag), 1);
         yield* this.copyRow(space, current);
-      } else if (space === 'records' && missing?.includes(fingerprint) !== false) {
+      } else if (space === 'records' && missing?.includes(tag) !== false) {
         yield* this.keepUnconfirmed(found);
       }
     }
-    if (missing !== '') yield* this.recordLoss(space, { ...range, fingerprints: missing }, null);
+    if (missing?.length !== 0) yield* this.recordLoss(space, { ...range, tags: missing }, null);
   }
 
   private *keepUnconfirmed({ position, rows, current }: OrphanedKey): Changes {
@@ -173,10 +173,13 @@ export class SalvagedRows {
   }
 
   private *recordLoss(space: SpaceName, range: KeyRange, version: Gap['version']): Changes {
-    const { partitionCount } = this.source;
-    for (const lost of splitByPartition(range, partitionCount)) {
-      if (space === 'records') yield* this.addGap({ ...lost, version }, true);
-      else if (space === 'hints') this.hasLostHints = true;
+    if (space === 'records') {
+      for (const gap of this.gaps.add(range, version)) yield* this.writeGap(gap);
+      return;
+    }
+    const { order, partitionCount } = this.source;
+    for (const lost of splitByPartition(order, range, partitionCount)) {
+      if (space === 'hints') this.hasLostHints = true;
       else {
         this.hasLostMetadata = true;
         this.rollback.onLostMetadata(lost);
@@ -188,44 +191,24 @@ export class SalvagedRows {
           (this.wasSalvaged || lost.fingerprints !== null) &&
           mayHaveHeldGap(lost, partitionCount)
         ) {
-          yield* this.addGap(entirePartitionGap(lost.partition), false);
+          // The earlier gap may be newer than the logged commits, so they fill none of its keys.
+          yield* this.writeGap({ ...entirePartitionGap(lost.partition), filled: [] });
         }
       }
     }
   }
 
-  /** @param isNew True if the records were lost after the logged commits, which then supersede them. */
-  private *addGap(gap: Gap, isNew: boolean): Changes {
-    const { partition, fingerprints } = gap;
-    const logged = isNew ? this.loggedKeysIn(gap) : [];
-    if (logged.map((key) => keyFingerprint(partition, key)).join('') === fingerprints) return;
-    const filled = logged.filter((key) => coversKey(gap, key));
+  private *writeGap(gap: NewGap): Changes {
+    const { partition, fingerprints, filled } = gap;
     if (fingerprints === null) this.unknownCount++;
     else this.lostCount += Math.max(0, fingerprints.length - filled.length);
-    // The gap keeps all of its fingerprints, because a new key in the log can share one with a lost key.
     const { key: id, record } = gapEntry(gap, this.source.log.meta.writtenNumber);
     yield metadataRow(partition, id, record);
     for (const key of filled)
       yield metadataRow(partition, filledMarkOf({ ...gap, id }, key), PRESENT);
   }
-
-  private loggedKeysIn(gap: Gap): RecordKey[] {
-    return this.source.log.index.keysIn([gap.partition], gap.from, gap.to).map(({ key }) => key);
-  }
 }
 
 function metadataRow(partition: PartitionId, key: RecordKey, record: Uint8Array): TableChange {
   return { keyspaceId: keyspaceIdOf('notes', partition), key, record };
-}
-
-function* splitByPartition(
-  { from, to, fingerprints }: KeyRange,
-  partitionCount: number,
-): Generator<Gap> {
-  for (let start = from; start < to; start = positionOf(keyspaceAt(start) + 1)) {
-    const partition = partitionOfKeyspace(keyspaceAt(start));
-    if (partition >= partitionCount) return;
-    const end = keyspaceAt(to) === keyspaceAt(start) ? keyAt(to) : null;
-    yield { partition, from: keyAt(start), to: end, fingerprints, version: null };
-  }
 }
