@@ -1,18 +1,15 @@
 /** Examines the stores of a data directory that still have an older format, without opening them. */
 import fs from 'node:fs';
 import { isRingletError } from '../../lib/core/errors.ts';
-import { hasFreeSpace } from '../store/legacy/migration.ts';
+import { findSpaceShortage } from '../store/legacy/migration-space.ts';
 import { hasOlderFormat } from '../store/store-file.ts';
-import { blocksSuffix } from '../wal/file-names.ts';
 import { searchCluster } from './cluster-search.ts';
 import { storeFilesIn } from './directory-names.ts';
 import { locateNode } from './node-location.ts';
 
 /** Returns true if a store must be migrated, but its disk has no space for a second copy of it. */
 export function lacksMigrationSpace(directory: string): boolean {
-  return findOlderStores(directory).some(
-    (file) => !hasFreeSpace(file, sizeOf(file) + sizeOf(file + blocksSuffix)),
-  );
+  return findSpaceShortage(findOlderStores(directory), 'singly') !== null;
 }
 
 /**
@@ -21,7 +18,7 @@ export function lacksMigrationSpace(directory: string): boolean {
  */
 export function migrationStateOf(directory: string): string {
   return findOlderStores(directory)
-    .map((file) => sizeOf(`${file}.new`))
+    .map((file) => fs.statSync(`${file}.new`, { throwIfNoEntry: false })?.mtimeMs ?? 0)
     .join();
 }
 
@@ -37,8 +34,4 @@ function findOlderStores(directory: string): string[] {
     if (isRingletError(error)) return [];
     throw error;
   }
-}
-
-function sizeOf(file: string): number {
-  return fs.statSync(file, { throwIfNoEntry: false })?.size ?? 0;
 }

@@ -98,6 +98,20 @@ export class NodeSupervisor {
 
   // ------------------------------------------------------------------- Starting and stopping nodes
 
+  /** Migrates the stores of an earlier release. Call this before the first node starts. */
+  async migrateStores(): Promise<void> {
+    const { config, directory, nodes, migrations } = this.options;
+    if (config.durability === 'memory' || directory.isNew) return;
+    const peers: Peers = nodes.count > 1 ? 'unsure' : 'none';
+    const stores = nodes.entries
+      .filter(([, node]) => this.mayStart(node))
+      .map(([address, node]) => ({
+        thread: this.threadOf(address),
+        start: { node: this.taskOf(address, node), isSuspect: node.isSuspect, peers },
+      }));
+    await migrations.migrateTogether(stores);
+  }
+
   /**
    * Opens a node's store and starts the node, killing it first if it is running. Also starts the
    * node's thread if that has exited.

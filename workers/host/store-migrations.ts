@@ -2,24 +2,81 @@
  * Migrates stores of older formats before their nodes start. The host requests one step at a time,
  * so the node's thread keeps serving its other nodes, and no control call takes long.
  *
- * Invariant: only one store of a cluster is migrated at a time, because it needs space for a second
- * file.
+ * Invariants:
+ * 1. Only one store of a cluster is migrated at a time, which bounds the memory use.
+ * 2. An earlier release rejects a cluster in which any store is migrated. The first store is therefore
+ *    replaced only when all new files are written, or when every disk has the space to finish.
  */
 
+import fs from 'node:fs';
 import { bindContext } from '../../lib/core/base/async-context.ts';
 import type { ClusterOptions, MigrationProgress } from '../../lib/core/config/cluster-options.ts';
-import { hasOlderFormat } from '../store/store-file.ts';
+import { isRingletError, problemOf, RingletError } from '../../lib/core/errors.ts';
+import { noSpaceError } from '../store/legacy/migration.ts';
+import { findSpaceShortage } from '../store/legacy/migration-space.ts';
+import { formatInHeader, hasOlderFormat } from '../store/store-file.ts';
+import { STORE_FORMAT_VERSION } from '../store/store-format.ts';
 import type { StoreProgress, StoreStart } from '../transport/thread-messages.ts';
 import { warnOfListenerError } from './listener-errors.ts';
 import type { Thread } from './thread-fleet.ts';
+
+/** A node's store, and the thread that opens it. */
+interface HostedStore {
+  readonly thread: Thread;
+  readonly start: StoreStart;
+}
 
 export class StoreMigrations {
   /** Resolves when all migrations that have been requested so far have ended. */
   settled: Promise<unknown> = Promise.resolve();
   private readonly onProgress: ClusterOptions['onMigrationProgress'];
+  /** The corruption that {@link migrateTogether} has found, by path, until the node starts. */
+  private readonly corruptions = new Map<string, string>();
 
   constructor(onProgress: ClusterOptions['onMigrationProgress']) {
     this.onProgress = onProgress && bindContext(onProgress);
+  }
+
+  /**
+   * Writes the new files of an opening cluster, and then replaces all old ones. It leaves a store to
+   * {@link migrate} if that store has a problem of its own. It leaves all stores if there is only space
+   * for one at a time, or if the cluster is already partly migrated.
+   *
+   * @throws {RingletError} RINGLET_DISK_FULL, in which case no store has been replaced
+   */
+  async migrateTogether(stores: readonly HostedStore[]): Promise<void> {
+    const older = stores.filter((store) => hasOlderFormat(pathOf(store)));
+    if (older.length === 0) return;
+    const paths = older.map(pathOf);
+    // The files of an interrupted attempt take space that this attempt needs.
+    await Promise.allSettled(paths.map((file) => fs.promises.unlink(`${file}.new`)));
+    if (stores.some((store) => formatInHeader(pathOf(store)) >= STORE_FORMAT_VERSION)) return;
+    const shortage = findSpaceShortage(paths, 'singly');
+    if (shortage !== null)
+      throw canceledError(noSpaceError(shortage.storePath, shortage.neededBytes));
+    if (findSpaceShortage(paths, 'together') !== null) return;
+    try {
+      const prepared: HostedStore[] = [];
+      for (const store of older) if (await this.prepare(store)) prepared.push(store);
+      await Promise.allSettled(prepared.map((store) => this.advance(store)));
+    } finally {
+      await Promise.all(older.map(endMigration));
+    }
+  }
+
+  /** Runs all steps of a migration but the last. Returns false if the store cannot be migrated. */
+  private async prepare(store: HostedStore): Promise<boolean> {
+    try {
+      let step = await this.advance(store);
+      while (!step.done && step.value.migratedBytes < step.value.totalBytes)
+        step = await this.advance(store);
+      if (step.done && step.value !== null) this.corruptions.set(pathOf(store), step.value);
+      return !step.done;
+    } catch (error) {
+      if (isRingletError(error, 'RINGLET_DISK_FULL')) throw canceledError(error);
+      // The node's start repeats the attempt, and reports its error.
+      return false;
+    }
   }
 
   /**
@@ -35,27 +92,30 @@ export class StoreMigrations {
   ): Promise<string | null> {
     const { durability, storePath } = start.node;
     if (durability === 'memory' || !hasOlderFormat(storePath)) return null;
-    const result = this.settled.then(() => this.run(thread, start, checkWanted));
+    const corruption = this.corruptions.get(storePath) ?? null;
+    if (this.corruptions.delete(storePath)) return corruption;
+    const result = this.settled.then(() => this.run({ thread, start }, checkWanted));
     this.settled = result.catch(() => {});
     return result;
   }
 
-  private async run(
-    { control }: Thread,
-    start: StoreStart,
-    checkWanted: () => void,
-  ): Promise<string | null> {
+  private async run(store: HostedStore, checkWanted: () => void): Promise<string | null> {
     try {
       for (;;) {
         checkWanted();
-        const step = await control.call('advanceMigration', start);
+        const step = await this.advance(store);
         if (step.done) return step.value;
-        this.report({ node: start.node.id, ...step.value }).catch(warnOfListenerError);
       }
     } finally {
-      // If the thread has exited, the next attempt removes its partial file.
-      await control.call('endMigration', start.node.address).catch(() => {});
+      await endMigration(store);
     }
+  }
+
+  private async advance(store: HostedStore): Promise<IteratorResult<StoreProgress, string | null>> {
+    const { thread, start } = store;
+    const step = await thread.control.call('advanceMigration', start);
+    if (!step.done) this.report({ node: start.node.id, ...step.value }).catch(warnOfListenerError);
+    return step;
   }
 
   /** Reports the progress of a salvage, which a node runs by itself while it opens its store. */
@@ -66,4 +126,22 @@ export class StoreMigrations {
   private async report(progress: MigrationProgress): Promise<void> {
     await this.onProgress?.(progress);
   }
+}
+
+function pathOf({ start }: HostedStore): string {
+  return start.node.storePath;
+}
+
+/** If the thread has exited, the next attempt removes its partial file. */
+async function endMigration({ thread, start }: HostedStore): Promise<void> {
+  await thread.control.call('endMigration', start.node.address).catch(() => {});
+}
+
+function canceledError(cause: RingletError): RingletError {
+  return new RingletError('RINGLET_DISK_FULL', problemOf(cause), {
+    cause,
+    definite: true,
+    advice:
+      'Free up space on that disk, then retry. No store has been migrated, so the earlier release of Ringlet can still open the data.',
+  });
 }

@@ -238,6 +238,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   private async startAll(): Promise<void> {
     const { config, membership, directory } = this.options;
     for (let index = 0; index < threadCountOf(config); index++) this.threads.start(index);
+    await this.supervisor.migrateStores();
     const { addresses } = this.hosted;
     const started = await startNodes({
       addresses,

@@ -27,7 +27,6 @@ import { HighWaterMarkFile } from './high-water-mark.ts';
 import { migrateStore, removeBlockFile } from './legacy/migration.ts';
 import { withSavedLoss } from './loss-report.ts';
 import type { NodeStore, NodeStoreOptions } from './node-store.ts';
-import { StorePages } from './pages/store-pages.ts';
 import { resumeInstallation } from './salvage/installation.ts';
 import { withSalvageReport } from './salvage/salvage-report.ts';
 import { salvageStore } from './salvage/salvage-store.ts';
@@ -50,7 +49,7 @@ import { formatOf, isSalvagedFormat, STORE_FORMAT_VERSION } from './store-format
 import { checkLastSession, StoreSession } from './store-session.ts';
 import { readTables } from './tables/read-tables.ts';
 import { RecordTables } from './tables/record-tables.ts';
-import { verifyLargeFile, verifyStore } from './verify-store.ts';
+import { verifyClosedFile, verifyStore } from './verify-store.ts';
 
 export type { NodeStore, NodeStoreOptions };
 
@@ -221,19 +220,11 @@ function* recoverStore(
 /** Opens the store file, or creates an empty one if it is missing. */
 function* openOrCreate(
   options: NodeStoreOptions,
-  { stored: mark, walCheckpoint, needsVerification }: HighWaterMarkFile,
+  markFile: HighWaterMarkFile,
 ): DiskSteps<FoundFile> {
+  const { stored: mark, walCheckpoint } = markFile;
   if (fs.existsSync(options.path)) {
-    // A read error may have interrupted the unrecorded checkpoint that SQLite runs when it closes.
-    if (
-      needsVerification &&
-      (yield* StorePages.peek(options.path, ({ file }) => file.isTorn, walCheckpoint))
-    ) {
-      throw new CorruptFileError(
-        "SQLite's write-ahead log is corrupt, and was partly checkpointed",
-      );
-    }
-    if (options.verifies ?? needsVerification) yield* verifyLargeFile(options, walCheckpoint);
+    yield* verifyClosedFile(options, markFile);
     return { file: openOwnFile(options, walCheckpoint), report: null };
   }
   const hasLeftoverFiles = hasCompanion(options.path);

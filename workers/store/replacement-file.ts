@@ -6,7 +6,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import Database from 'better-sqlite3';
 import { renameFile } from '../system/rename-file.ts';
-import { createPrivateFile, publishFile, syncDirectory } from '../system/sync-files.ts';
+import { createPrivateFile, syncDirectory } from '../system/sync-files.ts';
 import { type DiskSteps, syncSteps } from '../wal/disk-steps.ts';
 import { emptyStore, WRITE_VERSION } from './store-file.ts';
 import type { StoreMeta } from './store-meta.ts';
@@ -54,6 +54,11 @@ export class ReplacementFile {
     if (pageCountMax !== undefined) this.database.pragma(`max_page_count = ${pageCountMax}`);
   }
 
+  /** The connection to the file, once it has been created. */
+  get connection(): Database.Database {
+    return this.database!;
+  }
+
   get size(): number {
     return this.descriptor === null ? 0 : fs.fstatSync(this.descriptor).size;
   }
@@ -67,14 +72,20 @@ export class ReplacementFile {
     yield* syncSteps(this.descriptor!);
   }
 
-  /** Applies sorted changes, and yields after each step. */
-  *write(changes: Iterable<TableChange>): Generator<void, void> {
+  /** Applies sorted changes, and yields after each step. An `undefined` change ends a step early. */
+  *write(changes: Iterable<TableChange | undefined>): Generator<void, void> {
     const batch: TableChange[] = [];
-    const flush = () => this.apply(batch.splice(0));
+    const flush = () => {
+      this.apply(batch.splice(0));
+      // Sorted changes do not return to earlier segments of the manifest.
+      this.tables!.dropCache();
+    };
     let [bytes, stepCount] = [0, 0];
     for (const change of changes) {
-      bytes += bytesOf(change.record).length;
-      if (batch.push(change) < STEP_COUNT && bytes < STEP_BYTES) continue;
+      if (change !== undefined) {
+        bytes += change.key.length + bytesOf(change.record).length;
+        if (batch.push(change) < STEP_COUNT && bytes < STEP_BYTES) continue;
+      }
       flush();
       bytes = 0;
       if (++stepCount % SYNC_STEP_COUNT === 0) fs.fdatasyncSync(this.descriptor!);
@@ -96,27 +107,27 @@ export class ReplacementFile {
     this.database!.exec('COMMIT');
   }
 
+  /** Fsyncs and closes the complete file. After that, {@link publish} needs no disk space. */
+  *finish(): DiskSteps {
+    this.database!.close();
+    fs.writeSync(this.descriptor!, WAL_MODE, 0, WAL_MODE.length, WRITE_VERSION);
+    yield* this.syncSteps();
+    this.close();
+  }
+
   /** Replaces the store file atomically and durably. That file must be checkpointed and closed. */
   publish(): void {
-    this.seal();
-    this.close();
     // If a power loss brought back the old file's WAL, SQLite would apply it to the new file.
     fs.rmSync(`${this.storePath}-wal`, { force: true });
     syncDirectory(path.dirname(this.path));
-    publishFile(this.path, this.storePath);
+    renameFile(this.path, this.storePath);
+    syncDirectory(path.dirname(this.path));
   }
 
   /** Fsyncs the complete file and renames it. The caller must fsync the directory. */
   *saveAs(name: string): DiskSteps {
-    this.seal();
-    yield* this.syncSteps();
-    this.close();
+    yield* this.finish();
     renameFile(this.path, name);
-  }
-
-  private seal(): void {
-    this.database!.close();
-    fs.writeSync(this.descriptor!, WAL_MODE, 0, WAL_MODE.length, WRITE_VERSION);
   }
 
   /** Removes the file unless it has been published. */

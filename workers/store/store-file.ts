@@ -254,11 +254,16 @@ export function checkOwner(options: NodeStoreOptions, { clusterId, nodeId }: Sto
 
 /** Returns true if a file needs a migration. Opening the store reports a file that is unreadable. */
 export function hasOlderFormat(file: string): boolean {
+  const version = formatInHeader(file);
+  return version > 0 && version < STORE_FORMAT_VERSION;
+}
+
+/** Returns the unverified format version of a closed file, or 0 if it is missing or unreadable. */
+export function formatInHeader(file: string): number {
   try {
-    const version = readPart(file, USER_VERSION_OFFSET, 4)?.readUInt32BE() ?? 0;
-    return version > 0 && version < STORE_FORMAT_VERSION;
+    return readPart(file, USER_VERSION_OFFSET, 4)?.readUInt32BE() ?? 0;
   } catch {
-    return false;
+    return 0;
   }
 }
 

@@ -61,6 +61,12 @@ export function formatOf(database: Database.Database): number {
   return database.pragma('user_version', { simple: true }) as number;
 }
 
+/** Returns the size of the pages that an open file uses. */
+export function usedBytesOf(database: Database.Database): number {
+  const pragma = (name: string) => database.pragma(name, { simple: true }) as number;
+  return (pragma('page_count') - pragma('freelist_count')) * pragma('page_size');
+}
+
 /** Returns the reason why a file's tables cannot be used, or `null` if they can. */
 export function findTableProblem(database: Database.Database): string | null {
   const version = formatOf(database);

@@ -8,11 +8,13 @@
 import fs from 'node:fs';
 import Database from 'better-sqlite3';
 import type { DiskSteps } from '../wal/disk-steps.ts';
+import type { HighWaterMarkFile } from './high-water-mark.ts';
 import { setAsideMismatchedWal } from './mismatched-wal.ts';
 import type { NodeStoreOptions } from './node-store.ts';
 import { PageCheck } from './pages/page-check.ts';
 import { StorePages } from './pages/store-pages.ts';
 import type { WalCheckpoint } from './sqlite-wal.ts';
+import { CorruptFileError } from './store-errors.ts';
 import { checkHeader, integrityProblem } from './store-file.ts';
 import { readTables } from './tables/read-tables.ts';
 import { RecordTables } from './tables/record-tables.ts';
@@ -20,13 +22,25 @@ import { RecordTables } from './tables/record-tables.ts';
 const FULL_CHECK_BYTES_MAX = 2 ** 30;
 
 /**
- * Checks the pages of a file if it is too large for SQLite's check. Call this before SQLite opens the
- * file, because closing a second descriptor would release SQLite's lock.
+ * Runs the checks that read the file directly, if they are due. Call this before SQLite opens the file,
+ * because closing a second descriptor would release SQLite's lock.
  */
-export function* verifyLargeFile(
+export function* verifyClosedFile(
   options: NodeStoreOptions,
-  checkpoint: WalCheckpoint | null,
+  { walCheckpoint, needsVerification }: HighWaterMarkFile,
 ): DiskSteps {
+  // A read error may have interrupted the unrecorded checkpoint that SQLite runs when it closes.
+  if (
+    needsVerification &&
+    (yield* StorePages.peek(options.path, ({ file }) => file.isTorn, walCheckpoint))
+  ) {
+    throw new CorruptFileError("SQLite's write-ahead log is corrupt, and was partly checkpointed");
+  }
+  if (options.verifies ?? needsVerification) yield* verifyLargeFile(options, walCheckpoint);
+}
+
+/** Checks the pages of a file if it is too large for SQLite's check. */
+function* verifyLargeFile(options: NodeStoreOptions, checkpoint: WalCheckpoint | null): DiskSteps {
   if (!isLarge(options)) return;
   checkHeader(options.path);
   setAsideMismatchedWal(options.path, checkpoint);

@@ -4,9 +4,9 @@
  * `npx node test/helpers/store/store-archive.ts PROJECT` creates the archive for the format that
  * the code in PROJECT writes. Never regenerate the archive of a released format.
  *
- * The archive of format 7 was written with a `PART_BYTES_MAX` of 16 KiB, so that it has split records.
- * Those of formats 8 and 9 were written with `--salvaged`, so that each is a salvaged file with one gap.
- * In format 9, that gap has an unconfirmed record.
+ * The archives of formats 7 and 10 were written with a `PART_BYTES_MAX` of 16 KiB, so that they have split
+ * records. Those of formats 8, 9 and 11 were written with `--salvaged`, so that each is a salvaged file
+ * with one gap. From format 9 on, that gap has an unconfirmed record.
  */
 import fs from 'node:fs';
 import os from 'node:os';

@@ -227,7 +227,7 @@ test('a record above the row limit of SQLite is recovered, flushed and read [slo
 });
 
 test('overwriting or removing a split record frees all of its parts', (t) => {
-  const file = unpackStore(7, temporaryFolder(t));
+  const file = unpackStore(10, temporaryFolder(t));
   const open = () => openNodeStore(storeOptions(file, { limits: defaultLimits }));
   const countParts = () => new StoredRows(file).countLaterParts();
   open().close();

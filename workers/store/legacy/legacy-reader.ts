@@ -20,6 +20,7 @@ import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import { ifExists } from '../../system/lost-files.ts';
 import { blocksSuffix } from '../../wal/file-names.ts';
 import { CorruptBlockError, RowOrderError } from '../store-errors.ts';
+import { usedBytesOf } from '../store-format.ts';
 import { tableNames } from '../tables/key-table.ts';
 import type { TableChange } from '../tables/record-tables.ts';
 import { blobOf, bytesOf, type LazyStatement, prepareLazily } from '../tables/statements.ts';
@@ -55,10 +56,9 @@ export class LegacyReader implements BlockSource {
       'pluck',
     );
     this.selectBlock = prepareLazily(database, 'SELECT rows FROM block WHERE id = ?', 'pluck');
-    const pragma = (name: string) => database.pragma(name, { simple: true }) as number;
     this.totalBytes = this.runs.reduce(
       (sum, { list }) => sum + (list?.pages.length ?? 0) * BLOCK_PAGE_BYTES,
-      (pragma('page_count') - pragma('freelist_count')) * pragma('page_size'),
+      usedBytesOf(database),
     );
   }
 

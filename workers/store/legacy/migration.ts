@@ -1,12 +1,13 @@
 /**
- * Migrates a closed store from formats 1 to 5. It copies the records into a new file, renames that
- * over the old one, and deletes the block file. The write-ahead log (WAL) files and the high-water
- * mark stay valid, so the store then opens as it would have without the migration.
+ * Migrates a closed store from formats 1 to 9. It sorts the records into a new file, renames that
+ * over the old one, and deletes any block file. The write-ahead log (WAL) files, the high-water mark
+ * and the saved Merkle trees stay valid, so the store then opens as it would have without the migration.
  *
  * Invariants:
  * 1. After a crash or an error at any point, the store is complete in either format.
  * 2. A store that would be rejected because it has lost data is not migrated, so that its missing
  *    files can still be put back.
+ * 3. A corrupt file keeps its old format, from which it is then salvaged.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -23,19 +24,34 @@ import { FailureDiagnosis } from '../failure-diagnosis.ts';
 import { HighWaterMarkFile } from '../high-water-mark.ts';
 import type { NodeStoreOptions } from '../node-store.ts';
 import { ReplacementFile } from '../replacement-file.ts';
+import { resumeInstallation } from '../salvage/installation.ts';
 import { isDiskFull, openingError, writeReason } from '../store-errors.ts';
 import {
   checkSqliteVersion,
+  formatInHeader,
   hasOlderFormat,
   type OpenStoreFile,
   openOwnStoreFile,
   sqliteVersion,
 } from '../store-file.ts';
-import { formatOf, STORE_FORMAT_VERSION } from '../store-format.ts';
+import {
+  formatOf,
+  isSalvagedFormat,
+  MANIFEST_FORMAT_VERSION,
+  STORE_FORMAT_VERSION,
+  STORE_FORMAT_VERSION_MAX,
+  storeTableNames,
+} from '../store-format.ts';
 import { checkLastSession } from '../store-session.ts';
 import type { TableChange } from '../tables/record-tables.ts';
+import { verifyClosedFile, verifyStore } from '../verify-store.ts';
 import { LegacyReader } from './legacy-reader.ts';
 import { legacyTableNames } from './legacy-schema.ts';
+import { PartitionedReader } from './partitioned-reader.ts';
+import { RecordSorter } from './record-sorter.ts';
+
+/** The page cache of each file. A migration gains little from a larger one. */
+const CACHE_KIB = 2048;
 
 /**
  * The space that stores turned out to need when their migration filled the disk, by path. A retry
@@ -45,7 +61,8 @@ const neededBytesByPath = new Map<string, number>();
 
 /**
  * Migrates a store in short steps, unless it is missing or has the current format. Ending the
- * generator early cancels the migration.
+ * generator early cancels the migration. When the progress reaches `totalBytes`, the new file is
+ * durable, and the next step replaces the old one.
  *
  * @returns a description of the corruption that prevents the migration, or `null`
  * @throws {RingletError} the same errors as opening the store
@@ -55,6 +72,8 @@ export function* migrateStore(options: NodeStoreOptions): Generator<StoreProgres
   checkSqliteVersion(sqliteVersion());
   const diagnosis = new FailureDiagnosis(options);
   try {
+    // An earlier release may have been killed while it installed a salvaged file.
+    runBlocking(resumeInstallation(options.path));
     for (;;) {
       try {
         yield* migrateOnce(options);
@@ -73,8 +92,14 @@ export function* migrateStore(options: NodeStoreOptions): Generator<StoreProgres
 function* migrateOnce(options: NodeStoreOptions): Generator<StoreProgress, void> {
   const mark = new HighWaterMarkFile(options.markPath ?? `${options.path}.mark`);
   let old: OpenStoreFile | undefined;
+  const onStep = throttleProgress(options.onProgress);
   try {
+    const isVerifiable = formatInHeader(options.path) >= MANIFEST_FORMAT_VERSION;
+    if (isVerifiable) runBlocking(verifyClosedFile(options, mark), onStep);
     old = openOwnStoreFile(options, mark.walCheckpoint);
+    old.database.pragma(`cache_size = -${CACHE_KIB}`);
+    if (isVerifiable && (options.verifies ?? mark.needsVerification))
+      runBlocking(verifyStore(old.database, options), onStep);
     if (formatOf(old.database) < STORE_FORMAT_VERSION) yield* replaceFile(options, old, mark);
   } finally {
     old?.database.close();
@@ -88,7 +113,12 @@ function* replaceFile(
   mark: HighWaterMarkFile,
 ): Generator<StoreProgress, void> {
   const file = new ReplacementFile(options.path);
-  const reader = new LegacyReader(old.database);
+  const format = formatOf(old.database);
+  const [reader, ownNames] =
+    format >= MANIFEST_FORMAT_VERSION
+      ? [new PartitionedReader(old.database), storeTableNames]
+      : [new LegacyReader(old.database), ['meta', ...legacyTableNames(format)]];
+  const newFormat = isSalvagedFormat(format) ? STORE_FORMAT_VERSION_MAX : STORE_FORMAT_VERSION;
   const { totalBytes } = reader;
   const expectedBytes = neededBytesByPath.get(options.path) ?? totalBytes;
   if (!hasFreeSpace(options.path, expectedBytes)) throw noSpaceError(options.path, expectedBytes);
@@ -96,14 +126,24 @@ function* replaceFile(
     const { changes, writtenNumber } = recoverLog(options, old, mark);
     yield { migratedBytes: 0, totalBytes };
     new Checkpointer(old.database, mark).run();
-    file.create({ ...old.meta, writtenNumber }, options.diskPagesMax?.());
+    file.create({ ...old.meta, writtenNumber }, options.diskPagesMax?.(), newFormat);
+    file.connection.pragma(`cache_size = -${CACHE_KIB}`);
+    const sorter = new RecordSorter(file.connection);
     for (const steps of [
-      file.write(reader.records()),
+      file.write(sorter.sort(reader.records())),
       file.write(changes),
-      file.addUserTables(old.database, ['meta', ...legacyTableNames(formatOf(old.database))]),
+      file.addUserTables(old.database, ownNames),
     ]) {
-      for (const _ of steps) yield { migratedBytes: reader.readBytes, totalBytes };
+      for (const _ of steps) {
+        // Reading and writing each count as half of the work.
+        const fraction = (Math.min(1, reader.readBytes / totalBytes) + sorter.outputFraction) / 2;
+        yield { migratedBytes: 1 + Math.floor(fraction * (totalBytes - 2)), totalBytes };
+      }
     }
+    runBlocking(file.finish());
+    // The old file stays locked while the other stores of the cluster are migrated.
+    old.database.pragma('shrink_memory');
+    yield { migratedBytes: totalBytes, totalBytes };
     old.database.close();
     file.publish();
     removeBlockFile(options.path);
@@ -117,7 +157,6 @@ function* replaceFile(
     file.discard();
   }
   neededBytesByPath.delete(options.path);
-  yield { migratedBytes: totalBytes, totalBytes };
 }
 
 /**
@@ -169,7 +208,11 @@ export function hasFreeSpace(storePath: string, neededBytes: number): boolean {
   }
 }
 
-function noSpaceError(storePath: string, neededBytes: number, cause?: unknown): RingletError {
+export function noSpaceError(
+  storePath: string,
+  neededBytes: number,
+  cause?: unknown,
+): RingletError {
   return new RingletError(
     'RINGLET_DISK_FULL',
     `Cannot migrate ${quote(storePath)} to the current store format: the migration needs about ${Math.ceil(neededBytes / 2 ** 20)} MiB of free disk space`,

@@ -164,8 +164,13 @@ export class RecordTables {
     });
   }
 
+  /** Returns the unverified column `sealed` of a key's row. */
+  sealedOf(keyspaceId: KeyspaceId, key: RecordKey): Uint8Array | null {
+    return this.tableOf(keyspaceId).get(keyspaceId, key);
+  }
+
   remainsOf(keyspaceId: KeyspaceId, key: RecordKey): RecordRemains | null {
-    const sealed = this.tableOf(keyspaceId).get(keyspaceId, key);
+    const sealed = this.sealedOf(keyspaceId, key);
     return sealed && remainsOfRow(keyspaceId, key, sealed);
   }
 

@@ -13,7 +13,7 @@ import { type KeyspaceId, partitionOfKeyspace } from '../../../lib/core/store/ke
 import { CORRUPT, type StoreEntry } from '../../../lib/core/store/partition-store.ts';
 import { isRemoval } from '../../../lib/core/store/removal-marker.ts';
 import { indexOfKey, listsAt, type Segment } from './key-manifest.ts';
-import { hashOfKey, INLINE_BYTES_MAX, type KeyRow, type NewRow } from './key-row.ts';
+import { hashOfKey, INLINE_BYTES_MAX, type KeyRow, type NewRow, remainsOfRow } from './key-row.ts';
 import { type KeyRun, SEGMENT_COUNT_MAX } from './key-run.ts';
 import type { KeyTable } from './key-table.ts';
 import type { ListedRow } from './packed-rows.ts';
@@ -197,7 +197,13 @@ function replaceRow(
   const hasOldValue = old !== null && old.valueId !== 0;
   const hasValue = record !== CORRUPT && record.length > INLINE_BYTES_MAX;
   if (hasOldValue && !hasValue) values.remove(old);
-  if (record === CORRUPT) return table.putSealed(keyspaceId, key, 0, remains);
+  if (record === CORRUPT) {
+    const keyHash = hashOfKey(keyspaceId, key);
+    const stub = { keyspaceId, key, keyHash, record: NO_BYTES, valueId: 0 };
+    // If only the value was corrupt, the row must again refer to a value that fails its checksum.
+    if (remainsOfRow(keyspaceId, key, remains).version !== null) values.insert([stub]);
+    return table.putSealed(keyspaceId, key, stub.valueId, remains);
+  }
   if (isRemoval(record)) return table.remove(keyspaceId, key);
   const row = { keyspaceId, key, keyHash: old!.keyHash, record, valueId: 0 };
   if (hasValue && hasOldValue) {

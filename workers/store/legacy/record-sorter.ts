@@ -1,0 +1,104 @@
+/**
+ * An external merge sort that brings records from partition order into key order. Each partition is
+ * already a sorted run, so nothing is sorted in memory. A merge holds one chunk and one key of each of
+ * its runs, and one record in total.
+ *
+ * The runs are stored in a temporary table of the new store file. Each chunk is deleted when it is read,
+ * so the sorted records reuse its pages, and the sort needs almost no disk space of its own.
+ */
+import type Database from 'better-sqlite3';
+import { spaceOf } from '../../../lib/core/store/keyspace-id.ts';
+import { isStoredBefore } from '../../../lib/core/store/sorted-index.ts';
+import type { TableChange } from '../tables/record-tables.ts';
+import { ChunkTable, RunReader, RunWriter, type SpilledRun } from './spilled-runs.ts';
+
+/** The number of runs that are merged at a time. More partitions need additional passes. */
+const MERGE_COUNT_MAX = 128;
+
+/** The amount of spilled data after which the sort can be paused. */
+const STEP_BYTES = 1024 * 1024;
+
+export class RecordSorter {
+  private readonly chunks: ChunkTable;
+  private readonly writer: RunWriter;
+  private stepBytes = 0;
+  private inputCount = 0;
+  private outputCount = 0;
+
+  constructor(database: Database.Database) {
+    this.chunks = new ChunkTable(database);
+    this.writer = new RunWriter(this.chunks);
+  }
+
+  /** The fraction of the records that have been returned. */
+  get outputFraction(): number {
+    return this.outputCount / Math.max(1, this.inputCount);
+  }
+
+  /**
+   * Yields the rows of each table in their new order, and `undefined` wherever the caller may pause.
+   *
+   * @param rows Rows that are sorted by keyspace ID and key.
+   */
+  *sort(rows: Iterable<TableChange>): Generator<TableChange | undefined, void> {
+    const runs = yield* this.spillPartitions(rows);
+    while (runs.length > MERGE_COUNT_MAX) {
+      const count = Math.min(MERGE_COUNT_MAX, runs.length - MERGE_COUNT_MAX + 1);
+      for (const row of this.merge(runs.splice(0, count))) if (this.spill(row)) yield;
+      runs.push(this.writer.endRun());
+    }
+    for (const row of this.merge(runs)) {
+      this.outputCount++;
+      yield row;
+    }
+    // The pause makes the caller write its last rows, which reuse the pages of the last chunks.
+    yield;
+    yield* this.chunks.drop();
+  }
+
+  /** Stores each partition's records as a run. Hints and metadata keep their order, and are yielded. */
+  private *spillPartitions(
+    rows: Iterable<TableChange>,
+  ): Generator<TableChange | undefined, SpilledRun[]> {
+    const runs: SpilledRun[] = [];
+    let partition = -1;
+    for (const row of rows) {
+      if (spaceOf(row.keyspaceId) !== 'records') {
+        yield row;
+        continue;
+      }
+      if (this.inputCount++ > 0 && row.keyspaceId !== partition) runs.push(this.writer.endRun());
+      partition = row.keyspaceId;
+      if (this.spill(row)) yield;
+    }
+    return [...runs, this.writer.endRun()];
+  }
+
+  /** Adds a row to the current run, and returns true if a pause is due. */
+  private spill(row: TableChange): boolean {
+    this.stepBytes += this.writer.add(row);
+    if (this.stepBytes < STEP_BYTES) return false;
+    this.stepBytes = 0;
+    return true;
+  }
+
+  private *merge(runs: readonly SpilledRun[]): Generator<TableChange, void> {
+    // The readers are sorted by their current keys, with the lowest key last.
+    const readers: RunReader[] = [];
+    const enqueue = (reader: RunReader): void => {
+      if (!reader.advance()) return;
+      let low = 0;
+      for (let high = readers.length; low < high; ) {
+        const middle = (low + high) >>> 1;
+        if (isStoredBefore(reader.keyspaceId, reader.key, readers[middle]!)) low = middle + 1;
+        else high = middle;
+      }
+      readers.splice(low, 0, reader);
+    };
+    for (const run of runs) enqueue(new RunReader(this.chunks, run));
+    for (let reader = readers.pop(); reader !== undefined; reader = readers.pop()) {
+      yield reader.readRow();
+      enqueue(reader);
+    }
+  }
+}
