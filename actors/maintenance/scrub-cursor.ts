@@ -11,8 +11,6 @@ const CURSOR = 'scrub' as RecordKey;
 const NODE = 0 as PartitionId;
 /** The maximum number of corrupt records that the cursor lists. */
 const FOUND_COUNT_MAX = 1024;
-/** The progress is saved as an integer, in millionths. */
-const PROGRESS_SCALE = 1_000_000;
 
 const IS_URGENT = 1;
 /** Without this flag, the position is within one partition, so the pass must start again. */
@@ -26,8 +24,8 @@ export class ScrubCursor {
   after: RecordKey | null = null;
   /** True once the pass has read all records. */
   isAtEnd = false;
-  /** The estimated fraction of the records that the pass has read. */
-  progress = 0;
+  /** The amount of data that the pass has read. A fraction would be wrong once the store has grown. */
+  readBytes = 0;
   /** True if this pass runs at full speed, because the store is likely to be corrupt. */
   isUrgent = false;
   /** Roughly when the last pass ended or the first one began, as Unix time in milliseconds. */
@@ -47,7 +45,7 @@ export class ScrubCursor {
     const flags = reader.uint8();
     this.isUrgent = (flags & IS_URGENT) !== 0;
     this.isAtEnd = (flags & IS_AT_END) !== 0;
-    this.progress = reader.varint() / PROGRESS_SCALE;
+    this.readBytes = reader.varint();
     this.after = (reader.binaryString() as RecordKey) || null;
     for (let left = reader.varint(); left > 0; left--) {
       const partition = reader.varint() as PartitionId;
@@ -64,7 +62,7 @@ export class ScrubCursor {
   rewind(): void {
     this.after = null;
     this.isAtEnd = false;
-    this.progress = 0;
+    this.readBytes = 0;
   }
 
   addFound({ partition, key }: PartitionKey): void {
@@ -79,7 +77,7 @@ export class ScrubCursor {
     writer.uint8(
       IS_IN_KEY_ORDER | (this.isUrgent ? IS_URGENT : 0) | (this.isAtEnd ? IS_AT_END : 0),
     );
-    writer.varint(Math.round(this.progress * PROGRESS_SCALE));
+    writer.varint(this.readBytes);
     writer.binaryString(this.after ?? '');
     writer.varint(this.found.length);
     for (const { partition, key } of this.found) {

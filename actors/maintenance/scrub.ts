@@ -118,7 +118,8 @@ export class Scrub {
   private phase: Phase = { type: 'new' };
   /** When the next burst is due, or when the running one was. */
   private dueMs = 0;
-  private nextPassMs = 0;
+  /** When the pass began or resumed, and how much it had read by then. */
+  private resumed = { atMs: 0, readBytes: 0 };
   /** The amount of data that the running burst has read. */
   private burstBytes = 0;
   /** The amount of data read since the first corrupt record that the trees may still include. */
@@ -163,8 +164,8 @@ export class Scrub {
    */
   get progress(): number | null {
     if (!this.isReading && this.phase.type !== 'paused') return null;
-    const { isAtEnd, progress } = this.cursor;
-    return isAtEnd ? 1 : Math.min(1, progress + this.burstBytes / Math.max(1, this.storeBytes));
+    const { isAtEnd, readBytes } = this.cursor;
+    return isAtEnd ? 1 : this.fractionOf(readBytes + this.burstBytes);
   }
 
   /**
@@ -212,7 +213,7 @@ export class Scrub {
   }
 
   private beginBurst(context: Context): void {
-    const { trees, partitionCount, background } = this.options;
+    const { trees, partitionCount } = this.options;
     const { cursor, phase } = this;
     if (phase.type === 'starting') {
       this.builder.buildMissing();
@@ -224,9 +225,8 @@ export class Scrub {
     // A store that fits in its cache would otherwise never be read from the disk again.
     if (phase.type === 'waiting') this.options.store.dropCaches?.();
     if (phase.type !== 'paused') {
-      const leftFraction = 1 - cursor.progress;
       this.dueMs = context.nowMs;
-      this.nextPassMs = context.nowMs + leftFraction * background.scrubPeriodMs;
+      this.resumed = { atMs: context.nowMs, readBytes: cursor.readBytes };
     }
     this.phase = { type: 'records' };
   }
@@ -236,12 +236,21 @@ export class Scrub {
     return bytes + count * ROW_BYTES;
   }
 
+  private fractionOf(bytes: number): number {
+    return Math.min(1, bytes / Math.max(1, this.storeBytes));
+  }
+
+  private get nextPassMs(): number {
+    const { atMs, readBytes } = this.resumed;
+    return atMs + (1 - this.fractionOf(readBytes)) * this.options.background.scrubPeriodMs;
+  }
+
   /** Pauses after a full burst, for the burst's part of the period. */
   private pauseIfDue({ probe }: Context): void {
     const { cursor, burstBytes } = this;
     const isForced = burstBytes > 0 && probe.buggify('scrub: pause in a small store');
     if (burstBytes < BURST_BYTES && !isForced) return;
-    cursor.progress = this.progress!;
+    cursor.readBytes += burstBytes;
     this.burstBytes = 0;
     const { storeBytes } = this;
     if (storeBytes <= SMALL_STORE_BYTES && !isForced) return;

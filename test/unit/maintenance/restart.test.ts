@@ -188,7 +188,7 @@ test('a scrub position within one partition, from an earlier release, restarts t
   const found = [{ partition: 5, key: 'corrupt' }];
   t.like(new ScrubCursor(notes), {
     after: null,
-    progress: 0,
+    readBytes: 0,
     isUrgent: true,
     checkedMs: 1234,
     found,
@@ -213,4 +213,17 @@ test('a tombstone search that a shutdown interrupts is repeated for all its part
   t.true(node.counters.recordCount > 0 && node.counters.recordCount < keys.length);
   await fixture.cluster.run(60_000);
   t.is(node.counters.recordCount, 0);
+});
+
+test('a resumed scrub keeps pausing if the store has grown during its pass', async (t) => {
+  const fixture = await openFilled(LARGE_BYTES);
+  reopen(fixture);
+  await fixture.cluster.run(0.75 * PERIOD_MS);
+  for (let index = 0; index < 300; index++)
+    await fixture.settle(fixture.bucket.put(`later${index}`, 'v'.repeat(LARGE_BYTES)));
+  const node = reopen(fixture);
+  await fixture.cluster.run(PERIOD_MS / 4);
+  t.true(node.counters.scrubReadCount < 200);
+  await fixture.cluster.run(0.6 * PERIOD_MS);
+  t.is(node.counters.scrubPassCount, 1);
 });
