@@ -10,7 +10,7 @@ import { CORRUPT } from '../../core/store/partition-store.ts';
 import type { DiskFile } from './disk-file.ts';
 import { versionOf } from './separate-values.ts';
 
-/** An interval of a store's records that salvage cannot read. */
+/** One partition's part of a key interval that salvage cannot read. */
 export interface UnreadableRange {
   /** The ring partition of the records. */
   readonly partition: PartitionId;

@@ -4,10 +4,12 @@
  *
  * Invariant: one fault destroys at most one replica of each key.
  */
-import type { ActorAddress, RecordKey } from '../../core/base/address.ts';
+import { type ActorAddress, allPartitions, type RecordKey } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import type { UnreadableRange } from '../disk/salvage.ts';
 import { describeNodes, type FaultScope } from './fault-scope.ts';
+
+const INTERVAL_COUNT_MAX = 12;
 
 export class SalvageFaults {
   private readonly scope: FaultScope;
@@ -44,24 +46,27 @@ export class SalvageFaults {
     else model.recordDegraded(nodes[0]!);
     for (const node of nodes) {
       scope.stopIfUp(node, 'salvage');
-      world.disk(node).salvage(byNode.get(node) ?? []);
+      world.disk(node).salvage(byNode.get(node)?.flat() ?? []);
       scope.restart(node);
     }
   }
 
-  /** Returns random disjoint intervals of the partitions in which the nodes have records. */
-  private divideKeys(nodes: readonly ActorAddress[], losesMetadata: boolean): UnreadableRange[] {
+  /** Returns random disjoint key intervals. Like a page of a store, each spans all partitions. */
+  private divideKeys(nodes: readonly ActorAddress[], losesMetadata: boolean): UnreadableRange[][] {
     const { scope, random } = this;
     const entries = nodes.flatMap((node) => [...scope.world.store(node).all()]);
-    return [...Map.groupBy(entries, ({ partition }) => partition)].flatMap(([partition, own]) => {
-      const keys = [...new Set(own.map(({ key }) => key))].sort();
-      const bounds = ['' as RecordKey, ...keys.filter(() => random.chance(0.3))];
-      return bounds.flatMap((from, index) => {
-        const known = random.pick(['versions', 'fingerprints', 'nothing', null] as const);
-        return known === null
-          ? []
-          : [{ partition, from, to: bounds[index + 1] ?? null, known, losesMetadata }];
-      });
+    const keys = [...new Set(entries.map(({ key }) => key))].sort();
+    const bounds = [
+      '' as RecordKey,
+      ...random.shuffle(keys).slice(0, random.int(INTERVAL_COUNT_MAX)).sort(),
+    ];
+    const partitions = allPartitions(scope.plan.partitions);
+    return bounds.map((from, index) => {
+      const known = random.pick(['versions', 'fingerprints', 'nothing', null] as const);
+      const to = bounds[index + 1] ?? null;
+      return known === null
+        ? []
+        : partitions.map((partition) => ({ partition, from, to, known, losesMetadata }));
     });
   }
 }

@@ -9,6 +9,7 @@ import Database from 'better-sqlite3';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { type Cluster, type ClusterOptions, isRingletError } from '../../../lib/index.ts';
 import { copyLiveDirectory } from '../../helpers/store/live-copy.ts';
+import { convertToPartitionOrder } from '../../helpers/store/partition-order.ts';
 import { PAUSE_MS_MAX, SHORT_IDLE_MS, SMALL_BUDGET_BYTES } from '../supervisor/small-budget.ts';
 import { type Case, isFileFault, isLog, isPage, isPermanent } from './cases.ts';
 import { FileInjector } from './file-injector.ts';
@@ -79,6 +80,17 @@ export class Round {
     );
     fs.cpSync(template.directory, dataDir, { recursive: true });
     if (needsOldWal && random.chance(0.3)) keepOnlyPinnedWals(dataDir);
+    // Opening migrates the files, which needs space and leaves nothing of their SQLite WALs.
+    const mayBeOld = moment === 'closed' && !needsOldWal && plan.case.fault !== 'full disk';
+    if (mayBeOld && new Prng(plan.seed).split('format').chance(0.5)) {
+      for (const id of nodeIdsOf(nodeCount))
+        convertToPartitionOrder(
+          path.join(dataDir, `${id}.db`),
+          path.join(dataDir, `marks/${id}.mark`),
+        );
+      observer.count('rounds with files in partition order');
+      observer.trace('the files are in partition order');
+    }
     this.case = plan.case;
     this.dataDir = dataDir;
     this.random = random;
@@ -114,6 +126,7 @@ export class Round {
       limits: { ...limits, ...(hasSmallBudget && { memoryBytesMax: SMALL_BUDGET_BYTES }) },
       ...(becomesIdle && { background: { idleMs: SHORT_IDLE_MS } }),
       readCache: random.chance(0.7),
+      flushOnClose: new Prng(plan.seed).split('close').chance(0.75),
       requestTimeoutMs: 10_000,
     };
     observer.trace(

@@ -3,6 +3,7 @@
 import { healthy } from '../bucket-plans.ts';
 import type { Mutant } from '../mutant.ts';
 
+const RANGES = 'test/unit/store/salvage-ranges.test.ts';
 const FILE = 'test/sim/gaps.test.ts';
 
 export const gapMutants: readonly Mutant[] = [
@@ -135,5 +136,57 @@ export const gapMutants: readonly Mutant[] = [
       },
     ],
     test: { file: FILE, title: 'lost internal records' },
+  },
+  {
+    id: 'lost-range-has-one-partition',
+    bug: 'salvage records a range of unknown keys only in the first partition',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/store/salvage/positions.ts',
+        replace: 'isShared ? Infinity',
+        by: 'isShared ? 1',
+      },
+    ],
+    test: { file: RANGES, title: 'lost with the manifest' },
+  },
+  {
+    id: 'gap-omits-equal-key',
+    bug: 'a gap omits a lost row whose key survives in another partition',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/store/salvage/positions.ts',
+        replace: 'keyspaceId < keyspaceAt(bound)',
+        by: 'false',
+      },
+    ],
+    test: { file: RANGES, title: 'even with equal keys' },
+  },
+  {
+    id: 'salvage-assumes-key-order',
+    bug: 'salvage discards the records of an older file whose metadata row is corrupt',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/store/salvage/record-order.ts',
+        replace: 'return order;',
+        by: "return 'key';",
+      },
+    ],
+    test: { file: RANGES, title: 'recognizes the order' },
+  },
+  {
+    id: 'merged-gap-keeps-its-end',
+    bug: 'a merged gap does not cover its second part',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/store/salvage/record-gaps.ts',
+        replace: 'to: second.to, ',
+        by: '',
+      },
+    ],
+    test: { file: RANGES, title: 'scattered losses' },
   },
 ];
