@@ -13,7 +13,7 @@ export function lostRecordLines(records: readonly LostRecords[]): string[] {
   return [...Map.groupBy(records, subjectOf)].flatMap(([subject, group]) => {
     const keyed = group.filter(({ kind }) => kind === 'bucket' || kind === 'map');
     const lines = [...Map.groupBy(keyed, keysOf)].map(([keys, same]) =>
-      same[0]!.key === undefined ? `${keys}, ${partitionsOf(same)}` : keys,
+      same[0]!.key === undefined ? `${amountOf(same)}${keys}, ${partitionsOf(same)}` : keys,
     );
     const unnamed = group.filter(({ kind }) => kind === 'unknown');
     if (unnamed.length > 0) lines.push(amountIn(unnamed));
@@ -55,12 +55,16 @@ export function summarizeLostRecords(records: readonly LostRecords[]): string {
   return parts.join(', ') || 'the records listed above';
 }
 
-function amountIn(ranges: readonly LostRecords[]): string {
+function amountOf(ranges: readonly LostRecords[]): string {
   const countMax = ranges.reduce((sum, { count }) => sum + (count ?? Number.POSITIVE_INFINITY), 0);
-  const keys = Number.isFinite(countMax)
+  return Number.isFinite(countMax)
     ? `up to ${plural(countMax, 'key')}`
     : 'an unknown number of keys';
-  return `${keys} in ${plural(ranges.length, 'key range')}`;
+}
+
+/** A corrupt page takes the same range from many partitions, which counts as one range. */
+function amountIn(ranges: readonly LostRecords[]): string {
+  return `${amountOf(ranges)} in ${plural(new Set(ranges.map(keysOf)).size, 'key range')}`;
 }
 
 function subjectOf({ kind, name, queue }: LostRecords): string {
@@ -84,12 +88,12 @@ function subjectOf({ kind, name, queue }: LostRecords): string {
   }
 }
 
-function keysOf({ key, from = null, to = null, count, hasSurvivor }: LostRecords): string {
+/** Describes a lost key, or the bounds of a lost range. */
+function keysOf({ key, from = null, to = null, hasSurvivor }: LostRecords): string {
   if (key !== undefined)
     return `key ${showKey(key)}${hasSurvivor ? ' (a replica survives, but may be outdated)' : ''}`;
-  const keys = count === null ? 'an unknown number of keys' : `up to ${plural(count, 'key')}`;
   const start = from === null ? '' : ` from ${showKey(from)}`;
-  return `${keys}${start}${to === null ? '' : ` through ${showKey(to)}`}`;
+  return `${start}${to === null ? '' : ` through ${showKey(to)}`}`;
 }
 
 /** Formats a key as JSON without control characters, so that it is safe to print. */
@@ -104,6 +108,6 @@ function partitionsOf(records: readonly LostRecords[]): string {
   const partitions = [...new Set(records.map(({ partition }) => partition))];
   if (partitions.length === 1) return `in partition ${partitions[0]}`;
   return partitions.length > LISTED_PARTITIONS_MAX
-    ? `in each of ${plural(partitions.length, 'partition')}`
-    : `in each of the partitions ${partitions.join(', ')}`;
+    ? `in ${plural(partitions.length, 'partition')}`
+    : `in partitions ${partitions.join(', ')}`;
 }

@@ -183,7 +183,7 @@ for (const [pageCount, damaged, removed, amount] of [
       const { stdout } = await runCommand(['recover', dataDir]);
       t.regex(
         stdout,
-        new RegExp(`^missing +${amount.source} in \\d+ key ranges of map "orders"`, 'm'),
+        new RegExp(`^missing +${amount.source} in \\d+ key ranges? of map "orders"`, 'm'),
       );
       t.notRegex(stdout, /small/);
       await accept(t, dataDir);
