@@ -38,9 +38,9 @@ export class RecordSorter {
   /**
    * Yields the rows of each table in their new order, and `undefined` wherever the caller may pause.
    *
-   * @param rows Rows that are sorted by keyspace ID and key.
+   * @param rows Rows that are sorted by keyspace ID and key. A key that is out of order stays so.
    */
-  *sort(rows: Iterable<TableChange>): Generator<TableChange | undefined, void> {
+  *sort(rows: Iterable<TableChange | undefined>): Generator<TableChange | undefined, void> {
     const runs = yield* this.spillPartitions(rows);
     while (runs.length > MERGE_COUNT_MAX) {
       const count = Math.min(MERGE_COUNT_MAX, runs.length - MERGE_COUNT_MAX + 1);
@@ -58,12 +58,12 @@ export class RecordSorter {
 
   /** Stores each partition's records as a run. Hints and metadata keep their order, and are yielded. */
   private *spillPartitions(
-    rows: Iterable<TableChange>,
+    rows: Iterable<TableChange | undefined>,
   ): Generator<TableChange | undefined, SpilledRun[]> {
     const runs: SpilledRun[] = [];
     let partition = -1;
     for (const row of rows) {
-      if (spaceOf(row.keyspaceId) !== 'records') {
+      if (row === undefined || spaceOf(row.keyspaceId) !== 'records') {
         yield row;
         continue;
       }

@@ -19,6 +19,7 @@ import { type DiskSteps, throttleProgress } from '../../wal/disk-steps.ts';
 import { salvagedSuffix, scratchSuffix } from '../../wal/file-names.ts';
 import { HighWaterMarkFile } from '../high-water-mark.ts';
 import { hasFreeSpace } from '../legacy/migration.ts';
+import { RecordSorter } from '../legacy/record-sorter.ts';
 import type { NodeStoreOptions } from '../node-store.ts';
 import { StorePages } from '../pages/store-pages.ts';
 import { ReplacementFile } from '../replacement-file.ts';
@@ -77,8 +78,9 @@ export function* salvageStore(options: NodeStoreOptions, problem: string): DiskS
     options.onSalvageProgress?.({ migratedBytes: 0, totalBytes });
     yield* values.load(pages.rootOf('value'));
     const { partitionCount = PARTITION_COUNT_MAX } = options;
-    const rows = new SalvagedRows({ ...file, values, orphans, log, partitionCount });
     target.create(log.meta, options.diskPagesMax?.(), STORE_FORMAT_VERSION_MAX);
+    const sorter = file.order === 'key' ? null : new RecordSorter(target.connection);
+    const rows = new SalvagedRows({ ...file, values, orphans, log, partitionCount, sorter });
     const reportProgress = throttleProgress(() =>
       options.onSalvageProgress?.({
         migratedBytes: Math.min(target.size, totalBytes - 1),

@@ -21,6 +21,7 @@ import {
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import { REMOVAL } from '../../../lib/core/store/removal-marker.ts';
 import { unconfirmedEntry } from '../../../lib/core/store/unconfirmed.ts';
+import type { RecordSorter } from '../legacy/record-sorter.ts';
 import { isSalvagedFormat, MANIFEST_FORMAT_VERSION } from '../store-format.ts';
 import type { TableChange } from '../tables/record-tables.ts';
 import { type FoundRow, KeySurvey, rangeOfKey, type SurveyedFile } from './key-survey.ts';
@@ -37,6 +38,8 @@ export interface SalvageSource extends SurveyedFile {
   readonly orphans: OrphanedRows;
   readonly log: LoggedCommits;
   readonly partitionCount: number;
+  /** Sorts the records by key, or is `null` if the old file has them in that order. */
+  readonly sorter: RecordSorter | null;
 }
 
 /** Changes, of which later ones override earlier ones, and `undefined` wherever salvage may pause. */
@@ -87,14 +90,19 @@ export class SalvagedRows {
       yield metadataRow(0 as PartitionId, behindEntry.key, behindEntry.record);
   }
 
+  private *rowsOf(space: SpaceName): Changes {
+    for (const found of new KeySurvey(this.source, space, this.isLogged).run()) {
+      if (found === undefined) yield;
+      else if ('entry' in found) yield* this.copyRow(space, found);
+      else yield* this.searchOrphans(space, found);
+    }
+  }
+
   private *rowsAndGaps(): Changes {
-    const { log } = this.source;
+    const { log, sorter } = this.source;
     for (const space of spaceNames) {
-      for (const found of new KeySurvey(this.source, space, this.isLogged).run()) {
-        if (found === undefined) yield;
-        else if ('entry' in found) yield* this.copyRow(space, found);
-        else yield* this.searchOrphans(space, found);
-      }
+      const rows = this.rowsOf(space);
+      yield* space === 'records' && sorter !== null ? sorter.sort(rows) : rows;
     }
     for (const { keyspaceId, key } of log.index.sorted.keys()) {
       yield { keyspaceId, key, record: log.index.get(keyspaceId, key)! };
