@@ -189,4 +189,20 @@ export const gapMutants: readonly Mutant[] = [
     ],
     test: { file: RANGES, title: 'scattered losses' },
   },
+  {
+    id: 'flush-changes-corrupt-neighbor',
+    bug: 'a flush changes the row of a corrupt key, and leaves its own row outdated',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/store/tables/key-table.ts',
+        replace: '+partition = ? AND +key = ?',
+        by: '? NOTNULL AND ? NOTNULL',
+      },
+    ],
+    test: {
+      file: 'test/property/store/corrupt-tables.test.ts',
+      title: 'a flush beside a corrupt key',
+    },
+  },
 ];

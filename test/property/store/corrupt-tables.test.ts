@@ -13,7 +13,7 @@ import { RecordTables } from '../../../workers/store/tables/record-tables.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { SalvageFixture } from '../../helpers/store/salvage-fixture.ts';
 import { bytesOf, textOf } from '../../helpers/store/store-fixture.ts';
-import { tables } from '../../helpers/store/table-layout.ts';
+import { rootOf, tables } from '../../helpers/store/table-layout.ts';
 
 const COUNT = 600;
 const PARTITION_COUNT = 40;
@@ -81,6 +81,34 @@ function flush(
   database.transaction(() => records.write(changes))();
   for (const [index, value] of writes) fixture.model.set(index, value);
 }
+
+test('a flush beside a corrupt key changes its own row or fails', (t) => {
+  const fixture = new SalvageFixture(t, 60, 20, PARTITION_COUNT);
+  const intact = fixture.files();
+  for (let index = 2; index < 20; index++) {
+    for (const record of [REMOVAL, bytesOf('flushed')]) {
+      fixture.restore(intact);
+      // The previous key now sorts after all others.
+      fixture.damage(rootOf('records'), (page) =>
+        page.write('z', page.indexOf(fixture.addressOf(index - 1)[1])),
+      );
+      const [keyspaceId, key] = fixture.addressOf(index);
+      const database = new Database(fixture.file);
+      try {
+        new RecordTables(database).write([{ keyspaceId, key, record }]);
+        const sql = `SELECT CAST(substr(sealed, 6) AS TEXT) FROM ${tables.records} WHERE +key = ?`;
+        t.deepEqual(
+          database.prepare(sql).pluck().all(Buffer.from(key)),
+          record === REMOVAL ? [] : ['flushed'],
+        );
+      } catch (error) {
+        t.true(isCorruption(error), `${error}`);
+      } finally {
+        database.close();
+      }
+    }
+  }
+});
 
 test('filtered scans and small flushes of a corrupt table neither hide nor revive a row [slow]', (t) => {
   t.log(`RINGLET_SEED=${seed}`);

@@ -57,6 +57,12 @@ export interface RowRange {
   readonly filter: PartitionFilter;
 }
 
+/**
+ * Selects the row that a flush changes. A search can end at a neighbor whose key is corrupt, and SQLite
+ * does not compare that key again unless it is told to. Reads detect this by the row's checksum.
+ */
+const EXACT_ROW_SQL = 'partition = ? AND key = ? AND +partition = ? AND +key = ?';
+
 /** The memory for the keys and the columns `sealed` of one statement. */
 const blobs = new ScratchViews(64, 320);
 
@@ -90,9 +96,7 @@ export class KeyTable {
 
   /** Works like {@link get}, but returns the complete row. */
   getRow(keyspaceId: KeyspaceId, key: RecordKey): ListedRow | null {
-    const found = this.statements
-      .getRow()
-      .get(partitionOfKeyspace(keyspaceId), transientBlobOf(key));
+    const found = this.statements.getRow().get(...exactRow(keyspaceId, key));
     return found === undefined ? null : this.unpack(found).read(key);
   }
 
@@ -189,21 +193,19 @@ export class KeyTable {
         // The insert skips a key if corruption has left a row that the manifest does not list.
         if (changes === count) continue;
       }
-      for (const row of batch) this.put(row);
+      for (const row of batch) this.putSealed(row.keyspaceId, row.key, row.valueId, sealedOf(row));
     }
   }
 
-  /** Adds or replaces the row of a key. */
-  put({ keyspaceId, key, keyHash, record, valueId }: NewRow): void {
-    blobs.reset();
-    this.putSealed(
-      keyspaceId,
-      key,
-      valueId,
-      sealRow(keyspaceId, key, keyHash, record, blobs.allocate),
-    );
+  /** @throws {RowOrderError} if SQLite does not find the row, so that a second one is never added */
+  update(row: NewRow): void {
+    const { changes } = this.statements
+      .update()
+      .run(row.valueId, sealedOf(row), ...exactRow(row.keyspaceId, row.key));
+    if (changes !== 1) throw new RowOrderError();
   }
 
+  /** Adds or replaces the row of a key. */
   putSealed(keyspaceId: KeyspaceId, key: RecordKey, valueId: number, sealed: Uint8Array): void {
     this.statements
       .put()
@@ -212,13 +214,27 @@ export class KeyTable {
 
   /** Removes a row unless its record is in the value table. Returns `true` if it was removed. */
   removeInline(keyspaceId: KeyspaceId, key: RecordKey): boolean {
-    const partition = partitionOfKeyspace(keyspaceId);
-    return this.statements.removeInline().run(partition, transientBlobOf(key)).changes === 1;
+    return this.statements.removeInline().run(...exactRow(keyspaceId, key)).changes === 1;
   }
 
+  /** @throws {RowOrderError} if SQLite does not find the row */
   remove(keyspaceId: KeyspaceId, key: RecordKey): void {
-    this.statements.remove().run(partitionOfKeyspace(keyspaceId), transientBlobOf(key));
+    if (this.statements.remove().run(...exactRow(keyspaceId, key)).changes !== 1)
+      throw new RowOrderError();
   }
+}
+
+/** Returns the parameters of {@link EXACT_ROW_SQL}. */
+function exactRow(keyspaceId: KeyspaceId, key: RecordKey): unknown[] {
+  const partition = partitionOfKeyspace(keyspaceId);
+  const blob = transientBlobOf(key);
+  return [partition, blob, partition, blob];
+}
+
+/** Returns the column `sealed`, which is valid until the next write. */
+function sealedOf({ keyspaceId, key, keyHash, record }: NewRow): Uint8Array {
+  blobs.reset();
+  return sealRow(keyspaceId, key, keyHash, record, blobs.allocate);
 }
 
 /** Returns the parameters of a multi-row insert, which are valid until the next write. */
@@ -270,10 +286,11 @@ function statementsOf(database: Database.Database, table: string, ofRun: string)
       WHERE partition = wanted.value AND key = unhex(wanted.key)), ${NO_ROW_SQL}), '') AS BLOB)
     FROM json_each(?) AS wanted`;
   const ofKey = `FROM ${table} WHERE partition = ? AND key = ?`;
+  const ofExactRow = `FROM ${table} WHERE ${EXACT_ROW_SQL}`;
   const withValue = 'CAST(sealed || (SELECT record FROM value WHERE id = value_id) AS BLOB)';
   return {
     get: prepareLazily(database, `SELECT hex(sealed) ${ofKey}`, 'pluck'),
-    getRow: prepareLazily(database, `SELECT hex(${packedRowSql('key')}) ${ofKey}`, 'pluck'),
+    getRow: prepareLazily(database, `SELECT hex(${packedRowSql('key')}) ${ofExactRow}`, 'pluck'),
     getRows: prepareLazily(database, getRows, 'pluck'),
     getWithValue: prepareLazily(
       database,
@@ -305,7 +322,11 @@ function statementsOf(database: Database.Database, table: string, ofRun: string)
       database,
       `REPLACE INTO ${table} (partition, key, value_id, sealed) VALUES (?, ?, ?, ?)`,
     ),
-    removeInline: prepareLazily(database, `DELETE ${ofKey} AND value_id = 0`),
-    remove: prepareLazily(database, `DELETE ${ofKey}`),
+    update: prepareLazily(
+      database,
+      `UPDATE OR FAIL ${table} SET value_id = ?, sealed = ? WHERE ${EXACT_ROW_SQL}`,
+    ),
+    removeInline: prepareLazily(database, `DELETE ${ofExactRow} AND value_id = 0`),
+    remove: prepareLazily(database, `DELETE ${ofExactRow}`),
   };
 }

@@ -210,5 +210,5 @@ function replaceRow(
     values.update(old, record);
     row.valueId = old.valueId;
   } else if (hasValue) values.insert([row]);
-  table.put(row);
+  table.update(row);
 }
