@@ -315,18 +315,24 @@ export class PartitionHandover {
     // If the offering node gets no reply, it keeps its records.
     if (!this.observeEpochs(context, keys, message.epochs)) return;
     const wanted = new Uint8Array(Math.ceil(keys.length / 8));
-    for (const [index, entry] of store.getOutlines(keys).entries()) {
+    const want = (index: number) => (wanted[index >> 3]! |= 1 << (index & 7));
+    const entries = store.getOutlines(keys);
+    const unverified: number[] = [];
+    for (const [index, entry] of entries.entries()) {
       const { partition, key } = keys[index]!;
       const check = checks[index];
       const isHeld =
         entry?.record instanceof Uint8Array &&
         (check === 'any' || isDigestOfEntry(digests, index * DIGEST_BYTES, entry)) &&
         ring.owners(partition, replicationFactorOf(entry.record)).includes(self) &&
-        (check === 'digest' ||
-          entry.complete === undefined ||
-          replica.read(partition, key) !== CORRUPT);
-      if (!isHeld) wanted[index >> 3]! |= 1 << (index & 7);
+        // The size of a corrupt record is unknown to the offer, so its value is read on its own.
+        (check !== 'any' || replica.read(partition, key) !== CORRUPT);
+      if (!isHeld) want(index);
+      else if (check === 'value') unverified.push(index);
     }
+    store.readRecords(unverified.map((index) => entries[index]!)).forEach((record, at) => {
+      if (record === CORRUPT) want(unverified[at]!);
+    });
     const epochs = partitions.map((partition) => replica.epochOf(partition));
     context.send(source, transferOfferReply({ requestId, wanted, epochs }));
   }

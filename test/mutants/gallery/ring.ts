@@ -120,8 +120,8 @@ export const ringMutants: readonly Mutant[] = [
       { file: intake, replace: 'return this.lacking.length === 0 &&', by: 'return' },
       {
         file: release,
-        replace: 'if (!isHeld) wanted[index >> 3]! |= 1 << (index & 7);',
-        by: 'if (isHeld) continue;',
+        replace: 'if (!isHeld) want(index);',
+        by: 'if (!isHeld) continue;',
       },
     ],
     plan: slowTransfers,
