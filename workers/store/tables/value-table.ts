@@ -1,6 +1,6 @@
 /**
  * The value table, which holds the records that are too large for their key rows. New records are
- * appended in the key order of their flush, and later versions overwrite them in place, so
+ * appended roughly in the key order of their flush, and later versions overwrite them in place, so
  * neighboring keys tend to share pages.
  *
  * A record that is too large for one row is split. Its first part has the record's ID, and the other
@@ -26,6 +26,12 @@ const BATCH_BYTES_MAX = 128 * 1024;
 
 /** Larger records are inserted singly, because SQLite copies all parameters of a statement. */
 const MULTI_ROW_BYTES_MAX = 16 * 1024;
+
+/**
+ * Up to this many neighboring records are appended in the order of their partitions. Removing a
+ * partition then frees whole pages, instead of rewriting every page.
+ */
+const GROUP_COUNT = 256;
 
 /** better-sqlite3 limits rows and query results to V8's maximum string length, just under 512 MiB. */
 const PART_BYTES_MAX = 500 * 1024 * 1024;
@@ -99,6 +105,13 @@ export class ValueTable {
 
   /** Appends the records of these rows, and sets their `valueId`. */
   insert(rows: readonly NewRow[]): void {
+    for (let start = 0; start < rows.length; start += GROUP_COUNT)
+      this.append(
+        rows.slice(start, start + GROUP_COUNT).sort((a, b) => a.keyspaceId - b.keyspaceId),
+      );
+  }
+
+  private append(rows: readonly NewRow[]): void {
     const hasLarge = rows.some(({ record }) => record.length > MULTI_ROW_BYTES_MAX);
     for (let start = 0, count = 0; start < rows.length; start += count) {
       count = hasLarge ? 1 : nextInsertCount(rows.length - start);
