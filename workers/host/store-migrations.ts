@@ -15,7 +15,7 @@ import { isRingletError, problemOf, RingletError } from '../../lib/core/errors.t
 import { noSpaceError } from '../store/legacy/migration.ts';
 import { findSpaceShortage } from '../store/legacy/migration-space.ts';
 import { formatInHeader, hasOlderFormat } from '../store/store-file.ts';
-import { STORE_FORMAT_VERSION } from '../store/store-format.ts';
+import { STORE_FORMAT_VERSION, STORE_FORMAT_VERSION_MAX } from '../store/store-format.ts';
 import type { StoreProgress, StoreStart } from '../transport/thread-messages.ts';
 import { warnOfListenerError } from './listener-errors.ts';
 import type { Thread } from './thread-fleet.ts';
@@ -50,7 +50,7 @@ export class StoreMigrations {
     const paths = older.map(pathOf);
     // The files of an interrupted attempt take space that this attempt needs.
     await Promise.allSettled(paths.map((file) => fs.promises.unlink(`${file}.new`)));
-    if (stores.some((store) => formatInHeader(pathOf(store)) >= STORE_FORMAT_VERSION)) return;
+    if (stores.some(hasCurrentFormat)) return;
     const shortage = findSpaceShortage(paths, 'singly');
     if (shortage !== null)
       throw canceledError(noSpaceError(shortage.storePath, shortage.neededBytes));
@@ -73,7 +73,8 @@ export class StoreMigrations {
       if (step.done && step.value !== null) this.corruptions.set(pathOf(store), step.value);
       return !step.done;
     } catch (error) {
-      if (isRingletError(error, 'RINGLET_DISK_FULL')) throw canceledError(error);
+      if (isRingletError(error, 'RINGLET_DISK_FULL'))
+        throw canceledError(error, ' for this store, and room for a copy of every other store');
       // The node's start repeats the attempt, and reports its error.
       return false;
     }
@@ -132,13 +133,18 @@ function pathOf({ start }: HostedStore): string {
   return start.node.storePath;
 }
 
+function hasCurrentFormat(store: HostedStore): boolean {
+  const format = formatInHeader(pathOf(store));
+  return format >= STORE_FORMAT_VERSION && format <= STORE_FORMAT_VERSION_MAX;
+}
+
 /** If the thread has exited, the next attempt removes its partial file. */
 async function endMigration({ thread, start }: HostedStore): Promise<void> {
   await thread.control.call('endMigration', start.node.address).catch(() => {});
 }
 
-function canceledError(cause: RingletError): RingletError {
-  return new RingletError('RINGLET_DISK_FULL', problemOf(cause), {
+function canceledError(cause: RingletError, addition = ''): RingletError {
+  return new RingletError('RINGLET_DISK_FULL', problemOf(cause) + addition, {
     cause,
     definite: true,
     advice:

@@ -1,5 +1,5 @@
 /**
- * Kills processes while they migrate a data directory from store format 5. No replica of an item
+ * Kills processes while they migrate a data directory from store format 5 or 6. No replica of an item
  * may be lost, and no temporary file may remain.
  */
 import fs from 'node:fs';
@@ -8,18 +8,25 @@ import { findProblems, unpackCluster } from '../../helpers/migration/archived-cl
 import type { Suite } from '../supervisor/suite.ts';
 
 /** The approximate number of progress reports for the whole archive, and the time between two. */
-const STEP_COUNT = 18;
+const STEP_COUNT = 33;
 const STEP_MS = 15;
 
 export const suite: Suite = {
   workload: new URL('./workload.ts', import.meta.url),
   rounds: 30,
   roundsPerCluster: 1,
-  setUp(run) {
+  setUp(run, _, index) {
     const { dataDir, random, report } = run;
     fs.mkdirSync(dataDir);
-    unpackCluster(dataDir);
-    const steps = Array.from({ length: random.chance(0.3) ? 2 : 1 }, () => random.int(STEP_COUNT));
+    const format = index % 2 === 0 ? 6 : 5;
+    unpackCluster(dataDir, format);
+    // The old files are replaced after the last step, so many kills aim at that moment.
+    const steps = Array.from({ length: random.chance(0.3) ? 2 : 1 }, () =>
+      random.chance(0.3) ? Infinity : random.int(STEP_COUNT),
+    );
+    const kills = steps.map(
+      (step) => `kill after ${step === Infinity ? 'the last step' : `step ${step}`}`,
+    );
     let progress: string[] = [];
 
     async function inject(): Promise<void> {
@@ -28,7 +35,7 @@ export const suite: Suite = {
         progress = [];
         child.send('open');
         await run.until(
-          () => progress.length > step || progress.includes('open'),
+          () => progress.length > step || progress.includes('c 100%') || progress.includes('open'),
           'the migration',
           1,
         );
@@ -46,7 +53,7 @@ export const suite: Suite = {
     }
 
     return {
-      faults: () => ({ name: steps.map((step) => `kill after step ${step}`).join(', '), inject }),
+      faults: () => ({ name: `format ${format}, ${kills.join(', ')}`, inject }),
       checker: { onEntry: ({ text }) => progress.push(text), afterRound },
     };
   },

@@ -1,6 +1,6 @@
 /**
- * An archived data directory with three nodes in store format 5, as a killed process left it. Its
- * items are spread over the ordered tables, two sorted runs and the write-ahead log.
+ * Archived data directories with three nodes in store formats 5 and 6, as a killed process left them.
+ * Their items are spread over the tables, the write-ahead log and, in format 5, two sorted runs.
  */
 import type { Cluster } from '../../../lib/index.ts';
 import { unpackArchive } from '../store/store-archive.ts';
@@ -19,8 +19,8 @@ export function archivedItems(): Record<string, string> {
   );
 }
 
-export function unpackCluster(directory: string): string {
-  unpackArchive('directory-store-format-5', directory);
+export function unpackCluster(directory: string, format: 5 | 6 = 5): string {
+  unpackArchive(`directory-store-format-${format}`, directory);
   return directory;
 }
 

@@ -630,6 +630,45 @@ export const storeMutants: readonly Mutant[] = [
     test: { file: 'test/unit/store/field-flips.test.ts', title: 'sorted runs' },
   },
   {
+    id: 'migration-skips-fsync',
+    bug: 'a migrated file replaces the old one before it is durable',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/store/replacement-file.ts',
+        replace: 'yield* this.syncSteps();',
+        by: '',
+      },
+    ],
+    test: { file: 'test/unit/store/store-format.test.ts', title: 'format 6 survives a kill' },
+  },
+  {
+    id: 'migration-drops-remains',
+    bug: 'the migration discards the bytes that identify a corrupt record',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/store/legacy/partitioned-reader.ts',
+        replace: ', remains: tables.sealedOf(keyspaceId, key)!',
+        by: '',
+      },
+    ],
+    test: { file: 'test/unit/store/store-format.test.ts', title: 'keep their remains' },
+  },
+  {
+    id: 'migration-replaces-early',
+    bug: 'a full disk leaves a cluster partly migrated, so the earlier release rejects it',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/host/store-migrations.ts',
+        replace: "findSpaceShortage(paths, 'together') !== null",
+        by: 'paths.length > 0',
+      },
+    ],
+    test: { file: 'test/threads/files/migration.test.ts', title: 'fills up before the last' },
+  },
+  {
     id: 'quick-close-skips-fsync',
     bug: 'a quick close records a clean shutdown without an fsync of the log',
     checkers: ['test'],

@@ -1,7 +1,8 @@
-/** Clusters, commands and continuous backups on a data directory in store format 5. */
+/** Clusters, commands and continuous backups on data directories in store formats 5 and 6. */
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import Database from 'better-sqlite3';
 import { Cluster, type MigrationProgress } from '../../../lib/index.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 import { useOrCopy } from '../../../lib/terminal/use-or-copy.ts';
@@ -29,13 +30,19 @@ function namesIn(directory: string, pattern: RegExp): string[] {
   return fs.readdirSync(directory).filter((name) => pattern.test(name));
 }
 
-/** Makes a directory's disk report no free space while `isFull` returns true. */
-function reportFullDisk(t: ExecutionContext, directory: string, isFull: () => boolean): void {
+function olderStoresIn(directory: string): string[] {
+  return namesIn(directory, /\.db$/).filter((name) => hasOlderFormat(path.join(directory, name)));
+}
+
+/** Enough space to migrate one archived store at a time, but not all three together. */
+const ONE_STORE_BYTES = 10e6;
+
+function reportFreeSpace(t: ExecutionContext, directory: string, freeBytes: () => number): void {
   const { statfsSync } = fs;
   const real = fs.realpathSync(directory);
   const report = (name: string) => ({
     ...statfsSync(name),
-    ...(name === real && isFull() && { bavail: 0 }),
+    ...(name === real && { bavail: freeBytes(), bsize: 1 }),
   });
   Object.assign(fs, { statfsSync: report });
   t.teardown(() => void Object.assign(fs, { statfsSync }));
@@ -44,11 +51,10 @@ function reportFullDisk(t: ExecutionContext, directory: string, isFull: () => bo
 test.serial(
   'store migration: nodes on different threads are migrated one at a time and report progress',
   async (t) => {
-    const dataDir = unpackCluster(quickFolder(t));
+    const dataDir = unpackCluster(quickFolder(t), 6);
     const reports: MigrationProgress[] = [];
     const onMigrationProgress = (progress: MigrationProgress) => {
       reports.push(progress);
-      t.true(namesIn(dataDir, /\.db\.new/).length <= 1);
     };
     await using cluster = await Cluster.open({
       ...patient,
@@ -72,17 +78,62 @@ test.serial('store migration: a progress listener that throws does not stop it',
   t.deepEqual(await findProblems(cluster), []);
 });
 
-test.serial('inspection counts the same items before and after the migration', async (t) => {
-  const dataDir = unpackCluster(quickFolder(t));
-  const maps = [{ map: 'teas', count: Object.keys(archivedItems()).length }];
-  for (const isOld of [true, false]) {
-    if (!isOld) await (await Cluster.open({ ...patient, dataDir })).close();
-    const survey = surveyDirectory(dataDir)!;
-    const { problems, content } = await inspectNode(survey, survey.nodes[0]!, signal);
-    t.deepEqual([problems, content?.maps], [[], maps]);
-    t.is(hasOlderFormat(path.join(dataDir, 'a.db')), isOld);
-  }
-});
+for (const format of [5, 6] as const) {
+  test.serial(
+    `inspection counts the same items before and after the migration of format ${format}`,
+    async (t) => {
+      const dataDir = unpackCluster(quickFolder(t), format);
+      const maps = [{ map: 'teas', count: Object.keys(archivedItems()).length }];
+      for (const isOld of [true, false]) {
+        if (!isOld) await (await Cluster.open({ ...patient, dataDir })).close();
+        const bytes = fs.readFileSync(path.join(dataDir, 'a.db'));
+        const survey = surveyDirectory(dataDir)!;
+        const { problems, content } = await inspectNode(survey, survey.nodes[0]!, signal);
+        t.deepEqual([problems, content?.maps], [[], maps]);
+        t.is(hasOlderFormat(path.join(dataDir, 'a.db')), isOld);
+        t.true(bytes.equals(fs.readFileSync(path.join(dataDir, 'a.db'))));
+      }
+    },
+  );
+}
+
+test.serial(
+  'store migration: no store is replaced if the disk fills up before the last one',
+  async (t) => {
+    const dataDir = unpackCluster(quickFolder(t), 6);
+    let freeBytes = 1e9;
+    reportFreeSpace(t, dataDir, () => freeBytes);
+    const onMigrationProgress = ({ node }: MigrationProgress) => {
+      if (node === 'b') freeBytes = 0;
+    };
+    await t.throwsAsync(Cluster.open({ ...patient, dataDir, onMigrationProgress }), {
+      code: 'RINGLET_DISK_FULL',
+      message: /c\.db/,
+    });
+    t.deepEqual(olderStoresIn(dataDir), ['a.db', 'b.db', 'c.db']);
+    t.deepEqual(namesIn(dataDir, /\.db\./), []);
+    freeBytes = ONE_STORE_BYTES;
+    await using cluster = await Cluster.open({
+      ...patient,
+      dataDir,
+      onMigrationProgress: () => void t.true(namesIn(dataDir, /\.db\.new/).length <= 1),
+    });
+    t.deepEqual(await findProblems(cluster), []);
+  },
+);
+
+test.serial(
+  'store migration: no store is replaced if only the smaller ones fit on the disk',
+  async (t) => {
+    const dataDir = unpackCluster(quickFolder(t), 6);
+    new Database(path.join(dataDir, 'c.db'))
+      .exec(`CREATE TABLE mine AS SELECT zeroblob(${ONE_STORE_BYTES})`)
+      .close();
+    reportFreeSpace(t, dataDir, () => ONE_STORE_BYTES);
+    await t.throwsAsync(Cluster.open({ ...patient, dataDir }), { code: 'RINGLET_DISK_FULL' });
+    t.deepEqual(olderStoresIn(dataDir), ['a.db', 'b.db', 'c.db']);
+  },
+);
 
 test.serial(
   'store migration: a store with a truncated block file is quarantined, and the others are migrated',
@@ -103,7 +154,9 @@ test.serial(
   async (t) => {
     const dataDir = unpackCluster(quickFolder(t));
     let isFull = true;
-    reportFullDisk(t, dataDir, () => isFull && !hasOlderFormat(path.join(dataDir, 'b.db')));
+    reportFreeSpace(t, dataDir, () =>
+      isFull && !hasOlderFormat(path.join(dataDir, 'b.db')) ? 0 : ONE_STORE_BYTES,
+    );
     await using cluster = await Cluster.open({ ...patient, dataDir, restartNodes: false });
     t.regex(JSON.stringify(cluster.events.recent), /c\.db.* needs about \d+ MiB/);
     const backup = await cluster.backup(path.join(quickFolder(t), 'backup'));
@@ -119,7 +172,7 @@ test.serial(
   'store migration: on a full disk the cluster does not open, but CLI commands read from a temporary copy',
   async (t) => {
     const dataDir = unpackCluster(quickFolder(t));
-    reportFullDisk(t, dataDir, () => true);
+    reportFreeSpace(t, dataDir, () => 0);
     await t.throwsAsync(Cluster.open({ ...patient, dataDir }), { code: 'RINGLET_DISK_FULL' });
     const lines: string[] = [];
     const terminal = {
@@ -137,9 +190,9 @@ test.serial(
   'store migration: a continuous backup of an old-format cluster continues after the cluster is migrated',
   async (t) => {
     const followed = new FollowedCluster(t, patient);
-    unpackCluster(followed.dataDir);
+    unpackCluster(followed.dataDir, 6);
     const follower = await followed.follow();
-    t.deepEqual(namesIn(followed.latest, /blocks/), []);
+    t.deepEqual(olderStoresIn(followed.latest), []);
     t.true(hasOlderFormat(path.join(followed.dataDir, 'a.db')));
     await followed.write({ green: 1 });
     await follower.pass();
@@ -148,12 +201,14 @@ test.serial(
   },
 );
 
-/** Gives a copy the unmigrated stores and the manifest that a follower of format 5 would leave. */
+/** Gives a copy the unmigrated stores and the manifest that an earlier release would leave. */
 async function downgradeCopy(directory: string, source: string): Promise<void> {
   const copy = new BackupCopy(directory);
   const nodes = copy.nodes.map(async ({ fileBytes: _, ...node }) => {
     const store = copy.storeOf(node.id);
-    for (const suffix of tableSuffixes)
+    for (const suffix of tableSuffixes.filter((one) =>
+      fs.existsSync(`${source}/${node.id}.db${one}`),
+    ))
       fs.copyFileSync(path.join(source, `${node.id}.db${suffix}`), store.files.storePath + suffix);
     await finalizeCopy(store.files, node.position.commitNumber);
     return { ...node, blockBytes: store.blockBytes };
@@ -161,40 +216,42 @@ async function downgradeCopy(directory: string, source: string): Promise<void> {
   writeManifest(directory, { ...copy.manifest!, nodes: await Promise.all(nodes) });
 }
 
-test.serial(
-  'store migration: a continuous backup resumes in an old-format target, and migrates it at a checkpoint [slow]',
-  async (t) => {
-    const followed = new FollowedCluster(t, patient);
-    unpackCluster(followed.dataDir);
-    const first = await followed.follow();
-    first.close();
-    const manifests = fs.globSync('*/follow.json', { cwd: first.paths.copiesPath });
-    const directories = manifests.map((name) => path.join(first.paths.copiesPath, name, '..'));
-    t.is(directories.length, 2);
-    for (const directory of directories) await downgradeCopy(directory, followed.dataDir);
-    followed.events.length = 0;
+for (const format of [5, 6] as const) {
+  test.serial(
+    `store migration: a continuous backup resumes in a target of format ${format}, and migrates it at a checkpoint [slow]`,
+    async (t) => {
+      const followed = new FollowedCluster(t, patient);
+      unpackCluster(followed.dataDir, format);
+      const first = await followed.follow();
+      first.close();
+      const manifests = fs.globSync('*/follow.json', { cwd: first.paths.copiesPath });
+      const directories = manifests.map((name) => path.join(first.paths.copiesPath, name, '..'));
+      t.is(directories.length, 2);
+      for (const directory of directories) await downgradeCopy(directory, followed.dataDir);
+      followed.events.length = 0;
 
-    await followed.write({ green: 1 });
-    (await followed.follow()).close();
-    t.is(namesIn(followed.latest, /blocks/).length, 3);
-    t.deepEqual(await followed.read(), { ...archivedItems(), green: 1 });
+      await followed.write({ green: 1 });
+      (await followed.follow()).close();
+      t.is(olderStoresIn(followed.latest).length, 3);
+      t.deepEqual(await followed.read(), { ...archivedItems(), green: 1 });
 
-    for (const copy of directories.map((directory) => new BackupCopy(directory))) {
-      // Only a long log is checkpointed.
-      const nodes = copy.nodes.map((node) => ({ ...node, logBytes: 2 ** 30 }));
-      copy.manifest = { ...copy.manifest!, nodes };
-      await copy.checkpointLogs();
-    }
-    await followed.write({ black: 2 });
-    await followed.follow();
-    t.deepEqual(namesIn(followed.latest, /blocks/), []);
-    t.deepEqual(await followed.read(), { ...archivedItems(), green: 1, black: 2 });
-    t.deepEqual(
-      followed.events.filter(({ type }) => type === 'copying'),
-      [],
-    );
-  },
-);
+      for (const copy of directories.map((directory) => new BackupCopy(directory))) {
+        // Only a long log is checkpointed.
+        const nodes = copy.nodes.map((node) => ({ ...node, logBytes: 2 ** 30 }));
+        copy.manifest = { ...copy.manifest!, nodes };
+        await copy.checkpointLogs();
+      }
+      await followed.write({ black: 2 });
+      await followed.follow();
+      t.deepEqual([...olderStoresIn(followed.latest), ...namesIn(followed.latest, /blocks/)], []);
+      t.deepEqual(await followed.read(), { ...archivedItems(), green: 1, black: 2 });
+      t.deepEqual(
+        followed.events.filter(({ type }) => type === 'copying'),
+        [],
+      );
+    },
+  );
+}
 
 const disk = mountSmallDisk('64m');
 test.after.always(() => {
@@ -208,12 +265,15 @@ needing(
 )(
   'a migration that runs out of space leaves the old stores intact, and can be repeated [slow]',
   async (t) => {
-    const dataDir = unpackCluster(path.join(disk!, 'data'));
-    const onMigrationProgress = () => fillDisk(disk!);
+    const dataDir = unpackCluster(path.join(disk!, 'data'), 6);
+    const onMigrationProgress = ({ node }: MigrationProgress) => {
+      if (node === 'c') fillDisk(disk!);
+    };
     await t.throwsAsync(Cluster.open({ ...patient, dataDir, onMigrationProgress }), {
       code: 'RINGLET_DISK_FULL',
     });
     t.deepEqual(namesIn(dataDir, /\.db\./), []);
+    t.is(olderStoresIn(dataDir).length, 3);
     fs.rmSync(path.join(disk!, 'fill'));
     await using cluster = await Cluster.open({ ...patient, dataDir });
     t.deepEqual(await findProblems(cluster), []);

@@ -6,17 +6,20 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import Database from 'better-sqlite3';
+import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import { migrateStore } from '../../../workers/store/legacy/migration.ts';
 import {
   type NodeStore,
   type NodeStoreOptions,
   openNodeStore,
 } from '../../../workers/store/open-store.ts';
-import { hasOlderFormat } from '../../../workers/store/store-file.ts';
+import { formatInHeader, hasOlderFormat } from '../../../workers/store/store-file.ts';
 import {
   STORE_FORMAT_VERSION,
   STORE_FORMAT_VERSION_MAX,
 } from '../../../workers/store/store-format.ts';
+import { readTables } from '../../../workers/store/tables/read-tables.ts';
+import { RecordTables } from '../../../workers/store/tables/record-tables.ts';
 import { syncDirectory, syncFile } from '../../../workers/system/sync-files.ts';
 import { archivedRecords, unpackStore } from '../../helpers/store/store-archive.ts';
 import {
@@ -165,6 +168,99 @@ test('migration: corrupt records in tables and sorted runs are still reported as
   const found = [12, 16, 20, 24].map((index) => textOf(store.get(p0, keyOf(`key ${index}`))));
   t.deepEqual(found, ['CORRUPT', 'CORRUPT', 'CORRUPT', 'value 24']);
   store.close();
+});
+
+/** Returns the metadata row, and the stored bytes of all key rows. */
+function dumpRows(file: string): unknown[] {
+  const queries = ['record', 'hint', 'note'].map(
+    (table) => `SELECT partition, key, sealed FROM ${table} ORDER BY partition, key`,
+  );
+  queries.push('SELECT incarnation, durability, is_clean, boot, written_seq FROM meta');
+  return withDatabase(file, (database) => queries.map((sql) => database.prepare(sql).all()));
+}
+
+for (const [format, migrated] of [
+  [6, 10],
+  [7, 10],
+  [8, 11],
+  [9, 11],
+] as const) {
+  test(`format ${format} becomes format ${migrated} with the same rows, session, log and user tables`, (t) => {
+    const file = unpackStore(format, temporaryFolder(t));
+    withDatabase(file, (database) => database.exec('CREATE TABLE chunk AS SELECT 7 AS a'));
+    const read = () => [
+      dumpRows(file),
+      fs.readFileSync(`${file}-log0`, 'latin1'),
+      withDatabase(file, (database) => database.prepare('SELECT a FROM chunk').all()),
+    ];
+    const before = read();
+    Array.from(migrateStore(storeOptions(file)));
+    t.is(formatInHeader(file), migrated);
+    t.deepEqual(read(), before);
+  });
+}
+
+/** Unpacks a store of format 6, and adds two flushed records whose values are stored separately. */
+function unpackWithValues(t: ExecutionContext): string {
+  const file = unpackStore(6, temporaryFolder(t));
+  const changes = ['large 1', 'large 2'].map((key) => ({
+    keyspaceId: p0,
+    key: keyOf(key),
+    record: bytesOf(key.repeat(100)),
+  }));
+  withDatabase(file, (database) => new RecordTables(database).write(changes));
+  return file;
+}
+
+test('migration: corrupt rows and values keep their remains, and can be overwritten', (t) => {
+  const file = unpackWithValues(t);
+  const rows = new StoredRows(file);
+  rows.corrupt({ key: 'key 12' }, 'truncated');
+  rows.corrupt({ key: 'key 16' }, 'empty');
+  rows.overwriteValue({ key: 'large 1' }, new Uint8Array(700));
+  rows.overwriteValue({ space: 'hints' }, new Uint8Array(700));
+  const before = dumpRows(file);
+  Array.from(migrateStore(storeOptions(file)));
+  t.false(hasOlderFormat(file));
+  t.deepEqual(dumpRows(file), before);
+  const scanned = withDatabase(file, (database) => [...readTables(new RecordTables(database))]);
+  const corruptKeys = scanned.filter(({ record }) => record === CORRUPT).map(({ key }) => key);
+  t.deepEqual(corruptKeys, ['key 12', 'key 16', 'large 1', 'hint']);
+  for (const expected of ['CORRUPT', 'repaired']) {
+    const store = open(file, { verifies: true });
+    t.not(store.openReport.status, 'salvaged');
+    for (const key of corruptKeys.slice(0, 3)) {
+      t.is(textOf(store.get(p0, key)), expected);
+      store.put(p0, key, bytesOf('repaired'));
+    }
+    store.close();
+  }
+});
+
+const damages: Record<string, (rows: StoredRows) => void> = {
+  'a hidden row': (rows) => rows.hide({ key: 'key 12' }),
+  'a hidden partition': (rows) => rows.hide({ partition: 2 }),
+  'a wrong reference to a value': (rows) =>
+    rows.redirectValue({ key: 'large 1' }, { key: 'large 2' }),
+};
+
+for (const [title, damage] of Object.entries(damages)) {
+  test(`a store of format 6 with ${title} is salvaged instead of migrated`, (t) => {
+    const file = unpackWithValues(t);
+    damage(new StoredRows(file));
+    const store = open(file);
+    t.is(store.openReport.status, 'salvaged');
+    t.is(textOf(store.get(p0, keyOf('large 2'))), 'large 2'.repeat(100));
+    store.close();
+    t.deepEqual([file, `${file}.corrupt-1`].map(formatInHeader), [STORE_FORMAT_VERSION_MAX, 6]);
+  });
+}
+
+test('the migration completes a salvage that an earlier release was installing', (t) => {
+  const file = unpackStore(6, temporaryFolder(t));
+  fs.copyFileSync(unpackStore(8, temporaryFolder(t)), `${file}-salvaged`);
+  Array.from(migrateStore(storeOptions(file)));
+  t.deepEqual([file, `${file}.corrupt-1`].map(formatInHeader), [STORE_FORMAT_VERSION_MAX, 6]);
 });
 
 test('the migration keeps the tables, views and indexes that a user has added', (t) => {

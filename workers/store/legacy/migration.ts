@@ -171,9 +171,11 @@ function recoverLog(
   const mark = markFile.markOf(meta.incarnation);
   const log = new WriteAheadLog(options.path, meta.clusterId, meta.nodeId);
   const buffer = hasLegacyWal(database) ? new ObjectBuffer() : null;
-  const rows = runBlocking(readWal(database, log, meta, mark, options.bootId));
+  const onStep = throttleProgress(options.onProgress);
+  const rows = runBlocking(readWal(database, log, meta, mark, options.bootId), onStep);
   const { lastNumber, damagedCount } = runBlocking(
     replay(rows, meta.writtenNumber, buffer ?? { put() {} }),
+    onStep,
   );
   checkLastSession(options, meta, mark, { lastNumber, damagedCount });
   if (buffer === null) return { changes: [], writtenNumber: meta.writtenNumber };

@@ -2,7 +2,7 @@
  * Reads all flushed rows of a store in formats 6 to 9 for its migration. These formats have the current
  * tables, except that their records are sorted by partition.
  *
- * Invariant: if salvage could recover more than this reader, the read throws.
+ * Invariant: the read throws if a row is missing, or refers to a value that is not its own.
  */
 import type Database from 'better-sqlite3';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
@@ -37,7 +37,6 @@ export class PartitionedReader {
       if (++count % CACHED_ROW_COUNT === 0) tables.dropCache();
       this.readBytes += ROW_OVERHEAD_BYTES + key.length + (record === CORRUPT ? 0 : record.length);
       if (record === CORRUPT) {
-        // If only the reference to a value is corrupt, salvage can still find that value.
         tables.checkWritable(keyspaceId, key);
         yield { ...row, remains: tables.sealedOf(keyspaceId, key)! };
       } else yield row;
