@@ -8,6 +8,8 @@
  * 1. A range is tracked only while the handover's own removals are its only changes.
  * 2. Leaves confirm nothing for the first replica node, which must verify each value, or for a node
  *    that reports a data loss.
+ * 3. An offer relies only on comparisons from the last {@link VALID_MS}. A pass can be long or paused,
+ *    and a replica node may lose its data in the meantime.
  */
 import type {
   ActorAddress,
@@ -38,6 +40,8 @@ export interface HandoverLeavesOptions {
 }
 
 interface TrackedRange extends RangeName {
+  /** The leaves at the start of the pass, which include the records that it has removed. */
+  readonly leaves: Uint8Array;
   /** The root of the local tree after the handover's last removal. */
   root: Digest | null;
   /** The bitmap of the leaves that differed, for each replica node that has replied. */
@@ -46,11 +50,13 @@ interface TrackedRange extends RangeName {
 
 /** The maximum number of tracked ranges, whose leaves are all sent in one turn. */
 const RANGE_COUNT_MAX = 64;
+const VALID_MS = 2000;
 
 export class HandoverLeaves {
   private readonly options: HandoverLeavesOptions;
   private readonly ranges = new Map<number, TrackedRange>();
   private readonly requests = new Map<RequestId, TrackedRange>();
+  private comparedMs = 0;
 
   constructor(options: HandoverLeavesOptions) {
     this.options = options;
@@ -60,30 +66,42 @@ export class HandoverLeaves {
   beginPass(context: Context, partitions: readonly PartitionId[]): void {
     const { trees, limits } = this.options;
     this.ranges.clear();
-    this.requests.clear();
     const ranges = partitions
       .filter((partition) => trees.countOf(partition) > limits.syncCountMax)
       .flatMap((partition) =>
         trees.factorsOf(partition).map((replicationFactor) => ({ partition, replicationFactor })),
       )
       .filter((range) => !trees.isOwner(range));
-    for (const range of ranges.slice(0, RANGE_COUNT_MAX)) this.compare(context, range);
+    for (const range of ranges.slice(0, RANGE_COUNT_MAX)) {
+      const tree = trees.treeOf(range)!;
+      const tracked = { ...range, leaves: tree.leaves(), root: tree.root, differing: new Map() };
+      this.ranges.set(idOf(range), tracked);
+    }
+    this.compare(context);
   }
 
-  private compare(context: Context, range: RangeName): void {
-    const { trees, ring, ids, self } = this.options;
-    const tree = trees.treeOf(range)!;
-    const tracked: TrackedRange = { ...range, root: tree.root, differing: new Map() };
-    this.ranges.set(idOf(range), tracked);
-    const owners = ring.owners(range.partition, range.replicationFactor);
-    for (const owner of owners.filter((each) => each !== self).slice(1)) {
-      const requestId = ids.take();
-      this.requests.set(requestId, tracked);
-      context.send(owner, syncLeaves({ requestId, ...range, leaves: tree.leaves() }));
+  /** Discards the confirmations if they have expired, and requests new ones. */
+  renewIfExpired(context: Context): void {
+    if (context.nowMs - this.comparedMs >= VALID_MS) this.compare(context);
+  }
+
+  private compare(context: Context): void {
+    const { ring, ids, self } = this.options;
+    this.comparedMs = context.nowMs;
+    this.requests.clear();
+    for (const range of this.ranges.values()) {
+      const { partition, replicationFactor, leaves } = range;
+      range.differing.clear();
+      const owners = ring.owners(partition, replicationFactor);
+      for (const owner of owners.filter((each) => each !== self).slice(1)) {
+        const requestId = ids.take();
+        this.requests.set(requestId, range);
+        context.send(owner, syncLeaves({ requestId, partition, replicationFactor, leaves }));
+      }
     }
   }
 
-  /** @returns `false` if the reply does not belong to this pass */
+  /** @returns `false` if the reply does not belong to the latest comparison */
   onSyncLeavesReply(
     source: ActorAddress,
     { requestId, differing, loss }: SyncLeavesReply,

@@ -209,6 +209,7 @@ export class PartitionHandover {
     if (this.isPaused) return PAUSED_POLL_MS;
     if (this.pass === null) this.leaves.beginPass(context, pass.partitions);
     else this.leaves.dropChanged();
+    this.leaves.renewIfExpired(context);
     return this.makeOffer(context, pass) ? context.sliceOf(WORK_MS) : RETRY_MS;
   }
 

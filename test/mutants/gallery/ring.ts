@@ -268,6 +268,16 @@ export const ringMutants: readonly Mutant[] = [
     },
   },
   {
+    id: 'handover-trusts-expired-leaves',
+    bug: 'a handover removes records that a replica node confirmed long ago and has since lost',
+    checkers: ['test'],
+    changes: [{ file: release, replace: 'this.leaves.renewIfExpired(context);', by: '' }],
+    test: {
+      file: 'test/unit/maintenance/handover-leaves.test.ts',
+      title: 'has since lost',
+    },
+  },
+  {
     id: 'handover-removes-changed-record',
     bug: 'a handover removes a record that has changed since it was offered',
     checkers: ['test'],

@@ -31,7 +31,8 @@ class HandoverFixture extends SyncFixture {
     const { address } = this.former;
     this.turn(address, (context) => this.handovers[address]!.tick(context));
     inFlight?.();
-    this.run(3000);
+    this.run(100);
+    if (this.handovers[address]!.sent.size > 0) this.run(3000);
   }
 
   /** Continues for more than one pass, and returns the keys that the former replica node still has. */
@@ -67,6 +68,24 @@ test('handover: a record stays while any replica node lacks it', (t) => {
   const fixture = new HandoverFixture();
   fixture.owners(P)[2]!.remove(P, lastKey);
   t.deepEqual(fixture.finish(), [lastKey]);
+});
+
+test('handover: an old comparison does not confirm records that a replica node has since lost', (t) => {
+  const fixture = new HandoverFixture();
+  fixture.offer();
+  for (const node of fixture.owners(P).slice(1)) node.remove(P, lastKey);
+  fixture.run(3000);
+  t.deepEqual(fixture.finish(), [lastKey]);
+});
+
+test('handover: a long pass renews its confirmations, although it has removed records', (t) => {
+  const fixture = new HandoverFixture();
+  fixture.offer();
+  fixture.run(3000);
+  t.deepEqual(fixture.finish(), []);
+  const { address } = fixture.owners(P)[1]!;
+  const offers = fixture.sent.filter(({ message }) => message.kind === MessageKind.TransferOffer);
+  t.is(offers.filter(({ target }) => target === address).length, 2);
 });
 
 test('handover: leaves do not confirm a record that changed after their comparison', (t) => {
