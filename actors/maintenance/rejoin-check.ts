@@ -44,7 +44,7 @@ interface RejoinCheckOptions {
   readonly ring: Pick<RingView, 'members'>;
   readonly partitionCount: number;
   readonly metadata: Pick<PartitionMetadata, 'isRejoining' | 'epochOf' | 'finishRejoining'>;
-  readonly replica: Pick<Replica, 'observeEpoch'>;
+  readonly replica: Pick<Replica, 'observeEpochs'>;
   readonly ids: Pick<RequestIds, 'take'>;
 }
 
@@ -199,8 +199,9 @@ export class RejoinCheck {
    */
   private applyEpochs(context: Context, epochs: readonly CollectionEpoch[]): void {
     const { metadata, replica } = this.options;
-    const areSaved = epochs.every((epoch, index) =>
-      replica.observeEpoch(context, index as PartitionId, epoch),
+    const areSaved = replica.observeEpochs(
+      context,
+      epochs.map((epoch, index) => [index as PartitionId, epoch]),
     );
     // If the disk is full, the node remains in the rejoining state and asks again.
     if (!areSaved || !metadata.finishRejoining()) return;

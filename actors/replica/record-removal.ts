@@ -26,9 +26,10 @@ import type { DotFloor } from './dot-floor.ts';
 import type { HintTable } from './hint-table.ts';
 import type { OwnRecords } from './own-records.ts';
 import type { PartitionMetadata } from './partition-metadata.ts';
+import { type WalkSource, walkOutlines } from './record-walk.ts';
 
 interface RecordRemovalOptions {
-  readonly store: Pick<PartitionStore, 'get' | 'outlines'>;
+  readonly store: WalkSource & Pick<PartitionStore, 'get' | 'outlines'>;
   readonly records: OwnRecords;
   readonly hints: Pick<HintTable, 'discardSuspect'>;
   readonly metadata: Pick<PartitionMetadata, 'isWrittenSince' | 'isFirstOwner' | 'clearSuspect'>;
@@ -36,9 +37,6 @@ interface RecordRemovalOptions {
   readonly collected: CollectedRecords;
   readonly gate: Pick<ReadGate, 'onCollecting'> | null;
 }
-
-/** The number of records that are read at a time. */
-const SLICE_COUNT = 64;
 
 export class RecordRemoval {
   private readonly options: RecordRemovalOptions;
@@ -100,25 +98,21 @@ export class RecordRemoval {
   }
 
   /**
-   * Discards all records and hints of a suspect partition, except those that were written after it
+   * Discards all records and hints of suspect partitions, except those that were written after they
    * became suspect. It also keeps records with a replication factor of 1, which no peer could restore.
    * @returns `false` if the disk is full, in which case only some were removed
    */
-  discardSuspect(context: Context, partition: PartitionId): boolean {
+  discardSuspect(context: Context, partitions: readonly PartitionId[]): boolean {
     const { store, metadata, hints } = this.options;
-    let after: RecordKey | null = null;
-    for (;;) {
-      const slice = store.outlines.entries(partition, after, SLICE_COUNT);
-      for (const entry of slice) {
-        const { key, record } = entry;
-        after = key;
-        const isSole = record instanceof Uint8Array && replicationFactorOf(record) === 1;
-        if (isSole && metadata.isFirstOwner(partition)) continue;
-        if (metadata.isWrittenSince(partition, key)) continue;
-        if (!this.release(partition, entry)) return false;
-      }
-      if (slice.length < SLICE_COUNT) break;
+    for (const entry of walkOutlines(store, partitions)) {
+      const { partition, key, record } = entry;
+      const isSole = record instanceof Uint8Array && replicationFactorOf(record) === 1;
+      if (isSole && metadata.isFirstOwner(partition)) continue;
+      if (metadata.isWrittenSince(partition, key)) continue;
+      if (!this.release(partition, entry)) return false;
     }
-    return hints.discardSuspect(context, partition) && metadata.clearSuspect(partition);
+    return partitions.every(
+      (partition) => hints.discardSuspect(context, partition) && metadata.clearSuspect(partition),
+    );
   }
 }

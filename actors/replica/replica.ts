@@ -728,14 +728,26 @@ export class Replica {
    * @returns `false` if the disk is full and the epoch was not stored
    */
   observeEpoch(context: Context, partition: PartitionId, epoch: CollectionEpoch): boolean {
+    return epoch <= this.epochOf(partition) || this.observeEpochs(context, [[partition, epoch]]);
+  }
+
+  /** Works like {@link observeEpoch} for distinct partitions, with at most one pass over the store. */
+  observeEpochs(
+    context: Context,
+    epochs: readonly (readonly [PartitionId, CollectionEpoch])[],
+  ): boolean {
     const { metadata, removal } = this.options;
-    if (epoch <= metadata.epochOf(partition)) return true;
-    if (metadata.suspects.has(partition)) {
+    const outdated = epochs
+      .filter(
+        ([partition, epoch]) => metadata.suspects.has(partition) && epoch > this.epochOf(partition),
+      )
+      .map(([partition]) => partition);
+    if (outdated.length > 0) {
       context.probe.sometimes('replica: a partition that missed a GC round is emptied', true);
-      if (!removal.discardSuspect(context, partition)) return false;
-      this.counters.emptiedCount++;
+      if (!removal.discardSuspect(context, outdated)) return false;
+      this.counters.emptiedCount += outdated.length;
     }
-    return metadata.raiseEpoch(partition, epoch);
+    return epochs.every(([partition, epoch]) => metadata.raiseEpoch(partition, epoch));
   }
 
   // ---------------------------------------------------------------- detecting data loss (amnesia)

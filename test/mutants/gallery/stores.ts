@@ -295,7 +295,7 @@ export const storeMutants: readonly Mutant[] = [
     changes: [
       {
         file: replica,
-        replace: 'if (metadata.suspects.has(partition)) {',
+        replace: 'if (outdated.length > 0) {',
         by: 'if (false) {',
       },
     ],

@@ -604,6 +604,28 @@ test('a rolled-back store keeps records written or confirmed after the rollback,
   }
 });
 
+test('a rolled-back store discards all partitions that missed a GC round in one pass', (t) => {
+  const machine = new ReplicaMachine();
+  const partitions = [0, 1, 2, 3] as PartitionId[];
+  const { record } = written(machine, 1);
+  machine.turn(({ store }) => partitions.map((partition) => store.put(partition, k, record)));
+  putBack(machine, () => {});
+  const { store } = machine.parts;
+  const { scanOutlines } = store;
+  let scanCount = 0;
+  store.scanOutlines = (scan) => {
+    scanCount++;
+    return scanOutlines(scan);
+  };
+  const epochs = partitions.map((partition) => [partition, partition === 2 ? 0 : 1] as const);
+  t.true(machine.turn(({ replica }, context) => replica.observeEpochs(context, epochs)));
+  t.is(scanCount, 1);
+  t.deepEqual(
+    partitions.filter((partition) => machine.record(partition, k) !== null),
+    [2],
+  );
+});
+
 test('a new store discards no records when it learns a newer GC epoch', (t) => {
   const machine = new ReplicaMachine({ isBehind: true });
   written(machine, 1);
