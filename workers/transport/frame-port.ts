@@ -1,6 +1,6 @@
 /**
- * Batches messages into frames over a message link, with credit-based flow control. Each turn sends
- * at most one frame to each peer. Credits provide the backpressure that Node.js lacks between
+ * Batches messages into frames over a message link, with credit-based flow control. A turn normally
+ * sends one frame to each peer. Credits provide the backpressure that Node.js lacks between
  * threads. Shared memory would be faster only if the receiver slept in `Atomics.wait`, which a
  * thread with files, timers and ports cannot do.
  *
@@ -19,6 +19,7 @@ import {
   FrameReader,
   type FrameSink,
 } from '../../lib/core/protocol/frame.ts';
+import { MessageKind } from '../../lib/core/protocol/message-kind.ts';
 import type { Message } from '../../lib/core/protocol/messages.ts';
 import { withoutRecords } from '../../lib/core/protocol/rejections.ts';
 import { isDeferrable } from '../../lib/core/protocol/send-rules.ts';
@@ -40,6 +41,12 @@ const ACKNOWLEDGE_FRACTION = 0.25;
  * buffer is allocated outside the heap, which costs more than copying a short string twice.
  */
 const TEXT_BYTES_MAX = 4096;
+
+/**
+ * Replies to direct reads leave early once their frame has this size. A frame of several megabytes
+ * would be copied whenever its buffer grows, and again by its receiver.
+ */
+const EARLY_BYTES_MIN = 256 * 1024;
 
 export class FramePort {
   private readonly port: MessageLink;
@@ -99,6 +106,7 @@ export class FramePort {
     if (taken === null) return false;
     builder.add(source, target, taken);
     this.isWaiting &&= isDeferrable(taken);
+    if (builder.size >= EARLY_BYTES_MIN && taken.kind === MessageKind.NodeReadReply) this.flush();
     return true;
   }
 
