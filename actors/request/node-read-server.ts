@@ -134,7 +134,8 @@ export class NodeReadServer {
         this.serves(context, message, partition) && !metadata.isBehindIn({ partition, from, to });
       (isServed ? partitions : declined).push(partition);
     }
-    let { begin, entries, through } = pages.listSkippingDeleted(context, { ...range, partitions });
+    const wanted = declined.length === 0 ? range : { ...range, partitions };
+    let { begin, entries, through } = pages.listSkippingDeleted(context, wanted);
     const listed: PartitionEntry[] = [];
     const supplied: PartitionEntry[] = [];
     let leftBytes = context.probe.buggify('node: end a direct page early') ? 1 : range.bytesMax;

@@ -2,6 +2,7 @@
 
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
+import { mapList } from '../../lib/core/base/map-list.ts';
 import { type BufferLayer, bufferCursors } from '../../lib/core/store/buffer-layer.ts';
 import type { KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
 import { listKeyspace, type StoreLayers } from '../../lib/core/store/keyspace-listing.ts';
@@ -57,30 +58,24 @@ export class LayeredReader implements BatchReader, StoreLayers {
   }
 
   getOutlines(keys: readonly PartitionKey[]): (PartitionEntry | null)[] {
-    const buffered = keys.map((key) => this.bufferedOutline(key));
-    const flushed = this.tables.getOutlines(keys.filter((_, index) => buffered[index] === null));
-    let next = 0;
-    return buffered.map((entry, index) => {
-      if (entry === null) return flushed[next++] ?? null;
-      const { partition } = keys[index]!;
-      return isRemoval(entry.record as Uint8Array) ? null : inPartition(partition, entry);
-    });
+    return this.tables.getOutlines(keys, this.bufferedOutline);
   }
 
   readRecords(entries: readonly PartitionEntry[]): StoreEntry['record'][] {
     const values = this.tables.readValues(entries.filter(isSeparate));
     let next = 0;
-    return entries.map((entry) => {
+    return mapList(entries, (entry) => {
       if (entry.complete === undefined) return entry.record;
       return isSeparate(entry) ? values[next++]! : this.lookUpRecord(entry);
     });
   }
 
-  private bufferedOutline({ partition, key }: PartitionKey): OutlineEntry | null {
+  private readonly bufferedOutline = ({ partition, key }: PartitionKey) => {
     let entry: OutlineEntry | null = null;
     for (const buffer of this.buffers) entry ??= buffer.getOutline(partition, key);
-    return entry;
-  }
+    if (entry === null) return undefined;
+    return isRemoval(entry.record as Uint8Array) ? null : inPartition(partition, entry);
+  };
 
   private lookUpRecord({ partition, key }: PartitionKey): StoreEntry['record'] {
     let record: StoredRecord = null;

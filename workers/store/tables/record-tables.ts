@@ -13,6 +13,7 @@
 import type Database from 'better-sqlite3';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { assert } from '../../../lib/core/base/assert.ts';
+import { mapList } from '../../../lib/core/base/map-list.ts';
 import {
   bySpace,
   type KeyspaceId,
@@ -286,25 +287,30 @@ export class RecordTables {
 
   // ----------------------------------------------------------------------------- Reading many keys
 
-  getOutlines(keys: readonly PartitionKey[]): (PartitionEntry | null)[] {
-    // The manifest rules out most absent keys, such as those that a bulk load is about to write.
-    const candidates = keys.filter(({ partition, key }) => !this.rulesOut(partition, key));
-    const rows = this.keys.records.getRows(candidates);
-    let next = 0;
-    return keys.map((wanted) => {
-      if (wanted !== candidates[next]) return null;
-      const { partition, key } = wanted;
-      const row = rows[next++]!;
-      if (row === null) return this.confirmAbsent(partition, key);
-      return inPartition(partition, this.outlineIn(partition, row));
+  /** @param newer Returns a key's unflushed entry, `null` for a removal, and otherwise `undefined`. */
+  getOutlines(
+    keys: readonly PartitionKey[],
+    newer?: (key: PartitionKey) => PartitionEntry | null | undefined,
+  ): (PartitionEntry | null)[] {
+    const unread: number[] = [];
+    const entries = mapList(keys, (wanted, index) => {
+      const entry = newer?.(wanted);
+      // The manifest rules out most absent keys, such as those that a bulk load is about to write.
+      if (entry === undefined && !this.rulesOut(wanted.partition, wanted.key)) unread.push(index);
+      return entry ?? null;
     });
+    this.keys.records.getRows(mapList(unread, (index) => keys[index]!)).forEach((row, at) => {
+      const { partition, key } = keys[unread[at]!]!;
+      if (row === null) this.confirmAbsent(partition, key);
+      else entries[unread[at]!] = inPartition(partition, this.outlineIn(partition, row));
+    });
+    return entries;
   }
 
   readValues(entries: readonly SeparateEntry[]): StoreEntry['record'][] {
-    const records = this.values.read(entries.map(({ complete }) => complete));
-    entries.forEach(({ partition, key }, index) => {
-      if (records[index] === CORRUPT) this.rememberCorrupt(partition, key);
-    });
+    const records = this.values.read(mapList(entries, ({ complete }) => complete));
+    for (let at = records.indexOf(CORRUPT); at >= 0; at = records.indexOf(CORRUPT, at + 1))
+      this.rememberCorrupt(entries[at]!.partition, entries[at]!.key);
     return records;
   }
 

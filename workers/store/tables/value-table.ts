@@ -57,26 +57,24 @@ export class ValueTable {
   read(references: readonly ValueReference[]): StoreEntry['record'][] {
     const records: StoreEntry['record'][] = [];
     while (records.length < references.length) {
-      let end = records.length + 1;
-      let size = references[records.length]!.size;
-      while (end < references.length && size + references[end]!.size <= BATCH_BYTES_MAX) {
-        size += references[end++]!.size;
+      const ids: number[] = [];
+      let size = 0;
+      for (let at = records.length; at < references.length; at++) {
+        if (ids.length > 0 && size + references[at]!.size > BATCH_BYTES_MAX) break;
+        ids.push(references[at]!.id);
+        size += references[at]!.size;
       }
-      records.push(...this.readBatch(references.slice(records.length, end), size));
+      const bytes =
+        ids.length > 1 ? bytesOf(this.statements.many().get(JSON.stringify(ids))) : null;
+      for (let count = 0, start = 0; count < ids.length; count++) {
+        const reference = references[records.length]!;
+        // One record of the wrong size would shift all records after it.
+        if (bytes?.length !== size) records.push(this.readOne(reference));
+        else records.push(verifyValue(reference, bytes.subarray(start, start + reference.size)));
+        start += reference.size;
+      }
     }
     return records;
-  }
-
-  private readBatch(batch: readonly ValueReference[], size: number): StoreEntry['record'][] {
-    if (batch.length === 1) return [this.readOne(batch[0]!)];
-    const bytes = bytesOf(this.statements.many().get(JSON.stringify(batch.map(({ id }) => id))));
-    // One record of the wrong size would shift all records after it.
-    if (bytes.length !== size) return batch.map((reference) => this.readOne(reference));
-    let end = 0;
-    return batch.map((reference) => {
-      end += reference.size;
-      return verifyValue(reference, bytes.subarray(end - reference.size, end));
-    });
   }
 
   private readOne(reference: ValueReference): StoreEntry['record'] {
