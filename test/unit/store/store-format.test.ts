@@ -104,6 +104,7 @@ for (let format = 1; format < STORE_FORMAT_VERSION; format++) {
       );
     disk.onSync = capture;
     for (const _ of migrateStore(storeOptions(file))) capture();
+    capture();
     for (const [index, image] of images.entries()) {
       writeImage(image, restored);
       checkOpens(t, path.join(restored, 'a.db'), `image ${index}`);
