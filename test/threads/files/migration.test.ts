@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import Database from 'better-sqlite3';
-import { Cluster, type MigrationProgress } from '../../../lib/index.ts';
+import { Cluster, type ClusterOptions, type MigrationProgress } from '../../../lib/index.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 import { useOrCopy } from '../../../lib/terminal/use-or-copy.ts';
 import { withCluster } from '../../../lib/terminal/with-cluster.ts';
@@ -28,6 +28,10 @@ const patient = { threads: 0, requestTimeoutMs: 60_000 };
 
 function namesIn(directory: string, pattern: RegExp): string[] {
   return fs.readdirSync(directory).filter((name) => pattern.test(name));
+}
+
+async function openAndClose(options: ClusterOptions): Promise<void> {
+  await (await Cluster.open({ ...patient, ...options })).close();
 }
 
 function olderStoresIn(directory: string): string[] {
@@ -106,7 +110,7 @@ test.serial(
     const onMigrationProgress = ({ node }: MigrationProgress) => {
       if (node === 'b') freeBytes = 0;
     };
-    await t.throwsAsync(Cluster.open({ ...patient, dataDir, onMigrationProgress }), {
+    await t.throwsAsync(openAndClose({ dataDir, onMigrationProgress }), {
       code: 'RINGLET_DISK_FULL',
       message: /c\.db/,
     });
@@ -130,7 +134,7 @@ test.serial(
       .exec(`CREATE TABLE mine AS SELECT zeroblob(${ONE_STORE_BYTES})`)
       .close();
     reportFreeSpace(t, dataDir, () => ONE_STORE_BYTES);
-    await t.throwsAsync(Cluster.open({ ...patient, dataDir }), { code: 'RINGLET_DISK_FULL' });
+    await t.throwsAsync(openAndClose({ dataDir }), { code: 'RINGLET_DISK_FULL' });
     t.deepEqual(olderStoresIn(dataDir), ['a.db', 'b.db', 'c.db']);
   },
 );
@@ -173,7 +177,7 @@ test.serial(
   async (t) => {
     const dataDir = unpackCluster(quickFolder(t));
     reportFreeSpace(t, dataDir, () => 0);
-    await t.throwsAsync(Cluster.open({ ...patient, dataDir }), { code: 'RINGLET_DISK_FULL' });
+    await t.throwsAsync(openAndClose({ dataDir }), { code: 'RINGLET_DISK_FULL' });
     const lines: string[] = [];
     const terminal = {
       signal,
@@ -269,7 +273,7 @@ needing(
     const onMigrationProgress = ({ node }: MigrationProgress) => {
       if (node === 'c') fillDisk(disk!);
     };
-    await t.throwsAsync(Cluster.open({ ...patient, dataDir, onMigrationProgress }), {
+    await t.throwsAsync(openAndClose({ dataDir, onMigrationProgress }), {
       code: 'RINGLET_DISK_FULL',
     });
     t.deepEqual(namesIn(dataDir, /\.db\./), []);

@@ -102,8 +102,8 @@ const folderRows: readonly FolderRow[] = [
   {
     title: 'a store of a newer format',
     code: 'RINGLET_FORMAT_NEWER',
-    message: /a\.db": the file has format version 99, .* up to 9/,
-    spoil: (folder) => setFormat(path.join(folder, 'a.db'), 99, 3),
+    message: /a\.db": the file has format version 99, .* up to 11/,
+    spoil: (folder) => setFormat(path.join(folder, 'a.db'), 99, 10),
   },
   {
     title: 'a store of another node',
