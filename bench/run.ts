@@ -8,6 +8,7 @@ const rows: readonly (readonly [name: string, file: string, description: string]
   ['scale', 'bench/scale/main.ts', 'measure a cluster with more data than its caches hold'],
   ['queries', 'bench/queries/main.ts', 'measure pages, index queries, batched gets and counts'],
   ['footprint', 'bench/footprint/main.ts', 'measure memory and disk usage, also in containers'],
+  ['nodes', 'bench/nodes/main.ts', 'measure clusters of 3 to 1,024 nodes'],
   ['ycsb', 'bench/ycsb/main.ts', 'run YCSB on Ringlet, SQLite, Redis and etcd'],
   ['verdicts', 'bench/verdicts/main.ts', 'measure how often the baseline check is right'],
   ['micro', 'bench/micro/main.ts', 'time single functions'],

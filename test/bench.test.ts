@@ -13,6 +13,7 @@ import { checkPublishable, withFigures } from '../bench/document.ts';
 import type { Row } from '../bench/harness/measurement.ts';
 import { pageFile } from '../bench/harness/page.ts';
 import { findProgram } from '../bench/harness/servers.ts';
+import { figureLabels } from '../bench/nodes/catalog.ts';
 import { bulkRows, rows as queryRows } from '../bench/queries/catalog.ts';
 import { phases as scalePhases } from '../bench/scale/workload.ts';
 import { rows as shopRows } from '../bench/shop/catalog.ts';
@@ -430,6 +431,24 @@ test.serial('the footprint benchmark runs every step in a simulated container', 
   const { budgetMiB } = rows.load['Ringlet in 512 MiB'];
   t.true(budgetMiB > 0 && budgetMiB < 512);
 });
+
+test.serial(
+  'the node count benchmark measures every figure, and reports a failed step',
+  async (t) => {
+    t.timeout(200_000);
+    const broken = createCheckout('store.get = async () => undefined');
+    const options = ['--sizes', '3,6', '--scale', '0.01', '--checkout', broken, '--json'];
+    const { code, stdout, stderr } = await fail('run.ts', 'nodes', ...options);
+    const { sides } = JSON.parse(stdout);
+    const [small, large] = sides.Ringlet;
+    for (const name of Object.keys(figureLabels)) t.true(Number.isFinite(large[name]), name);
+    t.like(large, { nodes: 6, nodesWithData: 6, setRatio: large.setMicros / small.setMicros });
+
+    t.is(code, 1);
+    t.true(stderr.includes(`${broken} with 6 nodes exited with 1 in the step "requests"`), stderr);
+    t.like(sides[broken][1], { nodesWithData: 6, getMicros: undefined });
+  },
+);
 
 const smallShop = ['--orders', '30', '--scale', '0.04', '--trials', '1', '--json'];
 

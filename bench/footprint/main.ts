@@ -13,7 +13,7 @@ import { integer } from '../../lib/terminal/options.ts';
 import { createOutput, formatTable } from '../../lib/terminal/output.ts';
 import { labels } from '../cost/sides.ts';
 import { bundleProgram } from '../harness/bundle.ts';
-import { readArguments } from '../harness/command.ts';
+import { integers, readArguments } from '../harness/command.ts';
 import { formatFigure } from '../harness/measurement.ts';
 import {
   addSizeOptions,
@@ -43,12 +43,6 @@ Examples:
   npm run bench -- footprint --checkout ../before
   npm run bench -- footprint load --containers 256,512,1024,2048,0
   npm run bench -- footprint growth --sizes 10000,100000 --containers 512,0`;
-
-/** Creates a parser for comma-separated integers, which it returns in ascending order. */
-function integers(min: number): (text: string) => number[] {
-  const parse = integer(min, 2 ** 31);
-  return (text) => [...new Set(text.split(',').map((word) => parse(word)))].sort((a, b) => a - b);
-}
 
 async function runStep(setup: StepSetup): Promise<Figures> {
   const execArgv = given.hostHeap ? [] : [...SMALL_HEAP_FLAGS];

@@ -4,6 +4,7 @@ import path from 'node:path';
 import { type Command, CommanderError, InvalidArgumentError } from 'commander';
 import { messageOf } from '../../lib/core/errors.ts';
 import { ExitStatus, exitStatusOf, listenForInterrupts } from '../../lib/terminal/exit.ts';
+import { integer } from '../../lib/terminal/options.ts';
 
 /**
  * Runs a command with this process's arguments and sets the exit status: 0 for success, 1 for
@@ -60,6 +61,12 @@ export function positive(max: number): (text: string) => number {
     if (text.trim() !== '' && value > 0 && value <= max) return value;
     throw new InvalidArgumentError(`Expected a number greater than 0 and at most ${max}.`);
   };
+}
+
+/** Creates a parser for comma-separated integers, which it returns in ascending order. */
+export function integers(min: number): (text: string) => number[] {
+  const parse = integer(min, 2 ** 31);
+  return (text) => [...new Set(text.split(',').map((word) => parse(word)))].sort((a, b) => a - b);
 }
 
 /** Parses the repeatable option `--checkout`. */

@@ -1,4 +1,4 @@
-/** The command-line options that the scale, query, footprint and shop benchmarks share. */
+/** The command-line options that several benchmarks share. */
 import { execFileSync } from 'node:child_process';
 import path from 'node:path';
 import { type Command, InvalidArgumentError } from 'commander';

@@ -1,0 +1,39 @@
+/** The steps and figures of the node count benchmark. */
+import type { Checkout } from '../scale/workload.ts';
+
+/** The steps, in the order in which they run. Every run includes `open`. */
+export const steps = {
+  open: 'open the cluster and write one item',
+  idle: 'leave the cluster idle',
+  requests: 'set distinct items of 100 bytes, and get them with the read cache off',
+  ring: "change a node's weight so little that no data moves",
+  join: 'add a node',
+} as const;
+export type Step = keyof typeof steps;
+
+/** The label of each figure in the table. All times are CPU time. */
+export const figureLabels = {
+  partitions: 'Partitions',
+  nodesWithData: 'Nodes that store data',
+  openSeconds: 'Open and first write (s)',
+  openMiB: 'Peak memory until then (MiB)',
+  idlePercent: 'Idle (% of a core)',
+  setMicros: 'Set (µs)',
+  setRatio: 'Set, relative to the first column',
+  getMicros: 'Get (µs)',
+  ringSeconds: 'Ring change that moves no data (s)',
+  joinSeconds: 'Join (s)',
+  closeSeconds: 'Close (s)',
+  peakMiB: 'Peak memory of the run (MiB)',
+} as const;
+export type FigureName = keyof typeof figureLabels;
+export type NodeFigures = Partial<Record<FigureName, number>>;
+
+export interface ClusterSetup {
+  readonly checkout: Checkout;
+  readonly steps: readonly Step[];
+  /** Options for `Cluster.open`. */
+  readonly options: object;
+  readonly requests: number;
+  readonly scale: number;
+}
