@@ -64,8 +64,8 @@ export function positive(max: number): (text: string) => number {
 }
 
 /** Creates a parser for comma-separated integers, which it returns in ascending order. */
-export function integers(min: number): (text: string) => number[] {
-  const parse = integer(min, 2 ** 31);
+export function integers(min: number, max: number = 2 ** 31): (text: string) => number[] {
+  const parse = integer(min, max);
   return (text) => [...new Set(text.split(',').map((word) => parse(word)))].sort((a, b) => a - b);
 }
 

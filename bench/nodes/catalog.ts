@@ -2,14 +2,14 @@
 import type { Checkout } from '../scale/workload.ts';
 
 /** The steps, in the order in which they run. Every run includes `open`. */
-export const steps = {
+export const stepDescriptions = {
   open: 'open the cluster and write one item',
   idle: 'leave the cluster idle',
   requests: 'set distinct items of 100 bytes, and get them with the read cache off',
   ring: "change a node's weight so little that no data moves",
   join: 'add a node',
 } as const;
-export type Step = keyof typeof steps;
+export type Step = keyof typeof stepDescriptions;
 
 /** The label of each figure in the table. All times are CPU time. */
 export const figureLabels = {

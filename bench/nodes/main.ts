@@ -5,6 +5,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { Argument, Command } from 'commander';
+import { NODE_COUNT_MAX } from '../../lib/core/base/address.ts';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
 import { integer } from '../../lib/terminal/options.ts';
 import { createOutput, formatCount, formatTable } from '../../lib/terminal/output.ts';
@@ -25,7 +26,7 @@ import {
   figureLabels,
   type NodeFigures,
   type Step,
-  steps,
+  stepDescriptions,
 } from './catalog.ts';
 
 interface NodeArguments extends CheckoutArguments {
@@ -40,23 +41,27 @@ interface NodeArguments extends CheckoutArguments {
 /** The long timeout keeps a busy machine from failing the run. */
 const DEFAULT_OPTIONS = { durability: 'memory', readCache: false, requestTimeoutMs: 60_000 };
 
-const stepNames = Object.keys(steps) as Step[];
+const stepNames = Object.keys(stepDescriptions) as Step[];
 const figureNames = Object.keys(figureLabels) as FigureName[];
 
 const help = `
 Each cluster runs in memory, in a new process. Times are the CPU time of all threads.
 
 Steps:
-${listPhases(steps)}
+${listPhases(stepDescriptions)}
 
 Examples:
   npm run bench -- nodes requests --sizes 3,100 --checkout ../before
   npm run bench -- nodes open --sizes 1024 --options '{"durability":"full"}'`;
 
 /** Measures one cluster. If a step fails, the result has the figures of the steps before it. */
-async function runCluster(label: string, nodes: number): Promise<NodeFigures> {
+async function runCluster(
+  label: string,
+  nodes: number,
+  steps: readonly Step[],
+): Promise<NodeFigures> {
   const options = { ...DEFAULT_OPTIONS, ...given.options, nodes };
-  const setup: ClusterSetup = { ...given, checkout: checkouts.get(label)!, steps: wanted, options };
+  const setup: ClusterSetup = { ...given, checkout: checkouts.get(label)!, steps, options };
   const isProfiled = given.profile !== undefined && label === labels.own;
   const child = fork(program, [JSON.stringify(setup)], {
     execArgv: isProfiled ? ['--cpu-prof', `--cpu-prof-dir=${given.profile}`] : [],
@@ -68,12 +73,23 @@ async function runCluster(label: string, nodes: number): Promise<NodeFigures> {
   child.on('message', (figures) => completed.push(figures));
   const [code, signal] = await once(child, 'close');
   if (code !== 0) {
-    const step = wanted[completed.length] ?? 'close';
+    const step = steps[completed.length] ?? 'close';
     const outcome = child.killed ? 'exceeded --timeout' : `exited with ${code ?? signal}`;
     output.remark(`${label} with ${formatCount(nodes)} nodes ${outcome} in the step "${step}".`);
     process.exitCode = ExitStatus.Failed;
   }
   return Object.assign({}, ...completed);
+}
+
+/** The largest cluster cannot grow, so its join is measured on a cluster with one node fewer. */
+async function measureSize(label: string, nodes: number): Promise<NodeFigures> {
+  if (nodes < NODE_COUNT_MAX || !wanted.includes('join')) return runCluster(label, nodes, wanted);
+  const without = (...names: Step[]) => wanted.filter((name) => !names.includes(name));
+  const figures = await runCluster(label, nodes, without('join'));
+  const { joinSeconds, peakMiB } = await runCluster(label, nodes - 1, without('idle', 'ring'));
+  if (joinSeconds) figures.joinSeconds = joinSeconds;
+  if (peakMiB) figures.peakMiB &&= Math.max(figures.peakMiB, peakMiB);
+  return figures;
 }
 
 /** Returns the median of each figure that all trials have. */
@@ -96,7 +112,12 @@ function formatSide(columns: readonly NodeFigures[]): string[] {
 const command = addCheckoutOptions(new Command('npm run bench -- nodes'))
   .description('Measure how the cost of a cluster grows with its number of nodes.')
   .addArgument(new Argument('[steps...]', 'the steps to run (default: all)').choices(stepNames))
-  .option('--sizes <list>', 'numbers of nodes', integers(3), [3, 30, 100, 300, 1024])
+  .option(
+    '--sizes <list>',
+    'numbers of nodes',
+    integers(3, NODE_COUNT_MAX),
+    [3, 30, 100, 300, 1024],
+  )
   .option('--requests <count>', 'number of measured sets, and of gets', integer(1, 1e7), 4000)
   .option('--trials <count>', 'report the median of this many runs', integer(1, 100), 1)
   .option('--timeout <seconds>', 'time limit of each run', positive(86_400), 600)
@@ -121,7 +142,7 @@ for (let trial = 0; trial < given.trials; trial++) {
   for (const nodes of given.sizes) {
     output.remark(`Measuring ${formatCount(nodes)} nodes...`);
     for (const label of checkouts.keys()) {
-      runs.push({ label, nodes, figures: await runCluster(label, nodes) });
+      runs.push({ label, nodes, figures: await measureSize(label, nodes) });
     }
   }
 }
