@@ -1,7 +1,7 @@
 /**
  * Supervises the workload processes of one cluster, and passes their log entries to the checker.
  *
- * Invariants: every wait fails after a minute, or as soon as a process exits unexpectedly. No
+ * Invariants: every wait fails after `waitMsMax`, or as soon as a process exits unexpectedly. No
  * process outlives the supervisor.
  */
 import fs from 'node:fs';
@@ -27,6 +27,7 @@ export class Supervisor implements AsyncDisposable {
   readonly listeners: ((entry: Entry) => void)[] = [];
   /** The resources to release at the end, after all processes have been sent SIGKILL. */
   readonly resources = new AsyncDisposableStack();
+  waitMsMax: number = WAIT_MS_MAX;
   private readonly workload: URL;
   private readonly unreaped = new Set<Child>();
   private readonly failure = new AbortController();
@@ -91,7 +92,7 @@ export class Supervisor implements AsyncDisposable {
   /** Waits for a promise, and then brings the checker up to date. */
   wait<Result>(promise: Promise<Result>, what: string): Promise<Result> {
     const { promise: failed, reject } = Promise.withResolvers<never>();
-    const timer = setTimeout(() => reject(timeoutOf(what)), WAIT_MS_MAX);
+    const timer = setTimeout(() => reject(timeoutOf(what, this.waitMsMax)), this.waitMsMax);
     this.waits.add(reject);
     if (this.failure.signal.aborted) reject(this.failure.signal.reason);
     const result = Promise.race([failed, promise]).finally(() => {
@@ -111,14 +112,14 @@ export class Supervisor implements AsyncDisposable {
     what: string,
     pollMs = POLL_MS,
   ): Promise<Found> {
-    for (const endMs = performance.now() + WAIT_MS_MAX; performance.now() < endMs; ) {
+    for (const endMs = performance.now() + this.waitMsMax; performance.now() < endMs; ) {
       this.readLog();
       this.failure.signal.throwIfAborted();
       const found = find();
       if (found) return found;
       await sleep(pollMs);
     }
-    throw timeoutOf(what);
+    throw timeoutOf(what, this.waitMsMax);
   }
 
   /** Fails all current and future waits. */
@@ -157,6 +158,6 @@ export class Supervisor implements AsyncDisposable {
   }
 }
 
-function timeoutOf(what: string): Error {
-  return new Error(`timed out after ${WAIT_MS_MAX / 1000} s while waiting for ${what}`);
+function timeoutOf(what: string, waitedMs: number): Error {
+  return new Error(`timed out after ${waitedMs / 1000} s while waiting for ${what}`);
 }
