@@ -358,7 +358,7 @@ export class NodeParts {
  */
 export function createReplicaParts(
   options: Pick<NodePartsOptions, 'address' | 'config' | 'store' | 'memory' | 'loss'>,
-  ring: Pick<RingView, 'owners' | 'firstFactor'>,
+  ring: Pick<RingView, 'owners' | 'firstFactor' | 'partitionsOf'>,
 ) {
   const { address: self, config, store, memory = null } = options;
   const { limits, background, partitions: partitionCount } = config;
@@ -374,17 +374,15 @@ export function createReplicaParts(
     store,
     pending,
     ring,
-    partitionCount,
     replicationFactor,
     loss: options.loss,
   });
   const floor = new DotFloor(self, store);
   const hints = new HintTable({ hints: store.hints, pending, metadata, floor, limits, readCache });
-  const trees = new RangeTrees({ self, ring, replicationFactor });
+  const trees = new RangeTrees({ self, ring, partitionCount, replicationFactor });
   const count = new RecordCount({ store, trees, partitionCount });
   const search = new TombstoneSearch({
     self,
-    partitionCount,
     ring,
     store,
     limits,

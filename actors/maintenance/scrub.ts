@@ -328,8 +328,10 @@ export class Scrub {
       return count < countMax;
     });
     cursor.isAtEnd = cursor.after === null;
-    if (cursor.isAtEnd) this.verify(this.partitions);
-    return cursor.isAtEnd ? count : countMax;
+    if (!cursor.isAtEnd) return countMax;
+    this.builder.verifyAll();
+    this.isVerifying = true;
+    return count;
   }
 
   private verify(partitions: readonly PartitionId[]): void {

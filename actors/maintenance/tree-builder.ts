@@ -6,7 +6,7 @@
  * Invariant: a partition with corrupt records or wrong trees is marked for anti-entropy, which
  * restores it from the other replica nodes.
  */
-import type { PartitionId } from '../../lib/core/base/address.ts';
+import { allPartitions, type PartitionId } from '../../lib/core/base/address.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
@@ -29,6 +29,8 @@ export class TreeBuilder {
   private partitions: readonly PartitionId[] = [];
   /** The partitions that wait for a scan or are being scanned. */
   private readonly requested = new Set<PartitionId>();
+  /** True if the untracked partitions (see `range-trees.ts`) wait for a scan or are being scanned. */
+  private areUntrackedRequested = false;
   /** The number of misplaced records that the last scan of each partition found, unless it is 0. */
   private readonly strayCounts = new Map<PartitionId, number>();
   readonly counters = { scrubCorruptCount: 0, scrubBuiltCount: 0, scrubMismatchCount: 0 };
@@ -39,6 +41,7 @@ export class TreeBuilder {
   }
 
   get isIdle(): boolean {
+    if (this.areUntrackedRequested) return false;
     return this.requested.size === 0 && this.options.trees.invalidPartitions.size === 0;
   }
 
@@ -49,10 +52,12 @@ export class TreeBuilder {
 
   /** Requests a scan of every partition that has no trees. */
   buildMissing(): void {
-    const { partitionCount, trees } = this.options;
-    for (let index = 0; index < partitionCount; index++) {
-      if (!trees.isComplete(index as PartitionId)) this.requested.add(index as PartitionId);
-    }
+    this.areUntrackedRequested ||= !this.options.trees.areUntrackedEmpty;
+  }
+
+  verifyAll(): void {
+    for (const partition of this.options.trees.trackedPartitions()) this.verify(partition);
+    this.areUntrackedRequested = true;
   }
 
   /** Requests a scan of a partition. Its current trees stay in use until the scan ends. */
@@ -68,7 +73,11 @@ export class TreeBuilder {
     const { trees } = this.options;
     if (!trees.isScanning) this.beginScan(context);
     if (trees.scanPosition === LAST_KEY) {
-      this.endScan(context);
+      if (trees.hasScanResults) this.endScan(context);
+      else {
+        this.counters.scrubBuiltCount += trees.endUntrackedScan();
+        this.areUntrackedRequested = false;
+      }
       return 1;
     }
     let count = 0;
@@ -84,13 +93,17 @@ export class TreeBuilder {
   }
 
   private beginScan(context: Context): void {
-    const { trees } = this.options;
+    const { trees, partitionCount } = this.options;
     context.probe.sometimes('scrub: Merkle trees are rebuilt', trees.invalidPartitions.size > 0);
     for (const partition of trees.invalidPartitions) this.requested.add(partition);
     const requested = [...this.requested];
     const missing = requested.filter((partition) => !trees.isComplete(partition));
-    this.partitions = missing.length > 0 ? missing : requested.slice(0, VERIFIED_COUNT_MAX);
-    trees.beginScan(this.partitions);
+    const buildsUntracked = this.areUntrackedRequested && !trees.areUntrackedEmpty;
+    const isBuilding = missing.length > 0 || buildsUntracked;
+    const scanned = isBuilding ? missing : requested.slice(0, VERIFIED_COUNT_MAX);
+    const includesUntracked = isBuilding ? buildsUntracked : this.areUntrackedRequested;
+    this.partitions = includesUntracked ? allPartitions(partitionCount) : scanned;
+    trees.beginScan(scanned, includesUntracked);
   }
 
   private endScan(context: Context): void {

@@ -75,8 +75,7 @@ interface PartitionMetadataOptions {
   readonly self: ActorAddress;
   readonly store: PartitionStore;
   readonly pending: Pick<PendingWrites, 'onEpoch'>;
-  readonly ring: Pick<RingView, 'firstFactor'>;
-  readonly partitionCount: number;
+  readonly ring: Pick<RingView, 'firstFactor' | 'partitionsOf'>;
   /** The cluster's default replication factor. */
   readonly replicationFactor: number;
   /** The kind of data loss that the store may have had since it was last open. */
@@ -176,10 +175,8 @@ export class PartitionMetadata {
 
   private fillBehind(): void {
     this.toSyncInOrder = null;
-    for (let index = 0; index < this.options.partitionCount; index++) {
-      const partition = index as PartitionId;
-      if (this.isOwned(partition)) this.behind.add(partition);
-    }
+    const { ring, self } = this.options;
+    for (const partition of ring.partitionsOf(self)) this.behind.add(partition);
   }
 
   /**

@@ -11,7 +11,9 @@
  * scans verify them. If a record that the scan has added turns out to be corrupt, its partition
  * leaves the scan and needs another one.
  *
- * A partition is called complete if it has valid trees.
+ * A partition is called complete if it has valid trees. A node of a large cluster stores few of the
+ * partitions, so it tracks a partition only once it has seen a record of it. The untracked
+ * partitions are scanned as a group, and are complete once they are known to be empty.
  *
  * Invariants:
  * 1. The trees of a complete partition reflect exactly its intact records.
@@ -40,6 +42,7 @@ import { CORRUPT_COUNT_MAX, PartitionTrees } from './partition-trees.ts';
 interface RangeTreesOptions {
   readonly self: ActorAddress;
   readonly ring: Pick<RingView, 'firstFactor'>;
+  readonly partitionCount: number;
   /** The default replication factor. */
   readonly replicationFactor: number;
 }
@@ -67,13 +70,23 @@ interface TreeScan {
   strayCount: number;
 }
 
+/** The trees of every untracked partition. They are never changed. */
+const emptyTrees = new PartitionTrees();
+
 export class RangeTrees {
   private readonly options: RangeTreesOptions;
-  /** The Merkle trees of each partition whose trees are valid. */
+  /** The Merkle trees of each tracked partition whose trees are valid. */
   private readonly partitions = new Map<PartitionId, PartitionTrees>();
   /** The partitions whose trees were invalidated and must be rebuilt. */
   private readonly invalid = new Set<PartitionId>();
-  /** The partitions of the running scan. */
+  /** True if the store is known to have no records outside the tracked partitions. */
+  areUntrackedEmpty = false;
+  /**
+   * The partitions that cannot join the running scan, because they were tracked when it began or have
+   * already joined it. It is `null` unless the scan includes the untracked partitions.
+   */
+  private scanExclusions: Set<PartitionId> | null = null;
+  /** The partitions of the running scan. An untracked partition joins it with its first record. */
   private readonly scans = new Map<PartitionId, TreeScan>();
   /** The key through which the scan has read all its partitions, or `null` at the start. */
   scanPosition: RecordKey | null = null;
@@ -94,7 +107,17 @@ export class RangeTrees {
 
   /** True if the partition has valid Merkle trees. */
   isComplete(partition: PartitionId): boolean {
-    return this.partitions.has(partition);
+    return this.validTrees(partition) !== undefined;
+  }
+
+  private validTrees(partition: PartitionId): PartitionTrees | undefined {
+    const trees = this.partitions.get(partition);
+    if (trees !== undefined) return trees;
+    return this.areUntrackedEmpty && !this.invalid.has(partition) ? emptyTrees : undefined;
+  }
+
+  trackedPartitions(): PartitionId[] {
+    return [...this.partitions.keys(), ...this.invalid];
   }
 
   /** Returns the number of the partition's records that are known to be corrupt. */
@@ -152,7 +175,7 @@ export class RangeTrees {
    * node.
    */
   hasStrays(partition: PartitionId): boolean {
-    const trees = this.partitions.get(partition);
+    const trees = this.validTrees(partition);
     if (trees === undefined) return true;
     if (trees.corruptCount > 0 && !this.mayOwnCorrupt(partition)) return true;
     if (trees.count === 0) return false;
@@ -193,7 +216,7 @@ export class RangeTrees {
   treeOf(
     range: RangeName,
   ): Pick<HashTree, 'root' | 'isEmpty' | 'leaves' | 'differingLeaves'> | null {
-    return this.partitions.get(range.partition)?.treeOf(range.replicationFactor) ?? null;
+    return this.validTrees(range.partition)?.treeOf(range.replicationFactor) ?? null;
   }
 
   rootOf(range: RangeName): Digest | null {
@@ -208,7 +231,7 @@ export class RangeTrees {
 
   /** True if all partitions were scanned and contain no records, not even corrupt ones. */
   isEmpty(partitionCount: number): boolean {
-    if (this.partitions.size < partitionCount) return false;
+    if (this.completeCount < partitionCount) return false;
     for (const { count, corruptCount } of this.partitions.values()) {
       if (count + corruptCount > 0) return false;
     }
@@ -217,7 +240,8 @@ export class RangeTrees {
 
   /** The number of partitions that have valid Merkle trees. */
   get completeCount(): number {
-    return this.partitions.size;
+    const { partitionCount } = this.options;
+    return this.areUntrackedEmpty ? partitionCount - this.invalid.size : this.partitions.size;
   }
 
   /** Returns the number of intact records in a partition, or 0 if it has no valid trees. */
@@ -258,8 +282,12 @@ export class RangeTrees {
     complete?: RecordSummary,
   ): void {
     const scanned = this.scannedTreesAt(partition, key);
-    if (scanned?.change(key, before, after, complete) === false) this.scans.delete(partition);
-    const trees = this.partitions.get(partition);
+    if (scanned?.change(key, before, after, complete) === false) this.leaveScan(partition);
+    let trees = this.validTrees(partition);
+    if (trees === emptyTrees) {
+      trees = new PartitionTrees();
+      this.partitions.set(partition, trees);
+    }
     if (trees !== undefined && !trees.change(key, before, after, complete))
       this.invalidate(partition);
     else if (trees?.hasNewRange === true) {
@@ -275,8 +303,8 @@ export class RangeTrees {
    */
   markCorrupt(partition: PartitionId, key: RecordKey): boolean {
     const scanned = this.scannedTreesAt(partition, key);
-    if (scanned?.isKnownCorrupt(key) === false) this.scans.delete(partition);
-    const trees = this.partitions.get(partition);
+    if (scanned?.isKnownCorrupt(key) === false) this.leaveScan(partition);
+    const trees = this.validTrees(partition);
     if (trees === undefined || trees.isKnownCorrupt(key)) return false;
     this.invalidate(partition);
     return true;
@@ -284,7 +312,7 @@ export class RangeTrees {
 
   /** Returns a partition's trees for saving, or `null` if it has no valid trees. */
   treesOf(partition: PartitionId): Pick<PartitionTrees, 'write'> | null {
-    return this.partitions.get(partition) ?? null;
+    return this.validTrees(partition) ?? null;
   }
 
   /** Adopts trees that are known to match the partition's records, instead of scanning it. */
@@ -309,27 +337,48 @@ export class RangeTrees {
   }
 
   get isScanning(): boolean {
+    return this.hasScanResults || this.scanExclusions !== null;
+  }
+
+  /** True while {@link endScan} has another partition to end. */
+  get hasScanResults(): boolean {
     return this.scans.size > 0;
   }
 
-  beginScan(partitions: readonly PartitionId[]): void {
+  beginScan(partitions: readonly PartitionId[], includesUntracked = false): void {
     assert(!this.isScanning, 'one scan at a time');
     this.scanPosition = null;
-    for (const partition of partitions)
-      this.scans.set(partition, { trees: new PartitionTrees(), corruptCount: 0, strayCount: 0 });
+    this.scanExclusions = includesUntracked ? new Set(this.trackedPartitions()) : null;
+    for (const partition of partitions) this.joinScan(partition);
+  }
+
+  private joinScan(partition: PartitionId): void {
+    this.scans.set(partition, { trees: new PartitionTrees(), corruptCount: 0, strayCount: 0 });
+    this.scanExclusions?.add(partition);
+  }
+
+  private leaveScan(partition: PartitionId): void {
+    this.scans.delete(partition);
+    // An untracked partition would count as empty at the end of the scan.
+    if (!this.partitions.has(partition)) this.invalid.add(partition);
+  }
+
+  private scanOf(partition: PartitionId): TreeScan | undefined {
+    if (this.scanExclusions?.has(partition) === false) this.joinScan(partition);
+    return this.scans.get(partition);
   }
 
   /** Returns a partition's new trees if the scan has passed the key, even if it had no record. */
   private scannedTreesAt(partition: PartitionId, key: RecordKey): PartitionTrees | undefined {
     if (!this.isScanning || this.scanPosition === null || key > this.scanPosition) return undefined;
-    return this.scans.get(partition)?.trees;
+    return this.scanOf(partition)?.trees;
   }
 
   /** Adds the next record to the running scan, unless its partition has left the scan. */
   addScanned({ partition, key, record, complete }: PartitionEntry): void {
     assert(this.scanPosition === null || this.scanPosition <= key, 'a scan goes in order');
     this.scanPosition = key;
-    const scan = this.scans.get(partition);
+    const scan = this.scanOf(partition);
     if (scan === undefined) return;
     if (record === CORRUPT) {
       scan.corruptCount++;
@@ -345,9 +394,9 @@ export class RangeTrees {
 
   /** Replaces the trees of the scan's next partition, after the scan has read all records. */
   endScan(): TreeScanResult {
-    assert(this.isScanning, 'a scan is in progress');
+    assert(this.hasScanResults, 'a scan is in progress');
     const [partition, { trees, corruptCount, strayCount }] = this.scans.entries().next().value!;
-    const before = this.partitions.get(partition);
+    const before = this.validTrees(partition);
     this.scans.delete(partition);
     this.invalid.delete(partition);
     this.partitions.set(partition, trees);
@@ -355,6 +404,18 @@ export class RangeTrees {
     const isBuilt = before === undefined;
     const isMismatch = !isBuilt && hasSameCorruption(before, trees) && !before.isEqual(trees);
     return { partition, corruptCount, strayCount, isBuilt, isMismatch };
+  }
+
+  /**
+   * Ends a scan of the untracked partitions, after {@link endScan} has ended all that have records.
+   * @returns the number of partitions that became complete
+   */
+  endUntrackedScan(): number {
+    assert(this.scanExclusions !== null && !this.hasScanResults, 'only empty partitions remain');
+    const { completeCount } = this;
+    this.scanExclusions = null;
+    this.areUntrackedEmpty = true;
+    return this.completeCount - completeCount;
   }
 }
 

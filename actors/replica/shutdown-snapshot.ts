@@ -5,14 +5,15 @@
  *
  * The snapshot is stored in the node's metadata. A chunk describes {@link CHUNK_PARTITION_COUNT}
  * partitions, and is rewritten only if it has changed. The header consists of a stamp, which
- * identifies the state of the store, and the digest of each chunk.
+ * identifies the state of the store, and the digest of each chunk. A chunk of empty partitions is
+ * recognized by its digest, so a node neither writes nor reads it.
  *
  * Invariants:
  * 1. A snapshot is used only if the commit that wrote its header is the store's last one, and the
  *    store still has the same incarnation. Writes therefore never have to invalidate it.
  * 2. A chunk is used only if it matches its digest. The partitions of any other chunk are scanned.
  */
-import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { allPartitions, type PartitionId, type RecordKey } from '../../lib/core/base/address.ts';
 import { ByteReader, ByteWriter, equalBytes } from '../../lib/core/base/bytes.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import { digestBytes } from '../../lib/core/store/digest.ts';
@@ -23,8 +24,11 @@ import type { TombstoneSearch } from './tombstone-search.ts';
 
 interface ShutdownSnapshotOptions {
   readonly store: PartitionStore;
-  readonly trees: Pick<RangeTrees, 'treesOf' | 'restore'>;
-  readonly search: Pick<TombstoneSearch, 'firstExpiryOf' | 'restore'>;
+  readonly trees: Pick<
+    RangeTrees,
+    'treesOf' | 'restore' | 'trackedPartitions' | 'areUntrackedEmpty'
+  >;
+  readonly search: Pick<TombstoneSearch, 'firstExpiryOf' | 'restore' | 'led'>;
   readonly partitionCount: number;
   readonly limits: Pick<Limits, 'spentCountMax'>;
 }
@@ -45,6 +49,13 @@ interface Stamp {
   readonly spentCountMax: number;
 }
 
+interface Chunk {
+  readonly key: RecordKey;
+  readonly partitions: readonly PartitionId[];
+  /** The digest that the chunk has if its partitions have no records and no saved expiry time. */
+  readonly emptyDigest: Uint8Array;
+}
+
 /** Raise this number when the encoding or the trees' hashes change. Other formats are ignored. */
 const FORMAT = 1;
 const HEADER = 'snapshot' as RecordKey;
@@ -56,7 +67,7 @@ const HAS_EXPIRY = 2;
 
 export class ShutdownSnapshot {
   private readonly options: ShutdownSnapshotOptions;
-  /** The digests of the stored chunks that were restored. */
+  /** The digests of the chunks that were restored. */
   private readonly restored = new Map<RecordKey, Uint8Array>();
 
   constructor(options: ShutdownSnapshotOptions) {
@@ -70,38 +81,44 @@ export class ShutdownSnapshot {
 
   /** Restores the snapshot if it is current. Call this before the node's first turn. */
   restore(): void {
-    const { store } = this.options;
+    const { store, trees, partitionCount } = this.options;
     const header = store.notes.get(NODE, HEADER);
     if (!this.isCurrent(header)) {
-      if (store.commitNumber === 0 && store.nextPartition(null) === null) this.startEmpty();
+      // A new store needs no scan, so even a very short first run can save its trees.
+      trees.areUntrackedEmpty = store.commitNumber === 0 && store.nextPartition(null) === null;
       return;
     }
     const reader = new ByteReader(header, encodeStamp(this.stampAt(store.commitNumber)).length);
-    for (const [key, partitions] of chunksOf(this.options.partitionCount)) {
-      const digest = reader.blob();
-      const chunk = store.notes.get(NODE, key);
-      if (!(chunk instanceof Uint8Array) || !equalBytes(digestBytes(key, chunk), digest)) continue;
-      const entries = new ByteReader(chunk);
-      for (const partition of partitions) this.readPartition(entries, partition);
-      this.restored.set(key, digest.slice());
+    let isComplete = true;
+    for (const chunk of chunksOf(partitionCount)) {
+      if (!this.restoreChunk(chunk, reader.blob())) isComplete = false;
     }
+    trees.areUntrackedEmpty = isComplete;
   }
 
-  /** Gives a new store its empty trees, so that even a very short first run can save them. */
-  private startEmpty(): void {
-    const { trees, partitionCount } = this.options;
-    for (let index = 0; index < partitionCount; index++) {
-      trees.restore(index as PartitionId, new PartitionTrees());
-    }
+  /** @returns `false` if any of the chunk's partitions needs a scan */
+  private restoreChunk({ key, partitions, emptyDigest }: Chunk, digest: Uint8Array): boolean {
+    if (equalBytes(digest, emptyDigest)) return true;
+    const chunk = this.options.store.notes.get(NODE, key);
+    if (!(chunk instanceof Uint8Array) || !equalBytes(digestBytes(key, chunk), digest))
+      return false;
+    this.restored.set(key, digest.slice());
+    const entries = new ByteReader(chunk);
+    return partitions.filter((partition) => !this.readPartition(entries, partition)).length === 0;
   }
 
   /** Adds the snapshot to the store's last commit. It writes nothing if the stored one is current. */
   save(): void {
     const { store, trees, search } = this.options;
-    const entries = snapshotEntries(this.stampAt(store.commitNumber + 1), (partition) => ({
-      trees: trees.treesOf(partition),
-      expiryMs: search.firstExpiryOf(partition),
-    }));
+    const used = new Set([...trees.trackedPartitions(), ...search.led].map(chunkIndexOf));
+    const entries = snapshotEntries(
+      this.stampAt(store.commitNumber + 1),
+      (partition) => ({
+        trees: trees.treesOf(partition),
+        expiryMs: search.firstExpiryOf(partition),
+      }),
+      (index) => trees.areUntrackedEmpty && !used.has(index),
+    );
     for (const { key, record } of entries) {
       if (!this.isStored(key, record) && !store.notes.put(NODE, key, record)) return;
     }
@@ -125,13 +142,16 @@ export class ShutdownSnapshot {
     return { incarnation: store.incarnation, commitNumber, partitionCount, spentCountMax };
   }
 
-  private readPartition(reader: ByteReader, partition: PartitionId): void {
+  /** @returns `false` if the partition needs a scan */
+  private readPartition(reader: ByteReader, partition: PartitionId): boolean {
     const { store, trees, search } = this.options;
     const flags = reader.uint8();
     if ((flags & HAS_EXPIRY) !== 0) search.restore(partition, reader.float64());
-    if ((flags & HAS_TREES) === 0) return;
+    if ((flags & HAS_TREES) === 0) return false;
     const saved = PartitionTrees.read(reader, (key) => store.get(partition, key) === CORRUPT);
-    if (saved !== null) trees.restore(partition, saved);
+    if (saved === null) return false;
+    if (saved.count + saved.corruptCount > 0) trees.restore(partition, saved);
+    return true;
   }
 }
 
@@ -139,14 +159,17 @@ export class ShutdownSnapshot {
 export function* snapshotEntries(
   stamp: Stamp,
   stateOf: (partition: PartitionId) => PartitionState,
+  isChunkEmpty: (index: number) => boolean = () => false,
 ): Generator<{ readonly key: RecordKey; readonly record: Uint8Array }> {
   const header = new ByteWriter();
   header.raw(encodeStamp(stamp));
-  for (const [key, partitions] of chunksOf(stamp.partitionCount)) {
-    const chunk = new ByteWriter();
-    for (const partition of partitions) writePartition(chunk, stateOf(partition));
-    header.blob(digestBytes(key, chunk.peek()));
-    yield { key, record: chunk.peek() };
+  for (const [index, { key, partitions, emptyDigest }] of chunksOf(
+    stamp.partitionCount,
+  ).entries()) {
+    const record = isChunkEmpty(index) ? null : encodeChunk(partitions.map(stateOf));
+    const digest = record === null ? emptyDigest : digestBytes(key, record);
+    header.blob(digest);
+    if (record !== null && !equalBytes(digest, emptyDigest)) yield { key, record };
   }
   yield { key: HEADER, record: header.peek() };
 }
@@ -166,13 +189,34 @@ function encodeStamp({
   return writer.take();
 }
 
-/** Lists the metadata key and the partitions of each chunk. */
-function* chunksOf(partitionCount: number): Generator<[RecordKey, PartitionId[]]> {
-  for (let first = 0; first < partitionCount; first += CHUNK_PARTITION_COUNT) {
-    const length = Math.min(CHUNK_PARTITION_COUNT, partitionCount - first);
-    const partitions = Array.from({ length }, (_, index) => (first + index) as PartitionId);
-    yield [`${HEADER} ${first}` as RecordKey, partitions];
-  }
+/** The chunks for each number of partitions, which all nodes of the thread share. */
+const chunkLists = new Map<number, readonly Chunk[]>();
+
+function chunksOf(partitionCount: number): readonly Chunk[] {
+  const known = chunkLists.get(partitionCount);
+  if (known !== undefined) return known;
+  const empty = { trees: new PartitionTrees(), expiryMs: null };
+  const groups = Map.groupBy(allPartitions(partitionCount), chunkIndexOf);
+  const chunks = Array.from(groups.values(), (partitions) => {
+    const key = `${HEADER} ${partitions[0]}` as RecordKey;
+    return {
+      key,
+      partitions,
+      emptyDigest: digestBytes(key, encodeChunk(partitions.map(() => empty))),
+    };
+  });
+  chunkLists.set(partitionCount, chunks);
+  return chunks;
+}
+
+function chunkIndexOf(partition: PartitionId): number {
+  return Math.floor(partition / CHUNK_PARTITION_COUNT);
+}
+
+function encodeChunk(states: readonly PartitionState[]): Uint8Array {
+  const writer = new ByteWriter();
+  for (const state of states) writePartition(writer, state);
+  return writer.peek();
 }
 
 function writePartition(writer: ByteWriter, { trees, expiryMs }: PartitionState): void {

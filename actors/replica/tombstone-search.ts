@@ -35,8 +35,7 @@ import { RecordWalk, type WalkSource } from './record-walk.ts';
 
 interface TombstoneSearchOptions {
   readonly self: ActorAddress;
-  readonly partitionCount: number;
-  readonly ring: Pick<RingView, 'owners'>;
+  readonly ring: Pick<RingView, 'owners' | 'partitionsOf'>;
   readonly store: WalkSource;
   readonly limits: Pick<Limits, 'collectCountMax' | 'spentCountMax'>;
   readonly background: Pick<Background, 'collectMs'>;
@@ -105,7 +104,7 @@ const EARLY_FRACTION = 1 / 4;
 export class TombstoneSearch {
   private readonly options: TombstoneSearchOptions;
   /** The partitions whose garbage collection this node leads, as their first replica node. */
-  private readonly led = new Set<PartitionId>();
+  readonly led = new Set<PartitionId>();
   private readonly candidates = new Map<PartitionId, Candidate>();
   private readonly expiring = new Map<PartitionId, ExpiringPartition>();
   private readonly walk: RecordWalk;
@@ -131,9 +130,8 @@ export class TombstoneSearch {
    * and of those that were waiting for a scan.
    */
   onRingChanged(): void {
-    const { self, ring, partitionCount } = this.options;
-    for (let index = 0; index < partitionCount; index++) {
-      const partition = index as PartitionId;
+    const { self, ring } = this.options;
+    for (const partition of new Set([...ring.partitionsOf(self), ...this.led])) {
       if (ring.owners(partition, 1)[0] !== self) {
         this.led.delete(partition);
         this.candidates.delete(partition);

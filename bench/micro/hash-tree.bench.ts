@@ -41,7 +41,12 @@ const view = { settled: ring, planned: null, isReading: false, removed: new Set<
 
 function createTrees(): RangeTrees {
   const ringView = new RingView(view, new RingCache());
-  return new RangeTrees({ self: nodeAddress(0), ring: ringView, replicationFactor: 3 });
+  return new RangeTrees({
+    partitionCount: 8,
+    self: nodeAddress(0),
+    ring: ringView,
+    replicationFactor: 3,
+  });
 }
 
 function build(trees: RangeTrees): RangeTrees {

@@ -50,8 +50,13 @@ export function clientAddress(index: number): ActorAddress {
   return (CLIENT_ADDRESS_MIN + index) as ActorAddress;
 }
 
-export function allPartitions(length: number): PartitionId[] {
-  return Array.from({ length }, (_, id) => id as PartitionId);
+const partitionLists = new Map<number, readonly PartitionId[]>();
+
+/** Returns the IDs of all partitions of a ring, in an array that all nodes of the thread share. */
+export function allPartitions(length: number): readonly PartitionId[] {
+  const list = partitionLists.get(length) ?? Array.from({ length }, (_, id) => id as PartitionId);
+  partitionLists.set(length, list);
+  return list;
 }
 
 /**

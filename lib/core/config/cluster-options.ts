@@ -85,7 +85,7 @@ export interface ClusterOptions {
    * factor. More partitions spread data more evenly. Fewer partitions make scans faster, because a
    * scan queries every partition. An existing data directory keeps its partition count.
    *
-   * @default 32 for up to 8 nodes, otherwise 4 per node rounded up to a power of two, at most 256
+   * @default 32 for up to 8 nodes, otherwise 4 per node rounded up to a power of two
    */
   readonly partitions?: number | undefined;
   /**

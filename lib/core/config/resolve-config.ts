@@ -200,7 +200,6 @@ export function checkNodeDirectories(
  */
 const PARTITIONS_PER_NODE = 4;
 const DEFAULT_PARTITIONS_MIN = 32;
-const DEFAULT_PARTITIONS_MAX = 256;
 
 /** @throws {RingletError} RINGLET_RING_SIZE */
 export function checkPartitionCount(name: string, count: unknown): number {
@@ -221,7 +220,7 @@ function defaultThreadCount(nodeCount: number, durability: Durability, coreCount
 
 function defaultPartitionCount(nodeCount: number): number {
   let count = DEFAULT_PARTITIONS_MIN;
-  while (count < Math.min(DEFAULT_PARTITIONS_MAX, PARTITIONS_PER_NODE * nodeCount)) count *= 2;
+  while (count < PARTITIONS_PER_NODE * nodeCount) count *= 2;
   return count;
 }
 

@@ -93,6 +93,7 @@ export class PreferenceLists {
   private readonly fallbackLists = new Map<number, readonly ActorAddress[]>();
   private fallbackAddressCount = 0;
   private readonly racks: ReadonlyMap<ActorAddress, string | null>;
+  private partitionsByNode: PartitionId[][] | null = null;
 
   constructor(ring: Ring) {
     this.ring = ring;
@@ -108,6 +109,20 @@ export class PreferenceLists {
    */
   of(partition: PartitionId, n: number): readonly ActorAddress[] {
     return this.primaries[n]?.[partition] ?? this.walkPrimaries(partition, n);
+  }
+
+  /** For internal use. Returns the partitions of which a node is a primary at any N, in order. */
+  partitionsOf(node: ActorAddress): readonly PartitionId[] {
+    if (this.partitionsByNode === null) {
+      this.partitionsByNode = [];
+      for (let partition = 0 as PartitionId; partition < this.ring.partitionCount; partition++) {
+        for (const primary of this.of(partition, PRIMARY_COUNT_MAX)) {
+          this.partitionsByNode[primary] ??= [];
+          this.partitionsByNode[primary]!.push(partition);
+        }
+      }
+    }
+    return this.partitionsByNode[node] ?? [];
   }
 
   /** Returns the primaries of a partition that are in one rack or zone. */

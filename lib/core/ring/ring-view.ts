@@ -132,6 +132,12 @@ export class RingView {
     return this.mergeFallbacks(partition, n).readFallbacks;
   }
 
+  /** Returns the partitions that a node replicates at any replication factor in either ring, in order. */
+  partitionsOf(node: ActorAddress): readonly PartitionId[] {
+    const partitions = new Set(this.all.flatMap((lists) => lists.partitionsOf(node)));
+    return [...partitions].sort((a, b) => a - b);
+  }
+
   /**
    * Returns the lowest replication factor at which a node replicates the partition in either ring.
    * The result exceeds {@link PRIMARY_COUNT_MAX} if it never does.

@@ -43,7 +43,7 @@ export interface ReplicaMachineOptions {
   /** @default 4 */
   readonly partitionCount?: number;
   /** @default the node is a replica node of partitions 0 to 3, and leads none of them */
-  readonly ring?: Pick<RingView, 'owners' | 'firstFactor'>;
+  readonly ring?: Pick<RingView, 'owners' | 'firstFactor' | 'partitionsOf'>;
   /** @default false */
   readonly isBehind?: boolean;
   readonly limits?: Partial<Limits>;
@@ -57,9 +57,12 @@ export interface ReplicaMachineOptions {
 /**
  * Returns a ring in which the node is a replica node of these partitions and leads none of them.
  */
-export function owning(owned: readonly number[]): Pick<RingView, 'owners' | 'firstFactor'> {
+export function owning(
+  owned: readonly number[],
+): Pick<RingView, 'owners' | 'firstFactor' | 'partitionsOf'> {
   return {
     owners: () => [],
+    partitionsOf: () => owned as readonly PartitionId[],
     firstFactor: (partition) => (owned.includes(partition) ? 1 : REPLICATION_FACTOR_MAX + 1),
   };
 }

@@ -33,7 +33,7 @@ function flipBit(page: Buffer, random: Prng): void {
 
 function checkScan(fixture: SalvageFixture, records: RecordTables, random: Prng): void {
   const partitions = random
-    .shuffle(allPartitions(PARTITION_COUNT))
+    .shuffle([...allPartitions(PARTITION_COUNT)])
     .slice(0, random.pick([1, 3, 20, PARTITION_COUNT]));
   const start = random.int(COUNT);
   const end = start + random.int(random.pick([30, COUNT]));

@@ -102,7 +102,12 @@ class Partition {
 
   constructor(place: number) {
     const self = preferenceLists.of(PARTITION, 16)[place]!;
-    this.trees = new RangeTrees({ self, ring: viewOf(ring), replicationFactor: 3 });
+    this.trees = new RangeTrees({
+      partitionCount: 8,
+      self,
+      ring: viewOf(ring),
+      replicationFactor: 3,
+    });
   }
 
   apply(change: Change): void {
@@ -324,6 +329,7 @@ testProp(
     const record = encodeVersionSet(emptyVersionSet(false, factor));
     t.is(replicationFactorOf(record), factor);
     const trees = new RangeTrees({
+      partitionCount: 8,
       self: nodeAddress(0),
       ring: viewOf(ring),
       replicationFactor: 3,

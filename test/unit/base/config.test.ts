@@ -368,6 +368,7 @@ for (const [value, text] of shown) {
 
 test('the default partition count grows with the node count and can be overridden', (t) => {
   const countFor = (nodes: number) => resolve({ nodes }).partitions;
-  t.deepEqual([1, 8, 9, 16, 17, 33, 64, 100].map(countFor), [32, 32, 64, 64, 128, 256, 256, 256]);
+  t.deepEqual([1, 8, 9, 16, 17, 33, 64].map(countFor), [32, 32, 64, 64, 128, 256, 256]);
+  t.deepEqual([65, 270, 1024].map(countFor), [512, 2048, 4096]);
   t.is(resolve({ nodes: 3, partitions: 8 }).partitions, 8);
 });

@@ -516,12 +516,13 @@ test('scrub: every record is read once per period, and progress is reported', (t
   const [first] = fixture.owners(P);
   fixture.run(9_000);
   t.is(first!.scrub.counters.scrubPassCount, 1);
+  const { scrubReadCount } = first!.scrub.counters;
   const seen = new Set<number | null>();
   fixture.runUntil(() => {
     seen.add(first!.scrub.progress);
     return first!.scrub.counters.scrubPassCount === 2;
   }, 3_000);
-  t.is(first!.scrub.counters.scrubReadCount, 2 * names.length);
+  t.is(first!.scrub.counters.scrubReadCount - scrubReadCount, names.length);
   t.is(first!.scrub.counters.scrubBuiltCount, 8, 'trees are verified, not rebuilt');
   t.true(seen.size > 1, 'intermediate progress is reported');
   t.is(first!.scrub.counters.scrubMismatchCount, 0);

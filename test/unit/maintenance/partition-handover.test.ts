@@ -14,7 +14,12 @@ const key = 'k' as RecordKey;
 test('rebalancing: a corrupt record that the node may still own is left to the scrub instead of deleted', (t) => {
   const self = nodeAddress(0);
   // The node is a replica only for N=5. This record has N=3, and was intact when it was scanned.
-  const trees = new RangeTrees({ self, ring: { firstFactor: () => 5 }, replicationFactor: 5 });
+  const trees = new RangeTrees({
+    partitionCount: 8,
+    self,
+    ring: { firstFactor: () => 5 },
+    replicationFactor: 5,
+  });
   trees.beginScan([partition]);
   trees.addScanned({ partition, key, record: encodeVersionSet(emptyVersionSet(false, 3)) });
   trees.endScan();

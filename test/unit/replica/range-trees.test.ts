@@ -14,7 +14,12 @@ const key = 'k' as RecordKey;
 
 function treesOfOneDamagedRecord(firstFactor: number): RangeTrees {
   const ring = { firstFactor: () => firstFactor };
-  const trees = new RangeTrees({ self: nodeAddress(0), ring, replicationFactor: 3 });
+  const trees = new RangeTrees({
+    partitionCount: 8,
+    self: nodeAddress(0),
+    ring,
+    replicationFactor: 3,
+  });
   trees.beginScan([partition]);
   trees.addScanned({ partition, key, record: CORRUPT });
   trees.endScan();
@@ -44,7 +49,12 @@ test('a corrupt record is not flagged for handover if the node could own it with
 test('a record that the node does not own is flagged for handover on write or after a ring change', (t) => {
   let firstFactor = 3;
   const ring = { firstFactor: () => firstFactor };
-  const trees = new RangeTrees({ self: nodeAddress(0), ring, replicationFactor: 3 });
+  const trees = new RangeTrees({
+    partitionCount: 8,
+    self: nodeAddress(0),
+    ring,
+    replicationFactor: 3,
+  });
   trees.beginScan([partition]);
   trees.endScan();
   const recordOf = (n: number) => encodeVersionSet(emptyVersionSet(false, n));
@@ -65,7 +75,12 @@ test('a partition is not known to be empty before it was scanned', (t) => {
 
 test('a new tree includes the records that are written behind and ahead of its scan', (t) => {
   const ring = { firstFactor: () => 3 };
-  const trees = new RangeTrees({ self: nodeAddress(0), ring, replicationFactor: 3 });
+  const trees = new RangeTrees({
+    partitionCount: 8,
+    self: nodeAddress(0),
+    ring,
+    replicationFactor: 3,
+  });
   const record = encodeVersionSet(emptyVersionSet(false, 3));
   const [behind, ahead] = ['a' as RecordKey, 'z' as RecordKey];
   trees.beginScan([partition]);
@@ -81,7 +96,12 @@ test('a new tree includes the records that are written behind and ahead of its s
 
 test('corruption behind a scan removes only its own partition from the scan', (t) => {
   const ring = { firstFactor: () => 3 };
-  const trees = new RangeTrees({ self: nodeAddress(0), ring, replicationFactor: 3 });
+  const trees = new RangeTrees({
+    partitionCount: 8,
+    self: nodeAddress(0),
+    ring,
+    replicationFactor: 3,
+  });
   const record = encodeVersionSet(emptyVersionSet(false, 3));
   const other = 1 as PartitionId;
   trees.beginScan([partition, other]);

@@ -11,7 +11,7 @@
  * 2. A run without keys has one empty segment, which is not stored.
  */
 import type { KeyOrder, PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
-import { type KeyspaceId, PARTITION_COUNT_MAX } from '../../../lib/core/store/keyspace-id.ts';
+import type { KeyspaceId } from '../../../lib/core/store/keyspace-id.ts';
 import { RowOrderError } from '../store-errors.ts';
 import {
   type KeyManifest,
@@ -38,8 +38,8 @@ export class KeyRun implements RunId {
   readonly partition: PartitionId | null;
   readonly loaded: SegmentIndex = new SegmentIndex();
   private readonly manifest: KeyManifest;
-  /** The number of rows in each partition, or `null` until {@link nextPartition} needs them. */
-  private rowCounts: Uint32Array | null = null;
+  /** The number of rows in each partition, by ID, or `null` until {@link nextPartition} needs them. */
+  private rowCounts: number[] | null = null;
 
   constructor(table: KeyTable, manifest: KeyManifest, { keyspaceId, partition }: RunId) {
     this.table = table;
@@ -98,13 +98,13 @@ export class KeyRun implements RunId {
   /** Returns the first partition after `after` that has rows. The first call loads all segments. */
   nextPartition(after: number): PartitionId | null {
     if (this.rowCounts === null) {
-      const counts = new Uint32Array(PARTITION_COUNT_MAX);
+      const counts: number[] = [];
       for (let one: Segment | null = this.at(NO_KEY); one !== null; one = this.next(one))
         addCounts(counts, one, 1);
       this.rowCounts = counts;
     }
-    for (let partition = after + 1; partition < PARTITION_COUNT_MAX; partition++)
-      if (this.rowCounts[partition]! > 0) return partition as PartitionId;
+    for (let partition = after + 1; partition < this.rowCounts.length; partition++)
+      if ((this.rowCounts[partition] ?? 0) > 0) return partition as PartitionId;
     return null;
   }
 
@@ -161,7 +161,9 @@ export class KeyRun implements RunId {
   }
 }
 
-function addCounts(counts: Uint32Array, { partitions }: RowList, amount: number): void {
-  for (let index = 0; index < partitions.length; index++)
-    counts[partitions.charCodeAt(index)]! += amount;
+function addCounts(counts: number[], { partitions }: RowList, amount: number): void {
+  for (let index = 0; index < partitions.length; index++) {
+    const partition = partitions.charCodeAt(index);
+    counts[partition] = (counts[partition] ?? 0) + amount;
+  }
 }
