@@ -41,7 +41,7 @@ const PAUSE_MS_MAX = 20;
 
 /** The operations of the turn runner that the scheduler uses. */
 interface Runner {
-  all(): Iterable<NodeCell>;
+  readonly awake: readonly NodeCell[];
   hasWork(nowMs: number): boolean;
   maintain(cell: NodeCell, sliceMs?: number): void;
   runStep(cell: NodeCell, nowMs: number, wallMs: number): void;
@@ -115,7 +115,7 @@ export class BackgroundScheduler {
   /** Runs the steps that are still waiting, and one batch of each store's work. */
   private runAll(nowMs: number, wallMs: number): number {
     let dueMs = Number.POSITIVE_INFINITY;
-    for (const cell of this.runner.all()) {
+    for (const cell of this.runner.awake) {
       while (cell.hasStep) this.runner.runStep(cell, nowMs, wallMs);
       if (cell.state !== 'running' || !cell.hasStoreWork) continue;
       this.runner.maintain(cell);
@@ -127,7 +127,7 @@ export class BackgroundScheduler {
   private nextSlice(nowMs: number): Slice | null {
     const { runner, readyMs, endMs } = this;
     let store: Slice | null = null;
-    for (const cell of runner.all()) {
+    for (const cell of runner.awake) {
       const { backlog } = cell;
       if (backlog === 'none') continue;
       const earliestMs = backlog === 'optional' ? endMs.store + PAUSE_MS_MAX : 0;
@@ -138,7 +138,7 @@ export class BackgroundScheduler {
       store = firstOf(store, { kind: 'store', cell, dueMs });
     }
     let steps: Slice | null = null;
-    for (const cell of runner.all()) {
+    for (const cell of runner.awake) {
       if (!cell.hasStep) continue;
       // Steps yield to overdue flushes, because they add to what must be flushed.
       const yields = store?.cell.backlog === 'overdue';
@@ -163,7 +163,7 @@ export class BackgroundScheduler {
   private runStore(cell: NodeCell, nowMs: number, hasMessages: boolean, time: Stopwatch): number {
     const isOverdue = cell.backlog === 'overdue';
     let tookMs = 0;
-    for (const other of this.runner.all()) {
+    for (const other of this.runner.awake) {
       // A saturated thread has few slices, so all overdue flushes share each one.
       if (other !== cell && !(hasMessages && other.backlog === 'overdue')) continue;
       tookMs += time(() => this.runner.maintain(other, this.sliceMs));

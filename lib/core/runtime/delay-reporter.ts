@@ -44,6 +44,11 @@ export class DelayReporter {
     this.node = node;
   }
 
+  /** True from the start of a delay until its end has been reported. */
+  get isReporting(): boolean {
+    return this.reportedMs > 0 || this.waitingSinceMs !== NOT_SET;
+  }
+
   /** Updates the delay at the start of a turn, and sends the reports that are due. */
   update(nowMs: number, router: Router): void {
     const delayMs = this.measure(nowMs);

@@ -68,6 +68,9 @@ export class NodeCell implements Context {
   state: CellState = 'running';
   hasStarted = false;
   isWaiting = false;
+  /** True while turns skip the node (`awake-cells.ts`). `wakeMs` is its earliest queued wakeup. */
+  isAsleep = false;
+  wakeMs = Number.POSITIVE_INFINITY;
   backgroundShare = 1;
   isContended = false;
   /** The factor for {@link sliceOf}. */

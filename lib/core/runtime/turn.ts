@@ -9,7 +9,8 @@
  *    fsync completes. The fsyncs of all stores run in parallel in the background. If a commit has no
  *    dependent messages, or only deferred acknowledgments, its fsync is batched with later commits.
  *
- * Background work runs between the turns (`background-scheduler.ts`).
+ * Turns skip idle nodes (`awake-cells.ts`). Background work runs between the turns
+ * (`background-scheduler.ts`).
  *
  * Larger batches are cheaper, so the next turn waits briefly for these fsyncs while messages
  * accumulate (the *batch wait*). It never waits for a slow disk, and a node with a read does not wait.
@@ -43,6 +44,7 @@ import {
   maySendBeforeFsync,
 } from '../protocol/send-rules.ts';
 import type { PartitionStore } from '../store/partition-store.ts';
+import { AwakeCells } from './awake-cells.ts';
 import { BackgroundScheduler } from './background-scheduler.ts';
 import type { NodeCell } from './node-cell.ts';
 import { handle, hasInput, inputDueMs } from './node-input.ts';
@@ -94,6 +96,7 @@ export class TurnRunner {
   private readonly environment: TurnEnvironment;
   private readonly limits: TurnLimits;
   private readonly cells = new Map<ActorAddress, NodeCell>();
+  private readonly awakeCells = new AwakeCells();
   readonly background: BackgroundScheduler = new BackgroundScheduler(this);
   /** The number of turns that handled at least one message. */
   turnCount = 0;
@@ -117,15 +120,23 @@ export class TurnRunner {
   add(cell: NodeCell): void {
     assert(!this.cells.has(cell.self), 'address is taken');
     this.cells.set(cell.self, cell);
+    this.awakeCells.add(cell);
     cell.store.onDurable = (error) => this.onDurable(cell, error);
     cell.store.workInBackground?.(() => {
       cell.hasStoreWork = true;
+      this.awakeCells.wake(cell);
       this.environment.onReleased();
     });
   }
 
   remove(address: ActorAddress): void {
-    this.releaseAfter(() => this.cells.delete(address));
+    const cell = this.cells.get(address);
+    if (cell !== undefined) this.releaseAfter(() => this.forget(cell));
+  }
+
+  private forget(cell: NodeCell): void {
+    this.cells.delete(cell.self);
+    this.awakeCells.remove(cell);
   }
 
   /**
@@ -167,6 +178,11 @@ export class TurnRunner {
     return this.cells.values();
   }
 
+  /** The nodes that may have work. */
+  get awake(): readonly NodeCell[] {
+    return this.awakeCells.list;
+  }
+
   /**
    * Enqueues a message in a node's mailbox. If the mailbox is full, a request is rejected, a reply
    * with records is reduced to an `overloaded` reply, and any other message is dropped.
@@ -184,6 +200,7 @@ export class TurnRunner {
   ): boolean {
     const cell = this.cells.get(target);
     if (cell === undefined) return false;
+    this.awakeCells.wake(cell);
     if (isForeground(message)) this.background.requestMs = nowMs;
     if (cell.state === 'running') cell.delay.onMessage(source, this.environment);
     if (message.kind === MessageKind.WithdrawRequest && !cell.acceptsWork) {
@@ -213,11 +230,11 @@ export class TurnRunner {
   /** Returns true if a turn would have work to do now. */
   hasWork(nowMs: number): boolean {
     const isBatching = this.isBatching(nowMs);
-    for (const cell of this.cells.values()) {
+    for (const cell of this.awake) {
       if (cell.state !== 'running' || (isBatching && !cell.hasRead)) continue;
       if (cell.fsyncDueMs <= nowMs || hasInput(cell, nowMs)) return true;
     }
-    return false;
+    return !isBatching && this.awakeCells.dueMs <= nowMs;
   }
 
   /**
@@ -226,8 +243,8 @@ export class TurnRunner {
    */
   get dueMs(): number {
     if (this.isBatching(this.nowMs)) return this.batchDueMs;
-    let dueMs = Number.POSITIVE_INFINITY;
-    for (const cell of this.cells.values()) {
+    let { dueMs } = this.awakeCells;
+    for (const cell of this.awake) {
       if (cell.state !== 'running') continue;
       dueMs = Math.min(
         dueMs,
@@ -240,7 +257,7 @@ export class TurnRunner {
 
   /** True while a running node's outbox is waiting for an fsync on a disk that is not slow. */
   get isAwaitingFsync(): boolean {
-    for (const { awaitsFsync, state, store } of this.cells.values()) {
+    for (const { awaitsFsync, state, store } of this.awake) {
       if (awaitsFsync && state === 'running' && !store.fsyncTimer?.delayMs) return true;
     }
     return false;
@@ -258,8 +275,9 @@ export class TurnRunner {
    */
   run(nowMs: number, wallMs: number): void {
     this.nowMs = nowMs;
+    this.awakeCells.update(nowMs);
     const running: NodeCell[] = [];
-    for (const cell of this.cells.values()) {
+    for (const cell of this.awake) {
       if (cell.state !== 'running') continue;
       running.push(cell);
       // The outbox may have messages ready to send if the node was paused when its fsync completed.
@@ -385,6 +403,7 @@ export class TurnRunner {
   /** Handles the completion of a store's fsync. `error` is `null` if it succeeded. */
   private onDurable(cell: NodeCell, error: unknown): void {
     if (this.cells.get(cell.self) !== cell) return;
+    this.awakeCells.wake(cell);
     const { length } = cell.outboxMessages;
     if (error !== null) this.fail(cell, error);
     else if (length > 0 && cell.state === 'running') this.flush(cell);
@@ -414,7 +433,7 @@ export class TurnRunner {
   private fail(cell: NodeCell, error: unknown): void {
     cell.state = 'stopped';
     cell.endTurn(0);
-    this.cells.delete(cell.self);
+    this.forget(cell);
     cell.store.discard();
     this.environment.onCellFailed(cell, error);
   }
