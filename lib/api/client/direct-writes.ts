@@ -11,6 +11,9 @@
  * that is unresponsive or has a slow disk. Its mailbox limits that backlog, and anti-entropy repairs
  * the rest.
  *
+ * Each round also passes the commits that nodes have acknowledged on to a few **witnesses**, which
+ * can later reveal a rollback (`actors/replica/member-progress.ts`). A restarting node asks all members.
+ *
  * A write that misses its quorum is handed back to the client, which sends the same record to a
  * coordinator. Coordinators handle everything unusual, such as ring changes and lost disks.
  *
@@ -62,6 +65,8 @@ const ROUND_COUNT_MAX = 256;
 const MESSAGE_BYTES_MAX = 256 * 1024;
 /** A node with a modeled capacity would appear frozen while it handles more writes than this. */
 const METERED_COUNT_MAX = 16;
+/** The minimum number of witnesses, unless a round has fewer nodes. */
+const WITNESS_COUNT = 5;
 
 export interface DirectWritesOptions {
   readonly link: ClientLink;
@@ -127,6 +132,11 @@ interface QueuedWrites {
   isDeferred: boolean;
 }
 
+interface NodeQueue extends QueuedWrites {
+  /** The lowest partition of the writes, which ranks the node as a witness. */
+  rank: number;
+}
+
 interface SentBatch extends QueuedWrites {
   readonly node: ActorAddress;
   readonly sentMs: number;
@@ -137,7 +147,7 @@ export class DirectWrites {
   isMetered = false;
   private readonly options: DirectWritesOptions;
   /** The writes of the current round, for each node that has any. */
-  private readonly queued = new SmallMap<ActorAddress, QueuedWrites>();
+  private readonly queued = new SmallMap<ActorAddress, NodeQueue>();
   /** The messages in flight by request ID, oldest first. */
   private readonly sent = new SmallMap<number, SentBatch>();
   /** The highest tombstone GC epoch that a node has reported for each partition. */
@@ -190,21 +200,23 @@ export class DirectWrites {
     for (let slot = 0; slot < owners.length; slot++) {
       const node = owners[slot]!;
       markSent(write.tally, slot);
-      this.queueOf(node, node === deferred).push(write);
+      const queue = this.queueOf(node, node === deferred);
+      queue.writes.push(write);
+      queue.rank = Math.min(queue.rank, partition);
     }
     this.roundCount++;
   }
 
-  /** Includes a node in the current round, and returns the list of its writes. */
-  private queueOf(node: ActorAddress, mayDefer: boolean): DirectWrite[] {
+  /** Includes a node in the current round, and returns its queue. */
+  private queueOf(node: ActorAddress, mayDefer: boolean): NodeQueue {
     let queue = this.queued.get(node);
     if (queue === undefined) {
-      queue = { writes: [], isDeferred: true };
+      queue = { writes: [], isDeferred: true, rank: this.options.nodes.lists.ring.partitionCount };
       this.queued.add(node, queue);
       this.scheduleRound();
     }
     queue.isDeferred &&= mayDefer;
-    return queue.writes;
+    return queue;
   }
 
   private scheduleRound(): void {
@@ -226,10 +238,11 @@ export class DirectWrites {
     this.commits.clear();
     const unsent: SentBatch[] = [];
     const countMax = this.isMetered ? METERED_COUNT_MAX : ROUND_COUNT_MAX;
-    for (const [node, { writes, isDeferred }] of this.queued.entries()) {
+    const rankMax = lastWitnessRank(this.queued.values());
+    for (const [node, { writes, isDeferred, rank }] of this.queued.entries()) {
       for (const batch of inBatches(writes, countMax)) {
         const sent = { node, writes: batch, sentMs: nowMs, isDeferred };
-        if (!this.sendBatch(sent, commits)) unsent.push(sent);
+        if (!this.sendBatch(sent, rank <= rankMax ? commits : [])) unsent.push(sent);
       }
     }
     this.queued.clear();
@@ -297,7 +310,7 @@ export class DirectWrites {
     if (request.isDirect) write.epoch = Math.max(write.epoch, epoch);
     this.options.probe.sometimes('client: a direct write predates a GC round', true);
     if (write.epoch < epoch) return false;
-    this.queueOf(node, false).push(write);
+    this.queueOf(node, false).writes.push(write);
     return true;
   }
 
@@ -455,6 +468,15 @@ export class DirectWrites {
     this.incomplete.clear();
     this.endDrains();
   }
+}
+
+/**
+ * Returns the highest rank of a round's witnesses. They include all live replica nodes of a write, so they
+ * span its zones and disks. Busy rounds choose the same nodes, so few nodes track many members.
+ */
+function lastWitnessRank(queues: readonly NodeQueue[]): number {
+  if (queues.length <= WITNESS_COUNT) return Number.POSITIVE_INFINITY;
+  return new Uint32Array(queues.map(({ rank }) => rank)).sort()[WITNESS_COUNT - 1]!;
 }
 
 /** Splits the writes for a node into messages, each of bounded size and for one ring epoch. */
