@@ -39,6 +39,8 @@ const KEY_COUNT_MAX = 16_384;
 
 /** A direct page has the limits of one coordinated page for each partition, up to this many. */
 const DIRECT_PAGES_MAX = 8;
+/** A direct page costs a request to most nodes, so in a large cluster it has this many keys for each. */
+const NODE_KEY_COUNT = 16;
 
 /** After this many rounds through coordinators, a scan tries the replica nodes again. */
 const COORDINATED_ROUNDS_MAX = 16;
@@ -136,7 +138,8 @@ export class ScanReader {
   private readDirectly(): Promise<DirectPage | null> | null {
     const { client, home, rest, order, content, settings } = this;
     if (client.startRange === undefined) return null;
-    const pageCount = Math.min(this.partitionCount, DIRECT_PAGES_MAX);
+    const neededCount = Math.ceil((NODE_KEY_COUNT * client.ring.members.length) / PAGE_COUNT_MAX);
+    const pageCount = Math.min(this.partitionCount, Math.max(DIRECT_PAGES_MAX, neededCount));
     const bytesMax = pageCount * PAGE_BYTES_MAX;
     // Several nodes supply the records of many partitions, so more fit than in one reply.
     const fitting = Math.ceil(((home === null ? 2 : 1) * bytesMax) / this.entryBytes);

@@ -14,8 +14,12 @@ import { interruptedError } from './request-errors.ts';
 /** A larger page spreads its load over all nodes, and so does any page of a busy client. */
 const LIGHT_COUNT_MAX = 128;
 
-/** One request for the partitions of a larger ring would occupy a node for too long. */
+/** One request for more partitions would occupy a node for too long. */
 const PARTITION_COUNT_MAX = 1024;
+
+/** The nodes of a page share this many bytes, but each may reply with at least the minimum. */
+const REPLIES_BYTES = 8 * 1024 * 1024;
+const REPLY_BYTES_MIN = 64 * 1024;
 
 /** A page of about `countMax` keys. Its `bytesMax` limits the reply of each node. */
 export interface RangeRequest extends Omit<PageRequest, 'partitions' | 'wallMs'> {
@@ -35,13 +39,15 @@ const assignments = new WeakMap<ReadPlan, Assignment>();
 export function readRange(
   { link, nodes, plans, probe, onEnded }: DirectReadOptions,
   exchanges: ReadExchanges,
-  { home, from, to, order, countMax: count, bytesMax, content }: RangeRequest,
+  { home, from, to, order, countMax: count, bytesMax: pageBytes, content }: RangeRequest,
   settings: RequestSettings,
   onDone: (page: DirectPage | null) => void,
   onFailed: (error: RingletError) => void,
 ): void {
   const partitionCount = home === null ? nodes.lists.ring.partitionCount : 1;
-  if (partitionCount > PARTITION_COUNT_MAX || !exchanges.accepts(settings)) return onDone(null);
+  const heldShare = Math.min(1, settings.replication.n / nodes.lists.ring.members.length);
+  if (partitionCount * heldShare > PARTITION_COUNT_MAX || !exchanges.accepts(settings))
+    return onDone(null);
   const beganMs = link.nowMs();
   const isSpread = count > LIGHT_COUNT_MAX || exchanges.pendingCount > 0;
   const only = home === null ? null : [{ partition: home }];
@@ -50,13 +56,18 @@ export function readRange(
   const { byNode, unplanned } = home === null ? assignments.get(plan)! : assign(plan, [home]);
   if (byNode.size === 0) return onDone(null);
   const wanted = new Map<ActorAddress, NodeRequest>();
+  const bytesMax = Math.min(
+    pageBytes,
+    Math.max(REPLY_BYTES_MIN, Math.floor(REPLIES_BYTES / byNode.size)),
+  );
+  // The page ends where the first node reaches its limit, so more nodes need a wider margin.
+  const extra = Math.max(0, Math.sqrt(2 * Math.log(byNode.size)) - 2);
   for (const [node, { partitions, supplied }] of byNode) {
     // A node holds a binomial share of the next keys, and lists two standard deviations more. One that
     // holds most of them still needs a margin for tombstones.
     const share = partitions.length / partitionCount;
-    const countMax = Math.ceil(
-      count * share + 2 * Math.sqrt(count * share * Math.max(0.25, 1 - share)),
-    );
+    const deviation = Math.sqrt(count * share * Math.max(0.25, 1 - share));
+    const countMax = Math.ceil(count * share + 2 * deviation + extra * (deviation + 1));
     const range = { partitions, from, to, order, countMax, bytesMax, content, wallMs: 0 };
     wanted.set(node, { keys: [], range, supplied });
   }

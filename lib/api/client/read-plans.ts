@@ -17,9 +17,11 @@ export type ReadPlan = readonly (readonly ActorAddress[] | null)[];
 
 /**
  * In a larger ring, a read of a few partitions gets a plan for only those. A complete plan would be too
- * costly during an outage, when the first hint of each partition discards it.
+ * costly during an outage, when the first hint of each partition discards it. Each use of a complete
+ * plan also checks the health of all members.
  */
 const SHARED_PARTITION_COUNT_MAX = 256;
+const SHARED_MEMBER_COUNT_MAX = 64;
 
 export class ReadPlans {
   private readonly nodes: NodeSelector;
@@ -52,14 +54,16 @@ export class ReadPlans {
     wanted: readonly { readonly partition: PartitionId }[] | null,
   ): ReadPlan {
     const { health, lists } = this.nodes;
-    const { partitionCount } = lists.ring;
-    if (wanted !== null && partitionCount > SHARED_PARTITION_COUNT_MAX) {
+    const { partitionCount, members } = lists.ring;
+    const isLarge =
+      partitionCount > SHARED_PARTITION_COUNT_MAX || members.length > SHARED_MEMBER_COUNT_MAX;
+    if (wanted !== null && isLarge) {
       const ids = new Set(wanted.map(({ partition }) => partition));
       return this.createPlan(replication, isSpread, nowMs, ids);
     }
     const gateVersion = health.gate?.version ?? 0;
     let avoided = '';
-    for (const { address } of lists.ring.members) {
+    for (const { address } of members) {
       if (health.isUnresponsive(address, nowMs)) avoided += `${address} is silent,`;
       const penaltyMs = health.penaltyMs(address, nowMs);
       if (penaltyMs > 0) avoided += `${address} is slow by ${Math.clz32(penaltyMs)},`;
@@ -91,11 +95,19 @@ export class ReadPlans {
       const fast = health.withoutSlow(responsive, nowMs);
       return { id, needed, nodes: fast.length >= needed ? fast : responsive };
     });
+    const byNode = new Map<ActorAddress, typeof choices>();
+    for (const choice of choices) {
+      for (const node of choice.nodes) {
+        if (!byNode.has(node)) byNode.set(node, []);
+        byNode.get(node)!.push(choice);
+      }
+    }
+    const candidates = [...byNode.keys()].sort((a, b) => b - a);
     // With several disks, the order of the ring is kept, because it alternates between them.
-    const threads = new Set(lists.ring.members.map(({ address }) => this.link.threadOf(address)));
+    const threads = new Set(candidates.map((address) => this.link.threadOf(address)));
     if ((!isSpread || threads.size === 1) && disks === null) {
-      for (const { address } of lists.ring.members.toReversed()) {
-        const own = choices.filter(({ nodes }) => nodes.includes(address));
+      for (const address of candidates) {
+        const own = byNode.get(address)!;
         if (own.some(({ nodes, needed }) => nodes.length === needed)) continue;
         for (const choice of own) choice.nodes = choice.nodes.filter((node) => node !== address);
       }

@@ -49,15 +49,17 @@ export function compareRows(
 ): DirectPage {
   const through = nearestEnd([...replies.values()], order);
   const byNode: RowCursor[] = [];
-  const cursors: RowCursor[] = [];
+  const heap: Head[] = [];
   for (const [node, reply] of replies) {
-    byNode[node] = new RowCursor(reply);
-    byNode[node].nextListed();
-    cursors.push(byNode[node]);
+    const cursor = new RowCursor(reply);
+    byNode[node] = cursor;
+    cursor.nextListed();
+    if (cursor.key !== null) heap.push({ key: cursor.key, cursor });
   }
+  heap.sort((a, b) => (isBefore(a.key, b.key, order) ? -1 : 1));
   const found: FoundRecord[] = [];
   const differing = new Map<PartitionId, { from: RecordKey; to: RecordKey }>();
-  for (let first = firstOf(cursors, order); first !== null; first = firstOf(cursors, order)) {
+  for (let first = firstOf(heap, order); first !== null; first = firstOf(heap, order)) {
     const { partition } = first;
     const key = first.key!;
     if (through !== null && isBefore(through, key, order)) break;
@@ -97,12 +99,30 @@ export function compareRows(
   };
 }
 
-function firstOf(cursors: readonly RowCursor[], order: KeyOrder): RowCursor | null {
-  let first: RowCursor | null = null;
-  for (let index = 0; index < cursors.length; index++) {
-    const { key } = cursors[index]!;
-    if (key !== null && (first === null || isBefore(key, first.key!, order)))
-      first = cursors[index]!;
+/** A cursor in a binary heap, with the key that it had when it was last placed. */
+interface Head {
+  key: RecordKey;
+  readonly cursor: RowCursor;
+}
+
+/** Returns the cursor with the next key. Cursors that have advanced sink once they reach the top. */
+function firstOf(heap: Head[], order: KeyOrder): RowCursor | null {
+  while (heap.length > 0) {
+    let head = heap[0]!;
+    const { key } = head.cursor;
+    if (key === head.key) return head.cursor;
+    if (key !== null) head.key = key;
+    else if (heap.length === 1) break;
+    else head = heap.pop()!;
+    let index = 0;
+    for (let child = 1; child < heap.length; child = 2 * index + 1) {
+      if (child + 1 < heap.length && isBefore(heap[child + 1]!.key, heap[child]!.key, order))
+        child++;
+      if (!isBefore(heap[child]!.key, head.key, order)) break;
+      heap[index] = heap[child]!;
+      index = child;
+    }
+    heap[index] = head;
   }
-  return first;
+  return null;
 }
