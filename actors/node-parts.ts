@@ -76,10 +76,10 @@ interface NodePartsOptions {
   /** The members that are down when the node starts. */
   readonly down: readonly ActorAddress[];
   /**
-   * True if the cluster is new, so the node need not ask its peers at startup whether its store has
-   * lost commits.
+   * True if all nodes start together. None of them remembers a commit of another, so the node need not
+   * ask its peers whether its store was rolled back.
    */
-  readonly isFounding: boolean;
+  readonly isOpening: boolean;
   /**
    * The kind of data loss that the store may have had since it was last open. A new store in an
    * existing cluster counts as having lost everything.

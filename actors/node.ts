@@ -35,7 +35,7 @@ import type { HandoffCounters } from './maintenance/hinted-handoff.ts';
 import type { ScrubCounters } from './maintenance/scrub.ts';
 import { addressesOf, NodeParts } from './node-parts.ts';
 import type { AdmissionStats } from './replica/admission.ts';
-import type { PeerStats } from './replica/failure-detector.ts';
+import { IDLE_PEER_COUNT, type PeerStats } from './replica/failure-detector.ts';
 import type { HintCounters } from './replica/hint-table.ts';
 import type { RecordCounters } from './replica/record-count.ts';
 import type { ReplicaCounters } from './replica/replica.ts';
@@ -105,8 +105,13 @@ export class Node extends NodeParts implements Actor {
     const peers = addressesOf(this.ring).filter(
       (peer) => peer !== context.self && !this.detector.isDown(peer),
     );
-    for (const peer of peers) this.monitor.probe(context, peer);
-    if (!this.options.isFounding) this.rejoinCheck.awaitProgress(context, peers);
+    // Any member may have seen this store's last commit, unless it has just started too.
+    const { isOpening } = this.options;
+    for (const peer of peers) {
+      if (!isOpening || Math.abs(peer - context.self) <= IDLE_PEER_COUNT)
+        this.monitor.probe(context, peer);
+    }
+    if (!isOpening) this.rejoinCheck.awaitProgress(context, peers);
     this.tasks.start(context);
     context.schedule(0, backgroundTimeout({ task: 'detect' }));
   }

@@ -6,7 +6,7 @@
  *
  * Every probe, and every write that a coordinator replicates, carries the sender's progress. The
  * reply to a probe carries the responder's progress and the latest progress that the responder has
- * seen from the sender. A starting node probes all members, and serves requests only after they
+ * seen from the sender. A restarting node probes all members, and serves requests only after they
  * have replied. Clients pass on the progress of direct writes.
  *
  * Invariant: the recorded progress of an incarnation never decreases. Messages can arrive late and

@@ -9,9 +9,9 @@
 import { preferenceList } from '../../lib/core/ring/preference-lists.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import { isEqualDigest } from '../../lib/core/store/digest.ts';
-import type { NodeStartReport } from '../transport/thread-messages.ts';
+import type { StartedNode } from './first-start.ts';
 
-type Outcome = Pick<NodeStartReport, 'address' | 'ring' | 'roots'> | { readonly error: unknown };
+type Outcome = Pick<StartedNode, 'address' | 'ring' | 'roots'> | { readonly error: unknown };
 
 /** True if each range has the same records on all of its replica nodes, and none on other nodes. */
 export function haveEqualReplicas(outcomes: readonly Outcome[], ring: Ring): boolean {

@@ -97,7 +97,7 @@ export class HostRing {
     const { phase, nodes, threads, supervisor, directory, onEvent } = this.options;
     const node = nodes.find(address);
     if (node === undefined || node.isRetiring) return;
-    node.isRetiring = true;
+    nodes.markRetiring(node);
     await supervisor.kill(address, outcome === 'removed' ? 'removed' : 'has left');
     if (outcome === 'removed') await supervisor.giveUpStore(address, outcome);
     else await supervisor.notifyThread('forgetNode', address);

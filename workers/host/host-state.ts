@@ -7,7 +7,7 @@ import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import type { DiskRedundancy } from '../../lib/core/runtime/disk-redundancy.ts';
-import type { FolderReport, HostEvent } from '../../lib/core/runtime/host.ts';
+import type { FolderReport, HostEvent, HostNode } from '../../lib/core/runtime/host.ts';
 import type { DataDirectory } from '../directory/data-directory.ts';
 import { directoryOfNode } from '../directory/node-location.ts';
 import type { NodeState } from '../transport/thread-messages.ts';
@@ -99,6 +99,7 @@ export class HostedNodes {
   readonly threadOf: number[] = [];
   private readonly memory: HostReadCaches;
   private nodes = new Map<ActorAddress, HostedNode>();
+  private stayingNodes: readonly HostNode[] | null = null;
 
   constructor(memory: HostReadCaches) {
     this.memory = memory;
@@ -111,6 +112,14 @@ export class HostedNodes {
   /** All nodes, ordered by address. */
   get entries(): [ActorAddress, HostedNode][] {
     return [...this.nodes];
+  }
+
+  /** The nodes that are not retiring. The same array is returned until they change. */
+  get staying(): readonly HostNode[] {
+    this.stayingNodes ??= this.entries.flatMap(([address, { id, isRetiring }]) =>
+      isRetiring ? [] : { address, id },
+    );
+    return this.stayingNodes;
   }
 
   get addresses(): ActorAddress[] {
@@ -152,7 +161,9 @@ export class HostedNodes {
   }
 
   add(address: ActorAddress, id: string, threadIndex: number): void {
+    const isLast = address >= this.threadOf.length;
     this.threadOf[address] = threadIndex;
+    this.stayingNodes = null;
     this.memory.addNode(address, threadIndex);
     this.nodes.set(address, {
       id,
@@ -172,10 +183,16 @@ export class HostedNodes {
       isAtRest: false,
       isRetiring: false,
     });
-    this.nodes = new Map([...this.nodes].sort(([a], [b]) => a - b));
+    if (!isLast) this.nodes = new Map([...this.nodes].sort(([a], [b]) => a - b));
+  }
+
+  markRetiring(node: HostedNode): void {
+    node.isRetiring = true;
+    this.stayingNodes = null;
   }
 
   remove(address: ActorAddress): void {
+    this.stayingNodes = null;
     this.nodes.delete(address);
     this.memory.forgetNode(address);
   }

@@ -4,11 +4,13 @@
  *
  * Invariants:
  * 1. A node is announced as up only after its store is open and every thread knows that it is up.
+ *    The nodes of an opening cluster need no announcements, because they take their first turn together.
  * 2. A store that has lost data is replaced only if the other nodes have every acknowledged
  *    write. A node that the application wipes or removes is exempt, but causes a warning.
  */
 import { existsSync } from 'node:fs';
 import type { SharedMemory } from '../../lib/api/client/direct-reads.ts';
+import { shareOf } from '../../lib/api/client/host-read-caches.ts';
 import type { NodeStatus } from '../../lib/api/client/node-health.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { runDetached } from '../../lib/core/base/async-context.ts';
@@ -17,6 +19,10 @@ import { decodeError } from '../../lib/core/error-serialization.ts';
 import { adviceOf, problemOf, quote, RingletError } from '../../lib/core/errors.ts';
 import { diskOf } from '../../lib/core/ring/disks.ts';
 import type { MembershipState } from '../../lib/core/ring/membership.ts';
+import {
+  decodeMembershipState,
+  encodeMembershipState,
+} from '../../lib/core/ring/membership-codec.ts';
 import type { LostStore } from '../../lib/core/runtime/host.ts';
 import { haveAllWrites } from '../../lib/core/runtime/loss-tolerance.ts';
 import { setTimeout } from '../system/host-time.ts';
@@ -149,8 +155,9 @@ export class NodeSupervisor {
     const thread = this.threadOf(address);
     const store = { node: this.taskOf(address, node), isSuspect: node.isSuspect, peers };
     const corruption = await migrations.migrate(thread, store, () => this.checkLife(node, life));
-    // The nodes of a cluster start together, because each asks its peers whether it has lost data.
-    if (phase.current === 'opening') await migrations.settled;
+    const isOpening = phase.current === 'opening';
+    // No store opens during a migration, which needs the memory.
+    if (isOpening) await migrations.settled;
     this.checkLife(node, life);
     const { latest, areTransfersPaused } = this.options.ring();
     const disk = diskOf(
@@ -161,15 +168,15 @@ export class NodeSupervisor {
     const started = thread.control.call('startNode', {
       ...store,
       corruption,
-      membership: { state: latest, plan: [] },
+      membership: encodeMembershipState(latest),
       arePaused: areTransfersPaused,
-      down: this.downNodes.filter((other) => other !== address),
+      down: isOpening ? [] : this.downNodes.filter((other) => other !== address),
       isBehind: disk !== null && redundancy.mustCatchUp(disk),
-      isFounding: phase.current === 'opening' && directory.isNew,
-      mayBlock:
-        phase.current === 'opening' || !nodes.onThread(threadIndex).some((one) => this.isUp(one)),
+      isFounding: isOpening && directory.isNew,
+      isOpening,
+      mayBlock: isOpening || !nodes.onThread(threadIndex).some((one) => this.isUp(one)),
       life,
-      memory,
+      memory: memory && shareOf(memory, address),
     });
     if (node.skewMs !== 0) threads.notify(thread, [], 'skewClock', address, node.skewMs);
     const { open, state, ...report } = await started.finally(() => phase.checkNotClosed());
@@ -191,7 +198,7 @@ export class NodeSupervisor {
     // A store whose last session had a disk error must start a new incarnation. On a full disk it
     // could not write one yet, so the flag stays set for the next start.
     node.isSuspect &&= state.isReadOnly;
-    await threads.notifyAll('setMemberStatus', address, 'up');
+    if (!isOpening) await threads.notifyAll('setMemberStatus', address, 'up');
     this.checkLife(node, life);
     this.options.onStatus(address, 'up', open.status);
     const { status } = open;
@@ -203,7 +210,8 @@ export class NodeSupervisor {
         : open.detail;
       this.options.onEvent({ type: 'store', member: address, status, detail });
     }
-    return { ...report, open, hasAmnesia: state.hasAmnesia };
+    const ring = decodeMembershipState(report.ring);
+    return { ...report, ring, open, hasAmnesia: state.hasAmnesia };
   }
 
   /**
@@ -421,16 +429,18 @@ export class NodeSupervisor {
     const { config, directory, nodes, threads, phase, ring, redundancy } = this.options;
     phase.checkNotClosed();
     const states = (await threads.callAll('nodeStates')).flat();
+    const byAddress = new Map(states.map((state) => [state.address, state]));
     const complete = nodes.entries.filter(([other, node]) => {
       if (other === address || node.state === 'down' || node.isStoreGivenUp) return false;
-      const polled = states.find((one) => one.address === other && one.life === node.life);
+      const polled = byAddress.get(other);
+      const state = polled?.life === node.life ? polled : node.lastState;
       const { storePath } = directory.filesOf(node.id);
       // An in-memory node on a worker thread loses its store when it is killed.
       const hasStore =
         config.durability === 'memory'
           ? node.state === 'up' || config.threads === 0
           : existsSync(storePath);
-      return hasStore && (polled ?? node.lastState)?.hasAmnesia === false;
+      return hasStore && state?.hasAmnesia === false;
     });
     const addresses = complete.map(([other]) => other);
     const latest = ring().latest.ring;

@@ -247,6 +247,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       cover: directory.directories.cluster.cover,
       start: (address, peers) => this.supervisor.start(address, peers),
     });
+    await this.threads.notifyAll('runNodes', this.supervisor.downNodes);
     if (this.openError !== null) throw this.openError;
     if (started.some((node) => 'isRestored' in node && node.isRestored))
       this.restored = { hasEqualReplicas: haveEqualReplicas(started, membership.ring) };
@@ -257,7 +258,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     if (config.dataDir !== null) directory.directories.renewFile();
     this.phase.current = 'open';
     this.ownsDirectory = true;
-    const known = started.flatMap((node) => ('ring' in node ? [node.ring] : []));
+    const known = [...new Set(started.flatMap((node) => ('ring' in node ? [node.ring] : [])))];
     for (const [index, node] of started.entries()) {
       if ('error' in node) this.supervisor.onStartFailed(addresses[index]!, node.error);
     }
@@ -519,8 +520,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   // ------------------------------------------------------ Reading and changing the ring membership
 
   get nodes(): readonly HostNode[] {
-    const staying = this.hosted.entries.filter(([, { isRetiring }]) => !isRetiring);
-    return staying.map(([address, { id }]) => ({ address, id }));
+    return this.hosted.staying;
   }
 
   get founders(): readonly HostNode[] {

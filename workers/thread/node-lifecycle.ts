@@ -10,6 +10,7 @@
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import { encodeError } from '../../lib/core/error-serialization.ts';
+import { encodeMembershipState } from '../../lib/core/ring/membership-codec.ts';
 import { RingCache } from '../../lib/core/ring/ring-cache.ts';
 import { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import type { NodeMeter } from '../../lib/core/runtime/node-meter.ts';
@@ -31,6 +32,12 @@ import { progressOf, rootsOf, stateOf } from './node-stats.ts';
 import { type NodeEnvironment, nodeOf, openNode, storeOptionsFor } from './open-node.ts';
 import { StoreQueue } from './store-queue.ts';
 
+/**
+ * A starting node can receive this many control messages for each member at once: its status, its probe
+ * and its replies to the rejoin check. The mailbox has room for them, since any reply may reveal a rollback.
+ */
+const START_MESSAGE_COUNT = 4;
+
 interface LifecycleOptions extends Omit<NodeEnvironment, 'rings' | 'storeOptions'> {
   readonly runner: TurnRunner;
   readonly meterOf: (id: string) => NodeMeter;
@@ -41,7 +48,7 @@ interface LifecycleOptions extends Omit<NodeEnvironment, 'rings' | 'storeOptions
 
 /** A start whose store is not open yet. */
 interface PendingStart extends NodeStart {
-  down: readonly ActorAddress[];
+  readonly down: ActorAddress[];
   arePaused: boolean;
   readonly aborter: AbortController;
 }
@@ -90,7 +97,7 @@ export class NodeLifecycle {
     const { address } = request.node;
     const { mayBlock = false } = request;
     void this.kill(address, mayBlock);
-    const start = { ...request, aborter: new AbortController() };
+    const start = { ...request, down: [...request.down], aborter: new AbortController() };
     this.starts.set(address, start);
     return this.queueOf(address).run(this.startSteps(start), mayBlock, start.aborter.signal);
   }
@@ -104,15 +111,19 @@ export class NodeLifecycle {
       const { store, actor } = yield* openNode(start, random, this.environmentOf(address), signal);
       actor.pauseTransfers(start.arePaused);
       const meter = this.options.meterOf(start.node.id);
+      const { limits } = task.config;
+      const controlCountMax =
+        limits.controlCountMax + START_MESSAGE_COUNT * this.options.nodeCount();
       const cell = new NodeCell({
         address,
         actor,
         store,
         random,
         meter,
-        limits: task.config.limits,
+        limits: { ...limits, controlCountMax },
       });
       runner.add(cell);
+      if (start.isOpening) runner.pause(address);
       store.runDiscard = (steps) => this.discard(address, steps, false);
       this.lives.set(address, start.life);
       onStarted(address);
@@ -121,7 +132,8 @@ export class NodeLifecycle {
       const state = { ...stateOf(cell, start.life), downPeers: [] };
       const { openReport: open, isRestored = false } = store;
       const roots = isRestored ? rootsOf(cell, task.config.partitions) : null;
-      return { address, open, state, ring: actor.gossip.record.state, isRestored, roots };
+      const ring = encodeMembershipState(actor.gossip.record.state);
+      return { address, open, state, ring, isRestored, roots };
     } finally {
       if (this.starts.get(address) === start) this.starts.delete(address);
     }
@@ -145,9 +157,10 @@ export class NodeLifecycle {
 
   /** Passes a member's status on to the nodes that are starting. */
   setMemberStatus(member: ActorAddress, status: 'up' | 'down'): void {
-    for (const [address, start] of this.starts) {
-      const others = start.down.filter((other) => other !== member);
-      start.down = status === 'up' || address === member ? others : [...others, member];
+    for (const [address, { down }] of this.starts) {
+      const index = down.indexOf(member);
+      if (index >= 0) down.splice(index, 1);
+      if (status === 'down' && address !== member) down.push(member);
     }
   }
 

@@ -192,6 +192,19 @@ export class NodeThread {
     return this.lifecycle.start(start);
   }
 
+  /**
+   * Runs the first turn of the nodes that have started with the cluster.
+   *
+   * @param down The members that could not start. All others are up.
+   */
+  runNodes(down: readonly ActorAddress[]): void {
+    for (const cell of this.runner.all()) {
+      for (const member of down) nodeOf(cell).detector.onMemberStatus(member, 'down', 0);
+      this.runner.resume(cell.self);
+    }
+    this.runTurn();
+  }
+
   /** Runs the next step of migrating a node's store. The node is killed first if it is running. */
   advanceMigration(start: StoreStart): Promise<IteratorResult<StoreProgress, string | null>> {
     return this.lifecycle.advanceMigration(start);
@@ -384,7 +397,7 @@ export class NodeThread {
 
   /** True if a node of this thread is coordinating a client's request. */
   private get hasRequests(): boolean {
-    for (const { actor } of this.runner.all()) if (actor.queueDepth > 0) return true;
+    for (const { actor } of this.runner.awake) if (actor.queueDepth > 0) return true;
     return false;
   }
 

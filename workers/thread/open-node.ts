@@ -6,6 +6,7 @@ import { assert } from '../../lib/core/base/assert.ts';
 import type { Prng } from '../../lib/core/base/prng.ts';
 import { drawIncarnation } from '../../lib/core/clock/version-vector.ts';
 import { isRingletError } from '../../lib/core/errors.ts';
+import { decodeMembershipState } from '../../lib/core/ring/membership-codec.ts';
 import type { RingCache } from '../../lib/core/ring/ring-cache.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import { lossOf, mayBeCorrupt } from '../../lib/core/store/opening.ts';
@@ -67,10 +68,11 @@ export function* openNode(
     retainsReport: (report) => lossOf(report, start.isFounding) !== 'nothing',
   });
   // The list of nodes that are down may have changed while the store was opening.
-  const { down, isFounding, membership } = start;
+  const { down, isFounding, isOpening = false } = start;
+  const membership = { state: decodeMembershipState(start.membership), plan: [] };
   const ownLoss = lossOf(store.openReport, isFounding);
   const loss = ownLoss !== 'promises' && start.isBehind ? 'copies' : ownLoss;
-  const found = { down, isFounding, loss, mayBeCorrupt: mayBeCorrupt(store.openReport) };
+  const found = { down, isOpening, loss, mayBeCorrupt: mayBeCorrupt(store.openReport) };
   const { config } = task;
   try {
     signal.throwIfAborted();

@@ -17,7 +17,7 @@ import type { NodeZones } from '../../lib/core/network/network.ts';
 import type { VerdictEvent } from '../../lib/core/network/observers.ts';
 import type { NetworkCommand } from '../../lib/core/network/rules.ts';
 import type { RangeName } from '../../lib/core/protocol/messages.ts';
-import type { MembershipRecord, MembershipState } from '../../lib/core/ring/membership.ts';
+import type { MembershipState } from '../../lib/core/ring/membership.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import type { NodeCondition } from '../../lib/core/runtime/disk-redundancy.ts';
 import type { CloseProgress } from '../../lib/core/runtime/host.ts';
@@ -109,7 +109,8 @@ export type Peers = 'none' | 'unsure' | 'some';
 /** Everything that a node gets from the host when it starts. */
 export interface NodeStart {
   readonly node: NodeTask;
-  readonly membership: MembershipRecord;
+  /** The host's encoded `MembershipState`. Cloning its objects for each node would be much slower. */
+  readonly membership: Uint8Array;
   readonly peers: Peers;
   /**
    * True if the node starts with partition transfers paused. See {@link ThreadApi.pauseTransfers}.
@@ -129,12 +130,11 @@ export interface NodeStart {
   readonly isBehind: boolean;
   /** True if the cluster is new, so all nodes are starting for the first time. */
   readonly isFounding: boolean;
+  /** True if the cluster is opening, so the node waits for {@link ThreadApi.runNodes}. @default false */
+  readonly isOpening?: boolean;
   /** True if the thread serves no other node, so it opens the store without pauses. @default false */
   readonly mayBlock?: boolean;
-  /**
-   * The shared-memory read cache of all threads, including this node's part, or `null` if there is
-   * none.
-   */
+  /** The read gate and this node's part of the read cache, or `null` if no memory is shared. */
   readonly memory: SharedMemory | null;
 }
 
@@ -146,8 +146,8 @@ export interface NodeStartReport {
   readonly address: ActorAddress;
   readonly open: OpenReport;
   readonly state: NodeState;
-  /** The ring membership that is saved in the node's store. */
-  readonly ring: MembershipState;
+  /** The encoded `MembershipState` that is saved in the node's store. */
+  readonly ring: Uint8Array;
   /** True if the node has started from a backup. */
   readonly isRestored: boolean;
   /**

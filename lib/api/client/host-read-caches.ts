@@ -92,6 +92,12 @@ function createBuffers(size: ReadCacheSize, threadIndex: number): SharedArrayBuf
   return Array.from({ length }, () => createReadCache(bytes / length));
 }
 
+/** Returns the part of the shared memory that one node uses. */
+export function shareOf({ gate, copies }: SharedMemory, node: ActorAddress): SharedMemory {
+  const own = copies.get(node);
+  return { gate, copies: new Map(own && [[node, own]]) };
+}
+
 /**
  * Returns a node's shared-memory read cache and the gate that tells clients whether they may use
  * the caches. The cache is `null` if caching is disabled.

@@ -15,6 +15,9 @@ export class NodeNames {
   private readonly members: () => readonly PlacedNode[];
   /** The ID for each address, including those of removed nodes. */
   private readonly known = new Map<ActorAddress, string>();
+  private addresses = new Map<string, ActorAddress>();
+  /** The list from which both maps were last updated. A host replaces it when its nodes change. */
+  private indexed: readonly HostNode[] = [];
 
   constructor(present: () => readonly HostNode[], members: () => readonly PlacedNode[]) {
     this.present = present;
@@ -37,8 +40,9 @@ export class NodeNames {
    * @throws {RingletError} `code` if the node does not exist.
    */
   addressOf(id: string, code: ErrorCode): ActorAddress {
-    const node = this.present().find((candidate) => candidate.id === id);
-    if (node !== undefined) return node.address;
+    this.update();
+    const address = this.addresses.get(id);
+    if (address !== undefined) return address;
     throw unknownNodeError(code, id, this.ids, this.members());
   }
 
@@ -53,17 +57,22 @@ export class NodeNames {
 
   /** Returns the ids of a zone's nodes, or `null` if the name belongs to a node or is unknown. */
   zoneNamed(name: string): string[] | null {
-    return zoneNamed(name, this.ids, this.members());
+    this.update();
+    return this.addresses.has(name) ? null : zoneNamed(name, this.ids, this.members());
   }
 
   /** Returns the id of the node that has this address, or that had it last. */
   idOf(address: ActorAddress): string {
-    let id = this.known.get(address);
-    if (id === undefined || this.present().some((node) => node.address === address)) {
-      for (const node of this.present()) this.known.set(node.address, node.id);
-      id = this.known.get(address);
-    }
-    return id ?? `#${address}`;
+    this.update();
+    return this.known.get(address) ?? `#${address}`;
+  }
+
+  private update(): void {
+    const nodes = this.present();
+    if (nodes === this.indexed) return;
+    this.indexed = nodes;
+    this.addresses = new Map(nodes.map(({ id, address }) => [id, address]));
+    for (const { id, address } of nodes) this.known.set(address, id);
   }
 }
 

@@ -51,7 +51,7 @@ export interface Limits {
   readonly mailboxBytesMax: number;
   /**
    * The maximum number of control messages, such as health probes and gossip, that can be queued at
-   * a node.
+   * a node. Each member adds room for four more, because all of them reply to a restarting node.
    *
    * @default 1000
    */

@@ -34,10 +34,11 @@ export function haveAllWrites(
   only?: ActorAddress,
 ): boolean {
   const disks = new Map(ring.members.map((member) => [member.address, diskOf(member)]));
+  const intact = new Set(complete);
   const hasDisks = spansDisks(ring);
   return replicaListsOf(ring, n).every((owners) => {
     if (only !== undefined && !owners.includes(only)) return true;
-    const lost = owners.filter((node) => !complete.includes(node));
+    const lost = owners.filter((node) => !intact.has(node));
     const isMinority = 2 * lost.length <= owners.length;
     if (!hasDisks) return isMinority;
     const countOn = (nodes: readonly ActorAddress[], disk: string): number =>

@@ -228,7 +228,7 @@ export class NodeHost {
       memory: memoryOf(memory.shared, address),
       needsOtherThread: (other) => this.threadOf(other) !== this.threadOf(address),
       down: [...this.down].filter((member) => member !== address),
-      isFounding,
+      isOpening: isFounding,
       loss: mustCatchUp ? 'copies' : loss,
       mayBeCorrupt: mayBeCorrupt(store.openReport),
     });

@@ -9,6 +9,7 @@ import { createHashSeed } from '../../../lib/core/base/hash.ts';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { resolveConfig } from '../../../lib/core/config/resolve-config.ts';
 import { initialMembership } from '../../../lib/core/ring/membership.ts';
+import { encodeMembershipState } from '../../../lib/core/ring/membership-codec.ts';
 import { createMembers, createRing } from '../../../lib/core/ring/ring.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';
 import { PAGE_SIZE } from '../../../workers/store/store-file.ts';
@@ -53,7 +54,7 @@ function openThread(storePath: string) {
   const start = () =>
     thread.startNode({
       node: { address, id: 'a', ...files, durability: 'full', writesDirectly: false, note: null },
-      membership: { state: initialMembership(ring).state, plan: [] },
+      membership: encodeMembershipState(initialMembership(ring).state),
       peers: 'some',
       arePaused: false,
       life: 1,
