@@ -157,7 +157,7 @@ export class NodeParts {
     this.detector = new FailureDetector({
       self,
       zones: this.zones,
-      members: addressesOf(ring),
+      members: ring.addresses,
       probeMs: background.probeMs,
       probeIdleMs: background.idleProbeMs,
       downMs: background.downMs,
@@ -340,7 +340,7 @@ export class NodeParts {
   private readonly onRingChanged = (context: Context): void => {
     this.readCache?.onRingChanged(this.ring.ring.epoch);
     this.zones.setMembers(this.ring.members);
-    this.detector.setMembers(addressesOf(this.ring));
+    this.detector.setMembers(this.ring.addresses);
     this.trees.onRingChanged();
     this.metadata.onRingChanged();
     this.antiEntropy.onRingChanged();
@@ -431,9 +431,4 @@ export function createReplicaParts(
     removal,
     replica,
   };
-}
-
-/** Returns the addresses of all members of a ring. */
-export function addressesOf(ring: RingView): readonly ActorAddress[] {
-  return ring.members.map(({ address }) => address);
 }

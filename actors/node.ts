@@ -26,6 +26,7 @@ import {
   type TracedRequest,
 } from '../lib/core/protocol/messages.ts';
 import { rejectionOfRequest } from '../lib/core/protocol/rejections.ts';
+import { memberAt } from '../lib/core/ring/ring.ts';
 import type { Actor, Context } from '../lib/core/runtime/actor.ts';
 import type { NodeRingReport } from '../lib/core/runtime/host.ts';
 import type { AntiEntropyCounters } from './maintenance/anti-entropy.ts';
@@ -33,9 +34,9 @@ import type { CollectorCounters } from './maintenance/collector.ts';
 import type { GapCounters } from './maintenance/gap-repair.ts';
 import type { HandoffCounters } from './maintenance/hinted-handoff.ts';
 import type { ScrubCounters } from './maintenance/scrub.ts';
-import { addressesOf, NodeParts } from './node-parts.ts';
+import { NodeParts } from './node-parts.ts';
 import type { AdmissionStats } from './replica/admission.ts';
-import { IDLE_PEER_COUNT, type PeerStats } from './replica/failure-detector.ts';
+import type { PeerStats } from './replica/failure-detector.ts';
 import type { HintCounters } from './replica/hint-table.ts';
 import type { RecordCounters } from './replica/record-count.ts';
 import type { ReplicaCounters } from './replica/replica.ts';
@@ -102,14 +103,13 @@ export class Node extends NodeParts implements Actor {
     context.probe.sometimes('node: a shutdown snapshot is restored', this.snapshot.isRestored);
     this.rejoinCheck.tick(context);
     this.gossip.tick(context);
-    const peers = addressesOf(this.ring).filter(
+    const peers = this.ring.addresses.filter(
       (peer) => peer !== context.self && !this.detector.isDown(peer),
     );
     // Any member may have seen this store's last commit, unless it has just started too.
     const { isOpening } = this.options;
     for (const peer of peers) {
-      if (!isOpening || Math.abs(peer - context.self) <= IDLE_PEER_COUNT)
-        this.monitor.probe(context, peer);
+      if (!isOpening || this.detector.isMonitored(peer)) this.monitor.probe(context, peer);
     }
     if (!isOpening) this.rejoinCheck.awaitProgress(context, peers);
     this.tasks.start(context);
@@ -467,7 +467,7 @@ export class Node extends NodeParts implements Actor {
   }
 
   private idOf(address: ActorAddress): string {
-    return this.ring.members.find((member) => member.address === address)?.id ?? `#${address}`;
+    return memberAt(this.ring.members, address)?.id ?? `#${address}`;
   }
 
   /** The throttle of background work, and how often that work was postponed. */

@@ -8,15 +8,20 @@
  * a longer timeout. The verdict `slow` means that the peer is slow (see `peer-table.ts`) compared with
  * most of the other live peers. The round trip to another zone counts toward neither.
  *
+ * A check covers only the **monitored** peers, so its cost does not grow with the cluster. A node always
+ * monitors its {@link NEIGHBOR_COUNT} neighbors in address order. It monitors any other peer from the
+ * time that it awaits a reply from it, until that peer is healthy and idle. A peer that is not monitored
+ * has the status that the host last reported.
+ *
  * Invariants:
  * 1. Any message from a peer clears the suspicion against it. The exception is a peer that the host
  *    has reported as down, which is a fact like a closed connection. Then only the reply to a later
  *    request counts.
  * 2. A dead peer is marked down after {@link DOWN_SUSPICION} expected response times of silence
  *    after a request. This is `downMs`, or up to 4 seconds for a peer that is usually slow, plus or
- *    minus one check interval. A peer that gets no requests is probed. If checks are infrequent
+ *    minus one check interval. A neighbor that gets no requests is probed. If checks are infrequent
  *    because the node is idle, that interval is added.
- * 3. A recovered peer is marked up within `probeMs`, one check interval and one round trip. It
+ * 3. A monitored peer that recovers is marked up within `probeMs`, one check interval and one round trip. It
  *    takes longer if so many peers are down that they are probed in rotation (see
  *    {@link URGENT_PROBE_COUNT_MAX}).
  * 4. Time during which this node was itself paused does not count against any peer.
@@ -24,6 +29,7 @@
  */
 import { type ActorAddress, NODE_COUNT_MAX } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
+import { upperBound } from '../../lib/core/base/search.ts';
 import { NOT_SET, PeerRecord, PeerTable, ResponseTime } from '../../lib/core/runtime/peer-table.ts';
 import type { PeerZones } from './peer-zones.ts';
 
@@ -43,8 +49,8 @@ interface FailureDetectorOptions {
   /** The interval between probes of a peer that is down or slow, in milliseconds. */
   readonly probeMs: number;
   /**
-   * How long a healthy peer may be silent before it is probed, in milliseconds. The time is longer
-   * in large clusters (see {@link IDLE_PEER_COUNT}).
+   * How long a healthy neighbor may be silent before it is probed, in milliseconds. The time is longer
+   * in large clusters (see {@link IDLE_FACTOR_MAX}).
    */
   readonly probeIdleMs: number;
   /**
@@ -130,11 +136,13 @@ const COMPARED_COUNT_MAX = 16;
  */
 export const URGENT_PROBE_COUNT_MAX = 8;
 export const IDLE_PROBE_COUNT_MAX = 4;
+/** The number of peers that a node always monitors. Half of them precede it, and half follow it. */
+export const NEIGHBOR_COUNT = 8;
 /**
- * With more peers than this, the idle time before a probe grows in proportion. The cluster's probe
- * traffic is therefore linear in the number of nodes instead of quadratic.
+ * With more peers than neighbors, the idle time before a probe grows in proportion, up to this factor,
+ * because the probes of all nodes share a few threads.
  */
-export const IDLE_PEER_COUNT = 8;
+export const IDLE_FACTOR_MAX = 8;
 /**
  * The longest gap between two checks of a running node. Any time beyond it counts as a pause of
  * this node.
@@ -163,17 +171,24 @@ export const CONFIRMED_DOWN_MS = 1500;
 /** The response time that is assumed until a peer has replied. */
 const INITIAL_RESPONSE_MS = 3;
 
+/** The verdict on a peer. It is kept apart from the larger record, which only monitored peers need. */
+class PeerStatus {
+  verdict: PeerHealth = 'up';
+  upCount = 0;
+  slowCount = 0;
+  downCount = 0;
+  /** When the host reported the peer as down, or `null` if no such report is in effect. */
+  hostDownMs: number | null = null;
+}
+
 /** A peer's health record, with the fields that only nodes need. Durations exclude zone latency. */
 class MonitoredPeer extends PeerRecord {
-  verdict: PeerHealth = 'up';
-  /** The number of times that the peer was given each verdict. */
-  changeCounts: Record<PeerHealth, number> = { up: 0, slow: 0, down: 0 };
+  isMonitored = false;
+  isProbeRequested = false;
   /** The send time of the first request since the peer's last reply. */
   unansweredSinceMs: number = NOT_SET;
   lastMessageMs: number = NEVER;
   probedMs: number = NEVER;
-  /** When the host reported the peer as down, or `NEVER` if no such report is in effect. */
-  hostDownMs: number = NEVER;
   /** When a check last marked the peer as down. */
   foundDownMs = 0;
   /** The time from a request to the peer's next message, which also grows if messages are lost. */
@@ -185,8 +200,12 @@ class MonitoredPeer extends PeerRecord {
 
 export class FailureDetector extends PeerTable<MonitoredPeer> {
   private readonly options: FailureDetectorOptions;
-  /** All other members, in address order. */
-  private peers: readonly ActorAddress[];
+  private members: readonly ActorAddress[] = [];
+  private neighbors: readonly ActorAddress[] = [];
+  /** The peers that a check covers, in address order. */
+  private monitored: readonly ActorAddress[] = [];
+  /** The status of each peer whose verdict has ever changed, by address. */
+  private readonly statuses: (PeerStatus | undefined)[] = [];
   private checkedMs = NEVER;
   /**
    * The last peer that got an urgent probe, and the last idle peer that was probed. The next check
@@ -200,7 +219,7 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
     assert(options.probeMs > 0 && options.probeIdleMs > 0, 'intervals of probes');
     assert(options.downMs > 0, 'patience');
     this.options = options;
-    this.peers = peersOf(options.members, options.self);
+    this.setMembers(options.members);
   }
 
   protected createRecord(): MonitoredPeer {
@@ -215,16 +234,49 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
    * probed.
    */
   setMembers(members: readonly ActorAddress[]): void {
-    this.peers = peersOf(members, this.options.self);
+    this.members = members;
+    this.neighbors = neighborsOf(members, this.options.self);
+    for (const peer of this.monitored) if (!this.isMember(peer)) this.release(peer);
+    for (const peer of this.neighbors) this.monitor(peer);
+  }
+
+  isMonitored(peer: ActorAddress): boolean {
+    return this.peek(peer).isMonitored;
+  }
+
+  private isMember(peer: ActorAddress): boolean {
+    return this.members[upperBound(this.members, peer) - 1] === peer;
+  }
+
+  /** Includes a member in the checks, and returns its record. */
+  private monitor(peer: ActorAddress): MonitoredPeer {
+    const record = this.of(peer);
+    if (record.isMonitored || !this.isMember(peer)) return record;
+    record.isMonitored = true;
+    this.monitored = this.monitored.toSpliced(upperBound(this.monitored, peer), 0, peer);
+    return record;
+  }
+
+  private release(peer: ActorAddress): void {
+    const record = this.of(peer);
+    record.isMonitored = false;
+    // No probe would end the lag, so reads would avoid the peer forever.
+    record.lagMs = 0;
+    this.monitored = this.monitored.filter((other) => other !== peer);
+  }
+
+  /** The members that are down, in address order. */
+  get downPeers(): ActorAddress[] {
+    return this.statuses.length === 0 ? [] : this.members.filter((peer) => this.isDown(peer));
   }
 
   /** Returns the verdict on a peer. This node itself is always up. */
   healthOf(peer: ActorAddress): PeerHealth {
-    return this.of(peer).verdict;
+    return this.statuses[peer]?.verdict ?? 'up';
   }
 
   isDown(peer: ActorAddress): boolean {
-    return this.of(peer).verdict === 'down';
+    return this.healthOf(peer) === 'down';
   }
 
   /**
@@ -235,24 +287,22 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
   usualResponseMs(nodes: readonly ActorAddress[], kind: 'reads' | 'writes'): number {
     let leastMs = NOT_SET;
     for (let index = 0; index < nodes.length; index++) {
-      const { verdict, reads, writes } = this.of(nodes[index]!);
+      const { reads, writes } = this.peek(nodes[index]!);
       const time = kind === 'reads' ? reads : writes;
-      if (time.isKnown && verdict !== 'down') leastMs = Math.min(leastMs, time.boundMs);
+      if (time.isKnown && !this.isDown(nodes[index]!)) leastMs = Math.min(leastMs, time.boundMs);
     }
     return leastMs === NOT_SET ? INITIAL_RESPONSE_MS : leastMs;
   }
 
   /** True if the host has reported that the peer has stopped. */
   isStopped(peer: ActorAddress): boolean {
-    return this.of(peer).hostDownMs !== NEVER;
+    return (this.statuses[peer]?.hostDownMs ?? null) !== null;
   }
 
   /** True if this node considers the peer down, and the host is certain to know that. */
   isConfirmedDown(peer: ActorAddress, nowMs: number): boolean {
     if (!this.isDown(peer)) return false;
-    return (
-      this.of(peer).hostDownMs !== NEVER || nowMs - this.of(peer).foundDownMs >= CONFIRMED_DOWN_MS
-    );
+    return this.isStopped(peer) || nowMs - this.peek(peer).foundDownMs >= CONFIRMED_DOWN_MS;
   }
 
   /**
@@ -264,7 +314,7 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
     if (this.isDown(peer)) return true;
     // If this node was paused, the replies may still be waiting in its mailbox.
     const knownMs = Math.min(nowMs, this.checkedMs + CHECK_GAP_MS_MAX);
-    const silenceMs = this.excessMs(peer, knownMs - this.of(peer).unansweredSinceMs);
+    const silenceMs = this.excessMs(peer, knownMs - this.peek(peer).unansweredSinceMs);
     return (
       silenceMs >= Math.min(UNRESPONSIVE_MS_MAX, UNRESPONSIVE_SUSPICION * this.expectedMs(peer))
     );
@@ -275,9 +325,20 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
   /** Records that a request that expects a reply was sent to the peer. */
   onSent(peer: ActorAddress, nowMs: number): void {
     if (!this.isPeer(peer)) return;
-    const record = this.of(peer);
+    const record = this.monitor(peer);
     if (record.silentSinceMs === NOT_SET) record.silentSinceMs = nowMs;
     if (record.unansweredSinceMs === NOT_SET) record.unansweredSinceMs = nowMs;
+  }
+
+  /** Schedules a probe of a peer whose verdict is in doubt. Neighbors are probed in any case. */
+  requestProbe(peer: ActorAddress): void {
+    if (this.isPeer(peer) && !this.neighbors.includes(peer))
+      this.monitor(peer).isProbeRequested = true;
+  }
+
+  override onDelayReport(peer: ActorAddress, delayMs: number, nowMs: number): void {
+    super.onDelayReport(peer, delayMs, nowMs);
+    if (this.isPeer(peer)) this.monitor(peer);
   }
 
   /**
@@ -286,14 +347,16 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
    */
   onReply(peer: ActorAddress, nowMs: number, latencyMs: number | null): HealthChange | null {
     if (!this.isPeer(peer)) return null;
-    const record = this.of(peer);
-    if (record.hostDownMs !== NEVER) {
+    const status = this.statuses[peer];
+    if (status !== undefined && status.hostDownMs !== null) {
       // The host has reported the peer as down, so the reply counts only if its request was sent
       // after that report. A request from the same millisecond does not count, because the order is
       // unknown.
-      if (latencyMs === null || nowMs - latencyMs <= record.hostDownMs) return null;
-      record.hostDownMs = NEVER;
+      if (latencyMs === null || nowMs - latencyMs <= status.hostDownMs) return null;
+      status.hostDownMs = null;
     }
+    const record = this.find(peer);
+    if (record === undefined) return this.change(peer, 'up');
     record.unansweredSinceMs = NOT_SET;
     if (latencyMs !== null) record.onLatency(this.excessMs(peer, latencyMs), nowMs);
     return this.markAlive(peer, nowMs);
@@ -302,9 +365,11 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
   /** Records that a message of any kind arrived from the peer. */
   onMessage(peer: ActorAddress, nowMs: number): HealthChange | null {
     if (!this.isPeer(peer)) return null;
-    // After the host has reported a peer as down, messages that the peer sent earlier may still
-    // arrive.
-    return this.of(peer).hostDownMs === NEVER ? this.markAlive(peer, nowMs) : null;
+    if (!this.isStopped(peer))
+      return this.find(peer) === undefined ? null : this.markAlive(peer, nowMs);
+    // Either the peer sent this message before it stopped, or the report of its restart was lost.
+    this.requestProbe(peer);
+    return null;
   }
 
   private markAlive(peer: ActorAddress, nowMs: number): HealthChange | null {
@@ -316,16 +381,21 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
       record.silences.add(Math.min(EXPECTED_MS_MAX, silenceMs));
       record.silentSinceMs = NOT_SET;
     }
-    return record.verdict === 'down' ? this.change(peer, 'up') : null;
+    return this.isDown(peer) ? this.change(peer, 'up') : null;
   }
 
   /** Handles the host's report that a peer has started or stopped, and resets its measurements. */
   onMemberStatus(peer: ActorAddress, status: 'up' | 'down', nowMs: number): HealthChange | null {
     if (!this.isPeer(peer)) return null;
-    const { verdict, changeCounts, probedMs } = this.of(peer);
-    const hostDownMs = status === 'down' ? nowMs : NEVER;
-    Object.assign(this.reset(peer), { verdict, changeCounts, probedMs, hostDownMs });
-    return this.change(peer, status);
+    const record = this.find(peer);
+    if (record !== undefined) {
+      const { isMonitored, probedMs } = record;
+      Object.assign(this.reset(peer), { isMonitored, probedMs });
+    }
+    const change = this.change(peer, status);
+    const known = this.statuses[peer];
+    if (known !== undefined) known.hostDownMs = status === 'down' ? nowMs : null;
+    return change;
   }
 
   /**
@@ -337,19 +407,20 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
   }
 
   private change(peer: ActorAddress, to: PeerHealth): HealthChange | null {
-    const record = this.of(peer);
-    const from = record.verdict;
+    const from = this.healthOf(peer);
     if (from === to) return null;
-    if (from === 'down') record.lagMs = 0;
-    record.verdict = to;
-    record.changeCounts[to]++;
+    const record = this.find(peer);
+    if (from === 'down' && record !== undefined) record.lagMs = 0;
+    this.statuses[peer] ??= new PeerStatus();
+    this.statuses[peer].verdict = to;
+    this.statuses[peer][`${to}Count`]++;
     return { peer, from, to };
   }
 
-  // ------------------------------------------------------- the periodic check of all peers' health
+  // ------------------------------------------------------- the periodic check of the peers' health
 
   /**
-   * Updates the health of all peers for the elapsed time, and chooses the peers to probe. Call this
+   * Updates the health of the monitored peers, and chooses the peers to probe. Call this
    * about every 100 ms, or less often after a result with `isStable`.
    */
   check(nowMs: number): HealthCheck {
@@ -358,14 +429,17 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
     const changes: HealthChange[] = [];
     const urgent: ActorAddress[] = [];
     const idle: ActorAddress[] = [];
-    const idleMs = this.options.probeIdleMs * Math.max(1, this.peers.length / IDLE_PEER_COUNT);
+    const idleFactor = Math.min(IDLE_FACTOR_MAX, (this.members.length - 1) / NEIGHBOR_COUNT);
+    const idleMs = this.options.probeIdleMs * Math.max(1, idleFactor);
     let isStable = true;
-    for (const peer of this.peers) {
+    for (const peer of this.monitored) {
       const change = this.evaluate(peer, nowMs);
       if (change !== null) changes.push(change);
       isStable &&= this.isSettled(peer);
       if (this.needsProbe(peer, nowMs)) urgent.push(peer);
-      else if (this.isIdle(peer, nowMs, idleMs)) idle.push(peer);
+      else if (this.neighbors.includes(peer)) {
+        if (this.isIdle(peer, nowMs, idleMs)) idle.push(peer);
+      } else if (this.canRelease(peer, nowMs)) this.release(peer);
     }
     const urgentProbes = roundRobin(urgent, this.lastUrgent, URGENT_PROBE_COUNT_MAX);
     const idleProbes = roundRobin(idle, this.lastIdle, IDLE_PROBE_COUNT_MAX);
@@ -375,6 +449,7 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
     for (const peer of probes) {
       this.onSent(peer, nowMs);
       this.of(peer).probedMs = nowMs;
+      this.of(peer).isProbeRequested = false;
     }
     return { probes, changes, isStable };
   }
@@ -396,7 +471,7 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
     const pauseMs = nowMs - this.checkedMs - CHECK_GAP_MS_MAX;
     if (pauseMs <= 0) return;
     const shift = (ms: number): number => (ms === NOT_SET ? ms : Math.min(nowMs, ms + pauseMs));
-    for (const peer of this.peers) {
+    for (const peer of this.monitored) {
       const record = this.of(peer);
       record.silentSinceMs = shift(record.silentSinceMs);
       record.unansweredSinceMs = shift(record.unansweredSinceMs);
@@ -405,7 +480,7 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
 
   private evaluate(peer: ActorAddress, nowMs: number): HealthChange | null {
     const record = this.of(peer);
-    if (record.verdict === 'down') return null;
+    if (this.isDown(peer)) return null;
     if (this.suspicionOf(peer, nowMs) >= DOWN_SUSPICION) {
       record.foundDownMs = nowMs;
       return this.change(peer, 'down');
@@ -420,7 +495,7 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
     if (this.penaltyMs(peer, nowMs) === 0) return false;
     let count = 0;
     let fasterCount = 0;
-    for (const other of this.peers) {
+    for (const other of this.monitored) {
       if (other === peer || this.isDown(other)) continue;
       if (this.isSlowerThan(peer, other, nowMs)) fasterCount++;
       if (++count === COMPARED_COUNT_MAX) break;
@@ -436,9 +511,11 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
     const record = this.of(peer);
     const { probeMs } = this.options;
     const elapsedMs = nowMs - record.probedMs;
-    if (record.verdict === 'down') return elapsedMs >= probeMs;
+    if (record.isProbeRequested && this.excessMs(peer, elapsedMs) >= probeMs) return true;
+    if (this.isStopped(peer) && !this.neighbors.includes(peer)) return false;
+    if (this.isDown(peer)) return elapsedMs >= probeMs;
     // Only the latest probe is timed, so a slow peer recovers only if it replies before the next one.
-    if (record.verdict === 'slow' && this.excessMs(peer, elapsedMs) >= probeMs) return true;
+    if (this.healthOf(peer) === 'slow' && this.excessMs(peer, elapsedMs) >= probeMs) return true;
     const sinceMs = record.unansweredSinceMs;
     return sinceMs !== NOT_SET && this.excessMs(peer, nowMs - sinceMs) >= this.expectedMs(peer);
   }
@@ -446,13 +523,19 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
   /** True if the peer's health cannot change merely because time passes. */
   private isSettled(peer: ActorAddress): boolean {
     const record = this.of(peer);
-    if (record.hostDownMs !== NEVER) return true;
-    return record.verdict === 'up' && record.unansweredSinceMs === NOT_SET;
+    if (this.isStopped(peer)) return true;
+    return this.healthOf(peer) === 'up' && record.unansweredSinceMs === NOT_SET;
+  }
+
+  /** True if a peer that is not a neighbor needs no more checks. */
+  private canRelease(peer: ActorAddress, nowMs: number): boolean {
+    if (!this.isSettled(peer) || this.peek(peer).isProbeRequested) return false;
+    return this.isStopped(peer) || this.isIdle(peer, nowMs, this.options.probeIdleMs);
   }
 
   private isIdle(peer: ActorAddress, nowMs: number, idleMs: number): boolean {
     const record = this.of(peer);
-    if (record.verdict === 'down' || record.unansweredSinceMs !== NOT_SET) return false;
+    if (this.isDown(peer) || record.unansweredSinceMs !== NOT_SET) return false;
     return nowMs - record.lastMessageMs >= idleMs;
   }
 
@@ -468,25 +551,31 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
   }
 
   private suspicionOf(peer: ActorAddress, nowMs: number): number {
-    const sinceMs = this.of(peer).silentSinceMs;
+    const sinceMs = this.peek(peer).silentSinceMs;
     return sinceMs === NOT_SET ? 0 : this.excessMs(peer, nowMs - sinceMs) / this.expectedMs(peer);
   }
 
   /** Returns the expected time from a request to the peer's next message. */
   private expectedMs(peer: ActorAddress): number {
     const leastMs = this.options.downMs / DOWN_SUSPICION;
-    return Math.max(leastMs, Math.min(EXPECTED_MS_MAX, this.of(peer).silences.boundMs));
+    return Math.max(leastMs, Math.min(EXPECTED_MS_MAX, this.peek(peer).silences.boundMs));
   }
 
   // -------------------------------------------------------------- reporting statistics about peers
 
-  /** Returns the statistics of all peers, in address order. */
+  /** Returns the statistics of the peers that this node has measured or judged, in address order. */
   stats(): PeerStats[] {
-    return this.peers.map((peer) => this.statsOf(peer));
+    return this.members
+      .filter(
+        (peer) =>
+          peer !== this.options.self && (this.find(peer) ?? this.statuses[peer]) !== undefined,
+      )
+      .map((peer) => this.statsOf(peer));
   }
 
   private statsOf(peer: ActorAddress): PeerStats {
-    const { replies, latestReplyMs, changeCounts } = this.of(peer);
+    const { replies, latestReplyMs } = this.peek(peer);
+    const { upCount, slowCount, downCount } = this.statuses[peer] ?? new PeerStatus();
     const timeOf = (ms: number) => (replies.isKnown ? ms + this.roundTripTo(peer) : null);
     return {
       peer,
@@ -494,10 +583,10 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
       suspicion: this.suspicionOf(peer, this.checkedMs),
       replyMs: timeOf(replies.meanMs),
       latestReplyMs: timeOf(latestReplyMs),
-      unansweredMs: Math.max(0, this.checkedMs - this.of(peer).unansweredSinceMs),
-      upCount: changeCounts.up,
-      slowCount: changeCounts.slow,
-      downCount: changeCounts.down,
+      unansweredMs: Math.max(0, this.checkedMs - this.peek(peer).unansweredSinceMs),
+      upCount,
+      slowCount,
+      downCount,
     };
   }
 }
@@ -514,6 +603,14 @@ function roundRobin(due: readonly ActorAddress[], last: number, countMax: number
   return [...due.slice(start), ...due.slice(0, start)].slice(0, countMax);
 }
 
-function peersOf(members: readonly ActorAddress[], self: ActorAddress): readonly ActorAddress[] {
-  return members.filter((member) => member !== self);
+/** Returns the members on both sides of a node in address order, wrapping around at the ends. */
+function neighborsOf(members: readonly ActorAddress[], self: ActorAddress): ActorAddress[] {
+  const next = upperBound(members, self);
+  const previous = upperBound<number>(members, self - 1) - 1;
+  const neighbors = new Set<ActorAddress>();
+  for (let step = 0; step < Math.min(members.length, NEIGHBOR_COUNT / 2); step++) {
+    neighbors.add(members[(next + step) % members.length]!).add(members.at(previous - step)!);
+  }
+  neighbors.delete(self);
+  return [...neighbors];
 }

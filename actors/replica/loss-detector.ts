@@ -25,7 +25,7 @@ import type { FailureDetector } from './failure-detector.ts';
 
 interface LossDetectorOptions {
   readonly ring: Pick<RingView, 'isMember'>;
-  readonly peers: Pick<FailureDetector, 'isDown' | 'isStopped'>;
+  readonly peers: Pick<FailureDetector, 'isDown' | 'isStopped' | 'requestProbe'>;
 }
 
 /** The barrier schedule and the measured round-trip time for one peer. */
@@ -83,6 +83,7 @@ export class LossDetector {
     if (context.nowMs >= path.nextBarrierMs) {
       const retryCount = Math.max(0, path.retryCount++ - FAST_RETRY_COUNT);
       path.nextBarrierMs = context.nowMs + backoffMs(BARRIER_BACKOFF, retryCount);
+      this.options.peers.requestProbe(peer);
       context.send(peer, barrier({ sentMs: Math.floor(context.nowMs) }));
     }
     return false;

@@ -49,11 +49,11 @@ export class PeerMonitor {
     const change = this.options.detector.onMemberStatus(peer, status, context.nowMs);
     if (status === 'down') this.options.onStopped(context, peer);
     if (change !== null) this.report(context, change);
-    if (status === 'up') this.probe(context, peer);
+    if (status === 'up' && this.options.detector.isMonitored(peer)) this.probe(context, peer);
   }
 
   /**
-   * Updates the health of all peers for the elapsed time, and sends the probes that are due.
+   * Updates the health of the monitored peers, and sends the probes that are due.
    * @returns `false` if the next check must come soon, because a peer is unhealthy or has a reply
    * outstanding
    */
@@ -64,14 +64,17 @@ export class PeerMonitor {
     return isStable;
   }
 
+  /** Sends a probe now. It is timed only if the peer is monitored, because a restart probes all members. */
   probe(context: Context, peer: ActorAddress): void {
-    this.options.detector.onSent(peer, context.nowMs);
+    const { detector } = this.options;
+    if (detector.isMonitored(peer)) detector.onSent(peer, context.nowMs);
     this.sendProbe(context, peer);
   }
 
   private sendProbe(context: Context, peer: ActorAddress): void {
     const requestId = this.options.ids.take();
-    this.probes.set(peer, { requestId, sentMs: context.nowMs });
+    if (this.options.detector.isMonitored(peer))
+      this.probes.set(peer, { requestId, sentMs: context.nowMs });
     context.send(peer, ping({ requestId, progress: this.options.progress.own }));
   }
 

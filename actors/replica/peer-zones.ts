@@ -3,6 +3,7 @@
  * learned, so timeouts allow for it from the first request on.
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
+import { memoize } from '../../lib/core/base/memoize.ts';
 import { latencyBetween, type ZoneLatency } from '../../lib/core/config/zone-latency.ts';
 import { isZone } from '../../lib/core/config/zones.ts';
 import type { RingMember } from '../../lib/core/ring/ring.ts';
@@ -16,7 +17,10 @@ export class PeerZones {
   readonly isUneven: boolean;
   private readonly self: ActorAddress;
   private readonly latency: ZoneLatency;
-  private roundTrips: ReadonlyMap<ActorAddress, number> = new Map();
+  private ownRack: string | null = null;
+  private racks: ReadonlyMap<ActorAddress, string | null> = new Map();
+  /** The cached round-trip time to each zone. */
+  private readonly roundTrips = new Map<string | null, number>();
 
   constructor(self: ActorAddress, members: readonly RingMember[], latency: ZoneLatency) {
     this.self = self;
@@ -27,17 +31,21 @@ export class PeerZones {
   }
 
   setMembers(members: readonly RingMember[]): void {
-    const own = members.find(({ address }) => address === this.self)?.rack ?? null;
-    const neighbors = isZone(own) ? members.filter(({ rack }) => rack === own) : [];
-    this.neighbors = new Set(neighbors.map(({ address }) => address));
-    this.roundTrips = new Map(
-      members.map(({ address, rack }) => [address, 2 * latencyBetween(this.latency, own, rack)]),
-    );
+    const { racks, zones } = layoutOf(members);
+    this.racks = racks;
+    this.ownRack = racks.get(this.self) ?? null;
+    this.neighbors = zones.get(this.ownRack) ?? new Set();
+    this.roundTrips.clear();
   }
 
   /** Returns the part of a peer's response time that zone latency accounts for. */
   roundTripTo(peer: ActorAddress): number {
-    return this.roundTripMs === 0 ? 0 : (this.roundTrips.get(peer) ?? this.roundTripMs);
+    if (this.roundTripMs === 0) return 0;
+    const rack = this.racks.get(peer) ?? null;
+    if (!this.roundTrips.has(rack)) {
+      this.roundTrips.set(rack, 2 * latencyBetween(this.latency, this.ownRack, rack));
+    }
+    return this.roundTrips.get(rack)!;
   }
 
   /** Returns the first peer in this node's zone, or else the first in the nearest zone. */
@@ -48,3 +56,12 @@ export class PeerZones {
     );
   }
 }
+
+/** Returns the rack of each member and the members of each zone, which the nodes of a thread share. */
+const layoutOf = memoize((members: readonly RingMember[]) => {
+  const zones = new Map<string | null, Set<ActorAddress>>();
+  for (const { address, rack } of members) {
+    if (isZone(rack)) zones.set(rack, (zones.get(rack) ?? new Set<ActorAddress>()).add(address));
+  }
+  return { zones, racks: new Map(members.map(({ address, rack }) => [address, rack])) };
+});

@@ -4,7 +4,13 @@
  * members that appear to be down, so that a partitioned ring heals. Changes additionally go
  * straight to the steward, which broadcasts them to all members. That is only an optimization.
  *
- * A node persists its state before it sends it to others (see {@link KnownRing}).
+ * A ring change costs each node a few messages and writes, whatever the size of the cluster. Only a
+ * {@link Membership.milestone} is persisted and pushed at once. Other members' progress within a stage
+ * is batched, which is safe because they have persisted it themselves. A message includes the ring only
+ * if its receiver has an older one.
+ *
+ * Invariant: a node persists its ring, its changes and its own progress before it sends them to others
+ * (see {@link KnownRing}).
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { Prng } from '../../lib/core/base/prng.ts';
@@ -23,14 +29,16 @@ import {
   type LocalState,
   type Membership,
   type MembershipRecord,
-  type MembershipState,
   type MembershipView,
 } from '../../lib/core/ring/membership.ts';
 import {
   decodeMembershipState,
+  decodeMembershipUpdate,
   encodeMembershipState,
+  encodeMembershipUpdate,
   encodeRing,
 } from '../../lib/core/ring/membership-codec.ts';
+import { memberAt } from '../../lib/core/ring/ring.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import { type Steward, stewardOf } from '../../lib/core/ring/steward.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
@@ -53,11 +61,13 @@ interface GossipOptions {
   readonly onViewChanged: (context: Context) => void;
 }
 
-/**
- * Membership updates are batched for this long. Otherwise, the member that broadcasts them (the
- * steward) would message all members each time that one of them reports progress in a ring change.
- */
+/** The minimum interval at which a node pushes membership updates. */
 const BROADCAST_MS = 50;
+/**
+ * Progress within a stage is batched for this long per member. The rate at which the whole cluster
+ * persists and pushes it is therefore constant.
+ */
+const BATCH_MS_PER_MEMBER = 10;
 
 export class Gossip {
   /** The ring that this node uses to route its requests. */
@@ -80,12 +90,16 @@ export class Gossip {
   private hasUpdates = false;
   /** The earliest time at which the next membership updates are sent. */
   private nextBroadcastMs = 0;
+  private milestone: string;
+  /** When the batched progress of other members is due, or `null` if there is none. */
+  private batchDueMs: number | null = null;
   private random: Prng | null = null;
 
   constructor(options: GossipOptions) {
     this.options = options;
     this.known = options.known;
     this.membership = options.known.membership;
+    this.milestone = this.membership.milestone;
     this.ring = options.known.view;
     this.isDeparting = this.membership.isDeparting;
     this.isCoordinating = this.membership.isCoordinating;
@@ -119,6 +133,7 @@ export class Gossip {
    * periodically.
    */
   tick(context: Context): void {
+    if (this.batchDueMs !== null && context.nowMs >= this.batchDueMs) this.markChanged();
     this.advance(context);
     const { gossipMs } = this.options.background;
     this.random ??= context.random.split('gossip');
@@ -138,7 +153,7 @@ export class Gossip {
   private departIfEmpty(context: Context, random: Prng): void {
     const { self, isEmpty } = this.options;
     const { settled, planned } = this.ring.current;
-    const own = settled.members.find(({ address }) => address === self);
+    const own = memberAt(settled.members, self);
     if (own === undefined || own.weight > 0 || planned !== null || !isEmpty()) return;
     context.probe.sometimes('gossip: a leaving node asks to depart', true);
     this.add(context, 1 + random.uint32(), { type: 'depart', address: self });
@@ -146,13 +161,13 @@ export class Gossip {
   }
 
   private compare(context: Context, random: Prng): void {
-    const { others } = this;
-    if (others.length > 0) context.send(random.pick(others), this.digest());
-  }
-
-  private get others(): ActorAddress[] {
-    const { self } = this.options;
-    return this.ring.members.map(({ address }) => address).filter((address) => address !== self);
+    const { addresses } = this.ring;
+    const isMember = this.ring.isMember(context.self);
+    const otherCount = addresses.length - (isMember ? 1 : 0);
+    if (otherCount === 0) return;
+    const index = random.int(otherCount);
+    const skipsSelf = isMember && addresses[index]! >= context.self;
+    context.send(addresses[skipsSelf ? index + 1 : index]!, this.digest());
   }
 
   private digest(): GossipDigest {
@@ -177,14 +192,17 @@ export class Gossip {
     this.nextBroadcastMs = context.nowMs + BROADCAST_MS;
     const { steward } = this;
     if (steward === null) return;
-    const targets = steward === context.self ? this.others : [steward];
-    const message = this.stateMessage(false);
-    for (const target of targets) context.send(target, message);
+    const targets = steward === context.self ? this.ring.addresses : [steward];
+    const others = targets.filter((target) => target !== context.self);
+    for (const [epoch, peers] of Map.groupBy(others, (peer) => this.membership.epochOf(peer))) {
+      const message = this.stateMessage(epoch, false);
+      for (const peer of peers) context.send(peer, message);
+    }
   }
 
-  private stateMessage(wantsAnswer: boolean): GossipState {
+  private stateMessage(peerEpoch: number, wantsAnswer: boolean): GossipState {
     return gossipState({
-      state: encodeMembershipState(this.membership.state),
+      state: encodeMembershipUpdate(this.membership.updateFor(peerEpoch)),
       wantsAnswer,
     });
   }
@@ -192,29 +210,31 @@ export class Gossip {
   onGossipDigest(context: Context, source: ActorAddress, message: GossipDigest): void {
     const own = this.digest();
     const isSame = message.epoch === own.epoch && message.sum === own.sum;
-    if (!isSame && this.known.isSaved) context.send(source, this.stateMessage(true));
+    if (!isSame && this.known.isSaved) context.send(source, this.stateMessage(message.epoch, true));
   }
 
   onGossipState(context: Context, source: ActorAddress, message: GossipState): void {
-    const state = decodeMembershipState(message.state);
-    const isChanged = this.merge(state);
+    const update = decodeMembershipUpdate(message.state);
+    const isChanged = this.membership.mergeUpdate(update);
+    if (isChanged) this.onMerged(context);
     context.probe.sometimes('gossip: a peer has a newer membership', isChanged);
-    const needsAnswer = message.wantsAnswer && !this.membership.isSumOf(state);
+    const needsAnswer = message.wantsAnswer && !this.membership.isSumOf(update);
     this.advance(context);
     if (needsAnswer && this.known.isSaved) {
-      context.send(source, this.stateMessage(false));
+      context.send(source, this.stateMessage(update.epoch, false));
     }
     this.broadcastUpdates(context);
   }
 
-  private merge(state: MembershipState): boolean {
-    const isChanged = this.membership.merge(state);
-    if (isChanged) this.markChanged();
-    return isChanged;
+  private onMerged({ nowMs }: Context): void {
+    if (this.membership.milestone !== this.milestone) this.markChanged();
+    else this.batchDueMs ??= nowMs + BATCH_MS_PER_MEMBER * this.ring.members.length;
   }
 
   /** Marks the membership state as changed, so that it is persisted and then sent to others. */
   private markChanged(): void {
+    this.milestone = this.membership.milestone;
+    this.batchDueMs = null;
     this.hasUpdates = true;
     this.isDeparting = this.membership.isDeparting;
     this.known.isSaved = false;
@@ -228,14 +248,15 @@ export class Gossip {
 
   /** Sends this node's membership state to a member that uses an older ring. */
   updateMember(context: Context, member: ActorAddress): void {
-    if (this.known.isSaved) context.send(member, this.stateMessage(false));
+    if (this.known.isSaved) context.send(member, this.stateMessage(0, false));
   }
 
   // ---------------------------------------------------------- accepting and advancing ring changes
 
   onChangeRing(context: Context, client: ActorAddress, message: ChangeRing): void {
     const { requestId, changes, heard } = message;
-    const isChanged = heard !== null && this.merge(decodeMembershipState(heard));
+    const isChanged = heard !== null && this.membership.merge(decodeMembershipState(heard));
+    if (isChanged) this.markChanged();
     context.probe.sometimes('gossip: a client has a newer membership', isChanged);
     const { state } = this.membership;
     const hasRoom = state.changes.length + changes.length <= CHANGE_COUNT_MAX;
@@ -273,6 +294,7 @@ export class Gossip {
       if (membership.advance(local)) this.markChanged();
       this.isDeparting = membership.isDeparting;
       if (membership.view === ring.current) break;
+      this.markChanged();
       ring.update(membership.view);
       this.isCoordinating = membership.isCoordinating;
       options.onViewChanged(context);

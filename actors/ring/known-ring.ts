@@ -24,7 +24,8 @@ export class KnownRing {
   /** The ring that this node uses to route its requests. */
   readonly view: RingView;
   /**
-   * True if the current membership state is persisted. Only then may the node send it to others.
+   * True if the membership state is persisted, except perhaps for recent progress of other members.
+   * Only then may the node send it to others.
    */
   isSaved: boolean;
 

@@ -26,8 +26,7 @@ import type { Transfers } from './transfer.ts';
 
 interface PartitionFillOptions {
   readonly self: ActorAddress;
-  readonly partitionCount: number;
-  readonly ring: Pick<RingView, 'current' | 'isNewOwner' | 'shrinksAt'>;
+  readonly ring: Pick<RingView, 'current' | 'partitionsOf' | 'isNewOwner' | 'shrinksAt'>;
   readonly trees: Pick<RangeTrees, 'isComplete' | 'factorsOf'>;
   readonly metadata: Pick<
     PartitionMetadata,
@@ -87,10 +86,10 @@ export class PartitionFill {
    */
   hasAll(): boolean {
     if (this.isPaused) return false;
-    const { ring, metadata, transfers, corruptOnPeers, partitionCount, self } = this.options;
+    const { ring, metadata, transfers, corruptOnPeers, self } = this.options;
     if (this.view !== ring.current) {
       this.view = ring.current;
-      const all = Array.from({ length: partitionCount }, (_, index) => index as PartitionId);
+      const all = ring.partitionsOf(self);
       this.shrinking = all.filter((partition) => this.shrinks(partition));
       for (const partition of this.shrinking) metadata.requireSync(partition);
       this.lacking = all.filter((partition) => ring.isNewOwner(partition, self));

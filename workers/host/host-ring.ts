@@ -7,8 +7,10 @@ import { assert } from '../../lib/core/base/assert.ts';
 import { queueMicrotask } from '../../lib/core/base/time.ts';
 import { problemOf, RingletError } from '../../lib/core/errors.ts';
 import type { MembershipState } from '../../lib/core/ring/membership.ts';
-import type { Ring, RingMember } from '../../lib/core/ring/ring.ts';
+import { decodeMembershipState } from '../../lib/core/ring/membership-codec.ts';
+import { memberAt, type Ring, type RingMember } from '../../lib/core/ring/ring.ts';
 import {
+  addressIn,
   compareChanges,
   joiningMembers,
   type RingChange,
@@ -130,11 +132,14 @@ export class HostRing {
     });
   }
 
-  onNotice({ address, state, isAtRest }: Extract<ThreadNotice, { type: 'ring' }>): void {
-    const node = this.options.nodes.get(address);
+  onNotice(notice: Extract<ThreadNotice, { type: 'ring' }>): void {
+    const state = decodeMembershipState(notice.state);
+    const node = this.options.nodes.get(notice.address);
+    const wasAtRest = this.isAtRest;
     node.ringEpoch = state.ring.epoch;
-    node.isAtRest = isAtRest;
+    node.isAtRest = notice.isAtRest;
     this.learn(state);
+    if (this.options.phase.current === 'open' && this.isAtRest !== wasAtRest) this.callListeners();
   }
 
   learn(state: MembershipState): void {
@@ -143,7 +148,9 @@ export class HostRing {
     this.latest = learnState(before, state);
     const { ring, changes } = this.latest;
     const isLater = ring.epoch > before.ring.epoch;
-    if (isLater || changes.length > before.changes.length) void this.saveIfPossible();
+    // Every node reports the same state, and only the first report concerns the listeners.
+    if (!isLater && changes.length <= before.changes.length) return this.retireFormerMembers();
+    void this.saveIfPossible();
     if (isLater) this.options.onRing(ring);
     this.onChanged();
   }
@@ -153,15 +160,21 @@ export class HostRing {
    * the ring or a node's state has changed.
    */
   onChanged(): void {
+    this.retireFormerMembers();
+    if (this.options.phase.current === 'open') this.callListeners();
+  }
+
+  private retireFormerMembers(): void {
     const { phase, nodes } = this.options;
     if (phase.current !== 'open') return;
-    for (const [address, { isRetiring }] of nodes.entries) {
-      const outcome = isRetiring ? null : membershipOutcome(this.latest, address);
+    for (const { request } of [...this.latest.history, ...this.latest.changes]) {
+      const address = addressIn(request);
+      if (address === null || nodes.find(address)?.isRetiring !== false) continue;
+      const outcome = membershipOutcome(this.latest, address);
       if (outcome === 'removed' || (outcome === 'departed' && this.isDroppedByAll(address))) {
         this.retire(address, outcome);
       }
     }
-    this.callListeners();
   }
 
   /**
@@ -262,7 +275,7 @@ function membershipOutcome(
   const isRemoval = ({ request }: RingChange) =>
     request.type === 'remove' && request.address === address;
   if (changes.some(isRemoval)) return 'removed';
-  if (ring.members.some((member) => member.address === address)) return null;
+  if (memberAt(ring.members, address) !== undefined) return null;
   if (history.some(isRemoval)) return 'removed';
   if (changes.some((change) => isJoin(change, address))) return null;
   const isPast = (change: RingChange) =>
@@ -274,7 +287,7 @@ function membershipOutcome(
 /** True if the membership has this node as a member, as a joining node or as a former member. */
 export function isKnownToMembers(state: MembershipState, address: ActorAddress): boolean {
   return (
-    state.ring.members.some((member) => member.address === address) ||
+    memberAt(state.ring.members, address) !== undefined ||
     state.changes.some((change) => isJoin(change, address)) ||
     membershipOutcome(state, address) !== null
   );

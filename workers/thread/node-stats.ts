@@ -61,7 +61,7 @@ export function rootsOf(cell: NodeCell, partitionCount: number): NodeStartReport
 }
 
 export function stateOf(cell: NodeCell, life: number): NodeState {
-  const { counters, peers, metadata } = nodeOf(cell);
+  const { counters, detector, metadata } = nodeOf(cell);
   const { isReadOnly } = cell.store.stats();
   return {
     address: cell.self,
@@ -75,6 +75,6 @@ export function stateOf(cell: NodeCell, life: number): NodeState {
     lostGapCount: counters.lostGapCount,
     owedCount: counters.owedCount,
     hintCount: counters.hintCount,
-    downPeers: peers.filter(({ verdict }) => verdict === 'down').map(({ peer }) => peer),
+    downPeers: detector.downPeers,
   };
 }

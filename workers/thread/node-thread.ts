@@ -25,6 +25,7 @@ import type { VerdictEvent, VerdictFilter } from '../../lib/core/network/observe
 import type { NetworkCommand } from '../../lib/core/network/rules.ts';
 import { messageBytes } from '../../lib/core/protocol/frame.ts';
 import { memberStatus } from '../../lib/core/protocol/messages.ts';
+import { encodeMembershipState } from '../../lib/core/ring/membership-codec.ts';
 import type { ListedSpace, NodeRingReport, ReplicaPage } from '../../lib/core/runtime/host.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import type { TransferAction } from '../../lib/core/runtime/transfer.ts';
@@ -145,7 +146,13 @@ export class NodeThread {
     this.router.attachMailboxes(this.runner);
     this.verdicts = new VerdictCollector(this.router.network);
     this.ringNotifier = new RingNotifier((address, state, isAtRest) =>
-      this.notify({ type: 'ring', address, life: this.lifecycle.lifeOf(address), state, isAtRest }),
+      this.notify({
+        type: 'ring',
+        address,
+        life: this.lifecycle.lifeOf(address),
+        state: encodeMembershipState(state),
+        isAtRest,
+      }),
     );
     this.lifecycle = new NodeLifecycle({
       task,

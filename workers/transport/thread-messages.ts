@@ -290,7 +290,8 @@ export type ThreadNotice =
       readonly type: 'ring';
       readonly address: ActorAddress;
       readonly life: number;
-      readonly state: MembershipState;
+      /** The encoded `MembershipState`. */
+      readonly state: Uint8Array;
       /**
        * True if the node uses only this ring, and holds no data for partitions that it does not
        * replicate.

@@ -25,7 +25,12 @@ import {
   type VersionVector,
   type VersionVectorEntry,
 } from '../clock/version-vector.ts';
-import { decodeMembershipState, decodeRing } from '../ring/membership-codec.ts';
+import type { MembershipUpdate } from '../ring/membership.ts';
+import {
+  decodeMembershipState,
+  decodeMembershipUpdate,
+  decodeRing,
+} from '../ring/membership-codec.ts';
 import type { ChangeRequest } from '../ring/ring-change.ts';
 import {
   type ClientGet,
@@ -188,7 +193,7 @@ function contentOf(message: Message): string {
     case MessageKind.GossipDigest:
       return `ring ${message.epoch}`;
     case MessageKind.GossipState:
-      return describeState(message.state);
+      return describeUpdate(decodeMembershipUpdate(message.state));
     case MessageKind.ChangeRing: {
       const changes = message.changes.map(({ request }) => describeChange(request));
       return `${idOf(message.requestId)} ${changes.join(', ')}`;
@@ -233,8 +238,12 @@ function contentOf(message: Message): string {
 
 function describeState(bytes: Uint8Array): string {
   const { ring, changes } = decodeMembershipState(bytes);
+  return describeUpdate({ epoch: ring.epoch, changes });
+}
+
+function describeUpdate({ epoch, changes }: Pick<MembershipUpdate, 'epoch' | 'changes'>): string {
   const waiting = changes.map(({ request }) => describeChange(request)).join(', ');
-  return waiting === '' ? `ring ${ring.epoch}` : `ring ${ring.epoch}, then ${waiting}`;
+  return waiting === '' ? `ring ${epoch}` : `ring ${epoch}, then ${waiting}`;
 }
 
 /** Formats a ring change, such as `join f`. */

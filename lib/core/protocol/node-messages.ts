@@ -142,7 +142,7 @@ export const gossipDigest = message('node', 'node', 'control', (from) => ({
   sum: from.read(varint),
 }));
 
-/** A member's complete membership state, encoded by `lib/core/ring/membership-codec.ts`. */
+/** A member's `MembershipUpdate`, encoded by `lib/core/ring/membership-codec.ts`. */
 export type GossipState = MessageOf<typeof gossipState>;
 export const gossipState = message('node', 'node', 'control', (from) => ({
   kind: MessageKind.GossipState,

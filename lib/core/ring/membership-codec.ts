@@ -1,11 +1,16 @@
 /**
  * The binary encoding of the ring and the membership state, which is used in messages and in a
  * node's store. Stored data must remain readable, so the format may be extended but not changed.
+ *
+ * Rings are immutable and large, so each is encoded once, and the nodes of a thread that decode the
+ * same ring get the same object.
  */
-import type { ActorAddress, PartitionId } from '../base/address.ts';
+import { type ActorAddress, NODE_COUNT_MAX, type PartitionId } from '../base/address.ts';
 import { unreachable } from '../base/assert.ts';
-import { ByteReader, ByteWriter, MalformedError } from '../base/bytes.ts';
-import type { MembershipRecord, MembershipState, Progress, Stage } from './membership.ts';
+import { ByteReader, ByteWriter, equalBytes, MalformedError } from '../base/bytes.ts';
+import { memoize } from '../base/memoize.ts';
+import type { MembershipRecord, MembershipState, MembershipUpdate } from './membership.ts';
+import type { Progress, Stage } from './progress-table.ts';
 import type { Ring, RingMember } from './ring.ts';
 import type { ChangeRequest, RingChange } from './ring-change.ts';
 
@@ -35,10 +40,40 @@ export function decodeMembershipRecord(bytes: Uint8Array): MembershipRecord {
   return { state, plan: readList(reader, () => reader.varint()) };
 }
 
-export function encodeRing(ring: Ring): Uint8Array<ArrayBuffer> {
+/** Updates are never stored, so their format may change. */
+export function encodeMembershipUpdate(update: MembershipUpdate): Uint8Array<ArrayBuffer> {
+  const { epoch, settled, changes, groups } = update;
   const writer = new ByteWriter();
-  writeRing(writer, ring);
+  writer.varint(epoch);
+  writeChanges(writer, changes);
+  writer.varint(groups.length);
+  for (const { progress, members } of groups) {
+    writeProgress(writer, progress);
+    writer.binaryString(members.toString(16));
+  }
+  if (settled !== null) {
+    writeChanges(writer, settled.history);
+    writer.raw(bytesOfRing(settled.ring));
+  }
   return writer.take();
+}
+
+export function decodeMembershipUpdate(bytes: Uint8Array): MembershipUpdate {
+  const reader = new ByteReader(bytes);
+  const epoch = reader.varint();
+  const changes = readList(reader, readChange);
+  const groups = readList(reader, () => ({
+    progress: readProgress(reader),
+    members: BigInt(`0x${reader.binaryString()}`),
+  }));
+  const settled = reader.isAtEnd
+    ? null
+    : { history: readList(reader, readChange), ring: readRing(reader) };
+  return { epoch, settled, changes, groups };
+}
+
+export function encodeRing(ring: Ring): Uint8Array<ArrayBuffer> {
+  return bytesOfRing(ring).slice();
 }
 
 /** @throws {MalformedError} */
@@ -48,30 +83,47 @@ export function decodeRing(bytes: Uint8Array): Ring {
 
 function writeState(writer: ByteWriter, state: MembershipState): void {
   const { ring, changes, history, progress } = state;
-  writeRing(writer, ring);
-  for (const list of [changes, history]) {
-    writer.varint(list.length);
-    for (const change of list) writeChange(writer, change);
-  }
+  writer.raw(bytesOfRing(ring));
+  writeChanges(writer, changes);
+  writeChanges(writer, history);
   writer.varint(progress.size);
-  for (const [member, { epoch, changeCount, changeSum, stage }] of progress) {
-    for (const number of [member, epoch, changeCount, changeSum, stage]) writer.varint(number);
-  }
+  progress.forEach((own, member) => {
+    writer.varint(member);
+    writeProgress(writer, own);
+  });
 }
 
 function readState(reader: ByteReader): MembershipState {
   const ring = readRing(reader);
   const changes = readList(reader, readChange);
   const history = readList(reader, readChange);
-  const progress = readList(reader, (): [ActorAddress, Progress] => {
+  const progress = new Map<ActorAddress, Progress>();
+  for (let count = reader.varint(); count > 0; count--) {
     const member = reader.varint() as ActorAddress;
-    const [epoch, changeCount, changeSum] = [reader.varint(), reader.varint(), reader.varint()];
-    return [member, { epoch, changeCount, changeSum, stage: reader.varint() as Stage }];
-  });
-  return { ring, changes, history, progress: new Map(progress) };
+    if (member >= NODE_COUNT_MAX) throw new MalformedError('no such member');
+    progress.set(member, readProgress(reader));
+  }
+  return { ring, changes, history, progress };
 }
 
-function writeRing(writer: ByteWriter, ring: Ring): void {
+function writeProgress(writer: ByteWriter, progress: Progress): void {
+  writer.varint(progress.epoch);
+  writer.varint(progress.changeCount);
+  writer.varint(progress.changeSum);
+  writer.varint(progress.stage);
+}
+
+function readProgress(reader: ByteReader): Progress {
+  return {
+    epoch: reader.varint(),
+    changeCount: reader.varint(),
+    changeSum: reader.varint(),
+    stage: reader.varint() as Stage,
+  };
+}
+
+const bytesOfRing = memoize((ring: Ring) => {
+  const writer = new ByteWriter();
   const { epoch, partitionCount, replicationFactor, hashSeed, members, owners } = ring;
   for (const number of [epoch, partitionCount, replicationFactor, hashSeed.high, hashSeed.low]) {
     writer.varint(number);
@@ -79,9 +131,27 @@ function writeRing(writer: ByteWriter, ring: Ring): void {
   writer.varint(members.length);
   for (const member of members) writeMember(writer, member);
   for (const owner of owners) writer.uint16(owner);
-}
+  return writer.take();
+});
+
+/** The most recently decoded rings, newest first. */
+let recentRings: readonly Ring[] = [];
+const RECENT_RING_COUNT = 4;
 
 function readRing(reader: ByteReader): Ring {
+  const rest = reader.bytes.subarray(reader.offset, reader.end);
+  for (const ring of recentRings) {
+    const bytes = bytesOfRing(ring);
+    if (!equalBytes(bytes, rest.subarray(0, bytes.length))) continue;
+    reader.skip(bytes.length);
+    return ring;
+  }
+  const ring = readNewRing(reader);
+  recentRings = [ring, ...recentRings].slice(0, RECENT_RING_COUNT);
+  return ring;
+}
+
+function readNewRing(reader: ByteReader): Ring {
   const [epoch, partitionCount, replicationFactor] = [
     reader.varint(),
     reader.varint(),
@@ -110,11 +180,14 @@ function readMember(reader: ByteReader): RingMember {
 /** A change is stored with the index of its type in this array, so new types must be appended. */
 const changeTypes = ['join', 'leave', 'depart', 'remove', 'adjust', 'exchange'] as const;
 
-function writeChange(writer: ByteWriter, { id, issuer, issuedMs, request }: RingChange): void {
-  writer.varint(id);
-  writer.varint(issuer);
-  writer.float64(issuedMs);
-  writeRequest(writer, request);
+function writeChanges(writer: ByteWriter, changes: readonly RingChange[]): void {
+  writer.varint(changes.length);
+  for (const { id, issuer, issuedMs, request } of changes) {
+    writer.varint(id);
+    writer.varint(issuer);
+    writer.float64(issuedMs);
+    writeRequest(writer, request);
+  }
 }
 
 /** Encodes a change request in the format that {@link readRequest} decodes. */

@@ -36,27 +36,28 @@
  */
 import type { ActorAddress } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
-import { hashString } from '../base/hash.ts';
-import type { Ring } from './ring.ts';
-import { applyChanges, compareChanges, type RingChange, withoutDuplicates } from './ring-change.ts';
+import { memoize } from '../base/memoize.ts';
+import {
+  addressesIn,
+  groupsOf,
+  hashOfGroup,
+  type MemberSet,
+  memberSetOf,
+  type Progress,
+  type ProgressGroup,
+  ProgressTable,
+  Stage,
+} from './progress-table.ts';
+import { memberAt, type Ring } from './ring.ts';
+import {
+  applyChanges,
+  compareChanges,
+  joiningMembers,
+  type RingChange,
+  withoutDuplicates,
+} from './ring-change.ts';
 
-export const Stage = { writing: 0, ready: 1, reading: 2 } as const;
-export type Stage = (typeof Stage)[keyof typeof Stage];
-
-/** A member's progress through the stages of a ring change. */
-export interface Progress {
-  /** The epoch of the ring that is in effect at the member, without pending changes. */
-  readonly epoch: number;
-  /**
-   * The number of pending changes that the member is applying (its plan). `changeSum` is the sum of
-   * their {@link changeHash} values modulo 2^52.
-   */
-  readonly changeCount: number;
-  readonly changeSum: number;
-  readonly stage: Stage;
-}
-
-/** The membership state that members exchange by gossip, as plain data. */
+/** A member's complete membership state, as plain data. */
 export interface MembershipState {
   readonly ring: Ring;
   /**
@@ -66,6 +67,15 @@ export interface MembershipState {
   /** The most recent changes that have taken effect, oldest first. */
   readonly history: readonly RingChange[];
   readonly progress: ReadonlyMap<ActorAddress, Progress>;
+}
+
+/** The compact form of a membership state that members exchange by gossip. */
+export interface MembershipUpdate {
+  readonly epoch: number;
+  /** The ring of this epoch with its history, or `null` if the receiver is believed to have it. */
+  readonly settled: Pick<MembershipState, 'ring' | 'history'> | null;
+  readonly changes: readonly RingChange[];
+  readonly groups: readonly ProgressGroup[];
 }
 
 /**
@@ -125,7 +135,7 @@ export class Membership {
   private ring: Ring;
   private changes: readonly RingChange[];
   private history: readonly RingChange[];
-  private readonly progress: Map<ActorAddress, Progress>;
+  private readonly progress: ProgressTable;
   /** The cached {@link sum}, or `null` if the changes or the progress have been modified since. */
   private knownSum: number | null = null;
   /**
@@ -144,7 +154,7 @@ export class Membership {
   /** The cached result of {@link electorate}, which each node calls several times per second. */
   private voters: {
     readonly view: MembershipView;
-    readonly members: readonly ActorAddress[];
+    readonly members: MemberSet;
   } | null = null;
   /**
    * True from the time that this node requests its departure from the ring. The node then holds no
@@ -160,7 +170,7 @@ export class Membership {
     this.ring = state.ring;
     this.changes = state.changes;
     this.history = state.history;
-    this.progress = new Map(state.progress);
+    this.progress = new ProgressTable(groupsOf(state.progress));
     this.plan = state.changes.filter((change) => plan.includes(changeHash(change)));
     const own = this.progress.get(self);
     if (own !== undefined && isAt(own, this.ring.epoch, this.plan)) {
@@ -181,7 +191,30 @@ export class Membership {
 
   get state(): MembershipState {
     const { ring, changes, history, progress } = this;
-    return { ring, changes, history, progress };
+    return { ring, changes, history, progress: progress.toMap() };
+  }
+
+  /** Returns the update for a member that has the ring of `peerEpoch`. */
+  updateFor(peerEpoch: number): MembershipUpdate {
+    const { ring, changes, history, progress } = this;
+    const settled = peerEpoch < ring.epoch ? { ring, history } : null;
+    return { epoch: ring.epoch, settled, changes, groups: progress.groups };
+  }
+
+  /** Returns the epoch that a member has announced, or 0 if it has announced none. */
+  epochOf(member: ActorAddress): number {
+    return this.progress.get(member)?.epoch ?? 0;
+  }
+
+  /**
+   * A summary of the state that changes with the ring, the pending changes and this member's own
+   * progress. The progress of others changes it only once all of them have reached the current stage.
+   */
+  get milestone(): string {
+    const { ring, changes, plan, stage } = this;
+    const own = this.progress.get(this.self);
+    const announced = `${own?.epoch} ${own?.changeCount} ${own?.stage}`;
+    return `${ring.epoch} ${changes.length} ${plan.length} ${stage} ${announced} ${this.haveAllReached(stage)}`;
   }
 
   get record(): MembershipRecord {
@@ -196,7 +229,7 @@ export class Membership {
   get isCoordinating(): boolean {
     const { settled, planned, isReading } = this.currentView;
     const ring = isReading && planned !== null ? planned : settled;
-    return ring.members.some(({ address }) => address === this.self);
+    return memberAt(ring.members, this.self) !== undefined;
   }
 
   /** True if no change is pending and every member is known to use only the settled ring. */
@@ -208,12 +241,12 @@ export class Membership {
    * A checksum of the pending changes and progress, which is equal for members with the same state.
    */
   get sum(): number {
-    this.knownSum ??= sumOfState(this.state);
+    this.knownSum ??= sumOfState(this.changes, this.progress.groups);
     return this.knownSum;
   }
 
-  isSumOf(state: MembershipState): boolean {
-    return state.ring.epoch === this.ring.epoch && sumOfState(state) === this.sum;
+  isSumOf({ epoch, changes, groups }: MembershipUpdate): boolean {
+    return epoch === this.ring.epoch && sumOfState(changes, groups) === this.sum;
   }
 
   /**
@@ -221,7 +254,7 @@ export class Membership {
    * this one.
    */
   get awaited(): ActorAddress[] {
-    return this.electorate().filter((member) => !this.hasReached(member, this.stage));
+    return addressesIn(this.membersBefore(this.stage));
   }
 
   private createView(): MembershipView {
@@ -247,18 +280,26 @@ export class Membership {
 
   /** Merges another member's state into this one. Returns `true` if it contained anything new. */
   merge(other: MembershipState): boolean {
+    const { ring, changes, progress } = other;
+    return this.mergeUpdate({
+      epoch: ring.epoch,
+      settled: other,
+      changes,
+      groups: groupsOf(progress),
+    });
+  }
+
+  /** Works like {@link merge}. An update from a later epoch is ignored unless it includes its ring. */
+  mergeUpdate({ epoch, settled, changes, groups }: MembershipUpdate): boolean {
     let hasChanged = false;
-    if (other.ring.epoch > this.ring.epoch) {
-      this.settle(other.ring, other.history);
+    if (epoch > this.ring.epoch) {
+      if (settled === null) return false;
+      this.settle(settled.ring, settled.history);
       hasChanged = true;
     }
-    if (this.learn(other.changes)) hasChanged = true;
-    for (const [member, progress] of other.progress) {
-      const known = this.progress.get(member);
-      if (known !== undefined && compareProgress(progress, known) <= 0) continue;
-      if (!this.isKnown(member)) continue;
-      this.recordProgress(member, progress);
-      hasChanged = true;
+    if (this.learn(changes)) hasChanged = true;
+    for (const { members, progress } of groups) {
+      if (this.recordProgress(members, progress)) hasChanged = true;
     }
     return hasChanged;
   }
@@ -319,12 +360,12 @@ export class Membership {
     const { epoch } = this.ring;
     const count = this.plan.length;
     const sum = sumOf(this.plan);
-    return this.electorate().some((member) => {
-      const progress = this.progress.get(member);
-      if (member === this.self || progress === undefined || progress.epoch !== epoch) return false;
+    const diverged = this.progress.where((progress) => {
+      if (progress.epoch !== epoch) return false;
       const { changeCount, changeSum } = progress;
       return changeCount > count || (changeCount === count && changeSum !== sum);
     });
+    return (diverged & this.electorate() & ~memberSetOf([this.self])) !== 0n;
   }
 
   /**
@@ -342,19 +383,18 @@ export class Membership {
       stage,
     };
     this.isAnnounced = true;
-    const said = this.progress.get(this.self);
-    // A node that is not a member announces nothing, because the others do not wait for it.
-    if (!this.isKnown(this.self)) return false;
-    // A member's announced stage must never go backward. After a data loss, this member can be in
-    // an earlier stage than the other members remember.
-    if (said !== undefined && compareProgress(own, said) <= 0) return false;
-    this.recordProgress(this.self, own);
-    return true;
+    return this.recordProgress(memberSetOf([this.self]), own);
   }
 
-  private recordProgress(member: ActorAddress, progress: Progress): void {
-    this.progress.set(member, progress);
-    this.knownSum = null;
+  /**
+   * Returns `true` if the progress is new. It is ignored for nodes that are not members, because no
+   * member waits for them. It never goes backward, although a member that has lost data can be in an
+   * earlier stage than the others remember.
+   */
+  private recordProgress(members: MemberSet, progress: Progress): boolean {
+    const isNew = this.progress.raise(members & this.knownMembers(), progress);
+    if (isNew) this.knownSum = null;
+    return isNew;
   }
 
   /**
@@ -396,9 +436,9 @@ export class Membership {
     const { settled, planned } = this.currentView;
     const isSelf = ({ address }: { readonly address: ActorAddress }) => address === self;
     const isDeparture = ({ request }: RingChange) => request.type === 'depart' && isSelf(request);
-    if (settled.members.some(isSelf)) {
+    if (memberAt(settled.members, self) !== undefined) {
       // A later change may have canceled the departure before it took effect.
-      const stays = (planned ?? settled).members.some((one) => isSelf(one) && one.weight > 0);
+      const stays = (memberAt((planned ?? settled).members, self)?.weight ?? 0) > 0;
       return !stays && changes.some(isDeparture);
     }
     // Only the latest join or departure counts, because another node may have had this address
@@ -418,45 +458,42 @@ export class Membership {
     this.changes = this.changes.filter(({ id }) => !past.has(id));
     this.plan = this.changes;
     this.enter(Stage.writing);
-    for (const member of this.progress.keys()) {
-      if (!this.isKnown(member)) this.progress.delete(member);
-    }
+    this.progress.retain(this.knownMembers());
     this.knownSum = null;
   }
 
-  /** Returns true if the node is a member or has a pending join. */
-  private isKnown(address: ActorAddress): boolean {
+  /** Returns the members and the nodes with a pending join. */
+  private knownMembers(): MemberSet {
     return (
-      this.ring.members.some((member) => member.address === address) ||
-      this.changes.some(
-        ({ request }) => request.type === 'join' && request.member.address === address,
-      )
+      membersOf(this.ring) | memberSetOf(joiningMembers(this.changes).map(({ address }) => address))
     );
   }
 
   /** Returns the members that must agree to a change: those of both rings, except removed ones. */
-  private electorate(): readonly ActorAddress[] {
+  private electorate(): MemberSet {
     const { currentView } = this;
     if (this.voters?.view !== currentView) {
       const { settled, planned, removed } = currentView;
-      const members = new Set(settled.members.map(({ address }) => address));
-      for (const { address } of planned?.members ?? []) members.add(address);
-      const list = [...members].filter((member) => !removed.has(member));
-      this.voters = { view: currentView, members: list };
+      const members = (membersOf(settled) | membersOf(planned ?? settled)) & ~memberSetOf(removed);
+      this.voters = { view: currentView, members };
     }
     return this.voters.members;
   }
 
   private haveAllReached(stage: Stage): boolean {
-    return this.electorate().every((member) => this.hasReached(member, stage));
+    return this.membersBefore(stage) === 0n;
   }
 
-  private hasReached(member: ActorAddress, stage: Stage): boolean {
-    const progress = this.progress.get(member);
-    if (progress === undefined) return false;
-    return isAt(progress, this.ring.epoch, this.plan) && progress.stage >= stage;
+  /** Returns the members of the electorate that have not reached a stage of this member's plan. */
+  private membersBefore(stage: Stage): MemberSet {
+    const reached = this.progress.where(
+      (progress) => isAt(progress, this.ring.epoch, this.plan) && progress.stage >= stage,
+    );
+    return this.electorate() & ~reached;
   }
 }
+
+const membersOf = memoize((ring: Ring) => memberSetOf(ring.members.map(({ address }) => address)));
 
 /**
  * Returns the initial membership record for the nodes of a new cluster, in which all members use
@@ -493,20 +530,10 @@ function changeHash({ id, issuer, issuedMs }: RingChange): number {
 }
 
 /** Returns a checksum of the pending changes and of each member's progress. */
-function sumOfState({ changes, progress }: MembershipState): number {
-  let sum = sumOf(changes);
-  for (const [member, { epoch, changeCount, changeSum, stage }] of progress) {
-    const text = `${member} ${epoch} ${changeCount} ${changeSum} ${stage}`;
-    sum = (sum + hashString(text, 0) * 2 ** 20 + hashString(text, 1)) % ID_RANGE;
-  }
-  return sum;
+function sumOfState(changes: readonly RingChange[], groups: readonly ProgressGroup[]): number {
+  return groups.reduce((sum, group) => (sum + hashOfGroup(group)) % ID_RANGE, sumOf(changes));
 }
 
 function removedBy(changes: readonly RingChange[]): ActorAddress[] {
   return changes.flatMap(({ request }) => (request.type === 'remove' ? [request.address] : []));
-}
-
-/** Compares two members' progress. The result is positive if `a` is further ahead. */
-function compareProgress(a: Progress, b: Progress): number {
-  return a.epoch - b.epoch || a.changeCount - b.changeCount || a.stage - b.stage;
 }

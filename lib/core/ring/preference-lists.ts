@@ -13,8 +13,14 @@
  *    reads them, and V8 reads frozen arrays more slowly.
  */
 
-import { type ActorAddress, nodeAddress, type PartitionId } from '../base/address.ts';
+import {
+  type ActorAddress,
+  NODE_COUNT_MAX,
+  nodeAddress,
+  type PartitionId,
+} from '../base/address.ts';
 import { assert } from '../base/assert.ts';
+import { memoize } from '../base/memoize.ts';
 import { isRule, quorumSize } from '../base/quorum-size.ts';
 import type { Ring } from './ring.ts';
 
@@ -31,39 +37,53 @@ export function preferenceList(
 ): readonly ActorAddress[] {
   assert(partition >= 0 && partition < ring.partitionCount, 'partition');
   assert(count >= 0, 'length of a preference list');
-  const hasRacks = ring.members.some(({ rack }) => rack !== null);
-  const list = hasRacks ? byRacks(ring, partition) : walk(ring, partition, count);
-  return list.slice(0, count);
+  const { owners, partitionCount } = ring;
+  const { rackOf, roundStarts, nodeCount } = rackLayoutOf(ring);
+  const list: ActorAddress[] = [];
+  while (list.length < Math.min(count, nodeCount)) list.push(nodeAddress(0));
+  const nextIndexes = roundStarts.slice(0, list.length);
+  isTaken.fill(0, 0, rackOf.length);
+  takenCounts.fill(0, 0, rackOf.length);
+  for (let step = 0, missingCount = list.length; missingCount > 0; step++) {
+    const node = owners[(partition + step) % partitionCount] as ActorAddress;
+    if (isTaken[node] === 1) continue;
+    isTaken[node] = 1;
+    const round = takenCounts[rackOf[node]!]!++;
+    if (round >= nextIndexes.length || nextIndexes[round]! >= list.length) continue;
+    list[nextIndexes[round]!++] = node;
+    missingCount--;
+  }
+  return list;
 }
 
-/** Walks the ring clockwise from the partition and returns up to `count` distinct nodes. */
-function walk(ring: Ring, partition: PartitionId, count: number): ActorAddress[] {
-  const { owners, partitionCount, members } = ring;
-  const nodes = new Set<ActorAddress>();
-  const nodeCountMax = Math.min(count, members.length);
-  for (let step = 0; step < partitionCount && nodes.size < nodeCountMax; step++) {
-    nodes.add(nodeAddress(owners[(partition + step) % partitionCount]!));
-  }
-  return [...nodes];
-}
+/** The scratch space of a walk: the nodes that it has passed, and their number in each rack. */
+const isTaken = new Uint8Array(NODE_COUNT_MAX);
+const takenCounts = new Uint16Array(NODE_COUNT_MAX);
 
 /**
- * Returns all nodes in rack-aware order: the nearest node of each rack, then the second nearest of
- * each, and so on.
+ * A list consists of rounds: the nearest node of each rack, then the second nearest of each, and so on.
+ * The rounds start at the same indexes in all lists of a ring, so a walk knows the final index of each
+ * node that it passes, and can stop early. A rack is identified by the address of its first node.
  */
-function byRacks(ring: Ring, partition: PartitionId): ActorAddress[] {
-  const rackOf = new Map(ring.members.map(({ address, rack }) => [address, rack ?? address]));
-  const seen = new Map<string | number, number>();
-  const rounds: ActorAddress[][] = [];
-  for (const node of walk(ring, partition, ring.members.length)) {
-    const rack = rackOf.get(node)!;
-    const round = seen.get(rack) ?? 0;
-    seen.set(rack, round + 1);
-    rounds[round] ??= [];
-    rounds[round].push(node);
+const rackLayoutOf = memoize(({ members, owners }: Ring) => {
+  const owning = new Set(owners);
+  const rackOf = new Uint16Array(members.at(-1)!.address + 1);
+  const roundSizes: number[] = [];
+  const racks = Map.groupBy(
+    members.filter(({ address }) => owning.has(address)),
+    ({ address, rack }) => rack ?? address,
+  );
+  for (const nodes of racks.values()) {
+    for (const [round, { address }] of nodes.entries()) {
+      rackOf[address] = nodes[0]!.address;
+      roundSizes[round] = (roundSizes[round] ?? 0) + 1;
+    }
   }
-  return rounds.flat();
-}
+  const roundStarts = [0];
+  for (const size of roundSizes) roundStarts.push(roundStarts.at(-1)! + size);
+  assert(roundStarts.at(-1) === owning.size, 'every owner is a member');
+  return { rackOf, roundStarts, nodeCount: owning.size };
+});
 
 /** The maximum number of primaries that {@link PreferenceLists} supports. */
 export const PRIMARY_COUNT_MAX = 16;

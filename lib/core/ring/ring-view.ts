@@ -11,24 +11,15 @@
  * 2. Removed members appear in no list.
  */
 import type { ActorAddress, PartitionId } from '../base/address.ts';
-import { RingDisks } from './disks.ts';
+import type { RingDisks } from './disks.ts';
 import type { MembershipView } from './membership.ts';
 import { PRIMARY_COUNT_MAX, type PreferenceLists } from './preference-lists.ts';
-import type { Ring, RingMember } from './ring.ts';
+import { memberAt, type Ring, type RingMember } from './ring.ts';
 import type { RingCache } from './ring-cache.ts';
+import type { MergedFallbacks, MergedLists, ViewTables } from './view-tables.ts';
 import { type ZoneReplicas, zoneReplicas } from './zone-replicas.ts';
 
 type List = readonly ActorAddress[];
-
-interface MergedLists {
-  readonly owners: List;
-  readonly readers: List;
-}
-
-interface MergedFallbacks {
-  readonly fallbacks: List;
-  readonly readFallbacks: List;
-}
 
 /**
  * The preference lists that one node uses for routing. {@link update} derives them from its
@@ -41,6 +32,8 @@ export class RingView {
   ring!: Ring;
   /** The members of the settled and planned rings, sorted by address. */
   members!: readonly RingMember[];
+  /** The addresses of the {@link members}. */
+  addresses!: List;
   /** The members' disks, or `null` unless they are on several disks. */
   disks!: RingDisks | null;
   private readonly cache: RingCache;
@@ -51,16 +44,7 @@ export class RingView {
    * preference lists can be used unchanged.
    */
   private isPlain!: boolean;
-  /**
-   * The cached replica nodes of both rings, by partition and N. It is used only while `isPlain` is
-   * false.
-   */
-  private readonly merged = new Map<number, MergedLists>();
-  /**
-   * The cached fallback lists. They are computed separately because each contains nearly all
-   * members, and few are needed.
-   */
-  private readonly mergedFallbacks = new Map<number, MergedFallbacks>();
+  private tables!: ViewTables;
 
   constructor(view: MembershipView, cache: RingCache) {
     this.cache = cache;
@@ -71,17 +55,17 @@ export class RingView {
     const { settled, planned, isReading, removed } = view;
     this.current = view;
     this.ring = isReading && planned !== null ? planned : settled;
-    this.members = membersOf(view);
-    this.disks = RingDisks.of(this.members);
+    this.tables = this.cache.tablesOf(view);
+    this.members = this.tables.members;
+    this.addresses = this.tables.addresses;
+    this.disks = this.tables.disks;
     this.settled = this.cache.listsOf(settled);
     this.planned = planned === null ? null : this.cache.listsOf(planned);
     this.isPlain = planned === null && removed.size === 0;
-    this.merged.clear();
-    this.mergedFallbacks.clear();
   }
 
   isMember(address: ActorAddress): boolean {
-    return this.members.some((member) => member.address === address);
+    return memberAt(this.members, address) !== undefined;
   }
 
   /**
@@ -193,27 +177,27 @@ export class RingView {
 
   private merge(partition: PartitionId, n: number): MergedLists {
     const id = partition * (PRIMARY_COUNT_MAX + 1) + n;
-    const known = this.merged.get(id);
+    const known = this.tables.merged.get(id);
     if (known !== undefined) return known;
     const current = this.withoutRemoved(this.all.flatMap((lists) => [...lists.of(partition, n)]));
     // If all replica nodes were removed, the next nodes in the preference list replace them.
     const owners = current.length > 0 ? current : this.othersOf(partition, n).slice(0, n);
     const reading = this.withoutRemoved(this.read.of(partition, n));
     const merged = { owners, readers: reading.length > 0 ? reading : owners };
-    this.merged.set(id, merged);
+    this.tables.merged.set(id, merged);
     return merged;
   }
 
   private mergeFallbacks(partition: PartitionId, n: number): MergedFallbacks {
     const id = partition * (PRIMARY_COUNT_MAX + 1) + n;
-    const known = this.mergedFallbacks.get(id);
+    const known = this.tables.mergedFallbacks.get(id);
     if (known !== undefined) return known;
     const { owners, readers } = this.merge(partition, n);
     const others = this.othersOf(partition, n).filter((node) => !owners.includes(node));
     const fallbacks = Object.freeze(others);
     const readFallbacks = Object.freeze([...owners.slice(readers.length), ...fallbacks]);
     const merged = { fallbacks, readFallbacks };
-    this.mergedFallbacks.set(id, merged);
+    this.tables.mergedFallbacks.set(id, merged);
     return merged;
   }
 
@@ -226,13 +210,6 @@ export class RingView {
     const { removed } = this.current;
     return Object.freeze([...new Set(nodes)].filter((node) => !removed.has(node)));
   }
-}
-
-function membersOf({ settled, planned, removed }: MembershipView): readonly RingMember[] {
-  const members = new Map(settled.members.map((member) => [member.address, member]));
-  for (const member of planned?.members ?? []) members.set(member.address, member);
-  const present = [...members.values()].filter(({ address }) => !removed.has(address));
-  return Object.freeze(present.sort((a, b) => a.address - b.address));
 }
 
 function firstFactorIn(lists: PreferenceLists, partition: PartitionId, node: ActorAddress): number {

@@ -10,6 +10,7 @@
 import { type ActorAddress, nodeAddress, type PartitionId } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
 import { type HashSeed, hashKeyHigh } from '../base/hash.ts';
+import { firstIndexOf } from '../base/search.ts';
 import { PARTITION_COUNT_MAX, placePartitions } from './placement.ts';
 
 /** A node's entry in the ring. */
@@ -62,6 +63,15 @@ export function createMembers(
     weight,
     rack,
   }));
+}
+
+/** Finds a member in an array that is sorted by address. */
+export function memberAt(
+  members: readonly RingMember[],
+  address: ActorAddress,
+): RingMember | undefined {
+  const member = members[firstIndexOf(members, (other) => other.address >= address)];
+  return member?.address === address ? member : undefined;
 }
 
 /** Creates the first ring of a new cluster. */

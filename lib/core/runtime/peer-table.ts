@@ -79,12 +79,23 @@ export class PeerRecord {
 }
 
 export abstract class PeerTable<Peer extends PeerRecord> {
-  private readonly records: Peer[] = [];
+  private readonly records: (Peer | undefined)[] = [];
+  private blank: Peer | null = null;
 
   protected abstract createRecord(): Peer;
 
   of(node: ActorAddress): Peer {
     return this.records[node] ?? this.reset(node);
+  }
+
+  protected find(node: ActorAddress): Peer | undefined {
+    return this.records[node];
+  }
+
+  /** Returns a node's record for reading. All nodes that have none share a blank one. */
+  protected peek(node: ActorAddress): Readonly<Peer> {
+    this.blank ??= this.createRecord();
+    return this.records[node] ?? this.blank;
   }
 
   /** Starts a new record for a node that has stopped or started. */
@@ -101,13 +112,13 @@ export abstract class PeerTable<Peer extends PeerRecord> {
 
   /** Returns a node's current delay, or 0 if it has reported none. */
   delayOf(node: ActorAddress, nowMs: number): number {
-    const record = this.of(node);
+    const record = this.peek(node);
     return nowMs < record.delayUntilMs ? record.delayMs : 0;
   }
 
   /** Returns how much longer than a healthy node this node is expected to take. */
   penaltyMs(node: ActorAddress, nowMs: number): number {
-    return this.of(node).lagMs + this.delayOf(node, nowMs);
+    return this.peek(node).lagMs + this.delayOf(node, nowMs);
   }
 
   /** Returns true if a node's delay is much longer than that of one of `others`. Lag is ignored. */
@@ -124,9 +135,9 @@ export abstract class PeerTable<Peer extends PeerRecord> {
 
   isSlowerThan(node: ActorAddress, other: ActorAddress, nowMs: number): boolean {
     if (this.penaltyMs(node, nowMs) <= this.penaltyMs(other, nowMs)) return false;
-    const { replies } = this.of(other);
+    const { replies } = this.peek(other);
     return (
-      (replies.isKnown && isMuchLonger(this.of(node).lagMs, replies.meanMs)) ||
+      (replies.isKnown && isMuchLonger(this.peek(node).lagMs, replies.meanMs)) ||
       isMuchLonger(this.delayOf(node, nowMs), this.delayOf(other, nowMs))
     );
   }

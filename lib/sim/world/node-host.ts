@@ -160,7 +160,7 @@ export class NodeHost {
     if (!this.isUp(node)) return null;
     const { actor, store } = this.runningNode(node);
     const { behindCount, owedCount } = actor.metadata;
-    const downPeers = this.nodes.filter((peer) => actor.detector.isDown(peer));
+    const { downPeers } = actor.detector;
     const { isReadOnly } = store.stats();
     return { isReadOnly, behindCount, owedCount, hintCount: actor.hints.count, downPeers };
   }

@@ -20,7 +20,11 @@ import {
 import { createActorId } from '../../../lib/core/clock/version-vector.ts';
 import * as messages from '../../../lib/core/protocol/messages.ts';
 import { initialMembership } from '../../../lib/core/ring/membership.ts';
-import { encodeMembershipState, encodeRing } from '../../../lib/core/ring/membership-codec.ts';
+import {
+  encodeMembershipState,
+  encodeMembershipUpdate,
+  encodeRing,
+} from '../../../lib/core/ring/membership-codec.ts';
 import { createRing } from '../../../lib/core/ring/ring.ts';
 import { equalMembers } from './ring-members.ts';
 
@@ -252,7 +256,10 @@ export const samples = {
   RecallEpochs: messages.recallEpochs({ requestId }),
   RecallEpochsReply: messages.recallEpochsReply({ requestId, isSure: false, epochs: [0, 7] }),
   GossipDigest: messages.gossipDigest({ epoch: 3, sum: 99 }),
-  GossipState: messages.gossipState({ wantsAnswer: false, state }),
+  GossipState: messages.gossipState({
+    wantsAnswer: false,
+    state: encodeMembershipUpdate({ epoch: 1, settled: null, changes, groups: [] }),
+  }),
   ChangeRing: messages.changeRing({
     requestId,
     timeoutMs: 100,

@@ -57,8 +57,8 @@ export const ringMutants: readonly Mutant[] = [
     changes: [
       {
         file: preferenceList,
-        replace: 'step < partitionCount && nodes.size < nodeCountMax; step++) {',
-        by: 'step < nodeCountMax; step++) {',
+        replace: 'if (isTaken[node] === 1) continue;',
+        by: 'if (isTaken[node] === 1) return [...new Set(list.slice(0, step))];',
       },
     ],
     plan: { ...healthy, durationMs: 100 },

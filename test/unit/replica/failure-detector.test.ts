@@ -8,8 +8,9 @@ import {
   DOWN_SUSPICION,
   FailureDetector,
   type HealthChange,
-  IDLE_PEER_COUNT,
+  IDLE_FACTOR_MAX,
   IDLE_PROBE_COUNT_MAX,
+  NEIGHBOR_COUNT,
   type PeerHealth,
   type PeerStats,
   URGENT_PROBE_COUNT_MAX,
@@ -197,7 +198,7 @@ test('failure detector: 30% message loss rarely marks an idle peer down', (t) =>
   world.lossRate = 0.3;
   world.run(600_000);
   const counts = world.detector.stats().map(({ downCount }) => downCount);
-  t.true(sum(counts) <= 5, `ten peers in ten minutes: ${counts}`);
+  t.true(sum(counts) <= 5, `eight neighbors in ten minutes: ${counts}`);
   t.true(world.detector.stats().every(({ verdict }) => verdict !== 'down'));
 });
 
@@ -423,11 +424,11 @@ test('failure detector: peers with recent traffic are not probed', (t) => {
   t.is(world.probes.length, 4);
 });
 
-test('failure detector: the probe rate stays bounded with 100 idle peers, and a dead one is still found', (t) => {
+test('failure detector: the probe rate stays bounded with 100 idle peers, and a dead neighbor is still found', (t) => {
   const world = new Neighbourhood(101);
-  const roundMs = (100 / IDLE_PEER_COUNT) * PROBE_IDLE_MS;
+  const roundMs = IDLE_FACTOR_MAX * PROBE_IDLE_MS;
   world.run(2 * roundMs);
-  t.is(world.probes.length, 2 * 100);
+  t.is(world.probes.length, 2 * NEIGHBOR_COUNT);
   world.behaviours[a]!.isAlive = false;
   world.run(roundMs + DOWN_MS);
   t.is(world.downCount(a), 1);
@@ -447,30 +448,52 @@ test('failure detector: a suspected peer is probed on every check, and a down pe
   t.deepEqual(probeTimes().slice(before + 4), [1900, 2400, 2900, 3400]);
 });
 
-test('failure detector: probes per check are limited, and every peer is eventually probed', (t) => {
-  const nodeCount = 1000;
-  const detector = createDetector(nodeCount);
-  const [idle, urgent] = [new Set<ActorAddress>(), new Set<ActorAddress>()];
-  let nowMs = 0;
-  for (let sweep = 0; sweep < Math.ceil((nodeCount - 1) / IDLE_PROBE_COUNT_MAX); sweep++) {
-    nowMs += SWEEP_MS;
-    const { probes } = detector.check(nowMs);
-    t.true(probes.length <= IDLE_PROBE_COUNT_MAX);
-    for (const peer of probes) {
-      idle.add(peer);
-      detector.onReply(peer, nowMs, 0);
-    }
+test('failure detector: probes per check are limited, and every suspected peer is eventually probed', (t) => {
+  const world = new Neighbourhood(200);
+  world.run(SWEEP_MS);
+  t.is(world.probes.length, IDLE_PROBE_COUNT_MAX);
+  for (const [index, behaviour] of world.behaviours.entries()) {
+    behaviour.isAlive = false;
+    world.ask(nodeAddress(index));
   }
-  t.is(idle.size, nodeCount - 1);
+  const checkCount = 200 / URGENT_PROBE_COUNT_MAX;
+  world.run(checkCount * SWEEP_MS);
+  t.is(world.probes.length, IDLE_PROBE_COUNT_MAX + checkCount * URGENT_PROBE_COUNT_MAX);
+  t.is(new Set(world.probes.map(({ peer }) => peer)).size, 199);
+});
 
-  for (const peer of idle) detector.onMemberStatus(peer, 'down', nowMs);
-  for (let sweep = 0; sweep < Math.ceil((nodeCount - 1) / URGENT_PROBE_COUNT_MAX); sweep++) {
-    nowMs += SWEEP_MS;
-    const { probes } = detector.check(nowMs);
-    t.true(probes.length <= URGENT_PROBE_COUNT_MAX);
-    for (const peer of probes) urgent.add(peer);
-  }
-  t.is(urgent.size, nodeCount - 1);
+const distant = nodeAddress(500);
+
+test('failure detector: a distant peer is monitored from a request until it is healthy and idle', (t) => {
+  const world = new Neighbourhood(1000);
+  const { detector } = world;
+  detector.onMessage(distant, 0);
+  t.false(detector.isUnresponsive(distant, 0));
+  t.deepEqual(
+    detector.stats().map(({ peer }): number => peer),
+    [1, 2, 3, 4, 996, 997, 998, 999],
+  );
+  world.run(SWEEP_MS);
+  world.behaviours[distant]!.isAlive = false;
+  world.ask(distant);
+  world.run(DOWN_MS + SWEEP_MS);
+  t.deepEqual(detector.downPeers, [distant]);
+  world.run(10 * PROBE_IDLE_MS);
+  world.behaviours[distant]!.isAlive = true;
+  world.run(PROBE_MS + 2 * PROBE_IDLE_MS);
+  t.like(statsOf(detector, distant), { verdict: 'up', upCount: 1, downCount: 1 });
+  t.false(detector.isMonitored(distant));
+});
+
+test('failure detector: a distant peer that the host reported down is probed only after it sends a message', (t) => {
+  const world = new Neighbourhood(1000);
+  world.detector.onMemberStatus(distant, 'down', 0);
+  world.run(10 * PROBE_MS);
+  t.false(world.probes.some(({ peer }) => peer === distant));
+  world.detector.onMessage(distant, world.nowMs);
+  t.deepEqual(world.detector.downPeers, [distant]);
+  world.run(2 * SWEEP_MS);
+  t.deepEqual(world.detector.downPeers, []);
 });
 
 // ---------------------------------------------------------------------------------------------- at all times

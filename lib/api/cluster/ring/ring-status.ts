@@ -2,7 +2,7 @@
 import type { ActorAddress, PartitionId } from '../../../core/base/address.ts';
 import type { MembershipState } from '../../../core/ring/membership.ts';
 import { preferenceList } from '../../../core/ring/preference-lists.ts';
-import type { Ring, RingMember } from '../../../core/ring/ring.ts';
+import { memberAt, type Ring, type RingMember } from '../../../core/ring/ring.ts';
 import {
   addressIn,
   type ChangeRequest,
@@ -96,7 +96,7 @@ export function describeRing(
     const address = addressIn(request);
     return { type: request.type, node: address === null ? null : nameOf(address), issuedMs };
   };
-  const isMember = ({ address }: RingMember) => ring.members.some((m) => m.address === address);
+  const isMember = ({ address }: RingMember) => memberAt(ring.members, address) !== undefined;
   const owned = new Map<number, number>();
   for (const owner of ring.owners) owned.set(owner, (owned.get(owner) ?? 0) + 1);
   const members = [
@@ -147,7 +147,7 @@ function statusOf(
   const types = asked.map(({ request }) => request.type);
   if (types.includes('remove')) return 'removed';
   if (types.lastIndexOf('leave') > types.lastIndexOf('adjust')) return 'leaving';
-  if (!ring.members.some((member) => member.address === address)) return 'joining';
+  if (memberAt(ring.members, address) === undefined) return 'joining';
   return weight === 0 && !types.includes('adjust') ? 'leaving' : 'member';
 }
 
