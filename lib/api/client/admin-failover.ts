@@ -36,6 +36,9 @@ export function isAdminRequest(request: ClientRequest): request is AdminRequest 
   return !request.isThrottled;
 }
 
+/** If more members shared a timeout, even a healthy one would have no time to reply. */
+const TRIED_COUNT_MAX = 16;
+
 export class AdminFailover {
   private readonly options: AdminFailoverOptions;
 
@@ -45,8 +48,9 @@ export class AdminFailover {
 
   /** Sends a request in flight to one more node if the latest one is unresponsive. */
   check(request: AdminRequest, nowMs: number): void {
-    // With a short timeout, the wait shrinks so that every member can be tried.
-    const shareMs = request.settings.timeoutMs / (2 * this.options.nodes.lists.ring.members.length);
+    // With a short timeout, the wait shrinks so that enough members can be tried.
+    const triedCount = Math.min(TRIED_COUNT_MAX, this.options.nodes.lists.ring.members.length);
+    const shareMs = request.settings.timeoutMs / (2 * triedCount);
     const waitMs = Math.min(UNRESPONSIVE_MS, shareMs);
     const askedMs =
       request.kind === MessageKind.ChangeRing

@@ -30,8 +30,14 @@ export class KnownLinks {
   /** Returns those of `nodes` with which `source` can exchange messages in both directions. */
   reachedFrom(source: ActorAddress, nodes: readonly ActorAddress[]): readonly ActorAddress[] {
     if (!this.faults.hasAny) return nodes;
-    return nodes.filter(
-      (node) => node === source || (this.delivers(source, node) && this.delivers(node, source)),
+    return nodes.filter((node) => this.areConnected(source, node));
+  }
+
+  areConnected(one: ActorAddress, other: ActorAddress): boolean {
+    return (
+      !this.faults.hasAny ||
+      one === other ||
+      (this.delivers(one, other) && this.delivers(other, one))
     );
   }
 

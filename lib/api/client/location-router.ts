@@ -29,7 +29,6 @@ type Nodes = readonly ActorAddress[];
 /** The client's view of the ring and of the nodes' health. `NodeSelector` implements it. */
 interface NodeView {
   readonly lists: PreferenceLists;
-  readonly membersUp: Nodes;
   readonly health: NodeHealth;
 }
 
@@ -50,6 +49,8 @@ export class LocationRouter {
   zoneLatency: ZoneLatency = { zoneLatencyMs: 0 };
   private readonly nodes: NodeView;
   private readonly random: Prng;
+  /** The nodes at each location that a request has used, for each ring. */
+  private readonly located = new WeakMap<PreferenceLists, Map<string, Nodes>>();
 
   constructor(nodes: NodeView, random: Prng) {
     this.nodes = nodes;
@@ -64,9 +65,10 @@ export class LocationRouter {
   coordinator(route: LocatedRoute, avoided: Nodes, nowMs: number): ActorAddress | null {
     const { operation, preferred } = route;
     const tiers = this.tiersOf(route);
-    const healthy = this.nodes.health.healthiestOf(operation, tiers.flat(), avoided, nowMs);
+    const all = ([] as Nodes).concat(...tiers);
+    const healthy = this.nodes.health.healthiestOf(operation, all, avoided, nowMs);
     for (const tier of tiers) {
-      const best = tier.filter((node) => healthy.includes(node));
+      const best = healthy === all ? tier : tier.filter((node) => healthy.includes(node));
       if (best.length === 0) continue;
       if (preferred === 'first') return best[0]!;
       return preferred !== null && best.includes(preferred) ? preferred : this.random.pick(best);
@@ -83,9 +85,9 @@ export class LocationRouter {
     const { nodes, links } = this;
     const { location, operation, replication, mayRelocate } = route;
     const all = this.votersOf(route);
-    const owners = nodes.health.upOf(all).filter((node) => this.hasQuorum(node, route));
+    const owners = this.withQuorum(nodes.health.upOf(all), route);
     const here = this.addressesAt(location);
-    const entries = nodes.health.upOf(here).filter((node) => this.hasQuorum(node, route));
+    const entries = this.withQuorum(nodes.health.upOf(here), route);
     if (entries.length === 0) return mayRelocate ? [owners] : [];
 
     const replicas = owners.filter((node) => entries.includes(node));
@@ -93,7 +95,7 @@ export class LocationRouter {
     if (operation === 'get') return [replicas, others];
 
     const remote = owners.filter(
-      (node) => !here.includes(node) && links.reachedFrom(node, others).length > 0,
+      (node) => !here.includes(node) && others.some((other) => links.areConnected(node, other)),
     );
     const near = remote.filter((node) => this.rackOf(node) === this.rackOf(entries[0]!));
     const byDistance = this.groupByDistance(entries[0]!, remote);
@@ -125,7 +127,14 @@ export class LocationRouter {
 
   /** Returns the rack of the zone that a location is in, or `null` if there is none. */
   zoneOf(location: string): string | null {
-    return nodesAt(location, this.nodes.lists.ring.members)[0]?.rack ?? null;
+    const [first] = this.addressesAt(location);
+    return first === undefined ? null : this.rackOf(first);
+  }
+
+  /** Returns the candidates that reach a quorum. Without link faults, all reach the same nodes. */
+  private withQuorum(candidates: Nodes, route: LocatedRoute): Nodes {
+    if (this.links.hasFaults) return candidates.filter((node) => this.hasQuorum(node, route));
+    return candidates.length > 0 && this.hasQuorum(candidates[0]!, route) ? candidates : [];
   }
 
   /** Returns true if a node reaches enough live nodes to coordinate a request. */
@@ -140,7 +149,13 @@ export class LocationRouter {
     if (strict || local === true || ownerCount < (isRead ? pr : pw)) return false;
     // As without a location, a read waits for a restarting replica node instead of using a fallback.
     if (isRead && this.liveOf(all).length > nodes.health.upOf(all).length) return false;
-    return links.reachedFrom(node, nodes.membersUp).length >= needed;
+    let count = 0;
+    const { members } = nodes.lists.ring;
+    for (let index = 0; index < members.length && count < needed; index++) {
+      const { address } = members[index]!;
+      if (nodes.health.isUp(address) && links.areConnected(node, address)) count++;
+    }
+    return count >= needed;
   }
 
   /** Returns the round trip from a location to a coordinator, which is 0 unless it is elsewhere. */
@@ -201,11 +216,18 @@ export class LocationRouter {
 
   private liveOf(nodes: Nodes): Nodes {
     const { health } = this.nodes;
+    if (health.downCount === 0) return nodes;
     return nodes.filter((node) => health.isUp(node) || health.isReturning(node));
   }
 
   private addressesAt(location: string): Nodes {
-    return nodesAt(location, this.nodes.lists.ring.members).map(({ address }) => address);
+    const { lists } = this.nodes;
+    if (!this.located.has(lists)) this.located.set(lists, new Map());
+    const known = this.located.get(lists)!;
+    const here =
+      known.get(location) ?? nodesAt(location, lists.ring.members).map(({ address }) => address);
+    if (here.length > 0) known.set(location, here);
+    return here;
   }
 
   private rackOf(node: ActorAddress): string | null {

@@ -2,7 +2,7 @@
  * The nodes that the turns of a thread visit. An idle node sleeps until a message arrives, a timer is
  * due or its store has work, so the cost of a turn does not depend on the number of idle nodes.
  *
- * Invariant: a sleeping node has no work other than its timers, and wakes no later than the first is due.
+ * Invariant: a sleeping node has no input, output or backlog, and wakes when its first timer is due.
  */
 import { DelayQueue } from '../base/delay-queue.ts';
 import type { NodeCell } from './node-cell.ts';
@@ -67,7 +67,8 @@ function isIdle(cell: NodeCell): boolean {
   if (cell.mailbox.count > 0 || cell.outboxMessages.length > 0 || actor.queueDepth > 0)
     return false;
   if (store.durableNumber < store.commitNumber || cell.delay.isReporting) return false;
-  // Under contention, the scheduler runs only the store work that the backlog shows.
+  // Under contention, the scheduler runs only the store work that the backlog shows. Any other
+  // can wait for the node's next turn.
   if (cell.hasStoreWork && !cell.isContended) return false;
   return actor.steps?.isEmpty !== false && cell.backlog === 'none';
 }

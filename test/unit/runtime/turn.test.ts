@@ -759,3 +759,65 @@ test("a node's timers are suspended while its own fsync is stuck", (t) => {
   slow.endSync(1);
   t.true(rig.runner.hasWork(500));
 });
+
+// ------------------------------------------------------------------------------------ Idle nodes
+
+/** Adds 100 nodes, and returns a function that runs turns at a time until the thread is idle. */
+function withIdleNodes({ runner, add }: Rig): (nowMs: number) => void {
+  for (let index = 0; index < 100; index++) add(nodeAddress(10 + index), pong);
+  return (nowMs) => {
+    for (let turn = 0; turn < 3; turn++) {
+      runner.run(nowMs, 0);
+      runner.background.run(nowMs, 0, () => 0);
+    }
+  };
+}
+
+test('a turn visits only the nodes that have work', (t) => {
+  const rig = createRig();
+  const settle = withIdleNodes(rig);
+  settle(0);
+  rig.runner.deliver(client, nodeAddress(50), numbered(1), 1, 0);
+  t.is(rig.runner.awake.length, 1);
+  settle(1);
+  t.is(rig.sent.length, 1);
+});
+
+test('a sleeping node wakes for its timer, unless it was removed', (t) => {
+  const rig = createRig();
+  const settle = withIdleNodes(rig);
+  const fired: ActorAddress[] = [];
+  for (const node of [a, b]) {
+    rig.add(node, (context, source, message) => {
+      if (source === client) context.schedule(40, message);
+      else fired.push(node);
+    });
+    rig.runner.deliver(client, node, numbered(1), 1, 0);
+  }
+  settle(0);
+  t.deepEqual([rig.runner.awake.length, rig.runner.dueMs], [0, 40]);
+  rig.runner.remove(b);
+  t.deepEqual([rig.runner.hasWork(39), rig.runner.hasWork(40)], [false, true]);
+  settle(40);
+  t.deepEqual(fired, [a]);
+});
+
+test('a sleeping node wakes when its store has background work', (t) => {
+  const rig = createRig();
+  const settle = withIdleNodes(rig);
+  let onWork = (): void => {};
+  rig.add(a, silent, {
+    workInBackground: (listener) => {
+      onWork = listener;
+    },
+    maintain: () => {
+      rig.log.push('maintains');
+      return false;
+    },
+  });
+  settle(0);
+  rig.log.length = 0;
+  onWork();
+  settle(1);
+  t.true(rig.log.includes('maintains'));
+});
