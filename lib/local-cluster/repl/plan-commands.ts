@@ -210,6 +210,7 @@ function describePreview(preview: RingPreview): string[] {
     `balance ${round(balance.before, 2)} -> ${round(balance.after, 2)} (1 is perfect)`,
     `rack spread ${percent(rackSpread.before)} -> ${percent(rackSpread.after)}`,
     ...waitsFor.map((id) => `The change will wait for node ${id}, which is down.`),
+    ...preview.warnings,
     ...problems,
   ];
 }

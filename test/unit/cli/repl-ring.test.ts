@@ -145,6 +145,7 @@ test('REPL: partition transfers can be listed, and paused, resumed or canceled i
     moves: [],
     waitsFor: [],
     problems: [],
+    warnings: [],
     balance: same,
     rackSpread: same,
   };

@@ -6,6 +6,7 @@ import type { ActorAddress, PartitionId } from '../../../core/base/address.ts';
 import { zoneShares } from '../../../core/config/local-quorums.ts';
 import type { Replication } from '../../../core/config/replication.ts';
 import { zonesOf } from '../../../core/config/zones.ts';
+import { describeEmptyNodes } from '../../../core/ring/empty-nodes.ts';
 import { PreferenceLists } from '../../../core/ring/preference-lists.ts';
 import { type Ring, ringBalance } from '../../../core/ring/ring.ts';
 
@@ -67,6 +68,8 @@ export interface RingPreview {
   readonly waitsFor: readonly string[];
   /** The reasons why the plan cannot be committed. Empty if it can be. */
   readonly problems: readonly string[];
+  /** Drawbacks that do not prevent the commit, such as nodes that would hold no data, with remedies. */
+  readonly warnings: readonly string[];
 }
 
 interface PreviewScope {
@@ -119,6 +122,7 @@ export function previewOf(scope: PreviewScope): RingPreview {
     rackSpread: { before: spreadOf(before, old.lists), after: spreadOf(after, next.lists) },
     waitsFor: scope.waitsFor,
     problems: [...scope.problems, ...shortages(scope), ...zoneShortages(scope), ...losses(scope)],
+    warnings: [describeEmptyNodes(after, 'would')].filter((warning) => warning !== null),
   };
 }
 
