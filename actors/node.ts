@@ -131,7 +131,9 @@ export class Node extends NodeParts implements Actor {
       if (change !== null) this.monitor.report(context, change);
     }
     if (this.pollTimer.isQuiet && source !== context.self && !isHeartbeat(message.kind)) {
-      if (this.pollTimer.onActivity(context)) this.detector.resume(context.nowMs);
+      // The check of a GC round reaches every member, and leaves no work for a poll.
+      const isActivity = message.kind !== MessageKind.CollectCheck;
+      if (isActivity && this.pollTimer.onActivity(context)) this.detector.resume(context.nowMs);
     }
     switch (message.kind) {
       // Client requests, and the replicas' replies to this node's coordinator.

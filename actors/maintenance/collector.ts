@@ -22,8 +22,8 @@
  *    epoch durably. In the same turn, it reports again whether it is clear, and confirms the keys
  *    for which it has either no record or exactly the leader's tombstone. A member that already
  *    knew the epoch is not clear.
- * 3. Remove. If all members were clear, the other members remove the keys that everyone confirmed,
- *    unless the tombstone has changed.
+ * 3. Remove. If all members were clear, the other replica nodes remove the keys that everyone
+ *    confirmed, unless the tombstone has changed.
  * 4. Finish. The leader removes its own tombstones last. A round that is interrupted by a crash or
  *    a lost message is therefore retried with a later epoch.
  *
@@ -58,12 +58,16 @@
  * expired, and the leader waits long enough for the members to agree. With a wrong clock, a value
  * is removed early or late, but the values that it replaced are not resurrected.
  *
+ * Any member may hold a hint, so the cost of a round grows with the cluster. A large cluster therefore
+ * postpones the rounds that would remove few keys (see {@link Collector.postponeMsMax}).
+ *
  * `actors/replica/tombstone-search.ts` finds the keys, and `gc-participant.ts` implements the side
  * of each member.
  */
 import type { ActorAddress, PartitionId, RequestId } from '../../lib/core/base/address.ts';
 import { NO_BYTES } from '../../lib/core/base/bytes.ts';
 import type { Background } from '../../lib/core/config/background.ts';
+import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/replication.ts';
 import {
   type Collect,
   type CollectCheck,
@@ -160,12 +164,15 @@ const REPLY_TIMEOUT_MS = 5000;
 const RESEND_MS = 300;
 /** The tick interval while the collector has work. */
 const WORK_MS = 20;
+/** A cluster with up to this many members postpones no rounds. */
+const PROMPT_MEMBER_COUNT = 64;
+/** The postponed rounds of all leaders together ask about this many members in each `collectMs`. */
+const POSTPONED_CHECK_COUNT = 512;
 
 export class Collector {
   private readonly options: CollectorOptions;
   private readonly search: TombstoneSearch;
   private readonly participant: GcParticipant;
-  private others: readonly ActorAddress[] = [];
   private round: GcRound | null = null;
   private readonly counts = {
     collectionCount: 0,
@@ -179,7 +186,6 @@ export class Collector {
     this.options = options;
     this.search = options.search;
     this.participant = new GcParticipant(options);
-    this.others = this.otherMembers();
   }
 
   get counters(): CollectorCounters {
@@ -188,12 +194,11 @@ export class Collector {
   }
 
   onRingChanged(): void {
-    this.others = this.otherMembers();
     this.round = null;
     this.search.onRingChanged();
   }
 
-  private otherMembers(): ActorAddress[] {
+  private get others(): ActorAddress[] {
     const { self, ring } = this.options;
     return ring.members.map(({ address }) => address).filter((participant) => participant !== self);
   }
@@ -217,6 +222,13 @@ export class Collector {
     return membership.isSettled && this.others.every((participant) => !losses.isDown(participant));
   }
 
+  /** The period over which the rounds that would remove few keys are spread. */
+  private get postponeMsMax(): number {
+    const { ring, background } = this.options;
+    const memberCount = Math.max(0, ring.members.length - PROMPT_MEMBER_COUNT);
+    return (background.collectMs * ring.ring.partitionCount * memberCount) / POSTPONED_CHECK_COUNT;
+  }
+
   /**
    * Continues the current GC round or the search for tombstones.
    * @returns the delay until the next tick, in milliseconds
@@ -226,7 +238,7 @@ export class Collector {
     this.search.tickedMs = context.nowMs;
     this.checkRound(context);
     if (this.round !== null) return Math.min(WORK_MS, collectMs);
-    if (!this.canCollect || !this.search.advance(context)) return collectMs;
+    if (!this.canCollect || !this.search.advance(context, this.postponeMsMax)) return collectMs;
     const found = this.search.takeKeys();
     if (found !== null) this.sendPrecheck(context, found);
     return Math.min(context.sliceOf(WORK_MS), collectMs);
@@ -361,7 +373,9 @@ export class Collector {
     }
     const waiting = new Map<ActorAddress, number>();
     this.round = { ...round, keys, digests, phase: 'removing', waiting, beganMs: context.nowMs };
-    if (keys.length > 0) this.broadcast(context, this.round);
+    const owners = this.options.ring.owners(round.partition, REPLICATION_FACTOR_MAX);
+    const replicas = this.others.filter((member) => owners.includes(member));
+    if (keys.length > 0) this.broadcast(context, this.round, replicas);
     if (waiting.size === 0) this.finishRound(context, this.round);
   }
 
@@ -370,7 +384,7 @@ export class Collector {
     if (round?.waiting.size === 0) this.finishRound(context, round);
   }
 
-  /** Removes the leader's own tombstones, after all other members have removed theirs. */
+  /** Removes the leader's own tombstones, after all other replica nodes have removed theirs. */
   private finishRound(context: Context, round: GcRound): void {
     const { removedCount, isComplete } = this.participant.remove(context, round.partition, round);
     context.probe.sometimes('tombstone GC: tombstones are removed', removedCount > 0);

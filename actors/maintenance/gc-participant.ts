@@ -57,6 +57,9 @@ export interface Tombstones {
   readonly digests: Uint8Array;
 }
 
+/** If a leader repeats its request after its reply was evicted, the round fails and is retried. */
+const REPLY_COUNT_MAX = 64;
+
 export class GcParticipant {
   private readonly options: GcParticipantOptions;
   /**
@@ -102,7 +105,10 @@ export class GcParticipant {
     const isRepeated = last?.requestId === message.requestId;
     context.probe.sometimes('tombstone GC: a check is duplicated', isRepeated);
     const createReply = isRepeated ? last : this.createReply(context, message);
+    this.lastReplies.delete(source);
     this.lastReplies.set(source, createReply);
+    if (this.lastReplies.size > REPLY_COUNT_MAX)
+      this.lastReplies.delete(this.lastReplies.keys().next().value!);
     context.send(source, createReply);
   }
 

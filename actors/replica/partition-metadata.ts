@@ -49,6 +49,7 @@ import {
   type PartitionStore,
   type RecordSpace,
 } from '../../lib/core/store/partition-store.ts';
+import { ForeignEpochs } from './foreign-epochs.ts';
 import { GapTable } from './gap-table.ts';
 import type { PendingWrites } from './pending-writes.ts';
 
@@ -86,6 +87,7 @@ export class PartitionMetadata {
   private readonly options: PartitionMetadataOptions;
   private readonly metadata: RecordSpace;
   private readonly epochs = new Map<PartitionId, CollectionEpoch>();
+  private readonly foreignEpochs: ForeignEpochs;
   private readonly behind = new Set<PartitionId>();
   /** The partitions that are behind because the store was lost or rolled back. */
   private amnesic = new Set<PartitionId>();
@@ -117,11 +119,13 @@ export class PartitionMetadata {
   constructor(options: PartitionMetadataOptions) {
     this.options = options;
     this.metadata = options.store.notes;
+    this.foreignEpochs = new ForeignEpochs(this.metadata);
     this.isRejoining = this.metadata.get(NODE, REJOINING) !== null;
     let partition = this.metadata.nextPartition(null);
     for (; partition !== null; partition = this.metadata.nextPartition(partition)) {
       this.load(partition);
     }
+    if (this.foreignEpochs.hasCorruptRow) this.relearnForeignEpochs();
     this.gaps = new GapTable(options.store);
     for (const other of this.gaps.partitions) if (this.isOwned(other)) this.missed.add(other);
     const behind = this.metadata.get(NODE, BEHIND);
@@ -137,8 +141,9 @@ export class PartitionMetadata {
   }
 
   private load(partition: PartitionId): void {
+    this.foreignEpochs.load(partition);
     const epoch = this.metadata.get(partition, EPOCH);
-    this.epochs.set(partition, epoch instanceof Uint8Array ? readNumber(epoch) : 0);
+    if (epoch !== null) this.epochs.set(partition, epoch === CORRUPT ? 0 : readNumber(epoch));
     if (this.metadata.get(partition, MISSED) !== null) this.missed.add(partition);
     if (this.metadata.get(partition, UNREPLICATED_KEY) !== null) this.unreplicated.add(partition);
     const isSuspect = this.metadata.get(partition, SUSPECT) !== null;
@@ -147,6 +152,15 @@ export class PartitionMetadata {
     if (this.isOwned(partition)) this.behind.add(partition);
     if (epoch !== CORRUPT) return;
     // The node must relearn the epoch. Its records are not suspect, because it has lost no commit.
+    this.isRejoining = true;
+    this.isSaved = false;
+  }
+
+  private relearnForeignEpochs(): void {
+    const { ring, self } = this.options;
+    // The node may have become a replica node of a partition since it stored the epoch.
+    for (const partition of ring.partitionsOf(self))
+      if (this.foreignEpochs.isCorrupt(partition)) this.behind.add(partition);
     this.isRejoining = true;
     this.isSaved = false;
   }
@@ -205,7 +219,7 @@ export class PartitionMetadata {
    * completed.
    */
   epochOf(partition: PartitionId): CollectionEpoch {
-    return this.epochs.get(partition) ?? 0;
+    return Math.max(this.epochs.get(partition) ?? 0, this.foreignEpochs.get(partition));
   }
 
   /**
@@ -214,8 +228,12 @@ export class PartitionMetadata {
    */
   raiseEpoch(partition: PartitionId, epoch: CollectionEpoch): boolean {
     if (epoch <= this.epochOf(partition)) return true;
-    if (!this.metadata.put(partition, EPOCH, bytesOf(epoch))) return false;
-    this.epochs.set(partition, epoch);
+    // A partition that has a row of its own keeps it, so that a corrupt row is replaced.
+    const hasOwnRow = this.epochs.has(partition) || this.isOwned(partition);
+    if (hasOwnRow && !this.foreignEpochs.isCorrupt(partition)) {
+      if (!this.metadata.put(partition, EPOCH, bytesOf(epoch))) return false;
+      this.epochs.set(partition, epoch);
+    } else if (!this.foreignEpochs.set(partition, epoch)) return false;
     this.options.pending.onEpoch(partition);
     return true;
   }

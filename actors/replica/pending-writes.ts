@@ -69,6 +69,7 @@ export class PendingWrites {
 
   /** Records that the current turn has raised a partition's tombstone GC epoch. */
   onEpoch(partition: PartitionId): void {
+    if (this.lastNumber <= this.store.durableNumber) this.epochNumbers.clear();
     this.lastNumber = this.store.commitNumber + 1;
     this.epochNumbers.set(partition, this.lastNumber);
   }

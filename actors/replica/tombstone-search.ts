@@ -12,6 +12,9 @@
  * removed, and about 25% of the stored records are expired. If few expire, each record is read once
  * an hour.
  *
+ * In a large cluster, the keys that do not fill a round are left until a random time. Further deletes
+ * still cause scans, so a partition keeps less than one round of them.
+ *
  * Every partition is scanned once after a crash. A clean shutdown saves which ones need no scan.
  */
 
@@ -30,6 +33,7 @@ import type { Background } from '../../lib/core/config/background.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
+import { sizeOfEntry } from '../../lib/core/store/outline.ts';
 import type { PartitionEntry } from '../../lib/core/store/partition-store.ts';
 import { RecordWalk, type WalkSource } from './record-walk.ts';
 
@@ -77,6 +81,8 @@ interface PartitionScan {
   /** The collectable keys that the collector has not taken yet, and their total length. */
   keys: RecordKey[];
   keysLength: number;
+  /** The total size of the records of those keys. */
+  recordBytes: number;
   /** True if some of the keys that were found could not be collected. */
   hasRemainder: boolean;
 }
@@ -94,6 +100,8 @@ const HELD_LENGTH_MAX = 4 * KEYS_LENGTH_MAX;
  * The backoff after a failed attempt doubles from `collectMs` up to this multiple of `collectMs`.
  */
 const RETRY_FACTOR_MAX = 8;
+/** A round that frees this much space is never postponed, because expired values can be large. */
+const POSTPONED_BYTES_MAX = 256 * 1024;
 const RESCAN_MS_MIN = 60_000;
 const RESCAN_MS_MAX = 3_600_000;
 /** If at least this fraction of the scanned records was collectable, the next scan comes sooner. */
@@ -107,6 +115,8 @@ export class TombstoneSearch {
   readonly led = new Set<PartitionId>();
   private readonly candidates = new Map<PartitionId, Candidate>();
   private readonly expiring = new Map<PartitionId, ExpiringPartition>();
+  /** The partitions whose last keys did not fill a GC round, and when that round is due. */
+  private readonly postponed = new Map<PartitionId, number>();
   private readonly walk: RecordWalk;
   /** The partitions that are being scanned, or whose keys are being collected. */
   private readonly scans = new Map<PartitionId, PartitionScan>();
@@ -136,6 +146,7 @@ export class TombstoneSearch {
         this.led.delete(partition);
         this.candidates.delete(partition);
         this.expiring.delete(partition);
+        this.postponed.delete(partition);
       } else if (this.firstExpiryOf(partition) === null) {
         this.led.add(partition);
         this.candidates.set(partition, { readyMs: 0, failureCount: 0 });
@@ -150,7 +161,7 @@ export class TombstoneSearch {
    */
   firstExpiryOf(partition: PartitionId): number | null {
     const isPending = this.candidates.has(partition) || this.scans.has(partition);
-    if (isPending || !this.led.has(partition)) return null;
+    if (isPending || this.postponed.has(partition) || !this.led.has(partition)) return null;
     return this.expiring.get(partition)?.firstMs ?? NO_EXPIRY;
   }
 
@@ -164,7 +175,7 @@ export class TombstoneSearch {
    * scanned.
    */
   get candidateCount(): number {
-    return this.candidates.size + this.scans.size;
+    return this.candidates.size + this.scans.size + this.postponed.size;
   }
 
   /** Schedules a scan if a changed local record is collectable or will expire. */
@@ -206,22 +217,36 @@ export class TombstoneSearch {
 
   /**
    * Scans the next batch of records. No GC round may be running.
+   * @param postponeMsMax The longest delay of a round with few keys.
    * @returns `false` if no partition is due
    */
-  advance(context: Context): boolean {
+  advance(context: Context, postponeMsMax: number): boolean {
     this.ready = null;
     if (this.scans.size === 0) this.beginScan(context);
     if (this.scans.size === 0) return false;
     this.scanSlice(context);
     if (this.position !== null) return true;
     for (const scan of this.scans.values()) {
-      if (scan.keys.length > 0) {
+      if (!this.postpone(context, scan, postponeMsMax) && scan.keys.length > 0) {
         this.ready = scan;
         break;
       }
       this.endScan(context, scan);
     }
     return true;
+  }
+
+  /** Decides whether the last keys of a scan wait for a later GC round, and schedules that round. */
+  private postpone({ nowMs, random }: Context, scan: PartitionScan, delayMsMax: number): boolean {
+    const { partition, keys, recordBytes } = scan;
+    const isSmall = keys.length > 0 && !this.isFull(scan) && recordBytes < POSTPONED_BYTES_MAX;
+    const dueMs =
+      isSmall && delayMsMax > 0
+        ? (this.postponed.get(partition) ?? nowMs + random.float() * delayMsMax)
+        : nowMs;
+    if (dueMs > nowMs) this.postponed.set(partition, dueMs);
+    else this.postponed.delete(partition);
+    return dueMs > nowMs;
   }
 
   /**
@@ -235,6 +260,7 @@ export class TombstoneSearch {
     this.heldLength -= scan.keysLength;
     scan.keys = [];
     scan.keysLength = 0;
+    scan.recordBytes = 0;
     return { partition, keys };
   }
 
@@ -256,6 +282,10 @@ export class TombstoneSearch {
 
   private beginScan(context: Context): void {
     this.addExpired(context);
+    for (const [partition, readyMs] of this.postponed) {
+      if (readyMs <= context.nowMs && !this.candidates.has(partition))
+        this.candidates.set(partition, { readyMs, failureCount: 0 });
+    }
     const isEarly = context.probe.buggify('tombstone GC: begin at once');
     for (const [partition, { readyMs, failureCount }] of this.candidates) {
       if (!isEarly && context.nowMs < readyMs) continue;
@@ -271,6 +301,7 @@ export class TombstoneSearch {
         foundCount: 0,
         keys: [],
         keysLength: 0,
+        recordBytes: 0,
         hasRemainder: false,
       });
     }
@@ -303,7 +334,8 @@ export class TombstoneSearch {
     if (position.after === null) this.position = null;
   }
 
-  private examine({ partition, key, record }: PartitionEntry, expiredMs: number): void {
+  private examine(entry: PartitionEntry, expiredMs: number): void {
+    const { partition, key, record } = entry;
     const scan = this.scans.get(partition);
     if (scan === undefined) return;
     scan.readCount++;
@@ -316,6 +348,7 @@ export class TombstoneSearch {
     scan.foundCount++;
     scan.keys.push(key);
     scan.keysLength += key.length;
+    scan.recordBytes += sizeOfEntry(entry);
     this.heldLength += key.length;
     if (this.isFull(scan) || this.heldLength >= HELD_LENGTH_MAX) this.ready ??= scan;
   }

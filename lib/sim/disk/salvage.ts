@@ -24,7 +24,7 @@ export interface UnreadableRange {
   readonly losesMetadata?: boolean;
 }
 
-const METADATA_KEYS = ['epoch', 'floor', 'ring'] as RecordKey[];
+const METADATA_KEYS = ['epoch', 'epochs', 'floor', 'ring'] as RecordKey[];
 
 export function salvageFile(file: DiskFile, ranges: readonly UnreadableRange[]): void {
   const { notes } = file.tables;

@@ -58,6 +58,32 @@ export const passMutants: readonly Mutant[] = [
     test: { file: 'test/unit/replica/range-trees.test.ts', title: 'corruption behind a scan' },
   },
   {
+    id: 'unscanned-partition-counts-as-empty',
+    bug: 'a partition that has left its first scan gets empty Merkle trees',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/replica/range-trees.ts',
+        replace: 'if (!this.partitions.has(partition)) this.invalid.add(partition);',
+        by: '',
+      },
+    ],
+    test: { file: 'test/unit/replica/range-trees.test.ts', title: 'an untracked partition' },
+  },
+  {
+    id: 'postponed-round-is-forgotten',
+    bug: 'a clean shutdown saves a partition with a postponed GC round as having no tombstones',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/replica/tombstone-search.ts',
+        replace: ' || this.postponed.has(partition)',
+        by: '',
+      },
+    ],
+    test: { file: 'test/unit/maintenance/large-cluster-gc.test.ts', title: 'a full round starts' },
+  },
+  {
     id: 'tree-scan-misses-last-writes',
     bug: 'a Merkle tree misses a write between the end of its scan and its replacement',
     checkers: ['scenario'],

@@ -227,3 +227,17 @@ test('a resumed scrub keeps pausing if the store has grown during its pass', asy
   await fixture.cluster.run(0.6 * PERIOD_MS);
   t.is(node.counters.scrubPassCount, 1);
 });
+
+test('a node tracks only the partitions in which it has records, also after a restart', async (t) => {
+  const fixture = new VirtualFixture({ seed: 1, nodes: 1, partitions: 256 });
+  await fixture.settle(fixture.bucket.put('k', 'v'));
+  const held = fixture.world.node(NODE).trees.heldPartitions();
+  for (const stop of ['shutDown', 'crash'] as const) {
+    const { trees } = reopen(fixture, stop);
+    t.is(trees.completeCount, stop === 'crash' ? 0 : 256);
+    await fixture.settle(fixture.bucket.put('k', stop));
+    await fixture.cluster.run(5000);
+    t.deepEqual(trees.trackedPartitions(), held);
+    t.is(trees.completeCount, 256);
+  }
+});

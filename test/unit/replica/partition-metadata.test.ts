@@ -25,12 +25,24 @@ function toCompare({ parts: { metadata } }: ReplicaMachine): number[] {
 function withDamagedEpoch(partition: PartitionId): ReplicaMachine {
   const machine = new ReplicaMachine();
   machine.turn(({ metadata }) => metadata.raiseEpoch(partition, 5));
-  machine.damage('notes', partition, 'epoch' as RecordKey);
+  if (partition === FOREIGN) machine.damage('notes', id(0), 'epochs' as RecordKey);
+  else machine.damage('notes', partition, 'epoch' as RecordKey);
   machine.restart();
   return machine;
 }
 
 // ------------------------------------------------------------------------------------------ epochs
+
+test('the GC epochs of foreign partitions share a row, and survive a restart', (t) => {
+  const machine = new ReplicaMachine();
+  const foreign = [9, 127, 128, 200].map(id);
+  machine.turn(({ metadata }) => foreign.every((each) => metadata.raiseEpoch(each, 1000 + each)));
+  machine.restart();
+  const epochs = [...foreign, P].map((each) => machine.parts.metadata.epochOf(each));
+  t.deepEqual(epochs, [1009, 1127, 1128, 1200, 0]);
+  const { notes } = machine.store;
+  t.deepEqual([notes.nextPartition(id(0)), notes.nextPartition(id(128))], [128, null]);
+});
 
 test('the GC epoch of a partition starts at 0, only increases, and survives a restart', (t) => {
   const machine = new ReplicaMachine();

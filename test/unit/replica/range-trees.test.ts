@@ -113,3 +113,23 @@ test('corruption behind a scan removes only its own partition from the scan', (t
   t.false(trees.isComplete(partition));
   t.is(trees.countOf(other), 1);
 });
+
+test('an untracked partition that leaves a scan does not count as empty', (t) => {
+  const ring = { firstFactor: () => 3 };
+  const trees = new RangeTrees({
+    partitionCount: 8,
+    self: nodeAddress(0),
+    ring,
+    replicationFactor: 3,
+  });
+  const record = encodeVersionSet(emptyVersionSet(false, 3));
+  const written = 1 as PartitionId;
+  trees.beginScan([], true);
+  trees.addScanned({ partition, key, record });
+  trees.markCorrupt(partition, key);
+  trees.onChange(written, 'a' as RecordKey, null, record);
+  while (trees.hasScanResults) trees.endScan();
+  t.is(trees.endUntrackedScan(), 6);
+  t.false(trees.isComplete(partition));
+  t.is(trees.countOf(written), 1);
+});

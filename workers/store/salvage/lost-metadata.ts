@@ -19,7 +19,7 @@ const partitionFlags = [SUSPECT_KEY, 'missed', UNREPLICATED_KEY];
 const nodeFlags = ['behind', 'unsure'];
 
 /** The keys of rows that a node can do without. A row that is not listed counts as a possible gap. */
-const partitionKeys = ['epoch', 'floor'];
+const partitionKeys = ['epoch', 'epochs', 'floor'];
 const nodeKeys = [
   'ring',
   'scrub',
