@@ -98,14 +98,17 @@ export function holdCluster(
     const isExpected = options.create === false || (options.clusterId ?? null) !== null;
     const seen =
       name !== null && (isSeveral || isExpected) ? findMatchingCluster(name, options) : null;
-    if (name !== null && seen === null && hasNodeDirectories)
+    if (name !== null && seen === null && hasNodeDirectories) {
+      options.checkNewCluster?.();
       return createSeveral(name, options, locks);
+    }
     if (seen !== null && seen.folders.length > 0) return holdSeveral(seen, name!, options, locks);
     const home = name === null ? locks.takeTemporary() : locks.take(seen?.home ?? name);
     const found = findMatchingCluster(home.path, options);
     if (found !== null && found.folders.length > 0) throw changedError(home.path);
     if (found !== null) return { cluster: found.cluster, home, folders: [], isNew: false };
     checkUnused(home.path);
+    options.checkNewCluster?.();
     const cluster = newCluster(options.shape);
     writeCluster(home.path, cluster);
     return { cluster, home, folders: [], isNew: true };

@@ -41,6 +41,8 @@ export interface ShapeOptions {
   readonly replication?: Given<Replication> | undefined;
   /** Whether to create a cluster if the directory has none. @default true */
   readonly create?: boolean;
+  /** Throws if the nodes of a new cluster could not start. It is called before the cluster is created. */
+  readonly checkNewCluster?: () => void;
   /** The ID of the cluster that the directory must contain, or `null` to accept any cluster. */
   readonly clusterId?: string | null;
 }

@@ -21,6 +21,7 @@ import { clusterQuorums } from '../../lib/core/config/replication.ts';
 import { resolveConfig } from '../../lib/core/config/resolve-config.ts';
 import { describeIncompleteZones, zonesOf } from '../../lib/core/config/zones.ts';
 import { adviceOf, isRingletError, problemOf, RingletError } from '../../lib/core/errors.ts';
+import { describeEmptyNodes } from '../../lib/core/ring/empty-nodes.ts';
 import { initialMembership } from '../../lib/core/ring/membership.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import { membersAfter } from '../../lib/core/ring/ring-change.ts';
@@ -40,6 +41,7 @@ import { awaitLeases } from '../transport/cache/lease.ts';
 import type { RequestLatencies } from '../transport/request-latencies.ts';
 import type { ThreadStats } from '../transport/thread-messages.ts';
 import { warnOfListenerError } from './listener-errors.ts';
+import { checkProcessLimits } from './process-limits.ts';
 import { StoreMigrations } from './store-migrations.ts';
 import { type HostExperiment, ThreadHost } from './thread-host.ts';
 import { endWorkers, startWorkers, type ThreadWorker } from './thread-worker.ts';
@@ -203,6 +205,7 @@ export function shapeOptionsOf(options: ClusterOptions): ShapeOptions {
   const { seed, partitions, nodes, replication, create } = config;
   return {
     create,
+    checkNewCluster: () => checkProcessLimits(config.durability, nodes.length),
     // A table of latencies refers to the zones by name, so their number alone is no match.
     zones: config.zoneLatencies === undefined ? options.zones : [...zonesOf(nodes).keys()],
     location: config.location,
@@ -254,11 +257,16 @@ export async function startHost(
       ...(zoneLatencies && { zoneLatencies }),
       background,
     });
-    const { shape, found } = directory;
+    const { shape, found, directories } = directory;
+    const usable = found.members.filter(({ id }) => directories.isUsable(id));
+    if (!directory.isNew) checkProcessLimits(config.durability, usable.length);
     const membership = found.membership ?? initialMembership(foundingRing(shape)).state;
     const { ring } = membership;
     const zoneWarning = describeIncompleteZones(membersAfter(ring.members, membership.changes));
     if (zoneWarning !== null) process.emitWarning(zoneWarning, { code: 'RINGLET_ZONES_OFF' });
+    // A change in progress may give the nodes partitions, and its preview has warned if it does not.
+    const emptyWarning = membership.changes.length === 0 ? describeEmptyNodes(ring, 'will') : null;
+    if (emptyWarning !== null) process.emitWarning(emptyWarning, { code: 'RINGLET_EMPTY_NODES' });
     const listeners = new Set<(event: HostEvent) => void>();
     const openEvents: HostEvent[] = [];
     let isOpen = false;

@@ -79,6 +79,7 @@ import { HostNetwork } from './host-network.ts';
 import { findFreeAddresses, HostRing, isKnownToMembers, type UsedAddresses } from './host-ring.ts';
 import { HostedNodes, HostPhase } from './host-state.ts';
 import { NodeSupervisor } from './node-supervisor.ts';
+import { checkProcessLimits } from './process-limits.ts';
 import type { StoreMigrations } from './store-migrations.ts';
 import { ThreadFleet } from './thread-fleet.ts';
 import type { ThreadWorker } from './thread-worker.ts';
@@ -569,7 +570,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     return this.commits.run(commit);
   }
 
-  addNode(member: RingMember, folder?: string): Promise<void> {
+  async addNode(member: RingMember, folder?: string): Promise<void> {
+    checkProcessLimits(this.options.config.durability, 1, this.nodes.length + 1);
     return this.ring.addNode(member, folder);
   }
 

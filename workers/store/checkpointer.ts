@@ -12,6 +12,9 @@
  * SQLite itself cannot run on another thread. A second connection needs either a memory-mapped `-shm`
  * file, with which a failing disk crashes the process, or URI file names for the whole process.
  *
+ * Background checkpoints keep additional files open. A process that is close to its limit of open files
+ * runs blocking checkpoints instead.
+ *
  * While another process is copying the database file, a checkpoint only fsyncs the WAL. That is
  * equally durable, and leaves the file unchanged.
  *
@@ -20,6 +23,7 @@
 import fs from 'node:fs';
 import { dirname } from 'node:path';
 import type Database from 'better-sqlite3';
+import { canSpareFiles } from '../system/open-files.ts';
 import { Disk } from '../wal/disk.ts';
 import {
   type DiskSteps,
@@ -38,6 +42,8 @@ import { PAGE_SIZE, WAL_BYTES_KEPT } from './store-file.ts';
 
 /** A WAL up to this size is not worth truncating. */
 const MINIMAL_WAL_BYTES = 64 * 1024;
+/** The database file, the WAL and their directory each need two descriptors for background fsyncs. */
+const FSYNC_FILE_COUNT = 6;
 
 export interface CheckpointRequest {
   /** Returns true if a WAL of this size must be retained because another process is copying the file. */
@@ -144,8 +150,14 @@ export class Checkpointer {
 
   /** Starts a background checkpoint, or runs a blocking one if that is not possible. */
   start(request: CheckpointRequest): void {
-    if (this.onReady !== null && pinWal(this.connection.name)) this.step(this.stepsOf(request));
+    if (this.onReady !== null && this.prepareBackground()) this.step(this.stepsOf(request));
     else this.run(request);
+  }
+
+  /** Pins the WAL, or returns `false` if a background checkpoint is not possible. */
+  private prepareBackground(): boolean {
+    const hasFiles = this.fsyncs.size > 0 || canSpareFiles(FSYNC_FILE_COUNT);
+    return hasFiles && pinWal(this.connection.name);
   }
 
   /** Runs the next step of the background checkpoint. It blocks if {@link isWaiting} is true. */
@@ -185,7 +197,7 @@ export class Checkpointer {
   private async runInBackground(): Promise<void> {
     await this.finishInBackground();
     if (!this.hasUncopiedPages) return;
-    if (pinWal(this.connection.name)) this.step(this.stepsOf(UNCONDITIONAL));
+    if (this.prepareBackground()) this.step(this.stepsOf(UNCONDITIONAL));
     else this.run();
     await this.finishInBackground();
   }

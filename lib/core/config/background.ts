@@ -50,7 +50,8 @@ export interface Background {
   readonly scrubPeriodMs: number;
   /**
    * The interval in milliseconds between attempts at tombstone garbage collection for a partition,
-   * which permanently removes deleted keys.
+   * which permanently removes deleted keys. Clusters of more than 64 nodes
+   * [wait longer](sizing.md#many-nodes) if a partition has few of them.
    *
    * @default 5000
    */

@@ -37,8 +37,8 @@ export interface ClusterOptions {
   readonly dataDir?: string | undefined;
   /**
    * The number of nodes, from 1 to 1024, or an array of node options such as
-   * `[{ id: 'x' }, { id: 'y', weight: 2 }]`. With a number, the nodes are named `a`, `b`, `c` and
-   * so on. An existing data directory keeps its nodes: use `cluster.plan()` to
+   * `[{ id: 'x' }, { id: 'y', weight: 2 }]`. With a number, the nodes are named `a` to `z`, then
+   * `n26`, `n27` and so on. An existing data directory keeps its nodes: use `cluster.plan()` to
    * [add or remove nodes](membership.md).
    *
    * @default 5
@@ -83,7 +83,8 @@ export interface ClusterOptions {
   /**
    * The number of ring partitions (Q): a power of two from 8 to 65536, and at least the replication
    * factor. More partitions spread data more evenly. Fewer partitions make scans faster, because a
-   * scan queries every partition. An existing data directory keeps its partition count.
+   * scan queries every partition. An existing data directory keeps its partition count, so allow
+   * [about four for each node](sizing.md#many-nodes) that the cluster will ever have.
    *
    * @default 32 for up to 8 nodes, otherwise 4 per node rounded up to a power of two
    */
