@@ -23,8 +23,8 @@ export const antiEntropyMutants: readonly Mutant[] = [
     changes: [
       {
         file: rangeTrees,
-        replace: 'const trees = this.partitions.get(partition);\n    if (trees !== undefined &&',
-        by: 'const trees = this.partitions.get(partition);\n    if (false && trees !== undefined &&',
+        replace: 'if (trees !== undefined &&',
+        by: 'if (false && trees !== undefined &&',
       },
     ],
     plan: healthy,

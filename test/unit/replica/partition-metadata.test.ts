@@ -22,11 +22,10 @@ function toCompare({ parts: { metadata } }: ReplicaMachine): number[] {
 }
 
 /** Returns a node whose partition has epoch 5 in a corrupt metadata entry. */
-function withDamagedEpoch(partition: PartitionId): ReplicaMachine {
+function withDamagedEpoch(partition: PartitionId, key = 'epoch'): ReplicaMachine {
   const machine = new ReplicaMachine();
   machine.turn(({ metadata }) => metadata.raiseEpoch(partition, 5));
-  if (partition === FOREIGN) machine.damage('notes', id(0), 'epochs' as RecordKey);
-  else machine.damage('notes', partition, 'epoch' as RecordKey);
+  machine.damage('notes', partition, key as RecordKey);
   machine.restart();
   return machine;
 }
@@ -40,7 +39,7 @@ test('the GC epochs of foreign partitions share a row, and survive a restart', (
   machine.restart();
   const epochs = [...foreign, P].map((each) => machine.parts.metadata.epochOf(each));
   t.deepEqual(epochs, [1009, 1127, 1128, 1200, 0]);
-  const { notes } = machine.store;
+  const { notes } = machine.parts.store;
   t.deepEqual([notes.nextPartition(id(0)), notes.nextPartition(id(128))], [128, null]);
 });
 
@@ -73,9 +72,17 @@ test('a corrupt GC epoch must be relearned, and marks only its own partition as 
   t.true(metadata.isRejoining);
   t.false(metadata.isBehind(Q));
   t.is(metadata.suspects.size, 0);
-  const foreign = withDamagedEpoch(FOREIGN);
+  const foreign = withDamagedEpoch(id(128), 'epochs');
   t.true(foreign.parts.metadata.isRejoining);
   t.deepEqual(toCompare(foreign), []);
+});
+
+test('a corrupt row of shared GC epochs marks the owned partitions in its range as lagging', (t) => {
+  const machine = new ReplicaMachine();
+  machine.turn(({ metadata }) => metadata.raiseEpoch(FOREIGN, 5));
+  machine.damage('notes', id(0), 'epochs' as RecordKey);
+  machine.restart();
+  t.deepEqual(toCompare(machine), [0, 1, 2, 3]);
 });
 
 // -------------------------------------------------------------------------- partitions to compare
