@@ -80,6 +80,7 @@ import {
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { DIGEST_BYTES } from '../../lib/core/store/digest.ts';
+import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { LossDetector } from '../replica/loss-detector.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -97,6 +98,7 @@ interface CollectorOptions extends GcParticipantOptions {
     'epochOf' | 'raiseEpoch' | 'isBehind' | 'gaps' | 'requireSync'
   >;
   readonly losses: Pick<LossDetector, 'isDown' | 'detectLoss' | 'detectTimeout'>;
+  readonly peers: Pick<FailureDetector, 'downPeers'>;
   readonly ids: Pick<RequestIds, 'take'>;
   readonly background: Pick<Background, 'collectMs'>;
 }
@@ -218,8 +220,8 @@ export class Collector {
 
   /** True if all members are up and use the same ring. */
   private get canCollect(): boolean {
-    const { losses, membership } = this.options;
-    return membership.isSettled && this.others.every((participant) => !losses.isDown(participant));
+    const { losses, membership, peers } = this.options;
+    return membership.isSettled && !peers.downPeers.some((peer) => losses.isDown(peer));
   }
 
   /** The period over which the rounds that would remove few keys are spread. */

@@ -56,8 +56,16 @@ class Member extends ReplicaMachine {
   }
 
   private addParts(): void {
+    const { down } = this.members;
+    const common = this.members.partOptions(this);
     const options = {
-      ...this.members.partOptions(this),
+      ...common,
+      peers: {
+        ...common.peers,
+        get downPeers() {
+          return [...down].map(nodeAddress);
+        },
+      },
       membership: { isSettled: true },
       // The hash trees are stubbed, because this fixture has no scrub to build them.
       trees: { hasStrays: () => false },

@@ -82,6 +82,9 @@ posixTest('the available files are also counted if the system reports no limit',
     console.log([countAvailableFiles(500), countAvailableFiles(500, null), spare].join('\\n'));`,
   );
   t.true(Number(counted) > 100 && Number(counted) < 200);
-  t.true(Math.abs(Number(probed) - Number(counted)) <= 2, 'the loader may still be closing the two modules');
+  t.true(
+    Math.abs(Number(probed) - Number(counted)) <= 2,
+    'the loader may still be closing the two modules',
+  );
   t.is(spare, 'true,false,true,false');
 });

@@ -96,10 +96,10 @@ test('if few values expire, GC reads each record about once per hour', (t) => {
 function countReads() {
   const members = new Members(3, { collectCountMax: 100 });
   const { store } = members.nodes[0]!.parts;
-  const { entries } = store;
+  const { scanOutlines } = store;
   let count = 0;
-  store.entries = (...range) => {
-    const found = entries.apply(store, range);
+  store.scanOutlines = (scan) => {
+    const found = scanOutlines.call(store, scan);
     count += found.length;
     return found;
   };
