@@ -5,6 +5,7 @@
  */
 
 import { kindOfExportedLine } from '../../workers/internal.ts';
+import { shortList } from '../core/base/short-list.ts';
 import { zonesOptionOf } from '../core/config/zone-options.ts';
 import { codeOf } from '../core/errors.ts';
 import { writeImportFiles, writeTableExports } from '../embedding/move/import-files.ts';
@@ -142,7 +143,7 @@ async function writeLines(
     const down = hasBuckets ? cluster.nodeIds.filter((id) => !cluster.node(id).isUp) : [];
     if (down.length > 0) {
       output.remark(
-        `Warning: Keys of buckets may be missing from the export, because these nodes are down: ${down.join(', ')}. Export again when all nodes are up.`,
+        `Warning: Keys of buckets may be missing from the export, because these nodes are down: ${shortList(down)}. Export again when all nodes are up.`,
       );
     }
     // An export that may be incomplete has no last line, so that its import fails too.

@@ -6,6 +6,7 @@ import {
   type Losses,
   type NodeReport,
 } from '../../workers/internal.ts';
+import { shortList } from '../core/base/short-list.ts';
 import { quote } from '../core/errors.ts';
 import type { Output } from '../terminal/output.ts';
 import { lostRecordLines, summarizeLostRecords, unboundedLossLine } from './lost-records.ts';
@@ -30,7 +31,7 @@ export function sayPreview(
   const { survey, losses, damaged, loss } = diagnosis;
   const say = (label: string, text: string) => output.say(label.padEnd(9) + text);
   const intact = losses.left.filter((id) => !damaged.some((node) => node.id === id));
-  say('intact', intact.map((id) => `node ${id}`).join(', ') || 'no nodes');
+  say('intact', shortList(intact.map((id) => `node ${id}`)) || 'no nodes');
   for (const { id, problem } of damaged) say('damaged', `node ${id}: ${problem}`);
   for (const { id, problem } of losses.lost) say('lost', `node ${id}: ${problem}`);
   for (const problem of survey.problems) say('lost', `${problem} (its spare copy will be used)`);

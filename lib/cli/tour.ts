@@ -7,6 +7,7 @@
  * it contains its recorded numbers.
  */
 import { hostTime } from '../../workers/system/host-time.ts';
+import { shortList } from '../core/base/short-list.ts';
 import { ExitStatus } from '../terminal/exit.ts';
 import { addCounts, Latencies, type OperationSummary } from '../terminal/latencies.ts';
 import { type ClusterArguments, clusterOptionsOf, clusterSettings } from '../terminal/options.ts';
@@ -52,7 +53,7 @@ interface Phase {
 
 function phasesOf(nodeIds: readonly string[]): readonly Phase[] {
   const cut = minoritySplit(nodeIds);
-  const sides = cut?.type === 'groups' ? cut.groups.map((ids) => ids.join(', ')) : null;
+  const sides = cut?.type === 'groups' ? cut.groups.map((ids) => shortList(ids)) : null;
   const node = nodeIds[Math.floor(nodeIds.length / 2)]!;
   return [
     {
@@ -147,7 +148,7 @@ export async function tour(given: TourArguments, terminal: Terminal): Promise<Ex
   return withCluster(options, terminal, async (cluster) => {
     const { config } = cluster;
     const { n, w } = config.replication;
-    const nodes = `${plural(config.nodes.length, 'node')} (${cluster.nodeIds.join(', ')})`;
+    const nodes = `${plural(config.nodes.length, 'node')} (${shortList(cluster.nodeIds)})`;
     output.say(`Ringlet is running a cluster of ${nodes} in this process.`);
     output.say(`It stores shopping carts, with ${plural(n, 'replica')} of each cart. A write is`);
     output.say(`acknowledged as soon as it is stored on ${plural(w, 'node')}.`);

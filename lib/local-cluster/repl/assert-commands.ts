@@ -5,6 +5,7 @@
  * an assertion does not change which values a script replaces.
  */
 import { shorten, show } from '../../core/base/check.ts';
+import { shortList } from '../../core/base/short-list.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { type ErrorCode, isRingletError, messageOf, problemOf } from '../../core/errors.ts';
 import { InputError } from '../../terminal/exit.ts';
@@ -70,7 +71,7 @@ export function assertCommands({
       const wrong = nodes.filter(({ id, state }) => ids.includes(id) && state !== expected);
       if (wrong.length === 0) return done('ok');
       const actual = wrong.map(({ id, state }) => `${id} is ${shownState(state)}`);
-      throw failed(`${ids.join(', ')} to be ${expected}`, `${actual.join(', ')}.`);
+      throw failed(`${shortList(ids)} to be ${expected}`, `${shortList(actual)}.`);
     },
   });
   return {

@@ -122,7 +122,6 @@ export interface ReplTarget {
     resume(): Promise<void>;
     slowDisk(delayMs: number): Promise<void>;
     diskDelayMs(): Promise<number>;
-    stats(): Promise<object | null>;
   };
   plan(): RingPlan;
   ring(): ClusterRing;

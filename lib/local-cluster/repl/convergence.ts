@@ -4,6 +4,8 @@
  * Invariant: a cluster with a node that is down or frozen has not converged, because that node may
  * lack writes or hold writes that the others lack.
  */
+
+import { LIST_LENGTH_MAX, shortList } from '../../core/base/short-list.ts';
 import type { RingTransition } from '../../index.ts';
 import { plural } from '../../terminal/output.ts';
 import { isRepaired } from '../../terminal/repair.ts';
@@ -31,10 +33,11 @@ export class ConvergenceCheck {
     const { target } = this;
     const change = await readRingChange(target, target.transition() ?? this.lastChange());
     const { nodes, hints } = await readNodes(target);
+    const stopped = nodes.filter(({ state }) => state !== 'running');
     return [
-      ...nodes
-        .filter(({ state }) => state !== 'running')
-        .map(({ id, state }) => `Node ${id} is ${shownState(state)}`),
+      ...(stopped.length > LIST_LENGTH_MAX
+        ? [`Nodes ${shortList(stopped.map(({ id }) => id))} are not running`]
+        : stopped.map(({ id, state }) => `Node ${id} is ${shownState(state)}`)),
       ...formatChange(change),
       ...formatHints(hints),
     ];

@@ -1,7 +1,7 @@
 /** The REPL commands that print the event log: `events`, and `corrupt` for the repair that it causes. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { LoggedEvent } from '../../sim/internal.ts';
-import { describeEvent } from '../web-ui/event-text.ts';
+import { describeEvent, describeEvents } from '../web-ui/event-text.ts';
 import type { ReplCommand, ReplTarget } from './command.ts';
 import { topologyOf } from './node-selection.ts';
 
@@ -17,8 +17,9 @@ export function eventsCommand(target: ReplTarget): ReplCommand {
     async run() {
       const { earlier, stop } = target.events.follow(() => {});
       stop();
-      const lines = formatEvents(earlier).slice(-SHOWN_COUNT_MAX);
-      return { text: lines.length > 0 ? lines : ['No events in this session.'], result: lines };
+      const lines = describeEvents(earlier.filter(isShown), []).slice(-SHOWN_COUNT_MAX);
+      const result = formatEvents(earlier).slice(-SHOWN_COUNT_MAX);
+      return { text: lines.length > 0 ? lines : ['No events in this session.'], result };
     },
   };
 }
@@ -60,7 +61,9 @@ async function corruptNode(target: ReplTarget, id: string): Promise<string[]> {
 }
 
 function formatEvents(events: readonly LoggedEvent[]): string[] {
-  return events
-    .filter((event) => event.type !== 'store' || event.detail !== '')
-    .map((event) => describeEvent(event, []));
+  return events.filter(isShown).map((event) => describeEvent(event, []));
+}
+
+function isShown(event: LoggedEvent): boolean {
+  return event.type !== 'store' || event.detail !== '';
 }

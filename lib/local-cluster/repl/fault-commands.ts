@@ -2,10 +2,13 @@
  * The REPL commands for fault injection, which kill and freeze nodes, slow down disks and disrupt the
  * network.
  */
+
+import { shortList } from '../../core/base/short-list.ts';
 import { done, type ReplCommand, type ReplCommands, type ReplTarget } from './command.ts';
 import { topologyOf } from './node-selection.ts';
 import { parseDiskDelay } from './parse.ts';
 import { parseSettings } from './settings.ts';
+import { formatDown } from './summaries.ts';
 
 /**
  * Creates the commands `kill`, `restart`, `wipe`, `slow-disk`, `partition`, `isolate`, `heal` and
@@ -23,7 +26,7 @@ export function faultCommands(target: ReplTarget): ReplCommands {
     async run(nodes) {
       const ids = topologyOf(target).select(nodes!);
       await applyToAll(ids, act);
-      return done(`${ids.join(', ')} ${past}`);
+      return done(`${shortList(ids)} ${past}`, `${ids.join(', ')} ${past}`);
     },
   });
   return {
@@ -41,9 +44,13 @@ export function faultCommands(target: ReplTarget): ReplCommands {
         await applyToAll(ids, (id) => node(id).slowDisk(delayMs));
         const text =
           delayMs === 0
-            ? ids.map((id) => `The disk of ${id} runs at normal speed.`)
+            ? [
+                ids.length === 1
+                  ? `The disk of ${ids[0]} runs at normal speed.`
+                  : `The disks of ${shortList(ids)} run at normal speed.`,
+              ]
             : [
-                `Each fsync of ${ids.join(', ')} now takes ${delayMs} ms longer. Use \`slow-disk ${nodes} 0\` to reset it.`,
+                `Each fsync of ${shortList(ids)} now takes ${delayMs} ms longer. Use \`slow-disk ${nodes} 0\` to reset it.`,
               ];
         return { text, result: nodes === ids[0] ? { id: nodes, delayMs } : { ids, delayMs } };
       },
@@ -69,7 +76,7 @@ export function faultCommands(target: ReplTarget): ReplCommands {
         ].filter((group) => group.length > 0);
         // The last group is left implicit, so that nodes that join later belong to it.
         await network.partition(split.slice(0, -1));
-        return done(`${ids.join(', ')} isolated`);
+        return done(`${shortList(ids)} isolated`, `${ids.join(', ')} isolated`);
       },
     },
     heal: {
@@ -113,7 +120,7 @@ export function freezeCommands(target: ReplTarget): Record<'freeze' | 'thaw', Re
       await applyToAll(ids, (id) => target.node(id)[method]());
       const result = `${ids.join(', ')} ${past}`;
       const skipped = selected.filter((id) => !ids.includes(id));
-      return { text: [result, ...skipped.map((id) => `${id} is down`)], result };
+      return { text: [`${shortList(ids)} ${past}`, ...formatDown(skipped)], result };
     },
   });
   return {

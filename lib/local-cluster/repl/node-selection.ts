@@ -6,6 +6,7 @@
  * arguments before it acts, so an unknown name changes nothing.
  */
 import { show } from '../../core/base/check.ts';
+import { shortList } from '../../core/base/short-list.ts';
 import { suggestion } from '../../core/base/suggestion.ts';
 import { isZone, zonesOf } from '../../core/config/zones.ts';
 import { InputError } from '../../terminal/exit.ts';
@@ -99,8 +100,8 @@ export class Topology {
     const sentences = [
       `The cluster has no node ${zones.length > 0 ? 'or zone ' : ''}${show(name)}${this.when}.`,
       suggestion(name, this.nodeIds),
-      `Its nodes are ${this.nodeIds.join(', ')},`,
-      zones.length > 0 ? `and its zones are ${zones.join(', ')}.` : 'and it has no zones.',
+      `Its nodes are ${shortList(this.nodeIds)},`,
+      zones.length > 0 ? `and its zones are ${shortList(zones)}.` : 'and it has no zones.',
     ];
     throw new InputError(sentences.filter((sentence) => sentence !== '').join(' '));
   }
@@ -109,8 +110,9 @@ export class Topology {
 /** Returns the current nodes of a cluster with their racks. A removed node is in no rack. */
 export function placedNodesOf(target: ReplTarget): PlacedNode[] {
   const members = target.ring().members.filter(({ status }) => status !== 'removed');
+  const byId = new Map(members.map((member) => [member.id, member]));
   return target.nodeIds.map((id) => {
-    const member = members.find((one) => one.id === id);
+    const member = byId.get(id);
     return { id, rack: member?.rack ?? null, isLeaving: member?.status === 'leaving' };
   });
 }

@@ -2,6 +2,8 @@
  * The REPL commands for membership changes. A change starts immediately, unless it is being
  * collected with others in a plan.
  */
+
+import { LIST_LENGTH_MAX, shortList } from '../../core/base/short-list.ts';
 import type { JoinOptions, RingPlan, RingPreview, RingTransition } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { formatTable, plural, round } from '../../terminal/output.ts';
@@ -14,6 +16,7 @@ import {
 } from './command.ts';
 import { placedNodesOf, splitNames, Topology } from './node-selection.ts';
 import { parseSettings, parseValue } from './settings.ts';
+import { parseAll, summarizeMoves } from './summaries.ts';
 
 /** The change of one node. */
 interface PlanStep {
@@ -47,11 +50,11 @@ export function planCommands(
     if (steps === null) throw new InputError('There is no plan. Start one with `plan`.');
     return steps;
   };
-  const showPlan = async (): Promise<CommandOutput> => {
+  const showPlan = async (isComplete = false): Promise<CommandOutput> => {
     const begun = stepsBegun();
     const preview = await planOf(begun).preview();
     const head = `${plural(begun.length, 'change')} planned`;
-    return { text: [head, ...describePreview(preview)], result: preview };
+    return { text: [head, ...describePreview(preview, isComplete)], result: preview };
   };
   const commit = async (some: readonly PlanStep[]): Promise<CommandOutput> => {
     const plan = planOf(some);
@@ -119,7 +122,7 @@ export function planCommands(
       const [oldIds, newIds] = [topology().selectStaying(old!), splitNames(ids!)];
       if (oldIds.length !== newIds.length) {
         throw new InputError(
-          `Replacing ${oldIds.join(', ')} needs ${plural(oldIds.length, 'new ID')}, but got ${newIds.length}. Pass one for each node, as in \`replace a,b f,g\`.`,
+          `Replacing ${shortList(oldIds)} needs ${plural(oldIds.length, 'new ID')}, but got ${newIds.length}. Pass one for each node, as in \`replace a,b f,g\`.`,
         );
       }
       return newIds.map((newId, index) => ({
@@ -158,8 +161,9 @@ export function planCommands(
       },
     },
     preview: {
-      about: 'show how much data the plan would move',
-      run: showPlan,
+      usage: '[all]',
+      about: 'show how much data the plan would move; `all` lists every node of a large cluster',
+      run: async (word) => showPlan(parseAll('preview', word)),
     },
     commit: {
       about: 'start all planned changes together',
@@ -199,17 +203,23 @@ export function parseRack(name: string): string | null {
   return name === 'none' ? null : name;
 }
 
-function describePreview(preview: RingPreview): string[] {
+function describePreview(preview: RingPreview, isComplete = false): string[] {
   const { members, moves, moveCountMin, recordCount, recordBytes, waitsFor, problems } = preview;
   const { balance, rackSpread } = preview;
   const rows = members.map(({ id, before, after }) => [id, String(before), String(after)]);
+  const head = ['partition replicas', 'before', 'after'];
+  const isSummary = !isComplete && members.length > LIST_LENGTH_MAX;
+  const waits =
+    isSummary && waitsFor.length > 1
+      ? [`The change will wait for nodes ${shortList(waitsFor)}, which are down.`]
+      : waitsFor.map((id) => `The change will wait for node ${id}, which is down.`);
   const size = `about ${plural(recordCount, 'record')}, ${plural(recordBytes, 'byte')}`;
   return [
-    ...formatTable([['partition replicas', 'before', 'after'], ...rows]),
+    ...(isSummary ? summarizeMoves(head, members) : formatTable([head, ...rows])),
     `${plural(moves.length, 'replica')} to move (minimum possible: ${moveCountMin}): ${size}`,
     `balance ${round(balance.before, 2)} -> ${round(balance.after, 2)} (1 is perfect)`,
     `rack spread ${percent(rackSpread.before)} -> ${percent(rackSpread.after)}`,
-    ...waitsFor.map((id) => `The change will wait for node ${id}, which is down.`),
+    ...waits,
     ...preview.warnings,
     ...problems,
   ];

@@ -1,5 +1,6 @@
 /** The REPL commands that show the ring and control its latest change. */
 import { setTimeout } from 'node:timers/promises';
+import { LIST_LENGTH_MAX, shortList } from '../../core/base/short-list.ts';
 import { zoneNameOf } from '../../core/config/zones.ts';
 import type { ClusterRing, RingTransfer, RingTransition } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
@@ -15,6 +16,7 @@ import {
 import { freezeCommands } from './fault-commands.ts';
 import { topologyOf } from './node-selection.ts';
 import { hasFaults } from './resolve-collection.ts';
+import { summarizeMembers } from './summaries.ts';
 
 const NOTHING_CHANGED = 'No ring change is in progress, and this session has not started one.';
 
@@ -126,11 +128,13 @@ export function changeCommands(
       },
     },
     ring: {
-      usage: '[watch]',
-      about: 'show the members of the ring and its pending changes; `watch` updates the view live',
+      usage: '[all|watch]',
+      about:
+        'show the members of the ring and its pending changes; `all` lists every node of a large cluster, and `watch` updates the view live',
       async run(word) {
-        if (word === undefined) return describeRing(target.ring());
-        if (word !== 'watch') throw usageError('ring', '[watch]');
+        if (word === undefined || word === 'all')
+          return describeRing(target.ring(), word === 'all');
+        if (word !== 'watch') throw usageError('ring', '[all|watch]');
         return follow(screen, async () => ({ ...describeRing(target.ring()), isDone: false }));
       },
     },
@@ -195,7 +199,18 @@ async function follow(
   return output;
 }
 
-function describeRing(ring: ClusterRing): CommandOutput {
+function describeRing(ring: ClusterRing, isComplete = false): CommandOutput {
+  const head = `ring epoch ${ring.epoch}, ${plural(ring.partitionCount, 'partition')}`;
+  const changes = ring.pending.map(({ type, node }) => `${type} ${node ?? ''}`);
+  if (!isComplete && ring.members.length > LIST_LENGTH_MAX) {
+    const text = [
+      `${head}, ${plural(ring.members.length, 'node')}`,
+      ...summarizeMembers(ring.members),
+      ...(changes.length > 0 ? [`pending: ${shortList(changes)}`] : []),
+      'Use `ring all` to list every node.',
+    ];
+    return { text, result: ring };
+  }
   const rows = ring.members.map(({ id, status, weight, rack, partitionCount }) => [
     ...[
       id,
@@ -205,8 +220,7 @@ function describeRing(ring: ClusterRing): CommandOutput {
       plural(partitionCount, 'partition'),
     ],
   ]);
-  const pending = ring.pending.map(({ type, node }) => `pending: ${type} ${node ?? ''}`);
-  const head = `ring epoch ${ring.epoch}, ${plural(ring.partitionCount, 'partition')}`;
+  const pending = changes.map((change) => `pending: ${change}`);
   return { text: [head, ...formatTable(rows), ...pending], result: ring };
 }
 
@@ -214,7 +228,7 @@ async function describeTransfers(change: RingTransition): Promise<ProgressOutput
   const [progress, transfers] = await Promise.all([change.progress(), change.transfers()]);
   const { stage, isPaused, waitingFor, movedCount } = progress;
   const held = isPaused && stage !== 'done' ? ', paused until `resume`' : '';
-  const waits = waitingFor.length === 0 ? '' : `, waiting for ${waitingFor.join(', ')}`;
+  const waits = waitingFor.length === 0 ? '' : `, waiting for ${shortList(waitingFor)}`;
   const states = ['waiting', 'copying', 'paused', 'comparing', 'copied', 'done'] as const;
   const counts = states.map((state) => [
     state,

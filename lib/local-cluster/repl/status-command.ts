@@ -3,11 +3,15 @@
  * the web UI, a server or another process injected.
  */
 
+import { LIST_LENGTH_MAX, shortList } from '../../core/base/short-list.ts';
 import { latencyBetween, type ZoneLatency, zonePairs } from '../../core/config/zone-latency.ts';
 import { describeIncompleteZones, zonesOf } from '../../core/config/zones.ts';
 import type { LinkSettings, NetworkFault, RingProgress, RingTransition } from '../../index.ts';
 import { formatCount, plural } from '../../terminal/output.ts';
+import { partitionsByHealth } from '../web-ui/partition-health.ts';
+import { listZones, nameSides, sidesOf, type Zone } from '../web-ui/topology.ts';
 import type { ReplCommand, ReplTarget } from './command.ts';
+import { parseAll, summarizeNodes, summarizePartitions } from './summaries.ts';
 
 /** The maximum number of links that one line names. The rest are only counted. */
 const LINK_COUNT_MAX = 12;
@@ -35,9 +39,11 @@ interface RingChangeStatus extends RingProgress {
 
 export function statusCommand(target: ReplTarget): ReplCommand {
   return {
+    usage: '[all]',
     about:
-      'show which nodes are running, down or frozen, and any slow disks, network partitions, link faults, pending hints and ring changes',
-    async run() {
+      'show which nodes are running, down or frozen, and any slow disks, network partitions, link faults, pending hints and ring changes; `all` lists every node of a large cluster',
+    async run(word) {
+      const isComplete = parseAll('status', word);
       const [{ nodes, hints }, links, faults, ringChange, slowDisks] = await Promise.all([
         readNodes(target),
         target.network.counters(),
@@ -45,27 +51,39 @@ export function statusCommand(target: ReplTarget): ReplCommand {
         readRingChange(target, target.transition()),
         readSlowDisks(target),
       ]);
+      const { members, owners } = target.ring();
+      const states = new Map(nodes.map(({ id, state }) => [id, shownState(state)]));
+      const zoneList = listZones(members.filter(({ id }) => states.has(id)));
+      const isLarge = nodes.length > LIST_LENGTH_MAX;
+      const isSummary = isLarge && !isComplete;
       const findings = [
-        ...slowDisks.map(({ id, delayMs }) => `Slow disk on ${id}: +${delayMs} ms per fsync`),
-        ...formatFaults(faults),
-        ...formatHints(hints),
-        ...formatChange(ringChange),
+        ...formatSlowDisks(slowDisks, isSummary),
+        ...formatFaults(faults, { isComplete, zones: zoneList }),
+        ...formatHints(hints, !isSummary),
+        ...formatChange(ringChange, isComplete),
       ];
       const lossyCount = links.filter(({ dropped }) =>
         Object.values(dropped).some((count) => count > 0),
       ).length;
       const { zoneLatencyMs = 0, zoneLatencies } = target;
-      const zones = Object.fromEntries(zonesOf(target.ring().members));
-      const zoneWarning = describeIncompleteZones(target.ring().members);
+      const zones = Object.fromEntries(zonesOf(members));
+      const zoneWarning = describeIncompleteZones(members);
       const idWidth = Math.max(...nodes.map(({ id }) => id.length));
+      const sides = sidesOf(target.nodeIds, faults);
       const text = [
-        ...nodes.map(({ id, state }) => `${id.padEnd(idWidth)}  ${shownState(state)}`),
-        ...formatZones(zones, { zoneLatencyMs, zoneLatencies }),
+        ...(isSummary
+          ? summarizeNodes(states, zoneList)
+          : [...states].map(([id, state]) => `${id.padEnd(idWidth)}  ${state}`)),
+        ...(isLarge
+          ? summarizePartitions(partitionsByHealth({ owners, nodes, sides }), isComplete)
+          : []),
+        ...formatZones(zones, { zoneLatencyMs, zoneLatencies }, isSummary),
         ...(zoneWarning === null ? [] : [zoneWarning]),
         ...(findings.length > 0 ? findings : ['No network faults, pending hints or ring changes.']),
         ...(lossyCount > 0
           ? [`Since startup, ${plural(lossyCount, 'link')} dropped messages.`]
           : []),
+        ...(isSummary ? ['Use `status all` to list every node.'] : []),
       ];
       return {
         text,
@@ -124,27 +142,50 @@ export async function readRingChange(
   return progress === undefined || progress.stage === 'done' ? null : { ...progress, changes };
 }
 
-function formatZones(zones: Record<string, readonly string[]>, latency: ZoneLatency): string[] {
+function formatSlowDisks(disks: readonly SlowDisk[], isSummary: boolean): string[] {
+  const groups = Map.groupBy(disks, ({ id, delayMs }) => (isSummary ? delayMs : id));
+  return [...groups.values()].map(
+    (group) =>
+      `Slow disk on ${shortList(group.map(({ id }) => id))}: +${group[0]!.delayMs} ms per fsync`,
+  );
+}
+
+function formatZones(
+  zones: Record<string, readonly string[]>,
+  latency: ZoneLatency,
+  isSummary: boolean,
+): string[] {
   const latencyMs = latency.zoneLatencyMs;
-  const names = Object.entries(zones).map(([zone, ids]) => `${zone} (${ids.join(',')})`);
-  if (latencyMs === 0) return names.length === 0 ? [] : [`Zones: ${names.join(', ')}`];
+  const names = Object.entries(zones).map(([zone, ids]) =>
+    isSummary ? zone : `${zone} (${ids.join(',')})`,
+  );
+  const list = formatList(names, !isSummary);
+  if (latencyMs === 0) return names.length === 0 || isSummary ? [] : [`Zones: ${list}`];
   if (latency.zoneLatencies !== undefined && names.length > 1) {
     const pairs = zonePairs(Object.keys(zones)).map(
       (pair) => `${pair.join(':')} ${latencyBetween(latency, ...pair)} ms`,
     );
-    return [`Zones: ${names.join(', ')}`, `One-way latency: ${pairs.join(', ')}`];
+    return [`Zones: ${list}`, `One-way latency: ${formatList(pairs, !isSummary)}`];
   }
   // After a node is moved to a rack that is not a zone, the latency applies between racks.
-  return [`Zones, ${latencyMs} ms apart: ${names.join(', ') || 'the racks that `ring` shows'}`];
+  return [`Zones, ${latencyMs} ms apart: ${list || 'the racks that `ring` shows'}`];
 }
 
 /** Formats network faults. Links that have the same fault share a line. */
-export function formatFaults(faults: readonly NetworkFault[]): string[] {
+export function formatFaults(
+  faults: readonly NetworkFault[],
+  { isComplete = false, zones = [] }: { isComplete?: boolean; zones?: readonly Zone[] } = {},
+): string[] {
   const lines: string[] = [];
   const linksOf = new Map<string, string[]>();
   for (const fault of faults) {
     if (fault.type === 'partition') {
-      lines.push(`Network partition: ${fault.groups.map((ids) => ids.join(',')).join('|')}`);
+      const { groups } = fault;
+      const isListed = isComplete || groups.flat().length <= LIST_LENGTH_MAX;
+      const sides = isListed
+        ? groups.map((ids) => ids.join(',')).join('|')
+        : nameSides(groups, zones);
+      lines.push(`Network partition: ${sides}`);
     } else if (fault.type === 'default') {
       lines.push(`All links: ${formatSettings(fault.settings)}`);
     } else if (fault.type === 'rule') {
@@ -156,12 +197,14 @@ export function formatFaults(faults: readonly NetworkFault[]): string[] {
         fault.type === 'link'
           ? formatSettings(fault.settings)
           : { block: 'blocked', hold: 'messages are held' }[fault.type];
-      linksOf.set(effect, [...(linksOf.get(effect) ?? []), `${fault.from}>${fault.to}`]);
+      if (!linksOf.has(effect)) linksOf.set(effect, []);
+      linksOf.get(effect)!.push(`${fault.from}>${fault.to}`);
     }
   }
   for (const [effect, links] of linksOf) {
-    const rest = links.length > LINK_COUNT_MAX ? ` and ${links.length - LINK_COUNT_MAX} more` : '';
-    const named = links.slice(0, LINK_COUNT_MAX).join(', ');
+    const count = isComplete ? links.length : LINK_COUNT_MAX;
+    const rest = links.length > count ? ` and ${links.length - count} more` : '';
+    const named = links.slice(0, count).join(', ');
     lines.push(`${links.length === 1 ? 'Link' : 'Links'} ${named}${rest}: ${effect}`);
   }
   return lines;
@@ -172,21 +215,33 @@ function formatSettings(settings: Partial<LinkSettings>): string {
   return pairs.join(' ') || 'no delay or loss';
 }
 
-export function formatHints(hints: readonly PendingHints[]): string[] {
-  return [...Map.groupBy(hints, ({ target }) => target)].map(([target, held]) => {
+export function formatHints(hints: readonly PendingHints[], isComplete = false): string[] {
+  const byTarget = Map.groupBy(hints, ({ target }) => target);
+  if (!isComplete && hints.length > LIST_LENGTH_MAX) {
+    const total = hints.reduce((sum, { count }) => sum + count, 0);
+    const holderCount = new Set(hints.map(({ holder }) => holder)).size;
+    return [
+      `Pending hints for ${shortList([...byTarget.keys()])}: ${formatCount(total)} on ${plural(holderCount, 'node')}`,
+    ];
+  }
+  return [...byTarget].map(([target, held]) => {
     const holders = held.map(({ holder, count }) => `${formatCount(count)} on ${holder}`);
     return `Pending hints for ${target}: ${holders.join(', ')}`;
   });
 }
 
-export function formatChange(change: RingChangeStatus | null): string[] {
+export function formatChange(change: RingChangeStatus | null, isComplete = false): string[] {
   if (change === null) return [];
   const { changes, stage, isPaused, waitingFor, movedCount } = change;
   const names = changes.map(({ type, node }) => (node === null ? type : `${type} ${node}`));
   const details = [
     isPaused ? 'paused until `resume`' : stage,
-    ...(waitingFor.length > 0 ? [`waiting for ${waitingFor.join(', ')}`] : []),
+    ...(waitingFor.length > 0 ? [`waiting for ${formatList(waitingFor, isComplete)}`] : []),
     `${plural(movedCount, 'record')} moved`,
   ];
-  return [`Ring change: ${names.join(', ') || 'finishing'} (${details.join('; ')})`];
+  return [`Ring change: ${formatList(names, isComplete) || 'finishing'} (${details.join('; ')})`];
+}
+
+function formatList(items: readonly string[], isComplete: boolean): string {
+  return isComplete ? items.join(', ') : shortList(items);
 }

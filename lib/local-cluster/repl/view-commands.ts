@@ -4,14 +4,19 @@
  */
 
 import { describeMemoryUse } from '../../core/base/memory-use.ts';
+import { LIST_LENGTH_MAX } from '../../core/base/short-list.ts';
 import type { RepairResult } from '../../index.ts';
 import { formatTable, plural, round } from '../../terminal/output.ts';
 import type { ReplCommand, ReplCommands, ReplTarget } from './command.ts';
 import { nameOfItem } from './map-entries.ts';
 import { topologyOf } from './node-selection.ts';
+import { formatDown, summarizeStats } from './summaries.ts';
 
 /** The maximum number of corrupt keys that `repair` lists. The rest are only counted. */
 const NAMED_COUNT_MAX = 20;
+
+/** The number of nodes in each table that `stats all` prints for a large cluster. */
+const TABLE_NODE_COUNT = 8;
 
 const VERIFY_NOTE = [
   'keyCount includes deleted keys and the internal records of maps. divergedCount',
@@ -59,19 +64,27 @@ export function viewCommands(target: ReplTarget): ReplCommands {
       },
     },
     stats: {
-      usage: '[NODES]',
-      about: 'show the nonzero counters of all nodes, or of some',
+      usage: '[NODES|all]',
+      about:
+        'show the nonzero counters of all nodes, or of some; `all` lists every node of a large cluster',
       async run(names) {
-        if (names === undefined) {
+        const topology = topologyOf(target);
+        const isComplete = names === 'all' && !topology.names.includes(names);
+        if (names === undefined || isComplete) {
           const result = await target.stats();
-          const table = formatStats(result.flatMap(({ nodes }) => nodes));
+          const table = formatStats(
+            result.flatMap(({ nodes }) => nodes),
+            isComplete,
+          );
           const memory = describeMemoryUse(result, target.memoryBudgetBytes);
           return { text: memory === null ? table : [...table, `Memory: ${memory}`], result };
         }
-        const ids = topologyOf(target).select(names);
-        const all = await Promise.all(ids.map((id) => target.node(id).stats()));
+        const ids = topology.select(names);
+        const nodes = (await target.stats()).flatMap((thread) => thread.nodes);
+        const statsOf = new Map(nodes.map((stats) => [stats.id, stats]));
+        const all = ids.map((id) => (target.node(id).isUp ? (statsOf.get(id) ?? null) : null));
         const up = all.filter((stats) => stats !== null);
-        const down = ids.filter((_, index) => all[index] === null).map((id) => `${id} is down`);
+        const down = formatDown(ids.filter((_, index) => all[index] === null));
         const byId = Object.fromEntries(ids.map((id, index) => [id, all[index]]));
         return {
           text: [...(up.length > 0 ? formatStats(up) : []), ...down],
@@ -104,16 +117,28 @@ function formatRepair({ damagedKeys, damagedItems, ...counts }: RepairResult): s
 
 /**
  * Formats a table with one row for each nonzero counter and one column for each node. Arrays appear
- * only in `--json`.
+ * only in `--json`. Many nodes are summarized, or else split into several tables.
  */
-function formatStats(nodes: readonly object[]): string[] {
+function formatStats(nodes: readonly object[], isComplete = false): string[] {
   const columns = nodes
     .map((node) => new Map(countersOf(node, '')))
     .sort((a, b) => Number(a.get('address')) - Number(b.get('address')));
   const names = [...new Set(columns.flatMap((column) => [...column.keys()]))];
   const rows = names.map((name) => [name, ...columns.map((column) => column.get(name) ?? '0')]);
   const isNothing = (cell: string) => cell === '0' || cell === 'false';
-  return formatTable(rows.filter(([, ...cells]) => !cells.every(isNothing)));
+  const shown = rows.filter(([, ...cells]) => !cells.every(isNothing));
+  if (nodes.length <= LIST_LENGTH_MAX) return formatTable(shown);
+  if (!isComplete)
+    return summarizeStats(
+      shown,
+      columns.map((column) => column.get('id')!),
+    );
+  const lines: string[] = [];
+  for (let start = 1; start <= nodes.length; start += TABLE_NODE_COUNT) {
+    const part = shown.map((row) => [row[0]!, ...row.slice(start, start + TABLE_NODE_COUNT)]);
+    lines.push(...formatTable(part), '');
+  }
+  return lines;
 }
 
 /**

@@ -4,6 +4,8 @@
  *
  * Invariant: for each action, `code` shows the same calls that `run` makes.
  */
+
+import { LIST_LENGTH_MAX } from '../../core/base/short-list.ts';
 import type { LoggedEvent } from '../../sim/internal.ts';
 import type { LinkSettings } from '../../simulator.ts';
 import { quoted } from './code-text.ts';
@@ -155,8 +157,7 @@ export function isAction(value: unknown): value is Action {
 function onEachNode(method: NodeMethod, effects: ActionKind['effects']): ActionKind {
   return {
     effects,
-    code: ({ nodes: ids }) =>
-      ids.map((id) => `await cluster.node('${id}').${method}();`).join('\n'),
+    code: ({ nodes: ids }) => callOnEach(ids, `${method}()`),
     async run(target, { nodes: ids }) {
       for (const id of ids) await target.node(id)[method]();
     },
@@ -167,8 +168,7 @@ function onEachNode(method: NodeMethod, effects: ActionKind['effects']): ActionK
 function diskDelay(fixedMs?: number): ActionKind {
   return {
     effects: ['slow-disk'],
-    code: ({ nodes: ids, delayMs = 0 }) =>
-      ids.map((id) => `await cluster.node('${id}').slowDisk(${fixedMs ?? delayMs});`).join('\n'),
+    code: ({ nodes: ids, delayMs = 0 }) => callOnEach(ids, `slowDisk(${fixedMs ?? delayMs})`),
     async run(target, { nodes: ids, delayMs = 0 }) {
       for (const id of ids) await target.node(id).slowDisk(fixedMs ?? delayMs);
     },
@@ -206,6 +206,12 @@ function changeOfRing(method: 'join' | 'leave'): ActionKind {
       await nodes.reduce((plan, id) => plan[method](id, options), target.plan()).commit();
     },
   };
+}
+
+function callOnEach(ids: readonly string[], call: string): string {
+  return ids.length > LIST_LENGTH_MAX
+    ? `for (const id of ${listOf(ids)})\n  await cluster.node(id).${call};`
+    : ids.map((id) => `await cluster.node('${id}').${call};`).join('\n');
 }
 
 function listOf(ids: readonly string[]): string {

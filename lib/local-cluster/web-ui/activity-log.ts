@@ -6,11 +6,12 @@
  * entry with the action's equivalent code.
  */
 
+import { LIST_LENGTH_MAX } from '../../core/base/short-list.ts';
 import type { Clocks } from '../../core/base/time.ts';
 import { messageOf } from '../../core/errors.ts';
 import type { LoggedEvent } from '../../sim/internal.ts';
 import type { ClusterEvents } from '../../simulator.ts';
-import { describeEvent } from './event-text.ts';
+import { describeEvents, isRepeatOf } from './event-text.ts';
 import type { Zone } from './topology.ts';
 
 export interface ActivityEntry {
@@ -44,6 +45,8 @@ const ENTRY_COUNT_MAX = 500;
 const TEXT_LENGTH_MAX = 10_000;
 /** For this long, an entry about links takes in the same change to further links. */
 const MERGE_MS = 2000;
+/** For this long, an entry about many nodes takes in the same event on further nodes. */
+const RUN_MS = 10_000;
 
 export class ActivityLog {
   private readonly time: Clocks;
@@ -120,6 +123,7 @@ export class ActivityLog {
     if (event.type === 'store' && event.detail === '') return;
     if ('links' in event && event.links.length === 0) return;
     const action = [...this.actions].find(([, isEffect]) => isEffect(event))?.[0];
+    if (action === undefined && this.addToRun(event)) return;
     const last = this.entries.at(-1);
     const isOpen = last?.code === undefined && this.time.wallMs - (last?.atMs ?? 0) < MERGE_MS;
     const candidate = action ?? (isOpen ? last : undefined);
@@ -128,6 +132,25 @@ export class ActivityLog {
     if (merged !== null) entry.events.pop();
     entry.events.push(merged ?? event);
     this.onChanged(entry);
+  }
+
+  /**
+   * Keeps a long run of the same event on different nodes in one entry, so that the failure of a
+   * large zone does not fill the log. Returns false if the event needs an entry of its own.
+   */
+  private addToRun(event: LoggedEvent): boolean {
+    const { entries, time } = this;
+    const start =
+      1 +
+      entries.findLastIndex(
+        ({ code, atMs, events }) =>
+          code !== undefined || time.wallMs - atMs > RUN_MS || !isRepeatOf(events, event),
+      );
+    const run = entries.slice(start).flatMap(({ events }) => events);
+    if (run.length < LIST_LENGTH_MAX) return false;
+    entries.splice(start, entries.length, { ...entries[start]!, events: [...run, event] });
+    this.markUnread();
+    return true;
   }
 
   private add(fields: Pick<StoredEntry, 'code' | 'isEarlier'>): StoredEntry {
@@ -145,9 +168,12 @@ export class ActivityLog {
 }
 
 function format({ code, events, zones, ...rest }: StoredEntry): ActivityEntry {
-  const effects = events.map((event) => describeEvent(event, zones));
+  // An action on many nodes, such as a restart, alternates between types of events.
+  const byType = [...Map.groupBy(events, ({ type }) => type).values()];
+  const hasRun = byType.some((group) => group.length > LIST_LENGTH_MAX);
+  const effects = describeEvents(hasRun ? byType.flat() : events, zones);
   return code === undefined
-    ? { ...rest, text: effects[0]!, isCode: false }
+    ? { ...rest, text: effects.join('; '), isCode: false }
     : { ...rest, text: code, isCode: true, effects };
 }
 

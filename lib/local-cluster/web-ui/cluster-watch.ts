@@ -18,7 +18,7 @@ import type {
   TransferStatus,
 } from '../../simulator.ts';
 import type { ActivityLog } from './activity-log.ts';
-import { isCutOff, LinkWatch } from './link-watch.ts';
+import { findCutOff, LinkWatch } from './link-watch.ts';
 import {
   type RequestMetric,
   type RequestTotals,
@@ -97,38 +97,43 @@ export class ClusterWatch<Thread extends WatchedThread> {
   async read(): Promise<ClusterView> {
     const { cluster } = this;
     const threads = await cluster.stats();
-    const families = await cluster.metricFamilies(threads);
+    // Only the request metrics are needed, and they do not depend on the threads.
+    const families = await cluster.metricFamilies([]);
     const disks = await cluster.disks?.();
-    const diskDelays = new Map(
-      await Promise.all(
-        cluster.nodeIds.map(async (id) => [id, await cluster.node(id).diskDelayMs()] as const),
-      ),
-    );
+    const { nodeIds } = cluster;
+    const { owners, members = [] } = cluster.ring();
+    const handles = new Map(nodeIds.map((id) => [id, cluster.node(id)]));
+    const up = new Set(nodeIds.filter((id) => handles.get(id)!.isUp));
+    const diskDelays = await Promise.all([...handles.values()].map((node) => node.diskDelayMs()));
     const atMs = this.time.nowMs;
     const stats = new Map(threads.flatMap(({ nodes }) => nodes.map((node) => [node.id, node])));
     // Nodes are listed in the order of `nodeIds`. The threads' statistics would give an unstable
     // order, because each thread lists its nodes in the order in which they started.
-    const running = cluster.nodeIds
+    const running = nodeIds
       .flatMap((id) => stats.get(id) ?? [])
-      .filter(({ id, state }) => state !== 'stopped' && cluster.node(id).isUp);
+      .filter(({ id, state }) => state !== 'stopped' && up.has(id));
     const faults = await cluster.network.faults();
     const { zoneLatencyMs, zoneLatencies } = cluster.config;
-    const racks = new Map(cluster.ring().members?.map(({ id, rack }) => [id, rack]));
+    const sides = sidesOf(nodeIds, faults);
+    const racks = new Map(members.map(({ id, rack }) => [id, rack]));
     const links = await this.links.read(running, {
       faults,
-      sides: sidesOf(cluster.nodeIds, faults),
+      sides,
       roundTripMs: (a, b) => 2 * latencyBetween(cluster.config, racks.get(a), racks.get(b)),
     });
-    const runningIds = running.map(({ id }) => id);
-    const { owners, members = [] } = cluster.ring();
+    const cutOff = findCutOff(
+      running.map(({ id }) => id),
+      links,
+      sides,
+    );
     const statuses = new Map(members.map(({ id, status }) => [id, status]));
-    const nodes = cluster.nodeIds.map((id): NodeView => {
+    const nodes = nodeIds.map((id, index): NodeView => {
       const status = statuses.get(id);
       const change = status === 'joining' || status === 'leaving' ? status : undefined;
-      const diskDelayMs = diskDelays.get(id) ?? 0;
+      const diskDelayMs = diskDelays[index]!;
       return {
-        ...this.viewNode(id, stats.get(id), atMs),
-        isCutOff: isCutOff(id, runningIds, links),
+        ...this.viewNode(id, up.has(id) ? stats.get(id) : undefined, atMs),
+        isCutOff: cutOff.has(id),
         ...(diskDelayMs > 0 && { diskDelayMs }),
         change,
       };
@@ -150,7 +155,7 @@ export class ClusterWatch<Thread extends WatchedThread> {
     const placed = members.map((member) => ({ weight: 1, ...member }));
     const { n, r, w } = currentQuorums(clusterQuorums(cluster.config), placed);
     const memory = describeMemoryUse(threads, cluster.config.memory?.budgetBytes);
-    const present = members.filter(({ id }) => nodes.some((node) => node.id === id));
+    const present = members.filter(({ id }) => handles.has(id));
     return {
       replication: { n, r, w },
       ...(memory !== null && { memory }),
@@ -159,7 +164,7 @@ export class ClusterWatch<Thread extends WatchedThread> {
       zones: listZones(present),
       zoneLatencyMs,
       ...(zoneLatencies !== undefined && { zoneLatencies }),
-      sides: sidesOf(cluster.nodeIds, faults),
+      sides,
       owners,
       awaited: isChanging ? awaited.map(({ id }) => id) : [],
       ...(disks !== undefined && disks.folders.length > 1 && { disks }),
@@ -174,7 +179,7 @@ export class ClusterWatch<Thread extends WatchedThread> {
     stats: WatchedNode | undefined,
     atMs: number,
   ): Omit<NodeView, 'isCutOff' | 'change'> {
-    if (stats === undefined || stats.state === 'stopped' || !this.cluster.node(id).isUp) {
+    if (stats === undefined || stats.state === 'stopped') {
       return { id, state: 'down', ...nothing };
     }
     const { counters, peers, mailboxTakenCount } = stats;

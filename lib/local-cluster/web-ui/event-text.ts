@@ -1,4 +1,6 @@
 /** The text with which the event log describes a cluster event or a fault. */
+
+import { LIST_LENGTH_MAX } from '../../core/base/short-list.ts';
 import type { LoggedEvent } from '../../sim/internal.ts';
 import type { LinkSettings } from '../../simulator.ts';
 import { nameNodes, nameSides, type Zone } from './topology.ts';
@@ -15,6 +17,39 @@ const linkChanges = {
   hold: 'Messages held',
   release: 'Messages released',
 } as const;
+
+/** Describes events in order. A long run of the same event on different nodes becomes one line. */
+export function describeEvents(events: readonly LoggedEvent[], zones: readonly Zone[]): string[] {
+  const runs: LoggedEvent[][] = [];
+  for (const event of events) {
+    const run = runs.at(-1);
+    if (run !== undefined && isRepeatOf(run, event)) run.push(event);
+    else runs.push([event]);
+  }
+  return runs.flatMap((run) => {
+    if (run.length <= LIST_LENGTH_MAX) return run.map((event) => describeEvent(event, zones));
+    const ids = run.flatMap((event) => ('node' in event ? event.node : []));
+    const subject = `of ${ids.length} nodes (${nameNodes(ids, zones)})`;
+    return templateOf(run[0]!)!.replace(
+      /node \*/i,
+      (_, index) => `${index === 0 ? 'Each' : 'each'} ${subject}`,
+    );
+  });
+}
+
+/** True if an event repeats the first one of a run, on a node that is not yet in the run. */
+export function isRepeatOf(run: readonly LoggedEvent[], event: LoggedEvent): boolean {
+  if (!('node' in event) || run[0]?.type !== event.type) return false;
+  const template = templateOf(event);
+  const isNew = run.every((other) => 'node' in other && other.node !== event.node);
+  return isNew && template !== null && template === templateOf(run[0]);
+}
+
+/** Returns an event's text with `*` in place of its node, or `null` if the text names no node. */
+function templateOf(event: LoggedEvent): string | null {
+  const text = 'node' in event ? describeEvent({ ...event, node: '*' }, []) : '';
+  return /node \*/i.test(text) ? text : null;
+}
 
 export function describeEvent(event: LoggedEvent, zones: readonly Zone[]): string {
   switch (event.type) {

@@ -46,6 +46,7 @@ export const staticFiles: PageFiles = new Map([
   ['/simulator.js', scriptOf('simulator')],
   ['/style.css', fileOf('text/css', 'style.css')],
   ['/ring.css', fileOf('text/css', 'ring/ring.css')],
+  ['/overview.css', fileOf('text/css', 'overview/overview.css')],
   ['/keys.css', fileOf('text/css', 'keys/keys.css')],
   ['/jobs.css', fileOf('text/css', 'jobs/jobs.css')],
   ['/faults.css', fileOf('text/css', 'faults/faults.css')],

@@ -1,7 +1,7 @@
 /** Measures the health of the links between nodes: response time, message loss and reachability. */
 import type { ClusterNetwork, LinkStats, NamedPeerStats, NetworkFault } from '../../simulator.ts';
-import { type Sides, separatedBy } from './topology.ts';
-import type { LinkView } from './view.ts';
+import { blockedLinks, indexSides, type Sides, separatedBy } from './topology.ts';
+import { DIAGRAM_NODE_COUNT_MAX, type LinkView } from './view.ts';
 
 /** With more nodes than this, only the links that are down, slow or lossy are reported. */
 const ALL_LINKS_NODE_COUNT_MAX = 10;
@@ -30,6 +30,13 @@ interface LinkConditions {
   roundTripMs(a: string, b: string): number;
 }
 
+/** Two nodes, and the statistics that each has about the other. */
+interface Pair {
+  readonly a: WatchedPeers;
+  readonly b: WatchedPeers;
+  readonly reports: NamedPeerStats[];
+}
+
 const noConditions: LinkConditions = { faults: [], sides: [], roundTripMs: () => 0 };
 
 /**
@@ -41,8 +48,8 @@ const RECOVERY_READ_COUNT = 15;
 export class LinkWatch {
   /** The faults at the previous read, as JSON. */
   private faults = '[]';
-  /** For each link that was recently partitioned, the number of reads that it has left to recover. */
-  private recovering: ReadonlyMap<string, number> = new Map();
+  /** For each recent read, a function that tells whether a partition separated two nodes. */
+  private recentPartitions: readonly ReturnType<typeof separatedBy>[] = [];
   private readonly network: Pick<ClusterNetwork, 'counters'>;
   /** The link counters from earlier reads, oldest first. */
   private earlier: readonly ReadonlyMap<string, LinkStats>[] = [];
@@ -73,67 +80,95 @@ export class LinkWatch {
     this.faults = faultsNow;
     const [oldest = counters] = this.earlier;
     const lossOf = (from: string, to: string) =>
-      lossBetween(oldest.get(keyOf(from, to)), counters.get(keyOf(from, to)));
-    const peers = new Map(
-      nodes.map(({ id, peers }) => [id, new Map(peers.map((peer) => [peer.id, peer]))]),
-    );
-    const msOf = (a: string, b: string, which: 'replyMs' | 'latestReplyMs') =>
-      Math.max(peers.get(a)?.get(b)?.[which] ?? 0, peers.get(b)?.get(a)?.[which] ?? 0);
-    // A paused node neither receives nor responds, so its silence says nothing about its links.
-    const paused = new Set(nodes.filter(({ state }) => state === 'paused').map(({ id }) => id));
-    const isDown = (from: string, to: string) =>
-      !paused.has(from) && !paused.has(to) && peers.get(from)?.get(to)?.verdict === 'down';
-    const links = nodes.flatMap(({ id: a }, index) =>
-      nodes.slice(index + 1).map(
-        ({ id: b }): LinkView => ({
-          nodes: [a, b],
-          isSlow: false,
-          isCut: isDown(a, b) || isDown(b, a),
-          replyMs: msOf(a, b, 'latestReplyMs'),
-          loss: Math.max(lossOf(a, b), lossOf(b, a)),
-        }),
-      ),
-    );
+      oldest === counters
+        ? 0
+        : lossBetween(oldest.get(keyOf(from, to)), counters.get(keyOf(from, to)));
     this.earlier = [...this.earlier, counters].slice(-LOSS_CALL_COUNT);
-    const quickMs = lowerQuartile(
-      links.map(({ nodes }) => msOf(...nodes, 'replyMs') - roundTripMs(...nodes)),
-    );
-    const slowMs = Math.max(SLOW_MS, SLOW_FACTOR * quickMs);
     const isAcross = separatedBy(sides);
     const mayRecover = faults.every(({ type }) => type === 'partition');
-    const recovering = new Map<string, number>();
-    // Both the latest and the mean response time must be high. The latest alone would flag a single
-    // outlier, and the mean decays slowly after a link heals.
-    const judged = links.map((link) => {
-      const steadyMs = Math.min(link.replyMs, msOf(...link.nodes, 'replyMs'));
-      const key = keyOf(...link.nodes);
-      if (isAcross(...link.nodes)) {
-        recovering.set(key, RECOVERY_READ_COUNT);
-        return { ...link, isCut: true };
-      }
-      const readCount = this.recovering.get(key) ?? 0;
-      if (readCount > 0 && mayRecover) {
-        recovering.set(key, readCount - 1);
-        return { ...link, isCut: false };
-      }
-      return { ...link, isSlow: steadyMs - roundTripMs(...link.nodes) >= slowMs };
-    });
-    this.recovering = recovering;
-    if (nodes.length <= ALL_LINKS_NODE_COUNT_MAX) return judged;
-    return judged.filter(({ isCut, isSlow, loss }) => isCut || isSlow || loss > 0);
+    const recentPartitions = mayRecover ? this.recentPartitions : [];
+    this.recentPartitions = [...recentPartitions, isAcross].slice(-RECOVERY_READ_COUNT);
+    const blocked = blockedLinks(faults);
+
+    const pairs = listPairs(nodes);
+    const quickMs = lowerQuartile(
+      pairs
+        .filter(({ reports }) => reports.some(({ replyMs }) => replyMs !== null))
+        .map(({ a, b, reports }) => worstMs(reports, 'replyMs') - roundTripMs(a.id, b.id)),
+    );
+    const slowMs = Math.max(SLOW_MS, SLOW_FACTOR * quickMs);
+    const isDown = ({ a, b, reports }: Pair): boolean => {
+      // A paused node neither receives nor responds, so its silence says nothing about its links.
+      if (a.state === 'paused' || b.state === 'paused') return false;
+      if (reports.some(({ verdict }) => verdict === 'down')) return true;
+      // Failure detectors do not notice a block between nodes that rarely exchange messages.
+      return blocked.size > 0 && (blocked.has(keyOf(a.id, b.id)) || blocked.has(keyOf(b.id, a.id)));
+    };
+    const judge = (pair: Pair): LinkView => {
+      const [a, b] = [pair.a.id, pair.b.id];
+      const replyMs = worstMs(pair.reports, 'latestReplyMs');
+      const loss = Math.max(lossOf(a, b), lossOf(b, a));
+      const link: LinkView = { nodes: [a, b], isSlow: false, isCut: isAcross(a, b), replyMs, loss };
+      if (link.isCut) return link;
+      // Both the latest and the mean response time must be high. The latest alone would flag a
+      // single outlier, and the mean decays slowly after a link heals.
+      const steadyMs = Math.min(replyMs, worstMs(pair.reports, 'replyMs'));
+      const [isSlow, isCut] = [steadyMs - roundTripMs(a, b) >= slowMs, isDown(pair)];
+      const isFaulty = (isSlow || isCut) && !recentPartitions.some((wasAcross) => wasAcross(a, b));
+      return isFaulty ? { ...link, isSlow, isCut } : link;
+    };
+    const links = pairs
+      .filter(({ a, b }) => nodes.length <= DIAGRAM_NODE_COUNT_MAX || !isAcross(a.id, b.id))
+      .map(judge);
+    if (nodes.length <= ALL_LINKS_NODE_COUNT_MAX) return links;
+    return links.filter(({ isCut, isSlow, loss }) => isCut || isSlow || loss > 0);
   }
 }
 
-/** True if a node's links to a majority of the other running nodes are down. */
-export function isCutOff(
-  id: string,
+/** Returns all pairs of nodes for the ring diagram, and otherwise only those that are in contact. */
+function listPairs(nodes: readonly WatchedPeers[]): Pair[] {
+  const indexes = new Map(nodes.map(({ id }, index) => [id, index]));
+  const pairs = new Map<number, Pair>();
+  const addPair = (low: number, high: number): Pair => {
+    const key = low * nodes.length + high;
+    if (!pairs.has(key)) pairs.set(key, { a: nodes[low]!, b: nodes[high]!, reports: [] });
+    return pairs.get(key)!;
+  };
+  if (nodes.length <= DIAGRAM_NODE_COUNT_MAX) {
+    for (const low of nodes.keys()) {
+      for (let high = low + 1; high < nodes.length; high++) addPair(low, high);
+    }
+  }
+  for (const [index, { peers }] of nodes.entries()) {
+    for (const peer of peers) {
+      if (peer.replyMs === null && peer.verdict === 'up') continue;
+      const other = indexes.get(peer.id) ?? index;
+      if (other !== index)
+        addPair(Math.min(index, other), Math.max(index, other)).reports.push(peer);
+    }
+  }
+  return [...pairs.values()];
+}
+
+function worstMs(reports: readonly NamedPeerStats[], field: 'replyMs' | 'latestReplyMs'): number {
+  return Math.max(reports[0]?.[field] ?? 0, reports[1]?.[field] ?? 0);
+}
+
+/** Returns the running nodes that cannot reach a majority of the other running nodes. */
+export function findCutOff(
   running: readonly string[],
   links: readonly LinkView[],
-): boolean {
-  const cut = links.filter(({ nodes, isCut }) => isCut && nodes.includes(id));
-  const others = running.filter((other) => other !== id);
-  const silent = others.filter((other) => cut.some(({ nodes }) => nodes.includes(other)));
-  return silent.length > others.length / 2;
+  sides: Sides = [],
+): ReadonlySet<string> {
+  const sideOf = indexSides(sides);
+  const bySide = Map.groupBy(running, (id) => sideOf.get(id));
+  const reached = new Map(running.map((id) => [id, bySide.get(sideOf.get(id))!.length - 1]));
+  for (const { nodes, isCut } of links) {
+    const [a, b] = nodes;
+    if (!isCut || !reached.has(a) || !reached.has(b) || sideOf.get(a) !== sideOf.get(b)) continue;
+    for (const id of nodes) reached.set(id, reached.get(id)! - 1);
+  }
+  return new Set(running.filter((id) => reached.get(id)! < (running.length - 1) / 2));
 }
 
 /**
@@ -141,7 +176,7 @@ export function isCutOff(
  * two of the three links.
  */
 function lowerQuartile(numbers: readonly number[]): number {
-  return numbers.toSorted((one, other) => one - other)[numbers.length >> 2] ?? 0;
+  return Float64Array.from(numbers).sort()[numbers.length >> 2] ?? 0;
 }
 
 function keyOf(from: string, to: string): string {

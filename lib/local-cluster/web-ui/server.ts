@@ -41,6 +41,8 @@ import { listZones } from './topology.ts';
  * longer to read.
  */
 const [VIEW_MS_MIN, VIEW_MS_MAX] = [400, 1000];
+/** Raises the upper bound for clusters of hundreds of nodes. */
+const VIEW_MS_PER_NODE = 2;
 const READING_FRACTION_MAX = 1 / 40;
 /** The maximum number of connected browsers. Each costs a connection and some CPU time. */
 const PAGE_COUNT_MAX = 32;
@@ -185,7 +187,8 @@ export class PageServer {
           else page.write(event);
         }
         const pauseMs = Math.max(VIEW_MS_MIN, readingMs / READING_FRACTION_MAX);
-        await hostTime.sleep(Math.min(pauseMs, VIEW_MS_MAX), true);
+        const pauseMsMax = Math.max(VIEW_MS_MAX, VIEW_MS_PER_NODE * view.nodes.length);
+        await hostTime.sleep(Math.min(pauseMs, pauseMsMax), true);
       }
     } catch {
       // The cluster was closed, or one of its threads has just exited. Browsers reconnect

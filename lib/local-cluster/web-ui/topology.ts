@@ -1,4 +1,6 @@
 /** Groups the nodes of a cluster by zone, and by the sides of a network partition. */
+
+import { shortList } from '../../core/base/short-list.ts';
 import { nodesAt } from '../../core/config/location.ts';
 import { zonesOf } from '../../core/config/zones.ts';
 import type { ClusterRingMember, NetworkFault } from '../../simulator.ts';
@@ -45,19 +47,24 @@ export function splitByZone(
   ids: readonly string[],
   zones: readonly Zone[],
 ): { readonly complete: Zone[]; readonly others: string[] } {
-  const complete = zones.filter(({ nodes }) => nodes.every((id) => ids.includes(id)));
-  const others = ids.filter((id) => !complete.some(({ nodes }) => nodes.includes(id)));
+  const given = new Set(ids);
+  const complete = zones.filter(({ nodes }) => nodes.every((id) => given.has(id)));
+  const covered = new Set(complete.flatMap(({ nodes }) => nodes));
+  const others = ids.filter((id) => !covered.has(id));
   return { complete, others };
 }
 
 /** Lists nodes, with the name of a zone in place of all its nodes, as in `zone-1, b`. */
 export function nameNodes(ids: readonly string[], zones: readonly Zone[]): string {
   const { complete, others } = splitByZone(ids, zones);
-  return [...complete.map(({ name }) => name), ...others].join(', ');
+  return shortList([...complete.map(({ name }) => name), ...others]);
 }
 
 export function nameSides(sides: Sides, zones: readonly Zone[]): string {
-  return sides.map((ids) => nameNodes(ids, zones)).join(' | ');
+  return shortList(
+    sides.map((ids) => nameNodes(ids, zones)),
+    ' | ',
+  );
 }
 
 /** Returns the connected components of a network. A link that works in one direction connects. */
@@ -66,9 +73,13 @@ export function findSides<Id>(ids: readonly Id[], isCut: (from: Id, to: Id) => b
   const sides: Id[][] = [];
   for (const first of remaining) {
     const side = new Set([first]);
+    remaining.delete(first);
     for (const id of side) {
-      remaining.delete(id);
-      for (const other of remaining) if (!isCut(id, other) || !isCut(other, id)) side.add(other);
+      for (const other of remaining) {
+        if (isCut(id, other) && isCut(other, id)) continue;
+        side.add(other);
+        remaining.delete(other);
+      }
     }
     sides.push(ids.filter((id) => side.has(id)));
   }
@@ -79,19 +90,33 @@ export function findSides<Id>(ids: readonly Id[], isCut: (from: Id, to: Id) => b
 export function sidesOf(ids: readonly string[], faults: readonly NetworkFault[]): Sides {
   if (faults.length === 0) return [];
   const groups = faults.find((fault) => fault.type === 'partition')?.groups ?? [];
-  const isAcross = separatedBy(groups);
-  const blocked = new Set(
+  const blocked = blockedLinks(faults);
+  const groupOf = indexSides(groups);
+  const sides = [...Map.groupBy(ids, (id) => groupOf.get(id)).values()].flatMap((group) => {
+    const parts = findSides(group, (from, to) => blocked.has(`${from} ${to}`));
+    return parts.length > 0 ? parts : [group];
+  });
+  return sides.length > 1 ? sides : [];
+}
+
+/** Returns the links that are blocked or lose everything, each as `from to`. */
+export function blockedLinks(faults: readonly NetworkFault[]): ReadonlySet<string> {
+  return new Set(
     faults.flatMap((fault) =>
       fault.type === 'block' || (fault.type === 'link' && fault.settings.loss === 1)
         ? `${fault.from} ${fault.to}`
         : [],
     ),
   );
-  return findSides(ids, (from, to) => isAcross(from, to) || blocked.has(`${from} ${to}`));
 }
 
 /** Returns a function that tells whether two nodes are on different sides. */
 export function separatedBy(sides: Sides): (one: string, other: string) => boolean {
-  const sideOf = new Map(sides.flatMap((ids, side) => ids.map((id) => [id, side] as const)));
+  const sideOf = indexSides(sides);
   return (one, other) => sideOf.get(one) !== sideOf.get(other);
+}
+
+/** Returns the index of each node's side. */
+export function indexSides(sides: Sides): ReadonlyMap<string, number> {
+  return new Map(sides.flatMap((ids, side) => ids.map((id) => [id, side] as const)));
 }

@@ -10,6 +10,9 @@ import type { ActivityEntry } from './activity-log.ts';
 import type { CallName, Calls } from './calls.ts';
 import type { ClientLocation, Sides, Zone } from './topology.ts';
 
+/** With more nodes than this, an overview replaces the ring diagram, whose nodes would be too small. */
+export const DIAGRAM_NODE_COUNT_MAX = 50;
+
 /** A connection to a cluster, which supplies views and accepts calls. */
 export interface ViewSource {
   /** The actions that this cluster does not support. */
@@ -52,7 +55,8 @@ export interface ClusterView extends ZoneLatency {
   readonly disks?: DiskReport | undefined;
   /**
    * The links between running or paused nodes. For a large cluster, only links that are down, slow
-   * or lossy are included.
+   * or lossy are included. Beyond {@link DIAGRAM_NODE_COUNT_MAX} nodes, unused links and those
+   * between the {@link sides} are also omitted.
    */
   readonly links: readonly LinkView[];
   /**
@@ -105,7 +109,7 @@ export interface NodeView {
 /** The health of a link between two nodes. Each value is that of the worse direction. */
 export interface LinkView {
   readonly nodes: readonly [a: string, b: string];
-  /** True if a partition separates the nodes, or if either one considers the other down. */
+  /** True if the link is blocked or partitioned, or if either node considers the other down. */
   readonly isCut: boolean;
   /** The latest response time on the link. */
   readonly replyMs: number;

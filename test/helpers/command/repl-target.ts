@@ -56,7 +56,6 @@ export function createTarget({
     resume: async () => {},
     slowDisk: async () => {},
     diskDelayMs: async () => 0,
-    stats: async () => (id === 'b' ? null : statsOf(id)),
   });
   return {
     collection: { kind: 'bucket', name: 'entries' },

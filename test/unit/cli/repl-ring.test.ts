@@ -45,7 +45,7 @@ test('REPL: `ring watch` refreshes until the user stops it', async (t) => {
   t.deepEqual(await run('ring watch'), ring);
   t.deepEqual(shown, [ring, ring, ring, []]);
   t.deepEqual(await openRepl()('ring watch'), ring);
-  await t.throwsAsync(run('ring wacth'), { message: 'Invalid arguments. Usage: ring [watch]' });
+  await t.throwsAsync(run('ring wacth'), { message: 'Invalid arguments. Usage: ring [all|watch]' });
 });
 
 test('REPL: `plan` stages ring changes until `commit` or `discard`', async (t) => {

@@ -2,11 +2,14 @@
  * The action bar of the web UI: buttons that act on the selected nodes, their links or the ring,
  * with a preview of the equivalent code.
  */
+
+import { LIST_LENGTH_MAX, shortList } from '../../../core/base/short-list.ts';
 import { DISK_DELAY_MS_MAX } from '../../../core/config/disk-delay.ts';
 import { type Action, type ActionType, codeOf } from '../actions.ts';
-import { splitByZone, type Zone } from '../topology.ts';
+import { nameNodes, splitByZone, type Zone } from '../topology.ts';
 import type { ClusterView, NodeView } from '../view.ts';
 import { html, setAttribute, setText } from './dom.ts';
+import { plural } from './format.ts';
 
 interface ButtonKind {
   readonly type: ActionType;
@@ -266,6 +269,8 @@ export function createActionBar(
 }
 
 function describeSelection(ids: readonly string[], zones: readonly Zone[]): string {
+  if (ids.length > LIST_LENGTH_MAX)
+    return `${plural(ids.length, 'node')}: ${nameNodes(ids, zones)}`;
   if (zones.length === 0) return `${ids.length > 1 ? 'Nodes' : 'Node'} ${ids.join(', ')}`;
   return zones.map(({ name, nodes }) => `${name} (${nodes.join(', ')})`).join(', ');
 }
@@ -278,7 +283,7 @@ function describeWaiting(nodes: readonly NodeView[], awaited: readonly string[])
   const changes = nodes.flatMap(({ id, change }) =>
     change === undefined ? [] : `${id} is ${change}`,
   );
-  return `${changes.join(', ')}. The membership change is waiting for ${awaited.join(', ')} to run again.`;
+  return `${shortList(changes)}. The membership change is waiting for ${shortList(awaited)} to run again.`;
 }
 
 function numberField(

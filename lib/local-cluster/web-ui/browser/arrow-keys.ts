@@ -14,10 +14,12 @@ const steps: Readonly<Record<string, number>> = {
  * SVG element, which lacks native button behavior.
  *
  * @param members Returns the focusable members in order.
+ * @param isGrid Makes the up and down keys move between rows.
  */
 export function enableArrowKeys(
   container: Element,
   members: () => readonly (HTMLElement | SVGElement)[],
+  { isGrid = false } = {},
 ): void {
   container.addEventListener('keydown', (event) => {
     const { key, target, shiftKey, ctrlKey, metaKey } = event as KeyboardEvent;
@@ -29,10 +31,26 @@ export function enableArrowKeys(
       target.dispatchEvent(new MouseEvent('click', { bubbles: true, shiftKey, ctrlKey, metaKey }));
       return;
     }
-    const next = all[present + (steps[key] ?? 0)];
+    const step = steps[key] ?? 0;
+    const isVertical = isGrid && (key === 'ArrowUp' || key === 'ArrowDown');
+    const next = all[isVertical ? indexInNextRow(all, present, step) : present + step];
     if (next === undefined || next === target) return;
     event.preventDefault();
     for (const member of all) member.tabIndex = member === next ? 0 : -1;
     next.focus();
   });
+}
+
+/** Returns the index of the nearest member in the row above or below, or `from` if there is none. */
+function indexInNextRow(members: readonly Element[], from: number, step: number): number {
+  const start = members[from]!.getBoundingClientRect();
+  let nearest: { index: number; top: number; distance: number } | null = null;
+  for (let index = from + step; members[index] !== undefined; index += step) {
+    const { top, left } = members[index]!.getBoundingClientRect();
+    if (top === start.top) continue;
+    const distance = Math.abs(left - start.left);
+    if (nearest !== null && (top !== nearest.top || distance > nearest.distance)) break;
+    nearest = { index, top, distance };
+  }
+  return nearest?.index ?? from;
 }

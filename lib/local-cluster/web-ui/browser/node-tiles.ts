@@ -15,7 +15,7 @@ import { colorOf, fullLoadOf, ownersOfHints, stateOf } from './ring/node-mark.ts
 const LARGE_TILES_NODE_COUNT_MAX = 12;
 
 /** The mailbox length from which a tile reports queued messages. Short queues are normal. */
-const WAITING_COUNT_MIN = 100;
+export const WAITING_COUNT_MIN = 100;
 
 const LOAD_TITLE = 'Messages that this node handles per second. All bars have the same scale.';
 
@@ -92,7 +92,8 @@ function createZoneButton(zone: Zone, choose: SelectNodes) {
   };
 }
 
-function createTile(id: string, index: number, choose: SelectNodes) {
+export function createTile(id: string, index: number, choose: SelectNodes) {
+  const swatch = html('span', { class: `swatch ${colorOf(index)}` }, id);
   const symbol = html('span');
   const word = html('span', { class: 'word' });
   const load = html('span');
@@ -104,7 +105,7 @@ function createTile(id: string, index: number, choose: SelectNodes) {
   const button = html(
     'button',
     { type: 'button', tabindex: index === 0 ? 0 : -1, 'data-node': id },
-    html('span', { class: `swatch ${colorOf(index)}` }, id),
+    swatch,
     html('span', { class: 'state' }, symbol, ' ', word, ' ', clientTag),
     html(
       'span',
@@ -125,7 +126,14 @@ function createTile(id: string, index: number, choose: SelectNodes) {
   );
   return {
     button,
-    update(node: NodeView, fullLoad: number, isChosen: boolean, hasClient: boolean): void {
+    swatch,
+    update(
+      node: NodeView,
+      fullLoad: number,
+      isChosen: boolean,
+      hasClient: boolean,
+      faultyLinkCount = 0,
+    ): void {
       setAttribute(button, 'class', `tile ${node.state}${node.isCutOff ? ' cut-off' : ''}`);
       setAttribute(button, 'aria-pressed', String(isChosen));
       setText(symbol, symbols[node.state]);
@@ -134,7 +142,8 @@ function createTile(id: string, index: number, choose: SelectNodes) {
       setText(rate, `${formatShort(Math.round(node.messagesPerSecond))} msg/s`);
       setText(clientTag, hasClient ? 'client' : '');
       setText(records, node.state === 'down' ? '' : plural(node.recordCount, 'record'));
-      setText(notes, notesOn(node).join(', '));
+      const links = faultyLinkCount === 0 ? [] : [plural(faultyLinkCount, 'faulty link')];
+      setText(notes, [...links, ...notesOn(node)].join(', '));
       setText(owners, ownersOfHints(node));
     },
   };

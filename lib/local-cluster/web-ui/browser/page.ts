@@ -7,15 +7,16 @@ import { type Action, codeOf } from '../actions.ts';
 import type { ActivityEntry } from '../activity-log.ts';
 import { describeClient, describeLocation } from '../client-text.ts';
 import { nameNodes, splitByZone } from '../topology.ts';
-import type { ClusterView, ViewSource } from '../view.ts';
+import { type ClusterView, DIAGRAM_NODE_COUNT_MAX, type ViewSource } from '../view.ts';
 import { createActionBar } from './action-bar.ts';
 import { createCharts } from './charts.ts';
 import { byId, html, setAttribute, setText } from './dom.ts';
 import { createFaultsPanel } from './faults/faults-panel.ts';
-import { plural } from './format.ts';
+import { formatCount, plural } from './format.ts';
 import { createJobsPanel } from './jobs/jobs-panel.ts';
 import { createKeysPanel } from './keys/keys-panel.ts';
 import { createNodeTiles } from './node-tiles.ts';
+import { createOverview } from './overview/overview.ts';
 import { createPanels } from './panels.ts';
 import { createRequestPanel } from './requests/panel.ts';
 import { createLegend } from './ring/legend.ts';
@@ -41,6 +42,7 @@ export function showCluster(source: ViewSource): void {
   const ring = createRingPicture(byId('ring'), choose);
   const actionBar = createActionBar(byId('actions'), act, source.impossible);
   const tiles = createNodeTiles(byId('nodes'), choose);
+  const overview = createOverview(choose, () => render());
   const latencyTable = createLatencyTable(byId('zone-latencies'));
   const charts = createCharts(byId('charts'));
   const loadButton = createLoadButton(byId('load-bar'), source);
@@ -75,8 +77,10 @@ export function showCluster(source: ViewSource): void {
 
   const render = (): void => {
     if (view === null) return;
-    ring.update(view, chosen);
-    tiles.update(view, chosen);
+    const isLarge = view.nodes.length > DIAGRAM_NODE_COUNT_MAX;
+    for (const id of ['ring', 'nodes', 'legend']) byId(id).toggleAttribute('hidden', isLarge);
+    for (const id of ['overview', 'node-finder']) byId(id).toggleAttribute('hidden', !isLarge);
+    for (const part of isLarge ? [overview] : [ring, tiles]) part.update(view, chosen);
     actionBar.update(view, chosen);
     latencyTable.update(view);
     loadButton.update(view);
@@ -140,7 +144,7 @@ function summaryOf(view: ClusterView): string {
   const distance = describeDistance(view);
   const layout = zones.length === 0 ? '' : ` · ${plural(zones.length, 'zone')}${distance}`;
   const located = client === undefined ? '' : ` · client ${describeLocation(client)}`;
-  return `${upCount} of ${nodes.length} nodes running${exception}${layout}${located} · ${owners.length} partitions · N=${n}, R=${r}, W=${w}${disks === undefined ? '' : describeDisks(disks)}`;
+  return `${formatCount(upCount)} of ${formatCount(nodes.length)} nodes running${exception}${layout}${located} · ${formatCount(owners.length)} partitions · N=${n}, R=${r}, W=${w}${disks === undefined ? '' : describeDisks(disks)}`;
 }
 
 /** Renders the activity log, newest entry first. */

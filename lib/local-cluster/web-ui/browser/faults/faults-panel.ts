@@ -4,6 +4,8 @@
  *
  * Invariant: the panel polls the server only while it is visible.
  */
+
+import { shortList } from '../../../../core/base/short-list.ts';
 import { messageOf } from '../../../../core/errors.ts';
 import type { FaultName, FaultOptions, MetFault } from '../../../../testing/serve/fault-options.ts';
 import { codeOfFaults, type FaultsUpdate } from '../../faults/fault-calls.ts';
@@ -285,7 +287,7 @@ function keptFaults({ burstSeconds, killed, cutOff, retriesSucceed }: FaultOptio
 function createKeptRows({ present, counts }: FaultsUpdate): HTMLElement[] {
   const { burstSeconds, killed = [], cutOff = [], retriesSucceed } = keptFaults(present);
   const saved = burstSeconds === undefined ? '' : `${burstSeconds} s of burst capacity`;
-  const texts = { burstSeconds: saved, killed: killed.join(', '), cutOff: cutOff.join(', ') };
+  const texts = { burstSeconds: saved, killed: shortList(killed), cutOff: shortList(cutOff) };
   const rows = (['burstSeconds', 'killed', 'cutOff'] as const)
     .filter((name) => texts[name] !== '' || counts[name] !== undefined)
     .map((name) => createTextRow(faultTitles[name], texts[name], countText(counts[name])));

@@ -240,13 +240,15 @@ function lacksReadQuorum({
 }: ClusterView): boolean {
   const replicaCount = Math.min(n, nodes.length);
   const neededCount = Math.max(r, Math.floor(replicaCount / 2) + 1);
-  const unavailable = nodes.filter((node) => stateOf(node) !== 'running').map(({ id }) => id);
+  const unavailable = new Set(
+    nodes.filter((node) => stateOf(node) !== 'running').map(({ id }) => id),
+  );
   // The nodes of a zone share few items, so a whole zone can be down without the loss of a quorum.
   // During a partition, however, the web UI's own location may be on the minority side.
   const unavailableCount =
     zones.length > 0 && sides.length === 0
-      ? Math.max(...owners.map((ids) => ids.filter((id) => unavailable.includes(id)).length))
-      : unavailable.length;
+      ? Math.max(...owners.map((ids) => ids.filter((id) => unavailable.has(id)).length))
+      : unavailable.size;
   return unavailableCount > Math.max(0, replicaCount - neededCount);
 }
 

@@ -3,6 +3,8 @@
  * hollow with a cross, and a paused node has two bars. The arc around the node shows its relative
  * load, and an envelope shows the number of hints that it stores.
  */
+
+import { shortList } from '../../../../core/base/short-list.ts';
 import type { NodeView } from '../../view.ts';
 import { setAttribute, setText, svg } from '../dom.ts';
 import { formatShort, plural } from '../format.ts';
@@ -40,7 +42,7 @@ export function stateOf({ state, isCutOff }: NodeView): string {
  * unknown.
  */
 export function ownersOfHints({ hintCount, hintsFor }: NodeView): string {
-  return hintCount === 0 ? '' : ` for ${hintsFor.join(', ') || 'other nodes'}`;
+  return hintCount === 0 ? '' : ` for ${shortList(hintsFor) || 'other nodes'}`;
 }
 
 /**

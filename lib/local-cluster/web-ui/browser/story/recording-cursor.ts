@@ -4,7 +4,7 @@
  */
 import type { RecordKey } from '../../../../core/base/address.ts';
 import { describeAddress, describeKey } from '../../../../sim/internal.ts';
-import { isCutOff } from '../../link-watch.ts';
+import { findCutOff } from '../../link-watch.ts';
 import { findSides } from '../../topology.ts';
 import type { ClusterView, LinkView, NodeView } from '../../view.ts';
 import type { Entry, FaultSpan, Recording, WriteView } from './recording.ts';
@@ -166,9 +166,10 @@ export class RecordingCursor {
     const running = [...nodes.values()]
       .filter(({ state }) => state === 'running')
       .map(({ id }) => id);
+    const cutOff = findCutOff(running, links);
     const viewOf = (node: number): NodeView => {
       const view = this.viewNode(node, counts);
-      return { ...view, isCutOff: isCutOff(view.id, running, links) };
+      return { ...view, isCutOff: cutOff.has(view.id) };
     };
     return {
       replication: { n, r, w },
