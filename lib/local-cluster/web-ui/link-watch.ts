@@ -114,15 +114,19 @@ export class LinkWatch {
       // single outlier, and the mean decays slowly after a link heals.
       const steadyMs = Math.min(replyMs, worstMs(pair.reports, 'replyMs'));
       const [isSlow, isCut] = [steadyMs - roundTripMs(a, b) >= slowMs, isDown(pair)];
-      const isFaulty = (isSlow || isCut) && !recentPartitions.some((wasAcross) => wasAcross(a, b));
-      return isFaulty ? { ...link, isSlow, isCut } : link;
+      const hasFault = (isSlow || isCut) && !recentPartitions.some((wasAcross) => wasAcross(a, b));
+      return hasFault ? { ...link, isSlow, isCut } : link;
     };
     const links = pairs
       .filter(({ a, b }) => nodes.length <= DIAGRAM_NODE_COUNT_MAX || !isAcross(a.id, b.id))
       .map(judge);
     if (nodes.length <= ALL_LINKS_NODE_COUNT_MAX) return links;
-    return links.filter(({ isCut, isSlow, loss }) => isCut || isSlow || loss > 0);
+    return links.filter(isFaulty);
   }
+}
+
+export function isFaulty({ isCut, isSlow, loss }: LinkView): boolean {
+  return isCut || isSlow || loss > 0;
 }
 
 /** Returns all pairs of nodes for the ring diagram, and otherwise only those that are in contact. */

@@ -36,6 +36,8 @@ const keys = {
   Tab: { windowsVirtualKeyCode: 9 },
   Enter: { windowsVirtualKeyCode: 13, text: '\r' },
   ArrowRight: { windowsVirtualKeyCode: 39 },
+  ArrowDown: { windowsVirtualKeyCode: 40 },
+  '/': { windowsVirtualKeyCode: 191, text: '/' },
 } as const;
 
 /** The timeout for a condition in the page. It is long because pages are slow on a busy machine. */
@@ -143,6 +145,11 @@ export class TestBrowser {
     const event = { key, code: key, ...keys[key] };
     await this.send('Input.dispatchKeyEvent', { type: 'keyDown', ...event });
     await this.send('Input.dispatchKeyEvent', { type: 'keyUp', ...event });
+  }
+
+  /** Enters text in the focused field, in place of its selection. */
+  async type(text: string): Promise<void> {
+    await this.send('Input.insertText', { text });
   }
 
   async resize({ width, height, isPhone = false }: PictureSize): Promise<void> {

@@ -47,7 +47,7 @@ try {
     await browser.goTo('about:blank');
     const without = await measure();
     await browser.goTo(page.url);
-    await browser.until(`document.querySelectorAll('.tile').length === ${nodes}`);
+    await browser.until(`document.querySelector('.tile')`);
     await browser.evaluate(`{
       window.frames = [];
       const note = (atMs) => { window.frames.push(atMs); requestAnimationFrame(note); };

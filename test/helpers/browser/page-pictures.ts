@@ -24,6 +24,8 @@ const scenes = {
   5: () => showCluster(5),
   12: () => showCluster(12),
   50: () => showCluster(50),
+  100: () => showOverview(100),
+  1000: () => showOverview(1000),
   zones: showZones,
   story: showStory,
 };
@@ -58,6 +60,18 @@ async function showCluster(nodes: number): Promise<void> {
   await cluster.network.partition([['a', 'c']]);
   await browser.until(`document.querySelector('.boundary')`);
   await takePictures(`${nodes}-partitioned`);
+}
+
+async function showOverview(nodes: number): Promise<void> {
+  await using cluster = await Cluster.open({ nodes, zones: 3, durability: 'memory', seed: 1 });
+  await using page = await PageServer.open(cluster);
+  await browser.goTo(page.url);
+  await browser.until(`document.querySelector('.tile')`);
+  await takePictures(`${nodes}-healthy`);
+  for (const name of ['zone-2', 'd', 'n41', 'n77']) await cluster.node(name).kill();
+  await cluster.node('i').pause();
+  await browser.until(`document.querySelector('.is-paused')`);
+  await takePictures(`${nodes}-zone-down`);
 }
 
 async function showZones(): Promise<void> {

@@ -63,14 +63,15 @@ test('web UI: the code snippet for an action makes the same calls as the action'
   const ofZones = [
     { type: 'join', zone: 'zone-2' },
     { type: 'block', groups: [['a'], ['n-27']] },
+    { type: 'slowDisk', nodes: Array.from({ length: 100 }, (_, index) => `n${index}`) },
   ] as const;
   for (const { type, ...rest } of [...types.map((type) => ({ type })), ...ofZones]) {
     const action = {
-      ...rest,
       type,
       nodes: ['a', 'n-27'],
       settings: { latencyMs: 50, loss: 0.1 },
       delayMs: 200,
+      ...rest,
     };
     const [done, copied]: [string[], string[]] = [[], []];
     await runAction(recordCalls(done), action);

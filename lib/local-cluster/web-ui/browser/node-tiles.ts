@@ -3,6 +3,8 @@
  * list is a single Tab stop, and the arrow keys move between nodes. Each zone has a row, with a
  * button that selects all of its nodes.
  */
+
+import { WAITING_COUNT_MIN } from '../node-health.ts';
 import { isClientIn, splitByZone, type Zone } from '../topology.ts';
 import type { ClusterView, NodeView } from '../view.ts';
 import { enableArrowKeys } from './arrow-keys.ts';
@@ -13,9 +15,6 @@ import { colorOf, fullLoadOf, ownersOfHints, stateOf } from './ring/node-mark.ts
 
 /** With more nodes than this, the tiles are compact and show less text. */
 const LARGE_TILES_NODE_COUNT_MAX = 12;
-
-/** The mailbox length from which a tile reports queued messages. Short queues are normal. */
-export const WAITING_COUNT_MIN = 100;
 
 const LOAD_TITLE = 'Messages that this node handles per second. All bars have the same scale.';
 

@@ -1,8 +1,9 @@
 /** The counts in a heading of the overview, such as `98 healthy, 2 down`. They are also its legend. */
+
+import type { Condition } from '../../node-health.ts';
 import type { PartitionHealth } from '../../partition-health.ts';
 import { html } from '../dom.ts';
 import { formatCount } from '../format.ts';
-import type { Condition } from './node-health.ts';
 
 interface Count {
   readonly level: Condition | PartitionHealth;

@@ -2,13 +2,14 @@
  * The search field for the nodes of a large cluster, and the tiles of its first results. Without a
  * query, the tiles show the selected nodes and those that need attention.
  */
+
+import { type NodeHealth, searchNodes, sortByUrgency } from '../../node-health.ts';
 import type { ClusterView } from '../../view.ts';
 import { enableArrowKeys } from '../arrow-keys.ts';
 import { createButton, html, setAttribute, setText } from '../dom.ts';
 import { formatCount, plural } from '../format.ts';
 import { createTile } from '../node-tiles.ts';
 import { fullLoadOf, type SelectNodes } from '../ring/node-mark.ts';
-import { type NodeHealth, searchNodes, sortByUrgency } from './node-health.ts';
 
 /** The number of tiles at first, and the number that `Show more` adds. */
 const [TILE_COUNT, MORE_TILE_COUNT] = [8, 40];

@@ -2,6 +2,8 @@
  * Draws each node of a large cluster as a small cell, grouped by zone. A cell shows only the node's
  * condition, by color and by symbol, so a refresh changes no element while the cluster is stable.
  */
+
+import { conditions, type NodeHealth } from '../../node-health.ts';
 import { isClientIn, splitByZone, type Zone } from '../../topology.ts';
 import type { ClusterView } from '../../view.ts';
 import { enableArrowKeys } from '../arrow-keys.ts';
@@ -9,7 +11,6 @@ import { html, setAttribute, setText } from '../dom.ts';
 import { formatCount } from '../format.ts';
 import type { SelectNodes } from '../ring/node-mark.ts';
 import { createCounts } from './counts.ts';
-import { conditions, type NodeHealth } from './node-health.ts';
 
 /** The numbers of nodes up to which cells with names, and medium cells, fit on a laptop's screen. */
 const [NAMED_COUNT_MAX, MEDIUM_COUNT_MAX] = [120, 400];

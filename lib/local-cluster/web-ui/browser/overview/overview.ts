@@ -2,13 +2,14 @@
  * The overview that replaces the ring diagram and the list of nodes in a large cluster. Its colors
  * stand for health, because there are too many nodes to give each a color of its own.
  */
+
+import { assessNodes } from '../../node-health.ts';
 import { nameSides } from '../../topology.ts';
 import type { ClusterView } from '../../view.ts';
 import { byId, html, setText } from '../dom.ts';
 import type { SelectNodes } from '../ring/node-mark.ts';
 import { createNodeFinder } from './node-finder.ts';
 import { createNodeGrid } from './node-grid.ts';
-import { assessNodes } from './node-health.ts';
 import { createPartitionStrip } from './partition-strip.ts';
 
 /** @param render Makes the page call `update` again. */

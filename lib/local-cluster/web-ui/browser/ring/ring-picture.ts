@@ -6,6 +6,7 @@
  * down. This shows which replicas a node failure takes offline and which remain.
  */
 
+import { isFaulty } from '../../link-watch.ts';
 import { nameSides, separatedBy, splitByZone } from '../../topology.ts';
 import type { ClusterView, LinkView, NodeView } from '../../view.ts';
 import { enableArrowKeys } from '../arrow-keys.ts';
@@ -18,7 +19,7 @@ import { CIRCLE_COUNT_MAX, layOutNodes, type ZoneSector } from './node-layout.ts
 import type { SelectNodes } from './node-mark.ts';
 import { colorOf, createNodeMark, fullLoadOf, type NodeMark, stateOf } from './node-mark.ts';
 import { createZoneMark, drawPartition, type ZoneMark } from './regions.ts';
-import { drawZoneLinks, isFaulty } from './zone-links.ts';
+import { drawZoneLinks } from './zone-links.ts';
 
 const RADIUS = 250;
 /**

@@ -1,5 +1,6 @@
 /** Draws one line between two zones in place of all links between their nodes. */
 import { latencyBetween } from '../../../../core/config/zone-latency.ts';
+import { isFaulty } from '../../link-watch.ts';
 import { separatedBy } from '../../topology.ts';
 import type { ClusterView, LinkView } from '../../view.ts';
 import { svg } from '../dom.ts';
@@ -46,10 +47,6 @@ export function drawZoneLinks(
     }),
   );
   return { lines, covered };
-}
-
-export function isFaulty({ isCut, isSlow, loss }: LinkView): boolean {
-  return isCut || isSlow || loss > 0;
 }
 
 function drawLine(one: ZoneSector, other: ZoneSector, state: string, label: string): SVGElement {

@@ -1,8 +1,11 @@
 /** Classifies and searches the nodes of a large cluster. */
-import { separatedBy, splitByZone } from '../../topology.ts';
-import type { ClusterView, NodeView } from '../../view.ts';
-import { WAITING_COUNT_MIN } from '../node-tiles.ts';
-import { isFaulty } from '../ring/zone-links.ts';
+
+import { isFaulty } from './link-watch.ts';
+import { separatedBy, splitByZone } from './topology.ts';
+import type { ClusterView, NodeView } from './view.ts';
+
+/** The mailbox length from which a node counts as backlogged. Short queues are normal. */
+export const WAITING_COUNT_MIN = 100;
 
 /** The conditions of a node, from worst to best. A node has the first one that applies. */
 export const conditions = [
