@@ -1,7 +1,9 @@
 /** The REPL commands that print the event log: `events`, and `corrupt` for the repair that it causes. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { LIST_LENGTH_MAX } from '../../core/base/short-list.ts';
 import type { LoggedEvent } from '../../sim/internal.ts';
 import { describeEvent, describeEvents } from '../web-ui/event-text.ts';
+import { listZones } from '../web-ui/topology.ts';
 import type { ReplCommand, ReplTarget } from './command.ts';
 import { topologyOf } from './node-selection.ts';
 
@@ -17,7 +19,8 @@ export function eventsCommand(target: ReplTarget): ReplCommand {
     async run() {
       const { earlier, stop } = target.events.follow(() => {});
       stop();
-      const lines = describeEvents(earlier.filter(isShown), []).slice(-SHOWN_COUNT_MAX);
+      const zones = target.nodeIds.length > LIST_LENGTH_MAX ? listZones(target.ring().members) : [];
+      const lines = describeEvents(earlier.filter(isShown), zones).slice(-SHOWN_COUNT_MAX);
       const result = formatEvents(earlier).slice(-SHOWN_COUNT_MAX);
       return { text: lines.length > 0 ? lines : ['No events in this session.'], result };
     },

@@ -43,6 +43,7 @@ testWithBrowser(
 
     // The ID `n` is also a part of `n26` and all later IDs.
     await search('n');
+    await browser.press('Enter');
     t.deepEqual(await selected(), ['n']);
     await search('zone-2');
     t.deepEqual(await texts('#actions h2'), ['22 nodes: zone-2']);

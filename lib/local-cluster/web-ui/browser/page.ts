@@ -6,6 +6,7 @@ import { messageOf } from '../../../core/errors.ts';
 import { type Action, codeOf } from '../actions.ts';
 import type { ActivityEntry } from '../activity-log.ts';
 import { describeClient, describeLocation } from '../client-text.ts';
+import { partitionLabels, partitionsByHealth } from '../partition-health.ts';
 import { nameNodes, splitByZone } from '../topology.ts';
 import { type ClusterView, DIAGRAM_NODE_COUNT_MAX, type ViewSource } from '../view.ts';
 import { createActionBar } from './action-bar.ts';
@@ -29,11 +30,11 @@ export function showCluster(source: ViewSource): void {
   let view: ClusterView | null = null;
   let keys: ReturnType<typeof createKeysPanel> | null = null;
 
-  const choose: SelectNodes = (ids, hasModifierKey) => {
+  const choose: SelectNodes = (ids, hasModifierKey, { canDeselect } = { canDeselect: true }) => {
     const isMore = hasModifierKey || actionBar.isChoosingSeveral;
     const others = [...chosen].filter((other) => !ids.includes(other));
     const areChosen = ids.every((id) => chosen.has(id)) && (isMore || others.length === 0);
-    chosen = new Set([...(isMore ? others : []), ...(areChosen ? [] : ids)]);
+    chosen = new Set([...(isMore ? others : []), ...(areChosen && canDeselect ? [] : ids)]);
     render();
   };
   const act = (action: Action): Promise<string | null> =>
@@ -141,10 +142,15 @@ function summaryOf(view: ClusterView): string {
   const upCount = nodes.filter(({ state }) => state === 'running').length;
   const cutOff = nodes.filter((node) => stateOf(node) === 'isolated').map(({ id }) => id);
   const exception = cutOff.length === 0 ? '' : ` (isolated: ${nameNodes(cutOff, zones)})`;
+  const health = partitionsByHealth(view);
+  const failures = (['no-majority', 'offline'] as const)
+    .filter((level) => health[level].length > 0)
+    .map((level) => `${formatCount(health[level].length)} ${partitionLabels[level]}`);
+  const failed = failures.length === 0 ? '' : ` (${failures.join(', ')})`;
   const distance = describeDistance(view);
   const layout = zones.length === 0 ? '' : ` · ${plural(zones.length, 'zone')}${distance}`;
   const located = client === undefined ? '' : ` · client ${describeLocation(client)}`;
-  return `${formatCount(upCount)} of ${formatCount(nodes.length)} nodes running${exception}${layout}${located} · ${formatCount(owners.length)} partitions · N=${n}, R=${r}, W=${w}${disks === undefined ? '' : describeDisks(disks)}`;
+  return `${formatCount(upCount)} of ${formatCount(nodes.length)} nodes running${exception}${layout}${located} · ${formatCount(owners.length)} partitions${failed} · N=${n}, R=${r}, W=${w}${disks === undefined ? '' : describeDisks(disks)}`;
 }
 
 /** Renders the activity log, newest entry first. */

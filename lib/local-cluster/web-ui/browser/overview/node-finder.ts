@@ -43,7 +43,7 @@ export function createNodeFinder(container: HTMLElement, choose: SelectNodes, re
   input.addEventListener('input', () => showTiles(TILE_COUNT));
   input.addEventListener('keydown', ({ key, shiftKey, ctrlKey, metaKey }) => {
     if (key !== 'Enter' || input.value.trim() === '' || matches.length === 0) return;
-    choose(targetIds(), shiftKey || ctrlKey || metaKey);
+    choose(targetIds(), shiftKey || ctrlKey || metaKey, { canDeselect: false });
   });
   addEventListener('keydown', (event) => {
     const isTyping = (event.target as Element).matches(
@@ -93,10 +93,11 @@ export function createNodeFinder(container: HTMLElement, choose: SelectNodes, re
       );
       arrange(shown.map(({ node }) => node.id));
       const fullLoad = fullLoadOf(view.nodes);
-      for (const { node, condition, faultyLinkCount } of shown) {
+      for (const { node, zone, condition, faultyLinkCount } of shown) {
         const hasClient = view.client?.isNode === true && view.client.name === node.id;
         const tile = tiles.get(node.id)!;
         tile.update(node, fullLoad, chosen.has(node.id), hasClient, faultyLinkCount);
+        setAttribute(tile.button, 'data-zone-name', zone);
         setAttribute(tile.swatch, 'class', `swatch is-${condition}`);
       }
       const overall = `Showing ${formatCount(shown.length)} of ${plural(all.length, 'node')}, unhealthy ones first.`;

@@ -14,8 +14,13 @@ import type { Point } from './geometry.ts';
  * Called when the user clicks a node, or a link between two nodes.
  *
  * @param hasModifierKey True if Shift, Ctrl or Meta was held, which keeps the current selection.
+ * @param options By default, nodes that are already selected are deselected.
  */
-export type SelectNodes = (ids: readonly string[], hasModifierKey: boolean) => void;
+export type SelectNodes = (
+  ids: readonly string[],
+  hasModifierKey: boolean,
+  options?: { readonly canDeselect: boolean },
+) => void;
 
 /**
  * The smallest radius at which a node is drawn in full detail. A smaller node gets smaller icons.
