@@ -102,8 +102,17 @@ export class LinkWatch {
       if (a.state === 'paused' || b.state === 'paused') return false;
       if (reports.some(({ verdict }) => verdict === 'down')) return true;
       // Failure detectors do not notice a block between nodes that rarely exchange messages.
-      return blocked.size > 0 && (blocked.has(keyOf(a.id, b.id)) || blocked.has(keyOf(b.id, a.id)));
+      return hasEitherDirection(blocked, a.id, b.id);
     };
+    const degraded = new Set(
+      faults.flatMap((fault) => (fault.type === 'link' ? keyOf(fault.from, fault.to) : [])),
+    );
+    // In a large cluster, most links are not probed, so a high response time may be long outdated.
+    // It then counts only if a failure detector or an injected fault confirms it.
+    const canBeSlow = ({ a, b, reports }: Pair): boolean =>
+      nodes.length <= ALL_LINKS_NODE_COUNT_MAX ||
+      reports.some(({ verdict }) => verdict === 'slow') ||
+      hasEitherDirection(degraded, a.id, b.id);
     const judge = (pair: Pair): LinkView => {
       const [a, b] = [pair.a.id, pair.b.id];
       const replyMs = worstMs(pair.reports, 'latestReplyMs');
@@ -113,7 +122,8 @@ export class LinkWatch {
       // Both the latest and the mean response time must be high. The latest alone would flag a
       // single outlier, and the mean decays slowly after a link heals.
       const steadyMs = Math.min(replyMs, worstMs(pair.reports, 'replyMs'));
-      const [isSlow, isCut] = [steadyMs - roundTripMs(a, b) >= slowMs, isDown(pair)];
+      const isSlow = canBeSlow(pair) && steadyMs - roundTripMs(a, b) >= slowMs;
+      const isCut = isDown(pair);
       const hasFault = (isSlow || isCut) && !recentPartitions.some((wasAcross) => wasAcross(a, b));
       return hasFault ? { ...link, isSlow, isCut } : link;
     };
@@ -181,6 +191,10 @@ export function findCutOff(
  */
 function lowerQuartile(numbers: readonly number[]): number {
   return Float64Array.from(numbers).sort()[numbers.length >> 2] ?? 0;
+}
+
+function hasEitherDirection(links: ReadonlySet<string>, a: string, b: string): boolean {
+  return links.size > 0 && (links.has(keyOf(a, b)) || links.has(keyOf(b, a)));
 }
 
 function keyOf(from: string, to: string): string {

@@ -26,14 +26,19 @@ test('web UI: the health of a partition counts the running replicas that can rea
 test('web UI: only the links in use are examined, and a slow node does not mark its peers', async (t) => {
   const nodes = ids.map((id, index) => {
     const peer = ids.at(index - 1)!;
-    const replyMs = [id, peer].includes('n200') ? 500 : 1;
-    const peers = [{ id: peer, verdict: 'up', replyMs, latestReplyMs: replyMs } as NamedPeerStats];
+    const verdict = peer === 'n200' ? 'slow' : 'up';
+    // Nothing confirms the response time that n250 has measured.
+    const replyMs = ['n200', 'n201', 'n250'].includes(id) ? 500 : 1;
+    const peers = [{ id: peer, verdict, replyMs, latestReplyMs: replyMs } as NamedPeerStats];
     return { id, state: 'running' as const, peers };
   });
   const sides = [zone.nodes, ids.slice(100)];
   const examined = new Set<string>();
   const links = await new LinkWatch({ counters: async () => [] }).read(nodes, {
-    faults: [{ type: 'partition', groups: sides }],
+    faults: [
+      { type: 'partition', groups: sides },
+      { type: 'link', from: 'n200', to: 'n199', settings: { latencyMs: 500 } },
+    ],
     sides,
     roundTripMs(a, b) {
       examined.add(`${a} ${b}`);
