@@ -33,6 +33,7 @@ import type { AntiEntropyCounters } from './maintenance/anti-entropy.ts';
 import type { CollectorCounters } from './maintenance/collector.ts';
 import type { GapCounters } from './maintenance/gap-repair.ts';
 import type { HandoffCounters } from './maintenance/hinted-handoff.ts';
+import { needsPolls } from './maintenance/poll-timer.ts';
 import type { ScrubCounters } from './maintenance/scrub.ts';
 import { NodeParts } from './node-parts.ts';
 import type { AdmissionStats } from './replica/admission.ts';
@@ -108,8 +109,9 @@ export class Node extends NodeParts implements Actor {
     );
     // Any member may have seen this store's last commit, unless it has just started too.
     const { isOpening } = this.options;
-    for (const peer of peers) {
-      if (!isOpening || this.detector.isMonitored(peer)) this.monitor.probe(context, peer);
+    // The first turn of a large cluster takes so long that the replies would make all peers look slow.
+    if (!isOpening || peers.every((peer) => this.detector.isMonitored(peer))) {
+      for (const peer of peers) this.monitor.probe(context, peer);
     }
     if (!isOpening) this.rejoinCheck.awaitProgress(context, peers);
     this.tasks.start(context);
@@ -131,8 +133,7 @@ export class Node extends NodeParts implements Actor {
       if (change !== null) this.monitor.report(context, change);
     }
     if (this.pollTimer.isQuiet && source !== context.self && !isHeartbeat(message.kind)) {
-      // The check of a GC round reaches every member, and leaves no work for a poll.
-      const isActivity = message.kind !== MessageKind.CollectCheck;
+      const isActivity = needsPolls(message.kind, this.ring.members.length);
       if (isActivity && this.pollTimer.onActivity(context)) this.detector.resume(context.nowMs);
     }
     switch (message.kind) {

@@ -1,7 +1,7 @@
 /**
  * The timer for a node's periodic poll, which checks the ring, the health of peers and the sleeping
  * background tasks. An active node polls every {@link POLL_MS}. A node that receives only
- * heartbeats becomes idle and polls about once a second, until any other message arrives.
+ * heartbeats becomes idle and polls about once a second, until a message {@link needsPolls}.
  *
  * Idle nodes align their polls to full seconds of their clocks. The nodes of a thread therefore
  * wake it together, and a hundred nodes cause no more wakeups than two.
@@ -9,7 +9,7 @@
  * Invariant: after its start, a node has exactly one timer for its next poll.
  */
 import type { Background } from '../../lib/core/config/background.ts';
-import { backgroundTimeout } from '../../lib/core/protocol/messages.ts';
+import { backgroundTimeout, MessageKind } from '../../lib/core/protocol/messages.ts';
 import type { Context, TimerId } from '../../lib/core/runtime/actor.ts';
 
 type Periods = Pick<
@@ -29,6 +29,26 @@ const IDLE_POLL_MS = 1000;
  * gives the host time to learn the state of the ring.
  */
 const ACTIVE_MS = 500;
+
+/** In a larger cluster, each node gets so few requests that its polls would cost more than they do. */
+const EAGER_MEMBER_COUNT_MAX = 16;
+
+/** Returns true if a message other than a heartbeat makes its recipient active. */
+export function needsPolls(kind: MessageKind, memberCount: number): boolean {
+  switch (kind) {
+    // The check of a GC round reaches every member, and leaves no work for a poll.
+    case MessageKind.CollectCheck:
+      return false;
+    // No request waits for a peer after these. Polls only start any background work sooner.
+    case MessageKind.DirectPut:
+    case MessageKind.NodeRead:
+    case MessageKind.ReplicaGet:
+    case MessageKind.MemberStatus:
+      return memberCount <= EAGER_MEMBER_COUNT_MAX;
+    default:
+      return true;
+  }
+}
 
 export class PollTimer {
   /** True if the node has received only heartbeats since the last poll. */
