@@ -14,6 +14,7 @@ import { shareOf } from '../../lib/api/client/host-read-caches.ts';
 import type { NodeStatus } from '../../lib/api/client/node-health.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { runDetached } from '../../lib/core/base/async-context.ts';
+import { memoize } from '../../lib/core/base/memoize.ts';
 import { clusterQuorums, currentQuorums } from '../../lib/core/config/replication.ts';
 import { decodeError } from '../../lib/core/error-serialization.ts';
 import { adviceOf, problemOf, quote, RingletError } from '../../lib/core/errors.ts';
@@ -39,6 +40,8 @@ import { isDiskError, isStoreLoss, type StartedNode } from './first-start.ts';
 import type { HostedNode, HostParts } from './host-state.ts';
 import type { StoreMigrations } from './store-migrations.ts';
 import { isThreadGone, type Thread } from './thread-fleet.ts';
+
+const encodeOnce = memoize(encodeMembershipState);
 
 interface NodeSupervisorOptions extends HostParts {
   readonly storeSettings: Partial<StoreSettings>;
@@ -168,7 +171,7 @@ export class NodeSupervisor {
     const started = thread.control.call('startNode', {
       ...store,
       corruption,
-      membership: encodeMembershipState(latest),
+      membership: encodeOnce(latest),
       arePaused: areTransfersPaused,
       down: isOpening ? [] : this.downNodes.filter((other) => other !== address),
       isBehind: disk !== null && redundancy.mustCatchUp(disk),

@@ -60,7 +60,7 @@ export function* openNode(
   const { address } = start.node;
   const { task, rings, needsOtherThread } = environment;
   const isSuspect = start.isSuspect || isSecond;
-  const memory = memoryOf(start.memory, address);
+  const memory = memoryOf(start.memory, address, environment.nodeCount());
   // The node would otherwise clear its cache in one step, which blocks the thread's other nodes.
   if (memory?.copies) yield* memory.copies.clearSteps();
   const store = yield* openStoreSteps({

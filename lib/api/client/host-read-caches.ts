@@ -105,11 +105,12 @@ export function shareOf({ gate, copies }: SharedMemory, node: ActorAddress): Sha
 export function memoryOf(
   memory: SharedMemory | null,
   node: ActorAddress,
+  nodeCount = 1,
 ): { readonly gate: ReadGate; readonly copies: ReadCache | null } | null {
   if (memory === null) return null;
   const copies = memory.copies.get(node);
   return {
     gate: new ReadGate(memory.gate),
-    copies: copies === undefined ? null : new ReadCache(copies, node),
+    copies: copies === undefined ? null : new ReadCache(copies, node, nodeCount),
   };
 }

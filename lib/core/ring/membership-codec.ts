@@ -20,9 +20,14 @@ export function encodeMembershipState(state: MembershipState): Uint8Array<ArrayB
   return writer.take();
 }
 
+/** All nodes start from and report the same state, so they share one immutable copy. */
+let lastDecoded: { readonly bytes: Uint8Array; readonly state: MembershipState } | null = null;
+
 /** @throws {MalformedError} */
 export function decodeMembershipState(bytes: Uint8Array): MembershipState {
-  return readState(new ByteReader(bytes));
+  if (lastDecoded === null || !equalBytes(lastDecoded.bytes, bytes))
+    lastDecoded = { bytes: new Uint8Array(bytes), state: readState(new ByteReader(bytes)) };
+  return lastDecoded.state;
 }
 
 export function encodeMembershipRecord({ state, plan }: MembershipRecord): Uint8Array<ArrayBuffer> {

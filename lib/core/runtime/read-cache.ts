@@ -99,6 +99,8 @@ const LAP_FRACTION_MIN = 1 / 16;
 
 /** The maximum number of key groups for which a node tracks the last write. */
 const WRITE_GROUP_COUNT_MAX = 16_384;
+/** The same limit for all nodes together. Each of many nodes has few writes that await an fsync. */
+const TOTAL_WRITE_GROUP_COUNT_MAX = 16 * WRITE_GROUP_COUNT_MAX;
 
 const CLEAR_STEP_WORDS = 1024 * SET_WORDS;
 
@@ -157,6 +159,7 @@ export class ReadCache {
   private readonly words: Int32Array;
   private readonly bytes: Uint8Array;
   private readonly setCount: number;
+  private readonly groupCountMax: number;
   private readonly logStart: number;
   private readonly logWords: number;
   /**
@@ -179,8 +182,12 @@ export class ReadCache {
   /** True if no entry has been added since {@link clearSteps}. */
   private isCleared = false;
 
-  constructor(buffer: SharedArrayBuffer, node: ActorAddress) {
+  constructor(buffer: SharedArrayBuffer, node: ActorAddress, nodeCount = 1) {
     this.node = node;
+    this.groupCountMax = Math.min(
+      WRITE_GROUP_COUNT_MAX,
+      Math.floor(TOTAL_WRITE_GROUP_COUNT_MAX / nodeCount),
+    );
     this.buffer = buffer;
     // Without a fixed length, views of a growable buffer are slower.
     this.words = new Int32Array(buffer, 0, buffer.byteLength / 4);
@@ -218,7 +225,7 @@ export class ReadCache {
   }
 
   private get writeGroups(): Int32Array {
-    this.lastWrites ??= new Int32Array(Math.min(this.setCount, WRITE_GROUP_COUNT_MAX));
+    this.lastWrites ??= new Int32Array(Math.min(this.setCount, this.groupCountMax));
     return this.lastWrites;
   }
 
