@@ -41,7 +41,7 @@ export function checkLastSession(
   options: NodeStoreOptions,
   meta: StoreMeta,
   mark: HighWaterMark | null,
-  found: Pick<FoundStore, 'lastNumber' | 'damagedCount'>,
+  found: Pick<FoundStore, 'lastNumber' | 'damagedCount' | 'isCorrupt'>,
 ): OpenReport {
   const { path, bootId, isSuspect = false, note = null } = options;
   const { hasPeers = true, acceptsPowerLoss = false } = options;

@@ -73,6 +73,8 @@ export interface FoundStore {
   readonly note?: RecordedState | null;
   /** False if a file of the write-ahead log is missing. @default true */
   readonly hasLogs?: boolean;
+  /** True if the SQLite file is corrupt, and is being salvaged. @default false */
+  readonly isCorrupt?: boolean;
 }
 
 /**
@@ -138,13 +140,15 @@ export function classifyFoundStore(found: FoundStore): OpenReport {
   return { status: found.meta.isClean ? 'opened' : 'recovered', detail: '' };
 }
 
-type Witnessed = Pick<FoundStore, 'highWaterMark' | 'note' | 'meta' | 'lastNumber' | 'hasLogs'>;
+type Witnessed = Pick<FoundStore, 'highWaterMark' | 'note' | 'meta' | 'lastNumber'> &
+  Partial<FoundStore>;
 
 /** Returns the mark or `cluster.json` entry that would show a loss, or `null` if there is none. */
 export function evidenceOf(found: Witnessed): HighWaterMark | RecordedState | null {
-  return isBehindRecordedState(found) || isIncompleteCopy(found)
-    ? found.note!
-    : found.highWaterMark;
+  const { highWaterMark, note = null, damagedCount = 0, isCorrupt = false } = found;
+  if (isBehindRecordedState(found) || isIncompleteCopy(found)) return note;
+  // A fault that has hit both the mark and another file may also have taken the end of the log.
+  return highWaterMark ?? (isCorrupt || damagedCount > 0 ? note : null);
 }
 
 /** Returns true if only the SQLite file of an unclosed store is left, as in a backup by SQLite's tools. */

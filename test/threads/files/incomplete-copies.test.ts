@@ -45,6 +45,16 @@ for (const nodes of [1, 3]) {
     await t.throwsAsync(Cluster.open(options), { code: 'RINGLET_STORE_ROLLED_BACK' });
   });
 
+  test.serial(`${nodes} corrupt stores do not open without their marks`, async (t) => {
+    const options = await copyOpenCluster(t, nodes, 2, /\.(json|db|db-wal|db-log.)$/);
+    for (const name of fs.readdirSync(options.dataDir)) {
+      const file = path.join(options.dataDir, name);
+      if (name.endsWith('.db')) fs.writeFileSync(file, Buffer.alloc(16), { flag: 'r+' });
+      if (name.includes('.db-log')) fs.truncateSync(file);
+    }
+    await t.throwsAsync(Cluster.open(options), { code: 'RINGLET_STORE_ROLLED_BACK' });
+  });
+
   test.serial(`${nodes} closed stores without their marks open with a warning`, async (t) => {
     const options = { dataDir: temporaryFolder(t), nodes, threads: 0, partitions: 8 };
     {

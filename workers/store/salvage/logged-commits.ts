@@ -67,7 +67,11 @@ export function* readLoggedCommits(
   const found = yield* replay(yield* log.read(after, durableNumber), after, index);
   const { lastNumber } = found;
   const damagedCount = found.damagedCount + (pages.meta === null ? corruptCount : 0);
-  const report = checkLastSession(options, old, mark, { lastNumber, damagedCount });
+  const report = checkLastSession(options, old, mark, {
+    lastNumber,
+    damagedCount,
+    isCorrupt: true,
+  });
   return {
     index,
     rollback: report.status === 'rolled-back' ? report : null,
