@@ -16,6 +16,7 @@ import { directWriteMutants } from './gallery/direct-writes.ts';
 import { diskMutants } from './gallery/disks.ts';
 import { fsyncMutants } from './gallery/fsyncs.ts';
 import { gapMutants } from './gallery/gaps.ts';
+import { gossipMutants } from './gallery/gossip.ts';
 import { hintMutants } from './gallery/hints.ts';
 import { indexCountMutants } from './gallery/index-counts.ts';
 import { jobMutants } from './gallery/jobs.ts';
@@ -47,6 +48,7 @@ export const gallery: readonly Mutant[] = [
   ...deleteMutants,
   ...antiEntropyMutants,
   ...ringMutants,
+  ...gossipMutants,
   ...mapMutants,
   ...indexCountMutants,
   ...passMutants,

@@ -54,7 +54,7 @@ const POLL_MS = 50;
  * @returns `false` if `durationMs` elapses or the run ends first
  */
 export function waitFor(
-  { world, isOver }: SharedRun,
+  { world, isOver }: Pick<SharedRun, 'world' | 'isOver'>,
   durationMs: number,
   condition: () => boolean,
 ): boolean {

@@ -20,7 +20,8 @@
  *    fails instead (`lost-disk.ts`).
  *
  * A plan with zone latency is first checked without any faults (`healthy-zones.ts`). Each run ends
- * with outages of a minority in a separate cluster (`availability/`).
+ * with outages of a minority in a separate cluster (`availability/`). A plan with more than nine nodes
+ * also checks failure detection and gossip in a large cluster (`large-cluster.ts`).
  *
  * The oracle and the other checkers are in `lib/sim/checkers/`.
  *
@@ -53,6 +54,7 @@ import { type NodeEvent, World, type WorldObserver, type WorldOptions } from '..
 import { checkAvailability } from './availability/availability.ts';
 import { checkHealthyZones } from './healthy-zones.ts';
 import { checkIsolatedNode } from './isolated-node.ts';
+import { checkLargeCluster } from './large-cluster.ts';
 import { checkLiveness } from './liveness.ts';
 import { checkLostDisk } from './lost-disk.ts';
 import { MapSessions, mapPartitionsOf, mapSessionsOf } from './map-sessions.ts';
@@ -309,6 +311,7 @@ class Run {
     if (hasDisks(plan)) checkLostDisk(last, maps);
     else checkLiveness(last);
     if (!this.isOver) checkAvailability(shared);
+    if (!this.isOver) checkLargeCluster(shared);
   }
 
   /** Runs one round of the workloads under fault injection, and then heals all faults. */
