@@ -460,9 +460,10 @@ export class Node extends NodeParts implements Actor {
     return this.idOf(this.options.address);
   }
 
-  /** The health of all other nodes, as this node sees it. */
+  /** The health of the peers that this node has dealt with. It considers all others healthy. */
   get peers(): readonly NamedPeerStats[] {
-    return this.detector.stats().map((stats) => ({
+    const hasHints = (peer: ActorAddress) => this.hints.count > 0 && this.hints.countFor(peer) > 0;
+    return this.detector.stats(hasHints).map((stats) => ({
       id: this.idOf(stats.peer),
       hintCount: this.hints.countFor(stats.peer),
       ...stats,

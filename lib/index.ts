@@ -5,6 +5,7 @@
 // This reference provides the types of `node:worker_threads`, regardless of the application's
 // tsconfig.json.
 /// <reference types="node" preserve="true" />
+
 import { AsyncResource } from 'node:async_hooks';
 import type { MessagePort } from 'node:worker_threads';
 import type { BackupOptions, BackupResult } from '../workers/host/cluster-backup.ts';
@@ -19,6 +20,7 @@ import { preloadServices, registerService } from '../workers/transport/load-serv
 import type { LatencyReport, RequestLatencies } from '../workers/transport/request-latencies.ts';
 import type { NodeStats, ThreadStats } from '../workers/transport/thread-messages.ts';
 import { RunningCluster } from './api/cluster/cluster.ts';
+import { peerFiller } from './api/cluster/peer-stats.ts';
 import { bindContext, enableAsyncContext } from './core/base/async-context.ts';
 import { checkInteger, readOptions } from './core/base/check.ts';
 import { formatMetrics, type MetricFamily } from './core/base/metric-text.ts';
@@ -257,7 +259,11 @@ export class Cluster extends RunningCluster<NodeStats> {
     };
     this.backUp = (name, options) => opened.host.backUp(name, options);
     this.requests = opened.latencies;
-    this.readStats = () => opened.host.stats();
+    this.readStats = async () => {
+      const threads = await opened.host.stats();
+      const fill = peerFiller(opened.host);
+      return threads.map((thread) => ({ ...thread, nodes: thread.nodes.map(fill) }));
+    };
     this.readDisks = () => opened.host.diskReport();
     opened.listeners.add((event) => this.dispatch(event));
   }

@@ -563,13 +563,11 @@ export class FailureDetector extends PeerTable<MonitoredPeer> {
 
   // -------------------------------------------------------------- reporting statistics about peers
 
-  /** Returns the statistics of the peers that this node has measured or judged, in address order. */
-  stats(): PeerStats[] {
+  /** Returns the statistics of the peers that were measured, judged or are wanted, in address order. */
+  stats(isWanted: (peer: ActorAddress) => boolean = () => false): PeerStats[] {
     return this.members
-      .filter(
-        (peer) =>
-          peer !== this.options.self && (this.find(peer) ?? this.statuses[peer]) !== undefined,
-      )
+      .filter((peer) => (this.find(peer) ?? this.statuses[peer]) !== undefined || isWanted(peer))
+      .filter((peer) => peer !== this.options.self)
       .map((peer) => this.statsOf(peer));
   }
 

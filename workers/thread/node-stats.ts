@@ -1,5 +1,6 @@
 /** Collects the statistics and the state of a node, which its thread reports to the host. */
 
+import type { NamedPeerStats } from '../../actors/node.ts';
 import { type MemoryUse, sumMemoryUse } from '../../lib/core/base/memory-use.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import type { NodeStore } from '../store/node-store.ts';
@@ -18,12 +19,24 @@ export function statsOf(cell: NodeCell): NodeStats {
     mailboxWaitedMs: cell.mailbox.waitedMs,
     mailboxRefusedCount: cell.mailbox.rejectedCount,
     expiredCount: cell.mailbox.expiredCount,
-    peers: actor.peers,
+    peers: actor.peers.map(shareIfEqual),
     background: actor.background,
     counters: actor.counters,
     transfers: actor.transfers.list(),
     store: cell.store.stats(),
   };
+}
+
+/** The last entry without measurements that a node of this thread has reported for each peer. */
+const unmeasured: NamedPeerStats[] = [];
+
+/** Nearly all nodes report the same about a peer that has stopped, and a shared entry is cloned only once. */
+function shareIfEqual(entry: NamedPeerStats): NamedPeerStats {
+  if (entry.replyMs !== null) return entry;
+  const last = unmeasured[entry.peer];
+  let field: keyof NamedPeerStats;
+  for (field in entry) if (entry[field] !== last?.[field]) unmeasured[entry.peer] = entry;
+  return unmeasured[entry.peer]!;
 }
 
 /** @param isWorker False on the application's thread, whose heap is not part of the budget. */

@@ -17,7 +17,6 @@ import type { NodeZones } from '../../lib/core/network/network.ts';
 import type { VerdictEvent } from '../../lib/core/network/observers.ts';
 import type { NetworkCommand } from '../../lib/core/network/rules.ts';
 import type { RangeName } from '../../lib/core/protocol/messages.ts';
-import type { MembershipState } from '../../lib/core/ring/membership.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import type { NodeCondition } from '../../lib/core/runtime/disk-redundancy.ts';
 import type { CloseProgress } from '../../lib/core/runtime/host.ts';
@@ -218,7 +217,10 @@ export interface NodeStats {
    * The number of requests that were dropped because they timed out before the node processed them.
    */
   readonly expiredCount: number;
-  /** This node's view of the health of each other node. */
+  /**
+   * This node's view of the health of each other node. A node measures only eight neighbors and the
+   * peers that it sends requests to. It considers the others up unless they have stopped.
+   */
   readonly peers: readonly NamedPeerStats[];
   /** The state of the throttle that limits the node's background work. */
   readonly background: AdmissionStats;

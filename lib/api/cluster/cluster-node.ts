@@ -8,6 +8,7 @@ import type { HostTime } from '../../core/base/time.ts';
 import { checkDiskDelay } from '../../core/config/disk-delay.ts';
 import type { Durability } from '../../core/config/durability.ts';
 import type { ClusterHost } from '../../core/runtime/host.ts';
+import { peerFiller } from './peer-stats.ts';
 
 /** The part of a thread's statistics that holds the statistics of its nodes. */
 export interface HostThreadStats<NodeStats> {
@@ -165,7 +166,8 @@ export class ClusterNode<NodeStats> {
   /** Returns the node's gauges and its counters since it started, or `null` while it is down. */
   async stats(): Promise<NodeStats | null> {
     const nodes = (await this.host.stats()).flatMap((thread) => thread.nodes);
-    return nodes.find((node) => (node as { address?: unknown }).address === this.address) ?? null;
+    const own = nodes.find((node) => (node as { address?: unknown }).address === this.address);
+    return own === undefined ? null : peerFiller(this.host)(own);
   }
 
   [inspect](): string {

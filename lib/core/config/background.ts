@@ -14,7 +14,7 @@ export interface Background {
   readonly probeMs: number;
   /**
    * The time in milliseconds without any message from a node after which it gets a health probe.
-   * Clusters of more than nine nodes wait longer.
+   * Each node probes eight neighbors. Clusters of more than nine nodes wait up to eight times longer.
    *
    * @default 1000
    */

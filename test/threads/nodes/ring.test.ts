@@ -7,7 +7,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { RingPlan } from '../../../lib/api/cluster/ring/ring-plan.ts';
 import type { RingTransfer } from '../../../lib/api/cluster/ring/ring-progress.ts';
 import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
-import { connect, string } from '../../../lib/index.ts';
+import { Cluster, connect, string } from '../../../lib/index.ts';
 import { openThreads, type ThreadCluster } from '../../helpers/cluster/cluster-threads.ts';
 import {
   CrashedCluster,
@@ -276,3 +276,17 @@ test.serial(
     t.like(cluster.config.replication, { n: 3, r: 1, w: 1 });
   },
 );
+
+test('the statistics of a large cluster list all peers of each node', async (t) => {
+  await using cluster = await Cluster.open({ nodes: 20, durability: 'memory' });
+  const [first, killed] = [cluster.nodeIds[0]!, cluster.nodeIds[10]!];
+  await cluster.node(killed).kill();
+  const nodes = (await cluster.stats()).flatMap((thread) => thread.nodes);
+  for (const { id, peers } of [...nodes, (await cluster.node(first).stats())!]) {
+    t.deepEqual(
+      peers.map((peer) => peer.id),
+      cluster.nodeIds.filter((other) => other !== id),
+    );
+    t.is(new Set(peers.map((peer) => Object.keys(peer).join())).size, 1);
+  }
+});
