@@ -248,7 +248,7 @@ export class NodeParts {
       },
       this.steps,
     );
-    this.pollTimer = new PollTimer(background);
+    this.pollTimer = new PollTimer(background, ring);
 
     // Build the components that handle messages from other members.
     const { coordinator, handoff, tasks, rejoinCheck } = this;

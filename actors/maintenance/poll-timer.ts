@@ -10,6 +10,7 @@
  */
 import type { Background } from '../../lib/core/config/background.ts';
 import { backgroundTimeout, MessageKind } from '../../lib/core/protocol/messages.ts';
+import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context, TimerId } from '../../lib/core/runtime/actor.ts';
 
 type Periods = Pick<
@@ -19,6 +20,13 @@ type Periods = Pick<
 
 /** The interval at which an active node checks the ring, its peers and its background tasks. */
 const POLL_MS = 50;
+/**
+ * Hundreds of active nodes would spend more of their shared threads on polls than on requests, so the
+ * interval grows by {@link POLL_MS} for this many members.
+ */
+const MEMBERS_PER_POLL_STEP = 128;
+/** With a longer interval, the failure detector would assume that its own node was paused. */
+const POLL_MS_MAX = 200;
 /**
  * The poll interval of a node that receives only heartbeats, unless one of its configured
  * background intervals is shorter.
@@ -54,11 +62,13 @@ export class PollTimer {
   /** True if the node has received only heartbeats since the last poll. */
   isQuiet = false;
   private readonly idlePollMs: number;
+  private readonly ring: Pick<RingView, 'members'>;
   private timer: TimerId | null = null;
   private lastActiveMs = 0;
   private isIdle = false;
 
-  constructor(periods: Periods) {
+  constructor(periods: Periods, ring: Pick<RingView, 'members'>) {
+    this.ring = ring;
     const { gossipMs, idleProbeMs, antiEntropyMs, collectMs, scrubPeriodMs } = periods;
     const leastMs = Math.min(gossipMs, idleProbeMs, antiEntropyMs, collectMs, scrubPeriodMs);
     this.idlePollMs = Math.max(POLL_MS, Math.min(IDLE_POLL_MS, leastMs));
@@ -73,7 +83,7 @@ export class PollTimer {
     if (!this.isIdle) return false;
     this.isIdle = false;
     if (this.timer !== null) context.cancel(this.timer);
-    this.setTimer(context, POLL_MS);
+    this.setTimer(context, this.activePollMs);
     return true;
   }
 
@@ -86,7 +96,15 @@ export class PollTimer {
     if (!this.isQuiet || !canIdle) this.lastActiveMs = nowMs;
     this.isQuiet = true;
     this.isIdle = nowMs - this.lastActiveMs >= ACTIVE_MS;
-    this.setTimer(context, this.isIdle ? delayToNextMultiple(wallMs, this.idlePollMs) : POLL_MS);
+    this.setTimer(
+      context,
+      this.isIdle ? delayToNextMultiple(wallMs, this.idlePollMs) : this.activePollMs,
+    );
+  }
+
+  private get activePollMs(): number {
+    const stepCount = Math.max(1, Math.ceil(this.ring.members.length / MEMBERS_PER_POLL_STEP));
+    return Math.min(stepCount * POLL_MS, POLL_MS_MAX, this.idlePollMs);
   }
 
   private setTimer(context: Context, delayMs: number): void {

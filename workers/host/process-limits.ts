@@ -15,7 +15,7 @@ const ADVISED_NODE_FILE_COUNT = 20;
 const ADVISED_BASE_FILE_COUNT = 1024;
 
 const MIB = 2 ** 20;
-/** Even an empty node needs this much memory. */
+/** Even an empty node needs this much memory, including the headroom of its heap. */
 const NODE_BYTES_MIN = MIB / 4;
 const ADVISED_NODE_BYTES = 2 * MIB;
 const ADVISED_BASE_BYTES = 256 * MIB;
