@@ -26,6 +26,12 @@ import type { FsyncScheduler } from '../wal/fsync-scheduler.ts';
  * slow the first requests.
  */
 const SCRUB_DELAY_MS = 1000;
+/**
+ * Nodes become idle together, and the fsyncs of hundreds of cleanups would delay the next request.
+ * Each further group of nodes therefore waits a fraction of `idleMs` longer.
+ */
+const IDLE_GROUP_SIZE = 32;
+const IDLE_GROUP_FRACTION = 1 / 4;
 
 /** The dependencies that a node gets from its thread. */
 export interface NodeEnvironment {
@@ -93,6 +99,8 @@ export function storeOptionsFor(
   { task, nodeCount, fsyncScheduler, onProgress, onSalvageProgress, storeOptions }: NodeEnvironment,
 ): NodeStoreOptions {
   const { config, clusterId, bootId } = task;
+  const idleGroup = Math.floor((node.address % nodeCount()) / IDLE_GROUP_SIZE);
+  const periodMs = config.background.idleMs * (1 + idleGroup * IDLE_GROUP_FRACTION);
   return {
     path: node.storePath,
     markPath: node.markPath,
@@ -108,7 +116,7 @@ export function storeOptionsFor(
     nodeCount,
     createIncarnation: () => drawIncarnation(random),
     bootId,
-    idle: { periodMs: config.background.idleMs, now: () => performance.now() },
+    idle: { periodMs, now: () => performance.now() },
     isSuspect,
     onProgress,
     fsyncScheduler,

@@ -283,7 +283,8 @@ export class WriteAheadLog implements FsyncListener {
   private isOtherNeeded(checkpointedNumber: number): boolean {
     const { other } = this;
     if (this.isHeldForBackup || other.lastNumber > checkpointedNumber) return true;
-    return other.lastNumber > this.followedNumber();
+    // Reading the slots lists a directory with a file for each node, which an empty log can skip.
+    return other.lastNumber > 0 && other.lastNumber > this.followedNumber();
   }
 
   /** True until all requested fsyncs have succeeded. */

@@ -38,6 +38,8 @@ const YIELD_MS = 5;
  * of its schedule always pauses this long, because it also competes with requests for the disk.
  */
 const PAUSE_MS_MAX = 20;
+/** The most stores that run a full batch between two turns, because a request may arrive meanwhile. */
+const STORE_COUNT_MAX = 8;
 
 /** The operations of the turn runner that the scheduler uses. */
 interface Runner {
@@ -69,6 +71,8 @@ export class BackgroundScheduler {
   private readyMs = 0;
   /** The end of the last slice of each kind. */
   private readonly endMs: Record<WorkKind, number> = { store: 0, steps: 0 };
+  /** The position among the awake nodes at which {@link runAll} continues. */
+  private firstIndex = 0;
 
   constructor(runner: Runner) {
     this.runner = runner;
@@ -112,12 +116,22 @@ export class BackgroundScheduler {
     return this.nextSlice(nowMs)?.dueMs ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Runs the steps that are still waiting, and one batch of each store's work. */
+  /** Runs the steps that are still waiting, and one batch of each of the next stores with work. */
   private runAll(nowMs: number, wallMs: number): number {
+    const { awake } = this.runner;
+    const { firstIndex } = this;
+    this.firstIndex = 0;
     let dueMs = Number.POSITIVE_INFINITY;
-    for (const cell of this.runner.awake) {
+    let storeCount = 0;
+    for (let offset = 0, { length } = awake; offset < length; offset++) {
+      const index = (firstIndex + offset) % length;
+      const cell = awake[index]!;
       while (cell.hasStep) this.runner.runStep(cell, nowMs, wallMs);
       if (cell.state !== 'running' || !cell.hasStoreWork) continue;
+      if (++storeCount > STORE_COUNT_MAX) {
+        this.firstIndex = index;
+        return nowMs;
+      }
       this.runner.maintain(cell);
       if (cell.hasStoreWork || cell.hasStep) dueMs = nowMs;
     }
