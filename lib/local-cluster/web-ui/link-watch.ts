@@ -45,7 +45,15 @@ const noConditions: LinkConditions = { faults: [], sides: [], roundTripMs: () =>
  */
 const RECOVERY_READ_COUNT = 15;
 
+/**
+ * The number of consecutive reads for which a link must be faulty to appear in the overview. One stall
+ * of a thread would otherwise mark hundreds of nodes, and hide those that have failed.
+ */
+const PERSISTENT_READ_COUNT = 3;
+
 export class LinkWatch {
+  /** For each faulty link of a large cluster, the number of consecutive reads that found it faulty. */
+  private faultyReadCounts: ReadonlyMap<string, number> = new Map();
   /** The faults at the previous read, as JSON. */
   private faults = '[]';
   /** For each recent read, a function that tells whether a partition separated two nodes. */
@@ -131,7 +139,15 @@ export class LinkWatch {
       .filter(({ a, b }) => nodes.length <= DIAGRAM_NODE_COUNT_MAX || !isAcross(a.id, b.id))
       .map(judge);
     if (nodes.length <= ALL_LINKS_NODE_COUNT_MAX) return links;
-    return links.filter(isFaulty);
+    const faulty = links.filter(isFaulty);
+    return nodes.length <= DIAGRAM_NODE_COUNT_MAX ? faulty : this.keepPersistent(faulty);
+  }
+
+  private keepPersistent(faulty: readonly LinkView[]): LinkView[] {
+    const keys = faulty.map(({ nodes }) => keyOf(...nodes));
+    const counts = new Map(keys.map((key) => [key, (this.faultyReadCounts.get(key) ?? 0) + 1]));
+    this.faultyReadCounts = counts;
+    return faulty.filter((_, index) => counts.get(keys[index]!)! >= PERSISTENT_READ_COUNT);
   }
 }
 

@@ -34,17 +34,21 @@ test('web UI: only the links in use are examined, and a slow node does not mark 
   });
   const sides = [zone.nodes, ids.slice(100)];
   const examined = new Set<string>();
-  const links = await new LinkWatch({ counters: async () => [] }).read(nodes, {
-    faults: [
-      { type: 'partition', groups: sides },
-      { type: 'link', from: 'n200', to: 'n199', settings: { latencyMs: 500 } },
-    ],
-    sides,
-    roundTripMs(a, b) {
-      examined.add(`${a} ${b}`);
-      return 0;
-    },
-  });
+  const watch = new LinkWatch({ counters: async () => [] });
+  const read = () =>
+    watch.read(nodes, {
+      faults: [
+        { type: 'partition', groups: sides },
+        { type: 'link', from: 'n200', to: 'n199', settings: { latencyMs: 500 } },
+      ],
+      sides,
+      roundTripMs(a, b) {
+        examined.add(`${a} ${b}`);
+        return 0;
+      },
+    });
+  t.deepEqual([await read(), await read()], [[], []], 'a brief fault is not shown');
+  const links = await read();
   t.true(examined.size <= ids.length);
   t.deepEqual(
     links.map((link) => link.nodes.join()),

@@ -270,7 +270,7 @@ export function createActionBar(
 
 function describeSelection(ids: readonly string[], zones: readonly Zone[]): string {
   if (ids.length > LIST_LENGTH_MAX)
-    return `${plural(ids.length, 'node')}: ${nameNodes(ids, zones)}`;
+    return plural(ids.length, 'node') + (zones.length > 0 ? `: ${nameNodes(ids, zones)}` : '');
   if (zones.length === 0) return `${ids.length > 1 ? 'Nodes' : 'Node'} ${ids.join(', ')}`;
   return zones.map(({ name, nodes }) => `${name} (${nodes.join(', ')})`).join(', ');
 }

@@ -2,6 +2,8 @@
  * Assembles the web UI. It passes each cluster view to the components, tracks the selected nodes,
  * and sends actions to the cluster.
  */
+
+import { LIST_LENGTH_MAX } from '../../../core/base/short-list.ts';
 import { messageOf } from '../../../core/errors.ts';
 import { type Action, codeOf } from '../actions.ts';
 import type { ActivityEntry } from '../activity-log.ts';
@@ -141,7 +143,9 @@ function summaryOf(view: ClusterView): string {
   const { n, r, w } = view.replication;
   const upCount = nodes.filter(({ state }) => state === 'running').length;
   const cutOff = nodes.filter((node) => stateOf(node) === 'isolated').map(({ id }) => id);
-  const exception = cutOff.length === 0 ? '' : ` (isolated: ${nameNodes(cutOff, zones)})`;
+  const isolated =
+    cutOff.length > LIST_LENGTH_MAX ? formatCount(cutOff.length) : nameNodes(cutOff, zones);
+  const exception = cutOff.length === 0 ? '' : ` (isolated: ${isolated})`;
   const health = partitionsByHealth(view);
   const failures = (['no-majority', 'offline'] as const)
     .filter((level) => health[level].length > 0)
