@@ -264,6 +264,7 @@ export class NodeParts {
       // The Merkle trees show immediately whether the node has any records. Asking the store would
       // scan all deleted rows that are still in its table.
       isEmpty: () => hints.count === 0 && trees.isEmpty(partitionCount) && coordinator.isIdle,
+      onActivity: (context) => this.onActivity(context),
       onViewChanged: this.onRingChanged,
     });
     this.server = new ReplicaServer({
@@ -334,7 +335,12 @@ export class NodeParts {
     context.backgroundShare = this.admission.fraction(context.nowMs);
     const isSettled = !context.isWaiting && this.gossip.isSettled;
     if (!context.isWaiting) this.readCache?.open(this.ring.ring.epoch, isSettled);
-    this.pollTimer.scheduleNext(context, isSettled && isStable);
+    const canIdle = !context.isWaiting && isStable && this.gossip.canIdle(context.nowMs);
+    this.pollTimer.scheduleNext(context, canIdle);
+  }
+
+  protected onActivity(context: Context): void {
+    if (this.pollTimer.onActivity(context)) this.detector.resume(context.nowMs);
   }
 
   private readonly onRingChanged = (context: Context): void => {

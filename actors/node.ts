@@ -133,8 +133,7 @@ export class Node extends NodeParts implements Actor {
       if (change !== null) this.monitor.report(context, change);
     }
     if (this.pollTimer.isQuiet && source !== context.self && !isHeartbeat(message.kind)) {
-      const isActivity = needsPolls(message.kind, this.ring.members.length);
-      if (isActivity && this.pollTimer.onActivity(context)) this.detector.resume(context.nowMs);
+      if (needsPolls(message.kind, this.ring.members.length)) this.onActivity(context);
     }
     switch (message.kind) {
       // Client requests, and the replicas' replies to this node's coordinator.

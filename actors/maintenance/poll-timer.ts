@@ -47,6 +47,9 @@ export function needsPolls(kind: MessageKind, memberCount: number): boolean {
     // The check of a GC round reaches every member, and leaves no work for a poll.
     case MessageKind.CollectCheck:
       return false;
+    // Gossip makes the node active only if the state gives it work.
+    case MessageKind.GossipState:
+      return false;
     // No request waits for a peer after these. Polls only start any background work sooner.
     case MessageKind.DirectPut:
     case MessageKind.NodeRead:

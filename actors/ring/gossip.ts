@@ -57,6 +57,8 @@ interface GossipOptions {
   readonly hasAll: (context: Context) => boolean;
   /** Returns true if the node stores neither records nor hints. */
   readonly isEmpty: () => boolean;
+  /** Called when the node must tick soon, even if it is idle. */
+  readonly onActivity: (context: Context) => void;
   /** Called when the node switches to another view of the ring. */
   readonly onViewChanged: (context: Context) => void;
 }
@@ -68,6 +70,8 @@ const BROADCAST_MS = 50;
  * persists and pushes it is therefore constant.
  */
 const BATCH_MS_PER_MEMBER = 10;
+/** An idle node ticks about this often, so it must stay active for a batch that is due sooner. */
+const IDLE_TICK_MS = 1000;
 
 export class Gossip {
   /** The ring that this node uses to route its requests. */
@@ -117,6 +121,13 @@ export class Gossip {
   /** True if this node knows of no ring change in progress. */
   get isSettled(): boolean {
     return this.membership.isSettled;
+  }
+
+  /** True if the node needs no frequent ticks, because only a message can advance the membership. */
+  canIdle(nowMs: number): boolean {
+    if (this.isSettled) return true;
+    const isDueSoon = this.batchDueMs !== null && this.batchDueMs - nowMs < IDLE_TICK_MS;
+    return this.membership.isAwaitingOthers && !this.hasUpdates && !isDueSoon;
   }
 
   get record(): MembershipRecord {
@@ -220,6 +231,7 @@ export class Gossip {
     context.probe.sometimes('gossip: a peer has a newer membership', isChanged);
     const needsAnswer = message.wantsAnswer && !this.membership.isSumOf(update);
     this.advance(context);
+    if (this.hasUpdates || !this.canIdle(context.nowMs)) this.options.onActivity(context);
     if (needsAnswer && this.known.isSaved) {
       context.send(source, this.stateMessage(update.epoch, false));
     }

@@ -40,7 +40,7 @@ export class KnownRing {
     const record = saved instanceof Uint8Array ? decodeMembershipRecord(saved) : known;
     this.metadata = metadata;
     this.membership = new Membership(self, record, rings.applyChanges);
-    this.isSaved = !this.membership.merge(known.state);
+    this.isSaved = record === known || !this.membership.merge(known.state);
     this.view = new RingView(this.membership.view, rings);
   }
 

@@ -237,6 +237,11 @@ export class Membership {
     return this.changes.length === 0 && this.haveAllReached(Stage.writing);
   }
 
+  /** True if this member has announced its stage, and cannot advance until others reach it. */
+  get isAwaitingOthers(): boolean {
+    return this.isAnnounced && !this.haveAllReached(this.stage);
+  }
+
   /**
    * A checksum of the pending changes and progress, which is equal for members with the same state.
    */

@@ -40,7 +40,7 @@ export class ProgressTable {
   }
 
   get(member: ActorAddress): Progress | undefined {
-    const bit = memberSetOf([member]);
+    const bit = 1n << BigInt(member);
     return this.groups.find(({ members }) => (members & bit) !== 0n)?.progress;
   }
 
@@ -96,9 +96,14 @@ export function hashOfGroup({ progress, members }: ProgressGroup): number {
 }
 
 export function memberSetOf(addresses: Iterable<ActorAddress>): MemberSet {
-  let members = 0n;
-  for (const address of addresses) members |= 1n << BigInt(address);
-  return members;
+  // Each operation on a bigint copies it, so the bits are first collected in words.
+  const words: number[] = [];
+  for (const address of addresses)
+    words[address >>> 5] = (words[address >>> 5] ?? 0) | (1 << (address & 31));
+  return words.reduce(
+    (members, word, index) => members | (BigInt(word >>> 0) << BigInt(32 * index)),
+    0n,
+  );
 }
 
 /** Returns the addresses of a set in ascending order. */
