@@ -4,7 +4,6 @@
  *
  * Run it with `npx node examples/thousand-nodes.ts`. It needs about 1 GiB of memory.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { Cluster } from '../lib/index.ts'; // In your application, import from 'ringlet'.
 
 await using cluster = await Cluster.open({
@@ -16,31 +15,28 @@ await using cluster = await Cluster.open({
 });
 const orders = cluster.map<string>('orders');
 const countRunning = (): number => cluster.nodeIds.filter((id) => cluster.node(id).isUp).length;
-console.log('Nodes up:', countRunning()); // Nodes up: 1000
-
-// Eight clients keep writing while the zone fails and restarts.
 const acknowledged: string[] = [];
-let isWriting = true;
-const clients = Array.from({ length: 8 }, async (_, client) => {
-  for (let count = 0; isWriting; count++) {
-    const key = `order:${client}:${count}`;
-    await orders.set(key, 'paid');
-    acknowledged.push(key);
-    await sleep(10);
-  }
-});
-await sleep(1000);
 
-await cluster.node('zone-3').kill();
-console.log('Nodes up:', countRunning()); // Nodes up: 900
-const countBefore = acknowledged.length;
-await sleep(1000);
-console.log('Writes during the outage:', acknowledged.length - countBefore);
+/** Writes 1,000 orders from 20 concurrent clients. A failed write would end the program. */
+async function writeOrders(phase: string): Promise<void> {
+  const clients = Array.from({ length: 20 }, async (_, client) => {
+    for (let count = 0; count < 50; count++) {
+      const key = `${phase}:${client}:${count}`;
+      await orders.set(key, 'paid');
+      acknowledged.push(key);
+    }
+  });
+  await Promise.all(clients);
+}
 
-await cluster.node('zone-3').restart();
-console.log('Nodes up:', countRunning()); // Nodes up: 1000
-isWriting = false;
-await Promise.all(clients);
+await writeOrders('healthy');
+console.log(`${countRunning()} nodes, ${acknowledged.length} writes`); // 1000 nodes, 1000 writes
+
+await Promise.all([writeOrders('outage'), cluster.node('zone-3').kill()]);
+console.log(`${countRunning()} nodes, ${acknowledged.length} writes`); // 900 nodes, 2000 writes
+
+await Promise.all([writeOrders('restart'), cluster.node('zone-3').restart()]);
+console.log(`${countRunning()} nodes, ${acknowledged.length} writes`); // 1000 nodes, 3000 writes
 
 // The zone gets its data back in the background, but this call waits for it.
 const { isComplete } = await cluster.repair();
