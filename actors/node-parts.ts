@@ -309,7 +309,7 @@ export class NodeParts {
       ownLoad,
       onProgress: (context, peer) => rejoinCheck.onProgress(context, peer),
       onStopped: (context, peer) => {
-        rejoinCheck.onProgress(context, peer);
+        rejoinCheck.onStopped(context, peer);
         coordinator.onPeerDown(context, peer);
       },
       onReachable: (context, peer) => {

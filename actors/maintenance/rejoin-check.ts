@@ -10,7 +10,7 @@
  * 2. If the store has lost data, the node asks for the epochs of tombstone garbage collection (GC).
  *    It may have lost GC rounds that it confirmed, and store keys again that they removed. Any
  *    member that is not rejoining itself knows every completed round, because a round needs all
- *    members.
+ *    members. One reply is therefore enough, and the node asks only a few members at a time.
  *
  * Until such a member has replied, the node neither reads nor writes its store for requests, which
  * wait in its mailbox. The node then discards its records of every partition that had a GC round in
@@ -43,7 +43,7 @@ interface RejoinCheckOptions {
   readonly self: ActorAddress;
   readonly ring: Pick<RingView, 'members'>;
   readonly partitionCount: number;
-  readonly metadata: Pick<PartitionMetadata, 'isRejoining' | 'epochOf' | 'finishRejoining'>;
+  readonly metadata: Pick<PartitionMetadata, 'isRejoining' | 'listEpochs' | 'finishRejoining'>;
   readonly replica: Pick<Replica, 'observeEpochs'>;
   readonly ids: Pick<RequestIds, 'take'>;
 }
@@ -56,6 +56,8 @@ interface EpochQuery {
   readonly requestId: RequestId;
   readonly beganMs: number;
   sentMs: number;
+  /** The members that the latest attempt left out, with the most recently heard one last. */
+  unasked: ActorAddress[];
   /**
    * The members that have also lost data and are asking for GC epochs. For each partition, `epochs`
    * holds the highest GC epoch that these members know.
@@ -77,6 +79,8 @@ const WAIT_MS_MAX = 2000;
  */
 const RESEND_MS = 100;
 const SLOW_RESEND_MS = 1000;
+/** The number of members that one attempt asks for their GC epochs. */
+export const ASKED_COUNT_MAX = 8;
 
 export class RejoinCheck {
   private readonly options: RejoinCheckOptions;
@@ -84,6 +88,8 @@ export class RejoinCheck {
    * The members that have not yet reported the latest commit that they have seen from this store.
    */
   private readonly awaitedMembers = new Set<ActorAddress>();
+  /** The time of each running member's latest reply to a probe. */
+  private readonly repliedMs = new Map<ActorAddress, number>();
   private startedMs = 0;
   private query: EpochQuery | null = null;
   private hasWaited = false;
@@ -102,8 +108,15 @@ export class RejoinCheck {
     this.updateWaiting(context);
   }
 
-  /** Stops waiting for a member that has replied or is down. */
+  /** Stops waiting for a member that has replied. */
   onProgress(context: Context, member: ActorAddress): void {
+    this.repliedMs.set(member, context.nowMs);
+    if (this.awaitedMembers.delete(member)) this.updateWaiting(context);
+  }
+
+  /** Stops waiting for a member that is down. */
+  onStopped(context: Context, member: ActorAddress): void {
+    this.repliedMs.delete(member);
     if (this.awaitedMembers.delete(member)) this.updateWaiting(context);
   }
 
@@ -144,6 +157,7 @@ export class RejoinCheck {
       requestId: ids.take(),
       beganMs: nowMs,
       sentMs: Number.NEGATIVE_INFINITY,
+      unasked: [],
       rejoining: new Set(),
       epochs: new Array(partitionCount).fill(0),
     };
@@ -157,19 +171,35 @@ export class RejoinCheck {
     }
     if (nowMs - query.sentMs < (this.hasWaited ? SLOW_RESEND_MS : RESEND_MS)) return;
     query.sentMs = nowMs;
-    for (const member of this.others) {
-      if (!query.rejoining.has(member))
-        context.send(member, recallEpochs({ requestId: query.requestId }));
+    for (const member of this.chooseMembers(context, query)) {
+      context.send(member, recallEpochs({ requestId: query.requestId }));
     }
     this.endIfAllAreRejoining(context, query);
   }
 
+  /**
+   * Chooses the members for an attempt. Half are those that this node heard from last, which are
+   * probably reachable even during a network partition. The others are random, because a link may
+   * have failed in only one direction.
+   */
+  private chooseMembers({ random }: Context, query: EpochQuery): ActorAddress[] {
+    const repliedMsOf = (member: ActorAddress): number => this.repliedMs.get(member) ?? -1;
+    const members = this.others.filter((member) => !query.rejoining.has(member));
+    query.unasked = [];
+    if (members.length <= ASKED_COUNT_MAX) return members;
+    members.sort((a, b) => repliedMsOf(a) - repliedMsOf(b));
+    const chosen = members.splice(-ASKED_COUNT_MAX / 2);
+    while (chosen.length < ASKED_COUNT_MAX) {
+      chosen.push(...members.splice(random.int(members.length), 1));
+    }
+    query.unasked = members;
+    return chosen;
+  }
+
   /** Replies with this node's GC epochs to a member that has lost data. */
   onRecallEpochs(context: Context, source: ActorAddress, { requestId }: RecallEpochs): void {
-    const { metadata, partitionCount } = this.options;
-    const epochs = Array.from({ length: partitionCount }, (_, index) =>
-      metadata.epochOf(index as PartitionId),
-    );
+    const { metadata } = this.options;
+    const epochs = metadata.listEpochs();
     context.send(source, recallEpochsReply({ requestId, isSure: !metadata.isRejoining, epochs }));
   }
 
@@ -180,6 +210,9 @@ export class RejoinCheck {
       this.applyEpochs(context, message.epochs);
       return;
     }
+    // Another member replaces this one immediately, so that the search can end while requests wait.
+    const next = query.rejoining.has(source) ? undefined : query.unasked.pop();
+    if (next !== undefined) context.send(next, recallEpochs({ requestId: query.requestId }));
     query.rejoining.add(source);
     for (const [index, epoch] of message.epochs.entries()) {
       query.epochs[index] = Math.max(query.epochs[index]!, epoch);
@@ -188,6 +221,7 @@ export class RejoinCheck {
   }
 
   private endIfAllAreRejoining(context: Context, { rejoining, epochs }: EpochQuery): void {
+    if (rejoining.size < this.options.ring.members.length - 1) return;
     if (!this.others.every((member) => rejoining.has(member))) return;
     context.probe.sometimes('rejoin: all members have lost commits', rejoining.size > 0);
     this.applyEpochs(context, epochs);

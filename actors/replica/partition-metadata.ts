@@ -222,6 +222,17 @@ export class PartitionMetadata {
     return Math.max(this.epochs.get(partition) ?? 0, this.foreignEpochs.get(partition));
   }
 
+  /** Returns the epochs by partition, without trailing zeros. */
+  listEpochs(): CollectionEpoch[] {
+    const list: CollectionEpoch[] = [];
+    for (const [partition, epoch] of this.epochs) {
+      if (epoch === 0) continue;
+      while (list.length < partition) list.push(0);
+      list[partition] = epoch;
+    }
+    return list;
+  }
+
   /**
    * Stores a GC epoch if it is higher than the known one.
    * @returns `false` if the disk is full

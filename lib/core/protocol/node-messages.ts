@@ -123,7 +123,7 @@ export const recallEpochsReply = message('node', 'node', 'control', (from) => ({
   requestId: from.read(idOfRequest),
   /** False if the replying node has also lost data, so its epochs may be outdated. */
   isSure: from.read(flag),
-  /** The tombstone GC epoch of each partition, indexed by partition. */
+  /** The tombstone GC epoch of each partition, indexed by partition. Trailing zeros are omitted. */
   epochs: from.read(collectionEpochs),
 }));
 
