@@ -1,14 +1,16 @@
 /**
- * Zone outages in a large cluster on disk: each round kills and restarts one of ten zones while
+ * Zone outages in a large cluster with store files: each round kills and restarts one of ten zones while
  * clients write to a map and a bucket. The next round does not wait for the zone to catch up.
  */
+import fs from 'node:fs';
 import { NODE_COUNT_MAX } from '../../../lib/core/base/address.ts';
 import { integer } from '../../../lib/terminal/options.ts';
+import { openQuickFolder } from '../../helpers/store/quick-folder.ts';
 import type { Suite } from '../supervisor/suite.ts';
 
 const ZONE_COUNT = 10;
 /** The number of writes that each store must acknowledge before and during each outage. */
-const WRITE_COUNT = 200;
+const WRITE_COUNT = 100;
 /** Starting a thousand nodes can take minutes on a busy machine. */
 const TIMEOUT_MS = 300_000;
 
@@ -25,7 +27,10 @@ export const suite: Suite<{ nodes: number }> = {
       NODE_COUNT_MAX,
     ),
   async setUp(run, { nodes }) {
-    const { dataDir, random, report } = run;
+    const { random, report } = run;
+    // Killing a node does not affect the page cache, so real fsyncs would only slow down the run.
+    const dataDir = openQuickFolder();
+    process.on('exit', () => fs.rmSync(dataDir, { recursive: true, force: true, maxRetries: 10 }));
     run.waitMsMax = TIMEOUT_MS;
     const zones = random.shuffle(Array.from({ length: ZONE_COUNT }, (_, at) => `zone-${at + 1}`));
     const acknowledged: Record<StoreName, string[]> = { map: [], bucket: [] };

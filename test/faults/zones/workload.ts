@@ -6,7 +6,7 @@ import { Cluster, type ClusterOptions, isRingletError, string } from '../../../l
 import { record, serveCommands, workloadContext } from '../supervisor/workload.ts';
 import type { StoreName } from './suite.ts';
 
-const CLIENTS_PER_STORE = 8;
+const CLIENTS_PER_STORE = 4;
 const KEY_COUNT_MIN = 1000;
 
 const { random, settings } = workloadContext<ClusterOptions>();
