@@ -710,4 +710,20 @@ export const storeMutants: readonly Mutant[] = [
       title: 'admission control lowers',
     },
   },
+  {
+    id: 'salvage-trusts-unmarked-log',
+    bug: 'a corrupt store that has lost its mark opens without the end of its log',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/store/salvage/logged-commits.ts',
+        replace: 'isCorrupt: true',
+        by: 'isCorrupt: false',
+      },
+    ],
+    test: {
+      file: 'test/threads/files/incomplete-copies.test.ts',
+      title: 'corrupt stores do not open',
+    },
+  },
 ];

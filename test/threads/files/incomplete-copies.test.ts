@@ -52,7 +52,8 @@ for (const nodes of [1, 3]) {
       if (name.endsWith('.db')) fs.writeFileSync(file, Buffer.alloc(16), { flag: 'r+' });
       if (name.includes('.db-log')) fs.truncateSync(file);
     }
-    await t.throwsAsync(Cluster.open(options), { code: 'RINGLET_STORE_ROLLED_BACK' });
+    const opening = Cluster.open(options).then((cluster) => cluster.close());
+    await t.throwsAsync(opening, { code: 'RINGLET_STORE_ROLLED_BACK' });
   });
 
   test.serial(`${nodes} closed stores without their marks open with a warning`, async (t) => {
