@@ -132,3 +132,29 @@ test('the simulator postpones background steps while requests arrive, and only t
     t.is(node.background.works.scrub.refusedCount > before.refusedCount, hasRequests);
   }
 });
+
+test('the stores of many nodes take turns, so that a new request does not wait for all of them', (t) => {
+  const ignore = () => {};
+  const environment = { route: ignore, onReleased: ignore, onCellFailed: ignore };
+  const runner = new TurnRunner(defaultLimits, environment);
+  const maintained: number[] = [];
+  for (let index = 0; index < 24; index++) {
+    const maintain = () => maintained.push(index) > 0;
+    const cell = new NodeCell({
+      address: nodeAddress(index),
+      actor: { start: ignore, receive: ignore, endTurn: ignore, queueDepth: 0 },
+      store: Object.assign(openMemoryStore({ incarnation: 1 }), { maintain }),
+      random: new Prng(1),
+      limits: defaultLimits,
+    });
+    cell.hasStoreWork = true;
+    runner.add(cell);
+  }
+  for (const count of [8, 16, 24]) {
+    t.is(
+      runner.background.run(0, 0, () => 0),
+      0,
+    );
+    t.is(new Set(maintained).size, count);
+  }
+});
