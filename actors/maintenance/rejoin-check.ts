@@ -6,7 +6,7 @@
  * 1. The node asks for the latest commit of its store that each member has seen. A store that was
  *    rolled back together with its high-water mark cannot detect that itself, and would reuse dots
  *    that identify other writes. Members reply immediately. The node waits up to
- *    {@link PROGRESS_MS_MAX} for those that are not known to be down.
+ *    {@link PROGRESS_MS_MAX} for those that are not known to be down, and keeps asking afterward.
  * 2. If the store has lost data, the node asks for the epochs of tombstone garbage collection (GC).
  *    It may have lost GC rounds that it confirmed, and store keys again that they removed. Any
  *    member that is not rejoining itself knows every completed round, because a round needs all
@@ -35,6 +35,7 @@ import {
 } from '../../lib/core/protocol/messages.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
+import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestIds } from '../replica/request-ids.ts';
@@ -45,6 +46,7 @@ interface RejoinCheckOptions {
   readonly partitionCount: number;
   readonly metadata: Pick<PartitionMetadata, 'isRejoining' | 'listEpochs' | 'finishRejoining'>;
   readonly replica: Pick<Replica, 'observeEpochs'>;
+  readonly peers: Pick<FailureDetector, 'requestProbe'>;
   readonly ids: Pick<RequestIds, 'take'>;
 }
 
@@ -79,7 +81,9 @@ const WAIT_MS_MAX = 2000;
  */
 const RESEND_MS = 100;
 const SLOW_RESEND_MS = 1000;
-/** The number of members that one attempt asks for their GC epochs. */
+/** The time after a start at which the unanswered probes are repeated. */
+const REPROBE_MS = 250;
+/** The number of members that one attempt asks for their GC epochs, or probes again. */
 export const ASKED_COUNT_MAX = 8;
 
 export class RejoinCheck {
@@ -91,6 +95,7 @@ export class RejoinCheck {
   /** The time of each running member's latest reply to a probe. */
   private readonly repliedMs = new Map<ActorAddress, number>();
   private startedMs = 0;
+  private isProgressOverdue = false;
   private query: EpochQuery | null = null;
   private hasWaited = false;
 
@@ -104,6 +109,7 @@ export class RejoinCheck {
    */
   awaitProgress(context: Context, members: readonly ActorAddress[]): void {
     this.startedMs = context.nowMs;
+    this.isProgressOverdue = false;
     for (const member of members) this.awaitedMembers.add(member);
     this.updateWaiting(context);
   }
@@ -126,8 +132,8 @@ export class RejoinCheck {
    * starts this wait when it detects a data loss.
    */
   private updateWaiting(context: Context): void {
-    context.isWaiting =
-      this.awaitedMembers.size > 0 || (this.options.metadata.isRejoining && !this.hasWaited);
+    const awaitsProgress = this.awaitedMembers.size > 0 && !this.isProgressOverdue;
+    context.isWaiting = awaitsProgress || (this.options.metadata.isRejoining && !this.hasWaited);
   }
 
   /**
@@ -135,9 +141,17 @@ export class RejoinCheck {
    * and periodically.
    */
   tick(context: Context): void {
-    if (context.nowMs - this.startedMs >= PROGRESS_MS_MAX) this.awaitedMembers.clear();
+    const elapsedMs = context.nowMs - this.startedMs;
+    this.isProgressOverdue = elapsedMs >= PROGRESS_MS_MAX;
+    if (this.awaitedMembers.size > 0 && elapsedMs >= REPROBE_MS) this.repeatProbes();
     this.requestEpochs(context);
     this.updateWaiting(context);
+  }
+
+  /** Any member may be the only witness of a lost commit, but only neighbors are probed regularly. */
+  private repeatProbes(): void {
+    for (const member of [...this.awaitedMembers].slice(0, ASKED_COUNT_MAX))
+      this.options.peers.requestProbe(member);
   }
 
   private get others(): ActorAddress[] {

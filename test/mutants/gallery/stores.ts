@@ -281,8 +281,7 @@ export const storeMutants: readonly Mutant[] = [
     changes: [
       {
         file: recall,
-        replace:
-          'this.awaitedMembers.size > 0 || (this.options.metadata.isRejoining && !this.hasWaited);',
+        replace: 'awaitsProgress || (this.options.metadata.isRejoining && !this.hasWaited);',
         by: 'false;',
       },
     ],

@@ -47,3 +47,18 @@ test('if all members have lost data, they finish rejoining while requests still 
   await fixture.cluster.run(500);
   t.is(fixture.sentOf('RecallEpochs').length, 0);
 });
+
+test('a restarted node repeats its probes until every member has replied', async (t) => {
+  const fixture = new VirtualFixture({ seed: 1, nodes: 24 });
+  const { cluster } = fixture;
+  cluster.node('a').kill();
+  await fixture.settle(cluster.network.partition([['a'], cluster.nodeIds.slice(1)]));
+  cluster.node('a').restart();
+  await cluster.run(100);
+  await fixture.settle(cluster.network.heal());
+  await cluster.run(700);
+  const replies = fixture.sent.filter(
+    ({ message, target }) => message.kind === MessageKind.PingReply && target === 0,
+  );
+  t.is(new Set(replies.map(({ source }) => source)).size, 23);
+});
