@@ -34,6 +34,11 @@ export class ForeignEpochs {
     );
   }
 
+  /** The ID that follows the last partition of the last row, or 0 if there is no row. */
+  get end(): number {
+    return this.rows.size === 0 ? 0 : Math.max(...this.rows.keys()) + ROW_PARTITION_COUNT;
+  }
+
   get hasCorruptRow(): boolean {
     return this.corrupt.size > 0;
   }

@@ -224,12 +224,11 @@ export class PartitionMetadata {
 
   /** Returns the epochs by partition, without trailing zeros. */
   listEpochs(): CollectionEpoch[] {
+    let { end } = this.foreignEpochs;
+    for (const partition of this.epochs.keys()) end = Math.max(end, partition + 1);
     const list: CollectionEpoch[] = [];
-    for (const [partition, epoch] of this.epochs) {
-      if (epoch === 0) continue;
-      while (list.length < partition) list.push(0);
-      list[partition] = epoch;
-    }
+    while (list.length < end) list.push(this.epochOf(list.length as PartitionId));
+    while (list.at(-1) === 0) list.pop();
     return list;
   }
 

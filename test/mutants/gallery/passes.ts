@@ -71,6 +71,22 @@ export const passMutants: readonly Mutant[] = [
     test: { file: 'test/unit/replica/range-trees.test.ts', title: 'an untracked partition' },
   },
   {
+    id: 'rejoin-omits-foreign-epochs',
+    bug: 'a member tells a rejoining node only the GC epochs of its own partitions',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/replica/partition-metadata.ts',
+        replace: 'let { end } = this.foreignEpochs;',
+        by: 'let end = 0;',
+      },
+    ],
+    test: {
+      file: 'test/unit/replica/partition-metadata.test.ts',
+      title: 'the GC epochs for a rejoining member',
+    },
+  },
+  {
     id: 'postponed-round-is-forgotten',
     bug: 'a clean shutdown saves a partition with a postponed GC round as having no tombstones',
     checkers: ['test'],

@@ -43,6 +43,14 @@ test('the GC epochs of foreign partitions share a row, and survive a restart', (
   t.deepEqual([notes.nextPartition(id(0)), notes.nextPartition(id(128))], [128, null]);
 });
 
+test('the GC epochs for a rejoining member include those of foreign partitions', (t) => {
+  const machine = new ReplicaMachine();
+  const raised = [200, 1, 9].map(id);
+  machine.turn(({ metadata }) => raised.every((each) => metadata.raiseEpoch(each, 1000 + each)));
+  const expected = new Array(201).fill(0).with(1, 1001).with(9, 1009).with(200, 1200);
+  t.deepEqual(machine.parts.metadata.listEpochs(), expected);
+});
+
 test('the GC epoch of a partition starts at 0, only increases, and survives a restart', (t) => {
   const machine = new ReplicaMachine();
   machine.turn(({ metadata }) => {
