@@ -55,8 +55,8 @@ export class HostRing {
    */
   get isAtRest(): boolean {
     const { epoch } = this.latest.ring;
-    return this.options.nodes.entries.every(
-      ([, { state, isRetiring, ringEpoch, isAtRest }]) =>
+    return this.options.nodes.every(
+      ({ state, isRetiring, ringEpoch, isAtRest }) =>
         !isRetiring && (state !== 'up' || (ringEpoch === epoch && isAtRest)),
     );
   }

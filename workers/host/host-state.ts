@@ -126,6 +126,11 @@ export class HostedNodes {
     return [...this.nodes.keys()];
   }
 
+  every(matches: (node: HostedNode) => boolean): boolean {
+    for (const node of this.nodes.values()) if (!matches(node)) return false;
+    return true;
+  }
+
   find(address: ActorAddress): HostedNode | undefined {
     return this.nodes.get(address);
   }

@@ -200,7 +200,8 @@ export class NodeThread {
   }
 
   /**
-   * Runs the first turn of the nodes that have started with the cluster.
+   * Runs the first turns of the nodes that have started with the cluster. The cluster opens only after
+   * them, because with many nodes they could take up the timeout of the first request.
    *
    * @param down The members that could not start. All others are up.
    */
@@ -209,7 +210,10 @@ export class NodeThread {
       for (const member of down) nodeOf(cell).detector.onMemberStatus(member, 'down', 0);
       this.runner.resume(cell.self);
     }
-    this.runTurn();
+    for (let count = 0; count < TURN_COUNT_MAX && this.runner.hasWork(performance.now()); count++) {
+      this.runTurn();
+      this.reportProgress();
+    }
   }
 
   /** Runs the next step of migrating a node's store. The node is killed first if it is running. */

@@ -170,7 +170,7 @@ export class Membership {
     this.ring = state.ring;
     this.changes = state.changes;
     this.history = state.history;
-    this.progress = new ProgressTable(groupsOf(state.progress));
+    this.progress = new ProgressTable(sharedGroupsOf(state.progress));
     this.plan = state.changes.filter((change) => plan.includes(changeHash(change)));
     const own = this.progress.get(self);
     if (own !== undefined && isAt(own, this.ring.epoch, this.plan)) {
@@ -290,7 +290,7 @@ export class Membership {
       epoch: ring.epoch,
       settled: other,
       changes,
-      groups: groupsOf(progress),
+      groups: sharedGroupsOf(progress),
     });
   }
 
@@ -498,6 +498,7 @@ export class Membership {
   }
 }
 
+const sharedGroupsOf = memoize(groupsOf);
 const membersOf = memoize((ring: Ring) => memberSetOf(ring.members.map(({ address }) => address)));
 
 /**
