@@ -21,6 +21,8 @@ import type { ClientLimits, ClientRequests } from './requests.ts';
  */
 const SILENCE_MS_MAX = 100;
 const QUEUED_READ_MS = 10;
+/** The nodes of a thread reply together, so each group of this many requests counts as another read. */
+const READ_NODE_COUNT = 8;
 
 /** Each exchange is assumed to use this much of a link's credit. Further reads go to coordinators. */
 const EXCHANGE_BYTES = 32 * 1024;
@@ -47,6 +49,8 @@ export type NodeRequest = Pick<NodeRead, 'keys' | 'range' | 'supplied'>;
 
 interface Exchange {
   readonly sentMs: number;
+  /** The additional time that the exchange gets for its number of nodes. */
+  readonly graceMs: number;
   readonly callers: readonly ReadCaller[];
   readonly awaited: Set<ActorAddress>;
   /** The replies that have rows. */
@@ -129,7 +133,8 @@ export class ReadExchanges {
       awaited.add(node);
     }
     if (awaited.size === 0) return onEnd(new Map());
-    this.exchanges.set(requestId, { sentMs, callers, awaited, replies: new Map(), onEnd });
+    const graceMs = QUEUED_READ_MS * Math.floor(awaited.size / READ_NODE_COUNT);
+    this.exchanges.set(requestId, { sentMs, graceMs, callers, awaited, replies: new Map(), onEnd });
     link.keepSweeping();
   }
 
@@ -156,8 +161,8 @@ export class ReadExchanges {
     const { link, nodes } = this.options;
     const nowMs = link.nowMs();
     const busyMs = SILENCE_MS_MAX + QUEUED_READ_MS * this.exchanges.size;
-    for (const [id, { sentMs, callers, awaited, replies }] of [...this.exchanges]) {
-      const ageMs = nowMs - sentMs;
+    for (const [id, { sentMs, graceMs, callers, awaited, replies }] of [...this.exchanges]) {
+      const ageMs = nowMs - sentMs - graceMs;
       const silenceMsMax = replies.size > 0 ? Math.min(busyMs, UNRESPONSIVE_MS) : UNRESPONSIVE_MS;
       // A node that answers other requests may have lost this one.
       const mustEnd =
