@@ -210,9 +210,11 @@ export class NodeThread {
       for (const member of down) nodeOf(cell).detector.onMemberStatus(member, 'down', 0);
       this.runner.resume(cell.self);
     }
-    for (let count = 0; count < TURN_COUNT_MAX && this.runner.hasWork(performance.now()); count++) {
-      this.runTurn();
+    this.runTurn();
+    const startedMs = performance.now();
+    for (let count = 0; count < this.nodeCount && this.runner.dueMs <= startedMs; count++) {
       this.reportProgress();
+      this.runTurn();
     }
   }
 

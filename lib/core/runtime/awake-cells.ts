@@ -2,13 +2,20 @@
  * The nodes that the turns of a thread visit. An idle node sleeps until a message arrives, a timer is
  * due or its store has work, so the cost of a turn does not depend on the number of idle nodes.
  *
- * Invariant: a sleeping node has no input, output or backlog, and wakes when its first timer is due.
+ * Invariant: a sleeping node has no input, output or backlog, and has a queued wakeup that is no later
+ * than its first timer.
  */
 import { DelayQueue } from '../base/delay-queue.ts';
 import type { NodeCell } from './node-cell.ts';
 
 /** Up to this many nodes stay awake, because visiting them costs less than queueing their wakeups. */
 const AWAKE_COUNT_MAX = 8;
+
+/**
+ * Timers wake at most this many nodes for one turn, in the order of their due times. A request would
+ * otherwise wait at each of its steps for the polls of hundreds of nodes.
+ */
+const WAKE_COUNT_MAX = 32;
 
 export class AwakeCells {
   /** The nodes that are awake. A removal replaces the array, so it does not disturb a running loop. */
@@ -36,22 +43,23 @@ export class AwakeCells {
     this.list.push(cell);
   }
 
-  /** Wakes the nodes whose timers are due, and lets the idle ones sleep. Call this before a turn. */
+  /** Lets the idle nodes sleep, and wakes those whose timers are due. Call this before a turn. */
   update(nowMs: number): void {
     const { wakeups } = this;
-    while (wakeups.dueMs <= nowMs) {
+    if (this.list.length > AWAKE_COUNT_MAX)
+      this.list = this.list.filter((cell) => !this.trySleep(cell));
+    const countMax = this.list.length + WAKE_COUNT_MAX;
+    while (wakeups.dueMs <= nowMs && this.list.length < countMax) {
       const cell = wakeups.pop();
       if (cell.wakeMs > nowMs) continue;
       cell.wakeMs = Number.POSITIVE_INFINITY;
       this.wake(cell);
     }
-    if (this.list.length > AWAKE_COUNT_MAX)
-      this.list = this.list.filter((cell) => !this.trySleep(cell, nowMs));
   }
 
-  private trySleep(cell: NodeCell, nowMs: number): boolean {
+  private trySleep(cell: NodeCell): boolean {
     const { dueMs } = cell.timers;
-    if (dueMs <= nowMs || !isIdle(cell)) return false;
+    if (!isIdle(cell)) return false;
     cell.isAsleep = true;
     if (dueMs < cell.wakeMs) {
       cell.wakeMs = dueMs;

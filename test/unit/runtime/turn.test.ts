@@ -821,3 +821,23 @@ test('a sleeping node wakes when its store has background work', (t) => {
   settle(1);
   t.true(rig.log.includes('maintains'));
 });
+
+test('a message does not wait for the timers of all other nodes', (t) => {
+  const { runner, add, sent } = createRig();
+  let firedCount = 0;
+  for (let index = 1; index <= 100; index++) {
+    add(nodeAddress(index), (context, source, message) => {
+      if (source === client) context.schedule(40, message);
+      else firedCount++;
+    });
+    runner.deliver(client, nodeAddress(index), numbered(1), 1, 0);
+  }
+  add(a, pong);
+  runner.run(0, 0);
+  runner.background.run(0, 0, () => 0);
+  runner.deliver(client, a, numbered(2), 1, 40);
+  runner.run(40, 0);
+  t.true(sent.length === 1 && firedCount < 50);
+  while (runner.hasWork(40)) runner.run(40, 0);
+  t.is(firedCount, 100);
+});
