@@ -404,6 +404,45 @@ export const storeMutants: readonly Mutant[] = [
     scenario: 'disk/late-sync',
   },
   {
+    id: 'sleeping-node-misses-timer',
+    bug: 'an idle node is not woken for its timers',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/core/runtime/awake-cells.ts',
+        replace: 'this.wakeups.push(dueMs, cell);',
+        by: '',
+      },
+    ],
+    test: { file: 'test/unit/runtime/turn.test.ts', title: 'a sleeping node wakes for its timer' },
+  },
+  {
+    id: 'restart-drops-replies',
+    bug: 'a restarting node drops replies that could reveal a rollback',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/thread/node-lifecycle.ts',
+        replace: 'START_MESSAGE_COUNT = 4',
+        by: 'START_MESSAGE_COUNT = 0',
+      },
+    ],
+    test: { file: 'test/threads/nodes/many-nodes.test.ts', title: 'a restarting node has room' },
+  },
+  {
+    id: 'commits-have-no-witness',
+    bug: 'a large round of direct writes reports no commits',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/client/direct-writes.ts',
+        replace: 'rank <= rankMax',
+        by: 'rankMax === Infinity',
+      },
+    ],
+    test: { file: 'test/sim/reads/many-nodes.test.ts', title: 'each acknowledged commit' },
+  },
+  {
     id: 'answer-rests-on-less',
     bug: 'a reply does not wait for the fsync of the writes that its own handler made',
     checkers: ['I1', 'I2', 'I8', 'I7', 'I6'],
