@@ -128,7 +128,8 @@ export class BackgroundScheduler {
       const cell = awake[index]!;
       while (cell.hasStep) this.runner.runStep(cell, nowMs, wallMs);
       if (cell.state !== 'running' || !cell.hasStoreWork) continue;
-      if (++storeCount > STORE_COUNT_MAX) {
+      // A store without a backlog only checks for work, and its node cannot sleep until it has.
+      if (cell.backlog !== 'none' && ++storeCount > STORE_COUNT_MAX) {
         this.firstIndex = index;
         return nowMs;
       }

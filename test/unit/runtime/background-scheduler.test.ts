@@ -143,7 +143,10 @@ test('the stores of many nodes take turns, so that a new request does not wait f
     const cell = new NodeCell({
       address: nodeAddress(index),
       actor: { start: ignore, receive: ignore, endTurn: ignore, queueDepth: 0 },
-      store: Object.assign(openMemoryStore({ incarnation: 1 }), { maintain }),
+      store: Object.assign(openMemoryStore({ incarnation: 1 }), {
+        maintain,
+        backlog: 'optional' as const,
+      }),
       random: new Prng(1),
       limits: defaultLimits,
     });
