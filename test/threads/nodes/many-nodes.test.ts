@@ -1,5 +1,6 @@
 /** Counts the messages with which the nodes of a large cluster start. */
 import { Cluster } from '../../../lib/index.ts';
+import { askUntil } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
 
 const NODE_COUNT = 100;
@@ -20,9 +21,9 @@ test('a restarting node has room for the replies of all members', async (t) => {
   await using cluster = await Cluster.open({ ...options, limits: { controlCountMax: 64 } });
   const id = cluster.nodeIds[0]!;
   await cluster.node(id).restart();
-  for (;;) {
-    const node = (await cluster.stats())[0]!.nodes.find((one) => one.id === id)!;
-    t.is(node.mailboxRefusedCount, 0);
-    if (node.mailboxTakenCount + node.mailboxRefusedCount >= NODE_COUNT - 1) break;
-  }
+  const node = await askUntil(
+    async () => (await cluster.stats())[0]!.nodes.find((one) => one.id === id)!,
+    (stats) => stats.mailboxTakenCount + stats.mailboxRefusedCount >= NODE_COUNT - 1,
+  );
+  t.is(node.mailboxRefusedCount, 0);
 });
