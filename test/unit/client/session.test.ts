@@ -216,7 +216,8 @@ test('after tombstone GC, a session reads the key as missing and sees later writ
 });
 
 test('a session cannot confirm that a key was garbage-collected while any node is down', async (t) => {
-  const fixture = openFixture({ replication: { n: 3, r: 2, w: 2 } });
+  const background = { ...requestsAlone, collectMs: 100 };
+  const fixture = openFixture({ replication: { n: 3, r: 2, w: 2 }, background });
   const { cluster, world, bucket } = fixture;
   const session = openSession(fixture);
   await fixture.settle(bucket.put('k', 'v', { session }));
@@ -224,7 +225,8 @@ test('a session cannot confirm that a key was garbage-collected while any node i
   const { partition, key } = fixture.locate('k');
   const isCollected = () =>
     fixture.nodes.every((node) => world.cell(node).store.get(partition, key) === null);
-  while (!isCollected()) await cluster.run(1000);
+  for (let count = 0; count < 100 && !isCollected(); count++) await cluster.run(1000);
+  t.true(isCollected());
   const other = fixture.nodes.find((node) => !fixture.replicasOf('k').includes(node))!;
   world.crash(other);
   await cluster.run(10);
