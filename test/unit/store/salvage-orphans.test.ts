@@ -130,6 +130,9 @@ test('after a random history and the loss of random pages, no outdated row is cu
     const pages = fixture.pages();
     const intact = fixture.files();
     const trunk = intact.get('a.db')!.readUInt32BE(32);
+    const keyPages = pages
+      .filter(({ name }) => name === tables.records)
+      .map(({ pageno }) => pageno);
     for (let round = 0; round < 16; round++) {
       fixture.restore(intact);
       const numbers = [
@@ -138,6 +141,8 @@ test('after a random history and the loss of random pages, no outdated row is cu
           .filter(({ pagetype }) => random.int(pagetype === 'internal' ? 2 : 10) === 0)
           .map(({ pageno }) => pageno),
       ];
+      // A file that has lost all of its keys may have nothing to salvage, and then does not open.
+      if (keyPages.every((number) => numbers.includes(number))) continue;
       for (const number of numbers)
         fixture.damage(number, (page) => page.set(page.map(() => (round % 2) * random.int(256))));
       const when = `history ${history}, round ${round}`;
