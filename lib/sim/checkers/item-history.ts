@@ -98,15 +98,21 @@ export class ItemOperation {
     if (this.sequenceNumber > 0 && this.writes.includes(key) && this.sequenceNumber <= known)
       return true;
     if (this.found === null || this.foundAt(key) >= known) return false;
-    // After a later tombstone was garbage collected, the next process may replay a transaction's
-    // delete with its old sequence number. The item is absent either way.
-    const isAbsent = this.found[this.keys.indexOf(key)]!.writer === -1;
-    if (isAbsent && other.deletes.includes(key) && this.processIndex > other.processIndex)
-      return false;
+    if (this.mayReadReplayedDelete(other, key)) return false;
     if (this.foundAt(key) > 0) return true;
     // This operation found no item. That is not a stale read if the item may have been deleted and
     // garbage collected. The delete may even have happened while this operation was in flight.
     return !other.leavesNothingAt(key) && !all.some((one) => this.mayFollowDelete(one, key, known));
+  }
+
+  /**
+   * Returns true if the key was absent both after `other` and when this operation read it in a later
+   * process. Their sequence numbers are then not comparable: once a tombstone is garbage collected,
+   * crash recovery may replay an older delete. Applications see version 0 for either tombstone.
+   */
+  mayReadReplayedDelete(other: ItemOperation, key: RecordKey): boolean {
+    const isAbsent = this.found?.[this.keys.indexOf(key)]?.writer === -1;
+    return isAbsent && other.leavesNothingAt(key) && this.processIndex > other.processIndex;
   }
 
   /**
@@ -331,6 +337,7 @@ function findLostUpdate(key: RecordKey, operations: readonly ItemOperation[]): s
     const found = writer.foundAt(key);
     if (before === undefined || before === found) continue;
     const last = writers.find(({ sequenceNumber }) => sequenceNumber === before);
+    if (last !== undefined && writer.mayReadReplayedDelete(last, key)) continue;
     const isDeleted = (one: ItemOperation) => writer.mayFollowDelete(one, key, before);
     if (found === 0 && (last === undefined || last.deletes.includes(key))) continue;
     if (found === 0 && operations.some(isDeleted)) continue;

@@ -183,4 +183,17 @@ export const deleteMutants: readonly Mutant[] = [
       awaitsCollection: true,
     },
   },
+  {
+    id: 'replayed-delete-counts-as-stale',
+    bug: 'the linearizability checker reports a stale read after a restart, although both reads found no item',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/sim/checkers/item-history.ts',
+        replace: 'isAbsent && other.leavesNothingAt(key)',
+        by: 'isAbsent && other.deletes.includes(key)',
+      },
+    ],
+    test: { file: 'test/unit/sim/replayed-deletes.test.ts', title: 'both tombstones are read' },
+  },
 ];
