@@ -41,6 +41,9 @@ test('the GC epochs of foreign partitions share a row, and survive a restart', (
   t.deepEqual(epochs, [1009, 1127, 1128, 1200, 0]);
   const { notes } = machine.parts.store;
   t.deepEqual([notes.nextPartition(id(0)), notes.nextPartition(id(128))], [128, null]);
+  // These bytes are part of store format 10: a varint for each of 128 partitions.
+  const row = Buffer.from(notes.get(id(128), 'epochs' as RecordKey) as Uint8Array);
+  t.is(row.toString('hex'), `e808${'00'.repeat(71)}b009${'00'.repeat(55)}`);
 });
 
 test('the GC epochs for a rejoining member include those of foreign partitions', (t) => {
