@@ -150,8 +150,12 @@ export class RejoinCheck {
 
   /** Any member may be the only witness of a lost commit, but only neighbors are probed regularly. */
   private repeatProbes(): void {
-    for (const member of [...this.awaitedMembers].slice(0, ASKED_COUNT_MAX))
+    for (const member of [...this.awaitedMembers].slice(0, ASKED_COUNT_MAX)) {
       this.options.peers.requestProbe(member);
+      // The member moves to the end, so that unreachable members cannot starve the others.
+      this.awaitedMembers.delete(member);
+      this.awaitedMembers.add(member);
+    }
   }
 
   private get others(): ActorAddress[] {

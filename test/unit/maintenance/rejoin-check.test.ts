@@ -62,3 +62,22 @@ test('a restarted node repeats its probes until every member has replied', async
   );
   t.is(new Set(replies.map(({ source }) => source)).size, 23);
 });
+
+test('unreachable members do not keep a restarted node from probing the others', async (t) => {
+  const fixture = new VirtualFixture({ seed: 1, nodes: 32 });
+  const { cluster } = fixture;
+  const others = cluster.nodeIds.slice(1);
+  cluster.node('a').kill();
+  await fixture.settle(cluster.network.partition([['a'], others]));
+  cluster.node('a').restart();
+  await cluster.run(100);
+  await fixture.settle(cluster.network.heal());
+  await fixture.settle(
+    cluster.network.partition([['a', ...others.slice(10)], others.slice(0, 10)]),
+  );
+  await cluster.run(5000);
+  const replies = fixture.sent.filter(
+    ({ message, target }) => message.kind === MessageKind.PingReply && target === 0,
+  );
+  t.is(new Set(replies.map(({ source }) => source)).size, 21);
+});
