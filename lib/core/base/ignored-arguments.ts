@@ -5,7 +5,7 @@
  */
 import { RingletError } from '../errors.ts';
 import { show } from './check.ts';
-import { nearestName } from './suggestion.ts';
+import { equivalentName, nearestName } from './suggestion.ts';
 import type { HostTime } from './time.ts';
 
 const RESTRICTING_NAME =
@@ -53,7 +53,7 @@ export function warnIfMisspelled(
 ): void {
   if (!isOptionsObject(options)) return;
   for (const name of Object.keys(options)) {
-    const intended = nearestName(name, known);
+    const intended = equivalentName(name, known) ?? nearestName(name, known);
     if (intended === null || intended === name) continue;
     const message = `${method}() ignores the option ${show(name)}. Did you mean \`${intended}\`?`;
     host.warn?.('RINGLET_OPTION_SUSPICIOUS', message);

@@ -60,6 +60,13 @@ test('close() warns about a misspelled option', async (t) => {
   t.like((await warned)[0], { code: 'RINGLET_OPTION_SUSPICIOUS' });
 });
 
+test('close() warns about the option `flushOnClose`, which belongs to open()', async (t) => {
+  const cluster = await Cluster.open(options);
+  const warned = nextWarning(/ignores the option "flushOnClose". Did you mean `flush`/);
+  await cluster.close({ flushOnClose: false } as never);
+  t.like((await warned)[0], { code: 'RINGLET_OPTION_SUSPICIOUS' });
+});
+
 test('if one store fails to close, the final commits of the others are saved', async (t) => {
   const dataDir = quickFolder(t);
   const cluster = await Cluster.open({ ...options, dataDir });
