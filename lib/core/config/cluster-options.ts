@@ -82,8 +82,8 @@ export interface ClusterOptions {
   readonly threads?: number | undefined;
   /**
    * The number of ring partitions (Q): a power of two from 8 to 65536, and at least the replication
-   * factor. More partitions spread data more evenly. Fewer partitions make scans faster, because a
-   * scan queries every partition. An existing data directory keeps its partition count, so allow
+   * factor. More partitions spread data more evenly. Fewer partitions make counts cheaper, and also
+   * scans that need a coordinator. An existing data directory keeps its partition count, so allow
    * [about four for each node](sizing.md#many-nodes) that the cluster will ever have.
    *
    * @default 32 for up to 8 nodes, otherwise 4 per node rounded up to a power of two
@@ -199,8 +199,8 @@ export interface ClusterOptions {
   readonly readCache?: boolean | undefined;
   /**
    * The fraction of reads, from 0 to 1, that query all N replicas instead of R, so that read repair
-   * finds stale replicas. It does not apply to cached reads, or to the batched reads of `getMany()` and
-   * index queries.
+   * finds stale replicas. It does not apply to cached reads, or to the batched reads of `getMany()`,
+   * scans and index queries.
    *
    * @default 0.01
    */
@@ -208,8 +208,9 @@ export interface ClusterOptions {
   /**
    * The delay in milliseconds after which a slow read is also sent to another replica (a hedged
    * request), from 0.1 to one hour. `'auto'` adapts to recent response times. A read that waits for
-   * another zone also gets the round trip to that zone. The batched reads of `getMany()` and index
-   * queries wait up to 100 ms for a node before they are retried individually.
+   * another zone also gets the round trip to that zone. The batched reads of `getMany()`, scans and
+   * index queries instead wait 100 to 500 ms for an unresponsive node, or longer in a large cluster,
+   * and then use a coordinator.
    *
    * @default 'auto'
    */
