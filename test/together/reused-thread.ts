@@ -13,8 +13,8 @@ const ROUND_COUNT_MAX = 20;
 class StoppedThread extends NodeThread {
   hasStopped = false;
 
-  override async stop(): Promise<StopReport> {
-    const report = await super.stop();
+  override async stop(flush?: boolean): Promise<StopReport> {
+    const report = await super.stop(flush);
     this.hasStopped = report.errors.length === 0;
     return report;
   }
