@@ -43,6 +43,16 @@ test('after a crash, each background pass reads the store once', async (t) => {
   t.is(passCount(), 4);
 });
 
+test('one pass rebuilds the invalid Merkle trees of all partitions', async (t) => {
+  const { cluster, world, watchScans } = await open();
+  const { trees } = world.node(NODE);
+  for (const { partition, key } of world.store(NODE).all()) trees.markCorrupt(partition, key);
+  t.is(trees.completeCount, 0);
+  const passCount = watchScans();
+  await cluster.run(20_000);
+  t.deepEqual([trees.completeCount, passCount()], [32, 1]);
+});
+
 test('one search finds the tombstones of all partitions', async (t) => {
   const { cluster, world, map, watchScans } = await open();
   await cluster.settle(Promise.all(keysOf(200).map((key) => map.delete(key))));

@@ -42,7 +42,7 @@ export const passMutants: readonly Mutant[] = [
         by: '? missing.slice(0, 1) :',
       },
     ],
-    test: { file: 'test/sim/local-passes.test.ts', title: 'each background pass' },
+    test: { file: 'test/sim/local-passes.test.ts', title: 'one pass rebuilds' },
   },
   {
     id: 'tree-scan-keeps-corrupt-record',
