@@ -4,12 +4,12 @@
  * dominate the memory and the start of a node in a large cluster, so consecutive partitions share a
  * row. It is stored under the first of them, and consists of one varint for each.
  */
-import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import type { PartitionId } from '../../lib/core/base/address.ts';
 import { ByteReader, ByteWriter } from '../../lib/core/base/bytes.ts';
 import type { CollectionEpoch } from '../../lib/core/protocol/messages.ts';
+import { EPOCHS } from '../../lib/core/store/epoch-keys.ts';
 import { CORRUPT, type RecordSpace } from '../../lib/core/store/partition-store.ts';
 
-const EPOCHS = 'epochs' as RecordKey;
 const ROW_PARTITION_COUNT = 128;
 
 export class ForeignEpochs {

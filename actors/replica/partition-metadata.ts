@@ -34,6 +34,7 @@ import { upperBound } from '../../lib/core/base/search.ts';
 import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/replication.ts';
 import type { CollectionEpoch, KeyLoss, LossReport } from '../../lib/core/protocol/messages.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
+import { EPOCH } from '../../lib/core/store/epoch-keys.ts';
 import {
   AMNESIA,
   behindEntry,
@@ -58,7 +59,6 @@ type SyncReason = 'behind' | 'missed';
 
 type Interval = Pick<Gap, 'partition' | 'from' | 'to'>;
 
-const EPOCH = 'epoch' as RecordKey;
 const MISSED = 'missed' as RecordKey;
 const SUSPECT = 'doubted' as RecordKey;
 /** The metadata keys for the node as a whole, which are stored under partition 0. */

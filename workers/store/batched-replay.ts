@@ -8,12 +8,14 @@
  *    session has made the evidence of any loss durable.
  * 2. The log does not change until all batches are durable. An interrupted replay therefore resumes
  *    after the last complete batch.
+ * 3. No progress is saved while GC epochs remain to be filtered, because a replay that resumed after
+ *    the lost commit would apply them.
  */
 import type { DiskSteps } from '../wal/disk-steps.ts';
 import { FrozenBuffer } from '../wal/frozen-buffer.ts';
 import { LogIndex } from '../wal/log-index.ts';
 import type { LoggedRows, WalRow } from '../wal/logged-rows.ts';
-import { replay } from '../wal/wal-replay.ts';
+import { type EpochFilter, replay } from '../wal/wal-replay.ts';
 import { WriteBuffer } from '../wal/write-buffer.ts';
 import type { StoreDatabase } from './store-database.ts';
 import { tryWriteSteps } from './store-errors.ts';
@@ -34,6 +36,7 @@ interface ReplayParts {
   readonly session: StoreSession;
   readonly tables: RecordTables;
   readonly rows: LoggedRows;
+  readonly filter: EpochFilter;
   readonly lastNumber: number;
   readonly batchBytes: number;
 }
@@ -44,13 +47,16 @@ export class BatchedReplay {
   /** True if the last batch succeeded, so that the replay can continue immediately. */
   isAdvancing = false;
   private readonly parts: ReplayParts;
+  /** The last commit of the last complete batch. */
+  private writtenNumber: number;
 
   constructor(parts: ReplayParts) {
     this.parts = parts;
+    this.writtenNumber = parts.session.meta.writtenNumber;
   }
 
-  private get writtenNumber(): number {
-    return this.parts.session.meta.writtenNumber;
+  private remainingRows(): Iterable<WalRow> {
+    return this.parts.filter.apply(this.parts.rows.after(this.writtenNumber));
   }
 
   /**
@@ -63,7 +69,7 @@ export class BatchedReplay {
     if (isDone) this.index?.release();
     else if (this.index === null) {
       this.index = new LogIndex();
-      yield* replay(this.parts.rows.after(this.writtenNumber), this.writtenNumber, this.index);
+      yield* replay(this.remainingRows(), this.writtenNumber, this.index);
     }
     return isDone;
   }
@@ -100,7 +106,7 @@ export class BatchedReplay {
 
   private *nextRows(bytesMax: number): Generator<WalRow> {
     let bytes = 0;
-    for (const row of this.parts.rows.after(this.writtenNumber)) {
+    for (const row of this.remainingRows()) {
       yield row;
       bytes += row.bytes;
       if (bytes >= bytesMax) return;
@@ -108,13 +114,14 @@ export class BatchedReplay {
   }
 
   private flushSlice(batch: FrozenBuffer): void {
-    const { database, session, tables } = this.parts;
+    const { database, session, tables, filter } = this.parts;
     const { meta } = session;
     const slice = batch.slice(SLICE_COUNT);
+    const isLast = batch.writtenCount + slice.length === batch.buffer.count;
     try {
       database.transaction(() => {
         tables.write(slice);
-        if (batch.writtenCount + slice.length === batch.buffer.count)
+        if (isLast && batch.lastNumber >= filter.lastFilteredNumber)
           session.writeMeta({ writtenNumber: batch.lastNumber });
       });
     } catch (error) {
@@ -123,5 +130,6 @@ export class BatchedReplay {
       throw error;
     }
     batch.advance(slice);
+    if (isLast) this.writtenNumber = batch.lastNumber;
   }
 }

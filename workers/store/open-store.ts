@@ -18,7 +18,7 @@ import {
   type OpenReport,
 } from '../../lib/core/store/opening.ts';
 import { type DiskSteps, runBlocking, throttleProgress } from '../wal/disk-steps.ts';
-import { replay } from '../wal/wal-replay.ts';
+import { EpochFilter, replay } from '../wal/wal-replay.ts';
 import { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { BatchedReplay } from './batched-replay.ts';
 import { BufferPolicy } from './buffer-policy.ts';
@@ -172,7 +172,12 @@ function* recoverStore(
     const isBatched = rows.bytes > batchBytes;
     // A large log is only checked at first, because a store that is rejected must stay unchanged.
     const target = isBatched ? { put() {} } : buffer;
-    const { lastNumber, damagedCount } = yield* replay(rows, meta.writtenNumber, target);
+    const filter = new EpochFilter(meta.writtenNumber, mark.stored ?? options.note);
+    const { lastNumber, damagedCount } = yield* replay(
+      filter.apply(rows),
+      meta.writtenNumber,
+      target,
+    );
     if (report === null && (options.verifies ?? mark.needsVerification))
       yield* verifyStore(connection, options);
     // The high-water mark file records that an earlier session suspected corruption. If that file
@@ -199,7 +204,7 @@ function* recoverStore(
       policy,
       buffer,
       replay: isBatched
-        ? new BatchedReplay({ database, session, tables, rows, lastNumber, batchBytes })
+        ? new BatchedReplay({ database, session, tables, rows, filter, lastNumber, batchBytes })
         : null,
       damagedCount,
       openReport,

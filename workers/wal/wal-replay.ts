@@ -9,10 +9,12 @@
 import { crc32 } from 'node:zlib';
 import type Database from 'better-sqlite3';
 import type { RecordKey } from '../../lib/core/base/address.ts';
-import type { KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
+import { isEpochRow } from '../../lib/core/store/epoch-keys.ts';
+import { type KeyspaceId, spaceOf } from '../../lib/core/store/keyspace-id.ts';
 import {
   type HighWaterMark,
   knownDurableNumber,
+  type RecordedState,
   type SessionMeta,
 } from '../../lib/core/store/opening.ts';
 import type { DiskSteps } from './disk-steps.ts';
@@ -81,6 +83,41 @@ export function* replay(
     yield;
   }
   return { rowCount, bytes, lastNumber, damagedCount, damaged };
+}
+
+/**
+ * Removes the GC epochs from the commits that follow a lost one (see `lib/core/store/epoch-keys.ts`).
+ * The first pass must cover the entire log. Later passes may cover any part of it.
+ */
+export class EpochFilter {
+  /** The last commit from which an epoch was removed, or 0 if there is none. */
+  lastFilteredNumber = 0;
+  /** The last commit before the first lost one. */
+  private intactNumber: number;
+
+  /**
+   * @param writtenNumber The number of the commit before the first row.
+   * @param evidence The store's mark or `cluster.json` entry. Without one, the user has accepted the
+   * loss. The epochs then stay, because the node would discard records that no peer may have.
+   */
+  constructor(writtenNumber: number, evidence: HighWaterMark | RecordedState | null | undefined) {
+    this.intactNumber = evidence ? writtenNumber : Number.POSITIVE_INFINITY;
+  }
+
+  *apply(rows: Iterable<WalRow>): Generator<WalRow> {
+    for (const row of rows) {
+      const { commitNumber, records } = row;
+      if (records !== null && commitNumber === this.intactNumber + 1) this.intactNumber++;
+      if (records === null || commitNumber <= this.intactNumber) {
+        yield row;
+        continue;
+      }
+      const kept = records.filter(({ keyspaceId, key }) => !isEpochRow(spaceOf(keyspaceId), key));
+      if (kept.length < records.length)
+        this.lastFilteredNumber = Math.max(this.lastFilteredNumber, commitNumber);
+      yield { ...row, records: kept };
+    }
+  }
 }
 
 /** Returns true if the file's WAL is a SQLite table, as it was up to store format 2. */

@@ -15,6 +15,7 @@
  */
 import type { PartitionId, RecordKey } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
+import { isEpochRow } from '../../core/store/epoch-keys.ts';
 import { bySpace, type SpaceName } from '../../core/store/keyspace-id.ts';
 import type { SessionMeta } from '../../core/store/opening.ts';
 import { CORRUPT, type StoredRecord } from '../../core/store/partition-store.ts';
@@ -177,7 +178,7 @@ export class DiskFile {
   }
 
   /**
-   * Corrupts a random commit in the log. Its puts are lost, but later commits survive.
+   * Corrupts a random commit in the log. Its puts are lost, and so are the GC epochs of later commits.
    * @returns the number of commits lost
    */
   damageCommit(random: Prng): number {
@@ -210,7 +211,8 @@ export class DiskFile {
   }
 
   private redo({ puts }: Commit): CommittedPut[] {
-    return puts.map((put) => ({
+    const replayed = puts.filter(({ space, key }) => !isEpochRow(space, key));
+    return replayed.map((put) => ({
       ...put,
       previous: this.tables[put.space].set(put.partition, put.key, put.record),
     }));

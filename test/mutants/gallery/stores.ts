@@ -764,4 +764,24 @@ export const storeMutants: readonly Mutant[] = [
       title: 'corrupt stores do not open',
     },
   },
+  {
+    id: 'replay-keeps-later-epochs',
+    bug: 'a GC epoch that follows lost commits makes a rolled-back node keep deleted items',
+    checkers: ['test'],
+    changes: [{ file: 'workers/store/open-store.ts', replace: 'filter.apply(rows)', by: 'rows' }],
+    test: { file: 'test/threads/files/log-gap.test.ts', title: 'an older file' },
+  },
+  {
+    id: 'resumed-replay-keeps-epochs',
+    bug: 'an interrupted replay resumes after a lost commit, and applies the later GC epochs',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/store/batched-replay.ts',
+        replace: ' && batch.lastNumber >= filter.lastFilteredNumber',
+        by: '',
+      },
+    ],
+    test: { file: 'test/threads/files/log-gap.test.ts', title: 'an interrupted replay' },
+  },
 ];

@@ -17,7 +17,7 @@ import { syncDirectory } from '../../system/sync-files.ts';
 import type { StoreProgress } from '../../transport/thread-messages.ts';
 import { runBlocking, throttleProgress } from '../../wal/disk-steps.ts';
 import { blocksSuffix } from '../../wal/file-names.ts';
-import { hasLegacyWal, readWal, replay } from '../../wal/wal-replay.ts';
+import { EpochFilter, hasLegacyWal, readWal, replay } from '../../wal/wal-replay.ts';
 import { WriteAheadLog } from '../../wal/write-ahead-log.ts';
 import { Checkpointer } from '../checkpointer.ts';
 import { FailureDiagnosis } from '../failure-diagnosis.ts';
@@ -173,8 +173,9 @@ function recoverLog(
   const buffer = hasLegacyWal(database) ? new ObjectBuffer() : null;
   const onStep = throttleProgress(options.onProgress);
   const rows = runBlocking(readWal(database, log, meta, mark, options.bootId), onStep);
+  const filter = new EpochFilter(meta.writtenNumber, mark ?? options.note);
   const { lastNumber, damagedCount } = runBlocking(
-    replay(rows, meta.writtenNumber, buffer ?? { put() {} }),
+    replay(filter.apply(rows), meta.writtenNumber, buffer ?? { put() {} }),
     onStep,
   );
   checkLastSession(options, meta, mark, { lastNumber, damagedCount });

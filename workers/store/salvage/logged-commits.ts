@@ -4,7 +4,7 @@ import type { DiskSteps } from '../../wal/disk-steps.ts';
 import { logSuffixes } from '../../wal/file-names.ts';
 import { LogIndex } from '../../wal/log-index.ts';
 import { scanLog } from '../../wal/log-scanner.ts';
-import { replay } from '../../wal/wal-replay.ts';
+import { EpochFilter, replay } from '../../wal/wal-replay.ts';
 import { seedOf, WriteAheadLog } from '../../wal/write-ahead-log.ts';
 import type { HighWaterMarkFile } from '../high-water-mark.ts';
 import type { NodeStoreOptions } from '../node-store.ts';
@@ -64,7 +64,8 @@ export function* readLoggedCommits(
   const log = new WriteAheadLog(path, clusterId, nodeId);
   const durableNumber = Math.max(old.writtenNumber, knownDurableNumber(old, mark, bootId));
   const index = new LogIndex();
-  const found = yield* replay(yield* log.read(after, durableNumber), after, index);
+  const filter = new EpochFilter(after, markFile.stored ?? note);
+  const found = yield* replay(filter.apply(yield* log.read(after, durableNumber)), after, index);
   const { lastNumber } = found;
   const damagedCount = found.damagedCount + (pages.meta === null ? corruptCount : 0);
   const report = checkLastSession(options, old, mark, {
