@@ -229,10 +229,11 @@ export class NodeParts {
     };
     this.handoff = new HintedHandoff(shared);
     this.transfers = new Transfers(shared);
-    this.antiEntropy = new AntiEntropy({ ...shared, transfers: this.transfers });
+    this.collector = new Collector({ ...shared, search });
+    const { transfers, collector } = this;
+    this.antiEntropy = new AntiEntropy({ ...shared, transfers, collector });
     const { scrubDelayMs, mayBeCorrupt } = options;
     this.scrub = new Scrub({ ...shared, store, scrubDelayMs, mayBeCorrupt });
-    this.collector = new Collector({ ...shared, search });
     this.handover = new PartitionHandover(shared);
     const { corruptOnPeers } = this.antiEntropy;
     this.fill = new PartitionFill({ ...shared, corruptOnPeers, transfers: this.transfers });

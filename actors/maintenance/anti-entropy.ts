@@ -67,6 +67,7 @@ interface AntiEntropyOptions {
   readonly losses: ComparisonParts['losses'];
   /** Anti-entropy skips a partition until its transfer has finished. */
   readonly transfers: { isFilling(partition: PartitionId): boolean };
+  readonly collector: ComparisonParts['collector'];
   readonly trees: RangeTrees;
   readonly ids: RequestIds;
   readonly limits: Pick<Limits, 'syncCountMax'>;
@@ -177,8 +178,9 @@ export class AntiEntropy {
     this.options = options;
     this.gaps = new GapRepair(options);
     this.keys = new RangeKeys(options);
-    const { replica, trees, transfers, ids, losses } = options;
-    this.parts = { replica, trees, transfers, ids, losses, keys: this.keys, counts: this.counts };
+    const { replica, trees, transfers, collector, ids, losses } = options;
+    const { keys, counts } = this;
+    this.parts = { replica, trees, transfers, collector, ids, losses, keys, counts };
   }
 
   get counters(): AntiEntropyCounters {

@@ -205,6 +205,11 @@ export class Collector {
     return ring.members.map(({ address }) => address).filter((participant) => participant !== self);
   }
 
+  /** The partition whose tombstones the other replica nodes are removing for this leader, if any. */
+  get removingPartition(): PartitionId | null {
+    return this.round?.phase === 'removing' ? this.round.partition : null;
+  }
+
   /** The number of partitions that may contain tombstones to collect. */
   get candidateCount(): number {
     return this.search.candidateCount;

@@ -59,6 +59,7 @@ export interface ComparisonParts {
   readonly trees: RangeTrees;
   readonly keys: RangeKeys;
   readonly transfers: { isFilling(partition: PartitionId): boolean };
+  readonly collector: { readonly removingPartition: PartitionId | null };
   readonly losses: Pick<LossDetector, 'isGone' | 'isDown' | 'detectLoss' | 'detectTimeout'>;
   readonly ids: RequestIds;
   /** The node's counters, which show the progress of a long comparison. */
@@ -231,8 +232,20 @@ export class RangeComparison {
         continue;
       }
       if (this.step.type === 'leaves' && context.nowMs < this.step.dueMs) return;
+      if (this.awaitsCollection) return;
       this.sendStep(context, this.step);
     }
+  }
+
+  /**
+   * True if a thorough comparison must wait for tombstone GC before it compares keys again. The peer
+   * ignores the records that it has just collected, and this node removes its own last. Until then,
+   * no round can make progress, and the repair would fail.
+   */
+  private get awaitsCollection(): boolean {
+    if (!this.plan.isThorough || this.roundCount === 1) return false;
+    const { removingPartition } = this.parts.collector;
+    return removingPartition !== null && this.exchanges.has(removingPartition);
   }
 
   /**

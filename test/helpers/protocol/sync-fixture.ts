@@ -65,6 +65,7 @@ export class SyncNode extends ReplicaMachine {
     this.scrub = new Scrub(shared);
     this.antiEntropy = new AntiEntropy({
       ...shared,
+      collector: { removingPartition: null },
       transfers: { isFilling: (partition) => this.filling.has(partition) },
     });
   }

@@ -133,4 +133,11 @@ export const antiEntropyMutants: readonly Mutant[] = [
       title: 'a step in which the peer finds no record',
     },
   },
+  {
+    id: 'repair-races-collection',
+    bug: 'a repair gives up on tombstones that the other replicas have just collected',
+    checkers: ['test'],
+    changes: [{ file: rangeComparison, replace: 'if (this.awaitsCollection) return;', by: '' }],
+    test: { file: 'test/scenario/scenario.test.ts', title: 'deletes/repair-during-collection' },
+  },
 ];
