@@ -60,7 +60,7 @@ export class SalvageFaults {
       '' as RecordKey,
       ...random.shuffle(keys).slice(0, random.int(INTERVAL_COUNT_MAX)).sort(),
     ];
-    const partitions = allPartitions(scope.plan.partitions);
+    const partitions = allPartitions(scope.world.ring.partitionCount);
     return bounds.map((from, index) => {
       const known = random.pick(['versions', 'fingerprints', 'nothing', null] as const);
       const to = bounds[index + 1] ?? null;
