@@ -63,7 +63,7 @@ interface TreeScanResult {
   readonly isMismatch: boolean;
 }
 
-/** What the running scan has found in one partition. */
+/** The results of the running scan for one partition. */
 interface TreeScan {
   readonly trees: PartitionTrees;
   corruptCount: number;

@@ -72,7 +72,7 @@ interface ExpiringPartition {
   readonly rescanMs: number;
 }
 
-/** What the running scan has found in one partition. */
+/** The results of the running scan for one partition. */
 interface PartitionScan {
   readonly partition: PartitionId;
   readonly failureCount: number;
