@@ -28,21 +28,24 @@ export function codeBlocks(document: string): CodeBlock[] {
 
 /**
  * Joins the plain `ts` blocks of a document into one program. The first block is at the top level
- * and each later one is in braces, so it can use the first block's variables. Imports are hoisted.
+ * and each later one is in braces, so it can use the first block's variables. Imports are hoisted,
+ * and the `close` calls that end the first block are moved to the end of the program.
  *
  * @returns an empty string if there are no such blocks
  */
 export function programOf(document: string): string {
-  const imports: string[] = [];
+  const imports = new Set<string>();
   const blocks = codeBlocks(document).filter(({ fence }) => fence === 'ts');
   const bodies = blocks.map(({ text }) =>
     text.replace(/^import [^;]*;\n/gm, (statement) => {
-      imports.push(statement);
+      imports.add(statement);
       return '';
     }),
   );
   const [first = '', ...others] = bodies;
-  return [...imports, first, ...others.map((body) => `{\n${body}}\n`)].join('');
+  const closeAt = first.search(/(?:(?<=\n)await \w+\.close\(\);.*\n)*$/);
+  const later = others.map((body) => `{\n${body}}\n`);
+  return [...imports, first.slice(0, closeAt), ...later, first.slice(closeAt)].join('');
 }
 
 /** Returns the output that a program's comments predict, as in `console.log(1 + 1); // 2`. */

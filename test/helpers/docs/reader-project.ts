@@ -67,7 +67,9 @@ export async function createReaderProject(root: string): Promise<ReaderProject> 
     npm_lifecycle_script: _script,
     ...inherited
   } = process.env;
-  const PATH = [bin, path.dirname(process.execPath), process.env.PATH].join(path.delimiter);
+  // CI runs the examples on the oldest supported Node.js.
+  const node = process.env.RINGLET_DOCS_NODE ?? process.execPath;
+  const PATH = [bin, path.dirname(node), process.env.PATH].join(path.delimiter);
   return {
     env: { ...inherited, PATH },
     createDirectory() {
