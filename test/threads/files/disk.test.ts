@@ -7,7 +7,12 @@ import test, { type ExecutionContext } from 'ava';
 import type { RunningCluster } from '../../../lib/api/cluster/cluster.ts';
 import { Cluster, string } from '../../../lib/index.ts';
 import type { NodeStats } from '../../../workers/transport/thread-messages.ts';
-import { keysOf, openThreads, outcomeOf } from '../../helpers/cluster/cluster-threads.ts';
+import {
+  keysOf,
+  openThreads,
+  outcomeOf,
+  type ThreadCluster,
+} from '../../helpers/cluster/cluster-threads.ts';
 import { faultyThreads, injectFault } from '../../helpers/cluster/thread-faults.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { needing } from '../../helpers/runner/prerequisites.ts';
@@ -39,8 +44,26 @@ async function untilCompared(cluster: RunningCluster<NodeStats>): Promise<void> 
   await askUntil(countOwed, (counts) => counts.every((count) => count === 0));
 }
 
+/**
+ * Writes until every node has failed, and returns the reasons. One burst may not reach all nodes,
+ * because clients avoid a slow coordinator, and a node can restart before another one fails.
+ */
+async function untilAllFailed({ cluster, events }: ThreadCluster): Promise<string[]> {
+  const bucket = cluster.bucket('other', { codec: string, replication: { r: 1, w: 1 } });
+  const failures = () => events.all.filter((event) => event.type === 'down');
+  await askUntil(
+    async () => {
+      await Promise.all(keysOf('key', 50).map((key) => outcomeOf(bucket.set(key, key))));
+      return new Set(failures().map(({ node }) => node));
+    },
+    (failed) => failed.size === cluster.nodeIds.length,
+  );
+  return failures().map(({ reason }) => reason);
+}
+
 test('nodes on a full disk reject writes with a definite error, and are all restarted', async (t) => {
-  const { cluster, host, events } = await openThreads(t, options, faultyThreads);
+  const opened = await openThreads(t, options, faultyThreads);
+  const { cluster, host, events } = opened;
   const bucket = cluster.bucket('b', { codec: string });
   const stored = keysOf('stored', 60);
   await Promise.all(stored.map((key) => bucket.put(key, key, { w: 3 })));
@@ -50,28 +73,28 @@ test('nodes on a full disk reject writes with a definite error, and are all rest
   checkRefusals(t, await Promise.all(refused.map((key) => outcomeOf(bucket.put(key, key)))));
 
   // The number of nodes is higher than the number of deaths after which a thread's nodes stay down.
-  for (const reason of await events.members('down', cluster.nodeIds)) {
+  for (const reason of await untilAllFailed(opened)) {
     t.regex(reason, /a fault was injected/);
     t.notRegex(reason, /will not be restarted automatically/);
   }
-  await events.members('up', cluster.nodeIds);
+  await askUntil(
+    () => events.all.filter(({ type }) => type === 'up'),
+    (restarts) => restarts.length >= cluster.nodeIds.length,
+  );
   for (const key of stored) t.is((await bucket.get(key, { r: 3 })).value, key);
   for (const key of refused) t.is((await bucket.get(key, { r: 3 })).value, undefined);
   t.is(await outcomeOf(bucket.put('later', 'v', { w: 3 })), 'ok');
 });
 
 test('with restartNodes: false, a node on a full disk stays down', async (t) => {
-  const { cluster, host, events } = await openThreads(
-    t,
-    { ...options, restartNodes: false },
-    faultyThreads,
-  );
+  const opened = await openThreads(t, { ...options, restartNodes: false }, faultyThreads);
+  const { cluster, host } = opened;
   const bucket = cluster.bucket('b', { codec: string });
   await untilCompared(cluster);
   await injectFault(host, 0, 'disk-full');
   const keys = keysOf('key', 200);
   checkRefusals(t, await Promise.all(keys.map((key) => outcomeOf(bucket.put(key, key)))));
-  for (const reason of await events.members('down', cluster.nodeIds)) {
+  for (const reason of await untilAllFailed(opened)) {
     t.regex(reason, /will not be restarted automatically/);
   }
   t.false(cluster.nodeIds.some((id) => cluster.node(id).isUp));
