@@ -14,7 +14,12 @@
  *    because it did not list the key. It also counts as a difference if the peer has no record for
  *    the key. Otherwise, a range with lost records would appear to be in sync.
  */
-import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import {
+  type ActorAddress,
+  END_KEY,
+  type PartitionId,
+  type RecordKey,
+} from '../../lib/core/base/address.ts';
 import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
@@ -25,7 +30,7 @@ import { hasLeaf, leafOf } from '../../lib/core/store/hash-tree.ts';
 import { digestOfEntry, isDigestOfEntry, sizeOfEntry } from '../../lib/core/store/outline.ts';
 import { CORRUPT, type PartitionKey } from '../../lib/core/store/partition-store.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
-import { LAST_KEY, RecordWalk, type WalkSource } from '../replica/record-walk.ts';
+import { RecordWalk, type WalkSource } from '../replica/record-walk.ts';
 import type { Replica } from '../replica/replica.ts';
 import { NO_REPLY } from '../replica/request-ids.ts';
 
@@ -166,7 +171,7 @@ export class RangeKeys {
       sentBytes += record.length;
       return sentBytes < STEP_BYTES_MAX;
     });
-    wantBefore(through ?? LAST_KEY, Number.POSITIVE_INFINITY);
+    wantBefore(through ?? END_KEY, Number.POSITIVE_INFINITY);
     context.probe.sometimes(
       'anti-entropy: a response covers only part of a range',
       through !== null,

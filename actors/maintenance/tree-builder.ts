@@ -6,11 +6,11 @@
  * Invariant: a partition with corrupt records or wrong trees is marked for anti-entropy, which
  * restores it from the other replica nodes.
  */
-import { allPartitions, type PartitionId } from '../../lib/core/base/address.ts';
+import { allPartitions, END_KEY, type PartitionId } from '../../lib/core/base/address.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
-import { LAST_KEY, RecordWalk, type WalkSource } from '../replica/record-walk.ts';
+import { RecordWalk, type WalkSource } from '../replica/record-walk.ts';
 
 export interface TreeBuilderOptions {
   readonly partitionCount: number;
@@ -72,7 +72,7 @@ export class TreeBuilder {
   advance(context: Context, countMax: number): number {
     const { trees } = this.options;
     if (!trees.isScanning) this.beginScan(context);
-    if (trees.scanPosition === LAST_KEY) {
+    if (trees.scanPosition === END_KEY) {
       if (trees.hasScanResults) this.endScan(context);
       else {
         this.counters.scrubBuiltCount += trees.endUntrackedScan();
@@ -88,7 +88,7 @@ export class TreeBuilder {
       return true;
     });
     context.probe.sometimes('scrub: a scan for Merkle trees takes several steps', last !== null);
-    trees.scanPosition = last ?? LAST_KEY;
+    trees.scanPosition = last ?? END_KEY;
     return last === null ? count : countMax;
   }
 

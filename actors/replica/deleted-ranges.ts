@@ -15,6 +15,7 @@
  *    reports that.
  */
 import {
+  END_KEY,
   isBefore,
   type KeyOrder,
   keyAfter,
@@ -24,7 +25,6 @@ import {
 import { firstIndexOf } from '../../lib/core/base/search.ts';
 import { hasNoValue } from '../../lib/core/clock/item-tag.ts';
 import { type BatchReader, CORRUPT, type StoreScan } from '../../lib/core/store/partition-store.ts';
-import { LAST_KEY } from './record-walk.ts';
 
 type ScanRange = Omit<StoreScan, 'countMax'>;
 
@@ -170,7 +170,7 @@ export class DeletedRanges {
   private extend(partition: PartitionId, range: DeletedRange): void {
     const { from, to } = range;
     range.deletedCount = 0;
-    const end = this.store.keyAhead?.(to, PASSED_COUNT_MAX) ?? LAST_KEY;
+    const end = this.store.keyAhead?.(to, PASSED_COUNT_MAX) ?? END_KEY;
     const rest = { partitions: [partition], from: to, to: end, order: 'ascending' } as const;
     const { position, count } = this.readPastDeleted(rest, KEPT_COUNT);
     this.add(partition, from, position, count);

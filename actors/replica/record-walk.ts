@@ -9,7 +9,12 @@
  * 2. A step passes a bounded number of rows, even if few of them are in its partitions.
  * 3. A step holds about {@link PAGE_BYTES} of values at a time, or one larger record.
  */
-import { keyAfter, type PartitionId, type RecordKey } from '../../lib/core/base/address.ts';
+import {
+  END_KEY,
+  keyAfter,
+  type PartitionId,
+  type RecordKey,
+} from '../../lib/core/base/address.ts';
 import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
 import { sizeOfEntry } from '../../lib/core/store/outline.ts';
 import {
@@ -20,9 +25,6 @@ import {
 } from '../../lib/core/store/partition-store.ts';
 
 export type WalkSource = Pick<BatchReader, 'scanOutlines' | 'readRecords' | 'keyAhead'>;
-
-/** A key that sorts after all real keys. */
-export const LAST_KEY = '\uffff' as RecordKey;
 
 const PAGE_BYTES = 128 * 1024;
 const PAGE_COUNT_MAX = 256;
@@ -59,7 +61,7 @@ export class RecordWalk {
     const ahead = this.source.keyAhead?.(from, SKIPS_PER_VISIT * countMax) ?? null;
     const stop = through === null || (ahead !== null && ahead < through) ? ahead : null;
     const end = stop ?? through;
-    const to = end === null ? LAST_KEY : keyAfter(end);
+    const to = end === null ? END_KEY : keyAfter(end);
     for (let leftCount = countMax; ; ) {
       const count = Math.min(leftCount, this.pageCount);
       const scan = { partitions, from, to, order: 'ascending', countMax: count + 1 } as const;

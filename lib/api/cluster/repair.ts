@@ -11,7 +11,7 @@
  * 3. The replicas are read from the nodes' files, because a cached page can hide a corrupt one.
  */
 
-import type { PartitionId, RecordKey } from '../../core/base/address.ts';
+import { allPartitions, type PartitionId, type RecordKey } from '../../core/base/address.ts';
 import {
   checkFunction,
   checkInteger,
@@ -387,6 +387,6 @@ function ignoreTransient(error: unknown): null {
 }
 
 function partitionsOf(partition: unknown, count: number): readonly PartitionId[] {
-  if (partition === undefined) return Array.from({ length: count }, (_, id) => id as PartitionId);
+  if (partition === undefined) return allPartitions(count);
   return [checkInteger('partition', partition, 0, count - 1) as PartitionId];
 }

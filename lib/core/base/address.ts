@@ -91,6 +91,9 @@ export function mapPrefix(name: string): string {
  */
 export const INTENT_PREFIX = String.fromCharCode(2 * MAP_MARK + 1);
 
+/** A bound above all keys. It is not a binary string, so it must not be passed to SQLite. */
+export const END_KEY = '\uffff' as RecordKey;
+
 /**
  * The key of the record that stores the highest sequence number that maps have reserved. It sorts
  * before all intent records.

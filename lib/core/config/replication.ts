@@ -22,7 +22,8 @@ export interface Replication {
   /**
    * The replication factor (N): the number of nodes that store each key, from 1 to 16. If you set
    * it above 3, also raise `r` and `w` to a majority of N. N may exceed the number of nodes: every
-   * node then stores a replica, and nodes that join later receive the remaining ones.
+   * node then stores a replica, and nodes that join later receive the remaining ones. The default
+   * R and W of a single node then rise from 1 to 2.
    *
    * @default 3, or the number of nodes if there are fewer
    */

@@ -6,7 +6,12 @@ import { QueryCommand, type QueryCommandOutput } from '@aws-sdk/client-dynamodb'
 import { hostTime } from '../../../workers/system/host-time.ts';
 import type { RequestSettings } from '../../api/client/client.ts';
 import type { ItemScan } from '../../api/map/item-reads.ts';
-import { isBefore, type PartitionId, type RecordKey } from '../../core/base/address.ts';
+import {
+  allPartitions,
+  isBefore,
+  type PartitionId,
+  type RecordKey,
+} from '../../core/base/address.ts';
 import { binaryStringOf, bytesOfBinaryString } from '../../core/base/bytes.ts';
 import { checkAborted } from '../../core/errors.ts';
 import {
@@ -53,7 +58,7 @@ export class TableLists {
   constructor(requests: TableRequests, partitionCount: number, sweeper: TombstoneSweeper) {
     this.sweeper = sweeper;
     this.requests = requests;
-    this.partitions = Array.from({ length: partitionCount }, (_, at) => at as PartitionId);
+    this.partitions = allPartitions(partitionCount);
   }
 
   /** Yields the records in a range, including tombstones and expired items. */

@@ -4,6 +4,7 @@
  * Invariant: every record that is removed is covered by a gap.
  */
 import { keyAfter, type PartitionId, type RecordKey } from '../../core/base/address.ts';
+import { EPOCH, EPOCHS } from '../../core/store/epoch-keys.ts';
 import { behindEntry, type Gap, gapEntry } from '../../core/store/gaps.ts';
 import { keyFingerprint } from '../../core/store/key-hash.ts';
 import { CORRUPT } from '../../core/store/partition-store.ts';
@@ -24,7 +25,7 @@ export interface UnreadableRange {
   readonly losesMetadata?: boolean;
 }
 
-const METADATA_KEYS = ['epoch', 'epochs', 'floor', 'ring'] as RecordKey[];
+const METADATA_KEYS = [EPOCH, EPOCHS, 'floor', 'ring'] as RecordKey[];
 
 export function salvageFile(file: DiskFile, ranges: readonly UnreadableRange[]): void {
   const { notes } = file.tables;

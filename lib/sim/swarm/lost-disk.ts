@@ -3,7 +3,7 @@
  * every disk safe to lose. One disk then fails permanently, and buckets and maps must remain
  * available. With exactly two disks, this applies regardless of their quorums.
  */
-import type { PartitionId } from '../../core/base/address.ts';
+import { allPartitions, type PartitionId } from '../../core/base/address.ts';
 import { waitFor } from '../checkers/checked-run.ts';
 import { plannedDiskOf } from '../plan/disks.ts';
 import { checkServed, isServable, type LivenessOptions } from './liveness.ts';
@@ -55,9 +55,7 @@ export function checkLostDisk(options: LivenessOptions, maps: MapSessions): void
   };
   const areMapsAvailable =
     (disks.length === 2 && plan.n >= 2) ||
-    Array.from({ length: world.ring.partitionCount }, (_, id) => id as PartitionId).every(
-      hasMajority,
-    );
+    allPartitions(world.ring.partitionCount).every(hasMajority);
   if (!areMapsAvailable || isOver()) return;
   maps.changeAll();
   if (!isOver()) maps.check(true);

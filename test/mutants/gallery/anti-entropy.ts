@@ -124,8 +124,8 @@ export const antiEntropyMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'actors/maintenance/range-keys.ts',
-        replace: 'wantBefore(through ?? LAST_KEY,',
-        by: 'if (through === null) wantBefore(LAST_KEY,',
+        replace: 'wantBefore(through ?? END_KEY,',
+        by: 'if (through === null) wantBefore(END_KEY,',
       },
     ],
     test: {

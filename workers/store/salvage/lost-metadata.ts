@@ -3,6 +3,7 @@
  * its metadata, but it must not forget an earlier gap, or that its records may be outdated.
  */
 import type { RecordKey } from '../../../lib/core/base/address.ts';
+import { EPOCH, EPOCHS } from '../../../lib/core/store/epoch-keys.ts';
 import { GAP_PREFIX, type Gap, UNREPLICATED_KEY } from '../../../lib/core/store/gaps.ts';
 import { keyFingerprint } from '../../../lib/core/store/key-hash.ts';
 import { keyspaceIdOf } from '../../../lib/core/store/keyspace-id.ts';
@@ -19,7 +20,7 @@ const partitionFlags = [SUSPECT_KEY, 'missed', UNREPLICATED_KEY];
 const nodeFlags = ['behind', 'unsure'];
 
 /** The keys of rows that a node can do without. A row that is not listed counts as a possible gap. */
-const partitionKeys = ['epoch', 'epochs', 'floor'];
+const partitionKeys = [EPOCH, EPOCHS, 'floor'];
 const nodeKeys = [
   'ring',
   'scrub',

@@ -1,4 +1,6 @@
 /** Reads what a possibly corrupt key manifest proves about the keys of a store. */
+
+import { END_KEY } from '../../../lib/core/base/address.ts';
 import {
   KEYSPACE_COUNT,
   PARTITION_COUNT_MAX,
@@ -8,7 +10,6 @@ import type { Column } from '../pages/btree-page.ts';
 import { Hole, type IndexRow, IndexScan } from '../pages/index-scan.ts';
 import type { PageTree } from '../pages/page-tree.ts';
 import { decodeSegment } from '../tables/key-manifest.ts';
-import { END_KEY } from '../tables/statements.ts';
 import {
   boundOf,
   isIndexBelow,

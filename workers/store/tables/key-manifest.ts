@@ -25,12 +25,12 @@
  */
 import { crc32 } from 'node:zlib';
 import type Database from 'better-sqlite3';
-import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
+import { END_KEY, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
 import type { KeyspaceId } from '../../../lib/core/store/keyspace-id.ts';
 import { RowOrderError } from '../store-errors.ts';
 import { hashOfKey } from './key-row.ts';
 import type { ListedRow } from './packed-rows.ts';
-import { blobOf, END_KEY, NO_KEY, prepareLazily, transientBlobOf } from './statements.ts';
+import { blobOf, NO_KEY, prepareLazily, transientBlobOf } from './statements.ts';
 
 export const createManifestTableSql =
   'CREATE TABLE manifest (keyspace INTEGER NOT NULL, first_key BLOB NOT NULL, ' +

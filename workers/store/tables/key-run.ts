@@ -10,7 +10,12 @@
  * 1. All rows of a key are in the same segment.
  * 2. A run without keys has one empty segment, which is not stored.
  */
-import type { KeyOrder, PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
+import {
+  END_KEY,
+  type KeyOrder,
+  type PartitionId,
+  type RecordKey,
+} from '../../../lib/core/base/address.ts';
 import type { KeyspaceId } from '../../../lib/core/store/keyspace-id.ts';
 import { RowOrderError } from '../store-errors.ts';
 import {
@@ -23,7 +28,7 @@ import {
 import type { KeyTable } from './key-table.ts';
 import type { ListedRow } from './packed-rows.ts';
 import { SegmentIndex } from './segment-index.ts';
-import { END_KEY, NO_KEY } from './statements.ts';
+import { NO_KEY } from './statements.ts';
 
 /** A segment with more rows is split, because a flush rewrites each segment that it changes. */
 export const SEGMENT_COUNT_MAX = 128;

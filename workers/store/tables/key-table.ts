@@ -8,7 +8,12 @@
  * from compiling the statement again for each value that is bound to it.
  */
 import type Database from 'better-sqlite3';
-import type { KeyOrder, PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
+import {
+  END_KEY,
+  type KeyOrder,
+  type PartitionId,
+  type RecordKey,
+} from '../../../lib/core/base/address.ts';
 import { writeBinaryString } from '../../../lib/core/base/bytes.ts';
 import {
   type KeyspaceId,
@@ -23,7 +28,7 @@ import { nextInsertCount, prepareInserts } from './multi-row-insert.ts';
 import { type ListedRow, NO_ROW_SQL, PackedRows, packedRowSql } from './packed-rows.ts';
 import { bindFilter, filterSql, type PartitionFilter } from './partition-filter.ts';
 import { ScratchViews } from './scratch-views.ts';
-import { blobOf, bytesOf, END_KEY, NO_KEY, prepareLazily, transientBlobOf } from './statements.ts';
+import { blobOf, bytesOf, NO_KEY, prepareLazily, transientBlobOf } from './statements.ts';
 
 /** The names of the key tables in a store's SQLite file. */
 export const tableNames = {

@@ -11,7 +11,7 @@
  *    record is overwritten, a get finds it intact, or the store is closed.
  */
 import type Database from 'better-sqlite3';
-import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
+import { END_KEY, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
 import { assert } from '../../../lib/core/base/assert.ts';
 import { mapList } from '../../../lib/core/base/map-list.ts';
 import {
@@ -53,7 +53,7 @@ import { KeyRun } from './key-run.ts';
 import { createKeyTableSql, KeyTable, type RowRange } from './key-table.ts';
 import { filterOf } from './partition-filter.ts';
 import { type TableChange, writeSegment } from './segment-writer.ts';
-import { END_KEY, NO_KEY } from './statements.ts';
+import { NO_KEY } from './statements.ts';
 import { TableCursor } from './table-cursor.ts';
 import { createValueTableSql, ValueTable } from './value-table.ts';
 import { readPage } from './verified-page.ts';

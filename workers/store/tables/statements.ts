@@ -23,9 +23,6 @@ export function prepareLazily(
 
 export const NO_KEY = '' as RecordKey;
 
-/** A bound above all keys. It is not a binary string, so it must not be passed to SQLite. */
-export const END_KEY = '\uffff' as RecordKey;
-
 /** Converts a binary string to the bytes that SQLite compares. */
 export function blobOf(key: string): Buffer {
   return Buffer.from(key, 'latin1');

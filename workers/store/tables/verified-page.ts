@@ -3,14 +3,19 @@
  * hidden none of its rows. SQLite skips the rows of unwanted partitions, and segments that have only
  * such rows are not read at all.
  */
-import { type KeyOrder, keyAfter, type RecordKey } from '../../../lib/core/base/address.ts';
+import {
+  END_KEY,
+  type KeyOrder,
+  keyAfter,
+  type RecordKey,
+} from '../../../lib/core/base/address.ts';
 import { RowOrderError } from '../store-errors.ts';
 import { indexOfKey, listsAt, type Segment } from './key-manifest.ts';
 import type { KeyRun } from './key-run.ts';
 import type { RowRange } from './key-table.ts';
 import type { ListedRow } from './packed-rows.ts';
 import { isWanted, type PartitionFilter } from './partition-filter.ts';
-import { END_KEY, NO_KEY } from './statements.ts';
+import { NO_KEY } from './statements.ts';
 
 export interface RowPage {
   /** The first rows of the range. There are none only if the range has none. */

@@ -7,7 +7,12 @@
  * skipped for ranges that are known to have no expiring items.
  */
 
-import { type PartitionId, type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
+import {
+  allPartitions,
+  type PartitionId,
+  type RecordKey,
+  splitRecordKey,
+} from '../../../core/base/address.ts';
 import { FailureStreak } from '../../../core/base/failure-streak.ts';
 import type { HostTime } from '../../../core/base/time.ts';
 import { decodeVersionSet, expiryOf, NO_EXPIRY } from '../../../core/clock/version-set.ts';
@@ -207,8 +212,7 @@ export class ItemWatches {
 
   private async list(open: OpenWatch): Promise<void> {
     const { request, watch, queue } = open;
-    const { partitionCount } = this.environment.ring;
-    const all = Array.from({ length: partitionCount }, (_, index) => index as PartitionId);
+    const all = allPartitions(this.environment.ring.partitionCount);
     try {
       for (const partition of request.partition === null ? all : [request.partition]) {
         watch.enter(partition);
