@@ -16,6 +16,7 @@ export { acceptLosses } from './directory/accept-losses.ts';
 export { readUnrepairedNodes, unrepairedLossError } from './directory/backup-loss.ts';
 export { probeCluster, searchCluster } from './directory/cluster-search.ts';
 export { checkMounted } from './directory/directory-layout.ts';
+export { watchForOwner } from './directory/directory-lock.ts';
 export {
   CLUSTER_FILE,
   checkDirectory,
@@ -27,7 +28,7 @@ export {
   UNFINISHED_FILE,
 } from './directory/directory-names.ts';
 export { directoryOfNode, locateNode } from './directory/node-location.ts';
-export { lacksMigrationSpace } from './directory/pending-migrations.ts';
+export { isUnmigrated, lacksMigrationSpace } from './directory/pending-migrations.ts';
 export { isServed } from './directory/socket-path.ts';
 export { listWithoutSystemEntries } from './directory/system-entries.ts';
 export { lockBackupCopy } from './follow/backup-copy.ts';

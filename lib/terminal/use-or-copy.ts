@@ -1,6 +1,6 @@
 /**
- * Lets a command read a data directory that is locked by another process, is read-only or is a
- * backup, by giving it a temporary copy.
+ * Lets a command read a data directory that is locked by another process, is read-only, is a
+ * backup or belongs to an earlier release, by giving it a temporary copy.
  */
 import fs from 'node:fs';
 import { join } from 'node:path';
@@ -8,9 +8,11 @@ import {
   CLUSTER_FILE,
   copyDirectory,
   isExpiringBackup,
+  isUnmigrated,
   isWritable,
   lacksMigrationSpace,
   lockBackupCopy,
+  watchForOwner,
 } from '../../workers/internal.ts';
 import { isRingletError, quote } from '../core/errors.ts';
 import { InputError } from './exit.ts';
@@ -36,7 +38,9 @@ export async function useOrCopy<T>(
   const isBackup = isExpiringBackup(directory);
   const isOpenable = held === null && !isBackup && isWritable(directory);
   const isTooFull = isOpenable && lacksMigrationSpace(directory);
-  if (isOpenable && !isTooFull) {
+  // Opening the data of an earlier release would migrate it, after which that release rejects it.
+  const isOld = isOpenable && isUnmigrated(directory);
+  if (isOpenable && !isTooFull && !isOld) {
     try {
       return await work(directory, false);
     } catch (error) {
@@ -45,13 +49,13 @@ export async function useOrCopy<T>(
       if (!isRingletError(error, 'RINGLET_DATADIR_LOCKED')) throw error;
     }
   }
+  const hasBeenOpen = isOld ? watchForOwner(directory) : null;
   const copy = await copyDirectory(directory, terminal.signal, parent).finally(() => held?.close());
-  const obstacle = isTooFull ? 'has no space for its migration' : 'is in use or read-only';
-  const reason = isBackup
-    ? 'is a backup'
-    : held === null
-      ? obstacle
-      : 'belongs to a continuous backup';
+  let reason = 'is in use or read-only';
+  if (isBackup) reason = 'is a backup';
+  else if (held !== null) reason = 'belongs to a continuous backup';
+  else if (isOld) reason = 'was written by an earlier release';
+  else if (isTooFull) reason = 'has no space for its migration';
   terminal.output.remark(
     `The data directory ${reason}, so the data is read from a temporary copy.`,
   );
@@ -62,7 +66,8 @@ export async function useOrCopy<T>(
         `The backup ${quote(directory)} was deleted while it was being read. Choose another backup.`,
       );
     }
-    return await work(copy.path, !(isBackup && isExpiringBackup(directory)));
+    const isUnchanged = isBackup ? isExpiringBackup(directory) : hasBeenOpen?.() === false;
+    return await work(copy.path, !isUnchanged);
   } finally {
     copy.close();
   }

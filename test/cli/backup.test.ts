@@ -8,6 +8,9 @@ import { Cluster } from '../../lib/index.ts';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
 import { parseReplication } from '../../lib/terminal/options.ts';
 import { createOutput } from '../../lib/terminal/output.ts';
+import { lockDirectory, watchForOwner } from '../../workers/directory/directory-lock.ts';
+import { archivedItems, unpackCluster } from '../helpers/migration/archived-cluster.ts';
+import { snapshotOf } from '../helpers/store/data-folder.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';
 
 const lines: string[] = [];
@@ -149,4 +152,35 @@ test('restoring a backup does not exempt it from retention', async (t) => {
   t.is(await backup(first.path, restored, {}, session), ExitStatus.Ok);
   t.deepEqual(await teasIn(restored), { green: 2 });
   t.deepEqual((await cluster.backup(target, { keep: 1 })).removed, [path.basename(first.path)]);
+});
+
+/** Runs `ringlet backup`, and returns whether it reported a consistent snapshot. */
+async function isBackupExact(source: string, target: string): Promise<boolean> {
+  const results: unknown[] = [];
+  const output = { ...session.output, result: (result: unknown) => void results.push(result) };
+  await backup(source, target, {}, { ...session, output });
+  return (results[0] as { isExact: boolean }).isExact;
+}
+
+test.serial('backup and export do not migrate the data of an earlier release [slow]', async (t) => {
+  const [source, target] = [unpackCluster(quickFolder(t), 6), quickFolder(t)];
+  const before = snapshotOf(source);
+  t.true(await isBackupExact(source, target));
+  const file = path.join(quickFolder(t), 'all.jsonl');
+  t.is(await exportDirectory(source, file, { bucket: [] }, session), ExitStatus.Ok);
+  t.deepEqual(snapshotOf(source), before);
+  t.deepEqual(await teasIn(target), archivedItems());
+
+  const lock = lockDirectory(fs.realpathSync(source));
+  t.false(await isBackupExact(source, quickFolder(t)).finally(() => lock.close()));
+});
+
+test.serial('a process that opens and closes a directory during its copy is detected', (t) => {
+  const directory = fs.realpathSync(quickFolder(t));
+  lockDirectory(directory).close();
+  fs.utimesSync(path.join(directory, 'ringlet.lock'), 1, 1);
+  const hasBeenOpen = watchForOwner(directory);
+  t.false(hasBeenOpen());
+  lockDirectory(directory).close();
+  t.true(hasBeenOpen());
 });

@@ -2,10 +2,20 @@
 import fs from 'node:fs';
 import { isRingletError } from '../../lib/core/errors.ts';
 import { findSpaceShortage } from '../store/legacy/migration-space.ts';
-import { hasOlderFormat } from '../store/store-file.ts';
+import { formatInHeader, hasOlderFormat } from '../store/store-file.ts';
+import { STORE_FORMAT_VERSION } from '../store/store-format.ts';
 import { searchCluster } from './cluster-search.ts';
 import { storeFilesIn } from './directory-names.ts';
 import { locateNode } from './node-location.ts';
+
+/** Returns true if all disks of a cluster are present, and an earlier release wrote all of its stores. */
+export function isUnmigrated(directory: string): boolean {
+  const stores = findStores(directory);
+  return (
+    stores.some(({ file }) => hasOlderFormat(file)) &&
+    stores.every(({ file, isUsable }) => isUsable && formatInHeader(file) < STORE_FORMAT_VERSION)
+  );
+}
 
 /** Returns true if a store must be migrated, but its disk has no space for a second copy of it. */
 export function lacksMigrationSpace(directory: string): boolean {
@@ -23,12 +33,19 @@ export function migrationStateOf(directory: string): string {
 }
 
 function findOlderStores(directory: string): string[] {
+  return findStores(directory)
+    .map(({ file }) => file)
+    .filter(hasOlderFormat);
+}
+
+function findStores(directory: string): { file: string; isUsable: boolean }[] {
   try {
     const found = searchCluster([directory]);
     if (found === null) return [];
-    return found.cluster.members
-      .map(({ id }) => storeFilesIn(locateNode(found, id).path, id).storePath)
-      .filter(hasOlderFormat);
+    return found.cluster.members.map(({ id }) => {
+      const { path, problem } = locateNode(found, id);
+      return { file: storeFilesIn(path, id).storePath, isUsable: problem === null };
+    });
   } catch (error) {
     // Opening the directory reports why it is unusable.
     if (isRingletError(error)) return [];
