@@ -33,6 +33,7 @@ export { isServed } from './directory/socket-path.ts';
 export { listWithoutSystemEntries } from './directory/system-entries.ts';
 export { lockBackupCopy } from './follow/backup-copy.ts';
 export { FatalBackupError } from './follow/fatal-backup-error.ts';
+export { isCurrentCopy } from './follow/follow-target.ts';
 export { Follower, type FollowerEvent, type PassOutcome } from './follow/follower.ts';
 export {
   deleteOldBackups,

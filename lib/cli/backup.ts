@@ -53,10 +53,10 @@ export async function backup(
   const survey = surveyDataDirectory(directory);
   const { output, signal } = terminal;
   const backupPath = keep === undefined ? target : nextBackupPath(target);
-  const work = (source: string, isCopy: boolean) =>
+  const work = (source: string, isCopy: boolean, isExact: boolean) =>
     withCluster({ dataDir: source, shared: true }, terminal, async (cluster) => {
       if (isCopy) {
-        // The nodes were copied at different times, so their replicas can differ. Hinted handoff
+        // The nodes were copied while they ran, so their replicas can differ. Hinted handoff
         // and a repair bring every replica up to the newest version that any node has.
         await waitForHints(cluster, signal);
         await cluster.repair();
@@ -78,7 +78,7 @@ export async function backup(
         (event) => event.type === 'store' && event.status === 'salvaged',
       );
       if (wasCorrupt) output.remark(corruptionWarning(source !== survey.path));
-      return { ...saved, isExact: !isCopy };
+      return { ...saved, isExact };
     });
   const result = await useOrCopy(survey.path, terminal, work, parentOfCopy(backupPath)).catch(
     (error: unknown) => {

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import {
   CLUSTER_FILE,
   copyDirectory,
+  isCurrentCopy,
   isExpiringBackup,
   isUnmigrated,
   isWritable,
@@ -20,20 +21,22 @@ import type { Terminal } from './with-cluster.ts';
 
 /**
  * Runs `work` on the data directory itself if possible, and otherwise on a temporary copy.
- * @param work Opens the directory or its copy. `isCopy` is true for a copy that may not be a
- * consistent snapshot, because the source could change while its nodes were copied one at a time.
+ * @param work Opens the directory or its copy. `isCopy` is true for a copy of nodes that may have
+ * been running, so that their replicas can differ. `isExact` is false if it may not be a consistent
+ * snapshot, because the source could change while its nodes were copied one at a time.
  * @param parent The directory in which the copy is created. The default is the system's temporary
  * directory.
  */
 export async function useOrCopy<T>(
   directory: string,
   terminal: Terminal,
-  work: (path: string, isCopy: boolean) => Promise<T>,
+  work: (path: string, isCopy: boolean, isExact: boolean) => Promise<T>,
   parent?: string,
 ): Promise<T> {
   // The directory of a continuous backup is always copied first, because the backup could no longer
   // be updated once a cluster had opened that directory.
   const held = await lockBackupCopy(directory);
+  const isLatest = held?.isHeld === true && isCurrentCopy(directory);
   // Opening a timestamped backup would exempt it from retention.
   const isBackup = isExpiringBackup(directory);
   const isOpenable = held === null && !isBackup && isWritable(directory);
@@ -42,7 +45,7 @@ export async function useOrCopy<T>(
   const isOld = isOpenable && isUnmigrated(directory);
   if (isOpenable && !isTooFull && !isOld) {
     try {
-      return await work(directory, false);
+      return await work(directory, false, true);
     } catch (error) {
       // Falling back to a copy is safe, because a locked directory is rejected before `work` has
       // written anything.
@@ -67,7 +70,7 @@ export async function useOrCopy<T>(
       );
     }
     const isUnchanged = isBackup ? isExpiringBackup(directory) : hasBeenOpen?.() === false;
-    return await work(copy.path, !isUnchanged);
+    return await work(copy.path, !isUnchanged, isUnchanged || isLatest);
   } finally {
     copy.close();
   }

@@ -9,6 +9,7 @@ import { ExitStatus } from '../../lib/terminal/exit.ts';
 import { parseReplication } from '../../lib/terminal/options.ts';
 import { createOutput } from '../../lib/terminal/output.ts';
 import { lockDirectory, watchForOwner } from '../../workers/directory/directory-lock.ts';
+import { FollowedCluster } from '../helpers/follow/followed-cluster.ts';
 import { archivedItems, unpackCluster } from '../helpers/migration/archived-cluster.ts';
 import { snapshotOf } from '../helpers/store/data-folder.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';
@@ -184,3 +185,20 @@ test.serial('a process that opens and closes a directory during its copy is dete
   lockDirectory(directory).close();
   t.true(hasBeenOpen());
 });
+
+test.serial(
+  'a restore from a continuous backup is reported as a consistent snapshot [slow]',
+  async (t) => {
+    const followed = new FollowedCluster(t, { threads: 0, requestTimeoutMs: 60_000 });
+    await followed.write({ green: 1 });
+    const follower = await followed.follow();
+    const staging = fs.realpathSync(followed.latest);
+    await followed.write({ green: 2 });
+    await follower.pass();
+    const target = quickFolder(t);
+    t.true(await isBackupExact(followed.latest, target));
+    t.deepEqual(await teasIn(target), { green: 2 });
+    // The other copy is not a snapshot while a pass is updating it.
+    t.false(await isBackupExact(staging, quickFolder(t)));
+  },
+);

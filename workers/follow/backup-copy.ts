@@ -276,12 +276,16 @@ export class BackupCopy {
  *
  * @returns `null` if the directory is not such a copy, or if it has been opened as a cluster
  */
-export async function lockBackupCopy(directory: string): Promise<Lock | null> {
+export async function lockBackupCopy(
+  directory: string,
+): Promise<(Lock & { isHeld: boolean }) | null> {
   const copy = new BackupCopy(directory);
   if (copy.manifest === null || copy.verify() === 'opened') return null;
-  const lock = tryLock(directory, null);
-  if (lock !== null) return lock;
-  await hostTime.sleep(SWITCH_MS);
+  let lock = tryLock(directory, null);
+  if (lock === null) {
+    await hostTime.sleep(SWITCH_MS);
+    lock = tryLock(directory, null);
+  }
   // A copy on a read-only disk cannot be locked, but it cannot have a follower either.
-  return tryLock(directory, null) ?? { close: () => {} };
+  return { isHeld: lock !== null, close: () => lock?.close() };
 }

@@ -235,6 +235,12 @@ export class FollowTarget {
   }
 }
 
+/** Returns true if the link `latest` of a target points to the copy with this real path. */
+export function isCurrentCopy(directory: string): boolean {
+  const latest = path.join(directory, '..', '..', LATEST);
+  return fs.existsSync(latest) && fs.realpathSync(latest) === directory;
+}
+
 /** Returns the intact copy with the most commits, or `null` if neither has ever been complete. */
 function findMostRecent(copies: readonly BackupCopy[]): BackupCopy | null {
   const commitCountOf = ({ nodes }: BackupCopy) =>
