@@ -70,12 +70,27 @@ async function asInput<T>(directory: string, work: () => Promise<T>): Promise<T>
   }
 }
 
+/** The maximum number of nodes in the tables. The problems of all nodes are listed below them. */
+const NODES_LISTED = 20;
+
+function listedNodes(nodes: readonly NodeReport[]): readonly NodeReport[] {
+  if (nodes.length <= NODES_LISTED) return nodes;
+  const rankOf = ({ problems }: NodeReport): number => (problems.length > 0 ? 0 : 1);
+  return nodes.toSorted((one, other) => rankOf(one) - rankOf(other)).slice(0, NODES_LISTED);
+}
+
 function sayReport(report: InspectReport, output: Output): void {
   sayDirectory(report, output);
   output.say();
-  for (const line of formatTable(fileRows(report))) output.say(line);
+  const listed = { ...report, nodes: listedNodes(report.nodes) };
+  for (const line of formatTable(fileRows(listed))) output.say(line);
   output.say();
-  for (const line of formatTable(contentRows(report))) output.say(line);
+  for (const line of formatTable(contentRows(listed))) output.say(line);
+  if (listed.nodes.length < report.nodes.length) {
+    output.say(
+      `The tables show ${listed.nodes.length} of ${plural(report.nodes.length, 'node')}, and those with problems come first. Use --json to see all nodes.`,
+    );
+  }
   output.say();
   const names = contentLines(report);
   for (const line of names) output.say(line);

@@ -4,6 +4,7 @@ import os from 'node:os';
 import path from 'node:path';
 import test from 'ava';
 import { formatSize } from '../../lib/cli/inspect.ts';
+import { Cluster } from '../../lib/index.ts';
 import { runBriefly, runCommand } from '../helpers/command/command.ts';
 import {
   fillFolder,
@@ -215,3 +216,17 @@ test('formatSize() formats byte counts in binary units', (t) => {
   ];
   for (const [bytes, text] of sizes) t.is(formatSize(bytes), text);
 });
+
+test.serial(
+  'inspect shortens the tables of a large cluster, and keeps the nodes with problems [slow]',
+  async (t) => {
+    const dataDir = path.join(folder, 'large');
+    await (await Cluster.open({ dataDir, nodes: 22, threads: 0 })).close();
+    fs.rmSync(`${dataDir}/v.db`);
+    const { status, stdout } = await runBriefly(['inspect', dataDir]);
+    t.is(status, 1);
+    t.is(stdout.match(/^[a-v](?= {2})/gm)?.join(''), 'vabcdefghijklmnopqrs'.repeat(2));
+    t.regex(stdout, /show 20 of 22 nodes/);
+    t.is(JSON.parse((await runBriefly(['inspect', dataDir, '--json'])).stdout).nodes.length, 22);
+  },
+);
