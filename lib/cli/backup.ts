@@ -89,7 +89,7 @@ export async function backup(
   output.say(`Backed up to ${result.path} (${plural(result.bytes, 'byte')}).`);
   if (!result.isExact) {
     output.remark(
-      'The nodes were copied one after another, so the backup may not be a consistent snapshot. See docs/backups.md.',
+      'The nodes were copied one after another, so the backup may not be a consistent snapshot. See node_modules/ringlet/docs/backups.md.',
     );
   }
   if (result.path.startsWith(survey.path + path.sep)) {

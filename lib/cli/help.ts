@@ -223,7 +223,8 @@ Faults that are injected only if you select them with --only:
   mixed            a random combination of faults
 
 Naming stale-reads or late-indexes with --only also makes that fault affect more
-reads than it does by default. See docs/try.md for details.
+reads than it does by default.
+See node_modules/ringlet/docs/try.md for details.
 
 Examples:
   ringlet try -- npm test
@@ -273,7 +274,8 @@ Migrating maps (--maps):
   - If you name no maps, --replace also empties maps that exist only in the
     target. It never changes the target's buckets.
 
-  See docs/migrate-to-dynamodb.md for size limits, indexes and running jobs.
+  For size limits, indexes and running jobs, see
+  node_modules/ringlet/docs/migrate-to-dynamodb.md.
 
 Examples:
   ringlet move users --to https://dynamodb.eu-central-1.amazonaws.com
@@ -318,7 +320,7 @@ Continuous backup (--follow):
   - Do not open <target>/latest in an application, because that ends the backup.
   - After a restore, start --follow again. It continues in the same target.
 
-  See docs/backups.md for how the command handles failed disks and lost data.
+  See node_modules/ringlet/docs/backups.md for the steps of a restore.
 
 Examples:
   Make one backup:

@@ -113,7 +113,7 @@ function sayReport(report: InspectReport, output: Output): void {
   output.say(
     report.verdict === 'sound'
       ? 'The data directory is intact.'
-      : 'The data directory has corrupt or missing data. See docs/troubleshooting.md.',
+      : 'The data directory has corrupt or missing data. See node_modules/ringlet/docs/troubleshooting.md.',
   );
 }
 

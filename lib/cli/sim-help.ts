@@ -10,7 +10,7 @@ export function simHelp(): string {
 The simulator runs each plan in virtual time and checks guarantees such as "no
 acknowledged write is lost" and "all replicas converge". Runs are deterministic:
 a seed gives the same run and the same fingerprint (a hash of the run) on every
-machine. See docs/simulator.md.
+machine. See node_modules/ringlet/docs/simulator.md.
 
 Fault types that --off can disable ("all" disables every one):
   Messages    loss, duplication, reordering, delay, bandwidth, clog (stall one
@@ -39,7 +39,7 @@ Main plan fields that --set can override:
   faults=loss,crash    fault types that can be injected
   faultsPerSecond=2    rate at which faults are injected
 A run with --seed prints every field of its plan. The type Plan in
-docs/api-simulator.md explains them all.
+node_modules/ringlet/docs/api-simulator.md explains them all.
 
 Main fields in the output of --seeds with --json:
   failures               Number of failed runs.

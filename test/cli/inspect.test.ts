@@ -127,7 +127,7 @@ test.serial('inspect reports corrupt records and missing files, and exits with 1
   t.is(stderr, '');
   t.true(
     stdout.endsWith(
-      '\n\nb: corrupt records: 1 (carts/cart%3A3 in partition 3)\nc: the file is missing\nThe data directory has corrupt or missing data. See docs/troubleshooting.md.\n',
+      '\n\nb: corrupt records: 1 (carts/cart%3A3 in partition 3)\nc: the file is missing\nThe data directory has corrupt or missing data. See node_modules/ringlet/docs/troubleshooting.md.\n',
     ),
     stdout,
   );
@@ -142,7 +142,7 @@ test.serial('inspect describes a missing high-water mark in the terms of the man
   t.notRegex(stdout, /\b(?:folder|copies|identity|damaged)\b/);
   t.true(
     stdout.endsWith(
-      '\na: the high-water mark file, which records the last commit, is missing\nThe data directory has corrupt or missing data. See docs/troubleshooting.md.\n',
+      '\na: the high-water mark file, which records the last commit, is missing\nThe data directory has corrupt or missing data. See node_modules/ringlet/docs/troubleshooting.md.\n',
     ),
     stdout,
   );

@@ -175,7 +175,7 @@ const adviceByCode: Readonly<Record<string, string>> = {
 export const DISK_FULL_ADVICE = 'Free up space on that disk, then retry.';
 
 export const CORRUPT_ADVICE =
-  'Run `ringlet inspect` on the data directory to find the corrupt store, and see docs/troubleshooting.md.';
+  'Run `ringlet inspect` on the data directory to find the corrupt store, and see node_modules/ringlet/docs/troubleshooting.md.';
 
 const READ_ERROR_ADVICE =
   "The disk has failed a read, which does not mean that data is lost. Check the disk and the system's log, then retry.";

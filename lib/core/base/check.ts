@@ -59,7 +59,7 @@ const NAMES_LISTED_MAX = 26;
 
 function listValidNames(names: readonly string[]): string {
   return names.length > NAMES_LISTED_MAX
-    ? 'See docs/configuration.md for the valid names.'
+    ? 'See node_modules/ringlet/docs/configuration.md for the valid names.'
     : `Valid names are: ${names.join(', ')}.`;
 }
 

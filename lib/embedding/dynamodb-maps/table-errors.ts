@@ -30,7 +30,7 @@ const unreachable: ReadonlySet<string> = new Set(['EAI_AGAIN', 'ECONNREFUSED', '
 type Diagnosis = readonly [code: ErrorCode, problem: string, advice: string];
 
 const rightsAdvice =
-  "Check the client's credentials, and grant the IAM permissions listed in docs/migrate-to-dynamodb.md.";
+  "Check the client's credentials, and grant the IAM permissions listed in node_modules/ringlet/docs/migrate-to-dynamodb.md.";
 export const clockAdvice =
   "Synchronize this machine's clock, because it determines when items expire.";
 export const rewatchAdvice = 'Start a new watch with `initial: true` to get the current items.';

@@ -73,6 +73,17 @@ test('pages that the source refers to exist, in error messages and help as well 
   t.deepEqual(mentions.filter(isBroken), []);
 });
 
+test('messages and help refer to pages by their path in a project that has installed the package', (t) => {
+  const lines = readTexts()
+    .filter((file) => /^(?:lib|actors|workers)\//.test(file.path))
+    .flatMap((file) => file.text.match(/^(?! *(?:\/?\*|\/\/)).*\bdocs\/[\w-]+\.md.*/gm) ?? []);
+  t.not(lines.length, 0);
+  t.deepEqual(
+    lines.filter((line) => !line.includes('node_modules/ringlet/docs/')),
+    [],
+  );
+});
+
 test('the README links to every page of the manual', (t) => {
   const readme = readText('README.md');
   // The index of the API reference links to the pages of the entry points.
