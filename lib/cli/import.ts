@@ -24,7 +24,6 @@ import { importTables } from '../testing/table-import/table-import.ts';
 /** The options of `ringlet import`, as parsed by Commander. */
 export interface ImportArguments extends ClusterArguments {
   readonly skipBad?: boolean;
-  readonly partitions?: number;
   /** The size limit of a value in bytes. */
   readonly maxValueSize?: number;
   /** The name of the table into which a DynamoDB export is imported. */
@@ -79,7 +78,7 @@ export async function importDirectory(
       return await toTables();
     }
     const bad = new BadLines(terminal.output, given.skipBad ?? false);
-    const { partitions, maxValueSize } = given;
+    const { maxValueSize } = given;
     const isFull = first !== null && beginsFullExport(first);
     const limits = {
       // A data directory does not store its limits, and the source has already accepted these keys.
@@ -92,7 +91,6 @@ export async function importDirectory(
     const usual = clusterOptionsOf(given);
     const options = {
       ...usual,
-      partitions,
       limits: { ...usual.limits, ...limits },
       dataDir: directory,
       shared: true,

@@ -32,6 +32,7 @@ import {
   number,
   parsePercent,
   parseReplication,
+  partitionsOption,
   quickCloseOption,
   splitList,
 } from '../terminal/options.ts';
@@ -179,9 +180,9 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
       ).conflicts(['map', 'bucket']),
     )
     .action(run(async () => (await import('./start.ts')).start));
-  addLocationOption(addClusterOptions(start), 'the servers and the REPL').addOption(
-    quickCloseOption(),
-  );
+  addLocationOption(addClusterOptions(start), 'the servers and the REPL')
+    .addOption(partitionsOption())
+    .addOption(quickCloseOption());
 
   addCommand(program, 'ctl', help.ctlHelp)
     .argument('[command...]', 'REPL command and its arguments (default: read commands from stdin)')
@@ -415,11 +416,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     )
     .action(run(async () => (await import('./import.ts')).importDirectory));
   addZonesOption(addClusterOptionsWithoutData(importCommand))
-    .option(
-      '--partitions <count>',
-      'number of ring partitions in a new cluster, a power of two (default: 32, or more with over 8 nodes)',
-      integer(8, 65_536),
-    )
+    .addOption(partitionsOption())
     .option(
       '--max-value-size <size>',
       'size limit of a value, if the application has raised limits.valueBytesMax (default: 8MiB)',

@@ -45,6 +45,7 @@ export async function serveCluster(
     controlTimeoutMs,
     memoryBudget,
     flushOnClose,
+    partitions,
     ...rest
   }: ServeArguments,
   { output, signal }: Terminal,
@@ -57,6 +58,7 @@ export async function serveCluster(
   }
   const overrides: ClusterOptions = {
     ...(nodes !== undefined && { nodes }),
+    ...(partitions !== undefined && { partitions }),
     ...(threads !== undefined && { threads }),
     ...(replication !== undefined && { replication }),
     ...(durability !== undefined && { durability }),

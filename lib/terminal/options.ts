@@ -20,6 +20,8 @@ import {
 /** The options that {@link addClusterOptions} adds, as parsed by Commander. */
 export interface ClusterArguments extends ZoneArguments, MemoryArguments {
   readonly nodes?: number;
+  /** The option that {@link partitionsOption} returns. */
+  readonly partitions?: number;
   readonly threads?: number;
   readonly replication?: Replication;
   readonly durability: Durability;
@@ -83,6 +85,14 @@ export function addClusterOptionsWithoutData(
     );
 }
 
+/** Returns `--partitions`, for the commands that create a cluster that may grow later. */
+export function partitionsOption(byDefault = '32'): Option {
+  return new Option(
+    '--partitions <count>',
+    `number of ring partitions in a new cluster, a power of two; allow 4 for each node that it will ever have (default: ${byDefault}, or more with over 8 nodes)`,
+  ).argParser(integer(8, 65_536));
+}
+
 /** Returns the option with which a server closes its cluster quickly. */
 export function quickCloseOption(): Option {
   return new Option(
@@ -116,6 +126,7 @@ export function addServeClusterOptions(command: Command): Command {
         .conflicts('memory'),
     )
     .addOption(memoryBudgetOption())
+    .addOption(partitionsOption('32, or 8 with --memory'))
     .addOption(quickCloseOption());
   return addLocationOption(addZoneOptions(command), 'the servers');
 }
@@ -129,6 +140,7 @@ export function clusterOptionsOf(given: ClusterArguments): ClusterOptions {
     durability: given.durability,
     ...withMemoryBudget(zoneOptionsOf(given), given),
     ...(given.nodes === undefined ? {} : { nodes: given.nodes }),
+    ...(given.partitions === undefined ? {} : { partitions: given.partitions }),
     ...(given.threads === undefined ? {} : { threads: given.threads }),
     ...(given.replication === undefined ? {} : { replication: given.replication }),
     ...(given.data === undefined ? {} : { dataDir: given.data }),
