@@ -8,6 +8,7 @@ import { createTarget, openRepl } from '../helpers/command/repl-target.ts';
 
 test.serial('a failed REPL assertion prints the expected and the actual state', async (t) => {
   const { cluster, run, rejects } = await openReplCluster(t, { nodes: 3 });
+  await run('use bucket carts');
   const fails = (line: string, text: string) =>
     rejects(line, `Assertion failed: expected ${text}.`);
   await fails('assert value k x', '"k" to have the value "x", but it has no value');
@@ -15,7 +16,7 @@ test.serial('a failed REPL assertion prints the expected and the actual state', 
   await fails('assert value k y', '"k" to have the value "y", but it has the value "x"');
   await fails('assert missing k', '"k" to have no value, but it has the value "x"');
   await fails('assert siblings k 2', '"k" to have 2 siblings, but it has the value "x"');
-  await cluster.bucket('entries', { codec: string }).put('k', 'y');
+  await cluster.bucket('carts', { codec: string }).put('k', 'y');
   for (const value of ['x', 'y']) await rejects(`assert value k ${value}`, /it has 2 siblings: "/);
   await run('assert siblings k 2', 'put k z', 'assert siblings k 2');
   await fails('assert fails get k', '`get k` to fail, but it succeeded');
@@ -25,6 +26,16 @@ test.serial('a failed REPL assertion prints the expected and the actual state', 
   await run('thaw b');
   await rejects('assert missing k x', /Usage: assert missing KEY/);
   await rejects('assert valeu k x', /Usage: assert converged\|value\|/);
+});
+
+test.serial('a failed assertion about a key says if it used the default bucket', async (t) => {
+  const { run, rejects } = await openReplCluster(t, { nodes: 3 });
+  for (const line of ['assert value k x', 'assert fails set k x']) {
+    await rejects(line, /uses the bucket "entries".*--map/);
+  }
+  await rejects('assert fails heal', /it succeeded\.$/);
+  await run('use map entries');
+  await rejects('assert value k x', /it has no value\.$/);
 });
 
 test.serial('`assert fails` passes for an outage, but not for an invalid command', async (t) => {
@@ -104,7 +115,7 @@ test.serial('in a client process, a failed assertion and Ctrl-C set the exit sta
     input: 'put k x\nassert value k y\nconverge\nkill zone-1\nquit # done\nkill b\n',
   });
   t.is(failed.status, 1);
-  t.regex(failed.stderr, /^assert value k y: Assertion failed: .*"y".*"x"\.\n$/);
+  t.regex(failed.stderr, /^assert value k y: Assertion failed: .*"y".*"x"\..*\n$/);
   const interrupted = await runCommand(args, {
     input: 'heal\nsleep 1h\nkill b\n',
     signalAfter: { text: 'network healed', signal: 'SIGINT' },

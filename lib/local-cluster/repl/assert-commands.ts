@@ -38,6 +38,9 @@ const FAILURE_CODES: readonly ErrorCode[] = [
   'RINGLET_TOO_MANY_SIBLINGS',
 ];
 
+/** Matches the commands whose outcome depends on the selected map or bucket. */
+const KEY_COMMAND = /^(?:trace\s+)?(?:set|get|put|delete|keys)\b/;
+
 interface AssertScope {
   readonly target: ReplTarget;
   readonly selection: Selection;
@@ -53,6 +56,11 @@ export function assertCommands({
   signal,
   execute,
 }: AssertScope): ReplCommands {
+  /** Scripts default to a bucket, so commands that were typed on the default map can fail in one. */
+  const bucketHint = (): string =>
+    selection.collection.kind === 'bucket' && selection.collection.name === 'entries'
+      ? ' This session uses the bucket "entries". To use a map, pass --map NAME.'
+      : '';
   const assertKey = async (
     key: string,
     expected: string,
@@ -60,7 +68,10 @@ export function assertCommands({
   ): Promise<CommandOutput> => {
     const { siblings } = await selection.entries.get(key);
     if (holds(siblings)) return done('ok');
-    throw failed(`${show(key)} to have ${expected}`, `it has ${describeValues(siblings)}.`);
+    throw failed(
+      `${show(key)} to have ${expected}`,
+      `it has ${describeValues(siblings)}.${bucketHint()}`,
+    );
   };
   const assertState = (about: string, expected: string): ReplCommand => ({
     usage: 'NODES',
@@ -116,9 +127,9 @@ export function assertCommands({
       about: 'check that the cluster fails a command; an invalid command does not count',
       async run(line) {
         const failure = await execute(line!).then(({ error }) => error, describeFailure);
-        if (failure === undefined)
-          throw failed(`\`${shorten(shownLine(line!))}\` to fail`, 'it succeeded.');
-        return done(`ok, it failed: ${failure}`, 'ok');
+        if (failure !== undefined) return done(`ok, it failed: ${failure}`, 'ok');
+        const hint = KEY_COMMAND.test(line!) ? bucketHint() : '';
+        throw failed(`\`${shorten(shownLine(line!))}\` to fail`, `it succeeded.${hint}`);
       },
     },
     'assert up': assertState('check that nodes are running and not frozen', 'running'),
