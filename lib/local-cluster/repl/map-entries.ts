@@ -12,17 +12,29 @@ import { bytesOfTyped, isJsonValue, shownValue } from './map-values.ts';
 /** The number of items that are sampled to detect whether the map stores JSON or plain text. */
 const SAMPLE_COUNT = 8;
 
+/** The timeout of a sample after one has failed. It is short, because it delays each write in an outage. */
+const RESAMPLE_TIMEOUT_MS = 1000;
+
 /**
  * Wraps a map for the REPL.
  * @param map A map that was opened with the `bytes` codec.
  */
 export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
-  let isPlain: Promise<boolean> | null = null;
-  const detectPlainText = (): Promise<boolean> => {
-    isPlain ??= hasPlainText(map);
-    return isPlain;
+  let sample: Promise<boolean | null> | null = null;
+  let timeoutMs: number | undefined;
+  const detectPlainText = (): Promise<boolean | null> => {
+    sample ??= hasPlainText(map, timeoutMs);
+    return sample;
   };
-  const encode = async (text: string) => bytesOfTyped(text, await detectPlainText());
+  /** If the map cannot be sampled, this write assumes JSON, and the next one samples it again. */
+  const encode = async (text: string) => {
+    const isPlain = await detectPlainText();
+    if (isPlain === null) {
+      sample = null;
+      timeoutMs = RESAMPLE_TIMEOUT_MS;
+    }
+    return bytesOfTyped(text, isPlain ?? false);
+  };
   return {
     normalize: (text) => shownValue(bytesOfTyped(text, false)),
     prepareWrites: detectPlainText,
@@ -72,16 +84,20 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
 }
 
 /**
- * True if a sample of the map's values contains one that is not JSON. If the items cannot be read,
- * JSON is assumed.
+ * True if a sample of the map's values contains one that is not JSON, or `null` if the items cannot
+ * be read.
  */
-async function hasPlainText(map: ClusterMap<Uint8Array>): Promise<boolean> {
+async function hasPlainText(
+  map: ClusterMap<Uint8Array>,
+  timeoutMs: number | undefined,
+): Promise<boolean | null> {
   try {
-    for await (const value of map.values({ limit: SAMPLE_COUNT })) {
+    for await (const value of map.values({ limit: SAMPLE_COUNT, timeoutMs })) {
       if (!isJsonValue(value)) return true;
     }
   } catch (error) {
     if (!isRingletError(error)) throw error;
+    return null;
   }
   return false;
 }

@@ -198,6 +198,19 @@ test('REPL: values round-trip between the REPL and applications that use the JSO
   t.is(await cluster.settle(notes.get('second')), 'more text');
 });
 
+test('REPL: a write during an outage does not make later writes use the wrong codec', async (t) => {
+  const cluster = SimulatedCluster.open({ seed: 3, nodes: 3 });
+  const notes = cluster.map('notes', { codec: string });
+  await cluster.settle(notes.set('first', 'plain text'));
+  const entries = mapEntries(cluster.map('notes', { codec: bytes, location: 'a' }));
+  await cluster.network.partition([['a']]);
+  await t.throwsAsync(cluster.settle(entries.set('k', 'lost')), { code: 'RINGLET_UNAVAILABLE' });
+  await cluster.network.heal();
+  await cluster.runUntilQuiet();
+  await cluster.settle(entries.set('k', 'more text'));
+  t.is(await cluster.settle(notes.get('k')), 'more text');
+});
+
 test('REPL: `drop` deletes the named map, can be repeated, and rejects a bucket', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 3, nodes: 1 });
   await cluster.settle(cluster.map('old', { indexes: { a: 'a' } }).set('k', { a: 1 }));
