@@ -71,7 +71,9 @@ starts both servers, and the other server gets a free port.
 With --background there is no REPL. The command prints the process ID and the
 addresses when the cluster and its servers are ready, and later output goes to
 ringlet.log in the data directory. Use "ringlet ctl" to control the cluster, and
-"ringlet stop" to shut it down.
+"ringlet stop" to shut it down. With --json, the output has the fields pid, url,
+redisUrl, pageUrl, dataDir and logFile. The background process exits if its data
+directory is deleted or moved.
 
 Examples:
   ringlet start --page
@@ -96,8 +98,16 @@ Without a command, stdin is run as a script with one command per line, or as a
 REPL if it is a terminal. Commands that affect later ones, such as "plan", "use"
 and "quorum", must be in the same script as those.
 
+Without --map or --bucket, commands use the bucket "entries", whereas the
+interactive REPL of "ringlet start" uses the map "entries".
+
 Keys and values are used exactly as the shell passes them. If one starts with a
 dash, put -- before the command.
+
+With --json, the array "commands" has the "result" or "error" of each command.
+
+This command must be of the same Ringlet release as the cluster. If root started
+the cluster, only root can control or stop it.
 
 Examples:
   ringlet ctl --data ./data status
@@ -115,7 +125,7 @@ ${exitStatuses({
 export const stopHelp: CommandHelp = {
   summary: 'Stop a cluster that runs in the background',
   description:
-    'Shut down a cluster that "ringlet start --background" has started, and wait until it has closed its files and ports. The data stays in the directory. This command never stops an application or a foreground command.',
+    'Shut down a cluster that "ringlet start --background" has started, and wait until it has closed its files and ports. The data stays in the directory. This command never stops an application or a foreground command. If an application shares the directory, it takes over the nodes.',
   details: `
 Examples:
   ringlet stop --data ./data

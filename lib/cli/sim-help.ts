@@ -12,6 +12,9 @@ acknowledged write is lost" and "all replicas converge". Runs are deterministic:
 a seed gives the same run and the same fingerprint (a hash of the run) on every
 machine. See node_modules/ringlet/docs/simulator.md.
 
+Each seed ends with a short run of updateMany and drop on a separate cluster.
+--trace includes that run, but --shrink, --break-at-step and the web UI do not.
+
 Fault types that --off can disable ("all" disables every one):
   Messages    loss, duplication, reordering, delay, bandwidth, clog (stall one
               link), swizzle (stall many links, release them in another order)

@@ -149,6 +149,10 @@ export class ClusterNode<NodeStats> {
    * if the node is down or restarts. With `durability: 'normal'`, writes do not wait for fsyncs, so
    * it slows down only flushes and checkpoints.
    *
+   * A restart waits for several fsyncs, and so can a write whose quorum needs a slow disk. Such a
+   * write can time out even if the delay is shorter than its timeout. The delay also ends when
+   * another process becomes the host of a shared directory.
+   *
    * @param delayMs The time to add to each fsync, up to 10,000 ms. Pass 0 to remove the delay.
    * @throws {RingletError} RINGLET_OPTION_INVALID, or RINGLET_FAULT_SPEC with
    * `durability: 'memory'`.

@@ -79,6 +79,11 @@ export interface Replication {
    * of them. That zone is the client's, or the coordinator's if the client has no location. Writes
    * still replicate to all zones. A local quorum is always strict, and does not apply to maps.
    *
+   * An explicit R or W cannot exceed the replicas of any zone. If the cluster has that setting, a ring
+   * change that makes a zone too small is rejected. If a bucket has it, its requests in that zone fail.
+   * A request waits for other zones only if a local replica has lost data, or if its session has
+   * already seen a newer version.
+   *
    * @default false
    */
   readonly local?: boolean;

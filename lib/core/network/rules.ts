@@ -51,7 +51,8 @@ export interface LinkSettings {
   readonly reorderMs: number;
   /**
    * The link's bandwidth in bytes per second (at least 1), or `null` for no limit. Message sizes
-   * are estimated.
+   * are estimated. Allow at least 1,000 for the nodes' heartbeats, and give `cluster.repair()` a
+   * `timeoutMs` of several times the transfer time of a partition.
    * @default null
    */
   readonly bandwidthBytesPerSecond: number | null;

@@ -11,6 +11,7 @@ const ABOUT_COLUMN = 25;
 const NOTES = [
   'Arguments in [brackets] are optional. Quote a key or name that contains spaces,',
   'as in `set "green tea" 2`. A VALUE is the rest of the line and needs no quotes.',
+  'Double quotes enclose a JSON string, and single quotes enclose literal text.',
   'NODES, FROM, TO and OLD are a node, a zone, or a list such as a,b,zone-2. Press',
   'Tab to complete a command, a node or a zone.',
 ];

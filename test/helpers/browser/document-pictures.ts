@@ -25,7 +25,6 @@ try {
   await takeNodes();
   await cluster.close();
   await takeZones();
-  await takeOverview();
 } finally {
   await browser.close();
 }
@@ -89,17 +88,6 @@ async function takeZones(): Promise<void> {
   await zoned.network.partition([['a', 'd', 'g']]);
   await browser.until(`performance.now() > 35_000 && document.querySelector('.boundary')`);
   await save('zones');
-}
-
-/** Captures 1,000 nodes, of which one zone and a few other nodes have failed. */
-async function takeOverview(): Promise<void> {
-  await using large = await Cluster.open({ nodes: 1000, zones: 3, durability: 'memory', seed: 1 });
-  await using largePage = await openPage(large);
-  await browser.goTo(largePage.url);
-  for (const name of ['zone-2', 'd', 'n41', 'n77']) await large.node(name).kill();
-  await large.node('i').pause();
-  await browser.until(`document.querySelector('.is-paused')`);
-  await save('overview');
 }
 
 async function save(name: string): Promise<void> {
