@@ -51,5 +51,6 @@ await cluster.close();
 
 const backups = await fs.readdir('./backups');
 console.log(backups.length); // 2
-await using restored = await Cluster.open({ dataDir: path.join('./backups', backups[0]!) });
+const restored = await Cluster.open({ dataDir: path.join('./backups', backups[0]!) });
 console.log(await restored.map('teas').get('green')); // { minutes: 2 }
+await restored.close();

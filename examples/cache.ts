@@ -36,7 +36,7 @@ export function cached<T>(
   };
 }
 
-await using cluster = await Cluster.open({ dataDir: './cache', nodes: 3, durability: 'normal' });
+const cluster = await Cluster.open({ dataDir: './cache', nodes: 3, durability: 'normal' });
 let count = 0;
 const weather = cached(cluster.map<string>('weather', { ttlMs: 600_000 }), async (city) => {
   count++;
@@ -45,3 +45,4 @@ const weather = cached(cluster.map<string>('weather', { ttlMs: 600_000 }), async
 });
 await Promise.all([weather('Paris'), weather('Paris'), weather('Oslo')]);
 console.log(await weather('Paris'), count); // rain in Paris 2
+await cluster.close();

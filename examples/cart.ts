@@ -12,7 +12,7 @@ type Cart = readonly string[];
 /** Resolves a conflict by taking the union of the items in all siblings. */
 const mergeCarts = (siblings: readonly Cart[]): Cart => [...new Set(siblings.flat())].sort();
 
-await using cluster = await Cluster.open({ nodes: 5 });
+const cluster = await Cluster.open({ nodes: 5 });
 const carts = cluster.bucket('carts', { codec: json<Cart>(), resolve: mergeCarts });
 await carts.set('ada', ['book']);
 
@@ -38,3 +38,4 @@ console.log(value); // [ 'book', 'ink', 'pen' ]
 // update() writes the merged value back, which replaces both siblings.
 await carts.update('ada', (cart = []) => [...cart, 'lamp'], allReplicas);
 console.log((await carts.get('ada', allReplicas)).siblings); // [ [ 'book', 'ink', 'pen', 'lamp' ] ]
+await cluster.close();

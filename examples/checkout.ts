@@ -33,7 +33,7 @@ export async function checkOut(store: MapStore, customer: string): Promise<void>
   );
 }
 
-await using cluster = await Cluster.open({ nodes: 3 });
+const cluster = await Cluster.open({ nodes: 3 });
 const stock = cluster.map<number>('stock');
 const carts = cluster.map<Cart>('carts');
 await stock.setMany([
@@ -46,3 +46,4 @@ const results = await Promise.allSettled(customers.map((customer) => checkOut(cl
 console.log(results.filter(({ status }) => status === 'fulfilled').length); // 5
 console.log(await stock.getMany(['tea', 'ink'])); // [ 0, 90 ]
 console.log(await carts.count()); // 3
+await cluster.close();

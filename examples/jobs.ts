@@ -7,7 +7,7 @@
 import { JobQueue } from '../lib/embedding/adapters/jobs.ts'; // In your application, import from 'ringlet/jobs'.
 import { Cluster } from '../lib/index.ts'; // In your application, import from 'ringlet'.
 
-await using cluster = await Cluster.open({ nodes: 3 });
+const cluster = await Cluster.open({ nodes: 3 });
 const mails = new JobQueue<string>(cluster, 'mails', { attemptsMax: 3, retryMs: 10 });
 const done = new AbortController();
 const sent: string[] = [];
@@ -31,3 +31,4 @@ await mails.add('ann');
 await work;
 console.log(sent.sort()); // [ 'ann', 'bob' ]
 console.log(await mails.counts()); // { waiting: 0, running: 0, dead: 1 }
+await cluster.close();

@@ -16,7 +16,7 @@ const PROCESS_COUNT = 3;
 const options = { dataDir: './data', nodes: 3, shared: true };
 
 async function main(): Promise<void> {
-  await using _cluster = await Cluster.open(options);
+  const cluster = await Cluster.open(options);
   const workers = Array.from({ length: PROCESS_COUNT }, () => processes.fork());
   const [first] = await Promise.all(workers.map((worker) => once(worker, 'listening')));
   const [{ port }] = first!;
@@ -30,6 +30,7 @@ async function main(): Promise<void> {
     worker.process.kill();
     await once(worker, 'exit');
   }
+  await cluster.close();
 }
 
 async function serve(): Promise<void> {

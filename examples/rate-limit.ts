@@ -53,8 +53,9 @@ export class RateLimit {
   }
 }
 
-await using cluster = await Cluster.open({ nodes: 3 });
+const cluster = await Cluster.open({ nodes: 3 });
 const limit = new RateLimit(cluster, 'requests', 3, 0.1);
 const results = await Promise.all(Array.from({ length: 5 }, () => limit.allows('ann')));
 console.log(results); // [ true, true, true, false, false ]
 console.log(await limit.allows('bob')); // true
+await cluster.close();

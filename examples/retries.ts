@@ -15,8 +15,8 @@ import {
 import { Cluster } from '../lib/index.ts'; // In your application, import from 'ringlet'.
 import { serve } from '../lib/testing/serve/serve.ts'; // In your application, import from 'ringlet/serve'.
 
-await using cluster = await Cluster.open({ nodes: 3, limits: { keyBytesMax: 8192 } });
-await using server = await serve(cluster, { port: 0 });
+const cluster = await Cluster.open({ nodes: 3, limits: { keyBytesMax: 8192 } });
+const server = await serve(cluster, { port: 0 });
 
 const credentials = { accessKeyId: 'any', secretAccessKey: 'any' };
 const client = new DynamoDBClient({ endpoint: server.url, region: 'any', credentials });
@@ -47,3 +47,5 @@ const { Item } = await client.send(new GetItemCommand({ TableName, Key, Consiste
 console.log(Item?.visits?.N); // 55
 console.log(Item?.visitors?.SS?.length); // 50
 client.destroy();
+await server.close();
+await cluster.close();

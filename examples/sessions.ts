@@ -63,11 +63,12 @@ async function openFastify(cluster: Cluster) {
 for (const open of [openExpress, openFastify]) {
   let header = '';
   for (let round = 0; round < 2; round++) {
-    await using cluster = await Cluster.open({ dataDir: './sessions', nodes: 3 });
+    const cluster = await Cluster.open({ dataDir: './sessions', nodes: 3 });
     const server = await open(cluster);
     const response = await fetch(server.url, { headers: { cookie: header, connection: 'close' } });
     header = response.headers.get('set-cookie') ?? header;
     console.log(await response.text()); // visit 1
     await server.close();
+    await cluster.close();
   }
 }

@@ -6,7 +6,7 @@
  */
 import { Cluster } from '../lib/index.ts'; // In your application, import from 'ringlet'.
 
-await using cluster = await Cluster.open({
+const cluster = await Cluster.open({
   nodes: 1000,
   zones: 10,
   durability: 'memory', // A killed node loses all of its data.
@@ -43,3 +43,4 @@ const { isComplete } = await cluster.repair();
 console.log('All replicas restored:', isComplete); // All replicas restored: true
 const values = await orders.getMany(acknowledged);
 console.log('Lost writes:', values.filter((value) => value !== 'paid').length); // Lost writes: 0
+await cluster.close();

@@ -10,11 +10,12 @@ import { isMainThread, type MessagePort, Worker, workerData } from 'node:worker_
 import { Cluster, connect } from '../lib/index.ts'; // In your application, import from 'ringlet'.
 
 async function main(): Promise<void> {
-  await using cluster = await Cluster.open({ nodes: 3 });
+  const cluster = await Cluster.open({ nodes: 3 });
   const port = await cluster.client();
   const worker = new Worker(new URL(import.meta.url), { workerData: port, transferList: [port] });
   await once(worker, 'exit');
   console.log(await cluster.map<number>('squares').get('12')); // 144
+  await cluster.close();
 }
 
 async function work(port: MessagePort): Promise<void> {

@@ -183,9 +183,10 @@ type HostModule = typeof import('../workers/host/open-host.ts');
  * As in Amazon's Dynamo, all nodes have the same role, and there is no leader (Dynamo §2.3).
  *
  * @example
- * await using cluster = await Cluster.open({ dataDir: './data', nodes: 5 });
+ * const cluster = await Cluster.open({ dataDir: './data', nodes: 5 });
  * const carts = cluster.bucket('carts', { codec: json<Cart>() });
  * await carts.set('cart:42', { items: ['book'] });
+ * await cluster.close();
  */
 export class Cluster extends RunningCluster<NodeStats> {
   private readonly hostModule: HostModule;
@@ -203,7 +204,7 @@ export class Cluster extends RunningCluster<NodeStats> {
    * RINGLET_QUORUM_IMPOSSIBLE for an invalid option. RINGLET_DATADIR* or RINGLET_FORMAT_NEWER if
    * the data directory cannot be used. RINGLET_NODE_VERSION, RINGLET_BUNDLED or
    * RINGLET_FILES_MISSING for a problem with the installation.
-   * @example await using cluster = await Cluster.open({ dataDir: './data', nodes: 5 });
+   * @example const cluster = await Cluster.open({ dataDir: './data', nodes: 5 });
    */
   static async open(options: ClusterOptions = {}): Promise<Cluster> {
     assertNodeVersion();

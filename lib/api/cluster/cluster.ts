@@ -523,7 +523,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
    * data directory. It is safe to call more than once; every call waits for the same shutdown.
    *
    * @throws {RingletError} Any error from closing a store, after all resources have been released.
-   * @example await cluster.close(); // Or declare it with `await using`.
+   * @example await cluster.close();
    */
   close(): Promise<void>;
   close(options?: CloseOptions): Promise<void> {
@@ -555,7 +555,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
     return first === null ? close() : first.then(close);
   }
 
-  /** Calls {@link close} at the end of an `await using` block. */
+  /** Calls {@link close} at the end of an `await using` block, which needs Node.js 24. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

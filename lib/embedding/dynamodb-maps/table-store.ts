@@ -197,8 +197,9 @@ function checkFit(options: TableOptions, settings: TableSettings): void {
  * @throws {RingletError} RINGLET_TABLE, RINGLET_UNAVAILABLE, RINGLET_OPTION_INVALID,
  * RINGLET_FORMAT_NEWER
  * @example
- * await using store = await openTable({ client: new DynamoDBClient({}), table: 'shop' });
+ * const store = await openTable({ client: new DynamoDBClient({}), table: 'shop' });
  * await store.map<number>('cups').update('green', (count = 0) => count + 1);
+ * await store.close();
  */
 export async function openTable(options: TableOptions): Promise<TableStore> {
   const config = readTableOptions(options);

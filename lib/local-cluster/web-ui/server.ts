@@ -76,7 +76,7 @@ export class PageServer {
    * Serves the web UI on the loopback interface.
    *
    * @throws {Error} The Node.js error, such as EADDRINUSE, if the port cannot be opened.
-   * @example await using page = await PageServer.open(cluster);
+   * @example const page = await PageServer.open(cluster);
    */
   static async open(
     cluster: PageCluster,

@@ -19,3 +19,9 @@ for (const name of examples.filter((one) => /(?<!-workload)\.ts$/.test(one))) {
     t.not(stdout, '');
   });
 }
+
+test('no example has a `using` declaration, which Node.js 22 cannot parse', (t) => {
+  const files = fs.globSync('examples/**/*.ts', { cwd: projectFolder });
+  t.true(files.length > 0);
+  for (const file of files) t.notRegex(readText(file), /\busing \w+ =/, file);
+});
