@@ -146,3 +146,19 @@ test('an option that is probably a mistake is accepted with a warning', async (t
   await queue.repeat('nightly', 'task', { cron: '0 2 * * *', timeZone: 'BST' });
   await within(warnings, () => 'a warning is missing');
 });
+
+test('updateMany warns only if the callback modifies a value without returning it', async (t) => {
+  await using cluster = await Cluster.open({ nodes: 1, partitions: 8 });
+  const warned = nextWarning(/SUSPICIOUS updateMany.*returned undefined/);
+  await cluster.map('untouched', { codec: string }).setMany([
+    ['compact', '{"cups":1}'],
+    ['spaced', '{ "cups": 1 }'],
+    ['too deep to encode', `${'['.repeat(70)}${']'.repeat(70)}`],
+  ]);
+  t.like(await cluster.map('untouched').updateMany(() => undefined), { skipped: 3 });
+
+  const modified = cluster.map<{ cups: number }>('modified');
+  await modified.set('green', { cups: 1 });
+  t.like(await modified.updateMany((tea) => void tea.cups++), { skipped: 1 });
+  t.regex(String(await within(warned, () => 'the warning is missing')), /"modified"/);
+});

@@ -12,7 +12,9 @@
  */
 import type { RecordKey } from '../../../core/base/address.ts';
 import { bindContext } from '../../../core/base/async-context.ts';
-import { checkFunction, noOptions, readOptions } from '../../../core/base/check.ts';
+import { equalBytes } from '../../../core/base/bytes.ts';
+import { checkFunction, noOptions, readOptions, show } from '../../../core/base/check.ts';
+import { boundedEncodeOf, hasCustomDecode } from '../../../core/base/codec.ts';
 import type { ItemKey } from '../../../core/base/key.ts';
 import { startInWindow } from '../../../core/base/sliding-window.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
@@ -42,6 +44,9 @@ const BATCH_COUNT_MAX = 1000;
 
 /** A batch ends after this fraction of the timeout, so that a slow callback cannot time out its writes. */
 const BATCH_TIMEOUT_FRACTION = 0.25;
+
+/** Only this many skipped items are checked for modifications, because each check encodes the value. */
+const CHECKED_COUNT_MAX = 100;
 
 export class BulkUpdate<T, K extends ItemKey> {
   private readonly target: BulkTarget<T>;
@@ -191,11 +196,33 @@ export class BulkUpdate<T, K extends ItemKey> {
     });
     rejectPromise('updateMany', result);
     if (isDeleted) return { ...target.removal, indexer };
-    if (result === undefined) return null;
+    if (result === undefined) {
+      if (this.counts.skipped < CHECKED_COUNT_MAX) this.warnIfModified(old, item.value!);
+      return null;
+    }
     const { value, expiry } = splitExpiry<T>(result, noOptions);
     const next = target.encode(value, expiry, indexer);
     return expiry === noOptions ? expiringAt(next, item.expiresMs) : next;
   });
+
+  /** Detects a callback that modifies its argument but lacks a `return`, which skips every item. */
+  private warnIfModified(value: T, stored: Uint8Array): void {
+    const { environment, format, valueFormat } = this.target;
+    const { codec } = valueFormat;
+    // Other codecs can have side effects, or encode equal values differently.
+    if (codec.name !== 'json' || boundedEncodeOf(codec) === null || hasCustomDecode(codec)) return;
+    try {
+      const encoded = codec.encode(value);
+      // Another writer may have formatted the stored JSON differently.
+      if (equalBytes(encoded, stored) || equalBytes(encoded, codec.encode(codec.decode(stored))))
+        return;
+    } catch {
+      // A skipped item must not fail the call, even if its value cannot be encoded.
+      return;
+    }
+    const problem = `updateMany(): the callback modified a value of the map ${show(format.publicName)} but returned undefined, so the item was skipped`;
+    environment.time.warn?.('RINGLET_OPTION_SUSPICIOUS', `${problem}. Return the new value.`);
+  }
 
   private errorOf(error: unknown): RingletError {
     const { progress, firstFailure } = this;
