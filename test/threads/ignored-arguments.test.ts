@@ -162,3 +162,12 @@ test('updateMany warns only if the callback modifies a value without returning i
   t.like(await modified.updateMany((tea) => void tea.cups++), { skipped: 1 });
   t.regex(String(await within(warned, () => 'the warning is missing')), /"modified"/);
 });
+
+test('repeat warns only if a Quartz-style cron expression has a numeric day of week', async (t) => {
+  await using cluster = await Cluster.open({ nodes: 1, partitions: 8 });
+  const warned = nextWarning(/SUSPICIOUS.*Sunday in Quartz/);
+  const queue = new JobQueue(cluster, 'reports');
+  for (const cron of ['0 12 * * 1', '0 0 12 ? * MON#2', '0 0 12 1 * ?', '0 0 12 ? * 2-6'])
+    await queue.repeat('noon', 'task', { cron });
+  t.regex(String(await within(warned, () => 'the warning is missing')), /2-6/);
+});

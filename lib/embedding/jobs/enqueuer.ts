@@ -43,6 +43,7 @@ import {
   isSameRepetition,
   nextTime,
   warnOfAbbreviation,
+  warnOfWeekdayNumber,
 } from './repetition.ts';
 
 /** The id and the stored fields of a new job, without its task. */
@@ -263,6 +264,7 @@ export class Enqueuer<Task> {
     const sinceMs = store.wallMs;
     const repeat = checkRepetition(given, sinceMs);
     warnOfAbbreviation(given.timeZone, repeat, store.environment.time);
+    warnOfWeekdayNumber(repeat, store.environment.time);
     const dueMs = nextTime(repeat, sinceMs, sinceMs)!;
     const times = { dueMs, sinceMs, place: store.newSortKey(dueMs) };
     const wanted = { ...checkJobOptions(given), repeat };

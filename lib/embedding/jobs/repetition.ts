@@ -123,6 +123,13 @@ export function warnOfAbbreviation(
   host.warn?.('RINGLET_OPTION_SUSPICIOUS', message);
 }
 
+/** A `?` as the day of month suggests that the expression comes from Quartz or AWS, where Sunday is 1. */
+export function warnOfWeekdayNumber({ cron = '' }: Repetition, host: HostTime): void {
+  if (!/\s\?\s+\S+\s+[1-7]/.test(cron)) return;
+  const message = `repeat(): the cron expression ${show(cron)} has a number as its day of week. 1 is Monday in Ringlet, but Sunday in Quartz and AWS. Use a name such as MON instead.`;
+  host.warn?.('RINGLET_OPTION_SUSPICIOUS', message);
+}
+
 export function isSameRepetition(one: Repetition, other: Repetition | undefined): boolean {
   return (
     one.everyMs === other?.everyMs && one.cron === other?.cron && one.timeZone === other?.timeZone
